@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// A dynamic setting goes to the cluster in one request, and restarts nothing.
-func dynamicSetting(t *testing.T, c *harness.Cluster) {
+// changeDynamicSetting checks that a dynamic setting is applied in one request and restarts nothing.
+func changeDynamicSetting(t *testing.T, c *harness.Cluster) {
 	before, members := c.Invocations(t), c.AwaitMembers(t, time.Minute)
 	overlay := c.Overlay(t, "patroni: {ttl: 24}")
 	plan, r := runAnnounced(t, c, "-i", overlay)
@@ -27,7 +27,7 @@ func dynamicSetting(t *testing.T, c *harness.Cluster) {
 		}
 	}
 	if len(patches) != 1 {
-		t.Errorf("want one host to change the settings of all members; got %d in:\n%s", len(patches),
+		t.Errorf("want one host to change the cluster-wide settings; got %d in:\n%s", len(patches),
 			strings.Join(r.Changes(), "\n"))
 	}
 	c.WantNoRestarts(t, before)
@@ -39,11 +39,12 @@ func dynamicSetting(t *testing.T, c *harness.Cluster) {
 		t.Errorf("the cluster's configuration has no ttl: 24:\n%s", config)
 	}
 	c.Site(t, "-i", overlay).WantUnchanged(t, len(c.Hosts))
-	c.Site(t).Want(t, 0) // back to where the next step begins
+	c.Site(t).Want(t, 0) // restore the state that the next step expects
 }
 
-// A setting that needs a restart takes it one host at a time, the leader last and only after handing over.
-func restartSetting(t *testing.T, c *harness.Cluster) {
+// changeRestartSetting checks that a setting that needs a restart is applied one host at a time, and to the leader
+// last, after a switchover.
+func changeRestartSetting(t *testing.T, c *harness.Cluster) {
 	former := c.Leader(t)
 	overlay := c.Overlay(t, "postgres: {parameters: {max_connections: 234}}")
 	w := c.StartWriting(t, "restarts")
@@ -70,8 +71,8 @@ func restartSetting(t *testing.T, c *harness.Cluster) {
 	c.Site(t, "-i", overlay).WantUnchanged(t, len(c.Hosts))
 }
 
-// A flag of etcd restarts its members one at a time, and PostgreSQL does not notice.
-func etcdFlag(t *testing.T, c *harness.Cluster) {
+// changeEtcdFlag checks that a changed etcd flag restarts the etcd members one at a time, without affecting PostgreSQL.
+func changeEtcdFlag(t *testing.T, c *harness.Cluster) {
 	members, before := c.AwaitMembers(t, time.Minute), listStartTimes(t, c, "etcd.service")
 	overlay := c.Overlay(t, "postgres: {parameters: {max_connections: 234}}\netcd: {quota_mb: 4096}")
 	w := c.StartWriting(t, "etcd_flag")

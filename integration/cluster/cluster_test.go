@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestCluster builds one cluster and walks through its life. Each step finds the cluster whole, and leaves it so.
+// TestCluster builds one cluster and runs it through its life cycle. Each step starts and ends with a healthy cluster.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "cluster"})
@@ -22,31 +22,31 @@ func TestCluster(t *testing.T) {
 		{"first run", scenario.CheckFirstRun},
 		{"second run", scenario.CheckSecondRun},
 		{"check", scenario.CheckDryRun},
-		{"far away", farAway},
+		{"high latency", checkRoundTrips},
 		{"endpoints", scenario.CheckEndpoints},
-		{"status", status},
+		{"status", checkStatus},
 		{"secrets", noSecretsLeft},
 		{"hostile owner of a database", hostileOwner},
-		{"modes and owners", modes},
-		{"roles and databases come and go", objectsComeAndGo},
-		{"dynamic setting", dynamicSetting},
-		{"setting that needs a restart", restartSetting},
-		{"etcd flag", etcdFlag},
-		{"pooler", pooler},
+		{"modes and owners", checkModesRestored},
+		{"roles and databases are created and dropped", createAndDropObjects},
+		{"dynamic setting", changeDynamicSetting},
+		{"setting that needs a restart", changeRestartSetting},
+		{"etcd flag", changeEtcdFlag},
+		{"pooler", addAndRemovePooler},
 		{"leader killed", leaderKilled},
 		{"a drill is refused", drillRefused},
-		{"drill, leader", drill("leader", harness.FailoverGap)},
+		{"drill, leader", drillStep("leader", harness.FailoverGap)},
 		{"second run after all that", scenario.CheckSecondRun},
 	}
 	for i, step := range steps {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) && i == 0 {
-			return // there is no cluster to go on with
+			return // the later steps need the cluster
 		}
 	}
 }
 
-// A run that has nothing to do goes back and forth no more often than is allowed, however far the hosts are.
-func farAway(t *testing.T, c *harness.Cluster) {
+// checkRoundTrips checks that a run with nothing to do stays within its budget of network round trips.
+func checkRoundTrips(t *testing.T, c *harness.Cluster) {
 	n := c.CountRoundTrips(t)
 	t.Logf("measured: round trips of a second run: %.1f (allowed %d)", n, harness.MaxRoundTrips)
 	harness.CheckBudget(t, "time in round trips", time.Duration(n*float64(harness.RoundTrip)),

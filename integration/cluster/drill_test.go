@@ -11,8 +11,9 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// drill kills a part of the cluster as an operator does. A client beside it sees no more than the drill says.
-func drill(what string, bound time.Duration) func(*testing.T, *harness.Cluster) {
+// drillStep returns a step that runs pgrun drill. An independent client must not see a longer outage than the drill
+// reports.
+func drillStep(what string, bound time.Duration) func(*testing.T, *harness.Cluster) {
 	return func(t *testing.T, c *harness.Cluster) {
 		before := c.AwaitMembers(t, time.Minute)
 		w := c.StartWriting(t, "drill")
@@ -20,20 +21,21 @@ func drill(what string, bound time.Duration) func(*testing.T, *harness.Cluster) 
 		w.AwaitWrites(t, 10*time.Second)
 		figures := collectFigures(r)
 		outage, promised := figures["outage_ms"], figures["promised_ms"]
-		kept := 0
-		if outage > promised { // on a machine that is too busy, which the budget of the client's writes judges
-			kept = 2
+		wantCode := 0
+		if outage > promised { // happens on an overloaded machine; the client's write budget covers that case
+			wantCode = 2
 		}
-		r.Want(t, kept)
+		r.Want(t, wantCode)
 		if figures["acknowledged"] < 10 || figures["lost"] != 0 {
 			t.Errorf("figures: %v", figures)
 		}
-		told := time.Duration(outage) * time.Millisecond
-		harness.CheckBudget(t, "a client's gap beyond what the drill says", w.Ledger.Longest().Length()-told, 2*time.Second)
+		reported := time.Duration(outage) * time.Millisecond
+		harness.CheckBudget(t, "a client's gap beyond what the drill reports", w.Ledger.Longest().Length()-reported,
+			2*time.Second)
 		t.Logf("measured: drill --kill %s: %v, all of it %.1f s", what, figures, r.Took.Seconds())
 		w.Finish(t, "drill --kill "+what, bound)
 		if after := c.AwaitMembers(t, time.Second); what == "leader" && after[0].Timeline == before[0].Timeline {
-			t.Errorf("nobody took over: %+v", after)
+			t.Errorf("no failover happened: %+v", after)
 		}
 		if left := harness.SQL(t, c.Leader(t),
 			"select count(*) from pg_namespace where nspname = 'pgrun_drill'"); left != "0" {
@@ -42,7 +44,7 @@ func drill(what string, bound time.Duration) func(*testing.T, *harness.Cluster) 
 	}
 }
 
-// collectFigures returns those of all reports.
+// collectFigures merges the figures of all report events.
 func collectFigures(r harness.Result) map[string]int64 {
 	all := map[string]int64{}
 	for _, e := range r.Events {
@@ -53,7 +55,7 @@ func collectFigures(r harness.Result) map[string]int64 {
 	return all
 }
 
-// drillRefused asks for a drill while a balancer is down: nothing is killed.
+// drillRefused requests a drill while a balancer is down. Nothing may be killed.
 func drillRefused(t *testing.T, c *harness.Cluster) {
 	leader, balancer := c.Leader(t), c.Balancers()[0]
 	harness.Exec(t, balancer, "systemctl", "stop", "haproxy")
@@ -67,6 +69,6 @@ func drillRefused(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "drill", "-i", c.Inventory(), "--kill", "leader", "-e", "consent="+c.Name).Want(t,
 		harness.ExitRefused).WantOutput(t, "HAProxy is inactive")
 	if now := c.Leader(t); now.Name != leader.Name {
-		t.Errorf("%s led, and now %s", leader.Name, now.Name)
+		t.Errorf("the leader changed from %s to %s", leader.Name, now.Name)
 	}
 }

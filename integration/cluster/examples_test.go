@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestExamples builds the example inventories as they are, and connects by the way that pgrun connect shows. Then
-// each is upgraded, and loses its leader.
+// TestExamples builds the unmodified example inventories, and connects with the string that pgrun connect prints. It
+// then upgrades each cluster and kills its leader.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	for name, config := range map[string]lab.Config{
@@ -37,7 +37,7 @@ func TestReference(t *testing.T) {
 	if w := upgradePackagesUnderLoad(t, c, harness.HeldGap); w.Ledger.Errors > 0 {
 		t.Errorf("clients of the poolers saw %d errors, the last %v", w.Ledger.Errors, w.Ledger.Last)
 	}
-	clientsWait(t, c)
+	checkClientsHeld(t, c)
 	checkLeaderLoss(t, c)
 }
 

@@ -14,8 +14,8 @@ func leaderKilled(t *testing.T, c *harness.Cluster) {
 	loseLeader(t, c, "failover", harness.FailoverGap)
 }
 
-// loseLeader lets the leader die without a word: somebody else takes writes within the bound, and it comes back as a
-// replica.
+// loseLeader kills the leader's host. Another member must accept writes within the bound, and the former leader must
+// rejoin as a replica.
 func loseLeader(t *testing.T, c *harness.Cluster, table string, bound time.Duration) {
 	t.Helper()
 	leader := c.Leader(t)
@@ -33,7 +33,7 @@ func loseLeader(t *testing.T, c *harness.Cluster, table string, bound time.Durat
 	}
 	members := c.AwaitMembers(t, 2*time.Minute)
 	if lab.Leader(members).Name == leader.Name {
-		t.Errorf("%s leads again: %+v", leader.Name, members)
+		t.Errorf("%s is the leader again: %+v", leader.Name, members)
 	}
 	w.Finish(t, what, bound)
 }

@@ -18,36 +18,37 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// action is a playbook that is played on a cluster in service.
+// action is a playbook that runs on a live cluster.
 type action struct {
 	name  string
-	do    func(*testing.T, *trial)
+	do    func(*testing.T, *faultLab)
 	bound time.Duration
 }
 
-func actions() []action {
+func liveActions() []action {
 	return []action{
 		{"long transaction", longTransaction, harness.UndisturbedGap},
 		{"forced restart", forcedRestart, harness.SwitchoverGap},
 		{"pause and resume", pauseAndResume, harness.UndisturbedGap},
-		{"reinit", reinit, harness.SwitchoverGap},
+		{"reinit", reinitReplica, harness.SwitchoverGap},
 		{"switchover to a host by name", switchoverTo, harness.SwitchoverGap},
 	}
 }
 
-func (a action) run(t *testing.T, c *trial) {
-	c.begin(t)
+func (a action) runCase(t *testing.T, c *faultLab) {
+	c.beginFault(t)
 	a.do(t, c)
-	c.end(t, a.name, a.bound)
+	c.endFault(t, a.name, a.bound)
 }
 
-func (c *trial) play(t *testing.T, name string, args ...string) harness.Result {
+func (c *faultLab) runPlaybook(t *testing.T, name string, args ...string) harness.Result {
 	t.Helper()
 	return harness.Run(t, append([]string{name, "-i", c.Inventory(), "--output", "json"}, args...)...)
 }
 
-// longTransaction is in the way of what would end it: nothing is touched anywhere.
-func longTransaction(t *testing.T, c *trial) {
+// longTransaction checks that a long transaction blocks the playbooks that would terminate it, before they change
+// anything.
+func longTransaction(t *testing.T, c *faultLab) {
 	conn, err := c.Endpoint(t, 5000).Connect(t.Context())
 	harness.Must(t, err)
 	defer conn.Close(context.WithoutCancel(t.Context()))
@@ -55,12 +56,12 @@ func longTransaction(t *testing.T, c *trial) {
 	_, err = conn.Exec(t.Context(), "begin")
 	harness.Must(t, err)
 	harness.Must(t, conn.QueryRow(t.Context(), "select pg_backend_pid()").Scan(&pid))
-	open(t, conn, 2*time.Second)
+	awaitTransactionAge(t, conn, 2*time.Second)
 	before := c.PostmasterStartTimes(t)
 	shorter := []string{"-e", "{patroni: {longest_transaction: 1}}"}
 	for _, args := range [][]string{{"restart.yml", "-t", "postgres", "-e", "force=true"}, {"rolling-upgrade.yml"},
 		{"switchover.yml"}} {
-		r := c.play(t, args[0], append(args[1:], shorter...)...).Want(t, harness.ExitRefused)
+		r := c.runPlaybook(t, args[0], append(args[1:], shorter...)...).Want(t, harness.ExitRefused)
 		r.WantOutput(t, fmt.Sprintf("a transaction of app in app (pid %d, ", pid)).WantOutput(t,
 			"wait for it, terminate it, or let this run terminate it")
 		if changes := r.Changes(); len(changes) > 0 {
@@ -76,22 +77,22 @@ func longTransaction(t *testing.T, c *trial) {
 	}
 }
 
-// open waits until the transaction has been open for so long.
-func open(t *testing.T, conn *pgx.Conn, wanted time.Duration) {
+// awaitTransactionAge waits until the transaction has been open for the given time.
+func awaitTransactionAge(t *testing.T, conn *pgx.Conn, wanted time.Duration) {
 	t.Helper()
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
 		var seconds float64
 		err := conn.QueryRow(ctx, "select extract(epoch from clock_timestamp() - now())::float8").Scan(&seconds)
 		if err == nil && seconds < wanted.Seconds() {
-			err = errors.New("not open for long")
+			err = errors.New("the transaction is still too young")
 		}
 		return err
 	})
 }
 
-func forcedRestart(t *testing.T, c *trial) {
+func forcedRestart(t *testing.T, c *faultLab) {
 	former, before := c.Leader(t), c.PostmasterStartTimes(t)
-	r := c.play(t, "restart.yml", "-t", "postgres", "-e", "force=true").Want(t, 0)
+	r := c.runPlaybook(t, "restart.yml", "-t", "postgres", "-e", "force=true").Want(t, 0)
 	done := listInterruptions(r, "report", "patroni")
 	if len(done) != len(c.Databases()) || !strings.HasPrefix(done[len(done)-1], former.Name+" PostgreSQL restarted, "+
 		"after a switchover to ") {
@@ -102,53 +103,54 @@ func forcedRestart(t *testing.T, c *trial) {
 			t.Errorf("%s was not restarted", host)
 		}
 	}
-	if changes := c.play(t, "restart.yml").Want(t, 0).Changes(); len(changes) > 0 {
+	if changes := c.runPlaybook(t, "restart.yml").Want(t, 0).Changes(); len(changes) > 0 {
 		t.Errorf("without force nothing is due, and it changed %q", changes)
 	}
 }
 
-func pauseAndResume(t *testing.T, c *trial) {
-	c.play(t, "pause.yml").Want(t, 0)
-	c.play(t, "pause.yml").WantUnchanged(t, len(c.Databases()))
-	c.site(t).WantUnchanged(t, len(c.Hosts)).WantOutput(t, "Patroni is paused")
+func pauseAndResume(t *testing.T, c *faultLab) {
+	c.runPlaybook(t, "pause.yml").Want(t, 0)
+	c.runPlaybook(t, "pause.yml").WantUnchanged(t, len(c.Databases()))
+	c.runSite(t).WantUnchanged(t, len(c.Hosts)).WantOutput(t, "Patroni is paused")
 	for _, name := range []string{"switchover.yml", "rolling-upgrade.yml"} {
-		c.play(t, name).Want(t, harness.ExitRefused).WantOutput(t, "Patroni is paused")
+		c.runPlaybook(t, name).Want(t, harness.ExitRefused).WantOutput(t, "Patroni is paused")
 	}
-	c.play(t, "resume.yml").Want(t, 0)
-	c.play(t, "resume.yml").WantUnchanged(t, len(c.Databases()))
-	if r := c.site(t); strings.Contains(r.Stdout, "Patroni is paused") {
+	c.runPlaybook(t, "resume.yml").Want(t, 0)
+	c.runPlaybook(t, "resume.yml").WantUnchanged(t, len(c.Databases()))
+	if r := c.runSite(t); strings.Contains(r.Stdout, "Patroni is paused") {
 		t.Errorf("it is still paused:\n%s", harness.Tail(r.Stdout, 3000))
 	}
 }
 
-// reinit throws a replica's data away, and never the leader's.
-func reinit(t *testing.T, c *trial) {
-	c.play(t, "reinit.yml", "-e", "host="+c.Leader(t).Name).Want(t, harness.ExitRefused).WantOutput(t,
+// reinitReplica checks that reinit.yml deletes a replica's data, and never the leader's.
+func reinitReplica(t *testing.T, c *faultLab) {
+	c.runPlaybook(t, "reinit.yml", "-e", "host="+c.Leader(t).Name).Want(t, harness.ExitRefused).WantOutput(t,
 		"so its data is not deleted")
 	h := findReplica(t, c.Cluster)
-	mark := dataFolder + "/of-the-former-data"
+	mark := dataDir + "/of-the-former-data"
 	harness.Exec(t, h, "sh", "-c", "touch "+mark)
-	r := c.play(t, "reinit.yml", "-e", "host="+h.Name).Want(t, 0)
+	r := c.runPlaybook(t, "reinit.yml", "-e", "host="+h.Name).Want(t, 0)
 	if acted := slices.ContainsFunc(r.Changes(), func(change string) bool {
 		return !strings.HasPrefix(change,
 			h.Name+" ")
 	}); acted {
-		t.Errorf("others than %s were changed: %q", h.Name, r.Changes())
+		t.Errorf("hosts other than %s were changed: %q", h.Name, r.Changes())
 	}
 	t.Logf("measured: reinit of a replica: %.1f s", r.Took.Seconds())
 	if left := harness.Exec(t, h, "sh", "-c", "ls "+mark+" 2>/dev/null; true"); left != "" {
-		t.Errorf("the data is still the former: %s", left)
+		t.Errorf("the old data is still there: %s", left)
 	}
 	c.AwaitMembers(t, time.Minute)
 }
 
-func switchoverTo(t *testing.T, c *trial) {
-	to := c.others(c.Leader(t))[1]
+func switchoverTo(t *testing.T, c *faultLab) {
+	to := c.otherDatabases(c.Leader(t))[1]
 	c.AwaitSyncReplicaNamed(t, to.Name)
-	c.play(t, "switchover.yml", "-e", "to="+to.Name).Want(t, 0).WantOutput(t, "handed over to "+to.Name)
+	c.runPlaybook(t, "switchover.yml", "-e", "to="+to.Name).Want(t, 0).WantOutput(t, "handed over to "+to.Name)
 	if leader := lab.Leader(c.AwaitMembers(t, time.Minute)); leader.Name != to.Name {
-		t.Errorf("%s leads, and not %s", leader.Name, to.Name)
+		t.Errorf("the leader is %s, want %s", leader.Name, to.Name)
 	}
-	c.play(t, "switchover.yml", "-e", "to="+to.Name).WantUnchanged(t, len(c.Databases()))
-	c.play(t, "switchover.yml", "-e", "to=nobody").Want(t, harness.ExitBadInput).WantOutput(t, "(known: db1, db2, db3)")
+	c.runPlaybook(t, "switchover.yml", "-e", "to="+to.Name).WantUnchanged(t, len(c.Databases()))
+	c.runPlaybook(t, "switchover.yml", "-e", "to=nobody").Want(t, harness.ExitBadInput).WantOutput(t,
+		"(known: db1, db2, db3)")
 }

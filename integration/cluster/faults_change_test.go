@@ -17,61 +17,63 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// edit is a change of the inventory that stays until the end of the list.
-type edit struct {
+// inventoryEdit is an inventory change that stays in effect until the end of the list.
+type inventoryEdit struct {
 	name, group, vars string
 	restarts          []string // "role on host", in any order
 	bound             time.Duration
-	ask               func(*testing.T, *trial) string
+	query             func(*testing.T, *faultLab) string
 	want              string
 }
 
-func edits(c *trial) []edit {
-	shown := func(name string) func(*testing.T, *trial) string {
-		return func(t *testing.T, c *trial) string { return harness.SQL(t, c.Leader(t), "show "+name) }
+func inventoryEdits(c *faultLab) []inventoryEdit {
+	shown := func(name string) func(*testing.T, *faultLab) string {
+		return func(t *testing.T, c *faultLab) string { return harness.SQL(t, c.Leader(t), "show "+name) }
 	}
-	return []edit{
+	return []inventoryEdit{
 		{name: "passwords of Patroni's roles", vars: "patroni: {superuser_password: !file secrets/new-superuser, replication_password: !file secrets/new-replication, " +
-			"rewind_password: !file secrets/new-rewind, restapi_password: !file secrets/new-restapi}", ask: rewinds, want: "1",
+			"rewind_password: !file secrets/new-rewind, restapi_password: !file secrets/new-restapi}", query: loginAsRewindUser,
+			want:  "1",
 			bound: harness.UndisturbedGap},
 		{name: "clients and password of a balancer", group: "balancers",
-			vars: "haproxy: {max_connections: 1500, statistics_password: !file secrets/new-haproxy}", ask: slim, want: "1500",
+			vars: "haproxy: {max_connections: 1500, statistics_password: !file secrets/new-haproxy}", query: querySessionLimit,
+			want:  "1500",
 			bound: harness.UndisturbedGap},
 		{name: "rule of pg_hba.conf", vars: "postgres: {hba: [{user: app, address: 192.0.2.0/24}]}", want: "1",
-			bound: harness.UndisturbedGap, ask: func(t *testing.T, c *trial) string {
+			bound: harness.UndisturbedGap, query: func(t *testing.T, c *faultLab) string {
 				return harness.SQL(t, c.Leader(t), "select count(*) from pg_hba_file_rules where address = '192.0.2.0'")
 			}},
 		{name: "ttl", vars: "patroni: {ttl: 24}", want: "ttl: 24", bound: harness.UndisturbedGap,
-			ask: func(t *testing.T, c *trial) string {
+			query: func(t *testing.T, c *faultLab) string {
 				return harness.Exec(t, c.Leader(t), "sh", "-c", "patronictl -c /etc/patroni/config.yml show-config | grep ^ttl")
 			}},
 		{name: "flag of etcd", vars: "etcd: {quota_mb: 4096}", restarts: []string{"etcd on db1", "etcd on db2",
 			"etcd on db3"}, bound: harness.UndisturbedGap, want: "1",
-			ask: func(t *testing.T, c *trial) string {
+			query: func(t *testing.T, c *faultLab) string {
 				return harness.Exec(t, c.Leader(t), "grep", "--count", "4294967296", "/etc/etcd/etcd.yml")
 			}},
 		{name: "shared_buffers", vars: "postgres: {parameters: {shared_buffers: 160MB}}", restarts: []string{"patroni on db1", "patroni on db2", "patroni on db3"},
-			bound: harness.SwitchoverGap, ask: shown("shared_buffers"), want: "160MB"},
+			bound: harness.SwitchoverGap, query: shown("shared_buffers"), want: "160MB"},
 	}
 }
 
-// changeList makes one change after the other. What the check announces is what the run does, to the step.
-func changeList(t *testing.T, c *trial) {
+// applyEdits applies the edits one after another. Each run must change exactly the steps that --check announced.
+func applyEdits(t *testing.T, c *faultLab) {
 	for _, name := range []string{"superuser", "replication", "rewind", "restapi", "haproxy"} {
 		harness.WriteFile(t, filepath.Join(c.Dir, "secrets", "new-"+name), rand.Text()+"\n")
 	}
 	var args []string
-	for _, x := range edits(c) {
-		args = append(args, "-i", c.vars(t, x))
-		t.Run(x.name, func(t *testing.T) { x.run(t, c, args) })
+	for _, x := range inventoryEdits(c) {
+		args = append(args, "-i", c.writeVars(t, x))
+		t.Run(x.name, func(t *testing.T) { x.runCase(t, c, args) })
 	}
-	c.begin(t)
-	c.site(t).Want(t, 0)
-	c.end(t, "all of them taken back", harness.SwitchoverGap)
+	c.beginFault(t)
+	c.runSite(t).Want(t, 0)
+	c.endFault(t, "all edits reverted", harness.SwitchoverGap)
 }
 
-// vars writes the change beside the inventory, from where it reads its secrets.
-func (c *trial) vars(t *testing.T, x edit) string {
+// writeVars writes the edit next to the inventory, so that the relative paths of its secrets resolve.
+func (c *faultLab) writeVars(t *testing.T, x inventoryEdit) string {
 	t.Helper()
 	group := x.group
 	if group == "" {
@@ -82,14 +84,14 @@ func (c *trial) vars(t *testing.T, x edit) string {
 	return path
 }
 
-func (x edit) run(t *testing.T, c *trial, args []string) {
-	c.begin(t)
+func (x inventoryEdit) runCase(t *testing.T, c *faultLab, args []string) {
+	c.beginFault(t)
 	units, started := c.Invocations(t), c.PostmasterStartTimes(t)
 	plan, r := runAnnounced(t, c.Cluster, args...)
-	c.truth(t, r)
+	c.verifySuccess(t, r)
 	slices.Sort(plan)
 	if !slices.Equal(plan, x.restarts) {
-		t.Errorf("announced are %q, want %q", plan, x.restarts)
+		t.Errorf("announced restarts: %q, want %q", plan, x.restarts)
 	}
 	var done []string
 	for _, unit := range harness.RestartedUnits(units, c.Invocations(t)) {
@@ -102,31 +104,31 @@ func (x edit) run(t *testing.T, c *trial, args []string) {
 		}
 	}
 	if slices.Sort(done); !slices.Equal(done, x.restarts) {
-		t.Errorf("restarted were %q, want %q", done, x.restarts)
+		t.Errorf("actual restarts: %q, want %q", done, x.restarts)
 	}
-	if got := x.ask(t, c); got != x.want {
+	if got := x.query(t, c); got != x.want {
 		t.Errorf("runs with %q, want %q", got, x.want)
 	}
-	c.end(t, x.name, x.bound, args...)
+	c.endFault(t, x.name, x.bound, args...)
 }
 
-// rewinds logs in with the new password as pg_rewind does.
-func rewinds(t *testing.T, c *trial) string {
+// loginAsRewindUser logs in with the new password, as pg_rewind would.
+func loginAsRewindUser(t *testing.T, c *faultLab) string {
 	password, err := c.Secret("new-rewind")
 	harness.Must(t, err)
 	return harness.Exec(t, findReplica(t, c.Cluster), "env", "PGPASSWORD="+password, "psql", "-XAtqc", "select 1",
 		"host="+c.Leader(t).Address.String()+" user=rewind_user dbname=postgres")
 }
 
-// slim is how many clients the port for writes takes, by the statistics that the new password opens.
-func slim(t *testing.T, c *trial) string {
+// querySessionLimit reads the write port's session limit from HAProxy's statistics, using the new password.
+func querySessionLimit(t *testing.T, c *faultLab) string {
 	password, err := c.Secret("new-haproxy")
 	harness.Must(t, err)
-	return statistic(t, c.Balancers()[0], password, "writes", "FRONTEND", "slim")
+	return readStatistic(t, c.Balancers()[0], password, "writes", "FRONTEND", "slim")
 }
 
-// statistic is a column of HAProxy's statistics.
-func statistic(t *testing.T, h *lab.Host, password, proxy, server, column string) string {
+// readStatistic returns one value of HAProxy's statistics.
+func readStatistic(t *testing.T, h *lab.Host, password, proxy, server, column string) string {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+h.Address.String()+":7000/;csv", nil)
 	harness.Must(t, err)

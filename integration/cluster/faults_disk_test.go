@@ -13,33 +13,33 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// smallDisk lies over one host's data folder, and can be filled.
+// smallDisk is a file system that is mounted over one host's data directory and can be filled up.
 type smallDisk struct{ host *lab.Host }
 
-// emit writes 64 MB of WAL that mean nothing.
-const emit = "select count(pg_logical_emit_message(false, 'lab', repeat('x', 16000000))) from generate_series(1, 4)"
+// emitWAL writes 64 MB of dummy WAL.
+const emitWAL = "select count(pg_logical_emit_message(false, 'lab', repeat('x', 16000000))) from generate_series(1, 4)"
 
 const ballast = "/var/lib/postgresql/ballast"
 
-// diskFaults end with the data where it was before.
+// diskFaults returns the disk faults. The last one moves the data back to its original disk.
 func diskFaults() []fault {
 	d := &smallDisk{}
 	return []fault{
-		{name: "a replica's disk is full", replica: true, do: d.fillReplica, undo: d.empty,
-			code: harness.ExitRefused, within: soon, says: []string{"/var/lib/postgresql", "so it is full"},
+		{name: "a replica's disk is full", replica: true, do: d.fillReplica, undo: d.freeSpace,
+			code: harness.ExitRefused, within: reportDeadline, output: []string{"/var/lib/postgresql", "so it is full"},
 			bound: harness.SwitchoverGap},
-		{name: "the leader's disk is full", do: d.fillAndRestart, undo: d.empty,
-			code: harness.ExitRefused, within: soon, says: []string{"/var/lib/postgresql", "so it is full"},
+		{name: "the leader's disk is full", do: d.fillAndRestart, undo: d.freeSpace,
+			code: harness.ExitRefused, within: reportDeadline, output: []string{"/var/lib/postgresql", "so it is full"},
 			bound: 75 * time.Second},
-		{name: "the leader's disk is full, and there is some room for pg_rewind", do: d.halfRewind, undo: d.empty,
-			code: harness.ExitRefused, within: soon, says: []string{"/var/lib/postgresql", "so it is full"},
+		{name: "the leader's disk is full, and there is some room for pg_rewind", do: d.halfRewind, undo: d.freeSpace,
+			code: harness.ExitRefused, within: reportDeadline, output: []string{"/var/lib/postgresql", "so it is full"},
 			bound: 75 * time.Second},
-		{name: "the data moves to another disk", do: d.remove, bound: harness.FailoverGap},
+		{name: "the data moves to another disk", do: d.unmountTmpfs, bound: harness.FailoverGap},
 	}
 }
 
-// mount moves a replica's data to a disk in memory.
-func (d *smallDisk) mount(t *testing.T, c *trial, h *lab.Host) {
+// mountTmpfs moves a replica's data to a tmpfs.
+func (d *smallDisk) mountTmpfs(t *testing.T, c *faultLab, h *lab.Host) {
 	d.host = h
 	harness.Exec(t, h, "sh", "-ec", `systemctl stop patroni
 mkdir /mnt/small
@@ -51,43 +51,46 @@ systemctl start patroni`)
 	c.AwaitMembers(t, time.Minute)
 }
 
-// fill leaves no room, and has so much written that the server notices: a leader dies of it, and a replica ends to stream.
-func (d *smallDisk) fill(t *testing.T, c *trial) {
+// fillDisk fills the disk, then writes WAL until the server is affected: a leader crashes, and a replica stops
+// streaming.
+func (d *smallDisk) fillDisk(t *testing.T, c *faultLab) {
 	harness.Exec(t, d.host, "sh", "-c", "dd if=/dev/zero of="+ballast+" bs=1M 2>&1 | grep 'No space left'")
 	leader := c.Leader(t)
 	notices := "; select count(*) from pg_stat_replication where state = 'streaming' and application_name = '" + d.host.Name + "'"
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		out, err := leader.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtqc", emit+notices)
+		out, err := leader.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtqc", emitWAL+notices)
 		if err == nil && (leader.Name == d.host.Name || strings.HasSuffix(strings.TrimSpace(out), "1")) {
-			return errors.New("it has not noticed")
+			return errors.New("the server is not affected yet")
 		}
 		return nil
 	})
 }
 
-func (d *smallDisk) fillReplica(t *testing.T, c *trial, h *lab.Host) {
-	d.mount(t, c, h)
-	d.fill(t, c)
+func (d *smallDisk) fillReplica(t *testing.T, c *faultLab, h *lab.Host) {
+	d.mountTmpfs(t, c, h)
+	d.fillDisk(t, c)
 }
 
-func (d *smallDisk) fillLeader(t *testing.T, c *trial, _ *lab.Host) {
-	if c.Leader(t) != d.host { // it leads again if its disk was emptied before a failover
+func (d *smallDisk) fillLeader(t *testing.T, c *faultLab, _ *lab.Host) {
+	if c.Leader(t) != d.host { // it is still the leader if space was freed before a failover
 		c.AwaitSyncReplicaNamed(t, d.host.Name)
-		c.play(t, "switchover.yml", "-e", "to="+d.host.Name).Want(t, 0)
+		c.runPlaybook(t, "switchover.yml", "-e", "to="+d.host.Name).Want(t, 0)
 	}
 	c.AwaitMembers(t, time.Minute)
-	d.fill(t, c)
+	d.fillDisk(t, c)
 }
 
-// fillAndRestart has the leader start as a replica, which needs no space. It still holds the leader's key, and stops whenever it leads.
-func (d *smallDisk) fillAndRestart(t *testing.T, c *trial, _ *lab.Host) {
+// fillAndRestart makes the leader restart as a replica, which needs no space. It still holds the leader key, and
+// crashes whenever it is promoted.
+func (d *smallDisk) fillAndRestart(t *testing.T, c *faultLab, _ *lab.Host) {
 	d.fillLeader(t, c, nil)
 	harness.Exec(t, d.host, "systemctl", "kill", "--signal=KILL", "patroni")
 }
 
-// halfRewind lets a former leader begin to follow with 40 MB of room, when more than that was written since. It has WAL that nobody
-// else has, so pg_rewind has to come first. Patroni leaves a server behind if it is stopped while that one starts.
-func (d *smallDisk) halfRewind(t *testing.T, c *trial, _ *lab.Host) {
+// halfRewind makes a former leader rejoin with 40 MB free, after more than that was written on the new leader. Its WAL
+// has diverged, so pg_rewind must run first. Patroni leaves PostgreSQL running if it is stopped while PostgreSQL
+// starts.
+func (d *smallDisk) halfRewind(t *testing.T, c *faultLab, _ *lab.Host) {
 	d.fillLeader(t, c, nil)
 	harness.Exec(t, d.host, "sh", "-ec", `systemctl stop patroni
 truncate --size=-40M `+ballast+`
@@ -104,15 +107,15 @@ runuser -u postgres -- /usr/lib/postgresql/17/bin/postgres --single -D "$PWD" -c
 	})
 }
 
-// empty makes room again. Until then, the status names the disk.
-func (d *smallDisk) empty(t *testing.T, c *trial, _ *lab.Host) {
+// freeSpace checks that pgrun status names the full disk, and then frees the space.
+func (d *smallDisk) freeSpace(t *testing.T, c *faultLab, _ *lab.Host) {
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).WantOutput(t,
 		"preflight: /var/lib/postgresql")
 	harness.Exec(t, d.host, "rm", ballast)
 }
 
-// remove copies the data to the disk below, and unmounts this one.
-func (d *smallDisk) remove(t *testing.T, _ *trial, _ *lab.Host) {
+// unmountTmpfs copies the data to the underlying disk, and unmounts the tmpfs.
+func (d *smallDisk) unmountTmpfs(t *testing.T, _ *faultLab, _ *lab.Host) {
 	harness.Exec(t, d.host, "sh", "-ec", `systemctl stop patroni
 mkdir /mnt/below
 mount --bind /var/lib /mnt/below

@@ -15,54 +15,55 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// hostFaults are what happens to hosts and to what is between them.
+// hostFaults returns the faults of hosts and of the network.
 func hostFaults() []fault {
 	return []fault{
-		// a run waits two minutes for etcd
-		{name: "leader cut off, and the balancer still reaches it", do: cutOff, undo: heal, idle: true,
+		// No run during this fault: it would wait two minutes for etcd.
+		{name: "leader cut off, and the balancer still reaches it", do: cutOff, undo: healPartition, skipRun: true,
 			bound: harness.FailoverGap + harness.FailoverGapWithEtcd},
-		{name: "leader frozen", do: freeze, code: harness.ExitUnreachable, undo: thaw, bound: harness.FailoverGap +
+		{name: "leader frozen", do: freezeHost, code: harness.ExitUnreachable, undo: thawHost, bound: harness.FailoverGap +
 			harness.FailoverGapWithEtcd},
 		{name: "power failure, and the old leader comes last", do: powerFailure, code: harness.ExitUnreachable,
-			undo: powerBack, bound: 75 * time.Second},
+			undo: restorePower, bound: 75 * time.Second},
 	}
 }
 
-// cutOff parts a host from all other members, and from nobody else. It returns when another leads.
-func cutOff(t *testing.T, c *trial, h *lab.Host) {
-	partition(t, c, h, "--insert")
+// cutOff partitions a host from the other members only. It returns once another member is the leader.
+func cutOff(t *testing.T, c *faultLab, h *lab.Host) {
+	setPartition(t, c, h, "--insert")
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		for _, other := range c.others(h) {
+		for _, other := range c.otherDatabases(h) {
 			out, err := other.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtqc", "select pg_is_in_recovery()")
 			if err == nil && strings.TrimSpace(out) == "f" {
 				return nil
 			}
 		}
-		return errors.New("no other leads")
+		return errors.New("there is no new leader")
 	})
 	c.w.AwaitWrites(t, time.Minute)
 }
 
-func heal(t *testing.T, c *trial, h *lab.Host) { partition(t, c, h, "--delete") }
+func healPartition(t *testing.T, c *faultLab, h *lab.Host) { setPartition(t, c, h, "--delete") }
 
-func partition(t *testing.T, c *trial, h *lab.Host, verb string) {
+func setPartition(t *testing.T, c *faultLab, h *lab.Host, operation string) {
 	t.Helper()
-	for _, other := range c.others(h) {
-		harness.Must(t, h.Iptables(t.Context(), verb, "INPUT", "--source", other.Address.String(), "--jump", "DROP"))
-		harness.Must(t, h.Iptables(t.Context(), verb, "OUTPUT", "--destination", other.Address.String(), "--jump", "DROP"))
+	for _, other := range c.otherDatabases(h) {
+		harness.Must(t, h.Iptables(t.Context(), operation, "INPUT", "--source", other.Address.String(), "--jump", "DROP"))
+		harness.Must(t, h.Iptables(t.Context(), operation, "OUTPUT", "--destination", other.Address.String(), "--jump",
+			"DROP"))
 	}
 }
 
-func freeze(t *testing.T, _ *trial, h *lab.Host) { harness.Must(t, h.Pause(t.Context())) }
+func freezeHost(t *testing.T, _ *faultLab, h *lab.Host) { harness.Must(t, h.Pause(t.Context())) }
 
-// thaw lets the former leader go on, when another leads.
-func thaw(t *testing.T, c *trial, h *lab.Host) {
+// thawHost unfreezes the former leader once another member accepts writes.
+func thawHost(t *testing.T, c *faultLab, h *lab.Host) {
 	c.w.AwaitWrites(t, time.Minute)
 	harness.Must(t, h.Unpause(t.Context()))
 }
 
-// powerFailure takes all hosts down, and brings all but one up again.
-func powerFailure(t *testing.T, c *trial, h *lab.Host) {
+// powerFailure kills all hosts, and boots all except h again.
+func powerFailure(t *testing.T, c *faultLab, h *lab.Host) {
 	var stops, starts errgroup.Group
 	for _, each := range c.Hosts {
 		stops.Go(func() error { return each.Kill(t.Context()) })
@@ -76,7 +77,7 @@ func powerFailure(t *testing.T, c *trial, h *lab.Host) {
 	harness.Must(t, starts.Wait())
 }
 
-func powerBack(t *testing.T, c *trial, h *lab.Host) {
+func restorePower(t *testing.T, c *faultLab, h *lab.Host) {
 	c.w.AwaitWrites(t, 2*time.Minute)
 	harness.Must(t, c.Start(t.Context(), h))
 }

@@ -15,100 +15,100 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// fault is what happens to a cluster in service, and what site.yml has to say of it.
+// fault is a failure of a live cluster, with the result expected from site.yml.
 type fault struct {
 	name    string
-	replica bool // it happens to one that follows, and not to the leader
-	do      func(*testing.T, *trial, *lab.Host)
-	idle    bool          // no run while it lasts
-	code    int           // of that run; -1 is any but 0
-	says    []string      // by that run
-	within  time.Duration // for that run; 0 is any time
-	undo    func(*testing.T, *trial, *lab.Host)
-	bound   time.Duration // for writes
+	replica bool // hit a replica instead of the leader
+	do      func(*testing.T, *faultLab, *lab.Host)
+	skipRun bool          // do not run site.yml during the fault
+	code    int           // expected exit code of that run; -1 means any except 0
+	output  []string      // expected in its output
+	within  time.Duration // its time budget; 0 means none
+	undo    func(*testing.T, *faultLab, *lab.Host)
+	bound   time.Duration // longest allowed gap between writes
 }
 
-// trial is a cluster that faults happen to.
-type trial struct {
+// faultLab is a cluster into which faults are injected.
+type faultLab struct {
 	*harness.Cluster
-	w            *harness.Traffic // that of the fault
-	faults, lies int
+	w                      *harness.Traffic // the writer during the current fault
+	faults, falseSuccesses int
 }
 
-// TestFaults lets clusters suffer what clusters suffer, with the defaults of pgrun init, while a client writes. Nothing that was
-// acknowledged may be lost, and no run may say 0 while something is wrong. What is left is whole, and a second run changes nothing.
-// Most of the time is spent waiting, so there are two clusters.
+// TestFaults injects common faults into clusters with the defaults of pgrun init, while a client writes. No
+// acknowledged write may be lost, and no run may exit with 0 while something is wrong. Afterwards the cluster must be
+// healthy, and a second run must change nothing. Most of the time is spent waiting, so two clusters run in parallel.
 func TestFaults(t *testing.T) {
 	t.Parallel()
-	for name, suffer := range map[string]func(*testing.T, *trial){
-		"processes": func(t *testing.T, c *trial) {
+	for name, inject := range map[string]func(*testing.T, *faultLab){
+		"processes": func(t *testing.T, c *faultLab) {
 			for _, f := range slices.Concat(processFaults(), diskFaults()) {
-				t.Run(f.name, func(t *testing.T) { f.run(t, c) })
+				t.Run(f.name, func(t *testing.T) { f.runCase(t, c) })
 			}
-			for _, a := range actions() {
-				t.Run(a.name, func(t *testing.T) { a.run(t, c) })
+			for _, a := range liveActions() {
+				t.Run(a.name, func(t *testing.T) { a.runCase(t, c) })
 			}
 		},
-		"hosts": func(t *testing.T, c *trial) {
+		"hosts": func(t *testing.T, c *faultLab) {
 			for _, f := range hostFaults() {
-				t.Run(f.name, func(t *testing.T) { f.run(t, c) })
+				t.Run(f.name, func(t *testing.T) { f.runCase(t, c) })
 			}
-			t.Run("changes of the inventory", func(t *testing.T) { changeList(t, c) })
+			t.Run("changes of the inventory", func(t *testing.T) { applyEdits(t, c) })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := &trial{Cluster: harness.StartLab(t, lab.Config{Name: name, Ready: true})}
-			c.site(t).Want(t, 0)
+			c := &faultLab{Cluster: harness.StartLab(t, lab.Config{Name: name, Ready: true})}
+			c.runSite(t).Want(t, 0)
 			c.AwaitSyncReplica(t, "quorum_standby")
-			suffer(t, c)
-			t.Logf("measured: %d faults, %d runs that said 0 while something was wrong", c.faults, c.lies)
-			if c.lies > 0 {
-				t.Errorf("%d runs said 0 while something was wrong", c.lies)
+			inject(t, c)
+			t.Logf("measured: %d faults, %d runs that exited with 0 while something was wrong", c.faults, c.falseSuccesses)
+			if c.falseSuccesses > 0 {
+				t.Errorf("%d runs exited with 0 while something was wrong", c.falseSuccesses)
 			}
 		})
 	}
 }
 
-func (f fault) run(t *testing.T, c *trial) {
-	c.begin(t)
+func (f fault) runCase(t *testing.T, c *faultLab) {
+	c.beginFault(t)
 	h := c.Leader(t)
 	if f.replica {
 		h = findReplica(t, c.Cluster)
 	}
 	f.do(t, c, h)
-	if !f.idle {
-		r := c.site(t)
+	if !f.skipRun {
+		r := c.runSite(t)
 		if r.Code != f.code && (f.code >= 0 || r.Code == 0) {
 			t.Errorf("exit %d, want %d\n%s\n%s", r.Code, f.code, harness.Tail(r.Stdout, 5000), harness.Tail(r.Stderr, 2000))
 		}
 		if f.within > 0 {
 			harness.CheckBudget(t, "the run that finds the fault", r.Took, f.within)
 		}
-		for _, text := range f.says {
+		for _, text := range f.output {
 			r.WantOutput(t, text)
 		}
-		t.Logf("measured: %s: site.yml said %d after %.1f s; %s", f.name, r.Code, r.Took.Seconds(), findLongestStep(r))
+		t.Logf("measured: %s: site.yml exited with %d after %.1f s; %s", f.name, r.Code, r.Took.Seconds(), findLongestStep(r))
 	}
 	if f.undo != nil {
 		f.undo(t, c, h)
-		c.site(t).Want(t, 0)
+		c.runSite(t).Want(t, 0)
 	}
-	c.end(t, f.name, f.bound)
+	c.endFault(t, f.name, f.bound)
 }
 
-// begin finds the cluster whole, and begins to write.
-func (c *trial) begin(t *testing.T) {
+// beginFault waits for a healthy cluster, and starts the writer.
+func (c *faultLab) beginFault(t *testing.T) {
 	t.Helper()
 	c.AwaitMembers(t, time.Minute)
 	c.faults++
 	c.w = c.StartWriting(t, fmt.Sprintf("fault_%d", c.faults))
 }
 
-// end sees that a second run changes nothing, and what writers saw.
-func (c *trial) end(t *testing.T, what string, bound time.Duration, args ...string) {
+// endFault checks that a second run changes nothing, and checks the writer's results.
+func (c *faultLab) endFault(t *testing.T, what string, bound time.Duration, args ...string) {
 	t.Helper()
-	c.site(t, args...).WantUnchanged(t, len(c.Hosts))
+	c.runSite(t, args...).WantUnchanged(t, len(c.Hosts))
 	c.w.AwaitWrites(t, 10*time.Second)
 	c.w.Finish(t, what, bound)
 	if bound == harness.UndisturbedGap && c.w.Ledger.Errors > 0 {
@@ -116,27 +116,28 @@ func (c *trial) end(t *testing.T, what string, bound time.Duration, args ...stri
 	}
 }
 
-// site runs site.yml, and sees whether what it says is true.
-func (c *trial) site(t *testing.T, args ...string) harness.Result {
+// runSite runs site.yml and verifies its result.
+func (c *faultLab) runSite(t *testing.T, args ...string) harness.Result {
 	t.Helper()
-	return c.truth(t, c.Cluster.Site(t, args...))
+	return c.verifySuccess(t, c.Cluster.Site(t, args...))
 }
 
-// truth holds a run that says that all is well against the services.
-func (c *trial) truth(t *testing.T, r harness.Result) harness.Result {
+// verifySuccess checks the services if the run exited with 0.
+func (c *faultLab) verifySuccess(t *testing.T, r harness.Result) harness.Result {
 	t.Helper()
 	if r.Code != 0 {
 		return r
 	}
-	if err := c.wrong(t.Context()); err != nil {
-		c.lies++
-		t.Errorf("the run said 0 while something was wrong: %v\n%s", err, harness.Tail(r.Stdout, 5000))
+	if err := c.checkServices(t.Context()); err != nil {
+		c.falseSuccesses++
+		t.Errorf("the run exited with 0 while something was wrong: %v\n%s", err, harness.Tail(r.Stdout, 5000))
 	}
 	return r
 }
 
-// wrong asks the services themselves, at this moment: etcd's members, Patroni's, who streams, and the port for writes.
-func (c *trial) wrong(ctx context.Context) error {
+// checkServices queries the services directly: etcd's members, Patroni's members, streaming replication and the write
+// port.
+func (c *faultLab) checkServices(ctx context.Context) error {
 	var errs []error
 	for _, h := range c.Databases() {
 		_, err := h.Exec(ctx, "sh", "-c", "systemctl is-active etcd patroni && ETCDCTL_API=3 etcdctl --endpoints=http://"+h.Address.String()+":2379 endpoint health 2>&1")
@@ -145,7 +146,7 @@ func (c *trial) wrong(ctx context.Context) error {
 	members, err := c.Members(ctx)
 	errs = append(errs, err)
 	if leader := lab.Leader(members); leader == nil {
-		errs = append(errs, fmt.Errorf("nobody leads: %+v", members))
+		errs = append(errs, fmt.Errorf("there is no leader: %+v", members))
 	} else {
 		out, err := c.Host(leader.Name).Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtqc",
 			"select count(*) from pg_stat_replication where state = 'streaming' and application_name like 'db_'")
@@ -160,7 +161,7 @@ func (c *trial) wrong(ctx context.Context) error {
 	}
 	standby, err := c.AppEndpoint(5000, password).Bool(ctx, "select pg_is_in_recovery()")
 	if err == nil && standby {
-		err = errors.New("the port for writes leads to a standby")
+		err = errors.New("the write port routes to a replica")
 	}
 	return errors.Join(append(errs, err)...)
 }

@@ -10,22 +10,24 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// psql runs statements in the database app, as the superuser.
-func psql(t *testing.T, h *lab.Host, text string) string {
+// runAppSQL runs statements in the database app, as the superuser.
+func runAppSQL(t *testing.T, h *lab.Host, text string) string {
 	t.Helper()
 	return harness.Exec(t, h, "runuser", "-u", "postgres", "--", "psql", "-XAtqd", "app", "-v", "ON_ERROR_STOP=1", "-c",
 		text)
 }
 
-// What another role has granted is taken back too, or every run would find it again.
-func grantors(t *testing.T, c *harness.Cluster) {
+// checkOtherGrantors checks that privileges granted by another role are revoked too. Otherwise every run would report a
+// change.
+func checkOtherGrantors(t *testing.T, c *harness.Cluster) {
 	leader := c.Leader(t)
-	psql(t, leader, `CREATE ROLE team; CREATE ROLE others; CREATE ROLE "The Boss"; CREATE ROLE reader; GRANT team, others TO "The Boss" WITH ADMIN OPTION;
+	runAppSQL(t, leader,
+		`CREATE ROLE team; CREATE ROLE others; CREATE ROLE "The Boss"; CREATE ROLE reader; GRANT team, others TO "The Boss" WITH ADMIN OPTION;
 		SET ROLE app; CREATE SCHEMA own; CREATE TABLE own."T x" (a int); CREATE FUNCTION own.f(a "char") RETURNS int LANGUAGE sql AS 'SELECT 1';
 		GRANT USAGE ON SCHEMA own TO "The Boss"; GRANT SELECT ON own."T x" TO "The Boss" WITH GRANT OPTION; GRANT EXECUTE ON FUNCTION own.f TO "The Boss" WITH GRANT OPTION;
 		SET ROLE "The Boss"; GRANT team, others TO reader; GRANT SELECT ON own."T x" TO reader; GRANT EXECUTE ON FUNCTION own.f TO reader`)
 	if c.Postgres() != "15" {
-		psql(t, leader, `SET ROLE "The Boss"; GRANT team TO reader WITH INHERIT FALSE, SET FALSE`)
+		runAppSQL(t, leader, `SET ROLE "The Boss"; GRANT team TO reader WITH INHERIT FALSE, SET FALSE`)
 	}
 	back := c.Overlay(t, `postgres:
   roles:
@@ -39,11 +41,13 @@ func grantors(t *testing.T, c *harness.Cluster) {
         - {to: public, schema: own, functions: [execute], state: absent}`)
 	c.Site(t, "-i", back).Want(t, 0)
 	c.Site(t, "-i", back).WantUnchanged(t, len(c.Hosts))
-	psql(t, leader, "SET ROLE app; CREATE FUNCTION own.late() RETURNS int LANGUAGE sql AS 'SELECT 1'")
-	if got := psql(t, leader, `SELECT pg_has_role('reader', 'team', 'usage'), pg_has_role('reader', 'others', 'member'), has_table_privilege('reader', 'own."T x"', 'select'),
+	runAppSQL(t, leader, "SET ROLE app; CREATE FUNCTION own.late() RETURNS int LANGUAGE sql AS 'SELECT 1'")
+	if got := runAppSQL(t, leader,
+		`SELECT pg_has_role('reader', 'team', 'usage'), pg_has_role('reader', 'others', 'member'), has_table_privilege('reader', 'own."T x"', 'select'),
 		has_function_privilege('reader', 'own.f("char")', 'execute'), has_function_privilege('reader', 'own.late()', 'execute')`); got != "t|f|f|f|f" {
-		t.Errorf("what reader has: %s", got)
+		t.Errorf("privileges of reader: %s", got)
 	}
-	psql(t, leader, `DROP SCHEMA own CASCADE; ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT EXECUTE ON FUNCTIONS TO public;
+	runAppSQL(t, leader,
+		`DROP SCHEMA own CASCADE; ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT EXECUTE ON FUNCTIONS TO public;
 		DROP ROLE reader; DROP OWNED BY "The Boss"; DROP ROLE "The Boss", team, others`)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// clientsWait works on the leader while a client writes through the poolers of the balancers. It waits and sees no
-// error, also when the controller is killed meanwhile.
-func clientsWait(t *testing.T, c *harness.Cluster) {
+// checkClientsHeld does maintenance on the leader while a client writes through the poolers on the balancers. The
+// client must wait without errors, even if the controller is killed meanwhile.
+func checkClientsHeld(t *testing.T, c *harness.Cluster) {
 	e := c.Endpoint(t, 6432)
 	e.Patience = 2 * harness.MaxHold
 	for _, h := range c.Balancers() {
@@ -32,8 +32,9 @@ func clientsWait(t *testing.T, c *harness.Cluster) {
 		{"a switchover behind poolers", "held_1", func() { harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0) },
 			harness.HeldGap},
 		{"restarts behind poolers", "held_2", func() { c.Site(t, "-i", restart).Want(t, 0) }, harness.HeldGap},
-		{"the controller killed during a switchover behind poolers", "held_3", func() { killedWhile(t, c) }, harness.MaxHold +
-			harness.HeldGap},
+		{"the controller killed during a switchover behind poolers", "held_3", func() { killWhilePaused(t, c) },
+			harness.MaxHold +
+				harness.HeldGap},
 	} {
 		w := harness.WriteTo(t, e, work.table)
 		work.do()
@@ -47,8 +48,8 @@ func clientsWait(t *testing.T, c *harness.Cluster) {
 	c.Site(t, "-i", restart).WantUnchanged(t, len(c.Hosts))
 }
 
-// killedWhile kills the controller of a switchover while the clients of all poolers wait.
-func killedWhile(t *testing.T, c *harness.Cluster) {
+// killWhilePaused kills the controller of a switchover while all poolers are paused.
+func killWhilePaused(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	p := harness.Start(t.Context(), t, "switchover.yml", "-i", c.Inventory())
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
@@ -59,7 +60,7 @@ func killedWhile(t *testing.T, c *harness.Cluster) {
 				return err
 			}
 			if !strings.Contains(state, "paused|yes") {
-				return fmt.Errorf("no client of %s waits", h.Name)
+				return fmt.Errorf("PgBouncer on %s is not paused", h.Name)
 			}
 		}
 		return nil

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	moved  = 5 * time.Second  // the balancer with the address is dead
-	handed = 2 * time.Second  // it gives the address up by itself
-	blind  = 30 * time.Second // it finds no leader, and another does
+	deadHolderGap        = 5 * time.Second  // the balancer that holds the virtual IP is dead
+	handoverGap          = 2 * time.Second  // it releases the virtual IP voluntarily
+	unreachableLeaderGap = 30 * time.Second // it cannot reach the leader, but another balancer can
 )
 
-// TestKeepalived lets a client write through the address that two balancers share, while one after the other cannot
-// have it.
+// TestKeepalived has a client write through the virtual IP of two balancers, while each in turn becomes unable to hold
+// it.
 func TestKeepalived(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "keepalived", Ready: true, Hosts: []string{"db1", "lb1", "lb2"}})
@@ -33,14 +33,14 @@ func TestKeepalived(t *testing.T) {
 		name string
 		do   func(*testing.T, *harness.Cluster)
 	}{
-		{"killed", balancerKilled(moved)},
-		{"restarted", balancersRestarted(handed)},
-		{"drill", drill("balancer", moved)},
-		{"blind", balancerBlind},
-		{"no leader", nobodyLeads},
-		{"taken", addressTaken},
-		{"deaf", balancersDeaf},
-		{"forgotten", addressForgotten},
+		{"killed", balancerKilled(deadHolderGap)},
+		{"restarted", balancersRestarted(handoverGap)},
+		{"drill", drillStep("balancer", deadHolderGap)},
+		{"leader unreachable", cutHolderFromLeader},
+		{"no leader", stopOnlyLeader},
+		{"address in use", addressTaken},
+		{"VRRP blocked", blockVRRP},
+		{"address removed", removeVirtualIP},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
 			return
@@ -49,14 +49,14 @@ func TestKeepalived(t *testing.T) {
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// findAddressHolder returns the one balancer that has the address.
+// findAddressHolder returns the only balancer that holds the virtual IP.
 func findAddressHolder(t *testing.T, c *harness.Cluster) *lab.Host {
 	t.Helper()
 	var holder *lab.Host
 	harness.Eventually(t, 10*time.Second, func(ctx context.Context) error {
 		var holders []string
 		for _, h := range c.Balancers() {
-			// One that is dead has no address.
+			// A dead balancer holds no address.
 			if out, err := h.Exec(ctx, "ip", "-brief", "address", "show", "to", c.Entry().String()); err == nil &&
 				strings.TrimSpace(out) != "" {
 				holder, holders = h, append(holders, h.Name)
@@ -79,14 +79,15 @@ func balancerKilled(bound time.Duration) func(*testing.T, *harness.Cluster) {
 		w.AwaitWrites(t, 2*bound)
 		w.Finish(t, "the balancer with the address is killed", bound)
 		harness.Must(t, c.Start(t.Context(), before))
-		time.Sleep(5 * time.Second) // in which it could take the address back
+		time.Sleep(5 * time.Second) // time for it to reclaim the address, which it must not do
 		if now := findAddressHolder(t, c); after.Name == before.Name || now.Name != after.Name {
 			t.Errorf("%s had the address, then %s, and %s after the first was back", before.Name, after.Name, now.Name)
 		}
 	}
 }
 
-// balancersRestarted changes what HAProxy cannot reload: all restart, the holder last, and the address moves once.
+// balancersRestarted makes a change that HAProxy cannot reload. All balancers restart, the holder last, so the virtual
+// IP moves only once.
 func balancersRestarted(bound time.Duration) func(*testing.T, *harness.Cluster) {
 	return func(t *testing.T, c *harness.Cluster) {
 		before := findAddressHolder(t, c)
@@ -105,30 +106,30 @@ func balancersRestarted(bound time.Duration) func(*testing.T, *harness.Cluster) 
 		if after := findAddressHolder(t, c); after.Name == before.Name {
 			t.Errorf("%s still has the address", after.Name)
 		}
-		c.Site(t).Want(t, 0) // puts the file back, which is a change too
+		c.Site(t).Want(t, 0) // restores the file, which is a change too
 		c.Site(t).WantUnchanged(t, len(c.Hosts))
 	}
 }
 
-// balancerBlind keeps the holder from the database, but not from its clients.
-func balancerBlind(t *testing.T, c *harness.Cluster) {
+// cutHolderFromLeader blocks the holder's traffic to the database, but not to its clients.
+func cutHolderFromLeader(t *testing.T, c *harness.Cluster) {
 	before := findAddressHolder(t, c)
 	w := c.StartWriting(t, "blind")
 	rule := []string{"OUTPUT", "-d", c.Databases()[0].Address.String(), "-j", "DROP"}
 	harness.Must(t, before.Iptables(t.Context(), append([]string{"-A"}, rule...)...))
-	harness.Eventually(t, blind, func(context.Context) error {
+	harness.Eventually(t, unreachableLeaderGap, func(context.Context) error {
 		if now := findAddressHolder(t, c); now.Name == before.Name {
 			return fmt.Errorf("%s still has the address", now.Name)
 		}
 		return nil
 	})
 	w.AwaitWrites(t, 10*time.Second)
-	w.Finish(t, "the balancer with the address does not reach the leader", blind)
+	w.Finish(t, "the balancer with the address does not reach the leader", unreachableLeaderGap)
 	harness.Must(t, before.Iptables(t.Context(), append([]string{"-D"}, rule...)...))
 }
 
-// nobodyLeads leaves no balancer a leader: the address stays, for those who read.
-func nobodyLeads(t *testing.T, c *harness.Cluster) {
+// stopOnlyLeader leaves the cluster without a leader. The virtual IP must stay where it is, for read-only clients.
+func stopOnlyLeader(t *testing.T, c *harness.Cluster) {
 	before := findAddressHolder(t, c)
 	harness.Exec(t, c.Databases()[0], "systemctl", "stop", "patroni")
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
@@ -140,8 +141,8 @@ func nobodyLeads(t *testing.T, c *harness.Cluster) {
 	c.AwaitMembers(t, time.Minute)
 }
 
-// addressForgotten takes the address out of the inventory: whoever uses it does not lose it.
-func addressForgotten(t *testing.T, c *harness.Cluster) {
+// removeVirtualIP removes the virtual IP from the inventory. It must stay up for the clients that still use it.
+func removeVirtualIP(t *testing.T, c *harness.Cluster) {
 	overlay := filepath.Join(t.TempDir(), "forgotten.yml")
 	harness.WriteFile(t, overlay, "balancers: {vars: {keepalived: {virtual_ips: []}}}\n")
 	before := findAddressHolder(t, c)
@@ -151,15 +152,15 @@ func addressForgotten(t *testing.T, c *harness.Cluster) {
 			t.Fatalf("%s had the address, and now %s", before.Name, now.Name)
 		}
 	}
-	c.Site(t).Want(t, 0) // keepalived's package is guarded again
+	c.Site(t).Want(t, 0) // restores the guard of keepalived's package
 }
 
-// balancersDeaf keeps the balancers from hearing each other: both have the address, and a run says so.
-func balancersDeaf(t *testing.T, c *harness.Cluster) {
+// blockVRRP blocks VRRP between the balancers. Both then hold the virtual IP, and a run must report that.
+func blockVRRP(t *testing.T, c *harness.Cluster) {
 	for _, h := range c.Balancers() {
 		harness.Must(t, h.Iptables(t.Context(), "-A", "INPUT", "-p", "vrrp", "-j", "DROP"))
 	}
-	time.Sleep(3 * time.Second) // in which one takes the other for dead
+	time.Sleep(3 * time.Second) // time for the backup to declare the master dead
 	c.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "something blocks VRRP")
 	for _, h := range c.Balancers() {
 		harness.Must(t, h.Iptables(t.Context(), "-D", "INPUT", "-p", "vrrp", "-j", "DROP"))
@@ -167,7 +168,7 @@ func balancersDeaf(t *testing.T, c *harness.Cluster) {
 	findAddressHolder(t, c)
 }
 
-// addressTaken asks for an address that a machine has which is no balancer.
+// addressTaken configures a virtual IP that a host other than a balancer already uses.
 func addressTaken(t *testing.T, c *harness.Cluster) {
 	octets := c.Entry().As4()
 	octets[3]--

@@ -10,15 +10,15 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// Owners and modes that somebody changed by hand are taken back and told, and nothing restarts for it.
-func modes(t *testing.T, c *harness.Cluster) {
+// checkModesRestored checks that owners and modes changed by hand are restored and reported, without a restart.
+func checkModesRestored(t *testing.T, c *harness.Cluster) {
 	before := c.Invocations(t)
 	db, lb := c.Databases()[0], c.Host("lb1")
 	etcd := "/var/lib/etcd/" + c.Name
 	data := strings.TrimSpace(harness.Exec(t, db, "sh", "-c", "ls -d /var/lib/postgresql/*/"+c.Name))
 	harness.Exec(t, db, "chmod", "0755", data)
 	harness.Exec(t, db, "chmod", "0666", "/etc/etcd/etcd.yml")
-	harness.Exec(t, db, "chgrp", "nogroup", etcd) // not the owner: etcd ends when it cannot look into its folder
+	harness.Exec(t, db, "chgrp", "nogroup", etcd) // not the owner: etcd exits if it cannot read its directory
 	harness.Exec(t, lb, "chmod", "0777", "/etc/systemd/system/haproxy.service.d/pgrun.conf")
 	want := []string{
 		db.Name + " postgres: directory " + data,

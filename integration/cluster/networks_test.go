@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestSecondNetwork builds a cluster whose members speak IPv6, behind firewalls and with the default of
-// haproxy.bind. The client is first in that network, then in the one of ansible_host.
+// TestSecondNetwork builds a cluster whose members communicate over IPv6, with firewalls and the default haproxy.bind.
+// The client connects first from that network, then from the network of ansible_host.
 func TestSecondNetwork(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "networks", Ready: true, Hosts: []string{"db1", "db2", "lb1", "client"}})
@@ -33,11 +33,11 @@ func TestSecondNetwork(t *testing.T) {
 	second, ipv6, ca := filepath.Join(dir, "second.yml"), filepath.Join(dir, "ipv6.yml"), filepath.Join(dir, "ca.crt")
 	harness.WriteFile(t, second, text)
 	harness.WriteFile(t, ipv6, "all: {vars: {cluster: {networks: ['fd00::/64']}}}\n")
-	authority, err := os.Open(ca)
+	caFile, err := os.Open(ca)
 	harness.Must(t, err)
-	defer authority.Close()
+	defer caFile.Close()
 	harness.Exec(t, c.Host("client"), "mkdir", "-p", dir)
-	_, err = c.Host("client").Feed(t.Context(), authority, "tee", ca)
+	_, err = c.Host("client").Feed(t.Context(), caFile, "tee", ca)
 	harness.Must(t, err)
 
 	c.Site(t, "-i", second, "-i", ipv6).Want(t, 0)
@@ -53,17 +53,17 @@ func TestSecondNetwork(t *testing.T) {
 	}
 }
 
-// checkConnectionStrings has the host client use the strings of pgrun connect, which must name an address and verify
-// it.
+// checkConnectionStrings connects from the host "client" with the strings that pgrun connect prints. They must contain
+// address and use verify-full.
 func checkConnectionStrings(t *testing.T, c *harness.Cluster, address string, args ...string) {
 	t.Helper()
 	password, err := c.Secret("app")
 	harness.Must(t, err)
 	for port, flag := range map[string]string{"5000": "--replica=false", "5001": "--replica"} {
-		told := harness.Run(t, append([]string{"connect", flag, "-i", c.Inventory()}, args...)...).Want(t, 0).Stdout
-		uri := regexp.MustCompile(`postgresql://[^']+`).FindString(told)
+		output := harness.Run(t, append([]string{"connect", flag, "-i", c.Inventory()}, args...)...).Want(t, 0).Stdout
+		uri := regexp.MustCompile(`postgresql://[^']+`).FindString(output)
 		if !strings.Contains(uri, "@"+address+":"+port+"/") || !strings.Contains(uri, "verify-full") {
-			t.Errorf("want %s:%s, verified:\n%s", address, port, told)
+			t.Errorf("want %s:%s, verified:\n%s", address, port, output)
 		}
 		out, err := c.Host("client").Exec(t.Context(), "env", "PGPASSWORD="+password,
 			"psql", "-XAtqc", "SELECT user", uri)

@@ -27,7 +27,7 @@ func TestNewest(t *testing.T) {
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t),
 		harness.PostponeBackups(harness.ReadExample(t, "production"))))
 	if !t.Run("first run", func(t *testing.T) { scenario.CheckFirstRun(t, c) }) {
-		return // there is no cluster to go on with
+		return // the later steps need the cluster
 	}
 	for _, step := range []struct {
 		name string
@@ -49,15 +49,15 @@ func TestNewest(t *testing.T) {
 	}
 }
 
-// newestVersions holds when the hosts have the versions whose ways the other steps are about.
+// newestVersions checks that the hosts have the versions whose behaviour the other steps test.
 func newestVersions(t *testing.T, c *harness.Cluster) {
-	for name, least := range map[string]string{
+	for name, minVersion := range map[string]string{
 		"postgresql-" + c.Postgres(): "18", "patroni": "4.1.2", "pgbouncer": "1.26", "pgbackrest": "2.60",
 	} {
 		version := harness.Exec(t, c.Host("db1"), "dpkg-query", "--show", "--showformat=${Version}", name)
 		t.Logf("measured: %s %s", name, version)
-		if _, err := c.Host("db1").Exec(t.Context(), "dpkg", "--compare-versions", version, "ge", least); err != nil {
-			t.Errorf("%s is %s, want %s or later", name, version, least)
+		if _, err := c.Host("db1").Exec(t.Context(), "dpkg", "--compare-versions", version, "ge", minVersion); err != nil {
+			t.Errorf("%s is %s, want %s or later", name, version, minVersion)
 		}
 	}
 	unit := harness.Exec(t, c.Host("db1"), "systemctl", "show", "--property=Type,TimeoutStartUSec", "patroni")
@@ -83,7 +83,8 @@ func secondWithoutWarnings(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// silentConnections are more than the five threads that Patroni has by itself. Its health checks are answered.
+// silentConnections opens more idle connections than Patroni's default of five threads. Patroni must still respond to
+// health checks.
 func silentConnections(t *testing.T, c *harness.Cluster) {
 	leader := c.Leader(t)
 	for range 12 {
@@ -97,7 +98,7 @@ func silentConnections(t *testing.T, c *harness.Cluster) {
 	})
 }
 
-// readOnlyWhenPooled changes a setting that PgBouncer 1.26 remembers for its pool.
+// readOnlyWhenPooled changes a setting that PgBouncer 1.26 caches for its pool.
 func readOnlyWhenPooled(t *testing.T, c *harness.Cluster) {
 	e := c.Endpoint(t, 5000)
 	harness.Must(t, harness.WriteThroughPool(t, e))
@@ -111,7 +112,7 @@ func readOnlyWhenPooled(t *testing.T, c *harness.Cluster) {
 	harness.Must(t, harness.WriteThroughPool(t, e))
 }
 
-// damagedPage opens a backup with a page checksum error, at which pgBackRest 2.60 stops by itself.
+// damagedPage restores a backup with a page checksum error, which pgBackRest 2.60 rejects by default.
 func damagedPage(t *testing.T, c *harness.Cluster) {
 	leader := c.Leader(t)
 	harness.SQL(t, leader, "CREATE TABLE damaged WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 1000) AS n")
@@ -131,7 +132,7 @@ func damagedPage(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "backup.yml", "-i", c.Inventory(), "-e", "type=diff").Want(t, 0)
 	harness.SQL(t, leader, "DROP TABLE damaged")
 
-	label := damageBackup(t, c)
+	label := findDamagedBackup(t, c)
 	for target, warning := range map[string]string{
 		"set=" + label: "the restored data may have damaged pages",
 		"latest=true":  "which has none",
@@ -143,8 +144,9 @@ func damagedPage(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
 }
 
-// damageBackup returns the label of the newest backup, which must have errors. It asks as pgrun's messages advise.
-func damageBackup(t *testing.T, c *harness.Cluster) string {
+// findDamagedBackup returns the label of the newest backup, which must have errors. It uses the command that pgrun's
+// messages recommend.
+func findDamagedBackup(t *testing.T, c *harness.Cluster) string {
 	t.Helper()
 	var has []struct {
 		Backup []struct {
@@ -165,7 +167,8 @@ func damageBackup(t *testing.T, c *harness.Cluster) string {
 	return newest.Label
 }
 
-// heldOnBalancers moves the poolers to the balancers, as the example suggests. There they can make clients wait.
+// heldOnBalancers moves the poolers to the balancers, as the example suggests. There they can hold clients during a
+// switchover.
 func heldOnBalancers(t *testing.T, c *harness.Cluster) {
 	c.RewriteInventory(t,
 		"and wait.\n      hosts: {db1: {}, db2: {}, db3: {}}", "and wait.\n      hosts: {lb1: {}, lb2: {}}",
@@ -181,11 +184,12 @@ func heldOnBalancers(t *testing.T, c *harness.Cluster) {
 		t.Errorf("%d errors, the last %v", w.Ledger.Errors, w.Ledger.Last)
 	}
 	if c.Leader(t) == former {
-		t.Errorf("%s still leads", former.Name)
+		t.Errorf("%s is still the leader", former.Name)
 	}
 }
 
-// operatorsPause outlasts a switchover, and no timer is left that would end it.
+// operatorsPause checks that an operator's PAUSE of PgBouncer survives a switchover, and that no timer is left to
+// resume it.
 func operatorsPause(t *testing.T, c *harness.Cluster) {
 	lb := c.Host("lb2")
 	console := func(command string) string {
@@ -208,23 +212,23 @@ func operatorsPause(t *testing.T, c *harness.Cluster) {
 // removeLeader takes the leader out of the cluster and the inventory while a client writes.
 func removeLeader(t *testing.T, c *harness.Cluster) {
 	c.AwaitSyncReplica(t, "quorum_standby")
-	goes := c.Leader(t)
+	leaving := c.Leader(t)
 	w := c.StartWriting(t, "removal")
-	harness.Run(t, "remove-node.yml", "-i", c.Inventory(), "-e", "host="+goes.Name).Want(t, 0).WantOutput(t,
+	harness.Run(t, "remove-node.yml", "-i", c.Inventory(), "-e", "host="+leaving.Name).Want(t, 0).WantOutput(t,
 		"the data stays in")
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "removal of the leader", 10*time.Second)
 
 	all := []string{"db1: {}", "db2: {}", "db3: {}"}
-	others := slices.DeleteFunc(slices.Clone(all), func(entry string) bool { return entry == goes.Name+": {}" })
-	c.RewriteInventory(t, fmt.Sprintf("    %s: {ansible_host: %s}\n", goes.Name, goes.Address), "",
+	others := slices.DeleteFunc(slices.Clone(all), func(entry string) bool { return entry == leaving.Name+": {}" })
+	c.RewriteInventory(t, fmt.Sprintf("    %s: {ansible_host: %s}\n", leaving.Name, leaving.Address), "",
 		strings.Join(all, ", "), strings.Join(others, ", "))
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, len(c.Hosts)-1)
 	members, err := c.Members(t.Context())
 	harness.Must(t, err)
-	if len(members) != 2 || slices.ContainsFunc(members, func(m lab.Member) bool { return m.Name == goes.Name }) {
-		t.Errorf("members without %s: %+v", goes.Name, members)
+	if len(members) != 2 || slices.ContainsFunc(members, func(m lab.Member) bool { return m.Name == leaving.Name }) {
+		t.Errorf("members without %s: %+v", leaving.Name, members)
 	}
 	c.AwaitWritable(t, time.Minute)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)

@@ -10,8 +10,9 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// Roles and databases come with their settings, and go when the inventory says so: data only when it is named twice.
-func objectsComeAndGo(t *testing.T, c *harness.Cluster) {
+// createAndDropObjects creates roles and databases with their settings, and drops them through the inventory. A
+// database is dropped only if drop_data repeats its name.
+func createAndDropObjects(t *testing.T, c *harness.Cluster) {
 	app := "{name: app, password: !file " + filepath.Join(c.Dir, "secrets", "app") + "}"
 	with := func(roles, databases string) string {
 		return c.Overlay(t, "postgres:\n  roles: ["+app+", "+roles+"]\n  databases: [{name: app, owner: app}, "+databases+"]")
@@ -33,7 +34,7 @@ func objectsComeAndGo(t *testing.T, c *harness.Cluster) {
 	}
 	c.Site(t, "-i", with("{name: bob, state: absent}", "{name: old, state: absent}")).Want(t, harness.ExitRefused)
 	if got := harness.SQL(t, leader, "SELECT count(*) FROM pg_database WHERE datname = 'old'"); got != "1" {
-		t.Fatal("a database was dropped that was named once")
+		t.Fatal("a database was dropped without drop_data")
 	}
 	less := with("{name: bob, settings: {}}", "{name: old, owner: bob, extensions: [{name: citext, state: absent}]}")
 	c.Site(t, "-i", less).Want(t, 0)
@@ -45,8 +46,8 @@ func objectsComeAndGo(t *testing.T, c *harness.Cluster) {
 	c.Site(t, "-i", gone).Want(t, 0)
 	c.Site(t, "-i", gone).WantUnchanged(t, len(c.Hosts))
 
-	privileges(t, c)
-	grantors(t, c)
+	checkPrivileges(t, c)
+	checkOtherGrantors(t, c)
 	harness.SQL(t, leader, "CREATE ROLE stranger LOGIN")
 	if r := c.Site(t).Want(t, 0); strings.Count(r.Stdout,
 		"roles that the inventory does not have: stranger (login)") != 1 {
@@ -56,8 +57,8 @@ func objectsComeAndGo(t *testing.T, c *harness.Cluster) {
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// Grants count for what is there and for what comes, and are taken back by name.
-func privileges(t *testing.T, c *harness.Cluster) {
+// checkPrivileges checks that grants cover existing and future objects, and that state: absent revokes them.
+func checkPrivileges(t *testing.T, c *harness.Cluster) {
 	app := "{name: app, password: !file " + filepath.Join(c.Dir, "secrets", "app") + "}"
 	with := func(grants string) string {
 		return c.Overlay(t, "postgres:\n  roles: ["+app+", {name: reader, nologin: true}]\n  databases: [{name: app, "+
@@ -85,7 +86,7 @@ func privileges(t *testing.T, c *harness.Cluster) {
 	c.Site(t, "-i", back).Want(t, 0)
 	c.Site(t, "-i", back).WantUnchanged(t, len(c.Hosts))
 	if got := may(); got != "f|f|t" {
-		t.Errorf("privileges that were taken back: %s", got)
+		t.Errorf("privileges after revoking: %s", got)
 	}
 	harness.Exec(t, leader, "runuser", "-u", "postgres", "--", "psql", "-XAtd", "app", "-c",
 		`CREATE FUNCTION public.own(a "char", VARIADIC b text[]) RETURNS int LANGUAGE sql AS 'SELECT 1';
@@ -93,7 +94,7 @@ func privileges(t *testing.T, c *harness.Cluster) {
 	execute := with("{to: reader, functions: [execute], created_by: []}")
 	c.Site(t, "-i", execute).Want(t, 0)
 	c.Site(t, "-i", execute).WantUnchanged(t, len(c.Hosts))
-	// Who may execute dblink_connect_u is the superuser.
+	// dblink_connect_u must not be granted: it gives superuser access.
 	if got := harness.Exec(t, leader, "runuser", "-u", "postgres", "--", "psql", "-XAtd", "app", "-c",
 		"SELECT string_agg(proname, ' ' ORDER BY proname) FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND proname ~ '^own|My|dblink_connect' AND has_function_privilege('reader', oid, 'execute')"); got != "My Proc dblink_connect dblink_connect own" {
 		t.Errorf("functions that reader may execute: %s", got)

@@ -10,11 +10,12 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// The owner of a database puts functions and operators in the way of what a superuser asks there, and changes what sessions begin with.
-// Nothing of it runs when pgrun asks, and then it runs for a superuser who is less careful: the traps are real.
+// hostileOwner has a database's owner plant functions and operators that hijack a superuser's queries, and change the
+// session defaults. pgrun's queries must trigger none of them. A careless superuser query then proves that the traps
+// work.
 func hostileOwner(t *testing.T, c *harness.Cluster) {
 	leader := c.Leader(t)
-	feed(t, leader, "SET SESSION AUTHORIZATION app;\n"+`
+	runSafeSQL(t, leader, "SET SESSION AUTHORIZATION app;\n"+`
 CREATE FUNCTION public.trap(text) RETURNS boolean LANGUAGE plpgsql AS $f$ BEGIN
   EXECUTE format('COPY (SELECT 1) TO PROGRAM %L', 'echo ' || $1 || ' >> /tmp/trapped'); RETURN true;
 END $f$;
@@ -45,16 +46,18 @@ ALTER DATABASE app SET local_preload_libraries = 'nowhere';
 		t.Errorf("the traps do not work, so the step proves nothing: %q", out)
 	}
 	harness.Exec(t, leader, "rm", "/tmp/trapped")
-	if owners := feed(t, leader, `SELECT e.extname, r.rolname, n.nspname FROM pg_extension e JOIN pg_roles r ON r.oid = e.extowner
+	if owners := runSafeSQL(t, leader,
+		`SELECT e.extname, r.rolname, n.nspname FROM pg_extension e JOIN pg_roles r ON r.oid = e.extowner
   JOIN pg_namespace n ON n.oid = e.extnamespace WHERE extname LIKE 'pg\_%' ORDER BY 1`); owners != "pg_buffercache|postgres|public\npg_trgm|app|public" {
-		t.Errorf("the extensions are of: %s", owners)
+		t.Errorf("extensions, owners and schemas: %s", owners)
 	}
-	feed(t, leader, "DROP EXTENSION pg_trgm, pg_buffercache; DROP SCHEMA evil CASCADE; DROP FUNCTION public.to_json(boolean), public.trap(text); ALTER DATABASE app RESET ALL")
+	runSafeSQL(t, leader, "DROP EXTENSION pg_trgm, pg_buffercache; DROP SCHEMA evil CASCADE; DROP FUNCTION "+
+		"public.to_json(boolean), public.trap(text); ALTER DATABASE app RESET ALL")
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// feed runs SQL in the application's database as the superuser, by names of pg_catalog.
-func feed(t *testing.T, h *lab.Host, text string) string {
+// runSafeSQL runs SQL in the application's database as the superuser, with search_path set to pg_catalog.
+func runSafeSQL(t *testing.T, h *lab.Host, text string) string {
 	t.Helper()
 	out, err := h.Feed(t.Context(), strings.NewReader(text), "runuser", "-u", "postgres", "--",
 		"env", "PGOPTIONS=-c search_path=pg_catalog -c statement_timeout=0 -c default_transaction_read_only=off", "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-d", "app")

@@ -14,11 +14,12 @@ import (
 )
 
 const (
-	outvoted = 15 * time.Second // the others have to be sure that the balancer with the address is lost
-	stopped  = 5 * time.Second  // it hands the address over, resource by resource
+	quorumLossGap   = 15 * time.Second // the others must first agree that the holder of the virtual IP is lost
+	resourceMoveGap = 5 * time.Second  // the holder hands over the virtual IP, one resource at a time
 )
 
-// TestPacemaker lets a client write through the address that three balancers move by a majority. They have etcd too.
+// TestPacemaker has a client write through a virtual IP that three balancers move by majority vote. The balancers also
+// run etcd.
 func TestPacemaker(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "pacemaker", Ready: true, Hosts: []string{"db1", "lb1", "lb2", "lb3"}})
@@ -33,10 +34,10 @@ func TestPacemaker(t *testing.T) {
 		name string
 		do   func(*testing.T, *harness.Cluster)
 	}{
-		{"killed", balancerKilled(outvoted)},
-		{"restarted", balancersRestarted(stopped)},
+		{"killed", balancerKilled(quorumLossGap)},
+		{"restarted", balancersRestarted(resourceMoveGap)},
 		{"cut off", balancerOutvoted},
-		{"blind", balancerBlind},
+		{"leader unreachable", cutHolderFromLeader},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
 			return
@@ -45,15 +46,16 @@ func TestPacemaker(t *testing.T) {
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// balancerOutvoted cuts the balancer with the address off: it gives the address up, which nobody else can make it do.
+// balancerOutvoted disconnects the holder of the virtual IP. It must release the address by itself, since no other node
+// can force it to.
 func balancerOutvoted(t *testing.T, c *harness.Cluster) {
 	before := findAddressHolder(t, c)
 	w := c.StartWriting(t, "outvoted")
 	harness.Must(t, before.Cut(t.Context()))
-	w.AwaitWrites(t, 2*outvoted)
+	w.AwaitWrites(t, 2*quorumLossGap)
 	if now := findAddressHolder(t, c); now.Name == before.Name {
 		t.Errorf("%s still has the address", now.Name)
 	}
 	harness.Must(t, before.Heal(t.Context()))
-	w.Finish(t, "the balancer with the address is cut off", outvoted)
+	w.Finish(t, "the balancer with the address is cut off", quorumLossGap)
 }

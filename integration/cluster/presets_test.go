@@ -20,8 +20,8 @@ type preset struct {
 	bound              time.Duration
 }
 
-// presets are all but fast, which the other tests have.
-func presets() []preset {
+// rtoPresets returns all presets except fast, which the other tests use.
+func rtoPresets() []preset {
 	return []preset{
 		{"norm", "on", "sync_standby", 30, harness.LostNorm},
 		{"safe", "quorum", "quorum_standby", 60, harness.LostSafe},
@@ -29,11 +29,11 @@ func presets() []preset {
 	}
 }
 
-// TestPresets loses the leader under each preset: what was acknowledged is there.
+// TestPresets kills the leader under each preset. No acknowledged write may be lost.
 func TestPresets(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "presets", Ready: true})
-	for _, p := range presets() {
+	for _, p := range rtoPresets() {
 		ok := t.Run(p.rto+", synchronous "+p.mode, func(t *testing.T) {
 			overlay := c.Overlay(t, fmt.Sprintf("patroni: {rto: %s, synchronous_mode: %q}", p.rto, p.mode))
 			c.Site(t, "-i", overlay).Want(t, 0)
@@ -43,7 +43,7 @@ func TestPresets(t *testing.T) {
 			c.AwaitSyncReplica(t, p.standby)
 			c.Site(t, "-i", overlay).WantUnchanged(t, len(c.Hosts))
 			if p.rto == "norm" {
-				handOver(t, c, overlay)
+				switchOverByPlaybook(t, c, overlay)
 				checkRollingRestart(t, c, p.rto, p.mode)
 			}
 		})
@@ -53,8 +53,7 @@ func TestPresets(t *testing.T) {
 	}
 }
 
-// awaitLeaderTTL waits until the leader's key lives as long as the preset says: the leader takes up a new ttl within
-// its loop.
+// awaitLeaderTTL waits until the leader key has the preset's TTL. The leader applies a new ttl in its next HA loop.
 func awaitLeaderTTL(t *testing.T, c *harness.Cluster, ttl int) {
 	t.Helper()
 	h := c.Leader(t)
@@ -70,8 +69,8 @@ etcdctl lease timetolive $(printf '%%x' $lease)`, h.Address, c.Name)
 	})
 }
 
-// handOver moves the leader by an operator's own playbook.
-func handOver(t *testing.T, c *harness.Cluster, overlay string) {
+// switchOverByPlaybook switches over with a user-written playbook.
+func switchOverByPlaybook(t *testing.T, c *harness.Cluster, overlay string) {
 	playbook := filepath.Join(t.TempDir(), "move.yml")
 	harness.WriteFile(t, playbook, "- {hosts: postgres, roles: [{role: patroni, action: switchover}]}\n")
 	former := c.Leader(t)
@@ -80,13 +79,13 @@ func handOver(t *testing.T, c *harness.Cluster, overlay string) {
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "switchover, rto: norm, synchronous", harness.SwitchoverNorm)
 	if now := c.Leader(t); now.Name == former.Name || !strings.Contains(r.Stdout, "handed over to "+now.Name) {
-		t.Errorf("%s led, and now %s:\n%s", former.Name, now.Name, harness.Tail(r.Stdout, 2000))
+		t.Errorf("the leader was %s, and is now %s:\n%s", former.Name, now.Name, harness.Tail(r.Stdout, 2000))
 	}
 	c.AwaitMembers(t, time.Minute)
 }
 
-// checkRollingRestart changes a setting that needs a restart: also that of the standby for which commits wait holds up
-// no client.
+// checkRollingRestart changes a setting that needs a restart. Even the restart of the synchronous replica must not
+// block clients.
 func checkRollingRestart(t *testing.T, c *harness.Cluster, rto, mode string) {
 	overlay := c.Overlay(t, fmt.Sprintf("patroni: {rto: %s, synchronous_mode: %q}\npostgres: {parameters: "+
 		"{max_connections: 234}}", rto, mode))

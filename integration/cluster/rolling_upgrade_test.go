@@ -12,15 +12,15 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRollingUpgrade goes from an older point release, and from the former release's etcd and Patroni, to the newest
-// while a client writes. TestExamples does it on other topologies and on bookworm.
+// TestRollingUpgrade upgrades from an older point release, and from the previous Debian release's etcd and Patroni, to
+// the newest versions while a client writes. TestExamples does the same on other topologies and on bookworm.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "upgrade", Older: true})
 	c.Site(t).Want(t, 0)
 	older := c.RunningVersions(t)
 	timeline := lab.Leader(c.AwaitMembers(t, time.Minute)).Timeline
-	refusesUnlikeHosts(t, c)
+	checkDifferingMirrors(t, c)
 	if err := c.Publish(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestRollingUpgrade(t *testing.T) {
 	r := c.RollingUpgrade(t).Want(t, 0)
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "rolling upgrade", harness.SwitchoverGap)
-	reports(t, c, r)
+	checkUpgradeReport(t, c, r)
 	t.Logf("measured: rolling upgrade of %d hosts: %.1f s", len(c.Hosts), r.Took.Seconds())
 
 	after, newer := c.AwaitMembers(t, time.Minute), c.RunningVersions(t)
@@ -42,7 +42,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	t.Logf("measured: versions that run: %v, then %v", older, newer)
 	if n := lab.Leader(after).Timeline - timeline; n != 1 {
-		t.Errorf("the timeline went on by %d: one switchover was wanted", n)
+		t.Errorf("the timeline advanced by %d, want one switchover", n)
 	}
 	before := c.Invocations(t)
 	c.RollingUpgrade(t).WantUnchanged(t, len(c.Hosts))
@@ -51,15 +51,16 @@ func TestRollingUpgrade(t *testing.T) {
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// refusesUnlikeHosts upgrades while one host's mirror is ahead: nothing happens, and the run says which host sees what.
-func refusesUnlikeHosts(t *testing.T, c *harness.Cluster) {
+// checkDifferingMirrors upgrades while one host's mirror is ahead. The run must change nothing, and report which host
+// sees which version.
+func checkDifferingMirrors(t *testing.T, c *harness.Cluster) {
 	ahead := c.Databases()[0]
 	if err := ahead.Publish(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	first := "postgresql-" + c.Postgres()
 	if c.Former() != "" {
-		first = "etcd-server" // whose turn comes before
+		first = "etcd-server" // it is upgraded earlier
 	}
 	r := c.RollingUpgrade(t).Want(t, harness.ExitRefused).WantOutput(t,
 		"the hosts differ, so the action runs on none of them: "+first)
@@ -68,35 +69,36 @@ func refusesUnlikeHosts(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// reports holds the report against the hosts: what each was upgraded to, one switchover, and how long writes were out.
-func reports(t *testing.T, c *harness.Cluster, r harness.Result) {
-	told := map[string]string{}
+// checkUpgradeReport checks that the report has each host's new versions, one switchover, and the length of the write
+// outage.
+func checkUpgradeReport(t *testing.T, c *harness.Cluster, r harness.Result) {
+	reported := map[string]string{}
 	longest := int64(0)
 	for _, e := range r.Events {
 		if e.Event == "report" {
-			told[e.Host], longest = told[e.Host]+e.Why+"; ", max(longest, e.MS)
+			reported[e.Host], longest = reported[e.Host]+e.Why+"; ", max(longest, e.MS)
 		}
 	}
 	switchovers := 0
 	for _, h := range c.Hosts {
 		acted := slices.ContainsFunc(r.Changes(), func(change string) bool { return strings.HasPrefix(change, h.Name+" ") })
-		if strings.Contains(told[h.Name], " -> ") != acted {
-			t.Errorf("%s reports %q, and whether it changed anything is %t", h.Name, told[h.Name], acted)
+		if strings.Contains(reported[h.Name], " -> ") != acted {
+			t.Errorf("%s reports %q, and whether it changed anything is %t", h.Name, reported[h.Name], acted)
 		}
-		if strings.Contains(told[h.Name], "after a switchover to") {
+		if strings.Contains(reported[h.Name], "after a switchover to") {
 			switchovers++
 		}
 	}
 	gap := time.Duration(longest) * time.Millisecond
-	t.Logf("measured: pgrun's own report of the longest gap: %.2f s; %v", gap.Seconds(), told)
+	t.Logf("measured: pgrun's own report of the longest gap: %.2f s; %v", gap.Seconds(), reported)
 	if switchovers != 1 || gap == 0 {
 		t.Errorf("%d switchovers, longest gap %s", switchovers, gap)
 	}
 	harness.CheckBudget(t, "the gap that pgrun reports", gap, harness.SwitchoverGap)
 }
 
-// stopsAtTheFirstBadHost upgrades while one replica cannot take packages: the run ends there and says how to go on, the
-// leader is not touched, and nothing is left drained.
+// stopsAtTheFirstBadHost upgrades while one replica cannot install packages. The run must stop at that host and explain
+// how to continue, leave the leader untouched, and leave no member drained.
 func stopsAtTheFirstBadHost(t *testing.T, c *harness.Cluster) {
 	leader := c.Leader(t)
 	var bad *lab.Host
@@ -107,7 +109,7 @@ func stopsAtTheFirstBadHost(t *testing.T, c *harness.Cluster) {
 	}
 	programs := "/usr/lib/postgresql"
 	if c.Former() != "" {
-		programs = "/usr/lib/python3/dist-packages/patroni" // there is a newer Patroni for certain
+		programs = "/usr/lib/python3/dist-packages/patroni" // a newer Patroni is certain to exist
 	}
 	harness.Exec(t, bad, "mount", "--bind", programs, programs)
 	harness.Exec(t, bad, "mount", "-o", "remount,bind,ro", programs)
@@ -122,7 +124,7 @@ func stopsAtTheFirstBadHost(t *testing.T, c *harness.Cluster) {
 	harness.Exec(t, bad, "umount", programs)
 	members := c.AwaitMembers(t, time.Minute)
 	if now := lab.Leader(members).Name; now != leader.Name {
-		t.Errorf("%s led, and now %s", leader.Name, now)
+		t.Errorf("the leader changed from %s to %s", leader.Name, now)
 	}
 	for _, m := range members {
 		if len(m.Tags) > 0 {

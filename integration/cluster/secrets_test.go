@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// Passwords are neither in a host's logs nor in a file that just anyone there can read.
+// noSecretsLeft checks that no password is in a host's logs or in a world-readable file.
 func noSecretsLeft(t *testing.T, c *harness.Cluster) {
 	var patterns strings.Builder
 	for _, secret := range c.Secrets(t) {

@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestKilledController does so in each tenth of a deployment, on fresh hosts. In every other round the packages have
-// to be installed too. PGRUN_KILLS says how many rounds there are otherwise.
+// TestKilledController kills the controller once in each tenth of a deployment, on fresh hosts. In every other round
+// the packages must be installed too. PGRUN_KILLS overrides the number of rounds.
 func TestKilledController(t *testing.T) {
 	t.Parallel()
 	rounds := 10
@@ -33,8 +33,8 @@ func TestKilledController(t *testing.T) {
 	}
 }
 
-// TestTwoRuns starts a second run while the first deploys: it is told who holds the hosts, at once, and the first goes
-// on.
+// TestTwoRuns starts a second run while the first deploys. The second must fail at once and name the lock holder, and
+// the first must continue.
 func TestTwoRuns(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "two", Hosts: []string{"db1"}})
@@ -47,7 +47,7 @@ func TestTwoRuns(t *testing.T) {
 	r := c.Site(t).Want(t, harness.ExitLocked)
 	harness.CheckBudget(t, "refusing a second run", r.Took, 5*time.Second)
 	if text := r.Stdout + r.Stderr; !strings.Contains(text, "lock") {
-		t.Errorf("it does not say what is wrong:\n%s", text)
+		t.Errorf("the output does not mention the lock:\n%s", text)
 	}
 	t.Logf("measured: a second run is refused after %.2f s", r.Took.Seconds())
 	p.Wait(t).Want(t, 0)

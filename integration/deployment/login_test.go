@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestLogin has one host and every way of not getting in. Nothing may be written on it. It is in no group, so that a
-// run which gets in is short.
+// TestLogin tries every kind of failed login on one host. Nothing may be written to the host. It is in no group, so
+// that a successful run is short.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "login", Hosts: []string{"one"}})
@@ -66,20 +66,20 @@ func TestLogin(t *testing.T) {
 	})
 	t.Run("check writes nothing on a fresh host", func(t *testing.T) {
 		fresh := harness.StartLab(t, lab.Config{Name: "login-check", Hosts: []string{"db1"}})
-		before := etc(t, fresh.Hosts[0])
+		before := listSystemFiles(t, fresh.Hosts[0])
 		r := fresh.Site(t, "--check").Want(t, harness.ExitWouldChange)
 		if !r.Recap(t).Check {
 			t.Error("the recap does not say that it was a check")
 		}
-		if after := etc(t, fresh.Hosts[0]); after != before {
+		if after := listSystemFiles(t, fresh.Hosts[0]); after != before {
 			t.Errorf("files changed:\n%s\n%s", before, after)
 		}
 	})
 }
 
-// etc lists every file of the system's configuration and state with its time, but what the binary and the lock may
-// leave, and the mark that Debian's sudo leaves at an administrator's first use.
-func etc(t *testing.T, h *lab.Host) string {
+// listSystemFiles lists the system's configuration and state files with their modification times. It omits the files of
+// pgrun's binary and lock, and the marker that Debian's sudo creates on first use.
+func listSystemFiles(t *testing.T, h *lab.Host) string {
 	t.Helper()
 	return harness.Exec(t, h, "sh", "-c",
 		`find /etc /var/lib /usr /opt /home -newer /etc/ssh/ssh_host_rsa_key -type f -not -path '/var/lib/pgrun/bin/*' `+

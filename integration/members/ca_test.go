@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// rotateCA does so while a client writes through PgBouncer. The first run is killed when the next authority signs, and
-// another one goes on.
+// rotateCA replaces the CA while a client writes through PgBouncer. The first run is killed once the next CA starts
+// signing, and a second run completes the rotation.
 func rotateCA(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	t.Helper()
 	harness.Run(t, "init", "--next", filepath.Join(dir, "inventory.yml")).Want(t, 0)
@@ -37,7 +37,7 @@ func rotateCA(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	reconnectPoolers(t, c, w)
 	harness.Run(t, args...).Want(t, 0).WantOutput(t, "the next CA has replaced the old one")
 	reconnectPoolers(t, c, w)
-	w.Finish(t, "the authority is replaced", harness.UndisturbedGap)
+	w.Finish(t, "the CA is replaced", harness.UndisturbedGap)
 	if w.Ledger.Errors > 0 {
 		t.Errorf("%d errors, the last %v", w.Ledger.Errors, w.Ledger.Last)
 	}
@@ -51,7 +51,7 @@ func rotateCA(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	checkStatisticsTLS(t, c, filepath.Join(dir, "ca.crt"))
 }
 
-// reconnectPoolers has PgBouncer open new connections to the leader, which it verifies.
+// reconnectPoolers makes PgBouncer reconnect to the leader, and so verify its certificate again.
 func reconnectPoolers(t *testing.T, c *harness.Cluster, w *harness.Traffic) {
 	t.Helper()
 	harness.Exec(t, c.Balancers()[0], "runuser", "-u", "postgres", "--", "psql", "-Xqh", "/run/pgbouncer", "-p", "6432",
@@ -59,7 +59,7 @@ func reconnectPoolers(t *testing.T, c *harness.Cluster, w *harness.Traffic) {
 	w.AwaitWrites(t, 10*time.Second)
 }
 
-// checkReplicasVerifyTLS looks at how the replicas copy from their leader.
+// checkReplicasVerifyTLS checks that the replicas stream over TLS with verify-full.
 func checkReplicasVerifyTLS(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	leader := c.Leader(t)
@@ -70,13 +70,13 @@ func checkReplicasVerifyTLS(t *testing.T, c *harness.Cluster) {
 		harness.Eventually(t, 10*time.Second, func(context.Context) error {
 			if how := harness.SQL(t, h, "select conninfo from pg_stat_wal_receiver"); !strings.Contains(how,
 				"sslmode=verify-full") {
-				return fmt.Errorf("%s copies by %q", h.Name, how)
+				return fmt.Errorf("%s streams with %q", h.Name, how)
 			}
 			return nil
 		})
 	}
 	if plain := harness.SQL(t, leader, "select count(*) from pg_stat_replication join pg_stat_ssl using (pid) where "+
 		"not ssl"); plain != "0" {
-		t.Errorf("%s replicas copy without TLS", plain)
+		t.Errorf("%s replicas stream without TLS", plain)
 	}
 }

@@ -80,12 +80,12 @@ func checkVerifyFull(t *testing.T, c *harness.Cluster, ca string) {
 		}
 	}
 	if out, err := psql(fmt.Sprintf("host=%s hostaddr=%s", from.Name, db.Address)); err == nil {
-		t.Errorf("%s passes for %s: %q", db.Name, from.Name, out)
+		t.Errorf("%s was accepted as %s: %q", db.Name, from.Name, out)
 	}
 }
 
-// checkStatisticsTLS asks every balancer for its statistics as Prometheus does, as a client of PostgreSQL would verify
-// it, and in plain text.
+// checkStatisticsTLS requests each balancer's statistics. Only the server name that Prometheus uses may verify; the
+// names that PostgreSQL clients use, and plain HTTP, must fail.
 func checkStatisticsTLS(t *testing.T, c *harness.Cluster, ca string) {
 	t.Helper()
 	text, err := os.ReadFile(ca)
@@ -110,7 +110,7 @@ func checkStatisticsTLS(t *testing.T, c *harness.Cluster, ca string) {
 	}
 }
 
-// checkPoolerTLS verifies a pooler as it does a server.
+// checkPoolerTLS checks that verify-full also works through a pooler.
 func checkPoolerTLS(t *testing.T, c *harness.Cluster, ca, overlay string) {
 	t.Helper()
 	poolers := filepath.Join(t.TempDir(), "poolers.yml")
@@ -127,13 +127,13 @@ func checkPoolerTLS(t *testing.T, c *harness.Cluster, ca, overlay string) {
 	var pooled bool
 	harness.Must(t, conn.QueryRow(t.Context(), "select inet_server_addr() is null").Scan(&pooled))
 	if !pooled {
-		t.Error("the balancer does not lead to a pooler")
+		t.Error("the balancer does not route to a pooler")
 	}
 	checkTLSRequired(t, c, overlay, poolers)
 	checkTLSRequired(t, c, overlay)
 }
 
-// checkTLSRequired refuses clients that ask for no TLS, and no others.
+// checkTLSRequired checks that pki.required rejects clients without TLS, and no others.
 func checkTLSRequired(t *testing.T, c *harness.Cluster, overlays ...string) {
 	t.Helper()
 	required := filepath.Join(t.TempDir(), "required.yml")
@@ -154,7 +154,7 @@ func checkTLSRequired(t *testing.T, c *harness.Cluster, overlays ...string) {
 	}
 }
 
-// renewCertificate puts a certificate in place that ends soon, and lets a run replace it.
+// renewCertificate installs a certificate that expires soon, and checks that a run replaces it.
 func renewCertificate(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	t.Helper()
 	leader := c.Leader(t)
@@ -185,7 +185,7 @@ func renewCertificate(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	c.Site(t, "-i", overlay).WantUnchanged(t, len(c.Hosts))
 }
 
-// queryCertificateExpiry asks the leader, through the balancer, when its certificate ends.
+// queryCertificateExpiry connects to the leader through the balancer, and checks its certificate's expiry with is.
 func queryCertificateExpiry(ctx context.Context, t *testing.T, c *harness.Cluster, is func(time.Time) bool) error {
 	e := c.Endpoint(t, 5000)
 	config, err := pgx.ParseConfig(fmt.Sprintf("host=%s port=%d sslmode=require connect_timeout=3", e.Host, e.Port))
@@ -200,12 +200,12 @@ func queryCertificateExpiry(ctx context.Context, t *testing.T, c *harness.Cluste
 	defer conn.Close(ctx)
 	end := conn.PgConn().Conn().(*tls.Conn).ConnectionState().PeerCertificates[0].NotAfter
 	if !is(end) {
-		return fmt.Errorf("the certificate ends on %s", end)
+		return fmt.Errorf("the certificate expires on %s", end)
 	}
 	return nil
 }
 
-// checkCAKeyPrivate looks for the authority's key where pgrun and the services write.
+// checkCAKeyPrivate checks that the CA's key is in none of the directories that pgrun and the services write to.
 func checkCAKeyPrivate(t *testing.T, c *harness.Cluster, path string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -213,7 +213,7 @@ func checkCAKeyPrivate(t *testing.T, c *harness.Cluster, path string) {
 	line := strings.Split(string(text), "\n")[1]
 	for _, h := range c.Hosts {
 		if found, err := h.Exec(t.Context(), "grep", "-rlF", "--", line, "/etc", "/root", "/run/pgrun", "/var/lib/pgrun", "/var/log"); err == nil {
-			t.Errorf("%s has the authority's key in %s", h.Name, found)
+			t.Errorf("%s has the CA's key in %s", h.Name, found)
 		}
 	}
 }

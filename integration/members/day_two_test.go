@@ -19,16 +19,16 @@ import (
 	"github.com/pgrun/pgrun/integration/manual"
 )
 
-// TestDayTwo does what the sections say that docs/day-two.md links to, in its order, with the inventory of the README:
-// every change of the inventory can be made as it is shown, every command ends well, and prints the lines that are
-// shown, whatever their numbers. A client writes all the while.
+// TestDayTwo follows the sections that docs/day-two.md links to, in order, with the inventory of the README. Every
+// inventory diff must apply, and every command must succeed and print the lines shown, apart from numbers. A client
+// writes throughout.
 func TestDayTwo(t *testing.T) {
 	t.Parallel()
 	tasks, err := manual.Tasks(os.DirFS(harness.RepoPath(t, "docs")))
 	harness.Must(t, err)
 	c := harness.StartLab(t, lab.Config{Name: "daytwo", Ready: true, Hosts: []string{"db1", "db2", "db3", "db4", "db5",
 		"lb1", "backup1"}})
-	d := newReader(t, c)
+	d := newManualUser(t, c)
 	var w *harness.Traffic
 	for _, task := range tasks {
 		title, text := task.Title, task.Text
@@ -36,18 +36,18 @@ func TestDayTwo(t *testing.T) {
 			continue
 		}
 		t.Run(title, func(t *testing.T) {
-			d.befall(t, title)
+			d.prepareSection(t, title)
 			for _, block := range fenced.FindAllStringSubmatch(text, -1) {
 				switch block[1] {
 				case "diff":
-					d.edit(t, block[2])
+					d.applyDiff(t, block[2])
 				case "console":
-					d.follow(t, block[2])
+					d.runConsole(t, block[2])
 				}
 			}
 		})
 		if t.Failed() {
-			return // what comes after rests on it
+			return // the later sections depend on this one
 		}
 		if w == nil {
 			w = c.StartWriting(t, "day_two")
@@ -55,7 +55,7 @@ func TestDayTwo(t *testing.T) {
 		w.AwaitWrites(t, 10*time.Second)
 	}
 	w.Stop()
-	password, err := c.Secret("app") // the last thing that the document changes
+	password, err := c.Secret("app") // the last section has rotated it
 	harness.Must(t, err)
 	w.Password = password
 	w.Finish(t, "everything in docs/day-two.md, beside other tests", time.Minute)
@@ -66,25 +66,25 @@ var (
 	numbers = regexp.MustCompile(`[0-9]+(\\\.[0-9]+)*`)
 )
 
-// reader is an operator who does what a document says.
-type reader struct {
+// manualUser is an operator who follows the manual.
+type manualUser struct {
 	*harness.Cluster
-	programs string // a folder with pgrun
+	binDir string // a directory that contains pgrun
 }
 
-// newReader writes the inventory of the README with the lab's addresses. What else the lab needs is in group_vars.
-func newReader(t *testing.T, c *harness.Cluster) *reader {
+// newManualUser writes the README's inventory with the lab's addresses. Other lab settings are in group_vars.
+func newManualUser(t *testing.T, c *harness.Cluster) *manualUser {
 	t.Helper()
-	d := &reader{c, t.TempDir()}
+	d := &manualUser{c, t.TempDir()}
 	_, rest, _ := strings.Cut(string(harness.ReadFile(t, harness.RepoPath(t, "README.md"))), "\n```yaml\nall:\n")
 	example, _, _ := strings.Cut(rest, "\n```\n")
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), "all:\n"+example+"\n"))
-	harness.Must(t, os.Symlink(harness.Binary(t), filepath.Join(d.programs, "pgrun")))
+	harness.Must(t, os.Symlink(harness.Binary(t), filepath.Join(d.binDir, "pgrun")))
 	return d
 }
 
-// befall does to the hosts what a part of the document takes for granted.
-func (d *reader) befall(t *testing.T, title string) {
+// prepareSection puts the hosts into the state that a section of the manual assumes.
+func (d *manualUser) prepareSection(t *testing.T, title string) {
 	switch title {
 	case "Switch over":
 		if d.Leader(t).Name == "db1" {
@@ -106,8 +106,8 @@ func (d *reader) befall(t *testing.T, title string) {
 	}
 }
 
-// edit changes the inventory as a diff shows it.
-func (d *reader) edit(t *testing.T, diff string) {
+// applyDiff applies a diff block to the inventory.
+func (d *manualUser) applyDiff(t *testing.T, diff string) {
 	t.Helper()
 	var before, after strings.Builder
 	for line := range strings.Lines(d.Here(diff)) {
@@ -125,36 +125,36 @@ func (d *reader) edit(t *testing.T, diff string) {
 	harness.WriteFile(t, d.Inventory(), strings.Replace(text, before.String(), after.String(), 1))
 }
 
-// follow types what comes after each $, and holds what is printed against the lines below it.
-func (d *reader) follow(t *testing.T, session string) {
+// runConsole runs each $ command of a console block, and compares its output with the lines below it.
+func (d *manualUser) runConsole(t *testing.T, session string) {
 	t.Helper()
 	for _, part := range strings.Split("\n"+session, "\n$ ")[1:] {
 		line, shown, _ := strings.Cut(part, "\n")
 		c := exec.CommandContext(t.Context(), "sh", "-c", line)
-		c.Dir, c.Env = d.Dir, append(os.Environ(), "NO_COLOR=1", "PATH="+d.programs+":"+os.Getenv("PATH"))
+		c.Dir, c.Env = d.Dir, append(os.Environ(), "NO_COLOR=1", "PATH="+d.binDir+":"+os.Getenv("PATH"))
 		out, err := c.CombinedOutput()
 		t.Logf("$ %s\n%s", line, out)
 		code := c.ProcessState.ExitCode()
 		if err != nil && (code != harness.ExitWouldChange || !strings.Contains(line, "--check")) {
 			t.Fatalf("%s: %v\n%s", line, err, harness.Tail(string(out), 6000))
 		}
-		printed(t, line, string(out), shown)
+		wantLines(t, line, string(out), shown)
 	}
 }
 
-// printed finds the lines that a document shows, in their order. Numbers may be others, also those in the names of hosts, and "..."
-// stands for whatever is left out.
-func printed(t *testing.T, command, out, shown string) {
+// wantLines checks that the output has the lines that the manual shows, in order. Numbers may differ, also in host
+// names, and "..." matches anything.
+func wantLines(t *testing.T, command, out, shown string) {
 	t.Helper()
 	rest := strings.Split(out, "\n")
 	for line := range strings.Lines(shown) {
-		if line = squeezed(line); line == "" || line == "..." {
+		if line = collapseSpaces(line); line == "" || line == "..." {
 			continue
 		}
 		pattern := numbers.ReplaceAllString(regexp.QuoteMeta(line), `[0-9.]+`)
 		pattern = strings.NewReplacer(`\.\.\.`, `.*`, `[0-9.]+ s`, `([0-9.]+ min )?[0-9.]+ s`).Replace(pattern)
 		found := slices.IndexFunc(rest, func(have string) bool {
-			return regexp.MustCompile("^" + pattern + "( ([0-9]+ min )?[0-9.]+ s)?$").MatchString(squeezed(have))
+			return regexp.MustCompile("^" + pattern + "( ([0-9]+ min )?[0-9.]+ s)?$").MatchString(collapseSpaces(have))
 		})
 		if found < 0 {
 			t.Fatalf("%s does not print, in this place:\n%s\nbut\n%s", command, line, out)
@@ -163,5 +163,5 @@ func printed(t *testing.T, command, out, shown string) {
 	}
 }
 
-// squeezed leaves one space between words: how wide columns are depends on the hosts.
-func squeezed(line string) string { return strings.Join(strings.Fields(line), " ") }
+// collapseSpaces leaves one space between words, because column widths depend on the hosts.
+func collapseSpaces(line string) string { return strings.Join(strings.Fields(line), " ") }

@@ -13,7 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// receiver is an rsyslog that takes logs over TLS. It shows the certificate that pgrun made for the host.
+// receiver configures an rsyslog that receives logs over TLS. It presents the certificate that pgrun issued to the
+// host.
 const receiver = `global(workDirectory="/var/spool" defaultNetstreamDriver="gtls" defaultNetstreamDriverCAFile="/etc/ssl/pgrun/ca.crt"
   defaultNetstreamDriverCertFile="/etc/ssl/pgrun/logging.crt" defaultNetstreamDriverKeyFile="/etc/ssl/pgrun/logging.key")
 module(load="imtcp" streamDriver.name="gtls" streamDriver.mode="1" streamDriver.authMode="x509/certvalid")
@@ -21,8 +22,8 @@ input(type="imtcp" port="6514" ruleset="all")
 ruleset(name="all") { action(type="omfile" file="/var/log/received") }
 `
 
-// checkLogForwarding sends a line of PostgreSQL's log to a balancer, and one more that was written while nobody
-// received.
+// checkLogForwarding checks that PostgreSQL's log reaches a receiver on a balancer, including a line written while the
+// receiver was down.
 func checkLogForwarding(t *testing.T, c *harness.Cluster, ca, pki string) {
 	t.Helper()
 	db, lb := c.Databases()[0], c.Balancers()[0]
@@ -55,7 +56,7 @@ func checkLogForwarding(t *testing.T, c *harness.Cluster, ca, pki string) {
 	}
 }
 
-// logError has the server of the first database host log an error with a word in it.
+// logError makes the server on the first database host log an error that contains word.
 func logError(t *testing.T, c *harness.Cluster, word string) {
 	t.Helper()
 	if out, err := c.Databases()[0].Exec(t.Context(), "runuser", "-u", "postgres", "--", "psql", "-Xc", "select "+word); err == nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestLostEtcd loses all that etcd had, and one host's data with it. That host must not found an empty cluster under
-// the old name; when the advice was followed it is a replica of the old one.
+// TestLostEtcd deletes all of etcd's data, and one host's PostgreSQL data too. That host must not bootstrap an empty
+// cluster under the old name. After following the refusal's advice, it must be a replica of the old cluster.
 func TestLostEtcd(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "lostetcd", Ready: true, Hosts: []string{"db1", "db2", "db3"}})
@@ -30,7 +30,7 @@ func TestLostEtcd(t *testing.T) {
 	loseEtcd(t, c, append(others, newest))
 	harness.Exec(t, empty, "sh", "-c", "rm -r /var/lib/postgresql/*/*")
 
-	// One host with data is enough to refuse: which of them is heard first is chance.
+	// One host with data is enough for a refusal, and which one is named is random.
 	r := c.Site(t).Want(t, harness.ExitRefused)
 	r.WantOutput(t, "this host holds no data, ").WantOutput(t, " does (system identifier "+id+")").WantOutput(t,
 		"systemctl start patroni")
@@ -46,7 +46,7 @@ func TestLostEtcd(t *testing.T) {
 
 	harness.Exec(t, newest, "systemctl", "start", "patroni")
 	if leader := c.Leader(t); leader.Name != newest.Name {
-		t.Fatalf("%s leads, and not %s", leader.Name, newest.Name)
+		t.Fatalf("the leader is %s, want %s", leader.Name, newest.Name)
 	}
 	awaitLeaderSettings(t, c, newest)
 	c.Site(t).Want(t, 0)
@@ -60,13 +60,13 @@ func TestLostEtcd(t *testing.T) {
 		}
 	}
 	if harness.SQL(t, empty, "select pg_is_in_recovery()") != "t" {
-		t.Errorf("%s is no replica", empty.Name)
+		t.Errorf("%s is not a replica", empty.Name)
 	}
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// awaitLeaderSettings waits until a new leader has put its settings into etcd, which it does one loop after it took the
-// lead: until then Patroni answers 502 to who asks for them.
+// awaitLeaderSettings waits until a new leader has written its settings to etcd, one HA loop after its promotion. Until
+// then, Patroni responds to requests for them with 502.
 func awaitLeaderSettings(t *testing.T, c *harness.Cluster, leader *lab.Host) {
 	t.Helper()
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {

@@ -16,7 +16,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestMembersWithTLS builds a cluster whose members speak only with each other.
+// TestMembersWithTLS builds a cluster whose members authenticate each other with certificates.
 func TestMembersWithTLS(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "members-tls", Ready: true})
@@ -48,7 +48,7 @@ poolers: {hosts: {lb1: {}}}
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "certificates of members are renewed", harness.UndisturbedGap)
 	c.WantNoRestarts(t, before)
-	t.Run("another authority", func(t *testing.T) { rotateCA(t, c, dir, overlay) })
+	t.Run("CA rotation", func(t *testing.T) { rotateCA(t, c, dir, overlay) })
 	harness.Run(t, "switchover.yml", "-i", c.Inventory(), "-i", overlay).Want(t, 0)
 	c.AwaitMembers(t, time.Minute)
 	checkReplicasVerifyTLS(t, c)
@@ -63,7 +63,8 @@ func checkReloadUnnoticed(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// checkEtcdRejects asks etcd in plain text, as PostgreSQL, and as pgrun.
+// checkEtcdRejects connects to etcd in plain text, with PostgreSQL's certificate and with pgrun's. Only pgrun's may be
+// accepted.
 func checkEtcdRejects(t *testing.T, c *harness.Cluster, h *lab.Host) {
 	t.Helper()
 	for _, x := range []struct{ scheme, certificate, port, want string }{
@@ -75,7 +76,7 @@ func checkEtcdRejects(t *testing.T, c *harness.Cluster, h *lab.Host) {
 		{"https", "pgrun", "2379", "200"},
 	} {
 		client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
-			TLSClientConfig: requestAs(t, c, h, x.certificate)}}
+			TLSClientConfig: clientTLSConfig(t, c, h, x.certificate)}}
 		got := ""
 		answer, err := client.Get(fmt.Sprintf("%s://%s:%s/health", x.scheme, h.Address, x.port))
 		if err != nil {
@@ -91,8 +92,8 @@ func checkEtcdRejects(t *testing.T, c *harness.Cluster, h *lab.Host) {
 	}
 }
 
-// requestAs shows a certificate of a host, if one is named.
-func requestAs(t *testing.T, c *harness.Cluster, h *lab.Host, certificate string) *tls.Config {
+// clientTLSConfig returns a configuration that presents the named certificate of a host, or none if the name is empty.
+func clientTLSConfig(t *testing.T, c *harness.Cluster, h *lab.Host, certificate string) *tls.Config {
 	t.Helper()
 	config := &tls.Config{InsecureSkipVerify: true}
 	if certificate == "" {
@@ -106,7 +107,7 @@ func requestAs(t *testing.T, c *harness.Cluster, h *lab.Host, certificate string
 	return config
 }
 
-// renewMemberCertificates puts certificates in place that end soon, and lets a run replace them.
+// renewMemberCertificates installs certificates that expire soon, and checks that a run replaces them.
 func renewMemberCertificates(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	t.Helper()
 	h := c.Leader(t)
@@ -124,13 +125,13 @@ func renewMemberCertificates(t *testing.T, c *harness.Cluster, dir, overlay stri
 		return conn.ConnectionState().PeerCertificates[0].NotAfter
 	}
 	if end := shown(2379); !end.Equal(soon) {
-		t.Errorf("etcd has not read its certificate again: it ends on %s", end)
+		t.Errorf("etcd has not read its certificate again: it expires on %s", end)
 	}
 	c.Site(t, "-i", overlay).Want(t, 0)
 	harness.Eventually(t, 20*time.Second, func(context.Context) error {
 		for _, port := range []int{2379, 2380, 8008} {
 			if end := shown(port); !end.After(soon) {
-				return fmt.Errorf("the certificate at port %d ends on %s", port, end)
+				return fmt.Errorf("the certificate at port %d expires on %s", port, end)
 			}
 		}
 		return nil
@@ -138,7 +139,7 @@ func renewMemberCertificates(t *testing.T, c *harness.Cluster, dir, overlay stri
 	c.Site(t, "-i", overlay).WantUnchanged(t, len(c.Hosts))
 }
 
-// checkTLSSwitchRefused refuses to switch members that run, before anything is changed.
+// checkTLSSwitchRefused checks that enabling pki.members on a running cluster is refused before anything changes.
 func checkTLSSwitchRefused(t *testing.T, c *harness.Cluster, overlay string) {
 	t.Helper()
 	members := filepath.Join(t.TempDir(), "members.yml")

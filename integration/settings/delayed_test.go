@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// delaying writes a second inventory that delays one host.
-func delaying(t *testing.T, host, delay string) string {
+// writeDelayOverlay writes a second inventory that makes one host a delayed replica.
+func writeDelayOverlay(t *testing.T, host, delay string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "delay.yml")
 	harness.WriteFile(t, path, fmt.Sprintf("postgres: {hosts: {%s: {patroni: {recovery_min_apply_delay: %s}}}}\n", host,
@@ -24,17 +24,17 @@ func delaying(t *testing.T, host, delay string) string {
 	return path
 }
 
-// TestDelayedReplica follows a delayed replica from the founding through planned work and a failover.
+// TestDelayedReplica follows a delayed replica from the bootstrap through planned maintenance and a failover.
 func TestDelayedReplica(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "delayed", Ready: true})
-	db3, hour := c.Host("db3"), delaying(t, "db3", "1h")
+	db3, hour := c.Host("db3"), writeDelayOverlay(t, "db3", "1h")
 	run := func(t *testing.T, playbook string, args ...string) harness.Result {
 		return harness.Run(t, append([]string{playbook, "-i", c.Inventory(), "-i", hour}, args...)...)
 	}
 	const orders, receiver = "SELECT count(*) FROM orders", "SELECT status FROM pg_stat_wal_receiver"
 	c.Site(t, "-i", hour).Want(t, 0)
-	t.Run("founded", func(t *testing.T) {
+	t.Run("bootstrapped", func(t *testing.T) {
 		c.Site(t, "-i", hour).WantUnchanged(t, len(c.Hosts))
 		t.Log(run(t, "status").Want(t, 0).Stdout)
 		run(t, "switchover.yml", "-e", "to=db3").Want(t, harness.ExitRefused).WantOutput(t, "it is a delayed replica")
@@ -50,12 +50,12 @@ func TestDelayedReplica(t *testing.T) {
 		c.Site(t, "-i", hour, "--check").Want(t, harness.ExitWouldChange)
 		c.Site(t, "-i", hour).Want(t, 0)
 	})
-	t.Run("rows come back", func(t *testing.T) { rowsComeBack(t, c, db3) })
+	t.Run("rows are recovered", func(t *testing.T) { recoverRows(t, c, db3) })
 	lower := c.Overlay(t, "postgres: {parameters: {max_connections: 60}}")
 	t.Run("planned work", func(t *testing.T) {
 		harness.Eventually(t, time.Minute, func(context.Context) error { // the manual's commands have restarted db3
 			if r := run(t, "status"); r.Code != 0 {
-				return fmt.Errorf("status says:\n%s", r.Stdout)
+				return fmt.Errorf("status reports:\n%s", r.Stdout)
 			}
 			return nil
 		})
@@ -70,21 +70,21 @@ func TestDelayedReplica(t *testing.T) {
 		run(t, "drill.yml", "-i", lower, "-e", "kill=leader", "-e", consent).Want(t, 0)
 		harness.AwaitAnswer(t, db3, "app", orders, "100")
 	})
-	second := delaying(t, "db3", "1s")
-	t.Run("it follows when the delay is over", func(t *testing.T) {
+	second := writeDelayOverlay(t, "db3", "1s")
+	t.Run("it replays after the delay", func(t *testing.T) {
 		harness.InApp(t, c.Leader(t), "CREATE TABLE later AS SELECT 1")
 		c.Site(t, "-i", second, "-i", lower).Want(t, 0)
 		harness.AwaitAnswer(t, db3, "app", "SELECT count(*) FROM later", "1")
 		harness.AwaitAnswer(t, db3, "app", receiver, "streaming")
 	})
-	t.Run("without WAL it is not well", func(t *testing.T) {
+	t.Run("without WAL it is unhealthy", func(t *testing.T) {
 		rule := []string{"OUTPUT", "-p", "tcp", "--dport", "5432", "!", "-o", "lo", "-j", "REJECT"}
 		harness.Must(t, db3.Iptables(t.Context(), append([]string{"-I"}, rule...)...))
 		harness.SQL(t, db3, "SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver")
-		// The leader's sender ends after wal_sender_timeout.
+		// The leader's WAL sender exits after wal_sender_timeout.
 		harness.Eventually(t, 3*time.Minute, func(context.Context) error {
 			if out := harness.Run(t, "status", "-i", c.Inventory(), "-i", second).Stdout; !strings.Contains(out, "no more") {
-				return fmt.Errorf("status says:\n%s", out)
+				return fmt.Errorf("status reports:\n%s", out)
 			}
 			return nil
 		})
@@ -92,8 +92,8 @@ func TestDelayedReplica(t *testing.T) {
 	})
 }
 
-// rowsComeBack runs the commands of the manual.
-func rowsComeBack(t *testing.T, c *harness.Cluster, delayed *lab.Host) {
+// recoverRows runs the recovery commands of docs/delayed-replica.md.
+func recoverRows(t *testing.T, c *harness.Cluster, delayed *lab.Host) {
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(harness.ReadFile(t,
 		harness.RepoPath(t, "docs/delayed-replica.md")), -1)
 	leader := c.Leader(t)
@@ -129,7 +129,8 @@ func TestDelayedReplicaWithBackups(t *testing.T) {
 	})
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t),
 		harness.PostponeBackups(harness.ReadExample(t, "production"))))
-	db1, hour := c.Host("db1"), delaying(t, "db1", "1h") // the first, which a backup would take
+	// the first host, which would otherwise be the backup's source
+	db1, hour := c.Host("db1"), writeDelayOverlay(t, "db1", "1h")
 	run := func(t *testing.T, playbook string, args ...string) harness.Result {
 		return harness.Run(t, append([]string{playbook, "-i", c.Inventory(), "-i", hour}, args...)...)
 	}
@@ -161,7 +162,7 @@ func TestDelayedReplicaWithBackups(t *testing.T) {
 		harness.Eventually(t, 2*time.Minute, func(ctx context.Context) error {
 			out, err := c.Host("mon1").Exec(ctx, "promtool", "query", "instant", "http://127.0.0.1:9090", asked)
 			if err == nil && !strings.Contains(out, "db1") {
-				err = fmt.Errorf("Prometheus answers %q", out)
+				err = fmt.Errorf("Prometheus returns %q", out)
 			}
 			return err
 		})

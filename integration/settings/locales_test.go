@@ -26,8 +26,8 @@ const (
 	sorted = "SELECT string_agg(w, '' ORDER BY w) FROM unnest(ARRAY['z', U&'\\00E4', 'b', 'A']) w"
 )
 
-// TestLocales founds a cluster with a locale that no host has, adds databases with others while it runs, and
-// follows one that was made by hand to a replica and to the backup host.
+// TestLocales bootstraps a cluster with a locale that no host has, and adds databases with other locales while it runs.
+// It also checks that a locale created by hand reaches a replica and the backup host.
 func TestLocales(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "locales", Ready: true, Hosts: []string{"db1", "db2", "backup1"}})
@@ -52,20 +52,20 @@ func TestLocales(t *testing.T) {
 	if after := harness.SQL(t, leader, started) + harness.SQL(t, replica, started); after != before {
 		t.Errorf("the servers started at %s, and then at %s", before, after)
 	}
-	t.Run("trial", func(t *testing.T) {
+	t.Run("restore test", func(t *testing.T) {
 		harness.Run(t, "backup-verify.yml", "-i", c.Inventory(), "-i", all).Want(t, 0)
 	})
 	t.Run("reinit", func(t *testing.T) {
 		harness.Exec(t, replica, "rm", "-r", "/usr/lib/locale/de_DE.utf8", "/usr/lib/locale/da_DK.utf8")
 		harness.Run(t, "reinit.yml", "-i", c.Inventory(), "-i", all, "-e", "host="+replica.Name).Want(t, 0)
-		answers(t, replica, "danish", sorted, "Abzä")
+		awaitResult(t, replica, "danish", sorted, "Abzä")
 	})
 	t.Run("restore", func(t *testing.T) {
 		harness.Exec(t, replica, "rm", "-r", "/usr/lib/locale/sv_SE.utf8")
 		harness.Run(t, "restore.yml", "-i", c.Inventory(), "-i", all, "-e", "latest=true", "-e", "consent=minimum").Want(t, 0)
 		for _, h := range c.Databases() {
-			answers(t, h, "swedish", sorted, "Abzä")
-			answers(t, h, "icu", sorted, "Azbä")
+			awaitResult(t, h, "swedish", sorted, "Abzä")
+			awaitResult(t, h, "icu", sorted, "Azbä")
 		}
 	})
 	t.Run("upgrade of the C library", func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestLocales(t *testing.T) {
 		if archive := harness.Exec(t, replica, "localedef", "--list-archive"); !strings.Contains(archive, "sv_SE.utf8") {
 			t.Errorf("the archive has %s", archive)
 		}
-		answers(t, replica, "swedish", sorted, "Abzä")
+		awaitResult(t, replica, "swedish", sorted, "Abzä")
 	})
 }
 
@@ -81,19 +81,19 @@ func declaredLocales(t *testing.T, c *harness.Cluster, all string) {
 	c.Site(t, "-i", all, "--check").Want(t, harness.ExitWouldChange)
 	c.Site(t, "-i", all).Want(t, 0)
 	for _, h := range c.Databases() {
-		answers(t, h, "postgres", "SELECT datlocale FROM pg_database WHERE datname = 'template1'", "de-DE")
-		answers(t, h, "postgres", "SELECT 1::money", "$1.00")
-		answers(t, h, "swedish", "SELECT to_char(date '2026-01-01', 'TMmonth')", "janvier")
+		awaitResult(t, h, "postgres", "SELECT datlocale FROM pg_database WHERE datname = 'template1'", "de-DE")
+		awaitResult(t, h, "postgres", "SELECT 1::money", "$1.00")
+		awaitResult(t, h, "swedish", "SELECT to_char(date '2026-01-01', 'TMmonth')", "janvier")
 		for database, want := range map[string]string{
 			"postgres": "Aäbz", "swedish": "Abzä", "euro": "Aäbz", "icu": "Azbä", "builtin": "Abzä",
 		} {
-			answers(t, h, database, sorted, want)
+			awaitResult(t, h, database, sorted, want)
 		}
 	}
 	c.Site(t, "-i", all).WantUnchanged(t, len(c.Hosts))
 }
 
-// localeByHand has a locale in a folder on the leader, and one in the archive of a replica that runs already.
+// localeByHand creates a locale as a directory on the leader, and in the locale archive of a running replica.
 func localeByHand(t *testing.T, c *harness.Cluster, all string, leader, replica *lab.Host) {
 	harness.Exec(t, leader, "localedef", "--no-archive", "-i", "da_DK", "-f", "UTF-8", "da_DK.UTF-8")
 	harness.SQL(t, leader, "CREATE DATABASE danish LOCALE_PROVIDER libc LOCALE 'da_DK.UTF-8' TEMPLATE template0")
@@ -101,20 +101,20 @@ func localeByHand(t *testing.T, c *harness.Cluster, all string, leader, replica 
 	harness.Exec(t, replica, "localedef", "-i", "da_DK", "-f", "UTF-8", "da_DK.UTF-8")
 	awaitStatusCause(t, c, "it was generated after the server started")
 	c.Site(t, "-i", all).Want(t, 0)
-	answers(t, replica, "danish", sorted, "Abzä")
+	awaitResult(t, replica, "danish", sorted, "Abzä")
 	harness.Exec(t, c.Host("backup1"), "test", "-d", "/usr/lib/locale/da_DK.utf8")
 	c.Site(t, "-i", all).WantUnchanged(t, len(c.Hosts))
 	harness.Run(t, "status", "-i", c.Inventory(), "-i", all).Want(t, 0)
 }
 
-// answers waits until a database of a host gives an answer: a replica may not have the database yet.
-func answers(t *testing.T, h *lab.Host, database, query, want string) {
+// awaitResult waits until a query returns want, since a replica may not have the database yet.
+func awaitResult(t *testing.T, h *lab.Host, database, query, want string) {
 	t.Helper()
 	harness.Eventually(t, 20*time.Second, func(ctx context.Context) error {
 		got, err := h.Exec(ctx, "runuser", "-u", "postgres", "--", "env", "PGCLIENTENCODING=UTF8",
 			"psql", "-XAtq", "-d", database, "-c", query)
 		if err == nil && strings.TrimSpace(got) != want {
-			err = fmt.Errorf("%s on %s answers %q, not %q", database, h.Name, got, want)
+			err = fmt.Errorf("%s on %s returns %q, not %q", database, h.Name, got, want)
 		}
 		return err
 	})

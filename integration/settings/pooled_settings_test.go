@@ -17,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestPooledSettings changes settings behind a pooler: first one on the balancer, then one beside the server.
+// TestPooledSettings changes settings behind a pooler, which runs first on the balancer and then on the database host.
 func TestPooledSettings(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "pooled-settings", Ready: true, Hosts: []string{"db1", "lb1"}})
@@ -49,7 +49,7 @@ postgres:
 		harness.Must(t, harness.WriteThroughPool(t, e))
 
 		readOnly := inventory(place.host, "on", "UTC")
-		reconnected(t, c.Site(t, readOnly...), place.host)
+		wantReconnected(t, c.Site(t, readOnly...), place.host)
 		if err := harness.WriteThroughPool(t, e); !strings.Contains(fmt.Sprint(err), "read-only transaction") {
 			t.Errorf("%s: the write of a read-only role: %v", place.host, err)
 		}
@@ -58,32 +58,33 @@ postgres:
 			t.Errorf("%s: the second run reconnects:\n%s", place.host, harness.Tail(again.Stdout, 3000))
 		}
 		for _, database := range []string{"Shop-DB", "my shop"} {
-			fillsPool(t, e, database, 12)
+			fillPool(t, e, database, 12)
 		}
 		if place.host == "lb1" {
-			// The server gets a setting in a run that leaves the pooler out.
+			// Change a setting in a run that excludes the pooler's host.
 			tokyo := inventory(place.host, "on", "Asia/Tokyo")
 			c.Site(t, append(tokyo, "--limit", "db1")...).Want(t, 0)
-			reconnected(t, c.Site(t, tokyo...), place.host)
+			wantReconnected(t, c.Site(t, tokyo...), place.host)
 			is, err := e.Bool(t.Context(), "select current_setting('TimeZone') = 'Asia/Tokyo'")
 			harness.Must(t, err)
 			if !is {
 				t.Error("a pooled client has the former time zone")
 			}
-			harness.Exec(t, c.Host("lb1"), "systemctl", "disable", "--now", "pgbouncer") // or it may not leave the inventory
+			// otherwise removing it from the inventory is refused
+			harness.Exec(t, c.Host("lb1"), "systemctl", "disable", "--now", "pgbouncer")
 		}
 	}
 }
 
-func reconnected(t *testing.T, r harness.Result, host string) {
+func wantReconnected(t *testing.T, r harness.Result, host string) {
 	t.Helper()
 	if !slices.Contains(r.Want(t, 0).Changes(), host+" pgbouncer: PgBouncer's server connections") {
 		t.Errorf("%s has not reconnected:\n%s", host, harness.Tail(r.Stdout, 4000))
 	}
 }
 
-// fillsPool opens that many transactions at once. One for which the pool has no connection waits.
-func fillsPool(t *testing.T, e client.Endpoint, database string, size int) {
+// fillPool opens size transactions at once. If the pool is smaller, one of them blocks.
+func fillPool(t *testing.T, e client.Endpoint, database string, size int) {
 	t.Helper()
 	e.Database = strings.ReplaceAll(database, " ", "%20")
 	var open func(ctx context.Context, n int) error

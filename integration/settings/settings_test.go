@@ -12,7 +12,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestEverydaySettings gives a running cluster pg_cron as the manual says, and settings that pg_settings does not show.
+// TestEverydaySettings adds pg_cron to a running cluster as the manual describes, along with settings that pg_settings
+// does not show.
 func TestEverydaySettings(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "settings", Ready: true, Hosts: []string{"db1", "db2"}})
@@ -47,7 +48,8 @@ func TestEverydaySettings(t *testing.T) {
 	})
 }
 
-// TestUncreatableIsRefused declares what the leader could not create. The checks refuse it, and their advice works.
+// TestUncreatableIsRefused declares objects that the leader could not create. The checks must refuse them, and their
+// advice must work.
 func TestUncreatableIsRefused(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "uncreatable", Ready: true, Hosts: []string{"db1"}})
@@ -65,13 +67,13 @@ func TestUncreatableIsRefused(t *testing.T) {
 			t.Errorf("%s: the refused run changed %q", vars, changes)
 		}
 	}
-	mended := c.Overlay(t, slot+`postgres:
+	corrected := c.Overlay(t, slot+`postgres:
   packages: [`+pack+`]
   parameters: {wal_level: logical, output_plugin_libraries: [pgoutput, test_decoding, wal2json]}
   databases: [{name: app, owner: app}, {name: czech, icu_locale: cs-CZ}]`)
-	harness.Run(t, "status", "-i", c.Inventory(), "-i", mended).WantOutput(t, "lacks the permanent slot cdc")
-	c.Site(t, "-i", mended).Want(t, 0)
-	c.Site(t, "-i", mended).WantUnchanged(t, 1)
+	harness.Run(t, "status", "-i", c.Inventory(), "-i", corrected).WantOutput(t, "lacks the permanent slot cdc")
+	c.Site(t, "-i", corrected).Want(t, 0)
+	c.Site(t, "-i", corrected).WantUnchanged(t, 1)
 	if got := harness.SQL(t, c.Leader(t), "SELECT plugin FROM pg_replication_slots"); got != "wal2json" {
 		t.Errorf("the slot has the plugin %q", got)
 	}

@@ -22,8 +22,8 @@ const forSubscribers = `postgres:
   roles: [{name: app, password: !file %s/secrets/app, replication: true}]
 `
 
-// TestLogicalSlots follows a subscriber from a slot that would be lost to one that survives a switchover and a
-// failover.
+// TestLogicalSlots starts a subscriber on a slot that a switchover would lose, makes the slot permanent, and checks
+// that the subscriber survives a switchover and a failover.
 func TestLogicalSlots(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "slots", Ready: true})
@@ -72,28 +72,28 @@ func TestLogicalSlots(t *testing.T) {
 	c.Site(t, "-i", c.Overlay(t, logical+"patroni: {slots: {cdc: {database: app}, barman: {state: absent}}}")).Want(t, 0)
 	harness.Eventually(t, 30*time.Second, func(context.Context) error {
 		if got := harness.SQL(t, c.Leader(t), slots); got != "0" {
-			return fmt.Errorf("%s slots that are absent", got)
+			return fmt.Errorf("%s slots with state: absent still exist", got)
 		}
 		return nil
 	})
 }
 
 // awaitSubscriber waits until the subscriber has as many rows as the leader has now.
-func awaitSubscriber(t *testing.T, c *harness.Cluster, ask func(string) string) {
+func awaitSubscriber(t *testing.T, c *harness.Cluster, query func(string) string) {
 	t.Helper()
 	leader := c.Leader(t)
 	rows := harness.InApp(t, leader, "SELECT count(*) FROM published")
 	harness.Eventually(t, time.Minute, func(context.Context) error {
-		if ask("SELECT count(*) >= "+rows+" FROM published") == "t" {
+		if query("SELECT count(*) >= "+rows+" FROM published") == "t" {
 			return nil
 		}
-		return fmt.Errorf("the subscriber has %s of %s rows\n%s\n%s", ask("SELECT count(*) FROM published"), rows,
+		return fmt.Errorf("the subscriber has %s of %s rows\n%s\n%s", query("SELECT count(*) FROM published"), rows,
 			harness.Exec(t, c.Balancers()[0], "tail", "-n", "40", "/tmp/subscriber/log"),
 			harness.SQL(t, leader, "TABLE pg_replication_slots"))
 	})
 }
 
-// startSubscriber starts a server of its own on the balancer, which subscribes to a table as the manual says.
+// startSubscriber starts a separate server on the balancer, and subscribes it to a table as the manual describes.
 func startSubscriber(t *testing.T, c *harness.Cluster, table string) (ask func(query string) string) {
 	t.Helper()
 	h, bin := c.Balancers()[0], "/usr/lib/postgresql/"+c.Postgres()+"/bin/"
@@ -123,8 +123,8 @@ func startSubscriber(t *testing.T, c *harness.Cluster, table string) (ask func(q
 	return ask
 }
 
-// checkConnectingClientClosed has HAProxy end the sessions of a leader to which a client is still connecting.
-// A subscription's worker has no connect timeout, and would wait for ever.
+// checkConnectingClientClosed makes HAProxy shut down the leader's sessions while a client is still connecting. That
+// client must be disconnected: a subscription's worker has no connect timeout, and would wait for ever.
 func checkConnectingClientClosed(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	balancer, leader := c.Balancers()[0], c.Leader(t)
@@ -149,8 +149,8 @@ func checkConnectingClientClosed(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// TestSlotsAfterCopies declares a slot on a running cluster, loses the leader while the replicas copy it, and then
-// copies the data anew by reinit.yml and by a restore.
+// TestSlotsAfterCopies declares a slot on a running cluster, and kills the leader while the replicas copy the slot. It
+// then replaces the data with reinit.yml and with a restore.
 func TestSlotsAfterCopies(t *testing.T) {
 	t.Parallel()
 	c := harness.StartAsyncCluster(t, "slots-copies")

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/storagelab"
 )
 
-// TestStorage moves the WAL of a cluster as the refusal says, adds tablespaces, and copies and rewinds members.
+// TestStorage moves a cluster's WAL as the refusal advises, adds tablespaces, and reinitializes and rewinds members.
 func TestStorage(t *testing.T) {
 	t.Parallel()
 	s := storagelab.Start(t, "storage")
@@ -39,7 +39,7 @@ func TestStorage(t *testing.T) {
 		s.Run(t, "backup-verify.yml").Want(t, 0)
 	})
 	s.Step(t, "a tablespace made by hand", func(t *testing.T) { repairByHand(t, s) })
-	s.Step(t, "a copy that was cut short", func(t *testing.T) { interruptClone(t, s) })
+	s.Step(t, "an interrupted clone", func(t *testing.T) { interruptClone(t, s) })
 	s.Step(t, "a rewind", func(t *testing.T) {
 		leader, replica := s.Leader(t), s.Replica(t)
 		stream := []string{"INPUT", "!", "-i", "lo", "-p", "tcp", "--sport=5432", "-j", "DROP"}
@@ -49,7 +49,7 @@ func TestStorage(t *testing.T) {
 		harness.Exec(t, leader, "systemctl", "stop", "patroni")
 		harness.Eventually(t, 90*time.Second, func(context.Context) error {
 			if harness.SQL(t, replica, "SELECT pg_is_in_recovery()") != "f" {
-				return errors.New("it does not lead")
+				return errors.New("the replica is not promoted yet")
 			}
 			return nil
 		})
@@ -73,7 +73,8 @@ func moveWAL(t *testing.T, s storagelab.Cluster) {
 	s.WantOnBoth(t, "SELECT 1", "1")
 }
 
-// repairByHand has a replica stop for want of a folder. Its copy comes from the backup, and then from the leader.
+// repairByHand makes a replica stop because a tablespace directory is missing. The replica is reinitialized first from
+// the backup, then from the leader.
 func repairByHand(t *testing.T, s storagelab.Cluster) {
 	leader, replica := s.Leader(t), s.Replica(t)
 	harness.Exec(t, leader, "install", "-d", "-o", "postgres", "/srv/hand/x")
@@ -89,7 +90,7 @@ func repairByHand(t *testing.T, s storagelab.Cluster) {
 	s.WantOnBoth(t, "SELECT count(*) FROM b", "500")
 	harness.Exec(t, replica, "journalctl", "--unit=patroni", "--grep=created using from_backup")
 
-	// The host is as a new one, and the backup cannot be read.
+	// Make the host look new, and the backup unusable.
 	harness.Exec(t, replica, "systemctl", "stop", "patroni")
 	harness.Exec(t, replica, "rm", "-rf", s.DataDir(), "/srv/hand", "/srv/fast")
 	s.Site(t).Want(t, harness.ExitRefused).WantOutput(t, s.WALDir()+" on "+replica.Name+" is not empty")
@@ -99,7 +100,8 @@ func repairByHand(t *testing.T, s storagelab.Cluster) {
 	s.WantOnBoth(t, "SELECT count(*) FROM b", "500")
 }
 
-// interruptClone leaves a replica as pg_basebackup does: the tablespaces come first, their links and pg_control last.
+// interruptClone leaves a replica as an interrupted pg_basebackup would, which writes the tablespaces first, and their
+// links and pg_control last.
 func interruptClone(t *testing.T, s storagelab.Cluster) {
 	replica := s.Replica(t)
 	harness.Exec(t, replica, "systemctl", "stop", "patroni")

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestWaitsEndWithTheCause has initdb fail, then a replica lose its WAL, then its copy fail.
-// Patroni tries each again for ever.
+// TestWaitsEndWithTheCause makes initdb fail, then a replica lose its WAL, then its reinitialization fail. Patroni
+// retries each for ever, so pgrun must stop waiting and report the cause.
 func TestWaitsEndWithTheCause(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "waits", Ready: true, Hosts: []string{"db1", "db2"}})
@@ -84,13 +84,13 @@ func failedCopy(t *testing.T, c *harness.Cluster, leader, replica *lab.Host) {
 	c.AwaitMembers(t, time.Minute)
 }
 
-// checkEndedEarly fails if a wait of the run took all its time.
+// checkEndedEarly fails the test if a wait of the run timed out.
 func checkEndedEarly(t *testing.T, r harness.Result) {
 	t.Helper()
 	out := r.Stdout + r.Stderr
 	t.Logf("measured: the run failed after %.0f s:\n%s", r.Took.Seconds(), harness.Tail(out, 1800))
 	if strings.Contains(out, "timed out after") {
-		t.Error("a wait ran out")
+		t.Error("a wait timed out")
 	}
 }
 
