@@ -1,5 +1,5 @@
-// Package integration runs the built binary against real hosts: systemd containers with sshd (see lab), and a client that
-// writes all the while (see client). It imports nothing else of the module.
+// Package integration runs the built binary against real hosts, which are systemd containers with sshd (see lab), while
+// a client writes continuously (see client). It imports no other part of the module.
 //
 //	make test                                                         # the gate
 //	make test-all GROUP=cluster                                       # a group of groups.txt
@@ -14,5 +14,5 @@
 //   - testdata is shared; harness.Testdata and harness.RepoPath find files from any directory.
 //   - cmd holds the programs that the Makefile and the labs run.
 //
-// PGRUN names another binary than bin/pgrun; PGRUN_KEEP=1 leaves the hosts of a failed test for a look.
+// PGRUN selects a binary other than bin/pgrun. PGRUN_KEEP=1 keeps the hosts of a failed test for inspection.
 package integration

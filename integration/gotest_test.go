@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-// gotestsumStandIn writes the events of $GIVEN to the file after --jsonfile, and exits with $STATUS.
-const gotestsumStandIn = `#!/bin/sh
+// fakeGotestsum writes the events in $GIVEN to the file named by --jsonfile, and exits with $STATUS.
+const fakeGotestsum = `#!/bin/sh
 while [ "$1" != --jsonfile ]; do shift; done
 printf '%s' "$GIVEN" >"$2"
 exit "$STATUS"
 `
 
-// The gate must not pass on tests that checked nothing.
+// The gate must fail if a test was skipped or no test ran.
 func TestGotestJudgesARun(t *testing.T) {
 	const (
 		passed  = `{"Action":"pass","Package":"p","Test":"TestA"}` + "\n"
@@ -26,7 +26,7 @@ func TestGotestJudgesARun(t *testing.T) {
 	)
 	dir := t.TempDir()
 	standIn := filepath.Join(dir, "gotestsum")
-	if err := os.WriteFile(standIn, []byte(gotestsumStandIn), 0o700); err != nil {
+	if err := os.WriteFile(standIn, []byte(fakeGotestsum), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {

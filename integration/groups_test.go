@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// The tests of this file need no hosts. They see to it that no other test is left out.
+// The tests in this file need no hosts. They check that every other test is compiled and run by some make target.
 
-func fileText(t *testing.T, path string) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -22,12 +22,12 @@ func fileText(t *testing.T, path string) string {
 	return string(data)
 }
 
-// grouping is a test's place in groups.txt.
+// grouping is a test's entry in groups.txt.
 type grouping struct{ group, dir, test string }
 
-func groupings(t *testing.T) (list []grouping) {
+func readGroupings(t *testing.T) (list []grouping) {
 	t.Helper()
-	for line := range strings.Lines(fileText(t, "groups.txt")) {
+	for line := range strings.Lines(readFile(t, "groups.txt")) {
 		words := strings.Fields(line)
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
 			continue
@@ -77,7 +77,7 @@ func listTestFiles(t *testing.T, root string) (files []string) {
 func TestEveryTestIsInOneGroup(t *testing.T) {
 	var tests []string // as directory/name
 	for _, file := range listTestFiles(t, ".") {
-		text := fileText(t, file)
+		text := readFile(t, file)
 		if expr := buildConstraint(t, text); expr == nil || !builtWith(expr, "integration") {
 			continue
 		}
@@ -85,10 +85,10 @@ func TestEveryTestIsInOneGroup(t *testing.T) {
 			tests = append(tests, filepath.Join(filepath.Dir(file), found[1]))
 		}
 	}
-	for _, g := range groupings(t) {
+	for _, g := range readGroupings(t) {
 		i := slices.Index(tests, filepath.Join(g.dir, g.test))
 		if i < 0 {
-			t.Errorf("groups.txt: %s has %s, which is no test in %s or is in another group too", g.group, g.test, g.dir)
+			t.Errorf("groups.txt: %s has %s, which is not a test in %s or is in another group too", g.group, g.test, g.dir)
 			continue
 		}
 		tests = slices.Delete(tests, i, i+1)
@@ -101,7 +101,7 @@ func TestEveryTestIsInOneGroup(t *testing.T) {
 // make test-all runs only the first directory of a group.
 func TestEveryGroupIsInOneDirectory(t *testing.T) {
 	dirs := map[string]string{}
-	for _, g := range groupings(t) {
+	for _, g := range readGroupings(t) {
 		if dir, ok := dirs[g.group]; ok && dir != g.dir {
 			t.Errorf("groups.txt: %s is in both %s and %s", g.group, dir, g.dir)
 		}
@@ -110,18 +110,18 @@ func TestEveryGroupIsInOneDirectory(t *testing.T) {
 }
 
 func TestContributingNamesEveryGroup(t *testing.T) {
-	text := fileText(t, "../CONTRIBUTING.md")
-	for _, g := range groupings(t) {
+	text := readFile(t, "../CONTRIBUTING.md")
+	for _, g := range readGroupings(t) {
 		if !strings.Contains(text, "\n| `"+g.group+"` |") {
 			t.Fatalf("CONTRIBUTING.md has no row for the group %s", g.group)
 		}
 	}
 }
 
-// make vet knows the tags integration and bench. A test with another would never be compiled.
+// make vet uses the tags integration and bench. A test with any other tag would never be compiled.
 func TestEveryBuildTagIsVetted(t *testing.T) {
 	for _, path := range listTestFiles(t, "..") {
-		expr := buildConstraint(t, fileText(t, path))
+		expr := buildConstraint(t, readFile(t, path))
 		if expr == nil || builtWith(expr, "") {
 			continue
 		}

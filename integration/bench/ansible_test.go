@@ -13,10 +13,10 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/twins"
 )
 
-// TestBenchAnsible runs one playbook of 50 tasks on two hosts under both programs, in turns. Ansible has
-// pipelining on, and keeps its connections between the runs.
+// TestBenchAnsible runs a playbook of 50 tasks on two hosts, alternating between Ansible and pgrun. Ansible uses
+// pipelining, and keeps its connections open between runs.
 func TestBenchAnsible(t *testing.T) {
-	f := figures{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
+	f := resultTable{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
 	defer f.Flush()
 	w := twins.Start(t, "bench")
 	took := map[string][]time.Duration{}
@@ -30,10 +30,11 @@ func TestBenchAnsible(t *testing.T) {
 		}
 	}
 	theirs, ours := took[twins.ByAnsible], took[twins.ByPgrun]
-	f.line("50 tasks, first run: Ansible, pgrun with its upload", seconds(theirs[0])+", "+seconds(ours[0]), "")
-	f.line("  so many times faster", fmt.Sprintf("%.0f", ratio(theirs[0], ours[0])), "")
-	f.line("50 tasks, later runs: Ansible", spread(theirs[1:]), "")
-	f.line("50 tasks, later runs: pgrun", spread(ours[1:]), "")
-	faster := ratio(median(theirs[1:]), median(ours[1:]))
-	f.line("  so many times faster (medians)", fmt.Sprintf("%.0f", faster), "at least 20")
+	f.addRow("50 tasks, first run: Ansible, pgrun with its upload", formatSeconds(theirs[0])+", "+formatSeconds(ours[0]),
+		"")
+	f.addRow("  speedup", fmt.Sprintf("%.0f", durationRatio(theirs[0], ours[0])), "")
+	f.addRow("50 tasks, later runs: Ansible", formatSpread(theirs[1:]), "")
+	f.addRow("50 tasks, later runs: pgrun", formatSpread(ours[1:]), "")
+	faster := durationRatio(median(theirs[1:]), median(ours[1:]))
+	f.addRow("  speedup (medians)", fmt.Sprintf("%.0f", faster), "at least 20")
 }

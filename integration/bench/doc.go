@@ -1,2 +1,2 @@
-// Package bench measures the table of speeds. Its tests have the build tag bench.
+// Package bench measures pgrun's performance. Its tests have the build tag bench.
 package bench

@@ -23,10 +23,10 @@ const fewTasks = `- hosts: all
     - lineinfile: {path: /etc/bench/settings, line: enabled, create: true, mode: "0644"}
 `
 
-// TestBenchFleet times a few tasks that change nothing on many hosts, and the controller's memory for each host.
+// TestBenchFleet times a few tasks that change nothing on many hosts, and measures the controller's memory per host.
 func TestBenchFleet(t *testing.T) {
 	const fleet = 40
-	f := figures{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
+	f := resultTable{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
 	defer f.Flush()
 	config := lab.Config{Name: "bench-fleet", Bare: true}
 	for i := range fleet {
@@ -37,14 +37,15 @@ func TestBenchFleet(t *testing.T) {
 	harness.WriteFile(t, playbook, fewTasks)
 	run := func() harness.Result { return harness.Run(t, playbook, "-i", c.Inventory(), "--output", "json") }
 	run().Want(t, 0)
-	var floor, ours []time.Duration
+	var baseline, ours []time.Duration
 	for range rounds {
-		floor = append(floor, timeSSHLogins(t, c))
+		baseline = append(baseline, timeSSHLogins(t, c))
 		ours = append(ours, run().WantUnchanged(t, fleet).Took)
 	}
-	f.line(fmt.Sprintf("ssh host sudo -n true, %d hosts in parallel", fleet), spread(floor), "the floor")
-	f.line("three tasks that change nothing", spread(ours), "")
-	f.atMost(t, "  the tasks, so many times the floor (medians)", "%.2f", ratio(median(ours), median(floor)), 1.2)
+	f.addRow(fmt.Sprintf("ssh host sudo -n true, %d hosts in parallel", fleet), formatSpread(baseline), "baseline")
+	f.addRow("three tasks that change nothing", formatSpread(ours), "")
+	f.checkAtMost(t, "  the tasks, ratio to the baseline (medians)", "%.2f", durationRatio(median(ours), median(baseline)),
+		1.2)
 	one, all := measureNoOpRun(t, c, 1, playbook, "-l", "web1"), measureNoOpRun(t, c, fleet, playbook)
-	f.atMost(t, "controller, memory for each host", "%.2f MB", (all.memory-one.memory)/(fleet-1), 0.5)
+	f.checkAtMost(t, "controller, memory for each host", "%.2f MB", (all.memory-one.memory)/(fleet-1), 0.5)
 }

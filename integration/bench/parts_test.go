@@ -39,28 +39,29 @@ func timeSSHLogins(t *testing.T, c *harness.Cluster) time.Duration {
 	return time.Since(begun)
 }
 
-// worker watches the workers of one run from outside: the hosts are containers, so their processes are seen here.
-func worker(t *testing.T, f figures, c *harness.Cluster) {
+// benchWorkers measures the workers of one run. The hosts are containers, so their processes are visible on this
+// machine.
+func benchWorkers(t *testing.T, f resultTable, c *harness.Cluster) {
 	u, _ := watchSecondRun(t, c)
-	f.atMost(t, "worker, memory at most", "%.1f MB", u.memory, 60)
-	f.atMost(t, "worker, CPU at most", "%.2f s", u.cpu, 0.3)
+	f.checkAtMost(t, "worker, peak memory", "%.1f MB", u.memory, 60)
+	f.checkAtMost(t, "worker, maximum CPU", "%.2f s", u.cpu, 0.3)
 }
 
-// totalCPU is that of a second run: the controller, and the workers with all that they start, such as psql.
-func totalCPU(t *testing.T, f figures, c *harness.Cluster) {
+// totalCPU measures the CPU time of a second run: the controller, the workers, and their children such as psql.
+func totalCPU(t *testing.T, f resultTable, c *harness.Cluster) {
 	var totals []time.Duration
 	for range rounds {
 		u, r := watchSecondRun(t, c)
 		totals = append(totals, r.State.UserTime()+r.State.SystemTime()+u.total)
 	}
-	f.atMost(t, "second run, CPU of pgrun and its psql on all hosts", "%.2f s", median(totals).Seconds(), 2.5)
+	f.checkAtMost(t, "second run, CPU of pgrun and its psql on all hosts", "%.2f s", median(totals).Seconds(), 2.5)
 }
 
 func watchSecondRun(t *testing.T, c *harness.Cluster) (usage, harness.Result) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	watched := make(chan usage, 1)
-	go func() { watched <- watch(ctx) }()
+	go func() { watched <- watchWorkers(ctx) }()
 	r := c.Site(t).WantUnchanged(t, len(c.Hosts))
 	stop()
 	u := <-watched
@@ -70,14 +71,14 @@ func watchSecondRun(t *testing.T, c *harness.Cluster) (usage, harness.Result) {
 	return u, r
 }
 
-// size is that of the binary, as it is and as it travels.
-func size(t *testing.T, f figures) {
+// benchBinarySize measures the size of the binary, both plain and compressed as it is for the upload.
+func benchBinarySize(t *testing.T, f resultTable) {
 	file, err := os.Open(harness.Binary(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	var packed counter
+	var packed byteCounter
 	z := gzip.NewWriter(&packed)
 	n, err := io.Copy(z, file)
 	if err != nil {
@@ -86,10 +87,10 @@ func size(t *testing.T, f figures) {
 	if err := z.Close(); err != nil {
 		t.Fatal(err)
 	}
-	f.atMost(t, "binary", "%.1f MB", float64(n)/1e6, 36)
-	f.atMost(t, "binary, compressed (gzip)", "%.1f MB", float64(packed)/1e6, 13)
+	f.checkAtMost(t, "binary", "%.1f MB", float64(n)/1e6, 36)
+	f.checkAtMost(t, "binary, compressed (gzip)", "%.1f MB", float64(packed)/1e6, 13)
 }
 
-type counter int64
+type byteCounter int64
 
-func (c *counter) Write(p []byte) (int, error) { *c += counter(len(p)); return len(p), nil }
+func (c *byteCounter) Write(p []byte) (int, error) { *c += byteCounter(len(p)); return len(p), nil }

@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// usage is the most that any one worker took.
+// usage is resource usage. For workers, memory and cpu are the maximum of any one worker.
 type usage struct {
 	seen        int
 	memory, cpu float64       // MB, seconds
 	total       time.Duration // the CPU of all workers and of their children
 }
 
-// watch looks at every process named pgrun worker, a hundred times a second, until ctx ends.
-func watch(ctx context.Context) (u usage) {
+// watchWorkers samples every pgrun worker process a hundred times a second, until ctx ends.
+func watchWorkers(ctx context.Context) (u usage) {
 	known := map[string]time.Duration{}
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -33,14 +33,14 @@ func watch(ctx context.Context) (u usage) {
 			return u
 		case <-tick.C:
 		}
-		folders, _ := filepath.Glob("/proc/[0-9]*") // the pattern is right
-		for _, folder := range folders {
-			if argv, err := os.ReadFile(folder + "/cmdline"); err != nil || !isWorker(string(argv)) {
+		dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
+		for _, dir := range dirs {
+			if argv, err := os.ReadFile(dir + "/cmdline"); err != nil || !isWorker(string(argv)) {
 				continue
 			}
-			own, children := cpuTimes(folder)
-			known[folder] = max(known[folder], own+children)
-			u.memory = max(u.memory, highWater(folder))
+			own, children := cpuTimes(dir)
+			known[dir] = max(known[dir], own+children)
+			u.memory = max(u.memory, peakRSS(dir))
 			u.cpu = max(u.cpu, own.Seconds())
 		}
 	}
@@ -51,8 +51,8 @@ func isWorker(cmdline string) bool {
 	return len(argv) > 1 && strings.HasPrefix(argv[0], "/var/lib/pgrun/bin/") && argv[1] == "worker"
 }
 
-func highWater(folder string) float64 {
-	status, _ := os.ReadFile(folder + "/status") // ended since: nothing to add
+func peakRSS(dir string) float64 {
+	status, _ := os.ReadFile(dir + "/status") // empty if the process has exited
 	_, after, _ := strings.Cut(string(status), "VmHWM:")
 	fields := strings.Fields(after)
 	if len(fields) == 0 {
@@ -62,9 +62,9 @@ func highWater(folder string) float64 {
 	return kb / 1024
 }
 
-// cpuTimes returns the user and system time of a process, and that of the children which it has waited for.
+// cpuTimes returns the CPU time (user plus system) of a process, and that of its reaped children.
 func cpuTimes(dir string) (own, children time.Duration) {
-	stat, _ := os.ReadFile(dir + "/stat") // ended since: nothing to add
+	stat, _ := os.ReadFile(dir + "/stat") // empty if the process has exited
 	_, after, _ := strings.Cut(string(stat), ") ")
 	fields := strings.Fields(after)
 	if len(fields) < 15 {

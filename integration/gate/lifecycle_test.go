@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestLifecycle is the gate's cluster. It builds the example production, which has the most roles, on hosts that have
-// nothing installed, and does to it what every cluster goes through. Each step leaves the cluster whole.
+// TestLifecycle deploys the production example, which has the most roles, on hosts with nothing installed. It then runs
+// the routine operations of a cluster's life. Each step leaves the cluster healthy.
 func TestLifecycle(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{
@@ -28,34 +28,34 @@ func TestLifecycle(t *testing.T) {
 		{"second run", scenario.CheckSecondRun},
 		{"check", scenario.CheckDryRun},
 		{"endpoints", scenario.CheckEndpoints},
-		{"tasks", tasksBeside},
+		{"tasks", checkTasksWithRole},
 		{"rolling upgrade", upgradeUnderLoad},
 		{"failover", scenario.FailoverUnderLoad},
 		{"backup and restore", scenario.BackupAndRestore},
-		{"second run after all that", scenario.CheckSecondRun},
+		{"final run changes nothing", scenario.CheckSecondRun},
 		{"status", func(t *testing.T, c *harness.Cluster) { c.CheckHealthy(t) }},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
-			return // the next rests on it
+			return // later steps depend on this one
 		}
 	}
 }
 
-// upgradeUnderLoad expects newer versions in all processes that have one, after one switchover.
+// upgradeUnderLoad checks that a rolling upgrade updates every process that has a newer version, with one switchover.
 func upgradeUnderLoad(t *testing.T, c *harness.Cluster) {
 	older, timeline := c.RunningVersions(t), lab.Leader(c.AwaitMembers(t, time.Minute)).Timeline
 	harness.Must(t, c.Publish(t.Context()))
 	w := c.StartWriting(t, "upgrade")
-	c.RollingUpgrade(t).Want(t, 0).WantOutput(t, "run site.yml next") // for what Patroni 4 can do
+	c.RollingUpgrade(t).Want(t, 0).WantOutput(t, "run site.yml next") // to enable the features of Patroni 4
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "rolling upgrade", harness.SwitchoverNorm)
 	if n := lab.Leader(c.AwaitMembers(t, time.Minute)).Timeline - timeline; n != 1 {
-		t.Errorf("the timeline went on by %d: one switchover was wanted", n)
+		t.Errorf("the timeline advanced by %d, want one switchover", n)
 	}
 	newer := c.RunningVersions(t)
 	for what, version := range older {
 		if newer[what] == version || newer[what] == "" {
-			t.Errorf("%s: %q runs, and before %q", what, newer[what], version)
+			t.Errorf("%s: version is %q, was %q before the upgrade", what, newer[what], version)
 		}
 	}
 	harness.QuorumMode(t, c, older)

@@ -22,13 +22,13 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestLocal lets every host do what its user data says, as cloud-init does: in any order, with nobody pushing, one host a minute late,
-// and another rebooted in the middle.
+// TestLocal has each host run its own user data, as cloud-init would, without a controller. The hosts start in random
+// order. One is a minute late, and another reboots during its build.
 func TestLocal(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "local", Ready: true})
 	order := rand.Perm(len(c.Hosts))
-	t.Logf("order of boot: %v; the last one comes late", order)
+	t.Logf("boot order: %v; the last host is delayed", order)
 	for _, h := range c.Hosts {
 		prepareImage(t, c, h)
 	}
@@ -57,17 +57,17 @@ func TestLocal(t *testing.T) {
 	}
 	c.AwaitMembers(t, time.Minute)
 	t.Logf("measured: every host on its own, one 60 s late: cluster after %.1f s", time.Since(begun).Seconds())
-	// A balancer that was there first sees a late replica when its checks do.
+	// A balancer that started first routes to a late replica only after its health checks pass.
 	harness.Eventually(t, 10*time.Second, func(ctx context.Context) error {
 		standby, err := c.Endpoint(t, 5001).Bool(ctx, "select pg_is_in_recovery()")
 		if err == nil && !standby {
-			err = errors.New("port 5001 still leads to the leader")
+			err = errors.New("port 5001 still routes to the leader")
 		}
 		return err
 	})
 	scenario.CheckEndpoints(t, c)
 
-	// The operator's machine finds nothing left to do, and neither does the next boot.
+	// Neither a run from the controller nor the next boot changes anything.
 	before := c.Invocations(t)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 	for _, h := range c.Hosts {
@@ -78,7 +78,8 @@ func TestLocal(t *testing.T) {
 	c.WantNoRestarts(t, before)
 }
 
-// prepareImage puts on the host what an image would have: curl, the secrets, and the binary, which it loads from there.
+// prepareImage installs what a machine image would contain: curl, the secrets, and the binary that the user data refers
+// to.
 func prepareImage(t *testing.T, c *harness.Cluster, h *lab.Host) {
 	t.Helper()
 	if err := h.Copy(t.Context(), c.Dir, "/etc/pgrun", "secrets"); err != nil {
@@ -91,7 +92,7 @@ func prepareImage(t *testing.T, c *harness.Cluster, h *lab.Host) {
 	harness.Exec(t, h, "apt-get", "install", "--yes", "--no-install-recommends", "curl")
 }
 
-// rebootDuringBuild returns a host that loses power while it builds. Nobody but itself goes on then.
+// rebootDuringBuild cuts a host's power during its build and boots it again. The host must resume the build by itself.
 func rebootDuringBuild(t *testing.T, c *harness.Cluster, h *lab.Host, boot func(*testing.T, *lab.Host,
 	time.Duration) error) error {
 	first := make(chan error, 1)
@@ -104,7 +105,7 @@ func rebootDuringBuild(t *testing.T, c *harness.Cluster, h *lab.Host, boot func(
 		return err
 	}
 	if <-first == nil {
-		return fmt.Errorf("%s had built all before it lost power", h.Name)
+		return fmt.Errorf("%s finished its build before it lost power", h.Name)
 	}
 	harness.Eventually(t, 20*time.Minute, func(ctx context.Context) error {
 		_, err := h.Exec(ctx, "sh", "-c", "! systemctl is-enabled pgrun-build")
@@ -113,8 +114,8 @@ func rebootDuringBuild(t *testing.T, c *harness.Cluster, h *lab.Host, boot func(
 	return nil
 }
 
-// runUserData does on a host what cloud-init does with the output of pgrun user-data: it writes the files and runs the
-// commands.
+// runUserData returns a function that applies the output of pgrun user-data to a host, as cloud-init would: it writes
+// the files and runs the commands.
 func runUserData(t *testing.T, c *harness.Cluster) func(t *testing.T, h *lab.Host, delay time.Duration) error {
 	t.Helper()
 	r := harness.Run(t, "user-data", "-i", c.Inventory(), "--binary", "file:///opt/pgrun/"+

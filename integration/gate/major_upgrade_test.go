@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/upgradelab"
 )
 
-// renameBootstrap gives the role of initdb another name, as POSTGRES_USER of the Docker image does.
+// renameBootstrap renames the bootstrap superuser, as POSTGRES_USER does in the Docker image.
 const renameBootstrap = `CREATE ROLE second SUPERUSER LOGIN CREATEDB CREATEROLE REPLICATION BYPASSRLS;
 BEGIN;
 UPDATE pg_authid SET rolname = 'first' WHERE oid = 10;
@@ -21,7 +21,7 @@ UPDATE pg_authid SET rolname = 'postgres', rolpassword = (SELECT rolpassword FRO
 COMMIT;
 `
 
-// TestMajorUpgradeSmall upgrades two members of a subscriber, whose bootstrap superuser is not named postgres.
+// TestMajorUpgradeSmall upgrades a two-member logical subscriber whose bootstrap superuser is not named postgres.
 func TestMajorUpgradeSmall(t *testing.T) {
 	t.Parallel()
 	s := upgradelab.NewSubscriber(t, "major-small", "db1", "db2")
@@ -52,7 +52,7 @@ ALTER DATABASE archive SET default_transaction_read_only = on; ALTER DATABASE ar
 	fixturelab.WantAnswerOnEach(t, s.Databases(), "archive", "SELECT current_user, n FROM kept", "app|1")
 }
 
-// checkAllProblemsReported has one rehearsal report problems of which each used to hide the next.
+// checkAllProblemsReported checks that a single rehearsal reports several problems, so that none hides another.
 func checkAllProblemsReported(t *testing.T, s upgradelab.Subscriber) {
 	leader, replica := s.Leader(t), s.Replica(t)
 	s.Publisher.Run(t, "CREATE TABLE stuck AS SELECT 1 AS n; CREATE PUBLICATION stuck FOR TABLE stuck")

@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRegionSwitchover is the smallest change of region that has a pooler on each side.
+// TestRegionSwitchover switches over between two minimal regions, each with one database host and one pooler.
 func TestRegionSwitchover(t *testing.T) {
 	t.Parallel()
 	config := lab.Config{Name: "region-switchover", Extras: lab.Extras{Stage: "former"}}

@@ -11,8 +11,9 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// The table is not in app, where the next run would give it the grants of the inventory.
-const besideTheCluster = `
+// tasksPlaybook creates its table outside the database app, where the next run would apply the inventory's grants to
+// it.
+const tasksPlaybook = `
 - hosts: postgres
   become: true
   pre_tasks: [{assert: {that: ansible_os_family == 'Debian'}}]
@@ -28,13 +29,13 @@ const besideTheCluster = `
         | map(attribute='inventory_hostname') | first }}"
 `
 
-// tasksBeside runs tasks and a role in one play. The role gets its password from a vault, by a template.
-func tasksBeside(t *testing.T, c *harness.Cluster) {
+// checkTasksWithRole runs tasks and a role in one play. The role's password is a template that refers to a vault.
+func checkTasksWithRole(t *testing.T, c *harness.Cluster) {
 	dir := t.TempDir()
 	play, vault, key := filepath.Join(dir, "play.yml"), filepath.Join(dir, "vault.yml"), filepath.Join(dir, "key")
 	password, err := c.Secret("superuser")
 	harness.Must(t, err)
-	harness.WriteFile(t, play, besideTheCluster)
+	harness.WriteFile(t, play, tasksPlaybook)
 	harness.WriteFile(t, key, "correct horse\n")
 	harness.WriteFile(t, vault, "vault_superuser: '"+password+"'\n")
 	harness.Run(t, "vault", "encrypt", "--vault-password-file", key, vault).Want(t, 0)
@@ -43,7 +44,7 @@ func tasksBeside(t *testing.T, c *harness.Cluster) {
 		"-e", "@" + vault, "--vault-password-file", key, "--output", "json",
 	}
 	leader := c.Leader(t)
-	// and commits nothing, or the migration would fail
+	// Check mode must not commit the migration, or the real run would fail.
 	harness.Run(t, append(args, "--check")...).Want(t, harness.ExitWouldChange)
 	changes := harness.Run(t, args...).Want(t, 0).Changes()
 	want := []string{"db1 : On the leader", "db2 : On the leader", "db3 : On the leader", leader.Name + " : Migration"}

@@ -17,14 +17,14 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// TestSelfConfiguring gives three instances nothing but user data. The third gets its tags late, so that EC2's answer
-// is a partial one for a while.
+// TestSelfConfiguring boots three instances from user data alone. The third is tagged late, so EC2 lists only part of
+// the cluster for a while.
 func TestSelfConfiguring(t *testing.T) {
 	t.Parallel()
 	a := awslab.Open(t, cloud.Config{Name: "self", Regions: []string{awslab.Ireland}})
 	a.WriteInventory(t)
 	harness.Must(t, a.Inventory().Set(cloud.ClusterVars, "cluster.expected.balancers", "1"))
-	// A pooler on a database host leads to that host only, so clients take HAProxy's port.
+	// A pooler on a database host serves only that host, so clients use HAProxy's port.
 	harness.Must(t, a.Inventory().Set(cloud.Source, "groups", ""))
 	harness.Must(t, a.Inventory().Set(cloud.ServiceVars, "pgbouncer", ""))
 	a.Port = 5000
@@ -54,7 +54,7 @@ func TestSelfConfiguring(t *testing.T) {
 	t.Logf("measured: from the last instance's tags to the first write: %.0f s", time.Since(begun).Seconds())
 	a.AwaitBoot(t, 3*time.Minute)
 	a.ClusterIn().AwaitMembers(t, time.Minute)
-	t.Run("only root has the instance's role", func(t *testing.T) { onlyRootHasTheRole(t, a, db1) })
+	t.Run("only root has the instance's role", func(t *testing.T) { checkOnlyRootHasRole(t, a, db1) })
 	t.Run("a second run changes nothing", func(t *testing.T) {
 		before := a.ClusterIn().Invocations(t)
 		a.Run(t, "site.yml", "-i", "inventory", "--output", "json").WantUnchanged(t, len(a.Members))
@@ -65,7 +65,7 @@ func TestSelfConfiguring(t *testing.T) {
 	})
 }
 
-// checkNoSecretsInUserData looks into the user data and the archive, which is the packed part of it too.
+// checkNoSecretsInUserData searches the user data and the archive, which the user data also embeds in compressed form.
 func checkNoSecretsInUserData(t *testing.T, a *awslab.Account) {
 	t.Helper()
 	packed, err := gzip.NewReader(bytes.NewReader(harness.ReadFile(t, filepath.Join(a.Lab.Dir, "inventory.tar.gz"))))
@@ -81,19 +81,20 @@ func checkNoSecretsInUserData(t *testing.T, a *awslab.Account) {
 	}
 }
 
-// onlyRootHasTheRole asks as the user of a database's superuser, who gets only the keys of the role for backups.
-func onlyRootHasTheRole(t *testing.T, a *awslab.Account, i *cloud.Instance) {
+// checkOnlyRootHasRole checks that the OS user postgres, as which a database superuser can run commands, gets only the
+// credentials of the backup role.
+func checkOnlyRootHasRole(t *testing.T, a *awslab.Account, i *cloud.Instance) {
 	const roles = "meta-data/iam/security-credentials/"
-	for path, kept := range map[string]string{roles + front.Role: front.InstanceKey, "user-data": "#cloud-config"} {
-		if out := a.QueryMetadata(t, i, "root", path); !strings.Contains(out, kept) {
+	for path, secret := range map[string]string{roles + front.Role: front.InstanceKey, "user-data": "#cloud-config"} {
+		if out := a.QueryMetadata(t, i, "root", path); !strings.Contains(out, secret) {
 			t.Errorf("root gets for %s: %.200q", path, out)
 		}
-		if out := a.QueryMetadata(t, i, "postgres", path); strings.Contains(out, kept) {
+		if out := a.QueryMetadata(t, i, "postgres", path); strings.Contains(out, secret) {
 			t.Errorf("postgres gets %s", path)
 		}
 	}
 	keys := a.QueryMetadata(t, i, "postgres", roles+a.QueryMetadata(t, i, "postgres", roles))
 	if !strings.Contains(keys, "SecretAccessKey") || strings.Contains(keys, front.InstanceKey) {
-		t.Errorf("postgres gets, in place of the keys of the role for backups: %q", keys)
+		t.Errorf("postgres gets %q, want the credentials of the backup role", keys)
 	}
 }

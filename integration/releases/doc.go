@@ -1,2 +1,2 @@
-// Package releases tests the release's artifacts, and taking over clusters that former releases built.
+// Package releases tests the release artifacts, and the takeover of clusters that earlier releases deployed.
 package releases

@@ -13,39 +13,40 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// format3 is the release of that format version.
+// format3 is the commit of release 0.3.0, which has format version 3.
 const format3 = "b5a4fe98"
 
-// keptByFormat3 is a cluster that this release has upgraded from 15, and whose old replica is still kept.
-type keptByFormat3 struct {
+// format3Upgrade is a cluster that release 0.3.0 upgraded from PostgreSQL 15, and that still has its rollback replica.
+type format3Upgrade struct {
 	*harness.Cluster
 	before fixturelab.Snapshot
 }
 
-// TestUpgradeOfFormat3 ends a major upgrade that b5a4fe98 began, in both ways. Its journal has no census.
+// TestUpgradeOfFormat3 finishes one major upgrade that release 0.3.0 began, and rolls back another. That release's
+// procedure state has no census.
 func TestUpgradeOfFormat3(t *testing.T) {
 	t.Parallel()
 	former := harness.BuildRelease(t, format3)
-	t.Run("finish", func(t *testing.T) { upgradeByFormat3(t, former).finish(t) })
+	t.Run("finish", func(t *testing.T) { upgradeByFormat3(t, former).finishUpgrade(t) })
 	t.Run("rollback", func(t *testing.T) { upgradeByFormat3(t, former).rollBack(t) })
 }
 
-func upgradeByFormat3(t *testing.T, former harness.FormerRelease) keptByFormat3 {
+func upgradeByFormat3(t *testing.T, former harness.FormerRelease) format3Upgrade {
 	c := harness.StartLab(t, lab.Config{Name: "format-3", Extras: lab.Extras{Stage: "former"}})
 	c.RewriteInventory(t, "postgres_version: 17", "postgres_version: 15")
 	former.Run(t, c, "site.yml")
 	fixturelab.PrepareHosts(t, c.Databases()...)
 	fixturelab.Load(t, c.Leader(t))
 	c.AwaitMembers(t, time.Minute)
-	k := keptByFormat3{c, fixturelab.TakeSnapshot(t, c.Leader(t))}
+	k := format3Upgrade{c, fixturelab.TakeSnapshot(t, c.Leader(t))}
 	c.RewriteInventory(t, "postgres_version: 15", "postgres_version: 17")
 	former.Run(t, c, "major-upgrade.yml", "-e", "consent="+c.Name)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0).WantOutput(t, "is stopped on PostgreSQL 15")
 	return k
 }
 
-// finish follows a first site.yml of today's pgrun, which must leave the kept replica alone.
-func (k keptByFormat3) finish(t *testing.T) {
+// finishUpgrade first runs the current site.yml, which must leave the rollback replica alone.
+func (k format3Upgrade) finishUpgrade(t *testing.T) {
 	upgraded := fixturelab.TakeSnapshot(t, k.Leader(t))
 	w := k.StartWriting(t, "by_pgx")
 	k.Site(t).Want(t, 0)
@@ -54,21 +55,21 @@ func (k keptByFormat3) finish(t *testing.T) {
 	harness.Run(t, "major-upgrade.yml", "-i", k.Inventory(), "-e", "consent="+k.Name, "-e", "finish=true").Want(t, 0)
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "finish of a former release's upgrade", harness.SwitchoverNorm)
-	k.serves(t, 17)
+	k.checkServing(t, 17)
 	upgraded.WantUnchanged(t, k.Leader(t))
 }
 
-// rollBack is the first run of today's pgrun that changes anything.
-func (k keptByFormat3) rollBack(t *testing.T) {
+// rollBack rolls back without an earlier site.yml of the current pgrun.
+func (k format3Upgrade) rollBack(t *testing.T) {
 	k.RewriteInventory(t, "postgres_version: 17", "postgres_version: 15")
 	undo := []string{"major-upgrade-undo.yml", "-i", k.Inventory(), "-e", "consent=" + k.Name}
 	harness.Run(t, append(undo, "--check")...).Want(t, harness.ExitWouldChange).WantOutput(t, "everything written since")
 	harness.Run(t, undo...).Want(t, 0)
-	k.serves(t, 15)
+	k.checkServing(t, 15)
 	k.before.WantUnchanged(t, k.Leader(t), fixturelab.EmptiedCarts)
 }
 
-func (k keptByFormat3) serves(t *testing.T, major int) {
+func (k format3Upgrade) checkServing(t *testing.T, major int) {
 	k.CheckHealthy(t)
 	fixturelab.WantAnswerOnEach(t, k.Databases(), "app", harness.MajorVersionQuery, fmt.Sprint(major))
 	fixturelab.CheckServed(t, k.Databases()...)
@@ -76,8 +77,8 @@ func (k keptByFormat3) serves(t *testing.T, major int) {
 	k.Site(t).WantUnchanged(t, len(k.Hosts))
 }
 
-// TestStandbyOfFormat3 takes over two sides that b5a4fe98 built and switched over, so that only etcd has which of them
-// accepts writes.
+// TestStandbyOfFormat3 takes over two regions that release 0.3.0 deployed and switched over. Only etcd records which
+// cluster is the primary.
 func TestStandbyOfFormat3(t *testing.T) {
 	t.Parallel()
 	former := harness.BuildRelease(t, format3)
@@ -86,7 +87,7 @@ func TestStandbyOfFormat3(t *testing.T) {
 	former.Run(t, r.Cluster, "site.yml")
 	stored := storeRows(t, r.Sides["paris"])
 	former.Run(t, r.Cluster, "region-switchover.yml", "-e", "to=milan")
-	// That release's balancers accept connections on the standby's side too, where libpq then gives up.
+	// That release's balancers also accept connections in the standby region, where libpq then fails.
 	r.Run(t, "status").Want(t, harness.ExitRefused).WantMentions(t, "pgrun-endpoints.timer is not running", "run site.yml")
 
 	w := r.StartWriting(t, "meanwhile")
@@ -100,7 +101,7 @@ func TestStandbyOfFormat3(t *testing.T) {
 	w = conn.WriteByPsql(t, "by_psql")
 	r.Run(t, "region-switchover.yml", "-e", "to=paris").Want(t, 0)
 	w.AwaitWrites(t, time.Minute)
-	w.Finish(t, "switchover of a former release's sides", regionlab.SwitchoverGap)
+	w.Finish(t, "switchover of a former release's clusters", regionlab.SwitchoverGap)
 	r.CheckFollows(t, "milan", "paris")
 	r.CheckClientRouting(t)
 	fixturelab.WantAnswerOnEach(t, r.Databases(), "app", storedChecksum, stored)

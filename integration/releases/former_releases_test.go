@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestClusterOfFormat1 takes over what cc3ec25 built, with the inventory of that release's lab.
+// TestClusterOfFormat1 takes over a cluster that release 0.1.0 deployed, with the inventory of that release's lab.
 func TestClusterOfFormat1(t *testing.T) {
 	t.Parallel()
 	former := harness.BuildRelease(t, "cc3ec25")
@@ -29,11 +29,11 @@ func TestClusterOfFormat1(t *testing.T) {
 	c.AwaitMembers(t, time.Minute)
 	stored := storeRows(t, c)
 
-	// That release left synchronous_mode off, where today's default has it on.
+	// That release left synchronous_mode off, but the current default is on.
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).WantOutput(t,
 		"synchronous_mode is off").WantOutput(t, "site.yml")
 	if plan := c.Site(t, "--check").Want(t, harness.ExitWouldChange); strings.Contains(plan.Stdout, "would be refused") {
-		t.Errorf("the check expects a refusal of a run that succeeds:\n%s", harness.Tail(plan.Stdout, 6000))
+		t.Errorf("--check predicts a refusal, but the run succeeds:\n%s", harness.Tail(plan.Stdout, 6000))
 	}
 	harness.Exec(t, c.Host("db1"), "test", "-e", formerSysctl)
 
@@ -45,7 +45,8 @@ func TestClusterOfFormat1(t *testing.T) {
 
 const formerSysctl = "/etc/sysctl.d/90-pgrun.conf"
 
-// TestClusterOfFormat2 takes over the example production as 92be421 built it, and restores a backup of that release.
+// TestClusterOfFormat2 takes over the production example as release 0.2.0 deployed it, and restores a backup of that
+// release.
 func TestClusterOfFormat2(t *testing.T) {
 	t.Parallel()
 	former := harness.BuildRelease(t, "92be421")
@@ -71,14 +72,14 @@ func TestClusterOfFormat2(t *testing.T) {
 	c.CheckRowsUntil(t, w, moment)
 	checkStoredRows(t, c, stored)
 	for _, change := range c.Site(t).Want(t, 0).Changes() {
-		if !strings.HasSuffix(change, "function pgbouncer.settings") { // which the restored data lacks
+		if !strings.HasSuffix(change, "function pgbouncer.settings") { // missing from the restored data
 			t.Errorf("the run after the restore changed %s", change)
 		}
 	}
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// checkArchivingThroughout expects that no segment fails while the Perl of that release is replaced.
+// checkArchivingThroughout checks that archiving never fails while the old release's Perl scripts are replaced.
 func checkArchivingThroughout(t *testing.T, c *harness.Cluster, takeOver func()) {
 	t.Helper()
 	const failed = "SELECT failed_count FROM pg_stat_archiver"
@@ -91,7 +92,7 @@ func checkArchivingThroughout(t *testing.T, c *harness.Cluster, takeOver func())
 	harness.SQL(t, leader, "SELECT pg_current_xact_id()") // a segment without any record would not be switched
 	c.AwaitArchived(t, harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal() - 1)"))
 	if after := harness.SQL(t, leader, failed); after != before {
-		t.Errorf("the archiver had failed %s times, and now has %s", before, after)
+		t.Errorf("the archiver's failure count rose from %s to %s", before, after)
 	}
 	for _, h := range c.Hosts {
 		left := harness.Exec(t, h, "sh", "-c", "grep -rsl usr/bin/perl /etc/pgbackrest /etc/haproxy /etc/keepalived; :")
@@ -107,24 +108,24 @@ const storedChecksum = "SELECT count(*), md5(string_agg(s::text, ',' ORDER BY n)
 func storeRows(t *testing.T, c *harness.Cluster) string {
 	t.Helper()
 	leader := c.Leader(t)
-	// As the owner: the next run would have to grant a superuser's table to the readers.
+	// Create it as the owner. If a superuser owned the table, the next run would have to grant it to the readers.
 	harness.AppSQL(t, leader, "SET ROLE app; CREATE TABLE stored AS SELECT n, md5(random()::text) FROM "+
 		"generate_series(1, 1e5) n")
 	return harness.AppSQL(t, leader, storedChecksum)
 }
 
-// checkStoredRows expects that table on every member.
+// checkStoredRows checks that every member has the table of storeRows, with the same checksum.
 func checkStoredRows(t *testing.T, c *harness.Cluster, checksum string) {
 	t.Helper()
 	c.AwaitMembers(t, 2*time.Minute)
 	for _, h := range c.Databases() {
 		if got := harness.AppSQL(t, h, storedChecksum); got != checksum {
-			t.Errorf("%s has the rows %s, and %s were stored", h.Name, got, checksum)
+			t.Errorf("%s has the checksum %s, want %s", h.Name, got, checksum)
 		}
 	}
 }
 
-// takeOver runs today's site.yml while a client writes. No row is lost, and a second run changes nothing.
+// takeOver runs the current site.yml while a client writes. No row may be lost, and a second run must change nothing.
 func takeOver(t *testing.T, c *harness.Cluster, stored string) {
 	t.Helper()
 	w := c.StartWriting(t, "meanwhile")

@@ -20,26 +20,26 @@ func TestPackage(t *testing.T) {
 	dist := filepath.Join(t.TempDir(), "dist")
 	harness.RunCommand(t, harness.RepoPath(t), "make", "release", "ARCHES="+runtime.GOARCH, "MAC_ARCHES=", "DIST="+dist)
 	c := harness.StartLab(t, lab.Config{Name: "package", Bare: true, Hosts: []string{"db1", "lb1", "desk"}})
-	d := newDesk(t, c)
+	d := newWorkstation(t, c)
 	deb := debIn(t, dist)
-	d.bring(t, deb)
+	d.copyToOpt(t, deb)
 	harness.Exec(t, d.Host, "dpkg", "--install", "/opt/"+filepath.Base(deb))
 
 	t.Run("builds a cluster", func(t *testing.T) {
-		if len(d.site(t, "pgrun").Want(t, 0).Changes()) == 0 {
+		if len(d.runSite(t, "pgrun").Want(t, 0).Changes()) == 0 {
 			t.Error("the first run changed nothing")
 		}
 		if got := harness.SQL(t, c.Leader(t), "select datname from pg_database where datname = 'app'"); got != "app" {
 			t.Errorf("the application's database is %q", got)
 		}
-		d.site(t, "pgrun").WantUnchanged(t, 2)
+		d.runSite(t, "pgrun").WantUnchanged(t, 2)
 	})
-	t.Run("dynamic binary", d.dynamicBinary)
+	t.Run("dynamic binary", d.checkDynamicBinary)
 	harness.Exec(t, d.Host, "apt-get", "update")
 	harness.Exec(t, d.Host, "apt-get", "install", "--yes", "--no-install-recommends",
 		"man-db", "bash-completion", "zsh", "fish", "bsdutils")
-	t.Run("man page", d.manPage)
-	t.Run("completion", d.completion)
+	t.Run("man page", d.checkManPage)
+	t.Run("completion", d.checkCompletion)
 	t.Run("removal", func(t *testing.T) {
 		harness.Exec(t, d.Host, "apt-get", "remove", "--yes", "pgrun")
 		if left := harness.Exec(t, d.Host, "find", "/usr", "/etc", "/var/lib", "-name", "*pgrun*"); left != "" {
@@ -48,15 +48,16 @@ func TestPackage(t *testing.T) {
 	})
 }
 
-// desk is the operator's machine. The lab's user has the inventory there, at the path that it has here.
-type desk struct {
+// workstation is the operator's machine. It has a copy of the inventory, owned by the lab's user, at the same path as
+// on this machine.
+type workstation struct {
 	*lab.Host
 	dir string
 }
 
-func newDesk(t *testing.T, c *harness.Cluster) desk {
+func newWorkstation(t *testing.T, c *harness.Cluster) workstation {
 	t.Helper()
-	d := desk{c.Host("desk"), c.Dir}
+	d := workstation{c.Host("desk"), c.Dir}
 	if err := d.Copy(t.Context(), c.Dir, d.dir); err != nil {
 		t.Fatal(err)
 	}
@@ -65,16 +66,16 @@ func newDesk(t *testing.T, c *harness.Cluster) desk {
 	return d
 }
 
-// bring copies a file to /opt.
-func (d desk) bring(t *testing.T, path string) {
+// copyToOpt copies a local file to /opt on the workstation.
+func (d workstation) copyToOpt(t *testing.T, path string) {
 	t.Helper()
 	if err := d.Copy(t.Context(), filepath.Dir(path), "/opt", filepath.Base(path)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// shell runs a script as the lab's user, in the inventory's folder.
-func (d desk) shell(t *testing.T, stdin, script string) string {
+// runShell runs a script as the lab's user, in the inventory's directory.
+func (d workstation) runShell(t *testing.T, stdin, script string) string {
 	t.Helper()
 	out, err := d.Feed(t.Context(), strings.NewReader(stdin),
 		"runuser", "--user", lab.User, "--", "env", "--chdir", d.dir, "TERM=vt100", "sh", "-c", script)
@@ -84,14 +85,14 @@ func (d desk) shell(t *testing.T, stdin, script string) string {
 	return out
 }
 
-// site runs site.yml with a pgrun of the desk.
-func (d desk) site(t *testing.T, program string) harness.Result {
+// runSite runs site.yml with the given pgrun binary on the workstation.
+func (d workstation) runSite(t *testing.T, program string) harness.Result {
 	t.Helper()
 	var r harness.Result
-	if _, err := fmt.Sscan(d.shell(t, "", program+" site.yml --output json >out 2>err; echo $?"), &r.Code); err != nil {
+	if _, err := fmt.Sscan(d.runShell(t, "", program+" site.yml --output json >out 2>err; echo $?"), &r.Code); err != nil {
 		t.Fatal(err)
 	}
-	r.Stdout, r.Stderr = d.shell(t, "", "cat out"), d.shell(t, "", "cat err")
+	r.Stdout, r.Stderr = d.runShell(t, "", "cat out"), d.runShell(t, "", "cat err")
 	for line := range strings.Lines(r.Stdout) {
 		var e harness.Event
 		if err := json.Unmarshal([]byte(line), &e); err != nil {
@@ -102,43 +103,43 @@ func (d desk) site(t *testing.T, program string) harness.Result {
 	return r
 }
 
-// dynamicBinary runs a pgrun whose loader only the desk has.
-func (d desk) dynamicBinary(t *testing.T) {
+// checkDynamicBinary checks the error for a dynamically linked pgrun whose loader exists only on the workstation.
+func (d workstation) checkDynamicBinary(t *testing.T) {
 	const loader = "/opt/loader.so"
 	path := filepath.Join(t.TempDir(), "dynamic")
-	// As a flag of the linker alone, pie needs no package to be compiled again.
+	// Passing pie to the linker alone avoids recompiling any package.
 	harness.RunCommand(t, harness.RepoPath(t), "env", "CGO_ENABLED=0", "go", "build", "-ldflags",
 		"-s -w -buildmode pie -I "+loader, "-o", path)
-	d.bring(t, path)
+	d.copyToOpt(t, path)
 	harness.Exec(t, d.Host, "sh", "-c", "ln -s /usr/lib/*-linux-gnu/ld-linux-*.so.? "+loader)
-	// A shell starts the worker after the upload, and sudo does once it is there.
+	// After an upload a shell starts the worker; once the binary is cached, sudo does.
 	for _, start := range []string{"uploaded", "cached"} {
-		said := d.site(t, "/opt/dynamic").Want(t, 2).Stdout
+		output := d.runSite(t, "/opt/dynamic").Want(t, 2).Stdout
 		for _, want := range []string{"/opt/dynamic is linked dynamically", loader, "CGO_ENABLED=0 go install"} {
-			if !strings.Contains(said, want) {
-				t.Errorf("%s: no word of %q:\n%s", start, want, said)
+			if !strings.Contains(output, want) {
+				t.Errorf("%s: the output lacks %q:\n%s", start, want, output)
 			}
 		}
 	}
 }
 
-func (d desk) manPage(t *testing.T) {
-	page := d.shell(t, "", "man --warnings=w pgrun 2>err")
+func (d workstation) checkManPage(t *testing.T) {
+	page := d.runShell(t, "", "man --warnings=w pgrun 2>err")
 	for _, want := range []string{"--limit PATTERN", "pgrun drill --kill", "EXIT STATUS", "FILES", "EXAMPLES"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in:\n%s", want, page)
 		}
 	}
-	if warnings := d.shell(t, "", "cat err"); warnings != "" {
+	if warnings := d.runShell(t, "", "cat err"); warnings != "" {
 		t.Errorf("man warns:\n%s", warnings)
 	}
 }
 
-// completion presses Tab on a terminal, and then has the shell write down the line.
-func (d desk) completion(t *testing.T) {
-	d.shell(t, "autoload -U compinit; compinit; bindkey -e\n", "cat >~/.zshrc")
-	// With that folder, fish does not begin to read all man pages in the background.
-	d.shell(t, "", "mkdir -p ~/.cache/fish/generated_completions ~/.local/share/fish/generated_completions")
+// checkCompletion presses Tab in a terminal, and has the shell write each completed line to a file.
+func (d workstation) checkCompletion(t *testing.T) {
+	d.runShell(t, "autoload -U compinit; compinit; bindkey -e\n", "cat >~/.zshrc")
+	// If these directories exist, fish does not start parsing all man pages in the background.
+	d.runShell(t, "", "mkdir -p ~/.cache/fish/generated_completions ~/.local/share/fish/generated_completions")
 	const home = "\x01" // ^A
 	var keys, want string
 	for _, line := range [][2]string{
@@ -151,8 +152,8 @@ func (d desk) completion(t *testing.T) {
 		want += "pgrun " + line[1] + "\n"
 	}
 	for _, shell := range []string{"bash", "zsh", "fish"} {
-		screen := d.shell(t, keys+"exit\n", "rm -f lines; timeout 120 script -qec '"+shell+" -i' /dev/null")
-		if got := d.shell(t, "", "cat lines"); got != want {
+		screen := d.runShell(t, keys+"exit\n", "rm -f lines; timeout 120 script -qec '"+shell+" -i' /dev/null")
+		if got := d.runShell(t, "", "cat lines"); got != want {
 			t.Errorf("%s completed:\n%swant:\n%sthe terminal got %q", shell, got, want, screen)
 		}
 	}

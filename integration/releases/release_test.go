@@ -18,8 +18,8 @@ import (
 // debWithCommit matches a package name with a version such as 0.4.0~dev+20270101000000.0123456789ab.
 var debWithCommit = regexp.MustCompile(`^pgrun_\d+\.\d+\.\d+(~[0-9a-z.]+)?\+\d{14}\.[0-9a-f]{12}_\w+\.deb$`)
 
-// TestRelease builds a release of the same commit in two folders: the bytes are the same, and all that belongs to a
-// release is there.
+// TestRelease builds a release of the same commit in two directories. The builds must be byte-identical and contain all
+// artifacts.
 func TestRelease(t *testing.T) {
 	t.Parallel()
 	var sums [2][]byte
@@ -73,16 +73,16 @@ func debIn(t *testing.T, dist string) string {
 	return found[0]
 }
 
-// checkMacArchive looks for a program for macOS, with the release's own worker beside it.
+// checkMacArchive checks that the archive has a macOS executable and the release's Linux worker.
 func checkMacArchive(t *testing.T, dist string) {
 	t.Helper()
-	folder, worker := t.TempDir(), "pgrun-linux-"+runtime.GOARCH
-	harness.RunCommand(t, folder, "tar", "-xzf", filepath.Join(dist, "pgrun-darwin-"+runtime.GOARCH+".tar.gz"))
-	harness.RunCommand(t, folder, "cmp", "pgrun/"+worker, filepath.Join(dist, worker))
-	harness.RunCommand(t, folder, "test", "-x", "pgrun/pgrun")
-	controller, err := macho.Open(filepath.Join(folder, "pgrun", "pgrun"))
+	dir, worker := t.TempDir(), "pgrun-linux-"+runtime.GOARCH
+	harness.RunCommand(t, dir, "tar", "-xzf", filepath.Join(dist, "pgrun-darwin-"+runtime.GOARCH+".tar.gz"))
+	harness.RunCommand(t, dir, "cmp", "pgrun/"+worker, filepath.Join(dist, worker))
+	harness.RunCommand(t, dir, "test", "-x", "pgrun/pgrun")
+	controller, err := macho.Open(filepath.Join(dir, "pgrun", "pgrun"))
 	if err != nil {
-		t.Fatalf("the controller is no program for macOS: %v", err)
+		t.Fatalf("the controller is not a macOS executable: %v", err)
 	}
 	controller.Close()
 }

@@ -14,18 +14,19 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestMajorUpgradeKilled has upgrades of reference fail, and kills them at every step.
+// TestMajorUpgradeKilled injects failures into upgrades of the reference example, and kills an upgrade at every step.
 func TestMajorUpgradeKilled(t *testing.T) {
 	t.Parallel()
-	u := formerMajor(t, lab.Config{Name: "major-killed", Ready: true, Hosts: strings.Fields("db1 db2 db3 lb1 lb2")},
+	u := deployFormerMajor(t, lab.Config{Name: "major-killed", Ready: true, Hosts: strings.Fields("db1 db2 db3 lb1 lb2")},
 		"reference")
 	runSteps(t, u,
-		upgradeStep{"failures return", injectFailures}, upgradeStep{"killed", killAtEachStep},
+		upgradeStep{"failures roll back", injectFailures}, upgradeStep{"killed", killAtEachStep},
 		upgradeStep{"finished", checkFinished},
 	)
 }
 
-// injectFailures has pg_upgrade fail after its work, and then the new server's start.
+// injectFailures makes pg_upgrade fail after it has done its work. In a second upgrade, it makes the new server fail to
+// start.
 func injectFailures(t *testing.T, u *upgradelab.Upgrade) {
 	u.SetVersion(t, u.To)
 	w, leader := u.StartWriting(t, "returned"), u.Leader(t)
@@ -40,7 +41,7 @@ func injectFailures(t *testing.T, u *upgradelab.Upgrade) {
 		r := u.Run(t).WantOutput(t, "failed and was rolled back to PostgreSQL "+u.From+" with no data loss")
 		harness.Exec(t, leader, "mv", bin+x.program+".real", bin+x.program)
 		if r.Code == 0 {
-			t.Fatalf("%s failed, and the run did not", x.program)
+			t.Fatalf("%s failed, but the run succeeded", x.program)
 		}
 		w.AwaitWrites(t, time.Minute)
 		checkServing(t, u, u.From, "1000")
@@ -51,7 +52,8 @@ func injectFailures(t *testing.T, u *upgradelab.Upgrade) {
 	u.CheckHealthy(t)
 }
 
-// killAtEachStep kills the controller after each step that changes the cluster, and once all database hosts too.
+// killAtEachStep kills the controller after each step that changes the cluster. At one step it also reboots all
+// database hosts.
 func killAtEachStep(t *testing.T, u *upgradelab.Upgrade) {
 	u.SetVersion(t, u.To)
 	w := u.StartWriting(t, "killed")
@@ -77,7 +79,7 @@ func killAtEachStep(t *testing.T, u *upgradelab.Upgrade) {
 				t.Errorf("a rehearsal has started %s", running[0].Name)
 			}
 			if r := harness.Run(t, "status", "-i", u.Inventory()); strings.Contains(r.Stdout, "run site.yml to start") {
-				t.Errorf("the status advises what is refused:\n%s", r.Stdout)
+				t.Errorf("the status suggests a command that is refused:\n%s", r.Stdout)
 			}
 			rebootHosts(t, u, "db1", "db2", "db3")
 		}
@@ -88,12 +90,12 @@ func killAtEachStep(t *testing.T, u *upgradelab.Upgrade) {
 	checkServing(t, u, u.To, "1000")
 }
 
-// rebootHosts cuts the power of hosts.
+// rebootHosts cuts the power of hosts and boots them again.
 func rebootHosts(t *testing.T, u *upgradelab.Upgrade, names ...string) {
 	for _, name := range names {
 		harness.Must(t, u.Host(name).Kill(t.Context()))
 	}
-	var all errgroup.Group // no host has booted before etcd has a quorum
+	var all errgroup.Group // in parallel, because no boot completes until etcd has a quorum
 	for _, name := range names {
 		all.Go(func() error { return u.Start(t.Context(), u.Host(name)) })
 	}

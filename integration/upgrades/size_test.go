@@ -14,12 +14,12 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestMajorUpgradeBySize upgrades a cluster, goes back, lets it grow tenfold, and upgrades it again. In make bench
-// the sizes are 1 and 10 GB, which need 40 GB of disk, and the second gap may not be longer than the first.
+// TestMajorUpgradeBySize upgrades a cluster, rolls back, grows the data tenfold, and upgrades again. Under make bench
+// the sizes are 1 and 10 GB, which needs 40 GB of disk, and the second write outage must not exceed the first.
 func TestMajorUpgradeBySize(t *testing.T) {
 	t.Parallel()
 	config := lab.Config{Name: "major-size", Ready: true, Hosts: strings.Fields("db1 db2 db3 lb1 lb2")}
-	u, tenth := formerMajor(t, config, "reference"), 1_300 // rows, each on a page of its own
+	u, tenth := deployFormerMajor(t, config, "reference"), 1_300 // rows, one per page
 	if harness.IsBenchmarking() {
 		tenth *= 100
 	}
@@ -48,18 +48,18 @@ func measureGap(t *testing.T, u *upgradelab.Upgrade, rows, times int) time.Durat
 	w.Finish(t, "major upgrade with rows and size "+before, upgradelab.MaxGap)
 	checkClientHeld(t, w, r)
 	if rows, _, _ := strings.Cut(before, "|"); !strings.HasPrefix(u.AppSQL(t, u.Leader(t), count), rows+"|") {
-		t.Errorf("it had %s rows", rows)
+		t.Errorf("the table no longer has its %s rows", rows)
 	}
 	return w.Ledger.Longest().Length()
 }
 
-// TestMajorUpgradeOfManyTables upgrades 200 tables, rolls back, and upgrades those and ten more databases. In
-// make bench these have 10,000 tables.
+// TestMajorUpgradeOfManyTables upgrades 200 tables, rolls back, adds ten databases, and upgrades again. Under make
+// bench the added databases have 10,000 tables in total.
 func TestMajorUpgradeOfManyTables(t *testing.T) {
 	t.Parallel()
 	config := lab.Config{Name: "major-many", Hosts: strings.Fields("db1 db2 db3 lb1 lb2")}
 	config.Stage = "former"
-	u, each := formerMajor(t, config, "reference"), 20
+	u, each := deployFormerMajor(t, config, "reference"), 20
 	if harness.IsBenchmarking() {
 		each = 1000
 	}
@@ -88,7 +88,7 @@ SELECT format('CREATE DATABASE many%%s TEMPLATE many STRATEGY file_copy', n) FRO
 func timeUpgrade(t *testing.T, u *upgradelab.Upgrade, table string) (gap, predicted time.Duration) {
 	u.SetVersion(t, u.To)
 	w := u.StartWriting(t, table)
-	// The rehearsal and the statistics of 10,000 tables take longer than other runs may.
+	// With 10,000 tables, the rehearsal and ANALYZE exceed the usual timeout of a run.
 	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Minute)
 	defer cancel()
 	r := harness.Start(ctx, t, u.Args("major-upgrade.yml", "--output", "json")...).Wait(t).Want(t, 0)
@@ -104,7 +104,7 @@ func timeUpgrade(t *testing.T, u *upgradelab.Upgrade, table string) (gap, predic
 	return w.Ledger.Longest().Length(), predicted
 }
 
-// timeBareUpgrade times pg_upgrade --link, with as many jobs as pgrun gives it, on a copy of the leader's data.
+// timeBareUpgrade times a plain pg_upgrade --link on a copy of the leader's data, with as many jobs as pgrun uses.
 func timeBareUpgrade(t *testing.T, u *upgradelab.Upgrade) time.Duration {
 	leader := u.Leader(t)
 	locale := u.AppSQL(t, leader, "SELECT datcollate FROM pg_database WHERE datname = 'template0'")

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/upgradelab"
 )
 
-// TestMajorUpgradeOfSubscriber has something write during pg_upgrade, rolls back, and repairs what the last release
-// did to a subscriber.
+// TestMajorUpgradeOfSubscriber tests writes to the old data during pg_upgrade, a rollback, and the repair of a
+// subscriber that release 0.3.0 damaged.
 func TestMajorUpgradeOfSubscriber(t *testing.T) {
 	t.Parallel()
 	s := upgradelab.NewSubscriber(t, "major-subscriber", "db1", "db2", "db3")
@@ -20,18 +20,19 @@ func TestMajorUpgradeOfSubscriber(t *testing.T) {
 		name string
 		do   func(*testing.T)
 	}{
-		{"a transaction rolls it back", func(t *testing.T) { checkTransactionRollback(t, s) }},
-		{"a changed file links nowhere", func(t *testing.T) { checkChangeNotLinked(t, s) }},
+		{"a write causes a rollback", func(t *testing.T) { checkTransactionRollback(t, s) }},
+		{"a changed file prevents linking", func(t *testing.T) { checkChangeNotLinked(t, s) }},
 		{"rollback", func(t *testing.T) { checkSubscriberRollback(t, s) }},
 		{"repair", func(t *testing.T) { repairSubscription(t, s) }},
 	} {
 		if !t.Run(step.name, step.do) {
-			return // the next rests on it
+			return // later steps depend on this one
 		}
 	}
 }
 
-// runWrapped upgrades with a script in the place of the leader's real pg_upgrade, which it calls as "$0.real".
+// runWrapped upgrades with a wrapper script in place of the leader's pg_upgrade. The script calls the real program as
+// "$0.real".
 func runWrapped(t *testing.T, s upgradelab.Subscriber, script string) harness.Result {
 	leader, program := s.Leader(t), "/usr/lib/postgresql/"+s.To+"/bin/pg_upgrade"
 	harness.Exec(t, leader, "sh", "-c", `mv $0 $0.real && printf '#!/bin/bash\n%s\n' "$1" >$0 && chmod +x $0`, program,
@@ -41,7 +42,8 @@ func runWrapped(t *testing.T, s upgradelab.Subscriber, script string) harness.Re
 	return s.Run(t)
 }
 
-// checkTransactionRollback lets the apply worker run in pg_upgrade's old server, with rows that wait for it.
+// checkTransactionRollback lets the apply worker write pending rows in the old server that pg_upgrade starts. The
+// upgrade must roll back.
 func checkTransactionRollback(t *testing.T, s upgradelab.Subscriber) {
 	r := runWrapped(t, s, `sleep 1; exec "$0.real" "$@" "--old-options=-c max_worker_processes=8 `+
 		`-c max_logical_replication_workers=4 -c synchronous_standby_names="`)
@@ -68,17 +70,17 @@ func resyncSubscription(t *testing.T, s upgradelab.Subscriber) {
 func checkSubscriberRollback(t *testing.T, s upgradelab.Subscriber) {
 	s.AppSQL(t, s.Leader(t), "CREATE ROLE newcomer")
 	s.SetVersion(t, s.From)
-	const hole = "which their publishers do not send again: feed in app"
+	const missingRows = "which their publishers do not send again: feed in app"
 	harness.Run(t, "major-upgrade-undo.yml", "-i", s.Inventory(), "--check", "--output", "json").Want(t,
 		harness.ExitWouldChange).
-		WantOutput(t, hole).WantOutput(t, "the role newcomer is new").WantOutput(t, "shop.carts in app")
-	harness.Run(t, s.Args("major-upgrade-undo.yml", "--output", "json")...).Want(t, 0).WantOutput(t, hole)
+		WantOutput(t, missingRows).WantOutput(t, "the role newcomer is new").WantOutput(t, "shop.carts in app")
+	harness.Run(t, s.Args("major-upgrade-undo.yml", "--output", "json")...).Want(t, 0).WantOutput(t, missingRows)
 	s.AwaitMembers(t, 2*time.Minute)
 	resyncSubscription(t, s)
 }
 
-// repairSubscription follows docs/upgrading.md. b5a4fe98 let the apply worker run, and dropped the subscription's
-// tables.
+// repairSubscription follows the repair steps in docs/upgrading.md. Release 0.3.0 let the apply worker run during an
+// upgrade, and lost the subscription's list of tables.
 func repairSubscription(t *testing.T, s upgradelab.Subscriber) {
 	s.SetVersion(t, s.To)
 	harness.BuildRelease(t, "b5a4fe98").Run(t, s.Cluster, "major-upgrade.yml", "-e", "consent="+s.ClusterName, "-e",

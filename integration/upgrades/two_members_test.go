@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestMajorUpgradeOfTwo upgrades two members, of which none is kept, whose commits must wait for a standby. Its
-// pg_cron lies in a schema that the newer version's script refuses, and its ICU is older than that of the new version.
+// TestMajorUpgradeOfTwo upgrades two members in strict synchronous mode, without a rollback replica. pg_cron is in a
+// schema where its update script is not allowed to run, and the new version uses a newer ICU.
 func TestMajorUpgradeOfTwo(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "major-two", Ready: true, Hosts: []string{"db1", "db2", "vote1"}})
@@ -56,18 +56,18 @@ postgres:
 	if strings.Contains(r.Stdout, "reinitialized") {
 		t.Error("the replica has not linked its files")
 	}
-	// The one row is that whose commit waited.
+	// One row is allowed: its commit was waiting for the replica.
 	followed := harness.SQL(t, u.Replica(t), "SELECT pg_postmaster_start_time()")
 	alone := "SELECT count(*) FROM two WHERE at BETWEEN pg_postmaster_start_time() AND '" + followed + "'"
 	if got := u.AppSQL(t, c.Leader(t), alone); got != "0" && got != "1" {
-		t.Errorf("%s rows were acknowledged without a standby", got)
+		t.Errorf("%s rows were acknowledged without a synchronous replica", got)
 	}
 	if got := harness.Exec(t, c.Leader(t), "cat", "/var/lib/postgresql/"+u.To+
 		"/minimum/postgresql.auto.conf"); strings.Contains(
 		got, "synchronous_standby_names") {
-		t.Errorf("Patroni's choice of standbys is overruled: %s", got)
+		t.Errorf("postgresql.auto.conf overrides Patroni's synchronous_standby_names: %s", got)
 	}
-	// The owner of app may create in the schema of pg_cron, which cannot move.
+	// The owner of app may create objects in pg_cron's schema, and pg_cron is not relocatable.
 	r.WantOutput(t, "keeps its version: the script of the extension pg_cron runs as a superuser")
 	const outdated = "SELECT name FROM pg_available_extensions WHERE installed_version <> default_version"
 	if got := u.AppSQL(t, c.Leader(t), outdated); got != "pg_cron" {

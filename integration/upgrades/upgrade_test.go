@@ -24,35 +24,38 @@ type upgradeStep struct {
 func runSteps(t *testing.T, u *upgradelab.Upgrade, steps ...upgradeStep) {
 	for _, step := range steps {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, u) }) {
-			return // the next rests on it
+			return // later steps depend on this one
 		}
 	}
 }
 
-// TestMajorUpgrade takes production from 15 to 17, back, and there again.
+// TestMajorUpgrade upgrades the production example from 15 to 17, rolls back, and upgrades again.
 func TestMajorUpgrade(t *testing.T) {
 	t.Parallel()
-	u := formerMajor(t, lab.Config{Name: "major", Hosts: strings.Fields("db1 db2 db3 lb1 lb2 backup1 mon1")}, "production")
+	u := deployFormerMajor(t, lab.Config{Name: "major", Hosts: strings.Fields("db1 db2 db3 lb1 lb2 backup1 mon1")},
+		"production")
 	runSteps(t, u,
-		upgradeStep{"bad input", checkBadInput}, upgradeStep{"rehearsal", rehearse},
+		upgradeStep{"bad input", checkBadInput}, upgradeStep{"rehearsal", checkRehearsal},
 		upgradeStep{"pgBackRest fails", failRepointing},
-		upgradeStep{"upgrade", runUpgrade}, upgradeStep{"a replica is kept", checkRollbackReplica},
+		upgradeStep{"upgrade", runUpgrade}, upgradeStep{"rollback replica", checkRollbackReplica},
 		upgradeStep{"undo", rollBack}, upgradeStep{"upgrade again", upgradeUnequalReplica},
 		upgradeStep{"finish", finishUpgrade}, upgradeStep{"backups", checkBackups},
 		upgradeStep{"failover", func(t *testing.T, u *upgradelab.Upgrade) { scenario.FailoverUnderLoad(t, u.Cluster) }},
 	)
 }
 
-// TestMajorUpgradeNewest takes reference from 17 to 18, with a logical slot, and with clients that wait at the poolers.
+// TestMajorUpgradeNewest upgrades the reference example from 17 to 18, with a logical slot and with clients paused at
+// the poolers.
 func TestMajorUpgradeNewest(t *testing.T) {
 	t.Parallel()
-	u := formerMajor(t, lab.Config{Name: "major-newest", Release: "forky", Hosts: strings.Fields("db1 db2 db3 lb1 lb2")},
+	u := deployFormerMajor(t, lab.Config{Name: "major-newest", Release: "forky",
+		Hosts: strings.Fields("db1 db2 db3 lb1 lb2")},
 		"reference")
 	runSteps(t, u, upgradeStep{"all at once", upgradeAtOnce}, upgradeStep{"finished", checkFinished})
 }
 
-// upgradeSchema has extensions that get outdated: a trusted one, one that must move for its update, and one that need
-// not.
+// upgradeSchema includes three extensions that the upgrade must update: a trusted one, one that must move to another
+// schema for the update, and one that can stay in its schema.
 const upgradeSchema = `SET ROLE app;
 SELECT format('CREATE TABLE t%s AS SELECT generate_series(1, 500) AS n', n), format('CREATE INDEX ON t%s (n)', n)
   FROM generate_series(1, 200) n \gexec
@@ -68,8 +71,9 @@ CREATE SCHEMA closed;
 CREATE EXTENSION pageinspect SCHEMA closed;
 `
 
-// formerMajor builds an example with 200 tables, an extension, a tablespace, an unlogged table and a disk for the WAL.
-func formerMajor(t *testing.T, config lab.Config, example string) *upgradelab.Upgrade {
+// deployFormerMajor deploys an example on the previous major version, with 200 tables, an extension, a tablespace, an
+// unlogged table and a separate WAL directory.
+func deployFormerMajor(t *testing.T, config lab.Config, example string) *upgradelab.Upgrade {
 	t.Helper()
 	c := harness.StartLab(t, config)
 	from, err := c.OfferFormerPostgres(t.Context())
@@ -88,7 +92,7 @@ func formerMajor(t *testing.T, config lab.Config, example string) *upgradelab.Up
 	return u
 }
 
-// checkServing checks that the leader has a major version and all the data.
+// checkServing checks that the leader runs the given major version and has all the data.
 func checkServing(t *testing.T, u *upgradelab.Upgrade, major, unlogged string) {
 	t.Helper()
 	got := u.AppSQL(t, u.Leader(t),
@@ -122,8 +126,8 @@ func checkBadInput(t *testing.T, u *upgradelab.Upgrade) {
 	w.Finish(t, "refusals", 10*time.Second)
 }
 
-// rehearse reports all problems at once.
-func rehearse(t *testing.T, u *upgradelab.Upgrade) {
+// checkRehearsal checks that a rehearsal reports all problems at once, and passes when they are fixed.
+func checkRehearsal(t *testing.T, u *upgradelab.Upgrade) {
 	w, leader := u.StartWriting(t, "rehearsed"), u.Leader(t)
 	u.AppSQL(t, leader, `CREATE EXTENSION adminpack; CREATE TABLE procs (p regproc);
 ALTER SYSTEM SET vacuum_defer_cleanup_age = 1;
@@ -144,7 +148,7 @@ ALTER SYSTEM RESET vacuum_defer_cleanup_age;`)
 	}
 }
 
-// listInodes returns those of a table's file on all members.
+// listInodes returns the inode of one table's file on each member.
 func listInodes(t *testing.T, u *upgradelab.Upgrade, members []*lab.Host) map[string]string {
 	all := map[string]string{}
 	for _, h := range members {
@@ -156,7 +160,8 @@ func listInodes(t *testing.T, u *upgradelab.Upgrade, members []*lab.Host) map[st
 
 func runUpgrade(t *testing.T, u *upgradelab.Upgrade) { upgradeCopying(t, u, "") }
 
-// upgradeCopying upgrades two members. Each links its files, unless it is the one that must be copied.
+// upgradeCopying upgrades two members. Each must hard-link its files, except the member named by copied, which must be
+// reinitialized.
 func upgradeCopying(t *testing.T, u *upgradelab.Upgrade, copied string) {
 	u.SetVersion(t, u.To)
 	u.AppSQL(t, u.Leader(t), "INSERT INTO unlogged SELECT generate_series(1, 1000) ON CONFLICT DO NOTHING")
@@ -173,13 +178,14 @@ func upgradeCopying(t *testing.T, u *upgradelab.Upgrade, copied string) {
 	after := listInodes(t, u, u.RunningVersion(t))
 	for name, inode := range after {
 		if inode != before[name] && name != copied || len(after) != 2 {
-			t.Errorf("two members should run, and only %q be copied: inodes %v, before %v", copied, after, before)
+			t.Errorf("two members should run, and only %q be reinitialized: inodes %v, before %v", copied, after, before)
 		}
 	}
 	checkIntegrity(t, u, u.RunningVersion(t))
 }
 
-// checkIntegrity checks that pg_amcheck finds nothing, and the extension and the statistics are of the new version.
+// checkIntegrity checks that pg_amcheck finds no corruption, the extensions are updated, and the statistics are
+// rebuilt.
 func checkIntegrity(t *testing.T, u *upgradelab.Upgrade, members []*lab.Host) {
 	t.Helper()
 	if got := u.AppSQL(t, u.Leader(t), `CREATE EXTENSION IF NOT EXISTS amcheck;
@@ -198,7 +204,8 @@ SELECT (SELECT count(*) FROM pg_available_extensions WHERE installed_version <> 
 }
 
 func checkRollbackReplica(t *testing.T, u *upgradelab.Upgrade) {
-	harness.Eventually(t, 2*time.Minute, func(context.Context) error { // Prometheus forgets the kept replica's targets
+	// until Prometheus drops the rollback replica's targets
+	harness.Eventually(t, 2*time.Minute, func(context.Context) error {
 		if r := harness.Run(t, "status", "-i", u.Inventory()); r.Code != 0 {
 			return fmt.Errorf("status: %s", r.Stdout)
 		}
@@ -228,7 +235,7 @@ func rollBack(t *testing.T, u *upgradelab.Upgrade) {
 	u.AwaitMembers(t, 2*time.Minute)
 	checkServing(t, u, u.From, "0")
 	if got := u.AppSQL(t, u.Leader(t), "SELECT to_regclass('since_the_upgrade') IS NULL"); got != "t" {
-		t.Error("it has what was written since the upgrade")
+		t.Error("a table created after the upgrade survived the rollback")
 	}
 	u.Site(t).WantUnchanged(t, len(u.Hosts))
 	harness.Run(t, "backup.yml", "-i", u.Inventory()).Want(t, 0)
@@ -241,7 +248,7 @@ func finishUpgrade(t *testing.T, u *upgradelab.Upgrade) {
 	checkFinished(t, u)
 }
 
-// checkFinished checks that all members have the new version, and nothing is left of the old.
+// checkFinished checks that all members run the new version, and that no files of the old one are left.
 func checkFinished(t *testing.T, u *upgradelab.Upgrade) {
 	u.AwaitMembers(t, 2*time.Minute)
 	checkIntegrity(t, u, u.Databases())
@@ -258,7 +265,7 @@ func checkFinished(t *testing.T, u *upgradelab.Upgrade) {
 	u.SetVersion(t, u.To)
 }
 
-// checkBackups restores one from before the upgrade beside the cluster, and one from after it in its place.
+// checkBackups restores a backup from before the upgrade as a copy, and one from after the upgrade in place.
 func checkBackups(t *testing.T, u *upgradelab.Upgrade) {
 	before := harness.TimeTarget(u.BeforeUpgrade)
 	harness.Run(t, u.RestoreArgs(before)...).Want(t, harness.ExitRefused).WantOutput(t, "is from PostgreSQL "+u.From)
@@ -277,7 +284,8 @@ func checkBackups(t *testing.T, u *upgradelab.Upgrade) {
 	scenario.BackupAndRestore(t, u.Cluster)
 }
 
-// upgradeAtOnce keeps no replica. A permanent logical slot stays, and clients of the poolers get no error.
+// upgradeAtOnce upgrades without a rollback replica. A permanent logical slot must survive, and clients of the poolers
+// must get no error.
 func upgradeAtOnce(t *testing.T, u *upgradelab.Upgrade) {
 	u.RewriteInventory(t, "          rto: norm\n",
 		"          rto: norm\n          slots: {cdc: {database: postgres, plugin: pgoutput}}\n")
@@ -285,7 +293,7 @@ func upgradeAtOnce(t *testing.T, u *upgradelab.Upgrade) {
 	u.AwaitMembers(t, time.Minute)
 	u.SetVersion(t, u.To)
 	w := writeThroughPoolers(t, u, "held")
-	// Testing can lag behind the stable release: 17.12 gives each column an option that 18.6 refuses.
+	// Debian testing can lag behind stable: 17.12 sets an option on each column that 18.6 rejects.
 	u.AppSQL(t, u.Leader(t), "UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text LIKE '{pg_attver=%'")
 	u.Run(t, "-e", "rehearse=true").Want(t, harness.ExitRefused).WantOutput(t, "no client reads the logical slot cdc")
 	harness.Exec(t, u.Leader(t), "systemd-run", "--collect", "--uid=postgres", "/usr/lib/postgresql/"+u.From+
@@ -310,8 +318,8 @@ func writeThroughPoolers(t *testing.T, u *upgradelab.Upgrade, table string) *har
 	return harness.WriteTo(t, e, table)
 }
 
-// checkClientHeld checks that a client of the poolers got no error, unless the machine was too slow for them to hold
-// it.
+// checkClientHeld checks that a client of the poolers got no error, unless the outage was too long for the poolers to
+// stay paused.
 func checkClientHeld(t *testing.T, w *harness.Traffic, r harness.Result) {
 	t.Helper()
 	if w.Ledger.Errors > 0 && w.Ledger.Longest().Length() < harness.MaxHold &&

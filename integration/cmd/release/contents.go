@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// release is what the packages and archives are made of.
+// release holds the contents of the packages and archives.
 type release struct {
 	dist    string
 	workers []string  // the paths of the Linux binaries
-	version string    // in Debian's form
-	time    time.Time // of the commit: no file has that of the build
-	// texts are the man page, the completion scripts and the licences, by their names in an archive.
+	version string    // in Debian's format
+	time    time.Time // the commit time, used for all files instead of the build time
+	// texts are the man page, the completion scripts and the licences, keyed by their names in an archive.
 	texts map[string][]byte
 }
 
-// gather reads the version from the binaries, and asks a pgrun of this machine for its texts.
-func gather(dist, pgrun string, notices []byte) (*release, error) {
+// collectRelease runs a pgrun for this machine to get the version, the man page and the completion scripts.
+func collectRelease(dist, pgrun string, notices []byte) (*release, error) {
 	workers, err := filepath.Glob(filepath.Join(dist, "pgrun-linux-*"))
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func gather(dist, pgrun string, notices []byte) (*release, error) {
 	if err != nil {
 		return nil, err
 	}
-	line, err := output(pgrun, "version")
+	line, err := commandOutput(pgrun, "version")
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func gather(dist, pgrun string, notices []byte) (*release, error) {
 	commit := commitHash(info)
 	r.version = debianVersion(number, r.time, commit)
 	if commit == "" {
-		fmt.Fprintf(os.Stderr, "release: warning: Go finds no commit here, so the packages have the version %s: "+
+		fmt.Fprintf(os.Stderr, "release: warning: the build has no commit information, so the packages have the version %s: "+
 			"build in a git clone\n", r.version)
 	}
 	own, err := os.ReadFile("LICENSE")
@@ -52,7 +52,7 @@ func gather(dist, pgrun string, notices []byte) (*release, error) {
 		"pgrun.1": "man", "completions/pgrun.bash": "completion bash",
 		"completions/_pgrun": "completion zsh", "completions/pgrun.fish": "completion fish",
 	} {
-		text, err := output(pgrun, strings.Fields(args)...)
+		text, err := commandOutput(pgrun, strings.Fields(args)...)
 		if err != nil {
 			return nil, err
 		}
@@ -79,8 +79,8 @@ func commitHash(info *buildinfo.BuildInfo) string {
 	return ""
 }
 
-// debianVersion returns a version that rises with each commit. The tilde sorts 0.4.0~dev before 0.4.0; a dash would
-// begin Debian's revision.
+// debianVersion returns a version that increases with each commit. The tilde sorts 0.4.0~dev before 0.4.0; a dash would
+// start the Debian revision.
 func debianVersion(number string, committed time.Time, commit string) string {
 	version := strings.Replace(number, "-", "~", 1)
 	if commit == "" {
@@ -89,14 +89,14 @@ func debianVersion(number string, committed time.Time, commit string) string {
 	return fmt.Sprintf("%s+%s.%.12s", version, committed.UTC().Format("20060102150405"), commit)
 }
 
-// archOf returns the end of a name such as pgrun-linux-amd64.
+// archOf returns the architecture in a name such as pgrun-linux-amd64.
 func archOf(binary string) string { return binary[strings.LastIndex(binary, "-")+1:] }
 
-// compressed is gzip without a name and a time.
-func compressed(data []byte) []byte {
+// gzipBytes compresses data, without a file name or a timestamp in the header.
+func gzipBytes(data []byte) []byte {
 	var out bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&out, gzip.BestCompression) // the level is valid
-	_, _ = w.Write(data)                                    // to memory
+	_, _ = w.Write(data)                                    // writing to memory cannot fail
 	_ = w.Close()
 	return out.Bytes()
 }

@@ -16,16 +16,17 @@ var (
 	copyright []byte
 )
 
-// debConfig is what nfpm.yaml.tmpl needs.
+// debConfig is the data for nfpm.yaml.tmpl.
 type debConfig struct {
 	Arch, Version, Time string
 	Binary, Texts       string
 	Others              map[string]string // the workers of other architectures, by their names
 }
 
-// debs writes a package for each Linux binary. nfpm is the module to run, and scratch a folder.
-func (r *release) debs(nfpm, scratch string) error {
-	texts := map[string][]byte{"copyright": copyright, "pgrun.1.gz": compressed(r.texts["pgrun.1"])}
+// writeDebs writes a package for each Linux binary. nfpm is the Go package to run, and scratch is a temporary
+// directory.
+func (r *release) writeDebs(nfpm, scratch string) error {
+	texts := map[string][]byte{"copyright": copyright, "pgrun.1.gz": gzipBytes(r.texts["pgrun.1"])}
 	for name, text := range r.texts {
 		texts[filepath.Base(name)] = text
 	}
@@ -35,14 +36,14 @@ func (r *release) debs(nfpm, scratch string) error {
 		}
 	}
 	for _, binary := range r.workers {
-		if err := r.deb(nfpm, scratch, binary); err != nil {
+		if err := r.writeDeb(nfpm, scratch, binary); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *release) deb(nfpm, scratch, binary string) error {
+func (r *release) writeDeb(nfpm, scratch, binary string) error {
 	config := debConfig{
 		Arch: archOf(binary), Version: r.version, Time: r.time.Format(time.RFC3339),
 		Binary: binary, Texts: scratch, Others: map[string]string{},
@@ -64,6 +65,6 @@ func (r *release) deb(nfpm, scratch, binary string) error {
 	if err := os.WriteFile(path, text.Bytes(), 0o644); err != nil {
 		return err
 	}
-	_, err = output("go", "run", nfpm, "package", "--config", path, "--packager", "deb", "--target", r.dist)
+	_, err = commandOutput("go", "run", nfpm, "package", "--config", path, "--packager", "deb", "--target", r.dist)
 	return err
 }

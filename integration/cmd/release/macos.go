@@ -9,19 +9,19 @@ import (
 	"slices"
 )
 
-// archives replaces each macOS binary by an archive: without the Linux workers beside it, it
-// can reach no host.
-func (r *release) archives() error {
+// writeMacArchives replaces each macOS binary with an archive that also has the Linux workers, which it needs to manage
+// any host.
+func (r *release) writeMacArchives() error {
 	controllers, err := filepath.Glob(filepath.Join(r.dist, "pgrun-darwin-*"))
 	if err != nil {
 		return err
 	}
 	for _, controller := range controllers {
-		archive, err := r.archive(controller)
+		archive, err := r.buildTar(controller)
 		if err != nil {
 			return err
 		}
-		if err := os.WriteFile(controller+".tar.gz", compressed(archive), 0o644); err != nil {
+		if err := os.WriteFile(controller+".tar.gz", gzipBytes(archive), 0o644); err != nil {
 			return err
 		}
 		if err := os.Remove(controller); err != nil {
@@ -31,13 +31,13 @@ func (r *release) archives() error {
 	return nil
 }
 
-// archive returns a tar of the folder pgrun.
-func (r *release) archive(controller string) ([]byte, error) {
+// buildTar returns a tar archive with the top-level directory pgrun.
+func (r *release) buildTar(controller string) ([]byte, error) {
 	programs := map[string]string{"pgrun": controller}
 	for _, worker := range r.workers {
 		programs[filepath.Base(worker)] = worker
 	}
-	// The folders have entries, so that the umask cannot make them writable for others, which pgrun refuses.
+	// Directories get their own entries. Otherwise the umask could make them writable by others, which pgrun rejects.
 	files := map[string][]byte{"": nil, "completions/": nil}
 	maps.Copy(files, r.texts)
 	for name, path := range programs {

@@ -1,6 +1,5 @@
-// Command release writes what goes with the binaries of a release: the
-// licences of the modules in them, a bill of materials, Debian packages,
-// archives for macOS, and checksums of all.
+// Command release writes the files that accompany a release's binaries: the licences of their modules, a bill of
+// materials, Debian packages, archives for macOS, and checksums.
 package main
 
 import (
@@ -21,20 +20,20 @@ import (
 	"strings"
 )
 
-// licence is how files with a licence or a notice are called.
+// licence matches the names of licence and notice files.
 var licence = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|copyright)(\.|-|$)`)
 
 func main() {
-	dist := flag.String("dist", "dist", "the folder with the binaries")
+	dist := flag.String("dist", "dist", "the directory with the binaries")
 	nfpm := flag.String("nfpm", "", "nfpm's package and version, for go run")
 	flag.Parse()
-	if err := write(*dist, *nfpm); err != nil {
+	if err := writeRelease(*dist, *nfpm); err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
 }
 
-func write(dist, nfpm string) error {
+func writeRelease(dist, nfpm string) error {
 	binaries, err := filepath.Glob(filepath.Join(dist, "pgrun-*-*"))
 	if err != nil || len(binaries) == 0 {
 		return errors.Join(err, fmt.Errorf("no binary in %s", dist))
@@ -43,11 +42,11 @@ func write(dist, nfpm string) error {
 	if err != nil {
 		return err
 	}
-	notices, err := notices(modules)
+	notices, err := collectNotices(modules)
 	if err != nil {
 		return err
 	}
-	bill, err := bill(modules)
+	bill, err := buildSBOM(modules)
 	if err != nil {
 		return err
 	}
@@ -56,45 +55,45 @@ func write(dist, nfpm string) error {
 			return err
 		}
 	}
-	if err := pack(dist, nfpm, notices); err != nil {
+	if err := writePackages(dist, nfpm, notices); err != nil {
 		return err
 	}
-	return checksums(dist)
+	return writeChecksums(dist)
 }
 
-// pack writes the packages and the archives.
-func pack(dist, nfpm string, notices []byte) error {
+// writePackages writes the Debian packages and the macOS archives.
+func writePackages(dist, nfpm string, notices []byte) error {
 	scratch, err := os.MkdirTemp("", "pgrun-release-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(scratch)
-	pgrun, err := runnable(dist, scratch)
+	pgrun, err := findOrBuildPgrun(dist, scratch)
 	if err != nil {
 		return err
 	}
-	r, err := gather(dist, pgrun, notices)
+	r, err := collectRelease(dist, pgrun, notices)
 	if err != nil {
 		return err
 	}
-	if err := r.debs(nfpm, scratch); err != nil {
+	if err := r.writeDebs(nfpm, scratch); err != nil {
 		return err
 	}
-	return r.archives()
+	return r.writeMacArchives()
 }
 
-// runnable returns a pgrun for this machine, and builds one if the release has none.
-func runnable(dist, scratch string) (string, error) {
+// findOrBuildPgrun returns a pgrun for this machine, and builds one if the release has none.
+func findOrBuildPgrun(dist, scratch string) (string, error) {
 	path := filepath.Join(dist, "pgrun-"+runtime.GOOS+"-"+runtime.GOARCH)
 	if _, err := os.Stat(path); err == nil {
 		return filepath.Abs(path)
 	}
 	path = filepath.Join(scratch, "pgrun")
-	_, err := output("go", "build", "-buildvcs=auto", "-o", path, ".")
+	_, err := commandOutput("go", "build", "-buildvcs=auto", "-o", path, ".")
 	return path, err
 }
 
-// modulesOf reads from the binaries themselves what is in them.
+// modulesOf returns the modules listed in the binaries' build info.
 func modulesOf(binaries []string) ([]*debug.Module, error) {
 	var list []*debug.Module
 	for _, name := range binaries {
@@ -104,7 +103,7 @@ func modulesOf(binaries []string) ([]*debug.Module, error) {
 		}
 		for _, m := range info.Deps {
 			if m.Replace != nil {
-				return nil, fmt.Errorf("%s: %s is replaced: a release is built of published modules", name, m.Path)
+				return nil, fmt.Errorf("%s: %s is replaced: a release must be built from published modules", name, m.Path)
 			}
 			if !slices.ContainsFunc(list, func(other *debug.Module) bool { return *other == *m }) {
 				list = append(list, m)
@@ -115,31 +114,31 @@ func modulesOf(binaries []string) ([]*debug.Module, error) {
 	return list, nil
 }
 
-// notices are the texts that the licences ask to hand on, Go's own first.
-func notices(modules []*debug.Module) ([]byte, error) {
+// collectNotices returns the licence texts that must be redistributed, starting with Go's own.
+func collectNotices(modules []*debug.Module) ([]byte, error) {
 	var text bytes.Buffer
 	text.WriteString("pgrun holds code of others, under these licences.\n")
-	root, err := output("go", "env", "GOROOT")
+	root, err := commandOutput("go", "env", "GOROOT")
 	if err != nil {
 		return nil, err
 	}
-	if err := notice(&text, "Go's standard library", root); err != nil {
+	if err := appendNotice(&text, "Go's standard library", root); err != nil {
 		return nil, err
 	}
 	for _, m := range modules {
-		folder, err := output("go", "list", "-m", "-f", "{{.Dir}}", m.Path)
+		dir, err := commandOutput("go", "list", "-m", "-f", "{{.Dir}}", m.Path)
 		if err != nil {
 			return nil, err
 		}
-		if err := notice(&text, m.Path+" "+m.Version, folder); err != nil {
+		if err := appendNotice(&text, m.Path+" "+m.Version, dir); err != nil {
 			return nil, err
 		}
 	}
 	return text.Bytes(), nil
 }
 
-func notice(text *bytes.Buffer, name, folder string) error {
-	entries, err := os.ReadDir(folder)
+func appendNotice(text *bytes.Buffer, name, dir string) error {
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
@@ -148,7 +147,7 @@ func notice(text *bytes.Buffer, name, folder string) error {
 		if e.IsDir() || !licence.MatchString(e.Name()) {
 			continue
 		}
-		data, err := os.ReadFile(filepath.Join(folder, e.Name()))
+		data, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		if err != nil {
 			return err
 		}
@@ -156,13 +155,13 @@ func notice(text *bytes.Buffer, name, folder string) error {
 		found = true
 	}
 	if !found {
-		return fmt.Errorf("%s has no licence in %s", name, folder)
+		return fmt.Errorf("%s has no licence in %s", name, dir)
 	}
 	return nil
 }
 
-// bill lists the modules in the form of CycloneDX 1.5.
-func bill(modules []*debug.Module) ([]byte, error) {
+// buildSBOM returns the bill of materials in CycloneDX 1.5 format.
+func buildSBOM(modules []*debug.Module) ([]byte, error) {
 	type component struct {
 		Type    string `json:"type"`
 		Name    string `json:"name"`
@@ -180,8 +179,8 @@ func bill(modules []*debug.Module) ([]byte, error) {
 	}, "", "  ")
 }
 
-// checksums writes them in the form that `sha256sum --check` reads.
-func checksums(dist string) error {
+// writeChecksums writes SHA256SUMS in the format that `sha256sum --check` reads.
+func writeChecksums(dist string) error {
 	const name = "SHA256SUMS"
 	entries, err := os.ReadDir(dist)
 	if err != nil {
@@ -189,7 +188,7 @@ func checksums(dist string) error {
 	}
 	var text bytes.Buffer
 	for _, e := range entries {
-		if e.Name() == name || strings.HasPrefix(e.Name(), name+".") { // a signature of an earlier one
+		if e.Name() == name || strings.HasPrefix(e.Name(), name+".") { // the previous checksum file, or its signature
 			continue
 		}
 		data, err := os.ReadFile(filepath.Join(dist, e.Name()))
@@ -201,7 +200,7 @@ func checksums(dist string) error {
 	return os.WriteFile(filepath.Join(dist, name), text.Bytes(), 0o644)
 }
 
-func output(program string, args ...string) (string, error) {
+func commandOutput(program string, args ...string) (string, error) {
 	out, err := exec.Command(program, args...).Output()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {

@@ -28,15 +28,15 @@ const (
 	Server      = "etcd,postgres" // the groups of a database host
 )
 
-// Account is a lab's AWS, and what its operator has there.
+// Account is a lab's mock AWS account, with the cluster that is deployed in it.
 type Account struct {
 	*cloud.Cloud
 	UserData string
-	Port     int                        // of clients, on a balancer
-	Members  map[string]*cloud.Instance // the cluster's, by name
+	Port     int                        // the balancer port that clients use
+	Members  map[string]*cloud.Instance // the cluster's instances, by name
 }
 
-// Open brings a cloud up for one test. One with a folder of its own outlasts the test.
+// Open starts a mock cloud for one test. If config.Dir is set, the cloud keeps running after the test.
 func Open(t *testing.T, config cloud.Config) *Account {
 	t.Helper()
 	stays := config.Dir != ""
@@ -59,7 +59,7 @@ func Open(t *testing.T, config cloud.Config) *Account {
 	return a
 }
 
-// Run runs in the lab's folder, and can reach only the lab's AWS.
+// Run runs pgrun in the lab's directory, with an environment that can reach only the mock AWS.
 func (a *Account) Run(t *testing.T, args ...string) harness.Result {
 	t.Helper()
 	if at := slices.Index(args, "-i"); at >= 0 {
@@ -74,7 +74,7 @@ func (a *Account) Run(t *testing.T, args ...string) harness.Result {
 	return p.Start(t).Wait(t)
 }
 
-// WriteInventory writes the inventory, and puts its secrets and the binary where instances look for them.
+// WriteInventory writes the inventory, and uploads its secrets and the binary for the instances to fetch.
 func (a *Account) WriteInventory(t *testing.T, flags ...string) {
 	t.Helper()
 	args := []string{"init", "--topology", "aws", "--regions", strings.Join(a.Regions, ","), "--name", ClusterName}
@@ -85,16 +85,16 @@ func (a *Account) WriteInventory(t *testing.T, flags ...string) {
 	harness.Must(t, a.Put(t.Context(), BootBucket, "pgrun", harness.ReadFile(t, harness.Binary(t))))
 }
 
-func (a *Account) pack(t *testing.T) harness.Result {
+func (a *Account) runUserData(t *testing.T) harness.Result {
 	t.Helper()
 	return a.Run(t, "user-data", "-i", "inventory", "--binary", "s3://"+BootBucket+"/pgrun",
 		"--updates", "s3://"+BootBucket+"/inventory.tar.gz", "--archive", "inventory.tar.gz")
 }
 
-// Publish puts the inventory into S3, and returns the user data with it.
+// Publish uploads the inventory to S3, and returns the user data that embeds it.
 func (a *Account) Publish(t *testing.T) string {
 	t.Helper()
-	userData := a.pack(t).Want(t, 0).Stdout
+	userData := a.runUserData(t).Want(t, 0).Stdout
 	harness.Must(t, a.Put(t.Context(), BootBucket, "inventory.tar.gz",
 		harness.ReadFile(t, filepath.Join(a.Lab.Dir, "inventory.tar.gz"))))
 	return userData
@@ -104,7 +104,7 @@ func (a *Account) Spec(name, region, groups string) cloud.Spec {
 	return cloud.Spec{Name: name, Cluster: ClusterName, Groups: groups, Region: region, UserData: a.UserData}
 }
 
-// ListInstance has EC2 list an instance that has no machine.
+// ListInstance registers an instance in EC2 without booting a machine for it.
 func (a *Account) ListInstance(t *testing.T, spec cloud.Spec) *cloud.Instance {
 	t.Helper()
 	i, err := a.List(t.Context(), spec)
@@ -121,12 +121,12 @@ func (a *Account) LaunchMembers(t *testing.T, specs ...cloud.Spec) {
 		a.Members[i.Name] = i
 		t.Logf("%s is %s at %s in %s", i.Name, i.ID, i.Address, i.Region)
 		boots.Go(func() error { return a.Boot(t.Context(), i) })
-		time.Sleep(time.Second) // which gives the boots their order
+		time.Sleep(time.Second) // makes the boot order predictable
 	}
 	harness.Must(t, boots.Wait())
 }
 
-// ClusterIn has the members of these regions, or of all, for the helpers of the other tests.
+// ClusterIn returns the members in these regions, or in all regions, as a cluster for the harness's helpers.
 func (a *Account) ClusterIn(regions ...string) *harness.Cluster {
 	l := &lab.Lab{Config: a.Lab.Config}
 	for _, i := range a.Members {
@@ -137,7 +137,7 @@ func (a *Account) ClusterIn(regions ...string) *harness.Cluster {
 	return &harness.Cluster{Lab: l}
 }
 
-// BalancerEndpoint returns a balancer, where the NLB of its region leads.
+// BalancerEndpoint returns the endpoint of a balancer, which is the target of its region's NLB.
 func (a *Account) BalancerEndpoint(t *testing.T, balancer string) client.Endpoint {
 	t.Helper()
 	password, err := a.Lab.Secret("app")
@@ -152,7 +152,7 @@ func (a *Account) AwaitFirstWrite(t *testing.T, balancer string, within time.Dur
 	t.Helper()
 	e := a.BalancerEndpoint(t, balancer)
 	harness.Eventually(t, within, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a pooler holds its clients while nobody leads
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a pooler queues its clients while there is no leader
 		defer cancel()
 		return e.Do(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, "CREATE TABLE IF NOT EXISTS came (at timestamptz); INSERT INTO came VALUES (now())")
@@ -161,11 +161,11 @@ func (a *Account) AwaitFirstWrite(t *testing.T, balancer string, within time.Dur
 	})
 }
 
-// AwaitBoot waits until every member has built its part.
+// AwaitBoot waits until every member has logged a successful boot.
 func (a *Account) AwaitBoot(t *testing.T, within time.Duration) {
 	t.Helper()
 	for _, i := range a.Members {
-		AwaitLogLine(t, i, within, "a good boot", func(e harness.Event) bool { return e.Event == "boot" && e.OK })
+		AwaitLogLine(t, i, within, "a successful boot", func(e harness.Event) bool { return e.Event == "boot" && e.OK })
 	}
 }
 
@@ -179,7 +179,8 @@ pgrep --list-name --exact 'etcd|patroni|postgres'; true`
 	}
 }
 
-// QueryMetadata asks the lab's service as a user of an instance, and returns whatever comes.
+// QueryMetadata queries the lab's mock metadata service as a user on an instance. It returns the response and ignores
+// errors.
 func (a *Account) QueryMetadata(t *testing.T, i *cloud.Instance, user, path string) string {
 	t.Helper()
 	const script = `curl="curl --silent --max-time 10"

@@ -1,2 +1,2 @@
-// Package awslab launches clusters from user data in the lab's AWS.
+// Package awslab launches clusters from user data in the lab's mock AWS.
 package awslab

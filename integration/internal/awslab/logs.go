@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// AwaitWaitingLog returns when an instance has logged that it waits, or has given up, with these words.
+// AwaitWaitingLog waits until an instance logs a reason for waiting or failing that contains words.
 func AwaitWaitingLog(t *testing.T, i *cloud.Instance, words string) {
 	t.Helper()
 	AwaitLogLine(t, i, 2*time.Minute, "that it waits: "+words, func(e harness.Event) bool {
@@ -27,7 +27,7 @@ func (a *Account) showLogs(t *testing.T) {
 	for name, i := range a.Members {
 		if i.Host != nil {
 			log, _ := i.Host.Exec(context.Background(), "journalctl", "--lines=25", "--unit=pgrun-*", "--unit=cloud-*")
-			t.Logf("the journal of %s:\n%s", name, log)
+			t.Logf("journald entries of %s:\n%s", name, log)
 		}
 	}
 }
@@ -43,7 +43,7 @@ func AwaitLogLine(t *testing.T, i *cloud.Instance, within time.Duration, what st
 				return nil
 			}
 		}
-		time.Sleep(time.Second) // the instances need the cores
+		time.Sleep(time.Second) // leave the CPU to the instances
 		return fmt.Errorf("%s has not logged %s (%v):\n%s", i.Name, what, err, harness.Tail(log, 1500))
 	})
 	return found

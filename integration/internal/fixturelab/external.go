@@ -18,8 +18,8 @@ const ExternalPort = "5440"
 // live.outbox.
 type ExternalServer struct{ Host *lab.Host }
 
-// StartExternalServer starts it on a host with the release's PostgreSQL, beside whatever runs there. From then on
-// live.feed gets two rows a second, for two hours at most.
+// StartExternalServer starts the server on a host that has the Debian release's PostgreSQL, next to any existing
+// server. It then inserts two rows a second into live.feed, for at most two hours.
 func StartExternalServer(t *testing.T, h *lab.Host) ExternalServer {
 	t.Helper()
 	harness.Exec(t, h, "sh", "-ec", `bin=/usr/lib/postgresql/$POSTGRES/bin
@@ -59,7 +59,8 @@ PUBLICATION feed`, o.Host.Address, ExternalPort))
 	o.AwaitFeed(t, primary)
 }
 
-// AwaitFeed expects on each member, by its index too, every row that the publisher has now, and later ones.
+// AwaitFeed inserts a row at the publisher, and waits until each member has all rows up to that one, also in an index
+// scan.
 func (o ExternalServer) AwaitFeed(t *testing.T, members ...*lab.Host) {
 	t.Helper()
 	const rows = "SELECT count(*), md5(string_agg(payload, '' ORDER BY id)) FROM live.feed WHERE id <= "
@@ -75,7 +76,7 @@ func (o ExternalServer) AwaitFeed(t *testing.T, members ...*lab.Host) {
 				return err
 			}
 			if got != want+"\n"+want {
-				return fmt.Errorf("live.feed has %q on %s (by any plan, by its index), and %q at the publisher", got, h.Name, want)
+				return fmt.Errorf("live.feed has %q on %s (default plan, index scan), and %q at the publisher", got, h.Name, want)
 			}
 			return nil
 		})

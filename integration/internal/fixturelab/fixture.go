@@ -32,7 +32,7 @@ func MustRunSQL(t *testing.T, h *lab.Host, database, script string) string {
 	return out
 }
 
-// PlaceDictionary gives hosts the file of the fixture's dictionary, for each version of PostgreSQL that they have.
+// PlaceDictionary installs the fixture's dictionary file on hosts, for each installed PostgreSQL version.
 func PlaceDictionary(t *testing.T, hosts ...*lab.Host) {
 	t.Helper()
 	for _, h := range hosts {
@@ -40,7 +40,7 @@ func PlaceDictionary(t *testing.T, hosts ...*lab.Host) {
 	}
 }
 
-// PrepareHosts gives hosts what an administrator would: the dictionary, the locale, the tablespace's directory.
+// PrepareHosts creates what the fixture needs on each host: the dictionary, the locale and the tablespace's directory.
 func PrepareHosts(t *testing.T, hosts ...*lab.Host) {
 	t.Helper()
 	PlaceDictionary(t, hosts...)
@@ -50,17 +50,18 @@ install -d -o postgres -g postgres -m 0700 /srv/spaces/cold`)
 	}
 }
 
-// Load fills a server that has the role and the database app. It needs no further package, and
-// prepareForFixture on all members.
+// Load loads the fixture into a server that has the role and the database app. It needs no additional package, but
+// PrepareHosts must have run on all members.
 func Load(t *testing.T, primary *lab.Host) {
 	t.Helper()
 	MustRunSQL(t, primary, "app", fixture.Core)
 }
 
-// Snapshot is a server's pg_dumpall and what each role may do, one statement or privilege a line.
+// Snapshot is a server's pg_dumpall output and its roles' privileges, one statement or privilege per line.
 type Snapshot []string
 
-// TakeSnapshot uses the pg_dumpall of the host's own release, so that all versions are dumped alike.
+// TakeSnapshot takes a snapshot with the pg_dumpall of the host's Debian release, so that dumps of different server
+// versions are comparable.
 func TakeSnapshot(t *testing.T, primary *lab.Host) Snapshot {
 	t.Helper()
 	lines := fixture.ParseDump(harness.Exec(t, primary, "sh", "-c",
@@ -73,11 +74,12 @@ func TakeSnapshot(t *testing.T, primary *lab.Host) Snapshot {
 	return lines
 }
 
-// EmptiedCarts matches the difference when the fixture's unlogged table has lost its rows.
+// EmptiedCarts matches the differences that result when the fixture's unlogged table loses its rows.
 const EmptiedCarts = `^- app: COPY shop\.carts .* 500 rows|^\+ app: COPY shop\.carts .* 0 rows`
 
-// WantUnchanged expects no difference on that server but those that match a pattern. A difference reads
-// "- DATABASE: statement" or "+ DATABASE: ROLE may SELECT table NAME". It returns the new snapshot.
+// WantUnchanged checks that the server differs from the snapshot only in lines that match an announced pattern. A
+// difference has the form "- DATABASE: statement" or "+ DATABASE: ROLE may SELECT table NAME". It returns the new
+// snapshot.
 func (s Snapshot) WantUnchanged(t *testing.T, primary *lab.Host, announced ...string) Snapshot {
 	t.Helper()
 	after := TakeSnapshot(t, primary)
@@ -122,7 +124,8 @@ func WantAnswerOnEach(t *testing.T, members []*lab.Host, database, query, want s
 	}
 }
 
-// CheckServed expects each member to use the dictionary, the tablespace and the locale, which need files there.
+// CheckServed checks that each member can use the dictionary, the tablespace and the locale, all of which need local
+// files.
 func CheckServed(t *testing.T, members ...*lab.Host) {
 	t.Helper()
 	WantAnswerOnEach(t, members, "app", `SELECT to_tsvector('shop.search', 'cheap teapot'), count(*) FROM shop.articles

@@ -22,18 +22,18 @@ func (c *Cluster) AwaitArchived(t *testing.T, segment string) {
 	})
 }
 
-// RestoreArgs has the arguments that bring the cluster to a target.
+// RestoreArgs returns the arguments that restore the cluster to a recovery target.
 func (c *Cluster) RestoreArgs(target string) []string {
 	return []string{"restore.yml", "-i", c.Inventory(), "-e", target, "-e", "consent=production"}
 }
 
 func TimeTarget(moment time.Time) string { return "time=" + moment.UTC().Format(time.RFC3339Nano) }
 
-// CheckRowsUntil checks that what was acknowledged before the moment is there, and nothing that was written after it.
+// CheckRowsUntil checks that the table has all rows acknowledged before moment, and none written after it.
 func (c *Cluster) CheckRowsUntil(t *testing.T, w *Traffic, moment time.Time) {
 	t.Helper()
 	last := w.Ledger.LastBefore(moment)
-	// One row may have been on its way at that moment.
+	// One row may have been in flight at that moment.
 	if got := AppSQL(t, c.Leader(t), fmt.Sprintf("SELECT min(id) = 1 AND count(*) = max(id) AND max(id) BETWEEN %d AND "+
 		"%d FROM moment", last, last+1)); got != "t" {
 		t.Errorf("the last row before the moment is %d, and the table has %s", last,

@@ -8,10 +8,11 @@ import (
 	"time"
 )
 
-// IsBenchmarking reports whether make bench runs the tests: one lab at a time, on a machine that does nothing else.
+// IsBenchmarking reports whether the tests run under make bench, that is, one lab at a time on an idle machine.
 func IsBenchmarking() bool { return os.Getenv("PGRUN_BENCH") != "" }
 
-// CheckBudget holds a time against its bound. Times depend on load, so only make bench fails on one.
+// CheckBudget compares a duration with its budget. Durations depend on load, so exceeding it fails the test only under
+// make bench.
 func CheckBudget(t *testing.T, what string, took, bound time.Duration) {
 	t.Helper()
 	if took <= bound {
@@ -21,10 +22,11 @@ func CheckBudget(t *testing.T, what string, took, bound time.Duration) {
 	if IsBenchmarking() {
 		report = t.Errorf
 	}
-	report("over budget: %s: %s, allowed are %s", what, took.Round(10*time.Millisecond), bound)
+	report("over budget: %s: %s, the limit is %s", what, took.Round(10*time.Millisecond), bound)
 }
 
-// Deadline is how long a test waits for what should take that long. Its end means a hang, not a busy machine.
+// Deadline returns the timeout for an operation with the expected duration. It adds a margin, so that a timeout
+// indicates a hang rather than a busy machine.
 func Deadline(expected time.Duration) time.Duration {
 	if IsBenchmarking() {
 		return expected

@@ -14,17 +14,17 @@ import (
 
 const CertificatePath = "/etc/ssl/pgrun/postgres.crt"
 
-// AgeCertificate returns a certificate that has lived for 300 days, and else is the same.
+// AgeCertificate reissues a certificate with a lifetime of 360 days that expires at end. All other fields are kept.
 func AgeCertificate(t *testing.T, dir, text string, end time.Time) string {
 	t.Helper()
 	block, _ := pem.Decode([]byte(text))
 	certificate, err := x509.ParseCertificate(block.Bytes)
 	Must(t, err)
-	authority, err := tls.LoadX509KeyPair(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "secrets", "ca.key"))
+	ca, err := tls.LoadX509KeyPair(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "secrets", "ca.key"))
 	Must(t, err)
 	certificate.NotBefore, certificate.NotAfter = end.Add(-360*24*time.Hour), end
-	der, err := x509.CreateCertificate(rand.Reader, certificate, authority.Leaf, certificate.PublicKey,
-		authority.PrivateKey)
+	der, err := x509.CreateCertificate(rand.Reader, certificate, ca.Leaf, certificate.PublicKey,
+		ca.PrivateKey)
 	Must(t, err)
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/pgrun/pgrun/integration/client"
 )
 
-// Clients are psql, Debian's JDBC driver and pgx. They know only what pgrun connect prints, and the password.
+// Clients are psql, Debian's JDBC driver and pgx. They use only the output of pgrun connect and the password.
 type Clients struct {
 	client.Machine
 	cluster *Cluster
 }
 
-// StartClients boots their host. Call it once for a lab. They have the password in secrets/app.
+// StartClients boots the client host. Call it once per lab. The clients use the password in secrets/app.
 func (c *Cluster) StartClients(t *testing.T) *Clients {
 	t.Helper()
 	h, err := c.AddClients(t.Context())
@@ -28,14 +28,14 @@ func (c *Cluster) StartClients(t *testing.T) *Clients {
 	return &Clients{Machine: client.Machine{Container: h.Container(), Password: password}, cluster: c}
 }
 
-// Connection is one output of pgrun connect in the hands of the clients.
+// Connection holds the connection strings from one pgrun connect, and the machine that uses them.
 type Connection struct {
 	Machine client.Machine
 	Printed client.Printed
 	caFile  string // for pgx, which runs on this machine
 }
 
-// Connect runs pgrun connect with those flags, and saves the CA's certificates under the name that it prints.
+// Connect runs pgrun connect with the flags, and saves the CA certificates at the path that it prints.
 func (a *Clients) Connect(t *testing.T, flags ...string) Connection {
 	t.Helper()
 	output := Run(t, append([]string{"connect", "-i", a.cluster.Inventory()}, flags...)...).Want(t, 0).Stdout
@@ -48,7 +48,7 @@ func (a *Clients) Connect(t *testing.T, flags ...string) Connection {
 		return conn
 	}
 	files := []string{path}
-	if !filepath.IsAbs(path) { // to be put together from the certificates of both sides
+	if !filepath.IsAbs(path) { // a bundle of both regions' CA certificates
 		files, err = filepath.Glob(filepath.Join(a.cluster.Dir, "*", "ca.crt"))
 		Must(t, err)
 		top, err := filepath.Glob(filepath.Join(a.cluster.Dir, "ca.crt"))
@@ -65,13 +65,13 @@ func (a *Clients) Connect(t *testing.T, flags ...string) Connection {
 	return conn
 }
 
-// reversed has the hosts in the opposite order.
-func (c Connection) reversed() Connection {
+// withReversedHosts returns a copy that lists the hosts in the opposite order.
+func (c Connection) withReversedHosts() Connection {
 	c.Printed = c.Printed.Reversed()
 	return c
 }
 
-// Endpoint is the printed URI for pgx.
+// Endpoint returns the printed URI as an endpoint for pgx.
 func (c Connection) Endpoint() client.Endpoint {
 	return client.Endpoint{URI: c.Printed.URIWithCA(c.caFile), Password: c.Machine.Password, Patience: 2 * MaxHold}
 }
@@ -83,13 +83,13 @@ func (c Connection) queryByPgx(ctx context.Context, statement string) (answer st
 	return answer, err
 }
 
-// WantAnswerFromAll expects that string from each client, at the first attempt of a new connection, in either order of
-// hosts.
+// WantAnswerFromAll checks that the statement returns want for each client, on the first connection attempt, with the
+// hosts in either order.
 func (c Connection) WantAnswerFromAll(t *testing.T, statement, want string) {
 	t.Helper()
 	orders := []Connection{c}
-	if c.reversed() != c {
-		orders = append(orders, c.reversed())
+	if c.withReversedHosts() != c {
+		orders = append(orders, c.withReversedHosts())
 	}
 	for _, c := range orders {
 		check := func(name, got string, err error) {
@@ -109,14 +109,14 @@ func (c Connection) WantAnswerFromAll(t *testing.T, statement, want string) {
 	}
 }
 
-// WantWriteFromAll expects that each client commits, as allAnswer does. A standby refuses to assign a transaction ID,
-// and no table is left behind.
+// WantWriteFromAll checks that each client reaches the primary. It requests a transaction ID, which fails on a replica
+// and leaves no table behind.
 func (c Connection) WantWriteFromAll(t *testing.T) {
 	t.Helper()
 	c.WantAnswerFromAll(t, "SELECT (pg_current_xact_id() IS NOT NULL)::text", "true")
 }
 
-// WriteByPsql is like writeTo, but each row comes by a new psql.
+// WriteByPsql is like WriteTo, but starts a new psql for each row.
 func (c Connection) WriteByPsql(t *testing.T, table string) *Traffic {
 	t.Helper()
 	w, err := client.NewPsqlWriter(t.Context(), c.Endpoint(), table, c.Machine, c.Printed)

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// Cluster is a lab and what the steps of a test know about it.
+// Cluster is a lab with helper methods for tests.
 type Cluster struct {
 	*lab.Lab
 }
@@ -42,7 +42,7 @@ func StartLab(t *testing.T, config lab.Config) *Cluster {
 	return &Cluster{l}
 }
 
-// LabDir is for the inventory and the key: a temporary one, unless the hosts are to stay.
+// LabDir returns a directory for the inventory and the key. It is removed after the test, unless PGRUN_KEEP is set.
 func LabDir(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("PGRUN_KEEP") == "" {
@@ -62,7 +62,7 @@ func (c *Cluster) Site(t *testing.T, args ...string) Result {
 	return Run(t, append([]string{"site.yml", "-i", c.Inventory(), "--output", "json"}, args...)...)
 }
 
-// Exec runs a command on a host, past pgrun and sshd.
+// Exec runs a command on a host, bypassing pgrun and sshd.
 func Exec(t *testing.T, h *lab.Host, argv ...string) string {
 	t.Helper()
 	out, err := h.Exec(t.Context(), argv...)
@@ -72,19 +72,19 @@ func Exec(t *testing.T, h *lab.Host, argv ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// Eventually asks until the answer is right, and fails with the last answer when the time is up.
-func Eventually(t *testing.T, within time.Duration, ask func(context.Context) error) {
+// Eventually polls a check until it succeeds. On timeout it fails the test with the last error.
+func Eventually(t *testing.T, within time.Duration, check func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), Deadline(within))
 	defer cancel()
 	for {
-		err := ask(ctx)
+		err := check(ctx)
 		if err == nil {
 			return
 		}
 		select {
 		case <-ctx.Done():
-			t.Fatalf("not within %s: %v", Deadline(within), err)
+			t.Fatalf("timed out after %s: %v", Deadline(within), err)
 		case <-time.After(250 * time.Millisecond):
 		}
 	}

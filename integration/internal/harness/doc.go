@@ -1,3 +1,3 @@
-// Package harness is what all integration tests share: it starts labs, runs pgrun, writes as a client and checks the
-// results.
+// Package harness has the helpers that all integration tests share. They start labs, run pgrun, write as a client and
+// check the results.
 package harness

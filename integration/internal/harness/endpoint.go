@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/integration/client"
 )
 
-// PrintedEndpoint returns the way into the cluster that pgrun connect shows.
+// PrintedEndpoint returns the endpoint that pgrun connect prints.
 func (c *Cluster) PrintedEndpoint(t *testing.T) client.Endpoint {
 	t.Helper()
 	shown := Run(t, "connect", "-i", c.Inventory()).Want(t, 0).Stdout
@@ -26,7 +26,7 @@ func (c *Cluster) PrintedEndpoint(t *testing.T) client.Endpoint {
 	}
 }
 
-// AwaitWritable writes a row within that time.
+// AwaitWritable waits until a row can be written.
 func (c *Cluster) AwaitWritable(t *testing.T, within time.Duration) {
 	t.Helper()
 	e := c.PrintedEndpoint(t)
@@ -38,7 +38,7 @@ func (c *Cluster) AwaitWritable(t *testing.T, within time.Duration) {
 	})
 }
 
-// Endpoint is the balancers', as the application sees it.
+// Endpoint returns the endpoint that the application uses for a port of the balancers.
 func (c *Cluster) Endpoint(t *testing.T, port int) client.Endpoint {
 	t.Helper()
 	password, err := c.Secret("app")
@@ -52,7 +52,7 @@ func (c *Cluster) AppEndpoint(port int, password string) client.Endpoint {
 	return client.Endpoint{Host: c.Entry().String(), Port: port, User: "app", Password: password, Database: "app"}
 }
 
-// WritableEndpoint connects as clients do that want a server which takes writes.
+// WritableEndpoint connects to port 5000 with target_session_attrs=read-write.
 func (c *Cluster) WritableEndpoint(ctx context.Context) error {
 	password, err := c.Secret("app")
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// IsEtcdLeader asks the member itself: its metrics are read without a certificate or a password.
+// IsEtcdLeader reports whether the host's etcd member is the leader. It queries the member without a certificate or a
+// password.
 func (c *Cluster) IsEtcdLeader(t *testing.T, h *lab.Host) bool {
 	t.Helper()
 	script := fmt.Sprintf("ETCDCTL_API=3 etcdctl --endpoints=http://%s:2379 endpoint status --write-out=fields | sed "+
@@ -17,7 +18,7 @@ func (c *Cluster) IsEtcdLeader(t *testing.T, h *lab.Host) bool {
 	return Exec(t, h, "sh", "-c", script) == "1"
 }
 
-// Etcdctl asks the member of etcd on a host, with TLS.
+// Etcdctl runs etcdctl against the host's etcd member, with TLS.
 func Etcdctl(t *testing.T, h *lab.Host, args ...string) string {
 	t.Helper()
 	return Exec(t, h, append([]string{

@@ -8,21 +8,21 @@ const SwitchoverGap = 5 * time.Second // planned, with rto: fast
 
 const (
 	FailoverGap         = 30 * time.Second // leader lost, with rto: fast
-	FailoverGapWithEtcd = 5 * time.Second  // more when etcd lost its leader with it
+	FailoverGapWithEtcd = 5 * time.Second  // added if the same host was also the etcd leader
 )
 
-// UndisturbedGap is the longest gap where nothing restarts that clients use: half a second on a machine that has time,
-// twice that on one that has not. No attempt may fail then.
+// UndisturbedGap is the budget for the write gap when no service that clients use restarts. The gap is half a second on
+// an idle machine, and twice that on a busy one. No write may fail in that case.
 const UndisturbedGap = time.Second
 
-// How long clients of poolers wait at most.
+// Maximum waits for clients of poolers.
 const (
-	MaxHold = 30 * time.Second // whatever dies
-	HeldGap = 5 * time.Second  // Patroni itself takes two for a switchover, and all hosts share this machine
+	MaxHold = 30 * time.Second // after any failure
+	HeldGap = 5 * time.Second  // Patroni alone needs 2 s for a switchover, and all hosts share this machine
 )
 
-// How long writes may be out, by preset: a leader lost (ttl + loop_wait + primary_start_timeout's share, as the role's
-// documentation promises), and a planned switchover.
+// Budgets for the write outage: after the loss of the leader, by rto preset (ttl + loop_wait + a share of
+// primary_start_timeout, as the role's documentation promises), and for a planned switchover.
 const (
 	LostNorm       = 41 * time.Second
 	LostSafe       = 83 * time.Second

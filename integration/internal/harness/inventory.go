@@ -25,15 +25,15 @@ func StartExample(t *testing.T, name string, config lab.Config) *Cluster {
 	return c
 }
 
-// PostponeBackups moves the timers of an inventory twelve hours away from now. The backup at 01:00 would
-// otherwise disturb a test that runs at that time.
+// PostponeBackups schedules an inventory's backups and restore test for twelve hours from now. Otherwise the 01:00
+// backup would disturb a test that runs at that time.
 func PostponeBackups(inventory string) string {
 	at := time.Now().UTC().Add(12 * time.Hour).Format("15:04")
 	schedule := fmt.Sprintf(`schedule: {full: "Sun %[1]s", diff: "Mon..Sat %[1]s", trial: "Sun %[1]s"}`, at)
 	return strings.ReplaceAll(inventory, "pgbackrest: {cipher_pass:", "pgbackrest: {"+schedule+", cipher_pass:")
 }
 
-// Overlay writes a second inventory: further variables of the database hosts.
+// Overlay writes a second inventory with additional variables for the database hosts, and returns its path.
 func (c *Cluster) Overlay(t *testing.T, vars string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "overlay.yml")
@@ -44,7 +44,7 @@ func (c *Cluster) Overlay(t *testing.T, vars string) string {
 	return path
 }
 
-// RewriteInventory replaces texts of the inventory, each by the one after it.
+// RewriteInventory replaces strings in the inventory. pairs alternates old and new strings.
 func (c *Cluster) RewriteInventory(t *testing.T, pairs ...string) {
 	t.Helper()
 	text := string(ReadFile(t, c.Inventory()))
@@ -57,7 +57,7 @@ func (c *Cluster) RewriteInventory(t *testing.T, pairs ...string) {
 	WriteFile(t, c.Inventory(), text)
 }
 
-// StartAsyncCluster returns a cluster of three whose commits wait for no replica. etcd and the repository are on vote1.
+// StartAsyncCluster deploys three members with asynchronous replication. etcd and the repository are on vote1.
 func StartAsyncCluster(t *testing.T, name string) *Cluster {
 	t.Helper()
 	c := StartLab(t, lab.Config{Name: name, Ready: true, Hosts: []string{"db1", "db2", "db3", "vote1"}})

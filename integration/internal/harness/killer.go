@@ -11,17 +11,18 @@ import (
 	"testing"
 )
 
-// Killer kills controllers, each at a moment at which it killed none before. Workers end the step that goes on.
+// Killer kills the controller of each run at a kill point that it has not used before. Workers still finish their
+// current step.
 type Killer struct {
 	Hit       map[string]bool
-	Only      string           // a part of the moments' names; "" is all
-	Plays     []string         // in which it kills; nil is all
-	MaxKills  int              // runs that are killed in a row
-	OnEvent   func(Event)      // gets every event
-	AfterKill func(*testing.T) // is called between a kill and the run that goes on
+	Only      string           // substring that the kill point must contain; "" matches all
+	Plays     []string         // plays in which to kill; nil means all
+	MaxKills  int              // maximum number of consecutive runs to kill
+	OnEvent   func(Event)      // called for every event
+	AfterKill func(*testing.T) // called between a kill and the next run
 }
 
-// Run runs pgrun to its end, or kills it. It returns where; "" is nowhere.
+// Run runs pgrun until it exits or is killed. It returns the kill point, or "" if pgrun was not killed.
 func (k *Killer) Run(t *testing.T, kills bool, args ...string) (r Result, at string) {
 	t.Helper()
 	p := Prepare(t.Context(), t, append(args, "--output", "json")...)
@@ -41,7 +42,8 @@ func (k *Killer) Run(t *testing.T, kills bool, args ...string) (r Result, at str
 	return r, at
 }
 
-// KillAtChange runs pgrun, and kills it at the n-th event that reports a change. It fails if the run had ended.
+// KillAtChange runs pgrun and kills it at the n-th event that reports a change. The test fails if the run finishes
+// first.
 func KillAtChange(t *testing.T, n int, args ...string) {
 	t.Helper()
 	p := Prepare(t.Context(), t, append(args, "--output", "json")...)
@@ -52,18 +54,19 @@ func KillAtChange(t *testing.T, n int, args ...string) {
 		}
 		if changes++; changes == n {
 			t.Logf("killed at change %d: %s %s: %s", n, e.Host, e.Role, e.Step)
-			_ = p.Cmd.Process.Kill() // the state of the process says whether in time
+			_ = p.Cmd.Process.Kill() // the process state shows whether the kill came in time
 		}
 	}})
 	r := p.Start(t).Wait(t)
 	if r.State.Exited() || slices.ContainsFunc(r.Events, func(e Event) bool { return e.Event == "recap" }) {
-		t.Fatalf("the run ended with exit %d after %d changes, and was to be killed at change %d\n%s\n%s",
+		t.Fatalf("the run exited with %d after %d changes, before it could be killed at change %d\n%s\n%s",
 			r.Code, changes, n, Tail(r.Stdout, 3000), Tail(r.Stderr, 2000))
 	}
 }
 
-// killPoint names the beginning of an action, the middle of a step that takes long, its end, or the end of an action;
-// "" is none of them. An action that all hosts carry out at once counts once.
+// killPoint names the kill point of an event: the start or end of an action, the middle of a long step, or the end of a
+// step with a change. It returns "" for other events. The name omits the host, so an action that runs on all hosts
+// counts once.
 func killPoint(e Event) string {
 	switch {
 	case e.Play == "":
@@ -80,7 +83,7 @@ func killPoint(e Event) string {
 	return ""
 }
 
-// EventWriter takes the lines of --output json.
+// EventWriter parses the lines of --output json and calls Do for each event.
 type EventWriter struct {
 	rest []byte
 	Do   func(Event)
@@ -102,7 +105,7 @@ func (w *EventWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// RunUntilDone runs a command again and again, until it ends by itself.
+// RunUntilDone repeats a command until a run finishes without being killed.
 func (k *Killer) RunUntilDone(t *testing.T, c *Cluster, args ...string) Result {
 	t.Helper()
 	for left := k.MaxKills; ; left-- {

@@ -15,8 +15,8 @@ import (
 
 const RoundTrip = 100 * time.Millisecond
 
-// distantInventory returns a second inventory by which every host is reached over a round trip of 100 ms, and known
-// there.
+// distantInventory returns a second inventory that reaches every host through a proxy with a 100 ms round trip. It
+// includes a known_hosts file for the proxies.
 func (c *Cluster) distantInventory(t *testing.T) string {
 	t.Helper()
 	var inventory, known strings.Builder
@@ -41,17 +41,18 @@ func (c *Cluster) distantInventory(t *testing.T) string {
 	return filepath.Join(dir, "far.yml")
 }
 
-// The second run's round trips: 10 to connect, 1 for each play and each survey, 2 to spare. Three of the plays look before
-// anything is changed (members, settings), PostgreSQL's has two parts, and one writes as a client: that a run has nothing to
-// change is worth little where nobody can write.
+// MaxRoundTrips is the budget for a run without changes: 10 to connect, 1 for each play and each survey, and 2 to
+// spare. Three of the plays are checks before any change (members, settings), PostgreSQL's play has two parts, and one
+// play writes as a client, because a run without changes proves little if clients cannot write.
 const MaxRoundTrips = 10 + 14 + 4 + 2
 
-// CountRoundTrips counts the round trips of a run that has nothing to do, by the time that they add. It takes the
-// quickest of six each, in turns: what else the machine does adds time, and never takes any away.
+// CountRoundTrips derives the round trips of a run without changes from the time that latency adds. It alternates six
+// runs with latency and six without, and compares the fastest of each, because other load on the machine can only add
+// time.
 func (c *Cluster) CountRoundTrips(t *testing.T) float64 {
 	t.Helper()
 	far := c.distantInventory(t)
-	c.Site(t, "-i", far).WantUnchanged(t, len(c.Hosts)) // what is cached by host is cached now
+	c.Site(t, "-i", far).WantUnchanged(t, len(c.Hosts)) // warms the per-host caches
 	away, here := time.Hour, time.Hour
 	for range 6 {
 		away = min(away, c.Site(t, "-i", far).WantUnchanged(t, len(c.Hosts)).Took)

@@ -11,9 +11,9 @@ import (
 
 var errLocked = errors.New("another run holds a host's lock")
 
-// RunAfterUnlock runs as soon as the workers that lost their controller have ended their step and freed the lock.
-// Packages may take minutes when several clusters install them on one machine. Other runs that ask in the meantime
-// would only slow them down.
+// RunAfterUnlock runs site.yml once the workers of a killed controller have finished their step and released the lock.
+// Installing packages can take minutes when several clusters share a machine, and retrying runs in the meantime would
+// only slow it down.
 func (c *Cluster) RunAfterUnlock(t *testing.T, args ...string) (r Result) {
 	t.Helper()
 	c.AwaitUnlocked(t)
@@ -26,7 +26,7 @@ func (c *Cluster) RunAfterUnlock(t *testing.T, args ...string) (r Result) {
 	return r
 }
 
-// AwaitUnlocked waits for workers that lost their controller.
+// AwaitUnlocked waits until the workers of a killed controller have released their locks.
 func (c *Cluster) AwaitUnlocked(t *testing.T) {
 	t.Helper()
 	for _, h := range c.Hosts {

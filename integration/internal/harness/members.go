@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// Leader is who takes writes at the moment.
+// Leader returns the current leader, and waits for one if necessary.
 func (c *Cluster) Leader(t *testing.T) *lab.Host {
 	t.Helper()
 	var leader *lab.Member
@@ -41,7 +41,7 @@ func (c *Cluster) AwaitMembers(t *testing.T, within time.Duration) []lab.Member 
 		}
 		for _, m := range members {
 			if m.Timeline != leader.Timeline || (m.Name != leader.Name && m.State != "streaming") {
-				return fmt.Errorf("%s does not follow: %+v", m.Name, members)
+				return fmt.Errorf("%s is not streaming from the leader: %+v", m.Name, members)
 			}
 		}
 		return nil
@@ -49,13 +49,13 @@ func (c *Cluster) AwaitMembers(t *testing.T, within time.Duration) []lab.Member 
 	return members
 }
 
-// AwaitSyncReplica waits until a replica has the role that the mode gives.
+// AwaitSyncReplica waits until a replica has the given Patroni role, which depends on the synchronous mode.
 func (c *Cluster) AwaitSyncReplica(t *testing.T, role string) {
 	t.Helper()
 	c.awaitReplicaRole(t, role, func(lab.Member) bool { return true })
 }
 
-// AwaitSyncReplicaNamed waits until commits wait for one replica by name: only then it may take over.
+// AwaitSyncReplicaNamed waits until the named replica is synchronous. Only then can it be promoted.
 func (c *Cluster) AwaitSyncReplicaNamed(t *testing.T, name string) {
 	t.Helper()
 	c.awaitReplicaRole(t, "quorum_standby", func(m lab.Member) bool { return m.Name == name })
@@ -73,7 +73,7 @@ func (c *Cluster) awaitReplicaRole(t *testing.T, role string, is func(lab.Member
 	})
 }
 
-// CheckHealthy checks that every member follows the leader, and the status has no fault.
+// CheckHealthy checks that every replica streams from the leader, and that pgrun status reports no fault.
 func (c *Cluster) CheckHealthy(t *testing.T) {
 	t.Helper()
 	c.AwaitMembers(t, 2*time.Minute)

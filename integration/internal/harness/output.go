@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// Output returns all that a run has printed, in one line.
+// Output returns the run's stdout and stderr as a single line.
 func (r Result) Output() string { return strings.Join(strings.Fields(r.Stdout+r.Stderr), " ") }
 
-// WantMentions expects each of the strings in what a run has printed, wherever lines are wrapped.
+// WantMentions checks that the output contains each string, regardless of line wrapping.
 func (r Result) WantMentions(t *testing.T, texts ...string) Result {
 	t.Helper()
 	for _, text := range texts {
@@ -26,11 +26,11 @@ func (r Result) WantOutput(t *testing.T, text string) Result {
 	t.Helper()
 	if out := r.Stdout + r.Stderr; !strings.Contains(out, text) || strings.Contains(out, "panic:") ||
 		strings.Contains(out, "goroutine ") {
-		t.Errorf("the message does not say %q:\n%s", text, Tail(out, 3000))
+		t.Errorf("the output has a panic or lacks %q:\n%s", text, Tail(out, 3000))
 	}
 	return r
 }
 
-// LabWarnings matches the warnings that are true of containers, and of an example without receivers of alerts.
+// LabWarnings matches the warnings that are expected in containers, and for examples without alert receivers.
 var LabWarnings = regexp.MustCompile(
 	`has no watchdog|the clock is not synchronised|alerts are sent to nobody`)

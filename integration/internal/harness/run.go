@@ -49,7 +49,7 @@ type Result struct {
 	State          *os.ProcessState
 }
 
-// Process is one that still runs.
+// Process is a run of pgrun that has not finished.
 type Process struct {
 	Cmd            *exec.Cmd
 	stdout, stderr bytes.Buffer
@@ -77,7 +77,7 @@ func Start(ctx context.Context, t *testing.T, args ...string) *Process {
 	return Prepare(ctx, t, args...).Start(t)
 }
 
-// Prepare makes a run in a folder without playbooks of its own, so that the built-in ones count.
+// Prepare sets up a run in an empty directory, so that the built-in playbooks are used.
 func Prepare(ctx context.Context, t *testing.T, args ...string) *Process {
 	t.Helper()
 	p := &Process{Cmd: exec.CommandContext(ctx, Binary(t), args...)}
@@ -115,7 +115,7 @@ func (p *Process) Wait(t *testing.T) Result {
 	return r
 }
 
-// Run runs to the end, ten minutes at most.
+// Run runs pgrun and waits for it to exit, for at most ten minutes.
 func Run(t *testing.T, args ...string) Result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -123,18 +123,19 @@ func Run(t *testing.T, args ...string) Result {
 	return Start(ctx, t, args...).Wait(t)
 }
 
-// Want ends the test unless the run ended with the code.
+// Want stops the test unless the run exited with code.
 func (r Result) Want(t *testing.T, code int) Result {
 	t.Helper()
 	if r.Code != code {
-		t.Fatalf("exit %d, want %d, after %s\n%s\n%s", r.Code, code, r.Took.Round(time.Second), Tail(r.cause(), 6000),
+		t.Fatalf("exit %d, want %d, after %s\n%s\n%s", r.Code, code, r.Took.Round(time.Second), Tail(r.failureOutput(), 6000),
 			Tail(r.Stderr, 4000))
 	}
 	return r
 }
 
-// cause returns the events of the failed steps, which other hosts' events may long have followed, or else all output.
-func (r Result) cause() string {
+// failureOutput returns the events of the failed steps, or all output if there are none. The tail of the output may
+// show only later events of other hosts.
+func (r Result) failureOutput() string {
 	failed := ""
 	for line := range strings.Lines(r.Stdout) {
 		if strings.Contains(line, `"state":"failed"`) {
@@ -146,17 +147,17 @@ func (r Result) cause() string {
 
 func Tail(text string, n int) string { return text[max(0, len(text)-n):] }
 
-// Recap is the last line of --output json.
+// Recap returns the last event of --output json, which must be the recap.
 func (r Result) Recap(t *testing.T) Event {
 	t.Helper()
 	if n := len(r.Events); n > 0 && r.Events[n-1].Event == "recap" {
 		return r.Events[n-1]
 	}
-	t.Fatalf("the last line is no recap:\n%s", Tail(r.Stdout, 2000))
+	t.Fatalf("the last line is not a recap:\n%s", Tail(r.Stdout, 2000))
 	return Event{}
 }
 
-// Changes are the steps that changed something, as "host role step".
+// Changes returns the steps that changed something, as "host role: step".
 func (r Result) Changes() (steps []string) {
 	for _, e := range r.Events {
 		if e.Event == "step" && e.State == "changed" {
@@ -166,7 +167,7 @@ func (r Result) Changes() (steps []string) {
 	return steps
 }
 
-// WantUnchanged ends the test if the run changed or failed anything, or left a host out.
+// WantUnchanged fails the test if any step changed or failed, or if the recap does not have that number of hosts.
 func (r Result) WantUnchanged(t *testing.T, hosts int) Result {
 	t.Helper()
 	recap := r.Want(t, 0).Recap(t)

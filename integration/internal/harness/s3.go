@@ -11,22 +11,22 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// gateway is a server that speaks S3 and keeps objects in a folder.
+// gateway is an S3-compatible server that stores objects in a directory.
 const gateway = "github.com/versity/versitygw/cmd/versitygw@v1.8.0"
 
-// BuildGateway returns a folder with the program. Go's cache keeps what it was built from.
+// BuildGateway builds the S3 server and returns its directory. Go's caches speed up later builds.
 func BuildGateway(t *testing.T) string {
 	t.Helper()
-	folder := t.TempDir()
+	dir := t.TempDir()
 	install := exec.CommandContext(t.Context(), "go", "install", gateway)
-	install.Dir, install.Env = folder, append(os.Environ(), "GOBIN="+folder)
+	install.Dir, install.Env = dir, append(os.Environ(), "GOBIN="+dir)
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	return folder
+	return dir
 }
 
-// ServeBucket has a host serve the bucket backups. Its certificate is s3.crt in the lab's folder.
+// ServeBucket starts an S3 server with the bucket backups on a host. Its certificate is s3.crt in the lab's directory.
 func (c *Cluster) ServeBucket(t *testing.T, h *lab.Host, programs string) {
 	t.Helper()
 	Must(t, h.Copy(t.Context(), programs, "/usr/local/bin"))

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Secrets are all passwords of the lab, by name.
+// Secrets returns all passwords of the lab, by name.
 func (c *Cluster) Secrets(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -26,7 +26,7 @@ func (c *Cluster) Secrets(t *testing.T) map[string]string {
 	return all
 }
 
-// WantNoSecrets ends the test if the run said a secret, diffs and all.
+// WantNoSecrets fails the test if the output, including diffs, contains a secret.
 func (r Result) WantNoSecrets(t *testing.T, secrets map[string]string) {
 	t.Helper()
 	for name, secret := range secrets {
@@ -36,12 +36,12 @@ func (r Result) WantNoSecrets(t *testing.T, secrets map[string]string) {
 	}
 }
 
-// Eavesdrop looks at the argv of everything that runs on this machine, so on all hosts, until it is told to stop; then
-// it names the secrets that it saw, each with the command.
+// Eavesdrop polls the command lines of all processes on this machine, which includes all lab hosts. stop ends the
+// polling and returns the command lines that contained a secret, with its name in place of its value.
 func Eavesdrop(t *testing.T, secrets map[string]string) (stop func() []string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	heard := make(chan []string)
+	leaks := make(chan []string)
 	go func() {
 		seen := map[string]bool{}
 		tick := time.NewTicker(500 * time.Millisecond)
@@ -57,17 +57,17 @@ func Eavesdrop(t *testing.T, secrets map[string]string) (stop func() []string) {
 		for what := range seen {
 			all = append(all, what)
 		}
-		heard <- all
+		leaks <- all
 	}()
-	return func() []string { cancel(); return <-heard }
+	return func() []string { cancel(); return <-leaks }
 }
 
 func scanCommandLines(secrets map[string]string, seen map[string]bool) {
-	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is right
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
 	for _, file := range files {
 		argv, err := os.ReadFile(file)
 		if err != nil {
-			continue // ended since
+			continue // the process has exited
 		}
 		for name, secret := range secrets {
 			if bytes.Contains(argv, []byte(secret)) {

@@ -13,13 +13,13 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// AppSQL asks a host's own PostgreSQL in the database of the application.
+// AppSQL runs a query in the database app of a host's local PostgreSQL.
 func AppSQL(t *testing.T, h *lab.Host, query string) string {
 	t.Helper()
 	return Exec(t, h, "runuser", "-u", "postgres", "--", "psql", "-XAtqd", "app", "-c", query)
 }
 
-// AwaitAnswer waits until a query on a host has an answer.
+// AwaitAnswer waits until a query on a host returns want.
 func AwaitAnswer(t *testing.T, h *lab.Host, database, query, want string) {
 	t.Helper()
 	Eventually(t, time.Minute, func(ctx context.Context) error {
@@ -33,13 +33,13 @@ func AwaitAnswer(t *testing.T, h *lab.Host, database, query, want string) {
 
 const MajorVersionQuery = "SELECT current_setting('server_version_num')::int / 10000"
 
-// SQL asks a host's own PostgreSQL.
+// SQL runs a query on a host's local PostgreSQL.
 func SQL(t *testing.T, h *lab.Host, query string) string {
 	t.Helper()
 	return Exec(t, h, "runuser", "-u", "postgres", "--", "psql", "-XAtqc", query)
 }
 
-// FindSQL returns the indented block of a page that begins with a string.
+// FindSQL returns the indented code block that begins with start from a page in docs.
 func FindSQL(t *testing.T, page, start string) string {
 	block := regexp.MustCompile(`(?m)^ {4,}` + regexp.QuoteMeta(start) + `.*\n( {4,}.*\n)*`).Find(ReadFile(t,
 		RepoPath(t, "docs/"+page)))

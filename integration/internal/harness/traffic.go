@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/integration/client"
 )
 
-// WriteThroughPool leaves a server connection in the pool.
+// WriteThroughPool writes once, which leaves a server connection in the pool.
 func WriteThroughPool(t *testing.T, e client.Endpoint) error {
 	t.Helper()
 	return e.Do(t.Context(), func(ctx context.Context, conn *pgx.Conn) error {
@@ -22,13 +22,13 @@ func WriteThroughPool(t *testing.T, e client.Endpoint) error {
 	})
 }
 
-// Traffic is a client that writes through the balancer while something happens.
+// Traffic is a client that writes continuously in the background.
 type Traffic struct {
 	*client.Writer
 	Stop func()
 }
 
-// StartWriting begins to write to a table of that name, and returns when rows flow.
+// StartWriting starts writing to a table through the balancer, and returns once a row is acknowledged.
 func (c *Cluster) StartWriting(t *testing.T, table string) *Traffic {
 	t.Helper()
 	return WriteTo(t, c.Endpoint(t, 5000), table)
@@ -43,7 +43,7 @@ func WriteTo(t *testing.T, e client.Endpoint, table string) *Traffic {
 	return startWriter(t, w)
 }
 
-// startWriter returns when rows flow.
+// startWriter runs w in the background, and returns once a row is acknowledged.
 func startWriter(t *testing.T, w *client.Writer) *Traffic {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -63,11 +63,12 @@ func (w *Traffic) AwaitWrites(t *testing.T, within time.Duration) {
 	ctx, cancel := context.WithTimeout(t.Context(), Deadline(within))
 	defer cancel()
 	if err := w.Flows(ctx); err != nil {
-		t.Fatalf("within %s: %v", Deadline(within), err)
+		t.Fatalf("timed out after %s: %v", Deadline(within), err)
 	}
 }
 
-// Finish stops the writer and judges: nothing acknowledged may be missing. The bound is the budget of the longest gap.
+// Finish stops the writer and checks that no acknowledged row is missing. bound is the budget for the longest write
+// gap.
 func (w *Traffic) Finish(t *testing.T, what string, bound time.Duration) {
 	t.Helper()
 	w.Stop()

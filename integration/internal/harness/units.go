@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// PostmasterStartTimes returns the times of their starts.
+// PostmasterStartTimes returns the start time of PostgreSQL on each database host.
 func (c *Cluster) PostmasterStartTimes(t *testing.T) map[string]string {
 	t.Helper()
 	times := map[string]string{}
@@ -19,7 +19,7 @@ func (c *Cluster) PostmasterStartTimes(t *testing.T) map[string]string {
 	return times
 }
 
-// Invocations are the runs of all long-running units of all hosts, as "host unit" to InvocationID: any restart shows.
+// Invocations maps "host unit" to the InvocationID of every long-running unit. A restart changes the ID.
 func (c *Cluster) Invocations(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -39,7 +39,7 @@ func (c *Cluster) Invocations(t *testing.T) map[string]string {
 	return all
 }
 
-// RestartedUnits names the units that are not in the same run as before.
+// RestartedUnits returns the units whose InvocationID has changed.
 func RestartedUnits(before, after map[string]string) (units []string) {
 	for _, unit := range slices.Sorted(maps.Keys(before)) {
 		if after[unit] != before[unit] {
@@ -49,7 +49,7 @@ func RestartedUnits(before, after map[string]string) (units []string) {
 	return units
 }
 
-// WantNoRestarts ends the test if any unit was restarted since.
+// WantNoRestarts fails the test if any unit was restarted since before was taken.
 func (c *Cluster) WantNoRestarts(t *testing.T, before map[string]string) {
 	t.Helper()
 	if units := RestartedUnits(before, c.Invocations(t)); len(units) > 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// QuorumMode returns the mode that Patroni 4 has in place of what Patroni 3 could: the first site.yml after the upgrade
-// says so, and changes nothing else.
+// QuorumMode runs site.yml after an upgrade from Patroni 3, which enables the quorum mode of Patroni 4. No other
+// cluster-wide setting may change.
 func QuorumMode(t *testing.T, c *Cluster, older map[string]string) {
 	t.Helper()
 	if !strings.HasPrefix(older["db1 Patroni"], "3.") {
@@ -32,8 +32,8 @@ func (c *Cluster) RollingUpgrade(t *testing.T) Result {
 	return Run(t, "rolling-upgrade.yml", "-i", c.Inventory(), "--output", "json")
 }
 
-// RunningVersions returns those of the processes that run, whatever is on the disk. Those that have no newer one in the
-// lab are not told.
+// RunningVersions returns the versions of the running processes, which may differ from those on disk. It omits programs
+// for which the lab has no newer version.
 func (c *Cluster) RunningVersions(t *testing.T) map[string]string {
 	t.Helper()
 	running := map[string]string{}
@@ -65,7 +65,8 @@ func (c *Cluster) RunningVersions(t *testing.T) map[string]string {
 	return running
 }
 
-// programVersion asks the program of the process, not of the disk: one that was replaced under it is not to be found.
+// programVersion runs the executable of the unit's main process through /proc, because the file on disk may have been
+// replaced.
 func programVersion(t *testing.T, h *lab.Host, unit, flag, before string) string {
 	t.Helper()
 	return Exec(t, h, "sh", "-c", `/proc/$(systemctl show --property=MainPID --value `+unit+`)/exe `+flag+` | sed -n 's/^`+

@@ -15,10 +15,10 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// Prometheus is the one on a monitor host, which answers only there.
+// Prometheus is the Prometheus server of a monitor host. It is reachable only from that host.
 type Prometheus struct{ *lab.Host }
 
-// reply is what its API answers.
+// reply is a response of the Prometheus API.
 type reply struct {
 	Status, Error string
 	Data          struct {
@@ -34,7 +34,7 @@ type reply struct {
 		Groups []struct {
 			Rules []struct {
 				Name, Query, Health, LastError string
-				Duration                       float64 // of an alert's wait, in seconds
+				Duration                       float64 // the alert's "for" duration, in seconds
 			}
 		}
 	}
@@ -48,13 +48,13 @@ def get(path):
         return json.load(e)
 print(json.dumps([get(path) for path in json.load(sys.stdin)]))`
 
-// Query asks several questions in one go.
+// Query requests several API paths with one command on the host.
 func (p Prometheus) Query(ctx context.Context, paths ...string) ([]reply, error) {
-	questions, err := json.Marshal(paths)
+	request, err := json.Marshal(paths)
 	if err != nil {
 		return nil, err
 	}
-	out, err := p.Feed(ctx, strings.NewReader(string(questions)), "python3", "-c", queryScript)
+	out, err := p.Feed(ctx, strings.NewReader(string(request)), "python3", "-c", queryScript)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,8 @@ func (p Prometheus) Query(ctx context.Context, paths ...string) ([]reply, error)
 	return replies, json.Unmarshal([]byte(out), &replies)
 }
 
-// AwaitTargets waits until every target is up: the first metrics come when the next interval begins.
+// AwaitTargets waits until there are want targets and all are up. A target is first scraped in the next scrape
+// interval.
 func (p Prometheus) AwaitTargets(t *testing.T, want int) {
 	t.Helper()
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {

@@ -19,17 +19,17 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// SwitchoverGap is the budget of a switchover between regions.
+// SwitchoverGap is the budget for the write outage of a switchover between regions.
 const SwitchoverGap = 15 * time.Second
 
-// Regions is the example two-regions in a lab, with a round trip of 50 ms between paris and milan.
+// Regions is the two-regions example in a lab, with a 50 ms round trip between paris and milan.
 type Regions struct {
 	*harness.Cluster
 	Sides   map[string]*harness.Cluster
 	Clients *harness.Clients // nil without balancers
 }
 
-// Start leaves out the example's hosts that are not named.
+// Start creates the lab. paris and milan list the hosts of each region; the example's other hosts are omitted.
 func Start(t *testing.T, config lab.Config, paris, milan string) *Regions {
 	t.Helper()
 	config.Hosts, config.Devices = strings.Fields(paris+" "+milan+" router"), []string{"/dev/net/tun"}
@@ -60,7 +60,7 @@ func (r *Regions) exampleInventory(t *testing.T) string {
 			text = regexp.MustCompile(`(?m)^ +`+name+`: \{ansible_host.*\n|\b`+name+`: \{\}(, )?`).ReplaceAllString(text, "")
 		}
 	}
-	if r.Host("db3") == nil { // two members of etcd survive no more than one
+	if r.Host("db3") == nil { // two etcd members tolerate no more failures than one
 		text = regexp.MustCompile(`etcd:\n +hosts: .*`).ReplaceAllString(text, "etcd:\n      hosts: {db1: {}, db4: {}}")
 	}
 	return text
@@ -77,26 +77,27 @@ func (r *Regions) Run(t *testing.T, playbook string, more ...string) harness.Res
 
 func (r *Regions) HostCount() int { return len(r.Hosts) - 1 }
 
-// AppEndpointOf knows the poolers of these sides, or else their members, and verifies whichever it gets to.
+// AppEndpointOf returns an endpoint that lists the poolers of these regions, or their members if they have no poolers.
+// It trusts the CAs of all of them.
 func (r *Regions) AppEndpointOf(t *testing.T, sides ...string) client.Endpoint {
-	var doors []string
-	var authorities []byte
+	var addresses []string
+	var caCerts []byte
 	for _, name := range sides {
 		side, port := r.Sides[name].Balancers(), 6432
 		if len(side) == 0 {
 			side, port = r.Sides[name].Databases(), 5432
 		}
 		for _, h := range side {
-			doors = append(doors, fmt.Sprintf("%s:%d", h.Address, port))
+			addresses = append(addresses, fmt.Sprintf("%s:%d", h.Address, port))
 		}
-		authorities = append(authorities, harness.ReadFile(t, filepath.Join(r.Dir, name, "ca.crt"))...)
+		caCerts = append(caCerts, harness.ReadFile(t, filepath.Join(r.Dir, name, "ca.crt"))...)
 	}
 	root := filepath.Join(t.TempDir(), "both.crt")
-	harness.WriteFile(t, root, string(authorities))
+	harness.WriteFile(t, root, string(caCerts))
 	password, err := r.Secret("app")
 	harness.Must(t, err)
 	return client.Endpoint{Password: password, Patience: 2 * harness.MaxHold, URI: "postgresql://app@" +
-		strings.Join(doors, ",") + "/app?target_session_attrs=read-write&sslmode=verify-full&sslrootcert=" + root}
+		strings.Join(addresses, ",") + "/app?target_session_attrs=read-write&sslmode=verify-full&sslrootcert=" + root}
 }
 
 func (r *Regions) StartWriting(t *testing.T, table string) *harness.Traffic {
@@ -104,7 +105,7 @@ func (r *Regions) StartWriting(t *testing.T, table string) *harness.Traffic {
 	return harness.WriteTo(t, r.AppEndpointOf(t, "paris", "milan"), table)
 }
 
-// AwaitStandbyLeader waits until a side has one that streams, and all its members run.
+// AwaitStandbyLeader waits until a region has a standby leader and all its members are streaming.
 func (r *Regions) AwaitStandbyLeader(t *testing.T, side string) (leader *lab.Host) {
 	t.Helper()
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
@@ -115,7 +116,7 @@ func (r *Regions) AwaitStandbyLeader(t *testing.T, side string) (leader *lab.Hos
 		at := slices.IndexFunc(members, func(m lab.Member) bool { return m.Role == "standby_leader" })
 		if at < 0 || len(members) != len(r.Sides[side].Databases()) ||
 			slices.ContainsFunc(members, func(m lab.Member) bool { return m.State != "streaming" }) {
-			return fmt.Errorf("%s does not follow: %+v", side, members)
+			return fmt.Errorf("%s is not streaming: %+v", side, members)
 		}
 		leader = r.Sides[side].Host(members[at].Name)
 		return nil
@@ -123,7 +124,8 @@ func (r *Regions) AwaitStandbyLeader(t *testing.T, side string) (leader *lab.Hos
 	return leader
 }
 
-// CheckFollows checks that one side takes writes, the other streams from it, and a run has nothing to do.
+// CheckFollows checks that the primary cluster has a leader, the standby cluster streams from it, and a run changes
+// nothing.
 func (r *Regions) CheckFollows(t *testing.T, standby, primary string) {
 	t.Helper()
 	r.Sides[primary].AwaitMembers(t, time.Minute)
@@ -132,7 +134,7 @@ func (r *Regions) CheckFollows(t *testing.T, standby, primary string) {
 	r.Run(t, "status").Want(t, 0).WantOutput(t, "standby leader")
 }
 
-// CheckClientRouting tries the strings of pgrun connect for writers and for readers.
+// CheckClientRouting tests the connection strings that pgrun connect prints for writers and for readers.
 func (r *Regions) CheckClientRouting(t *testing.T) {
 	t.Helper()
 	if r.Clients == nil {

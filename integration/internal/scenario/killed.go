@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// DeploymentChanges are those of a first deployment on the default lab, up to the balancer's. About ten more follow,
-// so the run still goes on when the kill arrives.
+// DeploymentChanges is the number of changes in a first deployment on the default lab, up to the balancer's. About ten
+// more follow, so the run is still in progress when it is killed.
 const DeploymentChanges = 80
 
 // KillDeployment kills the controller of a first deployment at its n-th change.

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/monitor"
 )
 
-// CheckMonitoring holds at once after a run: everything is watched, and nothing is wrong.
+// CheckMonitoring checks, right after a run, that all targets are scraped and no alert fires.
 func CheckMonitoring(t *testing.T, c *harness.Cluster) {
 	mon := monitor.Prometheus{Host: c.Host("mon1")}
 	mon.AwaitTargets(t, 7+3+3+3+3+2+2) // hosts, servers, poolers, Patroni, etcd, HAProxy, and the two programs on mon1

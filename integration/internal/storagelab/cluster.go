@@ -19,7 +19,7 @@ const (
 	TablespaceSetting = "tablespaces: [{name: fast, location: /srv/fast/main, owner: app}]"
 )
 
-// Cluster is a cluster of two whose section postgres a test changes.
+// Cluster is a two-member cluster whose postgres section a test can change.
 type Cluster struct {
 	*harness.Cluster
 	inventory string
@@ -44,7 +44,7 @@ func Start(t *testing.T, name string) Cluster {
 	return Cluster{c, string(harness.ReadFile(t, c.Inventory()))}
 }
 
-// SetKeys adds keys to the section postgres.
+// SetKeys adds keys to the inventory's postgres section.
 func (s Cluster) SetKeys(t *testing.T, keys ...string) {
 	t.Helper()
 	const section = "\n    postgres:\n"
@@ -67,7 +67,7 @@ func (s Cluster) DataDir() string { return "/var/lib/postgresql/" + s.Postgres()
 
 func (s Cluster) WALDir() string { return "/srv/wal/" + s.Postgres() + "/minimum" }
 
-// Step goes on after a failure, and shows the members' logs then.
+// Step runs a subtest. If it fails, Step logs the members' journald entries and directories, and the test continues.
 func (s Cluster) Step(t *testing.T, name string, do func(*testing.T)) {
 	t.Helper()
 	if t.Run(name, do) {
@@ -80,7 +80,8 @@ func (s Cluster) Step(t *testing.T, name string, do func(*testing.T)) {
 	}
 }
 
-// WantOnBoth checks that both members answer a query alike, and keep their WAL and tablespaces in place.
+// WantOnBoth checks that a query returns want on both members, and that their WAL and tablespaces are in the configured
+// directories.
 func (s Cluster) WantOnBoth(t *testing.T, query, want string) {
 	t.Helper()
 	s.AwaitMembers(t, 2*time.Minute)

@@ -1,2 +1,2 @@
-// Package twins runs a playbook with Ansible and with pgrun, on equal hosts.
+// Package twins runs a playbook with Ansible and with pgrun, on identical hosts.
 package twins

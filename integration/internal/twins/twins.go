@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// Lab is two pairs of equal hosts, each called one and two in its inventory. Ansible has one pair and pgrun the
-// other. Both run on a fifth host, with the same folder of playbooks and the same ansible.cfg.
+// Lab has two identical pairs of hosts, one pair for Ansible and one for pgrun. Each inventory names its hosts one and
+// two. Both programs run on a fifth host, with the same playbook directory and the same ansible.cfg.
 type Lab struct {
 	*harness.Cluster
 	control *lab.Host
@@ -34,7 +34,7 @@ interpreter_python = /usr/bin/python3
 pipelining = true
 `
 
-// The archive and the encrypted files are made here, so that the repository has only texts.
+// twinFiles creates the archive and the encrypted files, so that the repository contains only plain text.
 const twinFiles = `cd /srv; chown -R root: .; chmod -R go-w .; chmod 600 key
 install -D known_hosts /root/.ssh/known_hosts
 echo 'correct horse' > vault-password
@@ -57,9 +57,9 @@ func Start(t *testing.T, name string) Lab {
 			t.Fatal(err)
 		}
 	}
-	w.put(t, "ansible.cfg", twinSettings)
+	w.writeFile(t, "ansible.cfg", twinSettings)
 	for _, by := range []string{ByAnsible, ByPgrun} {
-		w.put(t, by+".ini", fmt.Sprintf("[first]\none ansible_host=%s rank=1\n[second]\ntwo ansible_host=%s rank=2\n"+
+		w.writeFile(t, by+".ini", fmt.Sprintf("[first]\none ansible_host=%s rank=1\n[second]\ntwo ansible_host=%s rank=2\n"+
 			"[both:children]\nfirst\nsecond\n[both:vars]\nteam=payments\n",
 			c.Host(by+"-one").Address, c.Host(by+"-two").Address))
 	}
@@ -67,17 +67,17 @@ func Start(t *testing.T, name string) Lab {
 	return w
 }
 
-func (w Lab) put(t *testing.T, name, text string) {
+func (w Lab) writeFile(t *testing.T, name, text string) {
 	t.Helper()
 	if _, err := w.control.Feed(t.Context(), strings.NewReader(text), "cp", "/dev/stdin", "/srv/"+name); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// Outcome is a run of a playbook.
+// Outcome is the result of running a playbook.
 type Outcome struct {
 	Code    string
-	Changed []string // "host: task", of each host in their order
+	Changed []string // "host: task", sorted by host and then in task order
 	Output  string
 	Took    time.Duration
 }
@@ -89,7 +89,7 @@ func (w Lab) Play(t *testing.T, by string, args ...string) Outcome {
 	if by == ByAnsible {
 		argv = []string{"env", "ANSIBLE_STDOUT_CALLBACK=ansible.posix.json", "ansible-playbook"}
 	}
-	// The time is taken on the host, without that of docker.
+	// Measure the time on the host, to exclude docker's overhead.
 	const script = `cd /srv; export LC_ALL=C.UTF-8; begun=$(date +%s%N); "$@" >/tmp/out 2>/tmp/err </dev/null
 		echo $? $(($(date +%s%N) - begun))ns; cat /tmp/out`
 	out := harness.Exec(t, w.control, slices.Concat([]string{"sh", "-c", script, "-"}, argv, []string{"-i", by + ".ini"},
@@ -135,7 +135,7 @@ func changedByAnsible(t *testing.T, out string) (changed []string) {
 	for _, play := range report.Plays {
 		for _, task := range play.Tasks {
 			for host, result := range task.Hosts {
-				// Of the tasks that fail, the playbooks have only those change that say so in their names.
+				// In these playbooks, a failed task changes something only if its name contains "ignored".
 				if result.Changed && !result.Skipped && (!result.Failed || strings.Contains(task.Task.Name, "ignored")) {
 					changed = append(changed, host+": "+task.Task.Name)
 				}
@@ -147,7 +147,7 @@ func changedByAnsible(t *testing.T, out string) (changed []string) {
 		counted += stats.Changed
 	}
 	if counted != len(changed) {
-		t.Errorf("Ansible counts %d changes, and names %d", counted, len(changed))
+		t.Errorf("Ansible counts %d changes, but lists %d", counted, len(changed))
 	}
 	return changed
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// MaxGap is the longest time without writes, with 200 tables.
+// MaxGap is the budget for the write outage of an upgrade with 200 tables.
 const MaxGap = 30 * time.Second
 
-// Upgrade is a cluster that begins with the PostgreSQL of Debian's former release.
+// Upgrade is a cluster that starts on the PostgreSQL version of the previous Debian release.
 type Upgrade struct {
 	*harness.Cluster
 	ClusterName, From, To string

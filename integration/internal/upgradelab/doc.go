@@ -1,2 +1,2 @@
-// Package upgradelab builds clusters that await a major upgrade.
+// Package upgradelab deploys clusters for tests of major upgrades.
 package upgradelab

@@ -11,13 +11,14 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// Subscriber is a cluster on the former PostgreSQL that has the fixture, and a subscription that gets rows throughout.
+// Subscriber is a cluster on the previous major version with the fixture loaded, and a subscription that continuously
+// receives rows.
 type Subscriber struct {
 	*Upgrade
 	Publisher fixturelab.ExternalServer
 }
 
-// NewSubscriber builds bare-minimum with the given members. The publisher runs on the host that only votes.
+// NewSubscriber deploys the bare-minimum example with the given members. The publisher runs on the etcd-only host.
 func NewSubscriber(t *testing.T, name string, members ...string) Subscriber {
 	c := harness.StartLab(t, lab.Config{Name: name, Extras: lab.Extras{Stage: "former"}, Hosts: append(members, "vote1")})
 	s := Subscriber{Upgrade: &Upgrade{Cluster: c, ClusterName: "minimum", From: "15", To: c.Postgres()}}
@@ -36,7 +37,8 @@ func NewSubscriber(t *testing.T, name string, members ...string) Subscriber {
 	return s
 }
 
-// CheckIntegrity expects every row of the publisher on these members, and no fault in their tables and indexes.
+// CheckIntegrity checks that these members have every row of the publisher, and that their tables and indexes are not
+// corrupt.
 func (s Subscriber) CheckIntegrity(t *testing.T, members ...*lab.Host) {
 	t.Helper()
 	s.Publisher.AwaitFeed(t, members...)
