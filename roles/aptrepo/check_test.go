@@ -37,7 +37,7 @@ func runChecks(t *testing.T, c roletest.Cluster, h *fake.Host) error {
 
 func TestBlockersAreRefusedInTheChecks(t *testing.T) {
 	for _, c := range []struct{ group, file, want string }{
-		{"postgres", "/etc/postgresql/17/main/postgresql.conf", "17/main of Debian's own has port 5432"},
+		{"postgres", "/etc/postgresql/17/main/postgresql.conf", "the Debian-managed cluster 17/main has port 5432"},
 		{"balancers", "/etc/haproxy/haproxy.cfg", "haproxy.cfg on h1 was written by somebody else"},
 		{"monitor", "/etc/prometheus/prometheus.yml", "prometheus.yml on h1 was written by somebody else"},
 		{"backup", "/etc/pgbackrest.conf", "/etc/pgbackrest.conf"},

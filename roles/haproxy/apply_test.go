@@ -239,7 +239,7 @@ func TestAPortWhereNoServerListensIsRefused(t *testing.T) {
 	b.Serve("GET", "http://10.0.0.2:8008/cluster", 200, `{"members":[{"name":"db1","port":5432},{"name":"db2","port":5432}]}`)
 	moved := "postgres_port: 5433"
 	_, err := newCluster("", moved, moved, moved).Apply(t, "lb1", "haproxy", b, false)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db1 listens on port 5432, and postgres.port is 5433") {
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db1 listens on port 5432, but postgres.port is 5433") {
 		t.Errorf("not refused: %v", err)
 	}
 	if b.Content(configFile) != before {

@@ -89,7 +89,8 @@ func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error)
 	if !former && there != nil && there.UID == 0 && there.Mode == 0o755 && string(text) == script {
 		return nil, nil
 	}
-	return &modules.Change{Summary: "not this pgrun", Apply: func(ctx context.Context, h modules.Host) error {
+	return &modules.Change{Summary: "differs from the running pgrun", Apply: func(ctx context.Context,
+		h modules.Host) error {
 		content := modules.Content{Path: programPath, Data: []byte(script), Attributes: modules.Root(0o755)}
 		if err := h.WriteFile(ctx, content); err != nil {
 			return err

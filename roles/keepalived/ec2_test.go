@@ -12,7 +12,7 @@ func TestVirtualIPOnEC2IsWarnedOf(t *testing.T) {
 		v.Host.Instance = instance
 		c.Role(t, "lb1", "keepalived").Validate(v)
 		got := strings.Join(problems.Lines(), "\n")
-		if strings.Contains(got, "warning: virtual_ips: a VPC of EC2 does not move addresses") != want {
+		if strings.Contains(got, "warning: virtual_ips: an EC2 VPC does not move addresses") != want {
 			t.Errorf("instance %q: %q", instance, got)
 		}
 	}

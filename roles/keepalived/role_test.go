@@ -91,9 +91,11 @@ func TestValidate(t *testing.T) {
 	}{
 		{"", one, ""},
 		{"", []string{"", ""}, ""},
-		{"", []string{shared, "virtual_ips: [10.0.0.20/24, 10.0.0.20]"}, "problem: virtual_ips[1]: 10.0.0.20 is there twice"},
+		{"", []string{shared, "virtual_ips: [10.0.0.20/24, 10.0.0.20]"},
+			"problem: virtual_ips[1]: 10.0.0.20 is listed twice"},
 		{"", []string{shared, "virtual_ips: [10.0.0.11]"}, "problem: virtual_ips[0]: 10.0.0.11 is the address of lb1 itself"},
-		{"", []string{shared, "virtual_ips: [127.0.0.2]"}, "problem: virtual_ips[0]: 127.0.0.2 is no address that clients could reach"},
+		{"", []string{shared, "virtual_ips: [127.0.0.2]"}, "problem: virtual_ips[0]: 127.0.0.2 is not an address that " +
+			"clients could reach"},
 		{"", []string{shared, "virtual_ips: [10.0.0.21]"}, "problem: virtual_ips: lb2 has 10.0.0.21, and lb1 has 10.0.0.20: set them once"},
 		{"", []string{"", shared}, "problem: virtual_ips: lb1 has none of 10.0.0.20, which all balancers share"},
 		{"", []string{shared}, "warning: virtual_ips: lb1 is the only balancer"},

@@ -15,12 +15,15 @@ func TestAddressesThatCannotBeHadAreRefused(t *testing.T) {
 		neighbours map[string]string
 		want       string
 	}{
-		"free":      {section: shared},
-		"balancer":  {section: shared, neighbours: map[string]string{"10.0.0.20": lb2, "10.0.0.12": lb2}},
-		"taken":     {section: shared, neighbours: map[string]string{"10.0.0.20": other, "10.0.0.12": lb2}, want: "10.0.0.20 is taken: a machine that is no balancer has it (02:00:00:00:00:99)"},
-		"own":       {section: shared, addresses: []string{"10.0.0.20"}, want: "10.0.0.20 is an address of lb1 already"},
-		"nowhere":   {section: "virtual_ips: [10.9.0.20]", want: "10.9.0.20 is in none of the networks of lb1 (10.0.0.0/24, fd00::/64, 192.0.2.0/28)"},
-		"broadcast": {section: "virtual_ips: [10.0.0.255]", want: "10.0.0.255 is the address of a whole network"},
+		"free":     {section: shared},
+		"balancer": {section: shared, neighbours: map[string]string{"10.0.0.20": lb2, "10.0.0.12": lb2}},
+		"taken": {section: shared, neighbours: map[string]string{"10.0.0.20": other, "10.0.0.12": lb2},
+			want: "10.0.0.20 is taken: a machine that is not a balancer has it (02:00:00:00:00:99)"},
+		"own": {section: shared, addresses: []string{"10.0.0.20"}, want: "10.0.0.20 is already an address of lb1"},
+		"nowhere": {section: "virtual_ips: [10.9.0.20]", want: "10.9.0.20 is in none of the networks of lb1 (10.0.0.0/24, " +
+			"fd00::/64, 192.0.2.0/28)"},
+		"broadcast": {section: "virtual_ips: [10.0.0.255]", want: "10.0.0.255 is the network or broadcast address of a " +
+			"network"},
 		"interface": {section: shared + "\ninterface: eth7", want: "lb1 has no network interface eth7"},
 	} {
 		inventory := newBalancers("", c.section, c.section)

@@ -116,10 +116,13 @@ func TestAddressesThatCannotBeHadAreRefused(t *testing.T) {
 	}{
 		"free":       {section: unfenced},
 		"moved here": {section: unfenced, addresses: []string{"10.0.0.20"}, resources: moved},
-		"own":        {section: unfenced, addresses: []string{"10.0.0.20"}, want: "10.0.0.20 is an address of lb1 already, and not by pacemaker"},
-		"nowhere":    {section: strings.Replace(unfenced, "10.0.0.20", "10.9.0.20", 1), want: "10.9.0.20 is in none of the networks of lb1 (10.0.0.0/24)"},
-		"keepalived": {section: unfenced, keepalived: "active", want: "keepalived still runs on lb1 and moves addresses, as pacemaker would"},
-		"stopped":    {section: unfenced, keepalived: "inactive"},
+		"own": {section: unfenced, addresses: []string{"10.0.0.20"},
+			want: "10.0.0.20 is already an address of lb1, and was not assigned by pacemaker"},
+		"nowhere": {section: strings.Replace(unfenced, "10.0.0.20", "10.9.0.20", 1),
+			want: "10.9.0.20 is in none of the networks of lb1 (10.0.0.0/24)"},
+		"keepalived": {section: unfenced, keepalived: "active", want: "keepalived still runs on lb1 and manages virtual " +
+			"IPs, as pacemaker would"},
+		"stopped": {section: unfenced, keepalived: "inactive"},
 	} {
 		inventory, h := newBalancers(c.section, c.section, c.section), newMachine(c.addresses...)
 		(&cib{resources: c.resources}).serve(h)

@@ -114,7 +114,8 @@ func TestValidate(t *testing.T) {
 		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{api_path: /api, ip:", 1)}, ""},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{password:", "{password_script:", 1)}, `problem: fencing.secrets: password_script can name a program`},
 		{three(strings.Replace(unfenced, "secret: a secret of the balancers", "", 1)), "problem: secret: is missing"},
-		{three(strings.Replace(unfenced, "[10.0.0.20]", "[10.0.0.20, 10.0.0.20]", 1)), "problem: virtual_ips[1]: 10.0.0.20 is there twice"},
+		{three(strings.Replace(unfenced, "[10.0.0.20]", "[10.0.0.20, 10.0.0.20]", 1)),
+			"problem: virtual_ips[1]: 10.0.0.20 is listed twice"},
 		{three(strings.Replace(unfenced, "10.0.0.20", "10.0.0.12", 1)), "problem: virtual_ips[0]: 10.0.0.12 is the address of lb2 itself"},
 		{three(unfenced + "interface: eth1"), `problem: interface: is "eth1", and "" on lb1`},
 	} {

@@ -57,8 +57,8 @@ func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 		return runner.Refusing("the cluster is empty, and stays closed to applications until pgrun can check whether "+
 			"backups of its data exist: %w", err).
 			Next("fix that error, and run site.yml on all hosts").
-			Next("or, to start without that repository, remove it from the inventory; if it is the only one, see \"Stop " +
-				"taking backups\" in docs/backups.md")
+			Next("or, to start without that repository, remove it from the inventory; if it is the only one, " +
+				"see \"Stop taking backups\" in docs/backups.md")
 	}
 	r.admission = admission{granted: true}
 	return r.applyIfLeader(ctx, t)
@@ -138,8 +138,8 @@ func (own installedConfig) refuseLostArchive(_ context.Context, t *runner.Target
 	return runner.Refusing("PostgreSQL would stop archiving its WAL").
 		Because("the inventory no longer has a repository for backups").
 		Next("add the repository again, or add a different one").
-		Next("or, to continue without backups, write archive_command: %s in postgres.parameters, and see \"Stop taking "+
-			"backups\" in docs/backups.md", postgres.NoArchive)
+		Next("or, to continue without backups, write archive_command: %s in postgres.parameters, "+
+			"and see \"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
 }
 
 // hasArchiveSetting reports whether postgres.parameters configures WAL archiving explicitly. An empty archive_command

@@ -56,7 +56,11 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 			registered(s, "db4")
 			time.AfterFunc(5*time.Second, func() { s.serve(m) })
 		}, want: "db4 is a member"},
-		"another major version": {arrange: func(_ *store, m *machine) { m.Put("/var/lib/postgresql/16/orders/global/pg_control", "x") }, want: "cluster.postgres_version is 17, and this host's data in /var/lib/postgresql/16/orders is of PostgreSQL 16"},
+		"another major version": {arrange: func(_ *store,
+			m *machine) {
+			m.Put("/var/lib/postgresql/16/orders/global/pg_control", "x")
+		}, want: "cluster.postgres_version is 17, and this host's data in /var/lib/postgresql/16/orders is from " +
+			"PostgreSQL 16"},
 		"both major versions": {arrange: func(_ *store, m *machine) {
 			m.Put("/var/lib/postgresql/16/orders/global/pg_control", "x")
 			m.Put("/var/lib/postgresql/17/orders/global/pg_control", "x")

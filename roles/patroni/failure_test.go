@@ -135,7 +135,7 @@ func TestAWaitEndsWithItsCause(t *testing.T) {
 			journal: []repeatedLog{{noFolder + copyEnds, -300, -1}}},
 			reinit: true, within: 95, warned: true},
 		"the recovery fails": {failingMember: failingMember{state: "starting", log: repeatedLog{crash, 2, 200}},
-			cause: `PostgreSQL does not start; the server said: directory "/srv/ts2/x" does not exist`, within: 20},
+			cause: `PostgreSQL does not start; the server logged: directory "/srv/ts2/x" does not exist`, within: 20},
 		"a repaired recovery": {failingMember: failingMember{state: "starting", heals: 40, log: repeatedLog{crash, -300, 1}},
 			within: 45},
 		"it cannot log in to stream": {failingMember: failingMember{state: "running", log: repeatedLog{noPassword, 2, 200}},
@@ -170,7 +170,8 @@ func TestAWaitEndsWithItsCause(t *testing.T) {
 
 // The wait for a leader is aborted only if no member's server starts.
 func TestAWaitForALeaderEndsWhenNoServerStarts(t *testing.T) {
-	for others, want := range map[string]string{"start failed": "PostgreSQL does not start", "starting": "not within 1m"} {
+	for others, want := range map[string]string{"start failed": "PostgreSQL does not start",
+		"starting": "timed out after 1m"} {
 		synctest.Test(t, func(t *testing.T) {
 			m, in := newMachine(t, "db1"), fastLoopCluster(nil)
 			in.Patience = time.Minute

@@ -189,7 +189,7 @@ func TestAnEmptyHostStopsWithoutEtcd(t *testing.T) {
 		m := emptyMember(t, newStore())
 		m.Serve("POST", "http://10.0.0.11:2379/v3/*", 503, `{"error":"no leader"}`)
 		if _, err := withLongTimeout(nil).Apply(t, "db3", "patroni", m, false); err == nil ||
-			!strings.Contains(err.Error(), "not within 20m0s") || m.wasStarted() {
+			!strings.Contains(err.Error(), "timed out after 20m0s") || m.wasStarted() {
 			t.Errorf("%v; started: %t", err, m.wasStarted())
 		}
 	})

@@ -45,7 +45,7 @@ func TestLimitNamesWhoNeedsARestartToo(t *testing.T) {
 	if err := in.Action(t, "db2", "patroni", "restart").Do(t.Context(), target); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
-	if got := strings.Join(steps.Warnings(), "\n"); !strings.Contains(got, "PostgreSQL of db3 needs a restart too") {
+	if got := strings.Join(steps.Warnings(), "\n"); !strings.Contains(got, "PostgreSQL on db3 needs a restart too") {
 		t.Error(got)
 	}
 }
@@ -88,7 +88,8 @@ func TestNoSwitchoverToAReplicaWithARestartDue(t *testing.T) {
 				t.Fatalf("%s: %v\n%s", c.name, err, steps)
 			}
 			warned := strings.Join(steps.Warnings(), "\n")
-			if strings.Contains(warned, "db1 leads and needs a restart, and so does every replica that could take over") != c.left {
+			if strings.Contains(warned, "db1 is the leader and needs a restart, and so does every replica that could take "+
+				"over") != c.left {
 				t.Errorf("%s, check %t: warns %q", c.name, check, warned)
 			}
 			if planned := len(steps.Planned()) > 0; planned != (check && !c.left) || (handedOver != "") != (!check && !c.left) {

@@ -62,7 +62,7 @@ func TestCheckModeForeseesASynchronousStandby(t *testing.T) {
 
 // Under Patroni 3 auto meant on. Now that all members run Patroni 4, it means quorum.
 func TestAnUpgradeReportsThatSiteIsDue(t *testing.T) {
-	const due = "a run of site.yml is due: it would change synchronous_mode in Patroni's dynamic configuration"
+	const due = "run site.yml next: it would change synchronous_mode in Patroni's dynamic configuration"
 	for _, c := range []struct{ host, mode, want string }{
 		{"db1", "on", due}, {"db1", "quorum", ""}, {"db2", "on", ""},
 	} {

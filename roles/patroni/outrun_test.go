@@ -9,7 +9,7 @@ import (
 
 // Instances restart on their own timers, so the leader may restart between two of its replicas.
 func TestALeaderStaysWhileAReplicaCouldNotFollowItsSuccessor(t *testing.T) {
-	for action, want := range map[string]string{"restart": "left as it is", "switchover": "db2 cannot take over"} {
+	for action, want := range map[string]string{"restart": "it was not restarted", "switchover": "db2 cannot take over"} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db1", m, false)
 		m.Serve("GET", "http://10.0.0.13:8008/patroni", 200, `{"state":"running","role":"replica","timeline":1,

@@ -15,10 +15,11 @@ func TestAForcedRestartResumes(t *testing.T) {
 	m.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
 	for _, x := range []struct{ force, since, started, want string }{
 		{"", "", "2026-11-21 13:00:00.123456+00:00", ""},
-		{"true", "", "2026-11-21 15:00:00.123456+00:00", "asked for (force)"},
-		{"", "2026-11-21T14:05Z", "2026-11-21 14:04:59.999999+00:00", "PostgreSQL has run since 2026-11-21 14:04:59"},
+		{"true", "", "2026-11-21 15:00:00.123456+00:00", "requested (force)"},
+		{"", "2026-11-21T14:05Z", "2026-11-21 14:04:59.999999+00:00",
+			"PostgreSQL has been running since 2026-11-21 14:04:59"},
 		{"", "2026-11-21T14:05Z", "2026-11-21 14:05:00.1+00:00", ""},
-		{"", "2026-11-21T14:05:30Z", "2026-11-21 15:05:29.1+01:00", "asked for (since)"},
+		{"", "2026-11-21T14:05:30Z", "2026-11-21 15:05:29.1+01:00", "requested (since)"},
 		{"", "2026-11-21T15:05+01:00", "2026-11-21 14:05:29.1+00:00", ""},
 		{"", "2026-11-21T14:05Z", "", "PostgreSQL is not running"},
 	} {

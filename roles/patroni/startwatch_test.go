@@ -40,7 +40,8 @@ func checkStart(t *testing.T, states []string, within time.Duration, fails bool)
 		return &modules.Response{Status: 200, Body: []byte(`{"state":"` + state + `","role":"replica"}`)}, nil
 	})
 	_, err := c.Apply(t, "db2", "patroni", m, false)
-	if (err != nil) != fails || fails && !strings.Contains(err.Error(), `PostgreSQL does not start; the server said: could not open file "pg_wal/0": Permission denied`) {
+	if (err != nil) != fails || fails && !strings.Contains(err.Error(),
+		`PostgreSQL does not start; the server logged: could not open file "pg_wal/0": Permission denied`) {
 		t.Errorf("it failed with %v", err)
 	}
 	if took := time.Since(begun); fails && took > within {

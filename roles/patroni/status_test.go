@@ -53,7 +53,7 @@ func TestStatusOfAnUnfinishedRestore(t *testing.T) {
 		}
 		return s.Faults
 	}
-	const want = "the cluster is being restored (all that was archived), and that has not ended: run restore.yml again"
+	const want = "the cluster is being restored (all that was archived), and that has not finished: run restore.yml again"
 	if got := look(); len(got) != 1 || !strings.HasPrefix(got[0], want) {
 		t.Errorf("while Patroni runs: %q", got)
 	}
@@ -92,7 +92,7 @@ func TestStatusOfLeftovers(t *testing.T) {
 		want  string
 	}{
 		"a newer server is installed": {func(m *machine) { m.Install(fake.Package{Name: "postgresql-17", Version: "17.12-0+deb13u1"}) },
-			"PostgreSQL 17.12 is installed and 17.11 runs: run rolling-upgrade.yml"},
+			"PostgreSQL 17.12 is installed but 17.11 is running: run rolling-upgrade.yml"},
 		"a file is not read": {func(m *machine) { m.Put("/etc/patroni/config.yml", m.Content("/etc/patroni/config.yml")+"#\n") },
 			"Patroni has not read /etc/patroni/config.yml since the last change: run site.yml"},
 		"another version": {func(m *machine) {

@@ -29,8 +29,8 @@ func TestATablespaceWaitsForAllMembersDirectories(t *testing.T) {
 		sql, fails      string
 	}{
 		{name: "all have it", db3: "/mnt/b /mnt/fast/a", live: none, sql: "CREATE TABLESPACE"},
-		{name: "one has another", db3: "/mnt/fast/ab", live: none, fails: "no word of it from db3"},
-		{name: "one is left out", live: none, leftOut: []string{"db3"}, fails: "db3 may lack that folder"},
+		{name: "one has another", db3: "/mnt/fast/ab", live: none, fails: "not yet confirmed by db3"},
+		{name: "one is left out", live: none, leftOut: []string{"db3"}, fails: "db3 may lack that directory"},
 		{name: "one that has it is left out", db3: "/mnt/fast/a", live: none, leftOut: []string{"db3"}, sql: "CREATE"},
 		{name: "it is there", live: fast, leftOut: []string{"db3"}},
 		{name: "another owner", live: strings.Replace(fast, "postgres", "app", 1), sql: "ALTER TABLESPACE"},
@@ -68,7 +68,7 @@ func TestATablespaceWaitsForAllMembersDirectories(t *testing.T) {
 
 func TestReinitNeedsTheLeadersDirectories(t *testing.T) {
 	for dir, refused := range map[string]string{
-		"/srv/new/a": "", "/srv/file/a": "is not a folder", "/etc/a": "lies in /etc", "/srv/used": "is not empty",
+		"/srv/new/a": "", "/srv/file/a": "is not a directory", "/etc/a": "is inside /etc", "/srv/used": "is not empty",
 	} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db2", m, false)

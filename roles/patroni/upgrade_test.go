@@ -89,7 +89,8 @@ func TestThePlanShowsTerminatedSessions(t *testing.T) {
 		{host: "db2", action: "upgrade", pack: "patroni", want: "upgraded: patroni 4.0.7-3~deb13u1 -> 4.1.5-2; " + ended},
 		{host: "db2", action: "upgrade", pack: "python3-etcd"},
 		{host: "db1", action: "switchover", pack: "patroni", want: "switchover to db2 or db3; " + ended, outage: true},
-		{host: "db2", action: "restart", pack: "patroni", state: "start failed", want: "PostgreSQL restarted: asked for (force); no sessions: PostgreSQL is start failed"},
+		{host: "db2", action: "restart", pack: "patroni", state: "start failed",
+			want: "PostgreSQL restarted: requested (force); no sessions: PostgreSQL is start failed"},
 	} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, c.host, m, false)

@@ -16,7 +16,7 @@ func TestLocaleKeysFitTheVersion(t *testing.T) {
 		{"15", `icu_locale: sv, icu_rules: "&a < b"`, "needs PostgreSQL 16"},
 		{"16", "builtin_locale: C", "needs PostgreSQL 17"},
 		{"17", "builtin_locale: PG_UNICODE_FAST", "is not built into PostgreSQL 17"},
-		{"17", "locale_provider: icu", "is needed for the provider icu"},
+		{"17", "locale_provider: icu", "is required for the provider icu"},
 		{"17", "locale_provider: libc, icu_locale: sv", "the other keys choose libc"},
 		{"17", "builtin_locale: C, icu_locale: sv", "the other keys choose icu"},
 		{"17", "locale_provider: glibc", "is not a provider"},

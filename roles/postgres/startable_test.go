@@ -87,7 +87,7 @@ func TestCertificatesThatTheUserBrings(t *testing.T) {
 			{"good", own, key, "", 0, "", ""},
 			{"both in one file", key + own, key + own, "", 0, "", ""},
 			{"another's key", own, otherKey, "", 0, "the certificate in postgres.parameters.ssl_cert_file cannot be used: " +
-				"the key in ssl_key_file is that of another certificate", ""},
+				"the key in ssl_key_file belongs to another certificate", ""},
 			{"a key with a passphrase", own, encrypted, "", 0, "", ""},
 			{"another name", other, otherKey, "", 0, "",
 				"the certificate in postgres.parameters.ssl_cert_file is for none of the names db1, 10.0.0.11, "},

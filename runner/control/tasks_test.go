@@ -42,10 +42,10 @@ func TestTaskOutput(t *testing.T) {
 		"a recursive variable": {tasks: "- {debug: {msg: '{{ x }}'}, vars: {x: '{{ x }}'}, when: n == 1}",
 			a: "!site.yml:4:19: site.yml:4:41: the variable is recursive: its value depends on itself"},
 		"the text false": {tasks: "- {debug: {}, when: [n == 1, x], vars: {x: 'false'}}",
-			a: `!site.yml:4:5: the condition "x" yields the text "false", not true or false: add | bool`},
+			a: `!site.yml:4:5: the condition "x" yields the string "false", not true or false: add | bool`},
 		"a template in a condition's quotes": {tasks: `- {debug: {msg: x}, when: "'n{{ n }}' == 'n2'"}`, b: "x"},
 		"a condition in a variable": {tasks: "- {debug: {}, when: [n == 1, '{{ x }}'], vars: {x: n == 4}}",
-			a: `!site.yml:4:5: the condition "{{ x }}" yields a text, not true or false: ` +
+			a: `!site.yml:4:5: the condition "{{ x }}" yields a string, not true or false: ` +
 				"put {{ }} around the expression in the variable"},
 		"the hosts that are left": {tasks: "- {fail: {msg: x}, when: n == 1}\n- debug: msg={{ ansible_play_hosts | join }}",
 			a: "!site.yml:4:5: x", b: "bc"},
@@ -60,7 +60,7 @@ func TestTaskOutput(t *testing.T) {
 - {shell: "ls DIR | grep -c at-", run_once: true, register: r}
 - debug: msg={{ r.stdout }}`, a: "3", b: "3"},
 		"run_once fails all": {tasks: "- {fail: {msg: x}, run_once: true}\n- debug:",
-			a: "!site.yml:4:5: x", b: "!site.yml:4:5: a has run it for all hosts, and failed"},
+			a: "!site.yml:4:5: x", b: "!site.yml:4:5: a ran this run_once task for all hosts, and it failed"},
 		"run_once passes to the next host": {tasks: `
 - {fail: {msg: x}, when: n == 1}
 - {debug: {msg: once}, run_once: true}`, a: "!site.yml:4:5: x", b: "once"},
@@ -88,13 +88,13 @@ func TestTaskOutput(t *testing.T) {
 			"count.yml", `[{set_fact: {i: "{{ i | default(0) + 1 }}"}}, {debug: {msg: "{{ i }}"}},
 				{include_tasks: count.yml, when: i < 3}]`}, b: "1 | 2 | 3"},
 		"and without end": {tasks: "- {include_tasks: x.yml, when: n == 2}", files: []string{
-			"x.yml", "- include_tasks: x.yml"}, b: "!x.yml:1:3: the include includes itself without end"},
+			"x.yml", "- include_tasks: x.yml"}, b: "!x.yml:1:3: the include includes itself endlessly"},
 		"a file that the host chooses": {tasks: `
 - {command: "echo {{ n }}", register: r}
 - {include_tasks: "on-{{ r.stdout }}.yml", when: n < 3}`,
 			files: []string{"tasks/on-1.yml", "- debug: msg=one", "tasks/on-2.yml", "- yum: name=x"},
 			a:     "one", b: `!tasks/on-2.yml:1:3: pgrun has no module "yum": it manages Debian and Ubuntu, ` +
-				"so take out the tasks for other systems"},
+				"so remove the tasks for other systems"},
 		"a variable that no task names": {tasks: `
 - {command: echo hidden, register: r}
 - {debug: {msg: "{{ vars[r.stdout] | default('wrong') }}"}, when: n == 1}`,
@@ -102,7 +102,7 @@ func TestTaskOutput(t *testing.T) {
 			a: "!site.yml:5:19: the variable hidden was not sent to this host, since no task names it: " +
 				"write its name, or a part of it, in the expression"},
 		"no_log": {tasks: "- {shell: echo word; false, no_log: true, when: n == 1}\n- {debug: {msg: word}, no_log: true}",
-			a: "!site.yml:4:5: the task has failed; no_log hides why"},
+			a: "!site.yml:4:5: the task failed; no_log hides the details"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -283,10 +283,10 @@ func TestBadTasksAreRefusedWithAPosition(t *testing.T) {
 		"- {ping: , become_method: su}":                 `4:29: become_method: pgrun has only sudo`,
 		"- {block: [], register: r}":                    `4:17: a block has no keyword "register"`,
 		"- shell: echo 'x":                              `4:12: a quote is not closed`,
-		"- {ping: , when: '{{ n }} == 4'}":              `4:20: a condition is an expression already: write it without {{ }}`,
-		"- {ping: , when: 'n == {{ n }}'}":              `4:20: a condition is an expression already`,
-		"- assert: {that: '{{ n }} > 100'}":             `4:20: a condition is an expression already`,
-		"- {ping: , when: pgrun_leader, run_once: yes}": `4:5: run_once takes the first host`,
+		"- {ping: , when: '{{ n }} == 4'}":              `4:20: a condition is already an expression: write it without {{ }}`,
+		"- {ping: , when: 'n == {{ n }}'}":              `4:20: a condition is already an expression`,
+		"- assert: {that: '{{ n }} > 100'}":             `4:20: a condition is already an expression`,
+		"- {ping: , when: pgrun_leader, run_once: yes}": `4:5: run_once picks the first host`,
 		"- meta: clear_facts":                           `4:11: action: must be one of`,
 	} {
 		l := newTaskLab(t, "site.yml", onAll(task), "group_vars/all.yml", "broken: '{{ 1 | nope }}'",

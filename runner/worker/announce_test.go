@@ -110,7 +110,7 @@ func TestAWaitReportsItsStatus(t *testing.T) {
 		for _, e := range b.events {
 			got = append(got, strings.TrimSpace(fmt.Sprintf("%s %s: %s", e.Event, e.Step, e.Why)))
 		}
-		const most = "; waits 1m0s at most"
+		const most = "; waiting up to 1m0s"
 		want := []string{
 			"start a leader: db1 starts" + most, "start a leader: lag 3 s" + most, "start a leader: lag 2 s" + most, "start a leader: lag 1 s" + most,
 			"step a leader: db1 starts",

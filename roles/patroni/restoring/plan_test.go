@@ -66,10 +66,10 @@ func readPlan(t *testing.T, h *host, o *runner.Observer) *restoring.Plan {
 // A former release stored the plan alone. It can be continued and ended, and that release still reads what is written.
 func TestAFormerReleasesPlanBecomesProcedureState(t *testing.T) {
 	const former = `{"host":"db1","target":"noon","began":"2026-11-20T10:00:00Z","led":true`
-	const goOn = "the cluster is being restored (noon), and that has not ended: " +
-		"run restore.yml again with the same variables, which goes on with it"
+	const goOn = "the cluster is being restored (noon), and that has not finished: " +
+		"run restore.yml again with the same variables to resume it"
 	for more, want := range map[string]struct{ step, refusal string }{
-		`}`:                                 {"prepare", goOn + "; or give it up: `pgrun restore-undo.yml`"},
+		`}`:                                 {"prepare", goOn + "; or roll it back: `pgrun restore-undo.yml`"},
 		`,"replaced":true}`:                 {"restore", goOn},
 		`,"replaced":true,"followed":true}`: {"finish", ""},
 	} {

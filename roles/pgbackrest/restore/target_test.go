@@ -38,7 +38,7 @@ func TestTarget(t *testing.T) {
 		{map[string]string{"lsn": "9/5000060", "set": "20261201-010000F"}, "--type=lsn --set=20261201-010000F --repo=1 --target=9/5000060 --target-action=shutdown"},
 		{map[string]string{"lsn": "9/5000060"}, "--type=lsn --set=20261201-010000F --repo=1 --target=9/5000060 --target-action=shutdown"},
 		{map[string]string{"lsn": "a/a0"}, "--type=lsn --set=20261208-010000F --repo=1 --target=a/a0 --target-action=shutdown"},
-		{map[string]string{"lsn": "9/9F"}, "none leads to lsn 9/9F"},
+		{map[string]string{"lsn": "9/9F"}, "none can be recovered to lsn 9/9F"},
 		{map[string]string{"lsn": "9/5000060", "set": "20261208-010000F"}, "name an older one"},
 		{map[string]string{"time": "2026-12-07T12:00Z", "set": "20261208-010000F"}, "name an older one"},
 		{map[string]string{"set": "20261201-010000F"}, "--type=immediate --set=20261201-010000F --repo=1 --target-action=shutdown"},
