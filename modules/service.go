@@ -96,7 +96,7 @@ func (m Service) planJobs(ctx context.Context, r Reader, unit *Unit) ([]unitJob,
 	jobs := append(loadJobs(unit), m.bootJobs(unit)...)
 	if m.Stopped {
 		if unit.Running() {
-			jobs = append(jobs, unitJob{"stop", "it is running"})
+			jobs = append(jobs, unitJob{"stop", "it runs"})
 		}
 		return jobs, nil
 	}
@@ -110,7 +110,7 @@ func (m Service) planJobs(ctx context.Context, r Reader, unit *Unit) ([]unitJob,
 func maskJobs(unit *Unit) []unitJob {
 	var jobs []unitJob
 	if unit.Running() {
-		jobs = append(jobs, unitJob{"stop", "it is running"})
+		jobs = append(jobs, unitJob{"stop", "it runs"})
 	}
 	if unit.UnitFileState != "masked" && unit.LoadState != "masked" {
 		jobs = append(jobs, unitJob{"mask", "not masked"})
