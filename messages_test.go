@@ -120,25 +120,25 @@ func TestMistakesInInventories(t *testing.T) {
 			`inventory.yml:6:12: patroni.rto: "rto" is undefined: define it in the inventory or with -e, ` +
 				`or write !unsafe "..." if the braces are meant as text`},
 		{"etcd:\n      hosts: {\"db[1:3]\"", "etcd:\n      hosts: {\"db[3:1]\"",
-			`inventory.yml:18:15: all.children.etcd.hosts: "db[3:1]": a range begins with the smaller value`},
+			`inventory.yml:18:15: all.children.etcd.hosts: "db[3:1]": a range must begin with the smaller value`},
 		{"databases: [{name: app, owner: app}]", "databases: [app]",
-			`inventory.yml:23:23: postgres.databases[0]: a mapping (key: value) is expected, not the text "app": write {name: app}`},
+			`inventory.yml:23:23: postgres.databases[0]: a mapping (key: value) is expected, not the string "app": write {name: app}`},
 		{"  children:\n    etcd:\n      hosts: {\"db[1:3]\": {}}\n", "  etcd:\n    hosts: {\"db[1:3]\": {}}\n  children:\n",
 			`inventory.yml:16:3: all: unknown key "etcd" (a group?): groups belong below children`},
 		{"    db1: {ansible_host: 10.0.0.11}\n    db2: {ansible_host: 10.0.0.12}\n    db3: {ansible_host: 10.0.0.13}\n    lb1: {ansible_host: 10.0.0.20}\n", "    - db1: {ansible_host: 10.0.0.11}\n    - db2: {ansible_host: 10.0.0.12}\n",
-			`inventory.yml:12:5: all.hosts: a mapping is expected: write each as a key, "db1:" and not "- db1", with its own below`},
+			`inventory.yml:12:5: all.hosts: a mapping is expected: write each as a key, "db1:" and not "- db1", with its settings below it`},
 		{"    db1: {ansible_host: 10.0.0.11}\n    db2: {ansible_host: 10.0.0.12}\n    db3: {ansible_host: 10.0.0.13}\n    lb1: {ansible_host: 10.0.0.20}\n", "    - db1 ansible_host=10.0.0.11\n    - db2\n",
-			`inventory.yml:12:5: all.hosts: a mapping is expected: write each as a key, "db1:" and not "- db1", with its own below`},
+			`inventory.yml:12:5: all.hosts: a mapping is expected: write each as a key, "db1:" and not "- db1", with its settings below it`},
 		{"rto: norm", "rto: soon",
 			`inventory.yml:6:12: patroni.rto: "soon" is not a preset; write fast, norm, safe or wide`},
 		{"db2: {ansible_host", "db2: {patroni: {rto: fast}, ansible_host",
 			`inventory.yml:13:21: patroni: the timing, lag, slots and synchronous mode differ from those of db1. ` +
-				`All members share them, so every new leader would set its own. ` +
+				`All members share them, so every new leader would apply its own values. ` +
 				`Write them where they apply to all hosts of the cluster`},
 		{"rto: norm", "rto: “norm”",
-			`inventory.yml:6:12: patroni.rto: the text "“norm”" has typographic quotes, which YAML does not know: write " or '`},
+			`inventory.yml:6:12: patroni.rto: the string "“norm”" has typographic quotes, which YAML does not recognize: write " or '`},
 		{"    ansible_user: admin", "    preflight: {min_memory_mb: 2GB}\n    ansible_user: admin",
-			`inventory.yml:3:32: preflight.min_memory_mb: a whole number is expected, not the text "2GB": write 2048, the unit is MB`},
+			`inventory.yml:3:32: preflight.min_memory_mb: a whole number is expected, not the string "2GB": write 2048, the unit is MB`},
 		{"{statistics_password:", "{stats_password:",
 			`inventory.yml:28:19: haproxy: unknown key "stats_password" (did you mean "statistics_password"?)`},
 		{"{statistics_password: !env P}", "{statistics_password: !env P, maxconn: 3}",
@@ -172,8 +172,8 @@ func checkMessages(t *testing.T, mistake string, got []string, want string) {
 
 func TestFilesThatAreNotInventories(t *testing.T) {
 	for text, want := range map[string]string{
-		"the hosts are db1 and db2\n": "inventory.yml:1:1: is text, and not a YAML inventory (all: {hosts: {db1: ...}}) " +
-			"or an INI one; other files do not belong in a folder of inventories",
+		"the hosts are db1 and db2\n": "inventory.yml:1:1: is plain text, not a YAML inventory (all: {hosts: {db1: ...}}) " +
+			"or an INI one; other files do not belong in an inventory directory",
 
 		"": "inventory.yml: is empty: an inventory is a mapping of groups, " +
 			"all: {hosts: ..., children: ..., vars: ...}; pgrun init writes one to begin with",
@@ -200,7 +200,7 @@ func TestMistakesInPlaybooks(t *testing.T) {
 		"- ansible.builtin.include_tasks: x.yml\n": "play.yml:1:3: ansible.builtin.include_tasks: " +
 			"is a task: write it below tasks",
 		"- hosts: \"{{ target }}\"\n  roles: [os]\n": `play.yml:1:10: hosts: "target" is undefined ` +
-			"while the playbook is read: only -e and the play's variables count here",
+			"while the playbook is read: only -e and the play's variables are available here",
 		"- hosts: {{ target }}\n  roles: [os]\n": "play.yml:1:11: a value that begins with {{ " +
 			"needs quotes: \"{{ name }}\"",
 		"- hosts: all\n  tasks:\n  - debog: {msg: x}\n": `play.yml:3:5: pgrun has no module or keyword "debog" ` +

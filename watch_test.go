@@ -49,7 +49,7 @@ func planWithLimit(t *testing.T, text, playbook, limit string, skipped ...string
 
 // Mistakes that would leave a cluster unmonitored are found before any host is contacted.
 func TestMistakesOfWatchedClusters(t *testing.T) {
-	const other, differs = "pgmonitor: {password: !file secrets/statistics}", "is not the same in stock as on mon1"
+	const other, differs = "pgmonitor: {password: !file secrets/statistics}", "differs between stock and mon1"
 	for _, c := range []struct{ from, to, playbook, limit, want string }{
 		{"", "", "site.yml", "", ""},
 		{"10.0.0.11}", "10.0.0.11, cluster: {name: third}}", "site.yml", "", ""}, // the monitor host is alone in its cluster
@@ -61,11 +61,11 @@ func TestMistakesOfWatchedClusters(t *testing.T) {
 		{"10.0.0.13}", "10.0.0.13, pgmonitor: {watched_by: ''}}", "site.yml", "", "but not for db3"},
 		{"!file ca.crt", "!file gone.crt", "site.yml", "orders", "gone.crt"},
 		{"!file ca.crt", "!file gone.crt", "pause.yml", "orders", ""},
-		{"!file ca.crt", "!file secrets/ca.key", "site.yml", "orders", "write certificates alone"},
+		{"!file ca.crt", "!file secrets/ca.key", "site.yml", "orders", "write only certificates"},
 		{"secrets/ca.key", "secrets/gone.key", "site.yml", "orders", ""}, // its secrets are not read
-		{"name: stock", "name: ../stock", "site.yml", "orders", "cannot name a cluster"},
+		{"name: stock", "name: ../stock", "site.yml", "orders", "is not a valid cluster name"},
 		{"10.0.0.13", "10.0.0.12", "site.yml", "orders", "10.0.0.12"},
-		{"", "", "rotate-ca.yml", "stock", "write -l 'stock,mon1'"},
+		{"", "", "rotate-ca.yml", "stock", "use -l 'stock,mon1'"},
 		{"", "", "rotate-ca.yml", "db2,mon1", "all hosts of a cluster take part"},
 	} {
 		_, err := planWithLimit(t, strings.Replace(twoClusters, c.from, c.to, 1), c.playbook, c.limit)

@@ -173,7 +173,7 @@ func TestInitFromWritesNothingForAnUnsuitableSource(t *testing.T) {
 		{sourceLogin + good + "?s3cr=1", "is not known", report.ExitInvalid},
 		{sourceLogin + good + "?sslmode=yes", "sslmode must be", report.ExitInvalid},
 		{sourceLogin + good + ",127.0.0.1:1", "the same port", report.ExitInvalid},
-		{sourceLogin + good + "?sslmode=require", "does not speak TLS", report.ExitUnreachable},
+		{sourceLogin + good + "?sslmode=require", "does not support TLS", report.ExitUnreachable},
 		{"postgresql://" + good, "PGPASSWORD", report.ExitUnreachable},
 		{"postgresql://postgres:s3cr@" + good, "authentication failed", report.ExitUnreachable},
 		{sourceLogin + serveSource(t, `{"Version": 140010}`), "runs PostgreSQL 14", report.ExitRefused},

@@ -87,7 +87,7 @@ func TestPutSecrets(t *testing.T) {
 		"unknown name":  {flags: "--overwrite b", code: 4, says: "such as /p/a"},
 		"a race":        {has: "late", code: 6, says: "was created meanwhile", written: 3},
 		"no right":      {has: "shut", code: 1, says: "ssm:GetParameter on /p/b in eu-west-2 is not allowed"},
-		"no region":     {flags: "--regions europe", code: 4, says: `"europe" is no region`},
+		"no region":     {flags: "--regions europe", code: 4, says: `"europe" is not an AWS region`},
 		"no file":       {files: files{"secrets/b": ""}, code: 4, says: "there is no file secrets/b"},
 		"empty file":    {files: files{"secrets/b": "\n"}, code: 4, says: "secrets/b is empty"},
 		"too large":     {files: files{"secrets/b": strings.Repeat("x", 4097)}, code: 4, says: "holds at most 4096"},

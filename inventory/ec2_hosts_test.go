@@ -116,7 +116,7 @@ func TestEC2EmptyAnswerForAnInstanceLongGone(t *testing.T) {
 	c.Tacit = true
 	c.expect(Ask, allThree)
 	c.Purge("i-3")
-	c.expect(Ask, allThree, "warning: ...db1 (instance i-3)...the answer is empty")
+	c.expect(Ask, allThree, "warning: ...db1 (instance i-3)...the response is empty")
 	kept, _ := filepath.Glob(os.Getenv("XDG_CACHE_HOME") + "/pgrun/*")
 	for _, path := range kept {
 		text, _ := os.ReadFile(path)

@@ -243,7 +243,7 @@ func TestEC2FiltersAndAllRegions(t *testing.T) {
 
 func TestEC2BadFile(t *testing.T) {
 	for keys, want := range map[string]string{
-		"regions: [eu-wset-1]":                    `2:11: regions: "eu-wset-1" is no region`,
+		"regions: [eu-wset-1]":                    `2:11: regions: "eu-wset-1" is not an AWS region`,
 		"keyed_group: []":                         `2:1: unknown key "keyed_group" (did you mean "keyed_groups"?)`,
 		"keyed_groups: [{kye: a}]":                `2:17:...did you mean "key"`,
 		"keyed_groups: [{prefix: a}]":             `2:16: keyed_groups[0].key: is missing`,
