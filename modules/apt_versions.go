@@ -103,7 +103,7 @@ func Upstream(version string) string {
 // Deprecated: Use apt.FromTo.
 func FromTo(before, after string) string {
 	if before == after {
-		return after + ", package updated"
+		return after + ", package renewed"
 	}
 	return before + " -> " + after
 }

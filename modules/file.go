@@ -258,7 +258,7 @@ func (m Symlink) Check(ctx context.Context, r Reader) (*Change, error) {
 		return nil, nil
 	}
 	return &Change{
-		Summary: "target differs",
+		Summary: "leads elsewhere",
 		Before:  []byte(stat.Target + "\n"), After: []byte(m.Target + "\n"), Apply: apply,
 	}, nil
 }

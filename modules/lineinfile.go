@@ -36,7 +36,7 @@ func (m LineInFile) String() string {
 func (m LineInFile) Check(ctx context.Context, r Reader) (*Change, error) {
 	file := File{Path: m.Path, Attributes: m.Attributes, Validate: m.Validate, ValidateUser: m.ValidateUser}
 	if m.Absent {
-		return file.editLines(ctx, r, "the line is present", m.removeLines)
+		return file.editLines(ctx, r, "the line is there", m.removeLines)
 	}
 	return file.editLines(ctx, r, "the line is missing or differs", m.placeLine)
 }

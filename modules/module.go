@@ -18,7 +18,9 @@ type Module interface {
 // Change describes what a module would do. Before and After are the inputs for the diff. The worker formats the diff
 // and masks secrets, so modules do neither.
 type Change struct {
-	Summary       string // why: "content differs", "not installed"
+	// Summary is the reason: "content differs", "not installed". The golden files of third-party roles contain those
+	// of this package, so they are never reworded.
+	Summary       string
 	Before, After []byte
 	Deadline      time.Duration // of Apply; 0 is 5 minutes
 	// Waits marks a step that only waits for an external condition. It changes nothing, is not run in check mode, and

@@ -151,9 +151,9 @@ func (m Service) staleFileJobs(ctx context.Context, r Reader, unit *Unit) ([]uni
 	case err != nil:
 		return nil, err
 	case len(restart) > 0 && m.RestartAtOnce:
-		return []unitJob{{m.noBlock("restart"), "needs a restart for " + strings.Join(restart, ", ")}}, nil
+		return []unitJob{{m.noBlock("restart"), "started before " + strings.Join(restart, ", ")}}, nil
 	case len(reload) > 0:
-		return []unitJob{{"reload", "needs a reload for " + strings.Join(reload, ", ")}}, nil
+		return []unitJob{{"reload", "loaded before " + strings.Join(reload, ", ")}}, nil
 	}
 	return nil, nil
 }
