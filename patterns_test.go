@@ -14,8 +14,12 @@ import (
 func TestPatternsAreCompiledOnce(t *testing.T) {
 	files, functions := token.NewFileSet(), 0
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+		if err != nil {
 			return err
+		}
+		isTest := strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "integration/internal/")
+		if isTest || !strings.HasSuffix(path, ".go") {
+			return nil
 		}
 		file, err := parser.ParseFile(files, path, nil, 0)
 		if err != nil {

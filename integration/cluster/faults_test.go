@@ -119,7 +119,7 @@ func (c *faultLab) endFault(t *testing.T, what string, bound time.Duration, args
 // runSite runs site.yml and verifies its result.
 func (c *faultLab) runSite(t *testing.T, args ...string) harness.Result {
 	t.Helper()
-	return c.verifySuccess(t, c.Cluster.Site(t, args...))
+	return c.verifySuccess(t, c.Site(t, args...))
 }
 
 // verifySuccess checks the services if the run exited with 0.

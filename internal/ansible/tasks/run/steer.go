@@ -56,7 +56,7 @@ func (s *step) runIncluded(ctx context.Context, items []*yaml.Node, bodies []*ta
 		link := tasks.Link{Task: s.task.ID, Index: index, Item: value.Data{Node: items[index]}}
 		inner := s.at.withPosition(within, index, body.ID).withLink(link)
 		inner.Frame = s.at.Include(s.task).Item(items[index])
-		if err := s.play.runTask(ctx, body, inner); err != nil {
+		if err := s.runTask(ctx, body, inner); err != nil {
 			return err
 		}
 	}
