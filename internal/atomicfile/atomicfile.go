@@ -9,9 +9,10 @@ import (
 	"syscall"
 )
 
-// Write replaces the file at path. The new file gets the mode and owner of like; if like is nil, the mode is 0600.
+// Write replaces the file at path. The new file gets the mode and owner from the argument "like". If that is nil, the
+// mode is 0600.
 func Write(path string, content []byte, like fs.FileInfo) error {
-	file, err := os.CreateTemp(filepath.Dir(path), ".pgrun-new-") // inventories ignore that name
+	file, err := os.CreateTemp(filepath.Dir(path), ".pgrun-new-") // the inventory loader ignores files with this prefix
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,8 @@ const (
 	maxResponse    = 32 << 20
 	attemptTimeout = 15 * time.Second
 	maxBackoff     = 5 * time.Second
-	// A throttled call succeeds eventually. A call without a response rarely does, and it delays pgrun status.
+	// A throttled call succeeds eventually, so it gets many attempts. A call that got no response gets few, because a
+	// retry rarely helps and delays pgrun status.
 	transientAttempts, noResponseAttempts = 8, 2
 )
 
@@ -49,7 +50,7 @@ type Call struct {
 	Resource string // for messages; "" means all resources
 }
 
-// Query makes a form-encoded call, as EC2 uses, and returns the XML response.
+// Query makes a call to a service with a form-encoded API, such as EC2, and returns the XML response.
 func (s *Session) Query(ctx context.Context, call Call, form url.Values) ([]byte, error) {
 	address := s.endpointURL(call.Service, call.Region)
 	body := url.Values{"Action": {call.Action}, "Version": {"2016-11-15"}}.Encode()

@@ -73,8 +73,8 @@ func (s *Session) Instance(ctx context.Context, region, id string) (Instance, er
 	return found[at], nil
 }
 
-// ErrEmpty means that EC2 returned an empty list instead of NoInstance. It does so for a while after it stops listing a
-// terminated instance.
+// ErrEmpty means that EC2 returned an empty list instead of the error NoInstance. This happens for a while after a
+// terminated instance has disappeared from EC2's listings.
 var ErrEmpty = errors.New("the response is empty")
 
 // NoInstance is the error code for an ID that EC2 does not know yet or has already purged.

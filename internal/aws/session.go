@@ -26,7 +26,7 @@ import (
 // ~/.aws, or the instance role.
 type Options struct {
 	Profile string
-	RoleARN string // assumed with those credentials
+	RoleARN string // a role to assume, using the profile's or the default credentials
 	Region  string // for STS, if the configuration has no region
 }
 

@@ -17,10 +17,10 @@ import (
 type Defaults struct {
 	Options
 	Regions    []string // the inventory's regions, in order
-	OnInstance bool     // running on an inventory host, which reads from its own region
+	OnInstance bool     // pgrun runs on a host of the inventory, and reads secrets from that host's region
 }
 
-// Stores reads secrets for one run. It opens its session when the first one is needed.
+// Stores reads secrets for one run. It opens its AWS session when the first secret is needed.
 type Stores struct {
 	Defaults func() Defaults
 
@@ -67,8 +67,8 @@ func (s *Stores) read(ctx context.Context, name string, read readFunc) (string, 
 	return value, err
 }
 
-// defaultRegion returns the region for names that do not include one. The inventory's secrets are stored in its
-// regions, so the operator's default region is used only if it is one of them.
+// defaultRegion returns the region for secret names that do not include one. Secrets are stored in the inventory's
+// regions, so the operator's default region is used only if the inventory lists it.
 func (s *Session) defaultRegion(ctx context.Context, d Defaults) (string, error) {
 	if d.OnInstance && len(d.Regions) > 0 {
 		me, err := s.Identity(ctx)
@@ -186,12 +186,14 @@ func (s *Session) Parameter(ctx context.Context, region, name string) (string, e
 	call := Call{Service: SSM(), Region: region, Action: "GetParameter", Resource: name}
 	got, err := JSON[answer](ctx, s, call, input{Name: name, WithDecryption: true})
 	if Code(err) == "ParameterNotFound" {
-		return "", fmt.Errorf("%s in %s: %w: pgrun put-secrets puts it into Parameter Store", name, region, ErrNoParameter)
+		return "", fmt.Errorf("%s in %s: %w; run pgrun put-secrets to store it in Parameter Store", name, region,
+			ErrNoParameter)
 	}
 	return got.Parameter.Value, err
 }
 
-// PutParameter writes a SecureString. Without overwrite, AWS refuses a name that exists.
+// PutParameter writes a SecureString parameter. If overwrite is false, AWS rejects the call when the parameter already
+// exists.
 func (s *Session) PutParameter(ctx context.Context, region, name, value string, overwrite bool) error {
 	type input struct {
 		Name, Value, Type string

@@ -25,7 +25,7 @@ type Control struct {
 	Checkpoint LSN
 	Timeline   int    // of the latest checkpoint
 	NextXID    string // of the latest checkpoint, as epoch:xid
-	// MinRecovery is how far a replica must replay to be consistent, on MinRecoveryTimeline.
+	// MinRecovery is the LSN up to which a replica must replay WAL to be consistent. MinRecoveryTimeline is its timeline.
 	MinRecovery         LSN
 	MinRecoveryTimeline int
 	SegmentBytes        int64
@@ -84,7 +84,7 @@ func Parse(output string) Control {
 	return control
 }
 
-// LSN is a location in the WAL. 0 is none.
+// LSN is a location in the WAL. The zero value means no location.
 type LSN uint64
 
 // ParseLSN reads a location such as 0/13000028.

@@ -70,10 +70,10 @@ func (c *Conn) Query(ctx context.Context, sql string) (Reply, error) {
 			return last, nil
 		}
 	}
-	return last, errors.New("the query returns more than 16 MiB: select less")
+	return last, errors.New("the query returns more than 16 MiB: select fewer rows or columns")
 }
 
-// flush returns when ctx ends, even if the server is not reading.
+// flush sends the buffered messages. It returns as soon as ctx is done, even if the server is not reading.
 func (c *Conn) flush(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { _ = c.conn.Conn().Close() })()
 	return c.conn.Frontend().Flush()

@@ -28,7 +28,7 @@ type Login struct {
 	Dial                     func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Session runs work in a session. When ctx ends, its statement is cancelled.
+// Session opens a connection and calls work with it. When ctx is done, the running statement is cancelled.
 func (l *Login) Session(ctx context.Context, work func(*Conn) error) error {
 	conn, err := l.connect(ctx)
 	if err != nil {
@@ -38,7 +38,8 @@ func (l *Login) Session(ctx context.Context, work func(*Conn) error) error {
 	closing, stop := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer stop()
 	if ctx.Err() != nil {
-		_ = conn.CancelRequest(closing) // the server also ends the statement when it next writes
+		// if this fails, the server ends the statement when it next writes to the closed connection
+		_ = conn.CancelRequest(closing)
 	}
 	_ = conn.Close(closing) // only the result of work matters
 	return err
@@ -71,8 +72,9 @@ func (l *Login) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	return nil, fmt.Errorf("%w; without TLS: %w", err, plain)
 }
 
-// authenticate uses the SASLprep-normalized password for SCRAM and the raw password for other methods. pgconn accepts
-// only one password for all methods and normalizes it differently from PostgreSQL.
+// authenticate logs in. It uses the SASLprep-normalized password for SCRAM and the raw password for other methods. This
+// may take two attempts, because pgconn accepts only one password for all methods and normalizes it differently from
+// PostgreSQL.
 func (l *Login) authenticate(ctx context.Context, base *pgconn.Config, encrypted *tls.Config) (*pgconn.PgConn, error) {
 	attempt := func(password, methods string) (*pgconn.PgConn, error) {
 		config := base.Copy()

@@ -226,7 +226,7 @@ func TestRepliesThatEndAQuery(t *testing.T) {
 	megabyte := pgtest.Value(strings.Repeat("x", 1<<20))
 	for want, reply := range map[string]pgtest.Reply{
 		"a row of more than 16 MiB": pgtest.Value(strings.Repeat("x", maxReply)),
-		"select less":               append(megabyte[:1:1], slices.Repeat(megabyte[1:2], 17)...),
+		"select fewer rows":         append(megabyte[:1:1], slices.Repeat(megabyte[1:2], 17)...),
 		ErrCopy.Error():             {&pgproto3.CopyInResponse{}},
 		"no\nHINT:  why":            pgtest.Failure("no", "why"),
 	} {

@@ -51,8 +51,9 @@ func (l *Login) verifyChain(chain []*x509.Certificate) error {
 	return verifyHost(chain[0], l.Host)
 }
 
-// verifyHost follows libpq's rules. The Common Name is used only if there is no subject alternative name of the host's
-// type (DNS name or IP address). An IP address may also appear as a DNS name.
+// verifyHost checks the host name against the certificate by libpq's rules. The Common Name is used only if the
+// certificate has no subject alternative name of the same type as host (DNS name or IP address). An IP address may also
+// appear as a DNS name.
 func verifyHost(certificate *x509.Certificate, host string) error {
 	names, alternatives := slices.Clone(certificate.DNSNames), len(certificate.DNSNames)
 	if net.ParseIP(host) != nil {

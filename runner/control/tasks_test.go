@@ -88,7 +88,7 @@ func TestTaskOutput(t *testing.T) {
 			"count.yml", `[{set_fact: {i: "{{ i | default(0) + 1 }}"}}, {debug: {msg: "{{ i }}"}},
 				{include_tasks: count.yml, when: i < 3}]`}, b: "1 | 2 | 3"},
 		"and without end": {tasks: "- {include_tasks: x.yml, when: n == 2}", files: []string{
-			"x.yml", "- include_tasks: x.yml"}, b: "!x.yml:1:3: the include includes itself endlessly"},
+			"x.yml", "- include_tasks: x.yml"}, b: "!x.yml:1:3: the included file or role includes itself endlessly"},
 		"a file that the host chooses": {tasks: `
 - {command: "echo {{ n }}", register: r}
 - {include_tasks: "on-{{ r.stdout }}.yml", when: n < 3}`,
@@ -100,7 +100,7 @@ func TestTaskOutput(t *testing.T) {
 - {debug: {msg: "{{ vars[r.stdout] | default('wrong') }}"}, when: n == 1}`,
 			files: []string{"group_vars/all.yml", "hidden: 1"},
 			a: "!site.yml:5:19: the variable hidden was not sent to this host, since no task names it: " +
-				"write its name, or a part of it, in the expression"},
+				"write the variable's name, or a part of it, literally in the expression"},
 		"no_log": {tasks: "- {shell: echo word; false, no_log: true, when: n == 1}\n- {debug: {msg: word}, no_log: true}",
 			a: "!site.yml:4:5: the task failed; no_log hides the details"},
 	} {
@@ -280,7 +280,7 @@ func TestBadTasksAreRefusedWithAPosition(t *testing.T) {
 		"- {ping: , delegate_to: none}":                 `4:27: delegate_to: the inventory has no host "none"`,
 		"- {ping: , loop: x}":                           `4:20: loop: must be a list`,
 		"- {ping: , with_cartesian: []}":                `4:14: with_cartesian: pgrun has no lookup`,
-		"- {ping: , become_method: su}":                 `4:29: become_method: pgrun has only sudo`,
+		"- {ping: , become_method: su}":                 `4:29: become_method: pgrun supports only sudo`,
 		"- {block: [], register: r}":                    `4:17: a block has no keyword "register"`,
 		"- shell: echo 'x":                              `4:12: a quote is not closed`,
 		"- {ping: , when: '{{ n }} == 4'}":              `4:20: a condition is already an expression: write it without {{ }}`,

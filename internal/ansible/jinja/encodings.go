@@ -59,7 +59,7 @@ func hashFilter(c *call) string {
 		"md5": md5.New, "sha1": sha1.New, "sha224": sha256.New224, "sha256": sha256.New, "sha384": sha512.New384,
 		"sha512": sha512.New,
 	}[name]
-	failUnless(start != nil, "pgrun has no hash %q: use md5, sha1, sha256 or sha512", name)
+	failUnless(start != nil, "pgrun does not support the hash type %q: use md5, sha1, sha256 or sha512", name)
 	h := start()
 	h.Write([]byte(c.input()))
 	return hex.EncodeToString(h.Sum(nil))
@@ -69,11 +69,13 @@ func hashFilter(c *call) string {
 func passwordHash(c *call) string {
 	const maxRounds, maxHashes, maxLength = 1_000_000, 20, 256
 	name := strings.TrimSuffix(c.stringArg(0, "sha512"), "_crypt")
-	failUnless(name == "sha512" || name == "sha256", "password_hash has only sha512 and sha256 in pgrun")
+	failUnless(name == "sha512" || name == "sha256", "password_hash supports only sha512 and sha256 in pgrun")
 	salt, rounds := c.stringArg(1, rand.Text()[:min(max(c.intArg(2, 16), 1), 16)]),
 		c.intArg(3, ifElse(name == "sha512", 656000, 535000))
-	failUnless(validSalt.MatchString(salt), "the salt of password_hash is at most 16 letters, digits, dots and slashes")
-	failUnless(rounds <= maxRounds && len(c.input()) <= maxLength, "password_hash takes at most %d rounds and %d bytes",
+	failUnless(validSalt.MatchString(salt), "the salt of password_hash must consist of at most 16 letters, digits, "+
+		"dots and slashes")
+	failUnless(rounds <= maxRounds && len(c.input()) <= maxLength,
+		"password_hash accepts at most %d rounds and a password of at most %d bytes",
 		maxRounds, maxLength)
 	setting := ifElse(name == "sha512", "$6$", "$5$") + ifElse(rounds == 5000, "", fmt.Sprintf("rounds=%d$", rounds)) +
 		salt
@@ -92,7 +94,7 @@ func urlEncode(c *call) string {
 	}
 	var parts []string
 	for _, pair := range ifElse(isList(c.in), c.in.Content, pairsOf(c.in)) {
-		failUnless(len(pair.Content) == 2, "urlencode takes a string, a mapping or pairs")
+		failUnless(len(pair.Content) == 2, "urlencode accepts only a string, a mapping or a list of pairs")
 		parts = append(parts, url.QueryEscape(Str(pair.Content[0]))+"="+url.QueryEscape(Str(pair.Content[1])))
 	}
 	return strings.Join(parts, "&")

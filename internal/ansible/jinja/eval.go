@@ -128,7 +128,7 @@ func (r *run) resolveVariable(name string, f *frame) *yaml.Node {
 		return v
 	}
 	if r.variables[name] == nil {
-		failUnless(name != allVariables, "pgrun supports vars only as vars[name] and as name in vars")
+		failUnless(name != allVariables, `pgrun supports vars only in the forms "vars[name]" and "name in vars"`)
 		began := time.Now()
 		v, err := r.scope.Variable(name)
 		r.deadline = r.deadline.Add(time.Since(began)) // reading a secret may be slow
@@ -137,7 +137,7 @@ func (r *run) resolveVariable(name string, f *frame) *yaml.Node {
 	return r.variables[name]
 }
 
-// fromScope converts a result of the scope to a value.
+// fromScope converts what Scope.Variable or Scope.Lookup returned into a value, which may be undefined.
 func (r *run) fromScope(name string, v *yaml.Node, err error) *yaml.Node {
 	if _, missing := errors.AsType[*UndefinedError](err); missing {
 		v = undefinedNode(name)
@@ -204,7 +204,7 @@ func dictFunction(c *call) *yaml.Node {
 		}
 		for _, pair := range itemsOf(from) {
 			c.chargeBytes(0)
-			failUnless(len(pair.Content) == 2, "%s takes a mapping, or pairs of a key and a value", c.name)
+			failUnless(len(pair.Content) == 2, "%s accepts only a mapping or key-value pairs", c.name)
 			setItem(result, pair.Content[0], pair.Content[1])
 		}
 	}

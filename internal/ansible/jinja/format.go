@@ -23,7 +23,7 @@ var (
 
 func parseCount(digits string) int { return must(strconv.Atoi("0" + strings.TrimPrefix(digits, "."))) }
 
-// formatField formats a value for one field of % or str.format, without padding.
+// formatField formats a value for one placeholder of Python's % operator or str.format. It adds no padding.
 func formatField(v *yaml.Node, verb, flags, precision string) string {
 	checkSize(parseCount(precision) * itemBytes)
 	switch verb {
@@ -34,7 +34,7 @@ func formatField(v *yaml.Node, verb, flags, precision string) string {
 	case "%":
 		return formatField(floatNode(floatOf(v)*100), "f", flags, precision) + "%"
 	}
-	failUnless(verb != "" && strings.Contains("feEgG", verb), "pgrun has no format %q", verb)
+	failUnless(verb != "" && strings.Contains("feEgG", verb), "pgrun does not support the format %q", verb)
 	return fmt.Sprintf("%"+flags+cmp.Or(precision, ".6")+verb, floatOf(v))
 }
 
@@ -86,7 +86,7 @@ func strFormat(c *call) string {
 
 func formatWithSpec(v *yaml.Node, spec string) string {
 	part := braceSpec.FindStringSubmatch(spec)
-	failUnless(part != nil, "pgrun has no format %q", spec)
+	failUnless(part != nil, "pgrun does not support the format %q", spec)
 	s := formatField(v, cmp.Or(part[8], ifElse(isNumber(v) && part[7] != "", "g", "s")), part[3], part[7])
 	for part[6] != "" && leadingGroup.MatchString(s) {
 		s = leadingGroup.ReplaceAllString(s, "$1,$2")
@@ -96,7 +96,7 @@ func formatWithSpec(v *yaml.Node, spec string) string {
 }
 
 func nowFunction(c *call) *yaml.Node {
-	failUnless(c.hasArg(1), "now needs a format in pgrun: write now(fmt='%%Y-%%m-%%d')")
+	failUnless(c.hasArg(1), "pgrun supports now() only with a format, such as now(fmt='%%Y-%%m-%%d')")
 	return stringNode(strftime(c.stringArg(1, ""), time.Now(), c.boolArg(0, false)))
 }
 

@@ -43,7 +43,8 @@ func (p *parser) tokenize(source string) int {
 	}
 	newlines := trailingNewlines(source)
 	source = strings.TrimSuffix(source, "\n") // Jinja strips it, and Ansible restores it
-	// gonja mishandles escaped quotes, so they are masked for it, and token texts are taken from the original source.
+	// gonja mishandles escaped quotes, so it gets a copy of the source in which they are masked. The text of each token is
+	// then taken from the original source.
 	stream := tokens.LexAll(escapedQuote.ReplaceAllLiteralString(source, "__"), c)
 	for !stream.End() {
 		p.addToken(stream.Next(), source)
@@ -58,7 +59,7 @@ func (p *parser) tokenize(source string) int {
 func (p *parser) parseHeader(line string, c *gonja.Config) {
 	p.lines = 1
 	failUnless(strings.TrimSpace(setting.ReplaceAllString(line, "")) == "",
-		"#jinja2: takes pairs such as trim_blocks: False")
+		`the #jinja2: header accepts only settings such as "trim_blocks: False"`)
 	flags := map[string]*bool{"trim_blocks": &c.TrimBlocks, "lstrip_blocks": &p.options.LstripBlocks}
 	texts := map[string]*string{
 		"variable_start_string": &c.VariableStartString, "variable_end_string": &c.VariableEndString,
@@ -71,7 +72,8 @@ func (p *parser) parseHeader(line string, c *gonja.Config) {
 			*flag = strings.EqualFold(given, "true")
 			continue
 		}
-		failUnless(texts[name] != nil && given != "", "pgrun has no setting %s: %s in #jinja2:", name, pair[2])
+		failUnless(texts[name] != nil && given != "", `pgrun does not support the setting "%s: %s" in the #jinja2: header`,
+			name, pair[2])
 		*texts[name] = given
 	}
 }

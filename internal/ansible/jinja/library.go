@@ -18,9 +18,9 @@ const (
 
 // builtin is a filter, test, function or method.
 type builtin struct {
-	// parameters lists the parameter names, or * for any. A suffix controls undefined values. With no suffix, any
-	// undefined input or argument makes the result undefined. With ?, only the input itself must be defined, not its
-	// items. With !, nothing has to be defined.
+	// parameters lists the parameter names, or is "*" to accept any arguments. An optional suffix controls how undefined
+	// values are handled. Without a suffix, an undefined input or argument makes the result undefined. With "?", the input
+	// must be defined, but its items may be undefined. With "!", anything may be undefined.
 	parameters string
 	do         func(*call) *yaml.Node
 }
@@ -138,7 +138,7 @@ func (c *call) boolArg(at int, fallback bool) bool {
 func (c *call) input() string { return Str(c.in) }
 
 func (c *call) requireMapping(v *yaml.Node) *yaml.Node {
-	failUnless(value.IsMap(c.requireDefined(v)), "%s takes a mapping, not %s", c.name, typeName(v))
+	failUnless(value.IsMap(c.requireDefined(v)), "%s requires a mapping, not %s", c.name, typeName(v))
 	return v
 }
 

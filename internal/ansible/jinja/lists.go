@@ -65,7 +65,8 @@ func (c *call) attributeValues(path *yaml.Node) []*yaml.Node {
 		func(v *yaml.Node) *yaml.Node { return c.requireDefined(getAttribute(v, path)) }).Content
 }
 
-// builtinFromArg returns the filter or test named by an argument, bound to the arguments that follow it.
+// builtinFromArg looks up the filter or test whose name is the argument at index at. The returned function calls it
+// with the remaining arguments.
 func (c *call) builtinFromArg(what string, at int) func(*yaml.Node) *yaml.Node {
 	name := Str(c.requireAllDefined(c.requiredArg(at)))
 	b := c.library.find(what, name)
@@ -104,7 +105,7 @@ func selectItems(c *call) *yaml.Node {
 
 type keyFunc func(*yaml.Node) *yaml.Node
 
-// sortKey returns the function that extracts an item's comparison key: the attributes in a path such as "a,b".
+// sortKey returns a function that extracts an item's sort key. path lists the attributes to sort by, such as "a,b".
 func (c *call) sortKey(path *yaml.Node, caseSensitive bool) keyFunc {
 	paths := []*yaml.Node{path}
 	if value.IsText(path) {
@@ -240,7 +241,7 @@ func zipFilter(c *call) *yaml.Node {
 }
 
 func productFilter(c *call) *yaml.Node {
-	failUnless(len(value.Join(c.options).Content) == 0, "product takes only lists in pgrun")
+	failUnless(len(value.Join(c.options).Content) == 0, "pgrun supports no keyword arguments for product: pass only lists")
 	rows := []*yaml.Node{tupleNode()}
 	for at, list := range append([]*yaml.Node{c.in}, c.args...) {
 		var longer []*yaml.Node
@@ -263,7 +264,7 @@ func subelementsFilter(c *call) *yaml.Node {
 		if !isDefined(inner) && c.boolArg(1, false) {
 			continue
 		}
-		failUnless(isList(inner), "subelements: an item has no list %q", c.requiredArg(0).Value)
+		failUnless(isList(inner), "subelements: an item has no list under the key %q", c.requiredArg(0).Value)
 		for _, element := range inner.Content {
 			result.Content = append(result.Content, tupleNode(v, element))
 		}

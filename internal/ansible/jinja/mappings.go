@@ -75,7 +75,7 @@ func (c *call) mergeMappings(a, b *yaml.Node) *yaml.Node {
 				"replace": {v.Content}, "keep": {old.Content}, "append": {old.Content, v.Content},
 				"prepend": {v.Content, old.Content}, "append_rp": {rest, v.Content}, "prepend_rp": {v.Content, rest},
 			}[c.stringArg(1, "replace")]
-			failUnless(known, "list_merge is replace, keep, append, prepend, append_rp or prepend_rp")
+			failUnless(known, `list_merge must be "replace", "keep", "append", "prepend", "append_rp" or "prepend_rp"`)
 			v = value.List(slices.Concat(parts...)...)
 		}
 		setItem(result, key, v)

@@ -75,7 +75,8 @@ func (r *run) sequenceArithmetic(operator string, a, b *yaml.Node) *yaml.Node {
 	case operator == "%" && value.IsText(a):
 		return stringNode(r.percentFormat(a.Value, b))
 	}
-	failWith("%s %s %s cannot be computed: convert one, as with | int or | string", typeName(a), operator, typeName(b))
+	failWith("%s %s %s cannot be computed: convert one operand, for example with | int or | string", typeName(a), operator,
+		typeName(b))
 	return nil
 }
 
@@ -132,7 +133,7 @@ func toFloat(c *call) *yaml.Node {
 func toInt(c *call) *yaml.Node {
 	base := c.intArg(1, 10)
 	failUnless(base >= 0 && base <= 36 && base != 1 && len(c.in.Value) < maxBits,
-		"int cannot parse that string in that base")
+		"the int filter cannot parse the string in the given base")
 	prefix := map[int]string{2: "0b", 8: "0o", 16: "0x"}[base]
 	digits := strings.TrimPrefix(strings.ToLower(strings.TrimSpace(c.in.Value)), prefix)
 	if i, ok := new(big.Int).SetString(digits, ifElse(isNumber(c.in), 10, base)); ok {
@@ -148,7 +149,8 @@ func roundFilter(c *call) *yaml.Node {
 	x, precision, method := floatOf(c.in), min(c.intArg(0, 0), 300), c.stringArg(1, "common")
 	scale := math.Pow10(precision)
 	if method != "common" {
-		failUnless(method == "ceil" || method == "floor", "the method of round is common, ceil or floor")
+		failUnless(method == "ceil" ||
+			method == "floor", `the method of the round filter must be "common", "ceil" or "floor"`)
 		return floatNode(ifElse(method == "ceil", math.Ceil, math.Floor)(x*scale) / scale)
 	}
 	if precision < 0 {
@@ -160,7 +162,7 @@ func roundFilter(c *call) *yaml.Node {
 
 func humanToBytes(c *call) *yaml.Node {
 	found := humanSize.FindStringSubmatch(c.input())
-	failUnless(found != nil, "human_to_bytes takes a size such as 512M or 1.5 GB")
+	failUnless(found != nil, "human_to_bytes requires a size such as 512M or 1.5 GB")
 	unit := strings.ToUpper(found[2] + c.stringArg(0, "") + "B")[:1]
 	size := math.Ldexp(must(strconv.ParseFloat(found[1], 64)), 10*max(0, strings.Index(units, unit)))
 	return bigIntNode(bigOf(floatNode(math.RoundToEven(size))))

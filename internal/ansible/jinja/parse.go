@@ -167,7 +167,7 @@ func (p *parser) parseNot() *node {
 	n := left
 	for chained := false; p.isNext("==", "!=", "<", "<=", ">", ">=", "in", "not"); chained = true {
 		negated := p.accept("not")
-		failUnless(!negated || p.isNext("in"), `syntax error near "not": in is missing`)
+		failUnless(!negated || p.isNext("in"), `syntax error near "not": "in" is missing`)
 		one := p.newNode(kindBinary, p.next().text, left)
 		left = p.parseSum()
 		one.args = append(one.args, left)
@@ -328,7 +328,8 @@ func (p *parser) parseBuiltin(what string, input *node) *node {
 	return n
 }
 
-// checkNamedBuiltin verifies that the filter or test passed by name to map, select and the like exists.
+// checkNamedBuiltin handles filters such as map and select, which receive the name of another filter or test. It fails
+// if that name is unknown.
 func (p *parser) checkNamedBuiltin(n *node) {
 	at := map[string]int{"map": 1, "select": 1, "reject": 1, "selectattr": 2, "rejectattr": 2}[shortName(n.name)]
 	if at > 0 && at < len(n.args)-len(n.keys) && n.args[at].kind == kindLiteral {
@@ -344,6 +345,7 @@ func isLookup(n *node) bool {
 // checkLookup requires a literal plugin name, so that Uses can list every plugin.
 func (p *parser) checkLookup(n *node) {
 	if isLookup(n) {
-		failUnless(len(n.args)-len(n.keys) > 1 && n.args[1].kind == kindLiteral, "%s takes a plugin's name in quotes", n.name)
+		failUnless(len(n.args)-len(n.keys) > 1 && n.args[1].kind == kindLiteral, "%s requires the plugin's name in quotes",
+			n.name)
 	}
 }

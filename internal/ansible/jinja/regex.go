@@ -128,7 +128,7 @@ func regexFindAll(c *call) *yaml.Node {
 }
 
 func regexTest(c *call) bool {
-	failUnless(value.IsText(c.in), "the test %s takes a string, not %s: use | string", c.name, typeName(c.in))
+	failUnless(value.IsText(c.in), "the test %s requires a string, not %s: use | string", c.name, typeName(c.in))
 	how := c.stringArg(3, c.name)
 	p := c.compilePattern(Str(c.requiredArg(0)), c.boolArg(1, false), c.boolArg(2, false))
 	if how == "fullmatch" {

@@ -39,7 +39,7 @@ type run struct {
 }
 
 type output struct {
-	first *yaml.Node // keeps its type if nothing else is written
+	first *yaml.Node // the first value written; it keeps its type if it is the only one
 	rest  strings.Builder
 	parts int
 }
@@ -207,7 +207,8 @@ func (r *run) assignTarget(target *node, v *yaml.Node, f *frame) {
 		f.set(target.name, v)
 	case kindItem:
 		object := r.requireDefined(r.evalNode(target.args[0], f))
-		failUnless(object.Anchor == markNamespace, "set can change an attribute only of a namespace()")
+		failUnless(object.Anchor == markNamespace, "the set tag can assign to an attribute only if the object is a "+
+			"namespace()")
 		setItem(object, target.args[1].literal, v)
 	default:
 		parts := itemsOf(r.requireDefined(v))

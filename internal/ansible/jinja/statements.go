@@ -59,7 +59,7 @@ func (p *parser) parseStatement() *node {
 	}
 	name := p.parseName()
 	if all[name] == nil {
-		failWith("the tag %q is out of place, or pgrun does not have it%s", name,
+		failWith("the tag %q is out of place, or pgrun does not support it%s", name,
 			config.DidYouMean(name, slices.Sorted(maps.Keys(all))))
 	}
 	return all[name](p)
@@ -169,8 +169,8 @@ func (p *parser) importTag() *node {
 	return n
 }
 
-// parseContext parses the optional "with context" or "without context" of an include or import. In both cases the other
-// template sees the variables and may modify them.
+// parseContext parses the optional "with context" or "without context" of an include or import. Either way, the
+// included template can read and modify the variables of the including one.
 func (p *parser) parseContext() {
 	if p.mutates = true; p.accept("with", "without") {
 		p.expect("context")

@@ -42,10 +42,12 @@ type Partial interface {
 	Cause(item *yaml.Node) error
 }
 
-// Undefined returns a new undefined item for use in a variable of a Partial. Template results never contain one.
+// Undefined returns a new undefined item, which a Partial scope may put into a variable. The result of a template never
+// contains such an item.
 func Undefined() *yaml.Node { return undefinedNode("an item") }
 
-// Deriver is a Scope that is notified when a filter or method turns one string into another. The input may be a secret.
+// Deriver is a Scope that is notified when a filter or method turns one string into another, so that it can mask
+// strings derived from a secret.
 type Deriver interface{ Derive(from, made string) }
 
 // Omit is the value of the variable omit.
@@ -71,8 +73,9 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // Uses lists what a template may request from its scope.
 type Uses struct {
-	// Variables has one path per use of a variable that the template does not set itself. A path is the name followed by
-	// the constant keys: a.b['c'][d] gives {a, b, c}; a.b.items() and a.b | length give {a, b}.
+	// Variables lists a path for each use of a variable, except for variables that the template sets itself. A path is the
+	// variable's name followed by its constant keys. For example, a.b['c'][d] gives {a, b, c}, and both a.b.items() and
+	// a.b | length give {a, b}.
 	Variables []value.Path
 	// Words lists all attribute names and string literals. They indicate which variables of hostvars may be used.
 	Words   []string
@@ -90,11 +93,11 @@ type Template struct {
 	body     *node
 	options  Options
 	newlines int  // trailing newlines in the source
-	mutates  bool // it may modify a list or mapping, so variables are copied for it
+	mutates  bool // the template may modify a list or mapping, so it gets copies of the variables
 	uses     Uses
 }
 
-// Parse parses a template. Every error is an *Error, including that for an unsupported filter or test.
+// Parse parses a template. It rejects unsupported filters and tests. Every error is an *Error.
 func Parse(source string, o Options) (t *Template, err error) {
 	p := &parser{options: o, at: &token{}}
 	defer func() {
@@ -110,8 +113,8 @@ func Parse(source string, o Options) (t *Template, err error) {
 // Uses returns the variables and lookups that the template refers to.
 func (t *Template) Uses() Uses { return t.uses }
 
-// Pattern returns a glob for the result: literal text is kept and computed parts become *. It also handles strings
-// concatenated with ~ and +.
+// Pattern returns a glob that matches the template's result: literal text is kept, and computed parts become *. String
+// literals joined with ~ or + count as literal text.
 func (t *Template) Pattern() string { return patternOf(t.body) }
 
 // Value evaluates the template. If it is a single expression, the result keeps its type; otherwise it is a string.

@@ -106,7 +106,7 @@ func TestErrorsHavePositions(t *testing.T) {
 		"\n{% if a %}":                   "2:9: syntax error: {% endif %} is missing",
 		"{% extends 'a' %}":              `1:4: the tag "extends"`,
 		"{{ port $ }}":                   "syntax error",
-		"#jinja2: a: 1\n":                "no setting a",
+		"#jinja2: a: 1\n":                `does not support the setting "a: 1"`,
 		"\n\n{{ conf.no }}":              `3:9: "no" is undefined`,
 		"{{ broken | default(1) }}":      "it is broken",
 		"{{ broken is defined }}":        "it is broken",

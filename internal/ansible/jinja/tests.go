@@ -97,13 +97,13 @@ func taskResultTest(key string, wanted bool) builtin {
 
 func versionTest(c *call) bool {
 	operator := comparisonOperators()[c.stringArg(1, "eq")]
-	failUnless(operator != "", "the operator of version is one of <, <=, ==, !=, >= and >")
+	failUnless(operator != "", "the operator of the version test must be one of <, <=, ==, !=, >= and >")
 	how := c.stringArg(3, ifElse(c.boolArg(2, false), "strict", "loose"))
 	parts := func(v *yaml.Node) *yaml.Node {
-		failUnless(Str(v) != "", "the test version cannot compare an empty string")
+		failUnless(Str(v) != "", "the version test cannot compare an empty string")
 		all := mapNodes(value.Texts(versionPart.FindAllString(Str(v), -1)).Content, func(part *yaml.Node) *yaml.Node {
 			number, err := strconv.Atoi(part.Value)
-			failUnless(err == nil || how == "loose", "pgrun compares only numbers with dots as a %s version", how)
+			failUnless(err == nil || how == "loose", "in a %s version, pgrun supports only numbers separated by dots", how)
 			return ifElse(err == nil, value.Int(number), part)
 		})
 		for how != "loose" && len(all.Content) < 4 {

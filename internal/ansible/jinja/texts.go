@@ -224,7 +224,7 @@ func commentFilter(c *call) string {
 		"plain": {"", "# ", ""}, "erlang": {"", "% ", ""}, "c": {"", "// ", ""}, "cblock": {"/*", " * ", " */"},
 		"xml": {"<!--", " - ", "-->"},
 	}[c.stringArg(0, "plain")]
-	failUnless(known, "the style of comment is plain, erlang, c, cblock or xml")
+	failUnless(known, `the style of the comment filter must be "plain", "erlang", "c", "cblock" or "xml"`)
 	decoration, beginning, ending := c.stringArg(1, style[1]), c.stringArg(2, style[0]), c.stringArg(3, style[2])
 	bare := strings.TrimRight(decoration, blanks)
 	repeated := func(s string, count int) string { return c.evalArithmetic("*", stringNode(s), value.Int(count)).Value }

@@ -23,7 +23,8 @@ func usesOf(n *node) Uses {
 	return f.Uses
 }
 
-// visitScoped visits nodes whose assignments are local to them or may not be executed.
+// visitScoped visits nodes and then forgets the names that they assign. Use it for nodes that have their own scope or
+// may not be executed.
 func (f *usesCollector) visitScoped(names []string, nodes ...*node) {
 	before := len(f.locals)
 	f.locals = append(f.locals, names...)

@@ -12,7 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Values that exist only during evaluation have one of these tags, or one of these markers as their anchor.
+// Tags and anchors that mark special values, which exist only during evaluation.
 const (
 	tagUndefined  = "!undefined"
 	tagMacro      = "!macro"
@@ -87,9 +87,9 @@ func typeName(v *yaml.Node) string {
 	return strings.TrimLeft(v.Tag, "!")
 }
 
-// plainCopy returns a deep copy without the evaluator's markers, which is a valid typed node.
+// plainCopy returns a deep copy without the evaluator's markers. The copy is a valid typed node.
 func plainCopy(v *yaml.Node) *yaml.Node {
-	failUnless(v.Tag != tagMacro && v.Tag != tagLoop, "a macro or loop cannot be used as a value")
+	failUnless(v.Tag != tagMacro && v.Tag != tagLoop, "a macro or the loop variable cannot be used as a value")
 	if v.Tag == tagUndefined {
 		return v // not copied, because its cause is looked up by pointer
 	}
@@ -263,7 +263,8 @@ func compareValues(a, b *yaml.Node) int {
 	case value.IsText(a) && value.IsText(b):
 		return strings.Compare(a.Value, b.Value)
 	}
-	failUnless(isList(a) && isList(b), "%s and %s cannot be compared: convert one, as with | int", typeName(a),
+	failUnless(isList(a) && isList(b), "%s and %s cannot be compared: convert one operand, for example with | int",
+		typeName(a),
 		typeName(b))
 	return slices.CompareFunc(a.Content, b.Content, func(a, b *yaml.Node) int {
 		if isEqual(a, b) {

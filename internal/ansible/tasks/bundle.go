@@ -17,19 +17,19 @@ type Bundle struct {
 	// From and To delimit the steps to run; the steps before From have already run.
 	From, To int
 	Settings Settings
-	// Batch and Hosts are the hosts still active in this batch and in the whole play.
+	// Batch and Hosts list the hosts that are still active: Batch in the current batch, Hosts in the whole play.
 	Batch, Hosts, AllHosts []string
 	Dir, Home              string // the playbook directory, and the home directory of the user who runs pgrun
 
 	Supplies
 	Elects bool         // a task references pgrun_leader
-	Meets  map[int]bool // tasks that read other hosts' state and need a barrier, by ID
+	Meets  map[int]bool // the IDs of the tasks that need a barrier because they read other hosts' state
 	Shares []string     // runtime variables that other hosts may read
 
 	Delegated *Delegated // set instead of From and To for a delegated task
 }
 
-// ShareAll in Shares means all variables that the host has set.
+// ShareAll is a wildcard in Bundle.Shares that stands for all variables that the host has set.
 const ShareAll = "*"
 
 // Settings are the command-line flags that affect tasks.
@@ -50,10 +50,11 @@ type Supplies struct {
 	Files    map[string]File
 	Bodies   map[string]*Task  // the included tasks, by TasksKey or RoleKey
 	VarFiles map[string]Layer  // by VarsKey
-	Broken   map[string]string // read errors of files that a computed name may match, by path
+	Broken   map[string]string // by path, the read errors of files that a computed file name may refer to
 }
 
-// Withheld is the prefix that, followed by its name, forms the secret key of a variable not sent to the host.
+// Withheld marks a variable whose value was not sent to the host. The value is replaced with a secret reference whose
+// key is Withheld followed by the variable's name.
 const Withheld = "-"
 
 // File is a file or directory on the controller.
@@ -75,7 +76,7 @@ func RoleKey(t *Task, a *RoleArgs) string {
 // VarsKey returns the key of a variable file. name is the variable under which it is loaded, or "".
 func VarsKey(path, name string) string { return name + "\x00" + path }
 
-// Delegated is a task delegated by another host, with that host's variables.
+// Delegated is a task that another host has delegated to this one. It carries the delegating host's variables.
 type Delegated struct {
 	Task     *Task
 	Frame    Frame
@@ -98,7 +99,7 @@ type Meeting struct {
 
 // Met is the controller's reply to a host at a barrier.
 type Met struct {
-	First        bool     // this host is the first of those at the barrier
+	First        bool     // this host comes first among the hosts at the barrier, so it runs run_once tasks
 	Failed       string   // a host that has failed
 	Batch, Hosts []string // the hosts that are still active
 	Stopped      bool

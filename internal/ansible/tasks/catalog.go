@@ -55,7 +55,7 @@ type DebugArgs struct {
 // Validate rejects mutually exclusive parameters.
 func (a *DebugArgs) Validate() error {
 	if a.Msg != nil && a.Var != "" {
-		return errors.New("debug takes msg or var, not both")
+		return errors.New("debug accepts msg or var, not both")
 	}
 	return nil
 }

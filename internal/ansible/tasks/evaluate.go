@@ -24,7 +24,8 @@ func (t *Task) Arguments(s *variables.Scope) (*yaml.Node, error) {
 		return nil, err
 	}
 	if !value.IsMap(more) {
-		return nil, fmt.Errorf("the parameters of %s must be a mapping: a string is not split after it is rendered", t.Module)
+		return nil, fmt.Errorf("the parameters of %s must be a mapping: pgrun does not split a rendered string into "+
+			"key=value pairs", t.Module)
 	}
 	return value.Join(more, args), nil
 }
@@ -63,7 +64,7 @@ func Unmet(s *variables.Scope, conditions []*yaml.Node) (*yaml.Node, error) {
 }
 
 // conditionValue converts the result of a condition to a boolean. Python treats every non-empty string as true, even
-// "false" and "n == 4". The author never intends that, so such results are errors.
+// "false" and "n == 4". A playbook's author never intends that, so strings like these cause an error.
 func conditionValue(condition, n *yaml.Node) (bool, error) {
 	yes, boolean := value.Boolean(n)
 	switch braces := variables.ExpressionForm(condition) == jinja.InValue; {

@@ -8,7 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Variables that pgrun defines at run time, rather than a playbook or inventory.
+// Variables that pgrun defines at run time. They do not come from a playbook or an inventory.
 const (
 	VarFacts    = "ansible_facts"
 	VarHostVars = "hostvars"

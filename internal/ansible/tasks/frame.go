@@ -74,7 +74,8 @@ func (f Frame) Role() *Role {
 	return f.Roles[len(f.Roles)-1]
 }
 
-// Search returns the base directories in which to look for files of a given subdirectory, such as templates.
+// Search returns the base directories to search for a file. subdir is the subdirectory for that kind of file, such as
+// "templates".
 func (f Frame) Search(subdir, playbook string) []string {
 	var search []string
 	if subdir == variables.FolderTasks {

@@ -42,7 +42,7 @@ func (l *Loop) renderItems(s *variables.Scope) ([]*yaml.Node, error) {
 	case err != nil:
 		return nil, err
 	case l.Lookup == "" && n.Kind != yaml.SequenceNode:
-		return nil, errors.New("loop takes a list: for a mapping write | dict2items, or with_dict")
+		return nil, errors.New("loop requires a list: to loop over a mapping, add | dict2items or use with_dict")
 	case l.Lookup == "":
 		return n.Content, nil
 	case n.Kind != yaml.SequenceNode:

@@ -1,5 +1,5 @@
 // Package tasks defines the Ansible task types shared by the controller and the workers. Package taskload loads tasks,
-// plan determines what each host needs for them, and run executes them in the worker.
+// package plan determines what each host needs for them, and package run executes them in the worker.
 package tasks
 
 import (
@@ -11,7 +11,7 @@ import (
 
 // Play holds the tasks of a play.
 type Play struct {
-	Root     *Task // holds the play's keywords; its Block holds the steps
+	Root     *Task // Root holds the play's keywords, and Root.Block holds the play's steps
 	Handlers []*Task
 	// Variable layers visible to all tasks of the play.
 	Defaults, Vars, RoleVars []Layer

@@ -69,7 +69,7 @@ func findPlugin(name string) (plugin, error) {
 		}
 		names = append(names, p.name)
 	}
-	return plugin{}, fmt.Errorf("pgrun has no lookup %q, only %s", name, strings.Join(names, ", "))
+	return plugin{}, fmt.Errorf("pgrun has no lookup %q; it supports only %s", name, strings.Join(names, ", "))
 }
 
 // Lookup runs a lookup plugin.
@@ -224,7 +224,7 @@ func (c call) lookupDict() ([]*yaml.Node, error) {
 	var items []*yaml.Node
 	for _, term := range c.terms {
 		if !value.IsMap(term) {
-			return nil, errors.New("with_dict and the lookup dict take a mapping")
+			return nil, errors.New("with_dict and the dict lookup require a mapping")
 		}
 		for key, n := range value.Pairs(term) {
 			items = append(items, value.Set(value.Set(value.Map(), "key", key), "value", n))
@@ -252,7 +252,8 @@ func (c call) lookupNested() ([]*yaml.Node, error) {
 
 func (c call) lookupSubelements() ([]*yaml.Node, error) {
 	if len(c.terms) < 2 {
-		return nil, errors.New("subelements takes a list, and the key of the list in each of its items")
+		return nil, errors.New("subelements requires two arguments: a list, and the key under which each item holds its " +
+			"sublist")
 	}
 	var pairs []*yaml.Node
 	for _, item := range c.terms[0].Content {

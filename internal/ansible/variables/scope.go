@@ -13,7 +13,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// maxDepth limits recursion among templates: variables that use each other, and files that look themselves up.
+// maxDepth limits recursion among templates: variables that refer to each other, and template files that render
+// themselves through a lookup.
 const maxDepth = 100
 
 // TagSource marks a reference to a secret whose value the controller sends separately from the tasks.
@@ -97,7 +98,7 @@ func (s *Scope) Variable(name string, paths ...value.Path) (*yaml.Node, error) {
 	return s.renderVariable(name, paths, nil)
 }
 
-// causes records why each item is undefined. With a nil map, an undefined item is an error.
+// causes records why each undefined item is undefined. If the map is nil, an undefined item causes an error instead.
 type causes map[*yaml.Node]error
 
 func (c causes) Cause(item *yaml.Node) error { return c[item] }
@@ -227,7 +228,7 @@ func (s *Scope) evalTemplate(n *yaml.Node, form jinja.Form) (*yaml.Node, error) 
 	s.rendering = append(s.rendering, n)
 	made, err := s.Value(t)
 	s.rendering = s.rendering[:len(s.rendering)-1]
-	if err == nil || IsUndefined(err) { // "default" and "is defined" may query it repeatedly
+	if err == nil || IsUndefined(err) { // cache undefined results too: "default" and "is defined" may ask repeatedly
 		s.cacheResult(n, rendered{made, err})
 	}
 	if err != nil {
@@ -258,7 +259,7 @@ func (s *Scope) Value(t *jinja.Template) (*yaml.Node, error) {
 // File renders a template file.
 func (s *Scope) File(path string, o jinja.Options) (string, error) {
 	if len(s.rendering) > maxDepth {
-		return "", fmt.Errorf("%s looks itself up recursively", s.Files.Shown(path))
+		return "", fmt.Errorf("%s renders itself recursively through a template lookup", s.Files.Shown(path))
 	}
 	source, err := s.Files.Read(path)
 	if err != nil {
@@ -294,7 +295,8 @@ func (s *Scope) withFilePosition(path string, err error) error {
 	return &PlacedError{Place: place, Err: err}
 }
 
-// withPosition adds two positions to an error: the innermost template, which needs fixing, and the outermost one.
+// withPosition adds a source position to an error, but only for two of the nested templates: the innermost one, which
+// contains the mistake, and the outermost one.
 func (s *Scope) withPosition(n *yaml.Node, err error) error {
 	if _, has := errors.AsType[*PlacedError](err); has && len(s.rendering) > 0 {
 		return err

@@ -63,7 +63,7 @@ func TestRender(t *testing.T) {
 		`{{ lookup('template', 'a.j2') }}`:                 `"port=5432 app\n"`,
 		`{{ lookup('first_found', ['no', 'files/key']) }}`: `"/play/files/key"`,
 		`{{ lookup('file', 'no', errors='ignore') }}`:      `null`,
-		`{{ lookup('template', 'itself.j2') }}`:            `looks itself up recursively`,
+		`{{ lookup('template', 'itself.j2') }}`:            `renders itself recursively`,
 		`{{ lookup('pipe', 'id') }}`:                       `error: pgrun has no lookup "pipe"`,
 	} {
 		got := renderTemplate(t, vars, template)

@@ -43,8 +43,8 @@ type envelope struct {
 	salt, mac, data []byte
 }
 
-// parseEnvelope parses a vault. The body after the header is hex that encodes three more hex lines: salt, HMAC and
-// data.
+// parseEnvelope parses a vault. The body after the header is hex-encoded. Decoded, it consists of three lines, each
+// hex-encoded again: salt, HMAC and data.
 func parseEnvelope(text []byte) (envelope, error) {
 	header, body, _ := strings.Cut(strings.TrimPrefix(string(text), bom), "\n")
 	fields := strings.Split(strings.TrimSpace(header), ";")

@@ -63,8 +63,8 @@ func runScript(ctx context.Context, path, label string) (string, error) {
 		return "", fmt.Errorf("the script timed out after %s", scriptTimeout)
 	case errors.As(err, &exit):
 		return "", fmt.Errorf("the script failed: %w", err)
-	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // an agent that it started may keep stdout open
-		return "", fmt.Errorf("it is executable, so it was run (chmod -x it if it is not a script): %w", err)
+	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // an agent started by the script may keep stdout open
+		return "", fmt.Errorf("the file is executable, so it was run as a script (if it is not one, use chmod -x): %w", err)
 	}
 	return strings.Trim(string(out), "\r\n"), nil
 }
@@ -93,7 +93,8 @@ func Ask(question string) (string, error) {
 	return strings.Trim(line, blanks), errors.Join(err, term.Restore(int(in.Fd()), before))
 }
 
-// keyboard is a terminal without echo. It reads one byte at a time, because the next answer may already be typed.
+// keyboard is a terminal without echo. It reads one byte at a time, so that it does not consume input already typed for
+// the next prompt.
 type keyboard struct {
 	in io.Reader
 	io.Writer

@@ -33,7 +33,7 @@ type Instance struct {
 type Fault struct {
 	Region string // "": all regions
 	ByID   bool   // only calls that name an instance
-	Times  int    // 0: until the next Fail
+	Times  int    // how many calls fail; 0 means all, until Fail is called again
 	Hang   bool   // never respond
 	Status int
 	Code   string

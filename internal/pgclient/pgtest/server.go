@@ -12,7 +12,7 @@ import (
 // Reply is the sequence of messages sent in response to a query.
 type Reply = []pgproto3.BackendMessage
 
-// Value is a reply of one row, whose column n has the type integer.
+// Value returns a reply with one row and one integer column, named n.
 func Value(text string) Reply {
 	return Reply{
 		&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("n"), DataTypeOID: 23}}},

@@ -26,8 +26,8 @@ type program struct {
 	Executable string      `param:"executable"`
 }
 
-// skipReason checks creates and removes. If the command should be skipped, it returns the deciding path and either
-// "exists" or "does not exist".
+// skipReason evaluates the parameters "creates" and "removes". If the command should be skipped, it returns the path
+// that causes the skip, and either "exists" or "does not exist".
 func (p *program) skipReason(ctx context.Context, c *module.Call, dir string) (module.Path, string, error) {
 	if p.Creates != "" {
 		if found, err := globExists(ctx, c.Host, dir, string(p.Creates)); found {
@@ -154,7 +154,7 @@ func (m *command) buildArgv(ctx context.Context, c *module.Call, r *commandResul
 		return []string{cmp.Or(m.Executable, "/bin/sh"), "-c", m.Cmd}, nil
 	}
 	if m.Executable != "" {
-		c.Warn("command runs no shell, so executable has no effect: use the shell module")
+		c.Warn("the command module runs no shell, so executable has no effect: use the shell module")
 	}
 	if argv = m.Argv; len(argv) == 0 {
 		argv, err = module.Words(m.Cmd)

@@ -158,7 +158,7 @@ func (m *getURL) saveResponse(ctx context.Context, c *module.Call, r *downloadRe
 	return writeDownload(ctx, c, &r.Result, r.Dest, a.Body, m.Ownership)
 }
 
-// writeDownload writes a download without a diff, because it may be a key.
+// writeDownload writes a downloaded file. It shows no diff, because the file may contain a private key.
 func writeDownload(ctx context.Context, c *module.Call, r *module.Result, name string, data []byte,
 	o files.Ownership) error {
 	err := files.Write(ctx, c, r, name, data, o)

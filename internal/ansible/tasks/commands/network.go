@@ -83,8 +83,8 @@ func (f facts) describeDevice(o object, device modules.Interface) {
 	}
 }
 
-// describeRoute describes the source address of a route: the device's first address in the gateway's network, or else
-// its first address.
+// describeRoute adds the facts about a route's source address. That is the device's first address in the gateway's
+// network or, if there is none, the device's first address.
 func (f facts) describeRoute(o object, devices []modules.Interface, r route) {
 	at := slices.IndexFunc(devices, func(d modules.Interface) bool { return d.Name == r.device })
 	if at < 0 {

@@ -48,12 +48,12 @@ func (l *login) withDefaults(ctx context.Context, c *module.Call) *pgclient.Logi
 	return whole
 }
 
-// withSession calls work with a connection. It extends known errors with the parameter that would fix them.
+// withSession calls work with a connection. To known errors it adds advice, such as which parameter to set.
 func (l *login) withSession(ctx context.Context, c *module.Call, work func(*pgclient.Conn) error) error {
 	err := l.withDefaults(ctx, c).Session(ctx, work)
 	switch {
 	case errors.Is(err, pgclient.ErrNoPassword):
-		return fmt.Errorf("%w: give login_password", err)
+		return fmt.Errorf("%w: set login_password", err)
 	case errors.Is(err, pgclient.ErrNoCA):
 		return fmt.Errorf("%w from %s: set ca_cert to the CA certificate", err, l.CA)
 	case errors.Is(err, pgclient.ErrNoTLS):

@@ -72,8 +72,8 @@ func (m *query) Validate() error {
 
 func (m *query) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	if c.Check && (m.Autocommit || m.hasStatement(rollsBack)) {
-		return nil, errors.New("with autocommit, or after a ROLLBACK, check mode would commit: " +
-			"add when: not ansible_check_mode")
+		return nil, errors.New("check mode would commit changes made with autocommit or after a ROLLBACK: add \"when: not " +
+			"ansible_check_mode\" to the task")
 	}
 	r := &queryResult{}
 	return r, m.withSession(ctx, c, func(p *pgclient.Conn) error {
@@ -93,7 +93,8 @@ func (m *query) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 
 const commitGuardMessage = "pgrun commits nothing in check mode"
 
-// These match statements that end the transaction that check mode relies on rolling back.
+// Check mode runs the query in a transaction and rolls it back. These patterns match statements that would end that
+// transaction early.
 var (
 	commits   = regexp.MustCompile(`(?i)\b(commit|end)\b`)
 	rollsBack = regexp.MustCompile(`(?i)\b(rollback|abort)(\s+(work|transaction|and\s+no\s+chain))*\s*(;|--|/\*|$)`)
@@ -103,8 +104,8 @@ func (m *query) hasStatement(statement *regexp.Regexp) bool {
 	return slices.ContainsFunc(asList(m.Query), func(n *yaml.Node) bool { return statement.MatchString(n.Value) })
 }
 
-// commitGuardSQL returns SQL that makes a COMMIT in the query fail in check mode. It declares a failing cursor WITH
-// HOLD, which the server evaluates at commit.
+// commitGuardSQL returns SQL that, in check mode, makes any COMMIT in the query fail. The SQL declares a cursor WITH
+// HOLD whose query raises an error. The server evaluates such a cursor at commit.
 func (m *query) commitGuardSQL(c *module.Call) string {
 	if !c.Check || !m.hasStatement(commits) {
 		return ""
@@ -192,13 +193,13 @@ func (m *query) bindArgs(sql string) (bound string, err error) {
 		case place == "%s" && len(left) > 0:
 			n, left = left[0], left[1:]
 		case n == nil:
-			err = fmt.Errorf("there is no argument for %q; a percent sign is written %%%%", place)
+			err = fmt.Errorf("there is no argument for %q; for a literal percent sign, write %%%%", place)
 			return place
 		}
 		return sqlLiteral(n)
 	})
 	if len(left) > 0 && len(left) < len(asList(m.Positional)) {
-		return "", errors.New("positional_args has more values than the query has %s")
+		return "", errors.New("positional_args has more values than the query has %s placeholders")
 	}
 	return bound, err
 }

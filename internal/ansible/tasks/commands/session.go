@@ -41,8 +41,8 @@ func loginSession(c *module.Call) (env []string, dir string) {
 	return nil, ""
 }
 
-// taskEnvironment returns the environment for the task's programs. If the task runs as another user than this process,
-// only the variables that sudo would preserve are passed on.
+// taskEnvironment returns the environment for the task's programs. If the task's user differs from the user of this
+// process, only the variables that sudo would preserve are passed on.
 func taskEnvironment(c *module.Call) environ {
 	env := environ{
 		"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8",

@@ -126,7 +126,7 @@ func encodeForm(body *yaml.Node) (string, error) {
 		flat = nil
 		for _, pair := range body.Content {
 			if len(pair.Content) != 2 {
-				return "", errors.New("body: a form is a mapping, or a list of [name, value]")
+				return "", errors.New("body: a form must be a mapping or a list of [name, value] pairs")
 			}
 			flat = append(flat, pair.Content...)
 		}

@@ -48,9 +48,9 @@ func toDuration(n int) time.Duration { return time.Duration(n) * time.Second }
 func (m *waitFor) Validate() (err error) {
 	switch {
 	case m.Port != nil && m.Path != "":
-		return errors.New("wait_for takes port or path, not both")
+		return errors.New("wait_for accepts port or path, not both")
 	case m.Path != "" && m.State == "stopped":
-		return errors.New("state stopped is for a port: write absent for a path")
+		return errors.New(`state "stopped" applies only to a port: use "absent" for a path`)
 	case m.Regex != nil:
 		if m.pattern, err = regexp.Compile("(?m)" + *m.Regex); err != nil {
 			return fmt.Errorf("search_regex: %w", err)

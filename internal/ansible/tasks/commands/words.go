@@ -17,8 +17,8 @@ var (
 	lineEnd      = regexp.MustCompile(`\r\n|[\n\r\v\f]`)
 )
 
-// expandArgs expands $NAME and ~ only if they appear in the task's source. Those that come from a variable's value stay
-// literal.
+// expandArgs expands $NAME and ~ only if they are written in the task itself. If they come from a variable's value,
+// they stay literal.
 func expandArgs(ctx context.Context, c *module.Call, argv []string) []string {
 	env := taskEnvironment(c)
 	names := variableName.FindAllString(c.Written, -1)

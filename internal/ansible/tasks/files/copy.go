@@ -152,8 +152,8 @@ func (m *copyFile) Run(ctx context.Context, c *module.Call) (module.Outcome, err
 	})
 }
 
-// destDir returns the directory that receives the files of a source directory. If src ends with a slash, only its
-// contents are copied.
+// destDir returns the directory that receives the files of a source directory. If src ends with a slash, that is dest
+// itself; otherwise it is a subdirectory of dest named after the source.
 func (m *copyFile) destDir(dir string) string {
 	if strings.HasSuffix(m.Src, "/") {
 		return string(m.Dest)

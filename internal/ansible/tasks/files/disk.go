@@ -101,13 +101,14 @@ func (j job) forEachEntry(ctx context.Context, dir string, visit func(name strin
 	return nil
 }
 
-// expandHome expands ~ in src. This is not done during decoding, because src is a host path only with remote_src.
+// expandHome expands ~ in the src parameter. Parameter decoding cannot do this, because src is a path on the host only
+// if remote_src is set.
 func (j job) expandHome(ctx context.Context, name string) string {
 	return module.ExpandHome(name, func(user string) string {
 		if user == "" {
 			return j.User.Home
 		}
-		accounts, _ := modules.Accounts(ctx, j.disk) // on error the path is not expanded, and so not found
+		accounts, _ := modules.Accounts(ctx, j.disk) // on error the path stays unexpanded, and is later reported as missing
 		for _, account := range accounts {
 			if account.Name == user {
 				return account.Home

@@ -42,9 +42,9 @@ func (m *file) Validate() error {
 	switch {
 	case m.State == "": // defaults to the current state of the path
 	case m.Recurse && m.State != "directory":
-		return errors.New("recurse needs state: directory")
+		return errors.New(`recurse needs state "directory"`)
 	case m.Src != "" && m.State != "link" && m.State != "hard":
-		return errors.New("src needs state: link or hard")
+		return errors.New(`src needs state "link" or "hard"`)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (m *file) ensureAbsent(ctx context.Context, j job, name string, old *module
 func (m *file) ensureFile(ctx context.Context, j job, name string, old *modules.Inode) error {
 	if is := stateOf(old); is != "file" && is != "hard" {
 		return modules.Hint(fmt.Errorf("file (%s) is %s, cannot continue", name, is),
-			"state: file only changes a file that exists; state: touch creates one")
+			`state "file" only changes an existing file; use state "touch" to create one`)
 	}
 	return m.setAttributes(ctx, j, name)
 }
@@ -186,7 +186,7 @@ func (m *file) ensureSymlink(ctx context.Context, j job, name string, old *modul
 		return m.setAttributes(ctx, j, name)
 	}
 	if err == nil && !j.Check {
-		j.Warn(name + " does not exist, so its owner and mode are not set; follow: false sets them on the link itself")
+		j.Warn(name + " does not exist, so its owner and mode are not set; use follow: false to set them on the link itself")
 	}
 	return err
 }
@@ -199,7 +199,7 @@ func (m *file) createSymlink(ctx context.Context, j job, name string, old *modul
 			target = path.Dir(name) + "/" + target
 		}
 		if _, found, err := j.resolvePath(ctx, target, true); found == nil {
-			return cmp.Or(err, fmt.Errorf("src file does not exist: %s; force: true creates the link anyway", target))
+			return cmp.Or(err, fmt.Errorf("src file does not exist: %s; set force: true to create the link anyway", target))
 		}
 	}
 	switch {
@@ -236,7 +236,7 @@ func (m *file) ensureHardLink(ctx context.Context, j job, name string, old *modu
 	case [2]uint64{old.Device, old.Number} == [2]uint64{target.Device, target.Number}:
 		return m.setAttributes(ctx, j, name)
 	case !m.Force:
-		return fmt.Errorf("cannot link, since %s is another file; force: true replaces it", name)
+		return fmt.Errorf("cannot link, since %s is another file; set force: true to replace it", name)
 	}
 	if err := j.applyChange(ctx, name+": is not "+src,
 		func() error { return j.disk.HardLink(ctx, name, src) }); err != nil {
@@ -288,7 +288,7 @@ func parseTime(text, format string, old time.Time) (time.Time, error) {
 		"%H", "15", "%M", "04", "%S", "05").Replace(format)
 	at, err := time.ParseInLocation(layout, text, time.Local)
 	if err != nil {
-		return at, fmt.Errorf("the time %q is not now, preserve, or of the form %s "+
+		return at, fmt.Errorf("the time %q is not \"now\", \"preserve\", or of the form %s "+
 			"(pgrun supports %%Y, %%y, %%m, %%b, %%d, %%H, %%M and %%S)", text, format)
 	}
 	return at, nil

@@ -60,10 +60,10 @@ func (m *lineInFile) Validate() error {
 		return errors.New("give regexp or search_string, not both")
 	case m.State == "absent":
 		if cmp.Or(m.Regexp, m.Search, m.Line) == nil {
-			return errors.New("state: absent needs line, regexp or search_string")
+			return errors.New(`state "absent" needs line, regexp or search_string`)
 		}
 	case m.Line == nil:
-		return errors.New("lineinfile needs the parameter line, or state: absent")
+		return errors.New("lineinfile needs the parameter line, unless state is \"absent\"")
 	case m.Backrefs && m.Regexp == nil:
 		return errors.New("backrefs needs regexp")
 	}
@@ -72,7 +72,7 @@ func (m *lineInFile) Validate() error {
 	return cmp.Or(anchorErr, err)
 }
 
-// searchPattern returns the regexp for regexp or search_string, or nil if neither is set.
+// searchPattern compiles the parameter regexp or search_string. It returns nil if neither is set.
 func (m *lineInFile) searchPattern() (*regexp.Regexp, error) {
 	switch {
 	case m.Regexp != nil:

@@ -15,8 +15,8 @@ var (
 	escape      = regexp.MustCompile(`(?s)\\(?:g<[^>]*>|0[0-7]{0,2}|[0-3][0-7]{2}|\d\d?|.|$)`)
 )
 
-// compilePython compiles a Python regular expression. $ is replaced with end, because in Python it also matches before
-// a trailing newline.
+// compilePython compiles a Python regular expression. It replaces each $ with the pattern given in end, because
+// Python's $, unlike Go's, also matches before a trailing newline.
 func compilePython(pattern, end string) (*regexp.Regexp, error) {
 	var unsupported string
 	translated := patternPart.ReplaceAllStringFunc(pattern, func(part string) string {
@@ -35,7 +35,8 @@ func compilePython(pattern, end string) (*regexp.Regexp, error) {
 		return part
 	})
 	if unsupported != "" {
-		return nil, fmt.Errorf("the regular expression %q has %s: pgrun has no lookahead, lookbehind or backreference "+
+		return nil, fmt.Errorf("the regular expression %q contains %s, but pgrun supports no lookahead, lookbehind or "+
+			"backreference "+
 			`in a pattern; match that text in a group, and reinsert it with \1`, pattern, unsupported)
 	}
 	compiled, err := regexp.Compile(translated)

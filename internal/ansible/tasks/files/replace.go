@@ -23,8 +23,8 @@ func (m *replace) Validate() error {
 	return err
 }
 
-// compilePatterns returns the regexp for the section between after and before, the regexp to replace within that
-// section, and the replacement template.
+// compilePatterns returns three things: a regexp that finds the section between the parameters "after" and "before",
+// the regexp to replace within that section, and the replacement template.
 func (m *replace) compilePatterns() (section, re *regexp.Regexp, template string, err error) {
 	between := "(?P<subsection>.*)"
 	if m.After != "" && m.Before != "" {

@@ -15,7 +15,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// tempPrefix is the location of temporary files. An archive may be too large for /tmp, which is a tmpfs on Debian.
+// tempPrefix is the path prefix of temporary files. It avoids /tmp, which is a tmpfs on Debian and may be too small for
+// an archive.
 const tempPrefix = "/var/tmp/unarchive"
 
 type unarchive struct {
@@ -161,8 +162,8 @@ func (j job) memberPath(ctx context.Context, dest, name string) (string, error) 
 	return place, nil
 }
 
-// setMemberOwnership sets the ownership of the unpacked files and of the top-level directories, which an archive may
-// not list.
+// setMemberOwnership sets the ownership of the unpacked files. It also covers their top-level directories, because an
+// archive may have no entries for those.
 func (m *unarchive) setMemberOwnership(ctx context.Context, j job, dest string, names []string) error {
 	if m.Ownership == (Ownership{}) {
 		return nil

@@ -45,8 +45,9 @@ type Writing struct {
 
 // Written holds the result fields shared by all modules that write a file.
 type Written struct {
-	BackupFile string  `json:"backup_file,omitempty"`
-	ExitStatus int     `json:"exit_status,omitempty"` // exit status of the validate command; its output follows
+	BackupFile string `json:"backup_file,omitempty"`
+	// exit status of the validate command; Stdout and Stderr are its output
+	ExitStatus int     `json:"exit_status,omitempty"`
 	Stdout     *string `json:"stdout,omitempty"`
 	Stderr     *string `json:"stderr,omitempty"`
 }
@@ -82,7 +83,7 @@ func (c content) read() ([]byte, error) {
 	return io.ReadAll(file)
 }
 
-// ensureContent ensures that a file has the given content and ownership. It replaces a symlink.
+// ensureContent ensures that a file has the given content and ownership. A symlink is replaced, not followed.
 func (j job) ensureContent(ctx context.Context, name string, from content, w Writing, out *Written) error {
 	if _, err := applyMode(w.Mode, 0, false, 0); err != nil {
 		return err
@@ -156,7 +157,7 @@ func (j job) replaceAtomically(ctx context.Context, name string, old *modules.In
 		return err
 	}
 	if !w.Unsafe {
-		return modules.Hint(err, "a mounted file cannot be replaced: unsafe_writes: true writes into it")
+		return modules.Hint(err, "a mounted file cannot be replaced: set unsafe_writes: true to overwrite it in place")
 	}
 	data, err := from.read()
 	if err != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// extractZip unpacks the entries that differ, and returns the member names.
+// extractZip unpacks the entries that differ from the files on disk, and returns the member names.
 func (m *unarchive) extractZip(ctx context.Context, j job, archive *zip.Reader, dest string) ([]string, error) {
 	if slices.ContainsFunc(m.Options, func(option string) bool { return option != "-j" }) {
-		return nil, errors.New("pgrun unpacks zip archives itself, and supports only -j in extra_opts for them")
+		return nil, errors.New("pgrun unpacks zip archives itself, so extra_opts supports only -j for a zip archive")
 	}
 	var names []string
 	each := j.unrecorded()

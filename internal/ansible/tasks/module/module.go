@@ -23,17 +23,19 @@ type Spec struct {
 	New func() Module
 	// FreeForm is the parameter that receives a free-form (not key=value) argument, or "" if there is none.
 	FreeForm string
-	// Source is the parameter that names a file or directory on the controller, unless remote_src is true. The file is
-	// searched for in the subdirectory Folder. If Source is the FreeForm parameter, its first word is the name.
+	// Source is the parameter that names a file or directory on the controller, unless remote_src is true. Folder is the
+	// subdirectory to search for that file. If Source is also the FreeForm parameter, only the first word of its value is
+	// the file name.
 	Source, Folder string
 	// Waits marks a module that changes nothing, so it may be interrupted when the run is stopped.
 	Waits bool
 }
 
-// Module is a task's parameter struct. If it has a method Validate() error, that is called to check the combination of
-// parameters.
+// Module is the struct that holds a task's parameters. If it has a method "Validate() error", Decode calls that method
+// to check the combination of parameters.
 type Module interface {
-	// Run executes the module. It returns an error for a failure that has no result fields besides the message.
+	// Run executes the module. It returns an error if it fails and has only a message to report, with no other result
+	// fields.
 	Run(ctx context.Context, c *Call) (Outcome, error)
 }
 
@@ -73,7 +75,7 @@ type Sources interface {
 	Find(name string) (Source, error)
 	// Below lists a directory recursively. Each directory comes before its contents.
 	Below(folder Source) []Source
-	// Read may cost a round trip: compare SHA1 first.
+	// Read returns a file's content. It may need a round trip to the controller, so compare the SHA1 first.
 	Read(ctx context.Context, file Source) ([]byte, error)
 	// Render renders a template file with the task's variables.
 	Render(file Source, o jinja.Options) (string, error)

@@ -67,10 +67,10 @@ func (s Spec) Check(args *yaml.Node, complete bool) []*Fault {
 	return faults
 }
 
-// Decode returns the module filled with rendered parameters, converted by Ansible's rules. Each field has the tag
-// `param:"name|alias,required"`, and may have `choices:"a,b"`. Its type is string-based, bool, int, float64, a slice of
-// these, a pointer to one (nil if not given), map[string]string, or *yaml.Node. Structs may be embedded. home returns a
-// user's home directory; the user "" means the task's user.
+// Decode fills a new module struct with rendered parameters, converting them by Ansible's rules. Each field of the
+// struct has the tag `param:"name|alias,required"`, and may have `choices:"a,b"`. A field may be a string type, bool,
+// int or float64; a slice of these; a pointer to one of these (nil if the parameter is not given); map[string]string;
+// or *yaml.Node. Structs may be embedded. home returns a user's home directory, where "" means the task's user.
 func (s Spec) Decode(args *yaml.Node, home func(user string) string) (Module, error) {
 	m, faults := s.decodeArgs(args, decoder{home: home})
 	if len(faults) > 0 {

@@ -11,7 +11,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// anyHost represents a delegate_to target in the inventory whose name the host computes at run time.
+// anyHost stands for a delegate_to target whose name is computed at run time. It may be any host of the inventory.
 const anyHost = "*"
 
 // recordDelegates records the hosts to which the task may be delegated.
@@ -45,9 +45,9 @@ func (r *taskScan) checkDelegate(f tasks.Frame, to *yaml.Node) {
 	}
 }
 
-// Delegate returns the bundle for the delegate of a task, and the files that the delegate may request. The delegating
-// host only identifies the task, and the delegate renders it. So a compromised host cannot make another host run
-// arbitrary commands.
+// Delegate returns the bundle for the host that a task is delegated to, and the files that this host may request. The
+// delegating host only identifies the task; the target host renders it. A compromised host therefore cannot make
+// another host run arbitrary commands.
 func (a *Assignment) Delegate(ctx context.Context, d *tasks.Delegation, part Part) ([]byte, Files, error) {
 	p := a.planner
 	p.mu.Lock()

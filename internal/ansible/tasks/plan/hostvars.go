@@ -20,8 +20,8 @@ type hostVarsView struct {
 	hidden []string
 }
 
-// sanitizeState filters the state reported by a host down to the variables that its tasks can have set. This keeps a
-// compromised host from overriding the inventory.
+// sanitizeState filters the state that a host reports, keeping only the variables that the host's tasks could have set.
+// This prevents a compromised host from overriding the inventory.
 func (h *host) sanitizeState(s tasks.State) tasks.State {
 	foreign := func(id tasks.Layer) bool { return !slices.Contains(h.included, id) }
 	return tasks.State{
@@ -145,7 +145,7 @@ func factsOf(state tasks.State, words nameSet) []string {
 	return facts
 }
 
-// dropUnusedSecrets removes the secrets from a mapping whose keys the task does not reference.
+// dropUnusedSecrets returns a copy of a mapping without the secrets that the task does not reference by key.
 func (p *Planner) dropUnusedSecrets(n *yaml.Node, words nameSet) *yaml.Node {
 	if !value.IsMap(n) {
 		return n

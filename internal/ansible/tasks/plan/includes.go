@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// loadLeniently calls read. If exact is false, the file is only a possible match for a computed name, so its errors
-// become warnings: a role may have a file for another distribution.
+// loadLeniently calls read to load a file. If exact is false, the file is only a possible match for a computed name,
+// and its errors become warnings. For example, a role may contain a file that is meant for another distribution.
 func (r *taskScan) loadLeniently(exact bool, read func()) {
 	if exact {
 		read()
@@ -41,7 +41,8 @@ func isYAML(path string) bool {
 func (r *taskScan) includeVars(f tasks.Frame, uncertain bool) {
 	name, known := r.resolveArgument(f, "name")
 	if !known {
-		r.Library.Problems.Add(r.Library.Pos(r.task), "", "the name of include_vars must be known before the run")
+		r.Library.Problems.Add(r.Library.Pos(r.task), "", "the \"name\" parameter of include_vars must be known before "+
+			"the run")
 	}
 	file, exact := r.resolveArgument(f, "file")
 	for _, path := range r.resolvePaths(f, file, exact, uncertain) {

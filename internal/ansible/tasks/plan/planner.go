@@ -30,7 +30,7 @@ type Planner struct {
 	files      map[string]*file
 	referenced nameSet                 // all variables that any task references
 	shares     nameSet                 // the variables that another host may read
-	barriers   map[int]bool            // tasks that, on at least one host, read other hosts' state
+	barriers   map[int]bool            // the tasks that read other hosts' state when run on at least one host
 	secrets    nameSet                 // the values of all secrets read so far
 	views      map[string]hostVarsView // cached hostvars; cleared when a host reports new state
 	missing    []config.Problem        // missing files that a task is certain to need
@@ -146,7 +146,7 @@ func (a *Assignment) Bundle(ctx context.Context, part Part) ([]byte, error) {
 }
 
 // sharedVariables returns the variables that the host must report to the controller. It drops names that this host
-// never sets, because the candidate names for hostvars also include plain values.
+// never sets, because Planner.shares is only a guess: it also contains string literals that are not variable names.
 func (a *Assignment) sharedVariables() []string {
 	all := a.planner.shares
 	switch {
@@ -166,14 +166,15 @@ func (a *Assignment) newBundle(w *walker, part Part) *tasks.Bundle {
 	}
 }
 
-// Told stores the variables that a host reports. It keeps only those that the host's tasks can have set.
+// Told stores the variables that a host reports. It keeps only the variables that the host's tasks could have set.
 func (a *Assignment) Told(state tasks.State) {
 	a.planner.mu.Lock()
 	defer a.planner.mu.Unlock()
 	a.host.state, a.planner.views = a.host.sanitizeState(state), nil
 }
 
-// Met completes and encodes the reply to a host at a barrier. It adds hostvars for the task, and changed files.
+// Met completes and encodes the reply to a host at a barrier. It adds the hostvars that the task needs, and new
+// supplies if files on the controller may have changed.
 func (a *Assignment) Met(ctx context.Context, m *tasks.Meeting, met *tasks.Met) ([]byte, error) {
 	p := a.planner
 	p.mu.Lock()

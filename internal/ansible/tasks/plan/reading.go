@@ -157,7 +157,8 @@ func (r *taskScan) scanParsed(t *jinja.Template, source string) {
 	}
 }
 
-// scanVariable records the definition of a variable that applies here, and any that include_vars may override it with.
+// scanVariable records the definition of a variable that is in effect for this task. It also records the definitions in
+// include_vars files, which may override it.
 func (r *taskScan) scanVariable(path value.Path) {
 	id := strings.Join(path, "\x00")
 	if r.seen[id] {

@@ -16,7 +16,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// maxGuesses limits the strings that are tried for first_found, because they are combined in pairs.
+// maxGuesses limits how many strings are tried as names for first_found, because each is tried in combination with
+// every other one.
 const maxGuesses = 50
 
 // scanSources records the file or directory that a module copies from the controller.
@@ -63,8 +64,9 @@ func (r *taskScan) resolvePaths(f tasks.Frame, name string, exact, uncertain boo
 	return []string{path}
 }
 
-// matchFiles returns the files that a pattern may match. A pattern without literal text matches only in the module's
-// own subdirectories, so that a host cannot request private keys stored next to the playbook.
+// matchFiles returns the files that a pattern may match. A pattern that has only wildcards matches only in the
+// subdirectories for the module, such as templates. Otherwise a host could request private keys stored next to the
+// playbook.
 func (w *walker) matchFiles(files variables.Files, dir, pattern string) []string {
 	var paths []string
 	for _, base := range slices.Compact(slices.Clone(files.Search)) {
@@ -141,8 +143,8 @@ func (r *taskScan) scanTemplateFile(path string, exact bool) {
 	r.templatePath = outer
 }
 
-// reportFileError reports an error in a file. If the file is only a possible match for a computed name, this is a
-// warning, and the task fails when it uses the file.
+// reportFileError reports an error in a file. If the file is only a possible match for a computed name, it reports a
+// warning instead, and the task fails later if it does use the file.
 func (w *walker) reportFileError(pos config.Pos, exact bool, err error) {
 	if exact {
 		w.Library.Problems.Add(pos, "", "%v", err)
@@ -210,8 +212,8 @@ func (r *taskScan) scanComputedTerm(s *staticScope, plugin, pattern string) {
 	switch plugin {
 	case variables.LookupEnv:
 		if !r.NoSecrets {
-			r.reportFileError(r.Library.Pos(r.task), true, errors.New("the name for the lookup env must be known before the "+
-				"run"))
+			r.reportFileError(r.Library.Pos(r.task), true, errors.New("the variable name in an env lookup must be known "+
+				"before the run"))
 		}
 	case variables.LookupVars:
 		r.scanMatchingVars(s, pattern)

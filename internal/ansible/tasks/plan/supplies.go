@@ -17,7 +17,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Small files are sent in the bundle, which saves a round trip each. The host fetches larger ones if they differ.
+// Small files are sent in the bundle, which saves a round trip each. The host fetches a larger file only if its own
+// copy differs.
 const (
 	smallFile      = 32 << 10
 	maxInlineBytes = 512 << 10
@@ -51,7 +52,7 @@ func (p *Planner) loadFile(path string) *file {
 	return f
 }
 
-// Exists implements variables.Store. It adds the file's existence to the bundle, but not its content.
+// Exists implements variables.Store. It records in the bundle that the file exists, but does not add its content.
 func (w *walker) Exists(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -159,8 +160,8 @@ func (p *Planner) secretsIn(data *yaml.Node) []string {
 	return found.sorted()
 }
 
-// buildSupplies returns the supplies to send. A variable that no task references is sent without its value. If a
-// computed name resolves to it, the host then gets an error rather than an undefined variable.
+// buildSupplies returns the supplies to send. For a variable that no task references, only the name is sent. If the
+// host later reaches that variable through a computed name, it gets an error instead of an undefined value.
 func (w *walker) buildSupplies() *tasks.Supplies {
 	s := w.supplies
 	s.Layers, s.Hidden = map[tasks.Layer]*yaml.Node{}, w.hidden.sorted()

@@ -10,8 +10,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Limits on how far the walk expands loops and includes, which multiply. Beyond them, their variables are treated as
-// unknown.
+// Nested loops and includes multiply the work, so these constants limit how far the walk expands them. Beyond the
+// limits, their variables are treated as unknown.
 const (
 	maxItems  = 1000
 	maxVisits = 20_000

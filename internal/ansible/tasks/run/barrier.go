@@ -173,8 +173,8 @@ func (s *step) registerResult(result *yaml.Node) {
 	}
 }
 
-// storeFacts stores the variables from a set_fact or setup result. For set_fact it accepts only those that the task
-// names.
+// storeFacts stores the variables from a set_fact or setup result. For set_fact, it accepts only the variables that are
+// named in the task.
 func (s *step) storeFacts(result *yaml.Node) {
 	for key, n := range value.Pairs(value.Get(result, tasks.VarFacts)) {
 		switch {

@@ -11,7 +11,8 @@ import (
 // maxHandlerRounds limits the rounds of handlers that notify each other.
 const maxHandlerRounds = 20
 
-// handlersOf returns the IDs of the last handler with the notified name, and of the handlers that listen to it.
+// handlersOf returns the IDs of the handlers that a notification triggers: the last handler with that name, and all
+// handlers that listen to that name.
 func (p *play) handlersOf(notified string) []int {
 	byName := map[string]int{} // a later handler replaces an earlier one with the same name
 	tasks.Each(p.Play.Handlers, p.rootLocation().Frame, func(t *tasks.Task, f tasks.Frame) {

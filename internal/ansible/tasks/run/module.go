@@ -92,7 +92,7 @@ func (s *step) renderEnvironment(scope *variables.Scope) ([]string, error) {
 	for _, level := range s.frame.Environment {
 		n, err := scope.Render(level)
 		if variables.IsUndefined(err) && s.task.Module == tasks.Setup {
-			continue // it may use the facts that are being gathered
+			continue // the environment may use facts that this task has yet to gather
 		}
 		if err != nil {
 			return nil, err

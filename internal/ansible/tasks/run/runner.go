@@ -183,8 +183,8 @@ type leaderFact struct {
 	err      error // reported when the fact is used
 }
 
-// gatherLeaderFact gathers pgrun_leader. The value then stays fixed, so that a block that stops Patroni on the leader
-// also starts it again.
+// gatherLeaderFact determines pgrun_leader. The value then stays fixed, so that a block that stops Patroni on the
+// leader still starts it again on the same host.
 func (p *play) gatherLeaderFact(ctx context.Context) {
 	if p.Elects {
 		p.leaderFact.isLeader, p.leaderFact.err = p.Leads(ctx)

@@ -13,7 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// ansibleMinor is the minor version of ansible-core 2 whose behaviour tasks follow.
+// ansibleMinor is the x in ansible-core 2.x, the version whose behaviour pgrun follows.
 const ansibleMinor = 19
 
 // newScope returns a scope with the step's current variables; item may be nil.
@@ -40,7 +40,7 @@ func (s *step) newScope(item *yaml.Node) *variables.Scope {
 func (p *play) resolveSecret(n *yaml.Node) (string, error) {
 	if name, withheld := strings.CutPrefix(n.Value, tasks.Withheld); withheld {
 		return "", fmt.Errorf("the variable %s was not sent to this host, since no task names it: "+
-			"write its name, or a part of it, in the expression", name)
+			"write the variable's name, or a part of it, literally in the expression", name)
 	}
 	text, sent := p.Secrets[n.Value]
 	if !sent {
@@ -133,8 +133,8 @@ func evalString(scope *variables.Scope, keyword *yaml.Node) (string, error) {
 }
 
 // effectiveUser returns the user that the step runs as. As in Ansible, the variables ansible_become and
-// ansible_become_user override the keywords. On a delegate the keywords win, because the variables belong to another
-// host.
+// ansible_become_user override the keywords. For a delegated task the keywords take precedence, because the variables
+// describe the delegating host.
 func (s *step) effectiveUser(scope *variables.Scope) (string, error) {
 	setting := func(name string, keyword *yaml.Node) *yaml.Node {
 		variable, _ := scope.Defined(name)

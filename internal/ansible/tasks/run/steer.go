@@ -19,7 +19,8 @@ import (
 // maxIncludeDepth limits recursive includes.
 const maxIncludeDepth = 1000
 
-// runIncludeOrMeta runs an include or a meta task. It is reported as a step only if it fails or is a skipped include.
+// runIncludeOrMeta runs an include or a meta task. Such a task appears as a step in the output only if it fails, or if
+// it is an include that is skipped.
 func (s *step) runIncludeOrMeta(ctx context.Context) error {
 	items, err := s.loopItems()
 	if err != nil {
@@ -87,7 +88,7 @@ func (s *step) resolveBody(scope *variables.Scope) (*tasks.Task, error) {
 	case s.task.Module == tasks.Meta:
 		return s.task, nil
 	case len(s.at.chain) > maxIncludeDepth:
-		return nil, errors.New("the include includes itself endlessly")
+		return nil, errors.New("the included file or role includes itself endlessly")
 	}
 	key, name, err := s.bodyKey(scope)
 	if err != nil {
@@ -166,8 +167,8 @@ func (s *step) runAssert(scope *variables.Scope) (tasks.Outcome, error) {
 	return outcome, err
 }
 
-// dottedName matches the allowed values of a templated debug var. A host may have supplied the value, so it must not be
-// an arbitrary expression.
+// dottedName matches what debug's var parameter may render to if it is a template. A host may have supplied the
+// rendered value, so arbitrary expressions are not allowed.
 var dottedName = regexp.MustCompile(`^[A-Za-z_]\w*(\.\w+)*$`)
 
 func (s *step) runDebug(scope *variables.Scope) (tasks.Outcome, error) {

@@ -74,8 +74,8 @@ func (s *step) applyNoLog(scope *variables.Scope) {
 	s.noLog = s.noLog || hides || err != nil
 }
 
-// loopItems returns the loop variables for each item, or a single nil if there is no loop. The list may be undefined if
-// the task is skipped anyway.
+// loopItems returns the loop variables for each item, or a single nil if there is no loop. A loop that cannot be
+// evaluated is not an error if a when condition skips the task anyway.
 func (s *step) loopItems() ([]*yaml.Node, error) {
 	if s.task.Loop == nil {
 		return []*yaml.Node{nil}, nil

@@ -35,8 +35,8 @@ func (s store) Read(path string) ([]byte, error) {
 }
 
 func notSentError(path string) error {
-	return fmt.Errorf("%s was not sent to this host: for a file name computed on the host, only files under files, "+
-		"templates, tasks or vars, and files that match the literal part of the name are sent", path)
+	return fmt.Errorf("%s was not sent to this host: when a file name is computed on the host, pgrun sends only the "+
+		"files under files/, templates/, tasks/ or vars/, and the files that match the literal part of the name", path)
 }
 
 func (s store) Glob(pattern string) []string {

@@ -110,7 +110,7 @@ func (m *aptTask) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 
 func (m *aptTask) cleanCache(ctx context.Context, c *module.Call, r *aptResult) error {
 	change := commandChange("package files removed", newCommand(c, "apt-get", "clean"))
-	change.Waits = m.selectorCount() > 0 // if packages are given, only they count as a change
+	change.Waits = m.selectorCount() > 0 // if the task also handles packages, cleaning alone does not count as a change
 	return c.Make(ctx, &r.Result, change)
 }
 
@@ -198,7 +198,7 @@ func requireRoot(c *module.Call) error {
 	if c.User.UID == 0 || c.Check {
 		return nil
 	}
-	return modules.Hint(errors.New("only root can change packages"), "give the task become: true")
+	return modules.Hint(errors.New("only root can change packages"), "set become: true on the task")
 }
 
 // aptGet runs apt-get, or simulates it in check mode, and detects changes from its output.

@@ -26,7 +26,7 @@ func parseSpecs(names []string) ([]packageSpec, error) {
 	for _, name := range names {
 		parts := specPattern.FindStringSubmatch(strings.TrimSpace(name))
 		if parts == nil {
-			return nil, fmt.Errorf("%q is not a package: write name, name=version or name>=version", name)
+			return nil, fmt.Errorf("%q is not a package: write NAME, NAME=VERSION or NAME>=VERSION", name)
 		}
 		specs = append(specs, packageSpec{name: parts[1], relation: parts[2], version: parts[3]})
 	}
@@ -107,7 +107,7 @@ func (m *aptTask) ensurePackages(ctx context.Context, c *module.Call, r *aptResu
 	if m.State == absent {
 		return m.removePackages(ctx, c, r, pending)
 	}
-	// Mark them first, so that autoremove in the same task does not remove them.
+	// Mark the packages as manually installed first, so that autoremove in the same task does not remove them.
 	if err := markManual(ctx, c, specs); err != nil {
 		return err
 	}
@@ -160,7 +160,8 @@ func (m *aptTask) installPackages(ctx context.Context, c *module.Call, r *aptRes
 	if len(words) == 0 {
 		return nil
 	}
-	// A name may be a virtual package, whose installed provider must not be upgraded.
+	// A name may refer to a virtual package. If a package that provides it is already installed, apt must not upgrade that
+	// package.
 	keeps := m.State != latest &&
 		!slices.ContainsFunc(pending, func(spec packageSpec) bool { return spec.have.State != "" })
 	return m.aptGet(ctx, c, r, "install", slices.Concat(appendIf(nil, keeps, "--no-upgrade"), []string{"--"}, words)...)
@@ -196,7 +197,8 @@ func (m *aptTask) installArg(ctx context.Context, c *module.Call, spec packageSp
 	return spec.name, nil
 }
 
-// markManual marks requested packages that were installed as dependencies as manual, so that autoremove keeps them.
+// markManual runs "apt-mark manual" on requested packages that were installed as dependencies, so that autoremove keeps
+// them.
 func markManual(ctx context.Context, c *module.Call, specs []packageSpec) error {
 	if c.Check || c.User.UID != 0 {
 		return nil

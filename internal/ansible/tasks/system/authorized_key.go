@@ -83,8 +83,8 @@ func (m *authorizedKey) Validate() error {
 	return nil
 }
 
-// Run does not follow symlinks in the user's home, because the host rejects symlinks in directories that other users
-// can write to.
+// Run does not follow symlinks in the user's home directory, because modules.Host rejects symlinks in directories that
+// other users can write to.
 func (m *authorizedKey) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	wanted, err := m.wantedKeys(ctx, c)
 	if err != nil {

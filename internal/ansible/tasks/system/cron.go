@@ -60,9 +60,9 @@ func (m *cron) scheduleFields() string {
 func (m *cron) Validate() error {
 	switch {
 	case m.File == "/etc/crontab":
-		return errors.New("cron_file: /etc/crontab belongs to the system: name a file of /etc/cron.d")
+		return errors.New("cron_file: /etc/crontab is reserved for the system; use a file in /etc/cron.d")
 	case m.Special != "" && m.scheduleFields() != "* * * * *":
-		return errors.New("special_time excludes minute, hour, day, month and weekday")
+		return errors.New("special_time cannot be combined with minute, hour, day, month or weekday")
 	case m.Name == "" || strings.Contains(m.Name, "\n") || m.Env && strings.Contains(m.Name, " "):
 		return fmt.Errorf("name: %q cannot name a job or a variable in a crontab", m.Name)
 	case m.State == absent:
@@ -74,7 +74,7 @@ func (m *cron) Validate() error {
 func (m *cron) validateEntry() error {
 	switch {
 	case m.Job == nil:
-		return errors.New("state: present needs the parameter job")
+		return errors.New(`state "present" needs the parameter job`)
 	case m.File != "" && m.User == "":
 		return errors.New("cron_file needs the parameter user")
 	case m.InsertAfter != "" && m.InsertBefore != "":
@@ -82,7 +82,7 @@ func (m *cron) validateEntry() error {
 	case m.InsertAfter+m.InsertBefore != "" && !m.Env:
 		return errors.New("insertafter and insertbefore work only with env: true")
 	case strings.ContainsAny(m.jobLine(), "\r\n"):
-		return errors.New("the job, its time or its user has a line break, which a crontab cannot hold: " +
+		return errors.New("the job, its schedule or its user contains a line break, which a crontab cannot hold: " +
 			"put several commands in a script")
 	}
 	return nil
@@ -123,7 +123,7 @@ func (m *cron) crontabArgv(c *module.Call, last string) []string {
 func (m *cron) readCrontab(ctx context.Context, c *module.Call) (string, error) {
 	if m.File != "" {
 		if !cronFileName.MatchString(path.Base(m.filePath())) {
-			c.Warn("cron ignores " + m.filePath() + ": a name there may have only letters, digits, _ and -")
+			c.Warn("cron ignores " + m.filePath() + ": the file name may contain only letters, digits, _ and -")
 		}
 		return readText(ctx, c.Host, m.filePath())
 	}
@@ -134,7 +134,8 @@ func (m *cron) readCrontab(ctx context.Context, c *module.Call) (string, error) 
 	}
 	table, err := commandOutput(ctx, c, m.crontabArgv(c, "-l")...)
 	if hasExitCode(err, 1) {
-		// After any other failure a crontab may still exist, and it must not be overwritten.
+		// These messages mean that there is no crontab. After any other failure one may exist, and it must not be
+		// overwritten.
 		if c.Check || strings.Contains(err.Error(), "no crontab for") || strings.Contains(err.Error(), "unknown") {
 			return "", nil
 		}
@@ -221,7 +222,7 @@ func (m *cron) editVariable(lines []string) ([]string, error) {
 	at := 0
 	if other := m.InsertAfter + m.InsertBefore; other != "" {
 		if at = slices.IndexFunc(lines, sets(other)); at < 0 {
-			return nil, fmt.Errorf("the crontab has no variable %s to insert %s next to: set that first", other, m.Name)
+			return nil, fmt.Errorf("the crontab has no variable %s to insert %s next to: set that variable first", other, m.Name)
 		}
 	}
 	if m.InsertAfter != "" {

@@ -73,7 +73,7 @@ func resolveSymlinks(ctx context.Context, r modules.Reader, name string) (string
 		if stat == nil || stat.Target == "" {
 			return name, nil
 		}
-		// This read fails if another user could have created the link, because the host refuses to follow it.
+		// modules.Host refuses to follow a link that another user could have created. In that case this read fails.
 		if _, err := readText(ctx, r, name); err != nil {
 			return "", err
 		}

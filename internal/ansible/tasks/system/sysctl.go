@@ -34,9 +34,9 @@ func (m *sysctl) Validate() error {
 	case name == "" || strings.ContainsAny(name, "=\n") || strings.Contains(name, ".."):
 		return fmt.Errorf("name: %q is not a kernel parameter", m.Name)
 	case m.State == present && m.wantedValue() == "":
-		return errors.New("state: present needs the parameter value")
+		return errors.New(`state "present" needs the parameter value`)
 	case strings.Contains(m.wantedValue(), "\n"):
-		return errors.New("value: has more than one line")
+		return errors.New("value: must not contain more than one line")
 	}
 	return nil
 }
@@ -86,10 +86,11 @@ func (m *sysctl) sysctlChange(c *module.Call, why string, args ...string) *modul
 	return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
 		result, err := h.Exec(ctx, program)
 		if err != nil {
-			return modules.Hint(err, "check name and value; sysctl is in the package procps")
+			return modules.Hint(err, "check the parameters name and value; sysctl is in the package procps")
 		}
 		if refusal := sysctlRefusal.Find(result.Stderr); refusal != nil {
-			return modules.Hint(errors.New(string(refusal)), "check the value; in a container, set it on the host")
+			return modules.Hint(errors.New(string(refusal)), "check the value; if this host is a container, set the value on "+
+				"the machine that runs it")
 		}
 		return nil
 	}}

@@ -97,8 +97,8 @@ func TestInvalidParameters(t *testing.T) {
 		"authorized_key: {user: root, key: /root/id.pub}":       "invalid key specified",
 		"authorized_key: {user: nobody, key: ssh-rsa AAAA}":     "there is no user nobody",
 		"cron: {name: a, job: b, cron_file: c}":                 "needs the parameter user",
-		"cron: {name: a, job: b, hour: 1, special_time: daily}": "special_time excludes",
-		"cron: {name: a, cron_file: /etc/crontab}":              "belongs to the system",
+		"cron: {name: a, job: b, hour: 1, special_time: daily}": "special_time cannot be combined",
+		"cron: {name: a, cron_file: /etc/crontab}":              "reserved for the system",
 		"sysctl: {name: vm.swappiness}":                         "needs the parameter value",
 	} {
 		for _, check := range []bool{true, false} {

@@ -69,7 +69,7 @@ func (m *systemd) Validate() error {
 	case aboutUnit && m.Name == "":
 		return errors.New("state, enabled and masked need the parameter name")
 	case strings.ContainsAny(m.Name, "*?["):
-		return fmt.Errorf("name: %q is a pattern: name one unit, or use loop", m.Name)
+		return fmt.Errorf("name: %q is a pattern; specify one unit, or use a loop", m.Name)
 	}
 	return nil
 }

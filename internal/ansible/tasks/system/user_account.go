@@ -118,8 +118,8 @@ func (m *user) groupOptions(groups []modules.AccountGroup, wanted []string) []st
 	return appendIf([]string{"--groups", strings.Join(wanted, ",")}, m.Append, "--append")
 }
 
-// ensureShadow sets the password and its ageing. Only root can read /etc/shadow, so it is read only if the task sets
-// one of these.
+// ensureShadow sets the password and its ageing. Only root can read /etc/shadow, so the file is read only if the task
+// has a password, lock or expiry parameter.
 func (m *user) ensureShadow(ctx context.Context, c *module.Call, r *userResult, created bool) error {
 	fields := make([]string, shadowFields)
 	if m.Password == nil && m.Lock == nil && m.Expires == nil && cmp.Or(m.ExpireMin, m.ExpireMax, m.ExpireWarn) == nil {
@@ -136,7 +136,7 @@ func (m *user) ensureShadow(ctx context.Context, c *module.Call, r *userResult, 
 	return c.Make(ctx, &r.Result, m.ageingChange(c, fields))
 }
 
-// passwordChange passes the hash to chpasswd on stdin, because any user could read it in usermod's arguments.
+// passwordChange passes the hash to chpasswd on stdin. It avoids usermod, whose command line any user could read.
 func (m *user) passwordChange(c *module.Call, have string, created bool) *modules.Change {
 	lock := m.Lock != nil && *m.Lock
 	if m.shouldSetPassword(have, created) {

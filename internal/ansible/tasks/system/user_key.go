@@ -20,8 +20,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// keyPair holds the parameters of a user's SSH key. The key is generated in-process, because ssh-keygen takes the
-// passphrase as an argument and would follow the user's symlinks as root.
+// keyPair holds the parameters of a user's SSH key. The key is generated in-process, because ssh-keygen would expose
+// the passphrase on its command line and would follow the user's symlinks as root.
 type keyPair struct {
 	Generate   bool        `param:"generate_ssh_key"`
 	KeyType    string      `param:"ssh_key_type" choices:"rsa,ed25519,ecdsa"`

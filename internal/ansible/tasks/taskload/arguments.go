@@ -75,7 +75,7 @@ func (p *Play) checkArguments(t *tasks.Task, spec module.Spec, key *yaml.Node) {
 func (p *Play) extractApply(t *tasks.Task) {
 	for key, n := range value.Pairs(value.Get(t.Args, "apply")) {
 		if !p.parseKeyword(&t.Apply, key.Value, n) {
-			p.reportUnknownKey(key, "apply takes no keyword", inheritedKeywords())
+			p.reportUnknownKey(key, "apply does not accept the keyword", inheritedKeywords())
 		}
 	}
 	t.Args = value.Only(t.Args, func(name string) bool { return name != "apply" })
@@ -108,7 +108,7 @@ func (p *Play) parseKeyValues(spec module.Spec, n *yaml.Node) *yaml.Node {
 	switch rest := strings.TrimSpace(free.String()); {
 	case rest == "":
 	case spec.FreeForm == "":
-		p.addProblem(n, "%s takes only key=value: quote values that contain spaces", spec.Names[0])
+		p.addProblem(n, "%s accepts only key=value pairs: quote values that contain spaces", spec.Names[0])
 	default:
 		if strings.HasSuffix(n.Value, "\n") && spec.FreeForm == "cmd" {
 			rest += "\n"
@@ -118,8 +118,8 @@ func (p *Play) parseKeyValues(spec module.Spec, n *yaml.Node) *yaml.Node {
 	return args
 }
 
-// cutKeyValue splits a word into name and value if it is a parameter. In a command, most words with = belong to the
-// command itself.
+// cutKeyValue splits a word into name and value if it is a module parameter. In a command line, only a few known names
+// count as parameters; other words with = are part of the command.
 func cutKeyValue(spec module.Spec, word string) (name, text string, is bool) {
 	name, text, is = strings.Cut(word, "=")
 	if spec.FreeForm == "cmd" {

@@ -26,7 +26,7 @@ func (p *Play) expandInclude(t *tasks.Task, n *yaml.Node, f tasks.Frame) {
 	}
 	args, err := p.renderEarly(t.Args, f.Enter(t))
 	if err != nil {
-		p.addProblem(n, "%s: %v; an include may use all variables", t.Module, err)
+		p.addProblem(n, "%s: %v; unlike an import, an include may use all variables", t.Module, err)
 		return
 	}
 	spec, _ := p.Catalog.Find(t.Module)
@@ -57,7 +57,7 @@ func (p *Play) checkIncludeKeywords(t *tasks.Task, n *yaml.Node, imports bool) {
 		}
 	}
 	if imports && t.Loop != nil {
-		p.addProblem(n, "%s cannot loop: use include instead of import", t.Module)
+		p.addProblem(n, "%s cannot loop: use an include instead of an import", t.Module)
 	}
 }
 
@@ -99,7 +99,8 @@ func (p *Play) loadTaskFile(path string, f tasks.Frame) []*tasks.Task {
 	return p.parseTaskList(p.toTyped(n), f)
 }
 
-// loadBody returns the tasks of an include. They are loaded only once, so they may include themselves.
+// loadBody returns the tasks of an include. Each body is loaded only once, so a recursive include does not cause
+// endless loading.
 func (p *Play) loadBody(key string, f tasks.Frame, read func() []*tasks.Task) *tasks.Task {
 	if p.bodies[key] == nil {
 		body, open := p.newTask(nil, f), p.loading

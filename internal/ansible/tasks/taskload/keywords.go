@@ -33,7 +33,7 @@ func taskKeywords() []string {
 func unsupportedMessage(key string) string {
 	for _, refused := range []struct{ keys, why string }{
 		{"async poll", "start long-running work as a systemd unit, and wait for it with until"},
-		{"throttle", "give the task a play of its own with serial"},
+		{"throttle", "move the task to a separate play, and set serial on that play"},
 		{"remote_user port", "write ansible_user and ansible_port into the inventory"},
 		{"delegate_facts", "gather facts in a play for that host, and read them from hostvars"},
 		{"module_defaults", "set the parameters on each task; args accepts a variable that holds them"},
@@ -91,7 +91,7 @@ func (p *Play) parseOtherKeyword(k *tasks.Keywords, name string, n *yaml.Node) {
 		k.Tags = p.parseTags(n)
 	case "become_method":
 		if !strings.HasSuffix(n.Value, "sudo") {
-			p.addProblem(n, "become_method: pgrun has only sudo")
+			p.addProblem(n, "become_method: pgrun supports only sudo")
 		}
 	case "connection":
 		p.parseConnection(k, n)
@@ -124,7 +124,7 @@ func (p *Play) parseStaticBool(n *yaml.Node, name string) *yaml.Node {
 
 func (p *Play) parseScalar(n *yaml.Node, name string) *yaml.Node {
 	if n.Kind != yaml.ScalarNode {
-		p.addProblem(n, "%s: must be a single value: quote a value that begins with {{", name)
+		p.addProblem(n, "%s: must be a single value; quote a value that begins with {{", name)
 		return nil
 	}
 	return p.checkTemplates(n)
@@ -148,7 +148,7 @@ func (p *Play) parseTags(n *yaml.Node) []string {
 
 func (p *Play) variableName(n *yaml.Node, keyword string) string {
 	if !identifier.MatchString(n.Value) {
-		p.addProblem(n, "%s: must be the name of a variable: letters, digits and _", keyword)
+		p.addProblem(n, "%s: must be the name of a variable (only letters, digits and _)", keyword)
 	}
 	return n.Value
 }

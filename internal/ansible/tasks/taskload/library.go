@@ -24,7 +24,7 @@ type Library struct {
 	Problems  *config.Problems
 	RolesPath []string
 	Own       []string // the built-in roles, written in Go
-	// Given holds the variables available while the playbook is loaded, which are those that do not depend on a host.
+	// Given holds the variables that do not depend on a host. Only these are available while the playbook is loaded.
 	Given     []*yaml.Node
 	Catalog   tasks.Catalog
 	Templates variables.Templates
@@ -140,8 +140,9 @@ func (l *Library) addProblemAt(pos config.Pos, format string, args ...any) {
 	l.faults = append(l.faults, pos.String()+": "+fmt.Sprintf(format, args...))
 }
 
-// failIfFaulty replaces t with a fail task if the number of faults has grown beyond before. Normally a fault prevents
-// the run; such a task survives only in a file that a computed name may match.
+// failIfFaulty replaces t with a fail task if loading it added faults; before is the earlier number of faults. A fault
+// normally prevents the whole run. The fail task matters only in a file that is a possible match for a computed name,
+// where faults are just warnings.
 func (l *Library) failIfFaulty(t *tasks.Task, before int) {
 	if len(l.faults) > before {
 		*t = tasks.Task{
@@ -185,7 +186,8 @@ func (l *Library) checkTemplate(n *yaml.Node, form jinja.Form) {
 	}
 }
 
-// Early renders a value at load time, before hosts are known. The layers in below have lower precedence than -e.
+// Early renders a value at load time, before hosts are known. The argument "below" holds extra variable layers, which
+// -e overrides.
 func (l *Library) Early(n *yaml.Node, dir string, below ...*yaml.Node) (*yaml.Node, error) {
 	s := &variables.Scope{
 		Layers: slices.Concat(below, l.Given), Templates: &l.Templates,

@@ -96,8 +96,8 @@ func (p *Play) addFactGathering() {
 	p.addImplicitTask(p.node, "Gathering Facts", tasks.Setup, args)
 }
 
-// loadVarsFiles loads the vars_files entries with literal names. The first entry with a computed name and all entries
-// after it become include_vars steps, which preserves their order.
+// loadVarsFiles loads the vars_files entries with literal names. Starting at the first entry with a computed name, all
+// entries become include_vars steps instead, which preserves their order.
 func (p *Play) loadVarsFiles() {
 	later := false
 	for _, entry := range tasks.Listed(value.Get(p.node, "vars_files")) {
@@ -175,7 +175,7 @@ func (p *Play) renderEarly(n *yaml.Node, f tasks.Frame) (*yaml.Node, error) {
 	return p.Library.Early(n, p.Dir, f.Order(&p.Play, tasks.State{}, p.Layer)...)
 }
 
-// Sets returns the key node that defines name in the play's own variables, or nil.
+// Sets returns the YAML key at which the play's own variables define name, or nil if they do not define it.
 func (p *Play) Sets(name string) *yaml.Node {
 	for _, id := range p.Vars {
 		if layer := p.Layer(id); layer != nil {

@@ -59,7 +59,7 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// AddRole adds an entry of the play's roles that refers to a role directory.
+// AddRole adds a role that is listed under the play's "roles" key and is loaded from a directory.
 func (p *Play) AddRole(entry *yaml.Node) {
 	p.hasTasks = true
 	p.Root.Block = append(p.Root.Block, p.parseRoleEntry(p.toTyped(entry), p.rootFrame()))
@@ -145,8 +145,8 @@ func (p *Play) loadRole(by *tasks.Task, a *tasks.RoleArgs, f tasks.Frame) *tasks
 	return t
 }
 
-// addHandlers adds a role's handlers, with the role's variables and parameters and the keywords that handlers inherit
-// in Ansible.
+// addHandlers adds a role's handlers to the play. The handlers get the role's variables and parameters, and inherit the
+// same keywords as in Ansible.
 func (p *Play) addHandlers(by *tasks.Task, role *tasks.Role, handlers []*tasks.Task, f tasks.Frame) {
 	t := p.newTask(nil, f)
 	t.Role, t.Vars, t.Params, t.Block = role, by.Vars, by.Params, handlers

@@ -15,7 +15,7 @@ func (p *Play) newTask(n *yaml.Node, f tasks.Frame) *tasks.Task {
 	t := &tasks.Task{ID: len(p.tasks) + 1, At: pos.String(), Dir: f.Dir}
 	p.tasks, p.positions = append(p.tasks, t), append(p.positions, pos)
 	if len(p.tasks) == maxTasks {
-		p.addProblem(n, "more than %d tasks with all imports", maxTasks)
+		p.addProblem(n, "the playbook has more than %d tasks, counting all imports", maxTasks)
 	}
 	return t
 }
@@ -72,12 +72,12 @@ func moduleAlternative(name string) string {
 	for _, known := range []struct{ names, instead string }{
 		{"apk dnf dnf5 pacman rpm_key seboolean sefcontext selinux yum yum_repository zypper",
 			"it manages Debian and Ubuntu, so remove the tasks for other systems"},
-		{"add_host group_by", "write groups into the inventory; the fact pgrun_leader is true on the leader"},
-		{"apt_key apt_repository", "write deb822_repository"},
+		{"add_host group_by", "define groups in the inventory; the fact pgrun_leader is true on the leader"},
+		{"apt_key apt_repository", "use deb822_repository"},
 		{"postgresql_db postgresql_ext postgresql_pg_hba postgresql_privs postgresql_schema postgresql_set " +
-			"postgresql_user", "declare it in the section postgres of the inventory, or write postgresql_query"},
+			"postgresql_user", "declare it in the postgres section of the inventory, or use postgresql_query"},
 		{"fetch find git hostname locale_gen mount package_facts pause pip raw reboot service_facts synchronize " +
-			"tempfile timezone", "write command or shell; docs/ansible.md lists what is supported"},
+			"tempfile timezone", "use the command or shell module; docs/ansible.md lists what is supported"},
 	} {
 		if slices.Contains(strings.Fields(known.names), name) {
 			return known.instead
@@ -115,7 +115,8 @@ func (p *Play) parseTask(n *yaml.Node, f tasks.Frame) *tasks.Task {
 	case len(actions) == 2:
 		p.parseAction(t, actions[0], actions[1], value.Get(n, "args"))
 	case len(actions) > 2:
-		p.addProblem(actions[2], "the task has both %s and %s: make two tasks, or indent a parameter below its module",
+		p.addProblem(actions[2], "the task has both %s and %s: split it into two tasks, or, if one is a parameter, indent "+
+			"it below its module",
 			actions[0].Value, actions[2].Value)
 	case len(p.faults) == before:
 		p.addProblem(n, "the task names no module")
