@@ -73,7 +73,7 @@ func aptHint(err *ExitError) error {
 		{"remove is disabled", "the installation would remove other packages: list them with apt-get -s install, and " +
 			"remove them yourself if that is intended"},
 		{"enough free space", "free up space in /var/cache/apt/archives (apt-get clean) and on /"},
-		{"No space left on device", "free up disk space, then run again: dpkg is repaired first"},
+		{"No space left on device", "free up disk space, then run again; pgrun repairs dpkg first"},
 		{"Unable to locate package", "is the package source right for this release? see role apt_repo"},
 		{"is a virtual package", "name one of the packages that provide it"},
 		{"no installation candidate", "is the package source right for this release? see role apt_repo"},
@@ -88,10 +88,10 @@ func aptHint(err *ExitError) error {
 		{"NO_PUBKEY", "the package source is signed with a key that this host does not have: see role apt_repo"},
 		{"Missing key", "the package source is signed with a key that this host does not have: see role apt_repo"},
 		{"EXPKEYSIG", "the key of the package source has expired: get the renewed key from its owner; see role apt_repo"},
-		{"BADSIG", "the lists do not match their signature: a proxy or mirror modifies them, or is being updated"},
+		{"BADSIG", "the lists do not match their signature: a proxy or mirror modifies them, or the mirror is being updated"},
 		{"is not valid yet", "the host's clock is behind: synchronise it"},
 		{"is expired (invalid since", "the mirror has not been updated for a long time, or the host's clock is ahead"},
-		{"Conflicting values set for option", "two files in /etc/apt/sources.list.d have the same repository with " +
+		{"Conflicting values set for option", "two files in /etc/apt/sources.list.d list the same repository with " +
 			"different keys: remove one"},
 		{"is not signed", "the package source has no signature: see role apt_repo"},
 		{"Certificate verification failed", "the host does not trust the mirror's certificate: copy its CA certificate to " +
@@ -228,7 +228,7 @@ func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, er
 	if err := s.writeEnvironment(ctx, h); err != nil {
 		return "", err
 	}
-	// if the file is left behind, only root can read it
+	// a failed removal is harmless: only root can read the file
 	defer func() { _ = h.Remove(context.WithoutCancel(ctx), aptEnvFile) }()
 	timeout := "DPkg::Lock::Timeout=" + strconv.Itoa(int(s.lockWait()/time.Second))
 	argv := append([]string{"apt-get", "-y", "-q", "-o", "Dpkg::Use-Pty=0", "-o", timeout}, args...)

@@ -236,8 +236,8 @@ func reinstallDamaged(ctx context.Context, h Host, damaged []string, journal boo
 		return nil
 	}
 	if journal {
-		// apt refuses to run while dpkg's journal exists. dpkg merges the journal whenever it writes its status file, and
-		// this command has no other effect.
+		// apt refuses to run while dpkg's journal exists. This command makes dpkg write its status file, which merges the
+		// journal, and has no other effect.
 		if err := aptRun(ctx, h, []string{"dpkg", "--set-selections"}); err != nil {
 			return err
 		}

@@ -40,8 +40,8 @@ func (m Packages) applyChanges(ctx context.Context, h Host) error {
 	return m.verifyInstalled(ctx, h)
 }
 
-// verifyInstalled checks the result, because apt also succeeds if it installed a different package that provides the
-// name.
+// verifyInstalled checks that the packages are installed. apt also reports success if it installed a different package
+// that provides the requested name.
 func (m Packages) verifyInstalled(ctx context.Context, r Reader) error {
 	p, err := m.buildPlan(ctx, r)
 	if err != nil || len(p.diffs) == 0 {

@@ -13,7 +13,8 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Packages installs Debian packages. The installation does not start their Services, prompt, or remove other packages.
+// Packages installs Debian packages. The installation never prompts, removes other packages, or starts the services
+// listed in Services.
 //
 // Deprecated: Use apt.Packages.
 type Packages struct {
@@ -25,7 +26,7 @@ type Packages struct {
 	Latest   bool              // upgrade to the candidate version
 	Fetch    bool              // only download what would be installed, for a quick upgrade later
 	Preseed  map[string]string // path to content: files (0644) to create before the installation, if missing
-	Services []string          // services of the packages and their dependencies to keep from starting; empty means all
+	Services []string          // services that must not start, including those of dependencies; empty means all
 	LockWait time.Duration     // how long to wait for another package manager; 0 is 5 minutes
 }
 
@@ -50,7 +51,7 @@ func (m Packages) String() string {
 type packagePlan struct {
 	diffs []packageDiff
 	hold  []string
-	held  bool // pgrun holds a package that must change; an administrator's hold is respected
+	held  bool // a package that must change is on hold by pgrun; an administrator's hold is never overridden
 }
 
 // packageDiff is one difference between a package and its wanted state.

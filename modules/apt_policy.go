@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// During an installation, a policy-rc.d keeps the packages' services from starting: postgresql and etcd would each
-// create a cluster. An administrator's policy is moved aside for that time but still applies to other services, so that
-// an upgrade of sshd can restart it.
+// During an installation, a policy-rc.d script keeps the packages' services from starting, because postgresql and etcd
+// would each create a cluster. An administrator's own script is moved aside meanwhile. It still decides for all other
+// services, so that an upgrade of sshd can restart sshd.
 const (
 	policyPath  = "/usr/sbin/policy-rc.d"
 	policyAside = "/usr/sbin/policy-rc.d.before-pgrun"
@@ -20,8 +20,8 @@ const (
 	policyDeny  = "exit 101\n"
 )
 
-// policyText returns the policy-rc.d script that dpkg's helpers call. They may pass --quiet before the service, and may
-// pass its unit name. If services is empty, the script denies all services.
+// policyText returns a policy-rc.d script that denies the given services, or all services if the list is empty. dpkg's
+// helpers may call it with --quiet as the first argument, and with a unit name instead of a service name.
 func policyText(services []string) string {
 	if len(services) == 0 {
 		return policyHead + policyDeny
@@ -97,8 +97,8 @@ func movePolicyAside(ctx context.Context, h Host) error {
 }
 
 // dropPolicy removes pgrun's policy and restores the administrator's, no matter where a run was interrupted. The
-// replacement is atomic, so a policy is always in place. If the current policy is not pgrun's, it is newer than the one
-// moved aside and is kept.
+// replacement is atomic, so a policy is always in place. If the administrator has since installed a newer policy, that
+// policy is kept and the saved copy is discarded.
 func dropPolicy(ctx context.Context, h Host) error {
 	ours, err := isOwnPolicy(ctx, h)
 	if err != nil {

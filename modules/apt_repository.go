@@ -94,8 +94,9 @@ func (m AptRepository) applyChanges(ctx context.Context, h Host) error {
 	return writeRoot(ctx, h, m.stampPath(), []byte(m.digestFiles()), 0o644)
 }
 
-// fetchLists fetches this source's lists. That makes all lists look fresh, so it also fetches the others if they are
-// stale. A local directory is exempt: it is meant for hosts that cannot reach the other sources.
+// fetchLists fetches this source's lists. Afterwards all lists look fresh, so it also fetches the other sources' lists
+// if they were stale. It skips that step if this source is a local directory, which is meant for hosts that cannot
+// reach the other sources.
 func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
 	fresh, err := hasFreshLists(ctx, h, listsMaxAge, aptLists, aptStamp)
 	if err != nil {
@@ -107,7 +108,7 @@ func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
 		return fmt.Errorf("fetching the lists of %s: %w", m.Name, err)
 	}
 	if !fresh && !m.Trusted {
-		_ = updateLists(ctx, h) // a broken source matters only to an installation that needs it, and that one retries
+		_ = updateLists(ctx, h) // ignore errors: an installation that needs a broken source fetches the lists again
 	}
 	return context.Cause(ctx)
 }
@@ -122,7 +123,7 @@ func (m AptRepository) keyPath() string { return "/etc/apt/keyrings/" + m.Name +
 func (m AptRepository) keyText() string {
 	key, err := openpgp.Parse(m.Key)
 	if err != nil {
-		return "" // validate has already rejected the key
+		return "" // checkValues has already rejected the key
 	}
 	return key.Text()
 }
@@ -218,7 +219,7 @@ func (m AptRepository) checkKey() error {
 	}
 	if want := strings.ToUpper(strings.ReplaceAll(m.Fingerprint, " ", "")); key.Fingerprint != want {
 		return Hint(fmt.Errorf("the key of package source %s has the fingerprint %s, not %s", m.Name, key.Fingerprint, want),
-			"get the key from its owner again and compare the fingerprint over another channel; nothing was written")
+			"download the key again from its owner, and verify the fingerprint through a separate channel; nothing was written")
 	}
 	return nil
 }

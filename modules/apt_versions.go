@@ -14,8 +14,8 @@ import (
 // Deprecated: Use apt.Offer.
 type Offer struct{ Installed, Candidate string }
 
-// Upgradable reports whether the candidate differs from the installed version. The candidate is lower only if a pin
-// requires that.
+// Upgradable reports whether the candidate differs from the installed version. The candidate can be older only if an
+// apt pin forces a downgrade.
 func (o Offer) Upgradable() bool {
 	return o.Installed != "" && o.Candidate != "" && o.Installed != o.Candidate
 }

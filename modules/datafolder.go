@@ -57,7 +57,7 @@ func isBelow(dir, root string) bool {
 }
 
 // SomebodyElses returns the owner of a directory that holds another user's data. It returns "" if the directory is
-// missing, belongs to the service, or contains only lost+found and the names in own.
+// missing, is owned by the user service, or contains only lost+found and the names listed in own.
 func SomebodyElses(ctx context.Context, r Reader, dir, service string, own ...string) (owner string, err error) {
 	stat, err := r.Lstat(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -78,9 +78,9 @@ func SomebodyElses(ctx context.Context, r Reader, dir, service string, own ...st
 	return "", nil
 }
 
-// Unmounted returns the reason why a directory must not be used yet, or "". That is the case if it is under a mount
-// point that systemd knows (from /etc/fstab, for example) but that is not mounted. Files would be written to the wrong
-// disk and be hidden once the right one is mounted.
+// Unmounted returns the reason why a directory must not be used yet, or "". A directory is unusable if systemd knows a
+// mount point above it (from /etc/fstab, for example) and that file system is not mounted. Files would be written to
+// the wrong disk and be hidden once the right one is mounted.
 func Unmounted(ctx context.Context, r Reader, dir string) (why string, err error) {
 	for place := dir; place != "/"; place = path.Dir(place) {
 		mount, err := loadedUnit(ctx, r, place, "mount")
@@ -98,9 +98,9 @@ func Unmounted(ctx context.Context, r Reader, dir string) (why string, err error
 			continue // it is mounted on first use
 		}
 		source := cmp.Or(mount.SourcePath, mount.FragmentPath, "/etc/fstab")
-		return fmt.Sprintf("the data directory %s is on %s, which is not mounted (%s is %s) although %s defines it: mount "+
-			"it (`systemctl start %s`), or, if it is not meant for the data, remove the mount from %s and run `systemctl "+
-			"daemon-reload`",
+		return fmt.Sprintf("the data directory %s is on %s, which is not mounted (%s is %s) although %s defines the "+
+			"mount: run `systemctl start %s`. If that disk is not meant for the data, remove the mount from %s and run "+
+			"`systemctl daemon-reload`",
 			dir, place, mount.Name, mount.ActiveState, source, mount.Name, source), nil
 	}
 	return "", nil
@@ -118,10 +118,12 @@ func UnmountedInFstab(ctx context.Context, r Reader, dir string) (why string, er
 		if len(fields) < 2 || fields[0][0] == '#' || !strings.HasPrefix(dir+"/", path.Clean(fields[1])+"/") {
 			continue
 		}
-		_, err := r.Query(ctx, Command{Argv: []string{"mountpoint", "-q", fields[1]}}) // it follows links, as mount does
+		// mountpoint follows links, as mount does
+		_, err := r.Query(ctx, Command{Argv: []string{"mountpoint", "-q", fields[1]}})
 		var exit *ExitError
 		if errors.As(err, &exit) {
-			return fmt.Sprintf("the disk of %s is in /etc/fstab and is not mounted: run `mount %s`, or remove that line",
+			return fmt.Sprintf("the file system for %s is listed in /etc/fstab but is not mounted: run `mount %s`, or remove "+
+				"that line",
 				dir, fields[1]), nil
 		}
 		if err != nil {

@@ -176,8 +176,8 @@ type Directory struct {
 
 func (m Directory) String() string { return "directory " + m.Path }
 
-// Check compares owner, group and mode. A symbolic link to a directory is an error, because the attributes would be
-// applied to a different directory.
+// Check compares owner, group and mode. It returns an error if the path is a symbolic link, because the attributes
+// would be applied to the link's target.
 func (m Directory) Check(ctx context.Context, r Reader) (*Change, error) {
 	stat, err := r.Lstat(ctx, m.Path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -59,8 +59,9 @@ type Host interface {
 	Send(ctx context.Context, r Request) (*Response, error)
 
 	// Announce starts an HTTP server on addr ("10.0.0.1:2380") that runs until stop is called or ctx ends. A GET of path
-	// returns the current result of body as JSON; other paths return 404. Hosts use it to inform each other that they do
-	// not run a service yet. With TLS, clients need a certificate signed by its CA. The port is free when stop returns.
+	// returns the current result of body as JSON; other paths return 404. Hosts use this server to exchange their state
+	// before their service has started. With TLS, clients need a certificate signed by the CA in t. The port is free when
+	// stop returns.
 	Announce(ctx context.Context, addr, path string, t TLS, body func() []byte) (stop func(), err error)
 
 	// Job runs a systemd job on a unit and waits for it to finish: start, stop, restart, reload, enable, disable, mask or
@@ -96,8 +97,8 @@ type Content struct {
 	// Validate is run on the temporary file before it replaces the old one;
 	// the argument "{}" stands for its path.
 	Validate []string
-	// ValidateUser is the user that Validate runs as; "" is root. A program that reads another user's directories must run
-	// as that user, because files in them could take control of the program.
+	// ValidateUser is the user that Validate runs as; "" is root. If the command reads another user's directories, run it
+	// as that user: a malicious file there could otherwise gain root through the command.
 	ValidateUser string
 }
 
@@ -112,14 +113,14 @@ type Command struct {
 	// Fixed marks a command whose output changes only when the host is changed, such as a version query. Query may return
 	// a cached result until the next Exec.
 	Fixed bool
-	// Recall allows Query to return the cached result of the same command, if it is from the same round and at most a
-	// second old.
+	// Recall allows Query to return a cached result of the same command, if that result is from the current round (see
+	// WithRound) and at most a second old.
 	Recall bool
-	// Verbatim marks a command supplied by the operator: Env is its entire environment, the PATH in Env is used to find
-	// the program, and output is not truncated. More than 16 MiB on a stream is an error.
+	// Verbatim marks a command supplied by the operator. Env is then its entire environment, including the PATH used to
+	// find the program. Output is not truncated, but more than 16 MiB on a stream is an error.
 	Verbatim bool
 
-	script bool // set by Script.Command, which allows Query to run it
+	script bool // set by Script.Command; allows Query to run this command
 }
 
 // Result is the output of a command. If a stream exceeds 1 MiB, its middle is omitted.
@@ -138,8 +139,8 @@ type Request struct {
 	User, Password string        // basic authentication, if User is set
 	Deadline       time.Duration // 0 is 10 s
 	TLS            TLS           // for https; if unset, the system's CAs are used
-	// CA, Cert and Key are paths on the host, used for https if TLS is not set. Unlike in TLS, the CA and the client
-	// certificate are each optional.
+	// CA, Cert and Key are paths on the host, used for https if the TLS field is not set. Here, unlike in that field, the
+	// CA and the client certificate are each optional.
 	CA, Cert, Key string
 	Socket        string // path of a Unix socket to connect to, in place of the URL's host
 
@@ -147,7 +148,7 @@ type Request struct {
 	Insecure bool          // accept any server certificate, if TLS is not set
 	Silence  time.Duration // idle timeout of the connection; 0 means only Deadline applies
 	MaxBody  int64         // a longer body is an error; 0 truncates at 1 MiB
-	// Recall allows Get to return a recent cached response for the same URL in this round (see the function Recall).
+	// Recall allows Get to return a recent cached response for the same URL from the current round (see WithRound).
 	Recall bool
 }
 

@@ -13,8 +13,8 @@ import (
 type LineInFile struct {
 	Path string
 	Line string
-	// Regexp selects the line that Line replaces: the last match. Absent removes all matching lines or, if Regexp is
-	// empty, all lines equal to Line.
+	// Regexp selects the line to replace; if several lines match, the last is replaced. With Absent, all matching lines
+	// are removed or, if Regexp is empty, all lines equal to Line.
 	Regexp string
 	// InsertAfter and InsertBefore are regular expressions. A new line is inserted next to the last match, or at the end
 	// of the file if nothing matches. InsertBefore "BOF" is the beginning of the file.
@@ -64,7 +64,7 @@ func (m LineInFile) placeLine(lines []string) ([]string, error) {
 		return nil, err
 	}
 	for i, line := range slices.Backward(lines) {
-		// Also match Line itself, since Regexp need not match its own replacement.
+		// Also compare with Line, because Regexp may not match the line that was written earlier.
 		if line == m.Line || matches(line) {
 			lines[i] = m.Line
 			return lines, nil
@@ -77,7 +77,7 @@ func (m LineInFile) placeLine(lines []string) ([]string, error) {
 	return slices.Insert(lines, i, m.Line), nil
 }
 
-// editLines returns the change that applies edited to the file's lines. A missing file counts as empty.
+// editLines returns the change that rewrites the file's lines with the function edited. A missing file counts as empty.
 func (m File) editLines(
 	ctx context.Context, r Reader, why string, edited func(lines []string) ([]string, error),
 ) (*Change, error) {

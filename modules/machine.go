@@ -11,7 +11,7 @@ import (
 type Machine interface {
 	// Session returns the environment and working directory that this process got at login.
 	Session() (env []string, dir string)
-	// Dial connects over tcp or unix. The server of a Unix socket sees the user uid as its peer.
+	// Dial opens a TCP or Unix socket connection. On a Unix socket, the server sees uid as the connecting user.
 	Dial(ctx context.Context, network, address string, uid int) (net.Conn, error)
 	// Interfaces returns the network interfaces.
 	Interfaces() ([]Interface, error)

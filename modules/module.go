@@ -18,20 +18,20 @@ type Module interface {
 // Change describes what a module would do. Before and After are the inputs for the diff. The worker formats the diff
 // and masks secrets, so modules do neither.
 type Change struct {
-	// Summary is the reason: "content differs", "not installed". The golden files of third-party roles contain those
-	// of this package, so they are never reworded.
+	// Summary is the reason for the change: "content differs", "not installed". This package never rewords its summaries,
+	// because they appear in the golden files of third-party roles.
 	Summary       string
 	Before, After []byte
 	Deadline      time.Duration // of Apply; 0 is 5 minutes
 	// Waits marks a step that only waits for an external condition. It changes nothing, is not run in check mode, and
 	// counts as unchanged.
 	Waits bool
-	// Unmet marks a wait for a condition that always holds in the wanted state. Check mode counts it as a change, because
-	// a real run would wait and might fail. The exception is when an earlier change, not applied in check mode, would
-	// satisfy the condition.
+	// Unmet marks a wait whose condition is always true on a correctly configured host. Check mode counts the wait as a
+	// change, because a real run would wait and might fail. It does not do so if an earlier change, which check mode did
+	// not apply, would satisfy the condition.
 	Unmet bool
-	// Brings marks a change that installs a program or starts a service, which later steps may query. In check mode it
-	// does not exist yet, so errors of those steps are reported as skipped.
+	// Brings marks a change that installs a program or starts a service that later steps may query. In check mode the
+	// program or service is still missing, so later steps that fail to query it are reported as skipped.
 	Brings bool
 	// Foresees is the predicted effect of Apply. Check mode shows it to later steps, so they can report the consequences
 	// of the change, such as a service reload.
@@ -86,7 +86,7 @@ func (e *LeftError) Error() string { return e.Why }
 
 type statusKey struct{}
 
-// WithStatus returns a context in which Status passes its text to tell.
+// WithStatus returns a context that makes Status call the function tell with each status text.
 func WithStatus(ctx context.Context, tell func(status string)) context.Context {
 	return context.WithValue(ctx, statusKey{}, tell)
 }

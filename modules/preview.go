@@ -119,8 +119,8 @@ func (p *Preview) Get(ctx context.Context, r Request) (*Response, error) {
 	return p.timeouts.get(ctx, p.Reader, r)
 }
 
-// AskAgain allows requests that timed out to be sent again. Until it is called they are not repeated, because each
-// would wait for the full timeout again.
+// AskAgain forgets which requests have timed out, so that they can be sent again. Otherwise a Preview does not repeat
+// such a request, because it would wait for the full timeout again.
 func (p *Preview) AskAgain() { p.timeouts.reset() }
 
 // Answers returns the predicted response to a GET of a URL, if a change provides one.
@@ -152,8 +152,8 @@ func HostGone(err error) bool {
 	return errors.As(err, &late) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
-// timeoutCache records requests that timed out. Other requests to the same address are still sent, because etcd
-// responds to some requests even without a quorum.
+// timeoutCache records requests that timed out. It tracks individual requests, not addresses, because an etcd without a
+// quorum still responds to some requests.
 type timeoutCache struct {
 	mu    sync.Mutex
 	known map[string]error

@@ -40,8 +40,9 @@ func EndRound(ctx context.Context) {
 	}
 }
 
-// Keep returns the value that the round caches for a key. The first call creates it with open, and end is called when
-// the round is over. Outside a round, kept is false. The key should have a type private to the caller.
+// Keep returns the value cached under key in the current round. The first call creates the value with open; the end
+// function that open returns runs when the round is over. Outside a round, kept is false. The key should have a type
+// private to the caller.
 func Keep[K comparable, T any](ctx context.Context, key K, open func() (value T, end func())) (value T, kept bool) {
 	r, _ := ctx.Value(roundKey{}).(*round)
 	if r == nil {
@@ -70,8 +71,8 @@ type cachedResult[T any] struct {
 }
 
 // Recall calls ask and caches its result under key for one second within the round. Errors are not cached. Callers
-// share the result and must not modify it. Use it only inside Reader implementations: in code that calls a Reader, it
-// would mix the results of a Preview with those of the real machine.
+// share the result and must not modify it. Only Reader implementations may call Recall: code that merely uses a Reader
+// would mix the cached results of a Preview with those of the real machine.
 func Recall[K comparable, T any](ctx context.Context, key K, ask func() (T, error)) (T, error) {
 	last, kept := Keep(ctx, key, func() (*cachedResult[T], func()) { return &cachedResult[T]{}, func() {} })
 	if !kept || ctx.Err() != nil {

@@ -30,9 +30,9 @@ type Script struct {
 	Values   map[string]string // may be secret: they are passed on stdin
 }
 
-// Command returns the psql command that runs the script. Query accepts psql scripts only from this method, and makes
-// their session read-only. The first failing statement ends the script (exit code 3). The output has one line per row,
-// with | between columns.
+// Command returns the psql command that runs the script. Query runs a psql script only if this method built the
+// command, and makes the session read-only. The first failing statement ends the script (exit code 3). The output has
+// one line per row, with | between columns.
 func (s Script) Command() Command {
 	user := cmp.Or(s.User, "postgres")
 	argv := []string{cmp.Or(s.Bin, "psql"), "-X", "-q", "-A", "-t", "-w", "-v", "ON_ERROR_STOP=1"}
@@ -43,8 +43,8 @@ func (s Script) Command() Command {
 		// in the postgres database, where no other user creates objects.
 		env = env[:1]
 		argv = append(argv, "-d", s.Remote+" "+database)
-		// Otherwise a program that impersonates the server could ask for the
-		// password in clear text. libpq has this since version 16.
+		// Require SCRAM, or a program that impersonates the server could ask for the password in clear text. libpq supports
+		// this variable since version 16.
 		env = append(env, "PGREQUIREAUTH=scram-sha-256")
 	} else {
 		argv = append(argv, "-h", cmp.Or(s.Socket, "/var/run/postgresql"), "-p", strconv.Itoa(cmp.Or(s.Port, 5432)), "-U", user, "-d", database)
@@ -106,8 +106,7 @@ func SessionOptions(major int, others ...string) string {
 // Deprecated: Use Command.ReadOnlySession, which keeps the other options of a script's session.
 const ReadOnlySession = "PGOPTIONS=-c default_transaction_read_only=on"
 
-// IsScript reports whether Script.Command made the command. A Reader then runs the
-// result of ReadOnlySession.
+// IsScript reports whether Script.Command built the command. If so, a Reader must run c.ReadOnlySession() instead of c.
 func (c Command) IsScript() bool { return c.script }
 
 // ReadOnlySession returns a script's command with a session that is read-only from

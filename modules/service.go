@@ -17,16 +17,16 @@ type Service struct {
 	Disabled bool // must not start at boot (default: must)
 	Masked   bool // must not run, and nothing may start it
 	// Reload and Restart list the files whose changes require a reload or a restart of the unit. A directory stands for
-	// the files in it. Service reloads the unit itself, but restarts it only with RestartAtOnce. Units that others depend
-	// on are restarted by an action, one host at a time.
+	// the files in it. Service performs reloads automatically, but restarts only if RestartAtOnce is set. Units that
+	// others depend on are restarted by an action instead, one host at a time.
 	Reload        []string
 	Restart       []string
 	RestartAtOnce bool
 	Starts        string        // the unit that a timer starts; changes to its files also need a daemon-reload
 	Deadline      time.Duration // for the start to finish; 0 is 90 s
 	NoBlock       bool          // do not wait for the start, which may need a quorum
-	// Foreign is called for each drop-in that is neither from the package nor listed in Restart. It is called only if
-	// Restart lists one of pgrun's drop-ins. Target.Ensure sets it.
+	// Foreign is called for each drop-in that does not come from the package and is not listed in Restart. This check runs
+	// only if Restart lists one of pgrun's own drop-ins. Target.Ensure sets this field.
 	Foreign func(dropIn string)
 }
 
@@ -39,8 +39,8 @@ type unitJob struct {
 	verb, why string
 }
 
-// Check compares the unit's state, and the digests of its files with those
-// that it was started with.
+// Check compares the unit's state with the wanted state, and checks by digest whether its files have changed since it
+// started.
 func (m Service) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := checkUnitName(m.Name); err != nil {
 		return nil, err
@@ -191,7 +191,7 @@ func (m Service) runJob(ctx context.Context, h Host, verb string) error {
 	if err != nil {
 		return err
 	}
-	// The files are read before the job, so that a change during it counts as unread.
+	// Snapshot the files before the job, so that a file modified during the job counts as not yet read by the unit.
 	files, err := m.snapshotFiles(ctx, h)
 	if err != nil {
 		return err
@@ -219,8 +219,8 @@ func (m Service) runJob(ctx context.Context, h Host, verb string) error {
 }
 
 // verifyStarted checks that the unit is running after a start job, because systemd also reports success if a condition
-// of the unit is not met. If the job was merged with a start already in progress, nothing is recorded, because that
-// start may have read older files.
+// of the unit is not met. It then records the files that the unit has read. It records nothing if systemd merged the
+// job with a start already in progress, because that start may have read older files.
 func (m Service) verifyStarted(ctx context.Context, h Host, before *Unit, files unitRecord) error {
 	unit, err := h.Unit(ctx, m.Name)
 	if err != nil {
@@ -279,8 +279,8 @@ func (m Restart) Check(ctx context.Context, r Reader) (*Change, error) {
 	}, nil
 }
 
-// reportForeignDropIns reports drop-ins that can override pgrun's. It skips those in service.d, which apply to every
-// service on the machine.
+// reportForeignDropIns reports drop-ins that can override pgrun's own drop-ins. It skips the service.d directory, which
+// applies to every service on the machine.
 func (m Service) reportForeignDropIns(unit *Unit) {
 	dir := UnitName(m.Name) + ".d"
 	own := func(place string) bool { return path.Base(path.Dir(place)) == dir }
@@ -289,7 +289,8 @@ func (m Service) reportForeignDropIns(unit *Unit) {
 	}
 	for _, place := range unit.DropIns {
 		byHand := strings.HasPrefix(place, "/etc/systemd/") || strings.HasPrefix(place, "/run/systemd/")
-		ours := path.Base(place) == "pgrun-disks.conf" // it needs no restart
+		// written by pgrun, but not listed in Restart because it needs no restart
+		ours := path.Base(place) == "pgrun-disks.conf"
 		if byHand && !ours && own(place) && !slices.Contains(m.Restart, place) {
 			m.Foreign(place)
 		}

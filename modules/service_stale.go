@@ -162,15 +162,16 @@ type unitRecord struct {
 	Invocation string            `json:"invocation"`
 	Reload     map[string]string `json:"reload,omitempty"`  // path to digest, at the last start or reload
 	Restart    map[string]string `json:"restart,omitempty"` // path to digest, at the last start
-	// Changed holds the ctimes of the Reload files when the unit read them, in nanoseconds. The digest is not enough:
-	// someone may have edited a file and reloaded the unit, and pgrun's repair then restores the old digest.
+	// Changed holds the ctimes of the Reload files when the unit read them, in nanoseconds. Digests are not enough: if
+	// someone edits a file and reloads the unit, and pgrun then restores the file, the digest matches although the unit
+	// still runs with the edit.
 	Changed map[string]int64 `json:"changed,omitempty"`
 }
 
 func (m Service) recordPath() string { return "/run/pgrun/units/" + UnitName(m.Name) + ".json" }
 
-// readRecord returns an empty record if the file is missing or damaged. The timestamps of the files are used in that
-// case.
+// readRecord returns the unit's record. If the record is missing or damaged, it returns an empty one, and staleness is
+// then judged by file timestamps.
 func (m Service) readRecord(ctx context.Context, r Reader) (unitRecord, error) {
 	var known unitRecord
 	text, err := readOptional(ctx, r, m.recordPath(), 0)
@@ -187,7 +188,7 @@ func (m Service) readRecord(ctx context.Context, r Reader) (unitRecord, error) {
 func (m Service) snapshotFiles(ctx context.Context, r Reader) (unitRecord, error) {
 	now := unitRecord{Reload: map[string]string{}, Restart: map[string]string{}, Changed: map[string]int64{}}
 	for _, name := range m.Reload {
-		// The time is read first, so that a write in between counts as unread.
+		// Read the ctime before the digest, so that a write between the two makes the file stale.
 		changed, err := latestTime(ctx, r, name, changeTime)
 		if err != nil {
 			return now, err
@@ -206,8 +207,8 @@ func (m Service) snapshotFiles(ctx context.Context, r Reader) (unitRecord, error
 	return now, nil
 }
 
-// recordReload keeps the digests of the Restart files: a reload does not replace a
-// restart.
+// recordReload updates the record after a reload. It keeps the old digests of the Restart files, because a reload does
+// not apply changes to those files.
 func (m Service) recordReload(ctx context.Context, h Host, now unitRecord) error {
 	unit, err := h.Unit(ctx, m.Name)
 	if err != nil {

@@ -66,8 +66,8 @@ func (m Sysctl) applyValues(ctx context.Context, h Host, write func(context.Cont
 			return err
 		}
 	}
-	// systemd-sysctl ships with systemd, whereas sysctl may not be installed. It ignores keys that the kernel does not
-	// have or that belong to a container's host, and fails if the kernel rejects a value.
+	// Use systemd-sysctl, because it ships with systemd, whereas sysctl may not be installed. It ignores keys that the
+	// kernel lacks or that a container cannot set, and fails if the kernel rejects a value.
 	_, runErr := h.Exec(ctx, Command{Argv: []string{"/usr/lib/systemd/systemd-sysctl", m.configFile().Path}})
 	drift, err := m.liveDrift(ctx, h)
 	if err != nil {

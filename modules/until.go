@@ -8,7 +8,7 @@ import (
 )
 
 // Until polls for a condition. Met returns "" if the condition holds, and otherwise describes what is still missing.
-// Until also retries after an error, unless it comes from Hopeless or runner.Refuse.
+// Polling continues after an error from Met, unless the error was created by Hopeless or runner.Refuse.
 type Until struct {
 	Name     string
 	Met      func(ctx context.Context, r Reader) (missing string, err error)
@@ -117,7 +117,7 @@ func (m Until) poll(ctx context.Context, r Reader, missing string) error {
 		if err != nil || now == "" {
 			return err
 		}
-		if waiting.Err() == nil { // otherwise the result only reports the timeout
+		if waiting.Err() == nil { // after a timeout, keep the previous result: the new one would only describe the timeout
 			missing = now
 		}
 		if m.Every == 0 {

@@ -61,13 +61,13 @@ func ParseAddress(text string) (Address, error) {
 	}
 	host, err := netip.ParseAddrPort(u.Host)
 	if err != nil || host.Addr().Zone() != "" {
-		return Address{}, fmt.Errorf("%q does not have an IP address and a port", text)
+		return Address{}, fmt.Errorf("%q does not contain an IP address and a port", text)
 	}
 	return Address{Scheme: u.Scheme, Host: host}, nil
 }
 
 // CheckPorts reports a role's ports that are invalid or that another service on the host also uses. TCP and UDP ports
-// are checked separately. A conflict is reported for the role that comes later in the registry.
+// are checked separately. Of two conflicting roles, only the one that comes later in the registry reports the conflict.
 func CheckPorts(v *View, role string) {
 	taken := map[string]string{}
 	for _, c := range v.Host.Claims {

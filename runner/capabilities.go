@@ -44,8 +44,8 @@ func (r Registry) Installations(
 
 // Elector is a role that can determine whether its host is the leader. Tasks see the result as the fact pgrun_leader.
 type Elector interface {
-	// Leads reports whether the host is the leader. It is called on any host, without the role's section, and returns
-	// false if the role was never set up there.
+	// Leads reports whether the host is the leader. It may be called on any host, and the receiver holds only the role's
+	// defaults. It returns false if the role was never set up on the host.
 	Leads(ctx context.Context, r modules.Reader) (bool, error)
 }
 
@@ -56,8 +56,8 @@ type Login struct {
 	Password config.Secret // empty while the inventory's secrets have not been read
 }
 
-// Authority is a role that provides the CA certificate (PEM) that clients verify the servers with, or "" if there is
-// none.
+// Authority is a role that provides the CA certificate (PEM) that clients use to verify the servers. Its method returns
+// "" if there is no CA.
 type Authority interface{ Authority() string }
 
 // LoginLister is a role that lists the logins of the cluster's databases.

@@ -12,16 +12,16 @@ type Certificate struct {
 	Purpose string `json:"purpose"`
 	// Owner is the only user who can read the private key.
 	Owner string `json:"owner"`
-	// Through is the purpose of the endpoints on other hosts that route clients here. Clients then verify the name or
-	// address of that endpoint.
+	// Through is set if clients reach the service through endpoints on other hosts, such as load balancers. It names the
+	// purpose of those endpoints (DoorWrites, for example). Clients then verify the endpoint's name or address.
 	Through string `json:"through,omitempty"`
-	// Client also makes it a client certificate for services that accept only cluster members. Anyone who has its key can
-	// change the leader.
+	// Client makes the certificate also valid as a client certificate, for services that accept only cluster members.
+	// Anyone who has its key can change the leader.
 	Client bool `json:"client,omitempty"`
-	// AddressAsName also lists the host's address as a name, for clients that look for it only there.
+	// AddressAsName also lists the host's IP address as a DNS name, for clients that check only the DNS names.
 	AddressAsName bool `json:"address_as_name,omitempty"`
-	// Name replaces the host's names and addresses in the certificate. Database clients verify those, so an attacker who
-	// compromises this service cannot impersonate the database.
+	// Name, if set, replaces the host's names and addresses in the certificate. Database clients verify the host's name or
+	// address, so an attacker who steals this certificate cannot use it to impersonate the database.
 	Name string `json:"name,omitempty"`
 }
 
@@ -38,7 +38,7 @@ type SigningRequest struct {
 // roles.
 type Signer interface {
 	SecretValidator
-	// Kept returns the keys of its section that are never sent to a host.
+	// Kept returns the section's keys (settings) that stay on the controller and are never sent to a host.
 	Kept() []string
 	// Sign returns a PEM certificate for the view's host. The host may be compromised, so only the public key is taken
 	// from its request.

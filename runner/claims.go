@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Claimer is a role that declares resources on its host for other roles to act on: preflight checks its ports, a guard
-// stops other programs from upgrading its packages, and the leader creates its database objects. This way no other code
-// needs to know the role's name or ports.
+// Claimer is a role that declares the resources it uses on its host, so that other roles can act on them. For example,
+// preflight checks the declared ports, a guard stops other programs from upgrading the packages, and the leader creates
+// the database objects. No other code then needs to know the role's name or ports.
 type Claimer interface {
 	// Claims derives the claims from the section and the inventory, never from the machine. It is called only for hosts in
 	// the role's group. The result must contain no Secret, because all hosts of the cluster receive it.
@@ -18,7 +18,8 @@ type Claimer interface {
 // Claims are the resources that a role declares on one host.
 type Claims struct {
 	Role string `json:"role"` // set by the engine
-	// Guest names the guest for which the host holds these claims, if any. The engine sets it.
+	// Guest is set if the host holds these claims on behalf of a guest on its machine, and names that guest. The engine
+	// sets it.
 	Guest string `json:"guest,omitempty"`
 	// Ports are the ports that its services listen on. Two roles on a host cannot share a port.
 	Ports []Port `json:"ports,omitempty"`
@@ -30,8 +31,8 @@ type Claims struct {
 	LogGroup string `json:"log_group,omitempty"`
 	// Units are services that only pgrun restarts.
 	Units []string `json:"units,omitempty"`
-	// Packages are packages that only pgrun upgrades. The first is the service's main package: a host that has it
-	// installed runs the service.
+	// Packages are packages that only pgrun upgrades. The first is the service's main package: if it is installed, the
+	// host is assumed to run the service.
 	Packages []string `json:"packages,omitempty"`
 	// Roles are database roles without a password, which the leader creates.
 	Roles []string `json:"roles,omitempty"`
@@ -44,8 +45,8 @@ type Claims struct {
 	RoleChange []string `json:"role_change,omitempty"`
 	// Doors are the endpoints that clients connect to.
 	Doors []Door `json:"doors,omitempty"`
-	// Shared lists virtual IPs, which one host holds at a time. Through them, clients reach the write and read endpoints
-	// of that host.
+	// Shared lists virtual IPs. Each is held by one host at a time, and clients use it to reach that host's write and read
+	// endpoints.
 	Shared []netip.Addr `json:"shared,omitempty"`
 	// Holds is set for a role whose service can pause clients. It must have the actions ActionHold and ActionRelease.
 	Holds bool `json:"holds,omitempty"`
@@ -73,8 +74,9 @@ type Archive struct {
 	// Inherit is the program that makes a new leader archive the WAL that the former leader had not archived. It runs as
 	// postgres.
 	Inherit string `json:"inherit"`
-	// Vacant is a program that succeeds if the archive has no backups of another cluster under this name. It exits with
-	// ArchiveTaken if there are some and with another code if the check fails, and prints the reason. It runs as postgres.
+	// Vacant is a program that checks that the archive holds no backups of another cluster with the same name. It exits
+	// with 0 if there are none, with ArchiveTaken if there are some, and with another code if the check itself fails. It
+	// prints the reason, and runs as postgres.
 	Vacant string `json:"vacant"`
 }
 
@@ -90,11 +92,11 @@ type Port struct {
 	Key      string `json:"-"`    // the section key that sets the number
 	What     string `json:"what"` // in a message: "PostgreSQL", "etcd for its clients"
 	Unit     string `json:"unit"` // the systemd unit that listens
-	// Process names a process that may hold the port while the unit is stopped: a PostgreSQL that outlived its Patroni is
-	// adopted, not refused.
+	// Process names a process that may legitimately hold the port while the unit is stopped. For example, a PostgreSQL
+	// server that keeps running after its Patroni has stopped is adopted rather than reported as a conflict.
 	Process string `json:"process,omitempty"`
-	// Groups and Networks list who must reach the port. The group Monitors includes the monitor hosts of another cluster
-	// that monitor this one; "all" does not.
+	// Groups and Networks list who must be able to reach the port. If another cluster monitors this one, the group
+	// Monitors includes that cluster's monitor hosts, but the group "all" does not.
 	Groups   []string       `json:"groups,omitempty"`
 	Networks []netip.Prefix `json:"networks,omitempty"`
 }
@@ -106,7 +108,7 @@ func (p Port) Portless() bool { return p.Protocol != "" && p.Protocol != "udp" }
 // must use qualified names.
 type Object struct {
 	Name string `json:"name"` // the step's name: "function pgbouncer.login"
-	// Is is a query that returns JSON true if the object is in the desired state.
+	// Is holds a query that returns JSON true if the object is in the desired state.
 	Is string `json:"is"`
 	// Make holds the statements that create or repair it.
 	Make string `json:"make"`

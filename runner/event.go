@@ -18,7 +18,7 @@ const (
 	EventPlay    = "play"    // a play began (controller)
 	EventDone    = "done"    // a host has done its part of the play (controller)
 	EventNote    = "note"    // information, such as which built-in file is used or that a leftover was removed
-	EventWarning = "warning" // about the inventory, or something that a run does not change
+	EventWarning = "warning" // a warning about the inventory, or about something that the run leaves unchanged
 	EventReport  = "report"  // a line of the final report; ms is the longest gap between two writes
 	EventPlan    = "plan"    // a planned service interruption, in run order; ms is the expected write downtime
 	EventDue     = "due"     // a restart that is due and was postponed
@@ -27,7 +27,8 @@ const (
 	EventHost    = "host"    // a host connected, became unreachable or left the run
 	EventRecap   = "recap"   // the last event
 
-	// These events are logged when an instance finishes an attempt to configure itself: ok, or the reason for failure.
+	// These events are logged when an EC2 instance finishes an attempt to configure itself. They carry ok, or the reason
+	// for the failure.
 	EventBoot     = "boot"
 	EventConverge = "converge"
 )
@@ -54,8 +55,8 @@ type Event struct {
 	// Figures are a report's measurements in machine-readable form: {"outage_ms": 21300, "lost": 0}.
 	Figures map[string]int64 `json:"figures,omitempty"`
 
-	// Only a play has these: its number, the number of plays in the run, the
-	// number of its hosts, and whether they act one at a time.
+	// Only a play event has these fields: the play's number, the number of plays in the run, the number of hosts in the
+	// play, and whether the hosts act one at a time.
 	Number   int  `json:"number,omitempty"`
 	Of       int  `json:"of,omitempty"`
 	On       int  `json:"on,omitempty"`

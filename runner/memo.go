@@ -24,7 +24,7 @@ func PerCluster[K comparable, T any](v *View, key K, compute func() T) T {
 	return value
 }
 
-// maxUnlike is the maximum number of differing peers that get a message.
+// maxUnlike is the maximum number of peers that Unlike returns.
 const maxUnlike = 10
 
 // Unlike returns the first ten peers for which differs is true. Like PerCluster, it caches the result by key.
@@ -43,7 +43,7 @@ func Unlike[K comparable](v *View, key K, differs func(Peer) bool) []Peer {
 	})
 }
 
-// ServersUnlike returns the first database hosts on which a role publishes different data than on this host.
+// ServersUnlike returns up to ten database hosts whose published data for the role differs from this host's.
 func (v *View) ServersUnlike(role string) []Peer {
 	type published struct{ role, text string }
 	own := string(v.Host.Told[role])

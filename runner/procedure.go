@@ -27,10 +27,11 @@ type Procedure struct {
 	Undo []Step
 	// Allows lists other actions that an operator may need in order to resume or roll back.
 	Allows []Step
-	// Occupies is the group that the procedure works on; "" means all hosts. Roles can still be applied to other hosts, so
-	// that they can be repaired.
+	// Occupies is the group that the procedure works on; "" means all hosts. While the procedure is in progress, roles can
+	// still be applied to hosts outside that group, so that those hosts can be repaired.
 	Occupies string
-	// Stuck, if set, may return advice other than to resume or roll back, for example when a host is lost.
+	// Stuck, if set, can replace the default advice (resume or roll back) with a different refusal, for example when a
+	// host is lost.
 	Stuck func(v *View, j Journal) *Refusal
 }
 
@@ -41,12 +42,12 @@ type Step struct {
 	Scope Scope
 	// NoReturn marks the point of no return: from this step on, rollback is no longer offered.
 	NoReturn bool
-	// Whole marks the step from which the cluster is fully usable again: other runs are allowed although the procedure is
-	// not finished.
+	// Whole marks the step from which the cluster is fully usable again. From then on, other runs are allowed even though
+	// the procedure is not finished.
 	Whole bool
 }
 
-// Scope is a set of requirements that a step places on the whole run, and of permissions that it needs.
+// Scope is a set of flags: what a step requires of the whole run, and which permissions it needs.
 type Scope uint
 
 // The scopes. Combine them with |.
@@ -55,17 +56,18 @@ const (
 	AllHosts Scope = 1 << iota
 	// OneCluster is for a step that interrupts a cluster or replaces its data. pgrun refuses a run with several clusters.
 	OneCluster
-	// OnWatchers is for a step on the monitor hosts of another cluster that monitor a cluster in the run. pgrun refuses a
-	// --limit without them. The step needs its own play.
+	// OnWatchers is for a step that runs on external monitor hosts: hosts of another cluster that monitor a cluster in the
+	// run. pgrun refuses a --limit that excludes them. The step needs its own play.
 	OnWatchers
 	// SharedMachines is for a step that must cover all clusters on a machine in one run (see Peer.GuestOf). Action.Alike
 	// compares the hosts of all those clusters.
 	SharedMachines
 	// MaySign lets the step request certificates from the controller.
 	MaySign
-	// MayStrike lets the step kill a service with Target.Strike. The controller refuses that in any other run.
+	// MayStrike lets the step kill a service with Target.Strike. The controller refuses such a request in a run without
+	// this flag.
 	MayStrike
-	// MayRelay lets the step call Target.Fetch. The controller refuses that in any other run.
+	// MayRelay lets the step call Target.Fetch. The controller refuses such a request in a run without this flag.
 	MayRelay
 	// Parks is for a step that changes Journal.Parked. Later plays see the change.
 	Parks
@@ -75,7 +77,7 @@ const (
 	EndsTwoPrimaries
 )
 
-// Conductor is a role that declares procedures. They do not depend on its section.
+// Conductor is a role that declares procedures. The procedures must not depend on the role's section.
 type Conductor interface {
 	Procedures() []Procedure
 }
@@ -88,8 +90,8 @@ type Journal struct {
 	What      string            `json:"what"`            // for the operator: "the cluster is being restored"
 	Owner     string            `json:"owner,omitempty"` // who started it, and where
 	Given     map[string]string `json:"given,omitempty"` // the variables that it was started with
-	// Parked lists the hosts that the procedure keeps out of service. The roles of the occupied group skip them, and other
-	// roles see Peer.Parked.
+	// Parked lists the hosts that the procedure keeps out of service. Roles of the group in Procedure.Occupies skip these
+	// hosts; other roles can check Peer.Parked.
 	Parked   []string        `json:"parked,omitempty"`
 	Data     json.RawMessage `json:"-"` // procedure-specific data: a JSON object
 	Revision int64           `json:"-"` // the store's revision when it was read; 0 if new
@@ -138,9 +140,9 @@ func indexOfStep(steps []Step, role, action string) int {
 	return slices.IndexFunc(steps, func(s Step) bool { return s.Role == role && s.Action == action })
 }
 
-// Admits reports whether a run may start while the procedure is in progress. The run must resume or roll back the
-// procedure, contain only allowed actions, or apply roles to hosts that the procedure does not occupy. A Step without
-// an action stands for applying its role.
+// Admits reports whether a run may start while the procedure is in progress. A run is admitted if it resumes or rolls
+// back the procedure, contains only actions listed in Allows, or applies roles only to hosts outside Occupies. In run,
+// a Step without an action means that its role is applied.
 func (p Procedure) Admits(run []Step, hosts []Peer) bool {
 	own, allowed, applies := false, true, false
 	for _, s := range run {

@@ -45,7 +45,7 @@ func Refusing(format string, args ...any) *Refusal {
 	return &Refusal{What: fmt.Errorf(format, args...)}
 }
 
-// Because returns the refusal with the harm that it prevents.
+// Because returns a copy of the refusal with a reason: the harm that refusing prevents.
 func (r *Refusal) Because(format string, args ...any) *Refusal {
 	return &Refusal{What: r.What, Why: fmt.Sprintf(format, args...), Steps: r.Steps}
 }
@@ -61,5 +61,5 @@ func (r *Refusal) Error() string {
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
 }
 
-// Unwrap makes it a RefusedError.
+// Unwrap returns a RefusedError, so that IsRefused recognizes a Refusal.
 func (r *Refusal) Unwrap() error { return Refuse("%w", r.What) }

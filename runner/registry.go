@@ -8,14 +8,15 @@ import (
 // Entry registers one role.
 type Entry struct {
 	Name string
-	// Group is the group that the role may run on; "" means any host. A play that applies it to other hosts is an error.
+	// Group is the group that the role may run on; "" means any host. A play must not apply the role to hosts outside this
+	// group.
 	Group string
 	// Called lists the names that other tools use for the group.
 	Called []string
 	New    func() Role // returns a new section with the defaults
 	Reads  []string    // the other roles' sections on this host that it may read
-	// Guests is set for a role that also runs on guests. There it separates resources with View.Suffix and installs no
-	// packages.
+	// Guests is set for a role that also runs on guests (see Peer.Guest). On a guest, the role names its resources with
+	// View.Suffix and installs no packages.
 	Guests bool
 }
 
@@ -46,7 +47,8 @@ func (r Registry) Names() []string {
 	return names
 }
 
-// Groups returns the roles' groups, each with names that users might write instead, such as the names of its roles.
+// Groups maps each group that the roles use to the names that users might write by mistake instead, such as the names
+// of the group's roles.
 func (r Registry) Groups() map[string][]string {
 	groups := map[string][]string{}
 	for _, e := range r {
@@ -57,8 +59,8 @@ func (r Registry) Groups() map[string][]string {
 	return groups
 }
 
-// View returns the View for a role on a host. Of the host's sections, the role sees its own and those in its entry's
-// Reads.
+// View returns the View for a role on a host. The role sees only its own section and the sections listed in its
+// Entry.Reads.
 func (r Registry) View(role, cluster string, host Peer, peers Peers, sections map[string]Role, report func(key, message string, warning bool)) *View {
 	seen := map[string]Role{}
 	entry, _ := r.Find(role)
@@ -71,8 +73,8 @@ func (r Registry) View(role, cluster string, host Peer, peers Peers, sections ma
 		report: report}
 }
 
-// Tell returns the host with its roles' published data and claims filled in. view returns a role's View without that
-// data.
+// Tell returns the host with its roles' published data and claims filled in. The function view returns a role's View,
+// which does not contain that data yet.
 func (r Registry) Tell(host Peer, sections map[string]Role, view func(role string) *View) Peer {
 	host.Told, host.Claims = map[string]json.RawMessage{}, nil
 	for _, entry := range r {

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Relation is how another cluster relates to this one. Its hosts are not peers and are in none of this cluster's
-// groups, so access granted to the cluster does not extend to them.
+// Relation describes how another cluster relates to this one. The other cluster's hosts are not peers and are in none
+// of this cluster's groups, so access granted to this cluster does not extend to them.
 type Relation int
 
 // The relations. Each determines what a host knows about the other cluster.
@@ -20,7 +20,7 @@ const (
 	// IsGuest means that the other cluster has a guest on this host's machine. The guest's name and claims are known.
 	IsGuest
 	// IsPartner means that one of the two clusters is a standby of the other; stored state determines which. The partner's
-	// CA is known, and its hosts in as much detail as peers.
+	// CA is known, and its hosts are described in as much detail as peers.
 	IsPartner
 )
 
@@ -79,8 +79,8 @@ func (c Watched) Networks(group string) (list []netip.Prefix) {
 	return list
 }
 
-// Replicator is a role with secrets that replication copies to a standby cluster, so both clusters must use the same
-// values.
+// Replicator is a role with secrets that replication copies to a standby cluster. Both clusters must therefore use the
+// same values for them.
 type Replicator interface {
 	// Replicated returns the section keys of those secrets.
 	Replicated() []string
@@ -106,10 +106,10 @@ func (p Peer) guestClusters() (clusters []Related) {
 	return clusters
 }
 
-// Watch is everything a host knows about other clusters. Their hosts are not its peers and are in none of its groups,
-// so access granted to the cluster does not extend to them.
+// Watch is everything a host knows about other clusters. Their hosts are not peers and are in none of this cluster's
+// groups, so access granted to this cluster does not extend to them.
 type Watch struct {
-	// By lists the monitor hosts of another cluster that monitor this one.
+	// By lists the addresses of the hosts in another cluster that monitor this cluster.
 	By []netip.Addr `json:"by,omitempty"`
 	// Clusters lists the other clusters that this host monitors, sorted by name.
 	Clusters []Watched `json:"clusters,omitempty"`
@@ -123,8 +123,8 @@ type Watch struct {
 type Watched struct {
 	Name  string `json:"name"`
 	Hosts []Peer `json:"hosts,omitempty"` // see Peer.Outline
-	// Authority holds the CA certificates (PEM) that verify the cluster's services. During a CA rotation it holds both,
-	// and Next holds the new one.
+	// Authority holds the CA certificates (PEM) that verify the cluster's services. During a CA rotation it holds both the
+	// old and the new certificate, and Next holds the new one.
 	Authority string `json:"authority,omitempty"`
 	Next      string `json:"next,omitempty"`
 	// InRun is set if hosts of the cluster take part in this run.
@@ -148,8 +148,8 @@ func (v *View) Collectors() []netip.Addr {
 	return list
 }
 
-// HasMonitor reports whether the cluster has its own monitor host. Only then does the status of its hosts include its
-// alerts.
+// HasMonitor reports whether the cluster has its own monitor host. The cluster's status includes alerts only in that
+// case.
 func (v *View) HasMonitor() bool { return len(v.peers[Monitors]) > 0 }
 
 // Outline returns the subset of a peer that another cluster's monitor host receives: its metrics endpoints and the data

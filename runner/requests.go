@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A role that claims Holds has these actions. A host whose role claims AsksToHold can request them from the controller
-// while it interrupts the leader.
+// A role that sets Claims.Holds must have these actions. A host whose role sets Claims.AsksToHold can ask the
+// controller to run them while that host interrupts the leader.
 const (
 	// ActionHold pauses clients.
 	ActionHold = "hold"
@@ -16,8 +16,8 @@ const (
 	ActionRelease = "release"
 )
 
-// HoldLimit is the maximum time that clients are paused. After it, the pooler's host resumes them by itself, even if
-// the controller or the requesting host has died.
+// HoldLimit is the maximum time that clients are paused. When it expires, the pooler's host resumes them automatically,
+// even if the controller or the requesting host has died.
 const HoldLimit = 30 * time.Second
 
 // ErrNobodyHolds is returned by Target.Hold with --local, where no other host is reachable.
@@ -42,8 +42,8 @@ func (p Peer) Holds() bool {
 // with MayStrike may request it.
 const ActionStrike = "strike"
 
-// Strike kills a service on another host of the cluster: it runs ActionStrike on the lowest-ranked host on which that
-// is due. Call it only while applying a change. An error explains why nothing was killed.
+// Strike kills a service on another host of the cluster. Among the hosts on which ActionStrike is due, it picks the one
+// with the lowest rank. Call it only while applying a change. An error explains why nothing was killed.
 func (t *Target) Strike(ctx context.Context) error { return t.engine.Hold(ctx, ActionStrike) }
 
 // ErrNobodyOutside is returned by Target.Reach with --local, where reachability from outside cannot be tested.
@@ -66,7 +66,8 @@ var ErrNoRelay = errors.New("this run cannot relay files between hosts")
 // MostRelayed is the maximum size in bytes of a file passed to Target.Offer.
 const MostRelayed = 4 << 20
 
-// EndRun skips the plays after this one, without a failure. It is for steps with the scope OneCluster or BothSides.
+// EndRun ends the run successfully after the current play. Only steps with the scope OneCluster or BothSides may call
+// it.
 func (t *Target) EndRun() {
 	if engine, can := t.engine.(Conducting); can {
 		engine.EndRun()

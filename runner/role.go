@@ -23,9 +23,9 @@ type Optional interface {
 	Wanted(v *View) bool
 }
 
-// Base is a role without a group that built-in playbooks run even if the inventory has no section for it, like
-// preflight and os. They skip other roles that have neither, so that a custom role does not change every host by
-// default.
+// Base marks a role, such as preflight or os, that built-in playbooks run even though it has no group and the inventory
+// has no section for it. Any other role with neither a group nor a section is skipped, so that a custom role does not
+// change every host by default.
 type Base interface {
 	BaseRole()
 }
@@ -73,11 +73,10 @@ type Action struct {
 	Name string
 	// Wanted, if set, reports whether the action has anything to do on the host. If not, the action is not shown there.
 	Wanted func(v *View) bool
-	// OneByOne lets one host of the cluster act at a time, whatever the
-	// playbook says.
+	// OneByOne makes the hosts of a cluster act one at a time, regardless of the playbook's settings.
 	OneByOne bool
-	// Once ends the play after one host has acted. It is for an action that would then become due on the next host, such
-	// as a switchover.
+	// Once ends the play after one host has acted. It is for an action such as a switchover, which would otherwise become
+	// due again on the next host.
 	Once bool
 	// Unanimous ends the run for all hosts when one of them fails or refuses. It is for checks that must pass everywhere
 	// before anything is changed. Unreachable hosts are ignored.
@@ -90,17 +89,15 @@ type Action struct {
 	Rank func(ctx context.Context, o *Observer) (int, error)
 	// Gate must pass immediately before Do, and within Settle after it.
 	Gate func(ctx context.Context, o *Observer) error
-	// Early must pass on every host on which the action is due, before the first
-	// of them acts. A gate that refuses halfway would leave some hosts changed and
-	// others not.
+	// Early is a gate that must pass on every host where the action is due before any host acts. This avoids a refusal
+	// halfway through, which would leave only some hosts changed.
 	Early func(ctx context.Context, o *Observer) error
-	// Before, if set, replaces Gate before Do. Check mode warns of what Early and
-	// Before would refuse.
+	// Before, if set, is checked before Do instead of Gate. Check mode warns if Early or Before would refuse.
 	Before func(ctx context.Context, o *Observer) error
 	// Restarts marks an action that restarts a service because of changes made earlier in the same playbook. --no-restart
 	// postpones it.
 	Restarts bool
-	// Proof marks an end-to-end test of what all hosts have set up. It is skipped in check mode, after a host has failed,
+	// Proof marks an end-to-end test of the whole cluster's setup. It is skipped in check mode, after a host has failed,
 	// and with --local, where the state of the other hosts is unknown.
 	Proof bool
 	// Alike returns values that must be the same on all hosts of the cluster in
@@ -128,8 +125,8 @@ type Action struct {
 	// Settle is how long Gate may take to pass after Do; 0 is 2 minutes.
 	Settle time.Duration
 	Do     func(ctx context.Context, t *Target) error
-	// Show replaces Do in a read-only action. Anything it cannot read becomes a fault in its status, and so does a
-	// returned error. It gets no secrets, because the user may not have access to them.
+	// Show replaces Do in a read-only action. Anything that Show cannot read, and any error it returns, becomes a fault in
+	// the status. Show gets no secrets, because the user may not have access to them.
 	Show func(ctx context.Context, o *Observer) (Status, error)
 	// SameVersion marks a status whose FactVersion must be equal on all hosts of a cluster, because different versions are
 	// incompatible.
@@ -137,24 +134,24 @@ type Action struct {
 }
 
 // Variable is a variable that the operator passes to an action: -e to=db2. An optional variable takes effect only if
-// the playbook's entry lists it under `with`, so that a variable meant for one playbook (force) has no effect in
-// another.
+// the playbook's entry lists it under `with`. This keeps a variable such as force, meant for one playbook, from
+// affecting another.
 type Variable struct {
 	Name     string
 	What     string // its meaning, for a message: "the host to remove"
 	Required bool
 	// Consent marks the variable that Consent() returns. A playbook need not name it in `with`.
 	Consent bool
-	// Unless names a variable that makes consent unnecessary, because the run then interrupts nothing.
+	// Unless names another variable. If the operator sets that variable, the run interrupts nothing and needs no consent.
 	Unless string
 	// Departs marks a variable that names a host to remove from the cluster. The run does not fail if that host is
 	// unreachable.
 	Departs bool
-	// Survives marks a variable that names the cluster or site to fail over to. The run does not fail if hosts outside it
-	// are unreachable.
+	// Survives marks a variable that names the cluster or site to fail over to. The run does not fail if hosts outside
+	// that cluster or site are unreachable.
 	Survives bool
-	// GoesOn names the variable that resumes an interrupted run. The operator passes it instead of this one, set to the
-	// start time of that run.
+	// GoesOn names another variable, which resumes an interrupted run. The operator passes that variable instead of this
+	// one, with the start time of the interrupted run as its value.
 	GoesOn string
 	// Valid returns an error for an invalid value. It has no access to the machine, and is called for every host of the
 	// play before any is contacted.
@@ -176,8 +173,8 @@ type Postponer interface {
 // cluster can hold at a time, however the run was started.
 type TurnKeeper interface {
 	// TakeTurn waits until this host holds the maintenance lock. rank orders the hosts that wait at the same time. The
-	// returned context is canceled when the lock is found to be lost. TakeTurn writes to the cluster's store directly
-	// through h, not as a step, and is never called in check mode.
+	// returned context is canceled when the lock is found to be lost. TakeTurn is never called in check mode, and writes
+	// to the cluster's store directly through h instead of using a step.
 	TakeTurn(ctx context.Context, t *Target, h modules.Host, what string, rank int) (held context.Context, turn Turn, err error)
 }
 

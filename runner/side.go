@@ -2,8 +2,8 @@ package runner
 
 import "context"
 
-// Side is the current state of a cluster that has a partner. The controller queries both clusters, since they may be
-// unable to reach each other.
+// Side is the current state of a cluster that has a partner (its standby or source cluster). The controller queries
+// both clusters, since they may be unable to reach each other.
 type Side struct {
 	// Primary is the host that accepts writes; "" for none.
 	Primary string `json:"primary,omitempty"`
@@ -15,6 +15,7 @@ type Side struct {
 
 // SideReporter is the role that determines whether a cluster accepts writes.
 type SideReporter interface {
-	// Side is called before the first play, on any host, without the role's section. It times out within seconds.
+	// Side is called before the first play. It may be called on any host, and the receiver holds only the role's defaults.
+	// It times out within seconds.
 	Side(ctx context.Context, o *Observer, withSettings bool) Side
 }

@@ -42,8 +42,8 @@ type Endpoint struct {
 	Job     string  `json:"job"`
 	Address Address `json:"address"`
 	Path    string  `json:"path,omitempty"` // "" is /metrics
-	// Password is set if the service requires the monitoring password. Other services are not sent it, because some do not
-	// use TLS.
+	// Password is set if the service requires the monitoring password. The password is sent only to such services, because
+	// some of the others do not use TLS.
 	Password bool `json:"password,omitempty"`
 	// Certificate is the name in the service's certificate, if the certificate does not cover the address.
 	Certificate string `json:"certificate,omitempty"`

@@ -36,21 +36,22 @@ type Observer struct {
 	Operator string
 	// LeftOut names the hosts of the cluster that --limit excludes from this run.
 	LeftOut []string
-	// WithoutOwner is true on a guest if the run applies no role to the owner of its machine.
+	// WithoutOwner is true on a guest if the run applies no role to the host that owns the guest's machine.
 	WithoutOwner bool
 	// Completes is true if ActionComplete is still to come on this host.
 	Completes bool
 	// NoRestart is true if the run has --no-restart.
 	NoRestart bool
-	// Unattended is true if an EC2 instance configures itself, so no operator has confirmed that an unresponsive host is
-	// gone.
+	// Unattended is true if an EC2 instance is configuring itself. In that case no operator has confirmed that an
+	// unresponsive host is really gone.
 	Unattended bool
 	// Tagged is true if the run has --tags or --skip-tags, so that checks of other roles may not have run.
 	Tagged bool
 	// Failed names the hosts of the cluster that had already failed in this run when the role started. Do not wait for
 	// anything that only they could do.
 	Failed []string
-	// LeftMeanwhile, if set, returns the hosts that have left the run since then. Waits use it through AllLeft.
+	// LeftMeanwhile, if set, returns the hosts that have left the run since the role started. Code that waits for other
+	// hosts should call AllLeft, which uses it.
 	LeftMeanwhile func() []string
 	// PartnerSide is the partner cluster's state at the start of the run, if the run reaches both clusters.
 	PartnerSide Side
@@ -64,7 +65,7 @@ type Engine interface {
 	Ensure(ctx context.Context, m modules.Module) error
 	// Skip reports that a step was skipped, and why.
 	Skip(ctx context.Context, step, why string)
-	// Pending reports whether a change that check mode did not apply may explain a failed read by this role.
+	// Pending reports whether a read by this role may have failed only because check mode did not apply an earlier change.
 	Pending() bool
 	// Hide keeps values out of every diff, log and error from now on.
 	Hide(values ...string)
@@ -141,12 +142,11 @@ func (t *Target) Skip(ctx context.Context, step, why string) { t.engine.Skip(ctx
 // Values of config.Secret in the host's sections are hidden already.
 func (t *Target) Hide(values ...string) { t.engine.Hide(values...) }
 
-// Report adds a line to the report at the end of the run, for a result that
-// matters beyond its step. outage is the longest time between two writes of a
-// client while the step ran; 0 means that it was not measured.
+// Report adds a line to the report at the end of the run, for a result that matters beyond its step. outage is the
+// longest gap between two successful client writes while the step ran; 0 means that it was not measured.
 func (t *Target) Report(done string, outage time.Duration) { t.engine.Report(done, outage) }
 
-// Measured adds a line to the report at the end of the run. Programs read its figures.
+// Measured adds a line to the report at the end of the run, with figures in machine-readable form.
 func (t *Target) Measured(done string, figures map[string]int64) { t.engine.Measured(done, figures) }
 
 // Warn shows a warning at the end of a successful run, for example about a step that was not done or a setting that
@@ -156,13 +156,14 @@ func (t *Target) Warn(format string, args ...any) { t.engine.Warn(fmt.Sprintf(fo
 // ActionComplete names the action that runs after the restarts and finishes the work that depended on them.
 const ActionComplete = "complete"
 
-// AfterRestart reports that a step has to wait for a restart. It warns unless this run retries the step.
+// AfterRestart reports that a step has to wait for a restart. If this run will retry the step after its restarts, the
+// step is shown as skipped. Otherwise, and in check mode, it is shown as a warning.
 func (t *Target) AfterRestart(ctx context.Context, step, why string) {
 	switch {
 	case !t.Completes:
 		t.Warn("%s: run site.yml again after the restarts", why)
 	case t.Check:
-		t.Warn("%s: the run does that after its restarts", why)
+		t.Warn("%s: a real run does this step after the restarts", why)
 	default:
 		t.Skip(ctx, step, why)
 	}
@@ -197,7 +198,7 @@ func (t *Target) Known(ctx context.Context, what string, read func(ctx context.C
 	return false, fmt.Errorf("%s: %w", what, err)
 }
 
-// EndsForAll is the hint for a unanimous action that refuses in the middle of site.yml.
+// EndsForAll is the hint shown when a Unanimous action refuses in the middle of site.yml.
 const EndsForAll = "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for them with --limit"
 
 // FailureError is an error with a failure kind.

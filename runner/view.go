@@ -15,13 +15,13 @@ type Peer struct {
 	Groups  []string   `json:"groups,omitempty"`
 	// Second is the IP address that pgrun logs in to, if it differs from Address.
 	Second netip.Addr `json:"second,omitzero"`
-	// GuestOf names the host of another cluster whose machine this one uses; "" for none.
+	// GuestOf is set if this host runs on the machine of a host in another cluster, and names that host.
 	GuestOf string `json:"guest_of,omitempty"`
 	// Site is the host's data centre or region; "" if the inventory does not set one.
 	Site string `json:"site,omitempty"`
 	// Instance is the host's EC2 instance ID; "" if the inventory does not come from EC2.
 	Instance string `json:"instance,omitempty"`
-	// Former lists the addresses of earlier instances with this name that EC2 reports as terminated.
+	// Former lists the addresses of terminated EC2 instances that had the same name.
 	Former []netip.Addr `json:"former,omitempty"`
 	// Parked is set while a procedure keeps the host out of service (Journal.Parked). It is set only on workers.
 	Parked bool `json:"-"`
@@ -34,8 +34,8 @@ type Peer struct {
 // In reports whether the peer is in a group.
 func (p Peer) In(group string) bool { return slices.Contains(p.Groups, group) }
 
-// SecondIn returns Second, and whether the networks contain Second but not Address. Clients in those networks may be
-// unable to reach Address.
+// SecondIn returns Second, and reports whether the networks contain Second but not Address. If so, clients in those
+// networks may be unable to reach Address.
 func (p Peer) SecondIn(networks []netip.Prefix) (netip.Addr, bool) {
 	in := func(address netip.Addr) bool {
 		return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(address) })
@@ -168,8 +168,8 @@ func (v *View) Warning(key, format string, args ...any) {
 	}
 }
 
-// Section returns the host's section of another role, which the registry
-// entry must name in Reads. R is the role's pointer type.
+// Section returns another role's section on this host. R is that role's pointer type. The calling role must list that
+// role in its Entry.Reads.
 func Section[R Role](v *View) R {
 	for _, role := range v.sections {
 		if section, ok := role.(R); ok {

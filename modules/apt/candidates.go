@@ -13,8 +13,8 @@ import (
 // Offer holds the installed and the candidate version of a package; "" means none.
 type Offer struct{ Installed, Candidate string }
 
-// Upgradable reports whether the candidate differs from the installed version. The candidate is lower only if a pin
-// requires that.
+// Upgradable reports whether the candidate differs from the installed version. The candidate can be older only if an
+// apt pin forces a downgrade.
 func (o Offer) Upgradable() bool { return modules.Offer(o).Upgradable() }
 
 // Offers queries apt for the installed and the candidate version of packages. Unknown packages are omitted.
@@ -39,8 +39,8 @@ func UpstreamCandidates(ctx context.Context, r modules.Reader, names ...string) 
 // 17.11-0+deb13u1, or "" when the version does not begin with a number.
 func Upstream(version string) string { return modules.Upstream(version) }
 
-// Older reports whether the upstream part of a package version is lower than a version such as 1.5. It returns false if
-// version does not begin with a number.
+// Older reports whether the upstream part of version is lower than the second argument, such as "1.5". It returns false
+// if version does not begin with a number.
 func Older(version, than string) bool {
 	upstream := Upstream(version)
 	return upstream != "" && slices.Compare(parseVersion(upstream), parseVersion(than)) < 0

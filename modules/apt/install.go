@@ -8,7 +8,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Packages installs Debian packages. The installation does not start their Services, prompt, or remove other packages.
+// Packages installs Debian packages. The installation never prompts, removes other packages, or starts the services
+// listed in Services.
 type Packages struct {
 	Names []string
 	// Versions maps names to the wanted versions, in dpkg's format; a trailing * is a wildcard. A package without an entry
@@ -18,7 +19,7 @@ type Packages struct {
 	Latest   bool              // upgrade to the candidate version
 	Fetch    bool              // only download what would be installed, for a quick upgrade later
 	Preseed  map[string]string // path to content: files (0644) to create before the installation, if missing
-	Services []string          // services of the packages and their dependencies to keep from starting; empty means all
+	Services []string          // services that must not start, including those of dependencies; empty means all
 	LockWait time.Duration     // how long to wait for another package manager; 0 is 5 minutes
 }
 

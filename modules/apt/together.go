@@ -10,8 +10,8 @@ import (
 )
 
 // Together installs the packages of several roles in one transaction, so that apt resolves dependencies once and dpkg
-// runs its triggers once. It installs only missing packages. Upgrades, version changes and packages without Hold are
-// left to the roles.
+// runs its triggers once. It installs only missing packages that have Hold set. The roles themselves handle all other
+// packages, upgrades and version changes.
 type Together []Packages
 
 func (m Together) String() string { return "packages of all roles" }

@@ -82,8 +82,8 @@ func (h *Host) advanceClock() time.Time {
 	return h.clock
 }
 
-// Log returns the changes since ClearLog, in order. Each change is one line, followed by any written content with " | "
-// before each line.
+// Log returns the changes since ClearLog, in order. Each change is one line. Any content that it wrote follows, with
+// each line prefixed by "|".
 func (h *Host) Log() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -62,8 +62,8 @@ func (h *Host) makeSingleDir(name string, a modules.Attributes) error {
 	if a.Mode == 0 && h.task == nil {
 		a.Mode = 0o755
 	}
-	// Only root can write to the directory until its owner is set, so it is not left too permissive if this process dies
-	// before then.
+	// Create the directory writable only by root and set its owner afterwards, so that a crash in between cannot leave it
+	// too permissive.
 	bits := modules.Bits(a.Mode) & 0o755
 	if a.Mode == 0 {
 		bits = 0o777 // the umask decides
@@ -105,7 +105,7 @@ func (h *Host) SetAttributes(ctx context.Context, name string, a modules.Attribu
 	case kind == unix.S_IFLNK && h.task == nil:
 		return newPathError("chmod", name, errors.New("is a symbolic link: not followed"))
 	case kind == unix.S_IFREG && stat.Nlink > 1 && !d.safe && h.task == nil:
-		// It may be a hard link that another user made to a file of the system.
+		// Another user may have created it as a hard link to a system file.
 		return newPathError("chmod", name, fmt.Errorf("has %d hard links and is in a directory that other users can write to",
 			stat.Nlink))
 	}

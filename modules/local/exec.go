@@ -64,8 +64,8 @@ func (h *Host) Exec(ctx context.Context, c modules.Command) (*modules.Result, er
 }
 
 // runCommand runs a command in its own process group, which is stopped when ctx ends. The kernel also kills the command
-// if this process exits. Output goes to in-memory files rather than pipes, so a daemon started by the command neither
-// blocks the wait nor gets a broken pipe.
+// if this process exits. Output goes to in-memory files rather than pipes, so that a daemon started by the command
+// cannot keep runCommand waiting and does not get a broken pipe.
 func (h *Host) runCommand(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	if err := checkContext(ctx); err != nil {
 		return nil, err

@@ -85,7 +85,7 @@ func (h *Host) roundTrip(ctx context.Context, r modules.Request) (*modules.Respo
 		return nil, err
 	}
 	if !transport.DisableKeepAlives {
-		// not sent; makes net/http retry a POST if the server closed the idle connection
+		// This header is not sent. It makes net/http retry a POST if the server closed the idle connection.
 		request.Header["Idempotency-Key"] = nil
 	}
 	client := http.Client{

@@ -17,7 +17,8 @@ import (
 )
 
 // locateTaskPath opens the parent directory of a task's path and returns it with the base name. It follows symbolic
-// links as the kernel does, including the last component if follow is set, and counts them in links.
+// links as the kernel does, but follows a link in the last component only if follow is set. *links counts the links
+// followed.
 func (h *Host) locateTaskPath(name string, follow bool, links *int) (dirHandle, string, error) {
 	if name == "" {
 		return dirHandle{}, "", errors.New("the path is empty")
@@ -95,7 +96,7 @@ func (h *Host) followTaskLink(link, target string, owner uint32, links *int) (di
 		return d, base, nil
 	}
 	d.close()
-	err = fmt.Errorf("%s is a symbolic link owned by %s to %s, which belongs to %s: root does not follow it",
+	err = fmt.Errorf("%s is a symbolic link owned by %s, but its target %s is owned by %s: root does not follow it",
 		link, h.accounts.userName(owner), path.Join(d.path, base), h.accounts.userName(stat.Uid))
 	return dirHandle{}, "", modules.Hint(err, "use the path of its target, or make root the owner of the link (chown -h)")
 }

@@ -56,7 +56,7 @@ func (h *Host) queryScript(ctx context.Context, c modules.Command) (*modules.Res
 	}
 	defer k.mu.Unlock()
 	if k.over || !oneQuery.Match(c.Stdin) {
-		k.closeSession() // a server at max_connections may have only one reserved connection
+		k.closeSession() // free our connection first: a server at max_connections may have only one reserved slot
 		return h.runCommand(ctx, c)
 	}
 	bare := c

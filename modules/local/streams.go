@@ -39,8 +39,8 @@ func openStreams(c modules.Command) (*streams, error) {
 		return nil, err
 	}
 	if c.Verbatim {
-		// "> /dev/stderr" reopens the file. Use append mode so that later output does not overwrite what was written that
-		// way.
+		// A shell's "> /dev/stderr" reopens the file with a separate offset. Use append mode so that later output does not
+		// overwrite what the shell wrote.
 		_, _ = unix.FcntlInt(s.out.Fd(), unix.F_SETFL, unix.O_APPEND)
 		_, _ = unix.FcntlInt(s.err.Fd(), unix.F_SETFL, unix.O_APPEND)
 	}

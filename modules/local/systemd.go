@@ -68,7 +68,7 @@ func dialWithTimeout(ctx context.Context, limit time.Duration, dial func(context
 	case r := <-done:
 		return r.conn, r.err
 	case <-time.After(limit):
-		return nil, fmt.Errorf("it accepted no connection within %s", limit)
+		return nil, fmt.Errorf("connecting timed out after %s", limit)
 	}
 }
 
@@ -162,7 +162,7 @@ func (h *Host) readUnit(ctx context.Context, name string) (*modules.Unit, error)
 }
 
 // unitStartTime returns when a unit began to start, not when it became active. A process may read its files and then
-// wait for its cluster, so it has not read files written during that wait.
+// wait for its cluster before it becomes active; files written during that wait must count as unread.
 func unitStartTime(properties map[string]any) time.Time {
 	micros, _ := properties["InactiveExitTimestamp"].(uint64)
 	since, _ := properties["InactiveExitTimestampMonotonic"].(uint64)
@@ -174,8 +174,8 @@ func unitStartTime(properties map[string]any) time.Time {
 		monotonicUptime())
 }
 
-// correctStartTime corrects a start time using the monotonic clock. If the wall clock was ahead at the start and was
-// fixed later, files changed since then would appear older than the start.
+// correctStartTime corrects a start time using the monotonic clock. If the wall clock was ahead when the unit started
+// and was set back later, files changed since the start would otherwise appear older than the start.
 func correctStartTime(started time.Time, since time.Duration, now time.Time, uptime time.Duration) time.Time {
 	if passed := now.Add(since - uptime); uptime > 0 && started.Sub(passed) > time.Minute {
 		return passed

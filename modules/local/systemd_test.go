@@ -22,7 +22,7 @@ func TestUnresponsiveSystemdTimesOut(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		if err == nil || !strings.Contains(err.Error(), "no connection within 25s") || time.Since(began) > dbusTimeout {
+		if err == nil || !strings.Contains(err.Error(), "connecting timed out after 25s") || time.Since(began) > dbusTimeout {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}
 	})

@@ -53,8 +53,7 @@ func (h *Host) WriteFile(ctx context.Context, c modules.Content) error {
 	return nil
 }
 
-// ownership is the owner, group and mode of a file to be written; -1 keeps those of
-// this process.
+// ownership is the owner, group and mode of a file to be written. A uid or gid of -1 means that of this process.
 type ownership struct {
 	uid, gid int
 	mode     uint32

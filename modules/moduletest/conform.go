@@ -9,8 +9,8 @@ import (
 )
 
 // Conform checks a module on a machine that is not in the wanted state, applies the change, and checks again. The
-// change must have a reason, Check must not modify the machine (as described by state), and no change may remain after
-// Apply.
+// change must have a reason, Check must not modify the machine, and no change may remain after Apply. The function
+// state returns a snapshot of the machine, which Conform uses to detect modifications.
 func Conform(t *testing.T, h modules.Host, m modules.Module, state func() string) {
 	t.Helper()
 	ctx := context.Background()

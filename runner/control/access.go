@@ -20,7 +20,8 @@ type Access struct {
 	Logins        []runner.Login
 	// Authority is the CA certificate (PEM) that clients verify the servers with, or "".
 	Authority string
-	// Apart is set if clients connect directly to the servers, but the servers listen in a different network.
+	// Apart is set if clients connect directly to the servers, but the servers listen on addresses outside the clients'
+	// network.
 	Apart bool
 	// Partner is the standby or source cluster, which may be the one that accepts writes; "" for none.
 	Partner string
@@ -75,7 +76,8 @@ func (f *fleet) bestEndpoints(m *member, purpose string) []runner.Door {
 	return slices.DeleteFunc(doors, func(d runner.Door) bool { return d.Compare(best) < 0 })
 }
 
-// isSeparateNetwork reports whether clients connect directly to the peer's server but are in its second network.
+// isSeparateNetwork reports whether clients connect directly to the peer's server although their networks contain only
+// the peer's second address (see Peer.SecondIn).
 func isSeparateNetwork(p runner.Peer, writes []runner.Door) bool {
 	door, serves := p.Door(runner.DoorServer)
 	if !serves || len(writes) == 0 || writes[0].Purpose != runner.DoorServer {
@@ -96,8 +98,8 @@ func allowedNetworks(p runner.Peer, door runner.Door) []netip.Prefix {
 	return networks
 }
 
-// clientEndpoint returns the peer's preferred endpoint. If the cluster address is outside the client networks and the
-// load balancer also listens inside them, the endpoint uses that address instead.
+// clientEndpoint returns the peer's preferred endpoint. If the endpoint's address is outside the client networks but
+// the load balancer also listens on an address inside them, the result uses the inside address.
 func clientEndpoint(p runner.Peer, purpose string) (runner.Door, bool) {
 	door, ok := p.Door(purpose)
 	if !ok || door.Shared || purpose == runner.DoorServer {

@@ -14,7 +14,7 @@ type barrier struct {
 	hosts    []string // still running tasks, in batch order
 	waiting  map[string]waiter
 	reported map[string]bool // hosts whose failure was reported to the others
-	lost     string          // a host that failed without the others being notified
+	lost     string          // a failed host that the other hosts have not been notified about
 }
 
 type waiter struct {

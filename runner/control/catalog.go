@@ -33,7 +33,7 @@ func Catalog(registry runner.Registry) playbooks.Catalog {
 func expandPlaybook(o Options) *playbooks.Playbook {
 	catalog := Catalog(o.Registry)
 	for i, entry := range o.Registry {
-		// The status is read-only, so it also covers roles that a custom playbook applied.
+		// A status run is read-only, so it also checks unrequested roles: a custom playbook may have applied them.
 		catalog[i].Unasked = !o.Shows && isUnrequested(entry, o.Inventory)
 	}
 	o.Playbook.Validate(catalog, o.Problems)

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// selectPlays returns the plays that the tags select, each with its hosts among the allowed ones.
+// selectPlays returns the plays that the tags select. Each play's hosts are restricted to the allowed hosts.
 func (p *Plan) selectPlays(allowed []string) []PlannedPlay {
 	may := make(map[string]bool, len(allowed))
 	for _, name := range allowed {
@@ -83,7 +83,8 @@ func (p *Plan) addLocalhost() {
 	}
 }
 
-// prunePlay removes the roles and actions that no host of the play needs, and the hosts that need none of them.
+// prunePlay removes from a play the roles and actions that no host needs, and then the hosts that have nothing left to
+// do.
 func (p *Plan) prunePlay(planned PlannedPlay) PlannedPlay {
 	wants := func(host string, entry playbooks.RoleEntry) bool {
 		m := p.fleet.byName[host]
@@ -120,7 +121,7 @@ func (p *Plan) hostsOf(play playbooks.Play, may map[string]bool) []string {
 		return nil
 	}
 	return p.excludeUngrouped(play, slices.DeleteFunc(hostNames(hosts), func(name string) bool {
-		// The implicit localhost is not in all, and has no roles.
+		// The implicit localhost is not in the group "all", and has no roles.
 		implicit := tasks.Local(name) && !slices.Contains(p.options.Inventory.Hosts, p.options.Inventory.Host(name))
 		if implicit && len(play.Roles) > 0 {
 			p.options.Problems.Add(play.HostsPos, "hosts", "the inventory has no host %s, and roles run only on inventory hosts",
@@ -187,8 +188,9 @@ func (p *Plan) reportNoPlay(allowed []string) {
 	o := p.options
 	switch {
 	case len(o.Playbook.Plays) == 0:
-		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "has nothing to run: its actions belong to roles that have "+
-			"neither a group nor a section; give such a role a section in the inventory, or name it in a playbook")
+		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "has nothing to run: the roles that provide its actions "+
+			"have neither a group nor a section. Add a section for one of those roles to the inventory, or name the role in "+
+			"a playbook")
 	case len(p.Plays) == 0 && len(o.Tags)+len(o.SkipTags) == 0 && len(o.Playbook.Plays[0].Roles) > 0:
 		role := o.Playbook.Plays[0].Roles[0].Role
 		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "is for the role %s, but no host in the inventory uses that "+
@@ -197,7 +199,7 @@ func (p *Plan) reportNoPlay(allowed []string) {
 		p.options.Problems.Add(config.Pos{}, p.hostFlag(), "%s", p.ungroupedMessage(p.ungroupedHosts, ""))
 	case len(p.Plays) == 0:
 		o.Problems.Add(config.Pos{}, "--tags",
-			"the tags select no role of the playbook (--list-tasks without them shows all)")
+			"the tags select no role of the playbook (run --list-tasks without the tags to see all roles)")
 	case o.Limit != "":
 		o.Problems.Add(config.Pos{}, "--limit", "no play matches the hosts of %q", o.Limit)
 	case o.Local:
@@ -263,7 +265,8 @@ func (p *Plan) warnUngrouped() {
 
 // ungroupedMessage returns the message for hosts that are in none of the roles' groups.
 func (p *Plan) ungroupedMessage(hosts []string, follows string) string {
-	return fmt.Sprintf("none of pgrun's groups (%s) contains %s%s: add them to one, or name them in your own playbook",
+	return fmt.Sprintf("none of pgrun's groups (%s) contains %s%s: add those hosts to one of the groups, or name them "+
+		"in your own playbook",
 		strings.Join(p.options.Inventory.KnownGroups(), ", "), joinFirstFew(hosts), follows)
 }
 
@@ -280,8 +283,8 @@ func (p *Plan) checkGroups(planned PlannedPlay) {
 		})
 		if len(outside) > 0 {
 			p.options.Problems.Add(entry.Pos, planned.Play.Name,
-				"the role %s runs only on hosts of the group %s, but the play includes %s: write hosts: %s, or add them to the "+
-					"group",
+				"the role %s runs only on hosts of the group %s, but the play includes %s: use `hosts: %s`, or add those hosts "+
+					"to the group",
 				entry.Role, role.Group, joinFirstFew(outside), role.Group)
 		}
 	}

@@ -60,7 +60,8 @@ func (r *run) countStep(host string, e runner.Event) {
 }
 
 // sanitizeFailure normalizes a worker's failure. Kinds that only the controller may set become KindFailed. What, Why
-// and Next are set only for refusals, including the controller's own.
+// and Next are cleared unless the failure is a refusal. For a refusal that lacks them, such as one from the controller,
+// What and Next are derived from Error and Hint.
 func sanitizeFailure(f *runner.Failure) *runner.Failure {
 	if f == nil {
 		return nil

@@ -77,8 +77,8 @@ func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved [
 	return f
 }
 
-// collectClaims collects what the roles of all hosts publish and claim. To save memory in large inventories, each host
-// shares equal data with the previous host.
+// collectClaims collects what the roles of all hosts publish and claim. To save memory in large inventories, a host
+// reuses the previous host's data where the two are equal.
 func (f *fleet) collectClaims() {
 	var before runner.Peer
 	for _, m := range f.members {
@@ -233,11 +233,12 @@ func (f *fleet) roleView(m *member, role string) *runner.View {
 	return v
 }
 
-// involvedHosts returns the hosts whose problems abort a run: the hosts of the run and the rest of their clusters. The
-// inventory may also contain other clusters, and hosts that pgrun cannot reach.
+// involvedHosts returns the hosts whose inventory problems abort a run: the hosts of the run and the rest of their
+// clusters. Problems of other clusters, and of hosts that pgrun cannot reach, do not matter.
 func involvedHosts(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
 	chosen, clusters := map[string]bool{}, map[string]bool{}
-	shares := clusterSetsOf(inv) // an error in a guest's cluster would close the guest's ports on the owner
+	// include clusters that share a machine: an error in a guest's cluster would close the guest's ports on the owner
+	shares := clusterSetsOf(inv)
 	for _, planned := range plays {
 		for _, name := range planned.Hosts {
 			if !chosen[name] {
@@ -245,7 +246,8 @@ func involvedHosts(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.H
 			}
 		}
 	}
-	for cluster, other := range findPartners(inv) { // an error in the partner cluster would lock it out of this one
+	// include the partner cluster: an error in its inventory would remove its access to this cluster
+	for cluster, other := range findPartners(inv) {
 		if clusters[shares.root(cluster)] {
 			clusters[shares.root(other)] = true
 		}
@@ -304,7 +306,7 @@ func (f *fleet) decodeInvolved(taken map[addressKey]bool) bool {
 		if !f.inventory.Involved(host) {
 			continue
 		}
-		if f.shouldGiveUp() || clashes == maxProblems { // each clash becomes a problem below
+		if f.shouldGiveUp() || clashes == maxProblems { // CheckAddresses below reports each clash as a problem
 			break
 		}
 		m := f.decodeHost(host)

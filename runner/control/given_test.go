@@ -70,7 +70,7 @@ func TestHostRemovalNeedsTheOtherHosts(t *testing.T) {
 	limit := func(o *Options) { o.Limit = "db3" }
 	if _, problems := l.run(threeHosts, removePlay,
 		func(o *Options) { withVariables("host=db3")(o); limit(o) }); !strings.Contains(problems,
-		"run it without --limit and --local") || len(l.log) > 0 {
+		"run the playbook without --limit and --local") || len(l.log) > 0 {
 		t.Errorf("%q, did %q", problems, l.log)
 	}
 }

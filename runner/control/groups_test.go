@@ -20,7 +20,7 @@ func TestRolesStayInTheirGroup(t *testing.T) {
 	const inv = threeHosts + "  children:\n    postgres: {hosts: {db1: {}, db2: {}}}\n"
 	_, problems := l.run(inv, "- {hosts: all, roles: [thing]}\n", grouped)
 	for _, part := range []string{"play.yml:1:", "the role thing runs only on hosts of the group postgres", "includes db3",
-		"write hosts: postgres"} {
+		"use `hosts: postgres`"} {
 		if !strings.Contains(problems, part) {
 			t.Errorf("no %q in %q", part, problems)
 		}

@@ -46,8 +46,8 @@ func (f *fleet) checkUndeclaredGuests() {
 		case !taken:
 			machines[machine] = m
 		case first.cluster != m.cluster && (f.inventory.Involved(m.host) || f.inventory.Involved(first.host)):
-			f.problems.Add(m.host.Pos(), "", "%s and %s are the same machine in two clusters: if %[1]s was set up first, "+
-				"write %[3]s: %[1]s in the cluster section of %[2]s", first.host.Name, m.host.Name, guestKey)
+			f.problems.Add(m.host.Pos(), "", "%s and %s are the same machine in two clusters: if %[1]s was set up first, set "+
+				"`%[3]s: %[1]s` in the cluster section of %[2]s", first.host.Name, m.host.Name, guestKey)
 		}
 	}
 }
@@ -59,9 +59,10 @@ func (f *fleet) checkOwner(guest *member) bool {
 	case owner == nil:
 		v.Problem(guestKey, "the inventory has no host %q: name the backup host of another cluster", name)
 	case owner.cluster == guest.cluster:
-		v.Problem(guestKey, "%s is in the cluster %s too: name the backup host of another cluster", name, guest.cluster)
+		v.Problem(guestKey, "%s is in the same cluster (%s) as this host: name the backup host of another cluster", name,
+			guest.cluster)
 	case owner.peer.Guest():
-		v.Problem(guestKey, "%s is a guest itself: write %s", name, owner.peer.GuestOf)
+		v.Problem(guestKey, "%s is itself a guest: name the owner of its machine, %s", name, owner.peer.GuestOf)
 	case !f.isBackupOnly(guest):
 		v.Problem(guestKey, "is only for a dedicated backup host: put %s in the group %s and in no other pgrun group",
 			guest.peer.Name, runner.Backups)
@@ -69,8 +70,8 @@ func (f *fleet) checkOwner(guest *member) bool {
 		v.Problem(guestKey, "%s must be a dedicated backup host, or the cluster %s could reach its other services: put it "+
 			"in the group %s and in no other pgrun group", name, guest.cluster, runner.Backups)
 	case !requiresClientCerts(owner) || !requiresClientCerts(guest):
-		v.Problem(guestKey, "needs pki.members: true in the clusters %s and %s: both allow the address of %s, so only "+
-			"certificates keep each out of the other's etcd", owner.cluster, guest.cluster, name)
+		v.Problem(guestKey, "needs pki.members: true in the clusters %s and %s: both accept connections from the address "+
+			"of %s, so only certificates keep one cluster out of the other's etcd", owner.cluster, guest.cluster, name)
 	case owner.peer.Address != guest.peer.Address:
 		v.Problem(guestKey, "%s has the address %s, and %s has %s: they are the same machine, so give both the same address",
 			name, owner.peer.Address, guest.peer.Name, guest.peer.Address)
@@ -80,8 +81,8 @@ func (f *fleet) checkOwner(guest *member) bool {
 	return false
 }
 
-// requiresClientCerts reports whether a host's cluster authenticates its members by certificate. In that case the
-// signing role claims a certificate for pgrun itself.
+// requiresClientCerts reports whether a host's cluster authenticates its members by certificate. It detects this by
+// checking whether the signing role claims a certificate for pgrun itself.
 func requiresClientCerts(m *member) bool {
 	return slices.ContainsFunc(m.peer.Claims, func(c runner.Claims) bool {
 		_, signs := m.roles[c.Role].(runner.Signer)
@@ -175,7 +176,8 @@ func (p *Plan) byClusterSet(hosts []string) map[string][]string {
 	return sets
 }
 
-// validateShared reports a run that omits hosts needed by an action that must cover all clusters on a machine.
+// validateShared checks an action that must cover all clusters on a machine, and reports a problem if the run excludes
+// some of their hosts.
 func (p *Plan) validateShared(role, action string, hosts []string) {
 	s, inRun := clusterSetsOf(p.options.Inventory), p.byClusterSet(hosts)
 	for _, guest := range p.fleet.members {
@@ -204,7 +206,8 @@ func (p *Plan) warnMissingOwners() {
 	for _, name := range p.Hosts {
 		if owner := p.fleet.byName[name].peer.GuestOf; owner != "" && len(p.applies[name]) > 0 && len(p.applies[owner]) == 0 {
 			p.options.Problems.Warn(config.Pos{}, "", "the run excludes %s, which installs the packages and opens the ports "+
-				"of %s: include it if hosts or ports of %s have changed", owner, name, p.Cluster(name))
+				"for the guest %s: include the excluded host if any hosts or ports of the cluster %s have changed", owner, name,
+				p.Cluster(name))
 		}
 	}
 }

@@ -150,8 +150,8 @@ func (h *holdHandler) handleKill() (response, error) {
 		return respondNoOtherHost, nil
 	}
 	if h.kill == nil || h.killed || !h.allowed {
-		return nil, protocolError("a request to kill a service outside a drill, for a second time, or from a host whose " +
-			"roles never do that")
+		return nil, protocolError("a request to kill a service (made outside a drill, made twice, or made by a host whose " +
+			"roles never request it)")
 	}
 	h.killed = true
 	return func() ([]byte, error) { return nil, h.kill() }, nil
@@ -173,7 +173,7 @@ type victim struct {
 	rank       int
 }
 
-// killService runs ActionStrike on the lowest-ranked host on which it is due.
+// killService runs ActionStrike on one host: of the hosts where the action is due, the one with the lowest rank.
 func (r *run) killService(from string) error {
 	due, err := r.findVictims(from)
 	if err != nil {
@@ -188,7 +188,8 @@ func (r *run) killService(from string) error {
 		return fmt.Errorf("%s: %w", v.host, err)
 	}
 	if r.changedCount(v.host) == before {
-		return fmt.Errorf("%s is no longer the right host for the kill: run the drill again", v.host)
+		return fmt.Errorf("%s no longer qualifies as the target of the drill, so nothing was killed: run the drill again",
+			v.host)
 	}
 	return nil
 }

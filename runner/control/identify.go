@@ -14,8 +14,9 @@ import (
 	"github.com/pgrun/pgrun/inventory"
 )
 
-// identifyLocalHost returns the inventory host that this machine is: the one named by --as, else the only one with a
-// local address, else the one with this hostname. Guests share their owner's address, so they need --as.
+// identifyLocalHost returns the inventory name of this machine. It tries, in order: the host named by --as, the only
+// host with a local address, and the host with this machine's hostname. Guests share their owner's address, so they
+// need --as.
 func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 	if as != "" {
 		if inv.Host(as) == nil {
@@ -38,7 +39,8 @@ func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 	case 1:
 		return found[0], nil
 	case 0:
-		return "", fmt.Errorf("no host of the inventory has an address of this machine (%v) or its name %s: name the host with --as HOST", mine, hostname)
+		return "", fmt.Errorf("no host in the inventory matches this machine's addresses (%v) or hostname (%s): name the "+
+			"host with --as HOST", mine, hostname)
 	default:
 		return "", fmt.Errorf("this machine could be %s: name the host with --as HOST", strings.Join(found, " or "))
 	}

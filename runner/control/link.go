@@ -151,7 +151,8 @@ func (l *link) pingLoop() {
 	}
 }
 
-// send writes a frame. A worker always reads, even while a step runs, so the connection is closed if it stops reading.
+// send writes a frame. A healthy worker reads its input even while a step runs, so send closes the connection if the
+// write blocks for too long.
 func (l *link) send(request wire.Request) error {
 	late := time.AfterFunc(silenceTimeout,
 		func() { l.abort(fmt.Errorf("the worker has not read its input for %s", silenceTimeout)) })
@@ -276,8 +277,8 @@ type workerFailure struct{ failure *runner.Failure }
 
 func (e *workerFailure) Error() string { return e.failure.Error }
 
-// fitsInFrame reports whether a setup fits into one frame. Small setups are not encoded to check this, since JSON
-// expands a byte to at most six.
+// fitsInFrame reports whether a setup fits into one frame. It skips the encoding for small setups, which always fit
+// because JSON expands each byte to at most six bytes.
 func fitsInFrame(setup *wire.Setup) bool {
 	sum := 0
 	for _, text := range setup.Sections {

@@ -30,7 +30,7 @@ type Options struct {
 	Tags, SkipTags []string // as in Ansible
 	Check          bool     // report what would change, change nothing
 	Shows          bool     // with Check: all actions are read-only, so the run takes no locks
-	Local          bool     // this machine is one of the hosts, and the run changes only it
+	Local          bool     // run on this machine only, which must be a host of the inventory
 	As             string   // with Local: the name of this host; "": found by address or name
 	Patience       time.Duration
 	NoRestart      bool // postpone restarts that are due
@@ -43,9 +43,9 @@ type Options struct {
 
 	// Unattended is set when an EC2 instance configures itself; see runner.Observer.
 	Unattended bool
-	// Unlisted is for an inventory whose instances are not known yet. Only keys and types are checked.
+	// Unlisted is set if the inventory's EC2 instances have not been listed yet. Only keys and types are then checked.
 	Unlisted bool
-	// ListOnly is for a plan that is listed but never run. No secrets are read.
+	// ListOnly is set if the plan will only be listed, not run. No secrets are then read.
 	ListOnly bool
 
 	// Transport connects to the hosts. It may be nil with Local.

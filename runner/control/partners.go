@@ -12,7 +12,7 @@ import (
 )
 
 // standbyKey is the key in the cluster section that names the initial source of a standby cluster. Its value is a
-// cluster name or a URI; the two cannot be confused.
+// cluster name or a URI; their syntax never overlaps.
 const standbyKey = "standby_of"
 
 // standbySources maps each standby cluster to its source.
@@ -39,8 +39,8 @@ func findPartners(inv *inventory.Inventory) map[string]string {
 	return other
 }
 
-// setPartners gives each host a description of the partner cluster. It runs before the roles publish and claim, because
-// they need the partner's addresses, and again afterwards.
+// setPartners gives each host a description of the partner cluster. It runs twice: before the roles publish and claim,
+// because they need the partner's addresses, and again afterwards to include the results.
 func (f *fleet) setPartners() {
 	described := map[string]*runner.Related{}
 	for _, cluster := range f.partners {
@@ -88,14 +88,14 @@ func (f *fleet) reportInvalidPartner(v *runner.View, of map[string]string) {
 			"to that cluster",
 			source, f.partners[source])
 	default:
-		v.Problem(standbyKey, "the inventory has no cluster %q%s: write the cluster.name of other hosts, or "+
+		v.Problem(standbyKey, "the inventory has no cluster %q%s: use the cluster.name of another cluster, or "+
 			"postgresql://HOST:PORT for a server that pgrun does not manage", source,
 			config.DidYouMean(source, slices.Sorted(maps.Keys(f.clusters))))
 	}
 }
 
-// checkReplicatedSecrets reports secrets that differ between a cluster and its standby although replication copies
-// them.
+// checkReplicatedSecrets reports replicated secrets, such as database passwords, that the inventory sets differently
+// for a cluster and its standby.
 func (p *Plan) checkReplicatedSecrets(ctx context.Context) {
 	f := p.fleet
 	if p.options.Shows {
@@ -114,8 +114,8 @@ func (p *Plan) checkReplicatedSecrets(ctx context.Context) {
 			}
 			for _, key := range replicator.Replicated() {
 				if f.secretsDiffer(ctx, a.host, b.host, role, key) {
-					f.roleView(a, role).Problem(key, "differs between %s and %s, but a standby cluster has the database roles of "+
-						"its source: set it once, for the hosts of both", a.cluster, b.cluster)
+					f.roleView(a, role).Problem(key, "differs between %s and %s, but a standby cluster replicates the database "+
+						"roles of its source: set it once, for the hosts of both clusters", a.cluster, b.cluster)
 				}
 			}
 		}
@@ -158,8 +158,8 @@ func (p *Plan) survivorHosts() []string {
 	})
 }
 
-// lacksSurvivor reports whether no database host of the failover target is reachable. The run must then not stop the
-// other hosts.
+// lacksSurvivor reports whether all database hosts of the failover target are unreachable. In that case the run must
+// not shut down the remaining hosts, because nothing could take over.
 func (r *run) lacksSurvivor() bool {
 	return r.plan.survivor != "" && len(r.activeLinks(r.plan.survivorHosts())) == 0
 }

@@ -14,7 +14,8 @@ import (
 // runPlay runs a play batch by batch, and returns when all hosts have finished it.
 func (r *run) runPlay(ctx context.Context, planned PlannedPlay, begins runner.Event) {
 	parts := r.splitPlay(planned.Play)
-	if len(parts) == 0 { // a host has failed since the plays were counted
+	// the play's only actions are end-to-end tests, and a host has failed since the plays were counted
+	if len(parts) == 0 {
 		return
 	}
 	begins.On = len(r.activeLinks(planned.Hosts))

@@ -9,7 +9,7 @@ import (
 )
 
 // isPostponed reports whether --no-restart or the inventory postpones restarts. The inventory setting is ignored in a
-// playbook with only actions, since the operator runs that in order to restart.
+// playbook that contains only actions, because the operator runs such a playbook specifically to restart.
 func (r *run) isPostponed(p playPart, hosts []string) bool {
 	return p.restarts && (r.options.NoRestart || r.appliesRoles() && slices.ContainsFunc(hosts, r.postponesRestarts))
 }

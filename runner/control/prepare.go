@@ -125,9 +125,9 @@ func (p *Plan) buildFleet(plays []PlannedPlay) *fleet {
 	return f
 }
 
-// validateSections validates every section that a host receives, including sections that other roles only read and the
-// cluster section, whose name appears in paths. It skips clusters in which a host has no address, and inventories that
-// were only partly read, because most problems would be follow-up errors.
+// validateSections validates every section that a host receives. That includes sections that other roles only read, and
+// the cluster section, because the cluster name appears in paths. Validation is skipped if a host of the cluster has no
+// address or the inventory was only partly read, because most problems would then be follow-up errors.
 func (p *Plan) validateSections() {
 	for _, name := range p.Hosts {
 		if p.fleet.shouldGiveUp() {
@@ -147,8 +147,8 @@ func (p *Plan) validateSections() {
 	}
 }
 
-// checkConnections has the transport validate every host of the run. A problem in a variable is reported at that
-// variable, once for all hosts that share it.
+// checkConnections asks the transport to validate the connection settings of every host in the run. A problem in a
+// variable is reported where the variable is set, once for all hosts that share it.
 func (p *Plan) checkConnections() {
 	o := p.options
 	v, ok := o.Transport.(Validator)
@@ -206,7 +206,8 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 		}
 	}
 	if !fitsInFrame(&setup) {
-		o.Problems.Add(m.host.Pos(), "", "the sections of %s are larger than 1 MiB together, which is the limit for one host", m.host.Name)
+		o.Problems.Add(m.host.Pos(), "", "the sections of %s exceed 1 MiB in total, which is the limit for one host",
+			m.host.Name)
 	}
 	connection, err := o.Inventory.ResolveConnection(ctx, m.host)
 	o.Problems.Absorb(err)
@@ -234,8 +235,8 @@ func (p *Plan) remoteUser(host string) (user string) {
 	return user
 }
 
-// sectionsFor returns the sections that a host receives: those of its roles, those that its roles read, the cluster
-// section, and those of the roles that store the maintenance lock and the procedure state.
+// sectionsFor returns the sections that a host receives: the sections of its own roles, any sections that those roles
+// read, the cluster section, and the sections of the roles that store the maintenance lock and the procedure state.
 func (p *Plan) sectionsFor(m *member) []string {
 	if len(p.rolesOf[m.host.Name]) == 0 {
 		return nil

@@ -27,7 +27,7 @@ func (p *Plan) roleEntries() iter.Seq2[playbooks.RoleEntry, []string] {
 	}
 }
 
-// entryHasScope reports whether an action has a scope.
+// entryHasScope reports whether the entry's action has any of the given scope flags.
 func (p *Plan) entryHasScope(entry playbooks.RoleEntry, scope runner.Scope) bool {
 	action, known := findAction(p.options.Registry, entry)
 	return known && p.options.Registry.Scope(entry.Role, action)&scope != 0
@@ -47,8 +47,8 @@ func (p *Plan) intentFor(cluster string) (run wire.Intent) {
 	return run
 }
 
-// stateReaders picks one host per cluster to read the procedure state. It prefers a member of the store, which responds
-// fastest, and skips guests, which cannot reach the store.
+// stateReaders picks one host per cluster to read the procedure state. It prefers a host that runs the store (etcd),
+// because that is fastest, and skips guests, which cannot reach the store.
 func (r *run) stateReaders() []*link {
 	registry := r.options.Registry
 	i := slices.IndexFunc(registry, func(entry runner.Entry) bool {
@@ -108,8 +108,8 @@ func (r *run) afterPlay(ctx context.Context, play playbooks.Play) bool {
 	return !r.endRequested
 }
 
-// noteEndRequest records a host's request to end the run. Only a step scoped to one cluster, or to a cluster and its
-// standby, may request that, so no unrelated cluster is cut short.
+// noteEndRequest records a host's request to end the run. It honors the request only from a step that is limited to one
+// cluster, or to a cluster and its standby, so that the work on an unrelated cluster is never cut short.
 func (r *run) noteEndRequest(request wire.Request, done *wire.Done) {
 	if !done.Last || request.Turn == nil {
 		return
@@ -163,8 +163,8 @@ func (r *run) fetchFile(asked wire.Relay) ([]byte, error) {
 	return reply.Body, nil
 }
 
-// validateOneCluster reports a run that spans several clusters but has a single-cluster action. A plan that is only
-// listed may span several.
+// validateOneCluster reports a run that spans several clusters but has a single-cluster action. The check is skipped if
+// the plan is only listed.
 func (p *Plan) validateOneCluster() {
 	if p.options.ListOnly {
 		return

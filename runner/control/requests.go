@@ -19,7 +19,8 @@ var errNoOtherHost = errors.New("the run has no other host")
 // response computes the answer to a worker's request. It may take a long time.
 type response func() (body []byte, err error)
 
-// responder handles one kind of worker request. An error means that a genuine worker would never send it.
+// responder handles one kind of worker request. It returns an error for a request that a genuine worker would never
+// send.
 type responder func(body []byte) (response, error)
 
 // responders maps each kind of request that a host may send to its responder.
@@ -55,8 +56,8 @@ type signer struct {
 	asked int
 }
 
-// handle is the responder for certificates. A host may request each certificate that its roles claim once. If the role
-// refuses to sign, the host's step fails.
+// handle is the responder for certificate requests. A host may make one request for each certificate that its roles
+// claim. If the signing role refuses, the host's step fails.
 func (s *signer) handle(body []byte) (response, error) {
 	if s == nil {
 		return nil, protocolError("a request for a certificate")

@@ -13,8 +13,8 @@ import (
 // maxSettingsBytes limits the settings that a host reports, so that they fit in a frame to another host.
 const maxSettingsBytes = 128 << 10
 
-// sideReporters returns the hosts to query in each cluster whose partner is also in the run: the database hosts, or any
-// one host if there are none.
+// sideReporters returns the hosts to query about whether their cluster accepts writes. It covers only clusters whose
+// partner is also in the run, and picks their database hosts, or any one host if there are none.
 func (r *run) sideReporters() (reporters []*link) {
 	clusters := r.byCluster(r.plan.Hosts)
 	for cluster, hosts := range clusters {
@@ -56,7 +56,7 @@ func (r *run) querySides(ctx context.Context) {
 	})
 }
 
-// hasScope reports whether any action of the playbook has a scope.
+// hasScope reports whether any action of the playbook has one of the given scope flags.
 func (p *Plan) hasScope(scope runner.Scope) bool {
 	for entry := range p.roleEntries() {
 		if p.entryHasScope(entry, scope) {
@@ -80,7 +80,7 @@ func (r *run) splitBrainRefusal(cluster string) *runner.Refusal {
 	refusal := runner.Refusing("both %s (%s) and %s (%s) accept writes", older, r.sides[older].Primary, newer,
 		r.sides[newer].Primary).Because("each acknowledges commits that the other lacks")
 	const rejoin = "once the two clusters can reach each other, run `pgrun region-rejoin.yml -e consent=%s`, which " +
-		"keeps a copy of its old data"
+		"keeps a copy of the fenced cluster's old data"
 	if r.sides[older].Epoch == r.sides[newer].Epoch {
 		return refusal.Next("choose the cluster that stays primary, and fence the other: `pgrun region-failover.yml -e "+
 			"to=NAME -e consent=NAME`").Next(rejoin, "OTHER")
@@ -100,8 +100,8 @@ func (r *run) reportSplitBrain() {
 	}
 }
 
-// guardSplitBrain ends the run before its first play if a cluster and its partner both accept writes, unless the run
-// resolves that. Runs with only tasks are allowed, since the operator may need them for the repair.
+// guardSplitBrain ends the run before its first play if a cluster and its partner both accept writes, unless the run is
+// meant to resolve the split brain. Runs with only tasks are allowed, since the operator may need them for the repair.
 func (r *run) guardSplitBrain(ctx context.Context) {
 	if r.isStopped() {
 		return

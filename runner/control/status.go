@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// collectStatus sends each host a single request for its whole status, in parallel. A slow host thus delays no other,
-// and a distant host costs one round trip.
+// collectStatus queries all hosts in parallel, with a single request for each host's whole status. A slow host
+// therefore does not delay the others, and a distant host costs only one round trip.
 func (r *run) collectStatus(ctx context.Context) {
 	readers := r.stateReaders()
 	r.forEach(r.activeLinks(r.plan.Hosts), func(l *link) {

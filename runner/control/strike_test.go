@@ -101,7 +101,7 @@ func TestADrillKillsOneHost(t *testing.T) {
 
 // A host can ask for that only in a drill, and once.
 func TestRequestsToKillAreBounded(t *testing.T) {
-	for action, want := range map[string]string{"harmless": "outside a drill", "drill": "for a second time"} {
+	for action, want := range map[string]string{"harmless": "outside a drill", "drill": "made twice"} {
 		l := newLab(t)
 		l.more = runner.Registry{{Name: "observer", Group: "servers", New: func() runner.Role { return &observer{l.self} }}}
 		summary, _ := l.run("all: {hosts: {db1: {ansible_host: 10.0.0.1}}, children: {servers: {hosts: {db1: {}}}}}",

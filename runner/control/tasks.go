@@ -95,8 +95,9 @@ func (r *run) runTasks(ctx context.Context, planned PlannedPlay, p playPart, bat
 	return ends
 }
 
-// stopIfAllFailed ends the run when all hosts of a play with tasks have failed in it, as Ansible does: the first play
-// is often a precondition for the others. Unreachable hosts count as failed in the first play that includes them.
+// stopIfAllFailed ends the run if a play with tasks has failed on all of its hosts. Ansible does the same, because the
+// first play is often a precondition for the others. Unreachable hosts count as failed in the first play that includes
+// them.
 func (r *run) stopIfAllFailed(planned PlannedPlay, left int, earlier, later []PlannedPlay) {
 	if planned.Play.Tasks == nil || len(later) == 0 || r.isStopped() || len(r.activeLinks(planned.Hosts)) > 0 {
 		return
@@ -122,7 +123,8 @@ func (r *run) warnIfNoLeader(play playbooks.Play) {
 	r.leader = leaderSearch{}
 }
 
-// playEnds records what meta tasks have ended: some hosts, or the whole play.
+// playEnds records the effect of meta tasks: the hosts that have ended the play early, and whether the whole play has
+// ended.
 type playEnds struct {
 	hosts []string
 	play  bool

@@ -120,8 +120,9 @@ func (r *run) refuseIfUnsafe(due []candidate, play playbooks.Play, p playPart, h
 	return first && r.reportRefusals(due, play, p)
 }
 
-// reportStoppedAt reports which hosts are done, which are not, and how to continue. A refusal has its own advice and
-// may need no repair, so advice is added to it only if the same command would start over.
+// reportStoppedAt reports which hosts are done, which are not, and how to continue. A refusal carries its own advice
+// and may need no repair. For a refusal, the note therefore explains how to continue only if repeating the same command
+// would start over.
 func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p playPart, done map[string]bool,
 	rest []candidate) {
 	waiting := make([]string, len(rest))
@@ -143,7 +144,8 @@ func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p pla
 		Why: why})
 }
 
-// resumeHint returns the variables to substitute so that the same command resumes instead of starting over.
+// resumeHint returns advice on which variables to replace so that repeating the command resumes the run instead of
+// starting over.
 func (r *run) resumeHint(p playPart) string {
 	action, _ := r.lookupAction(playbooks.RoleEntry{Role: p.action.Role, Action: p.action.Name})
 	var text string
@@ -312,8 +314,8 @@ func (r *run) refuseMismatch(host string, play playbooks.Play, p playPart, diffe
 		Failure: &runner.Failure{
 			Kind:  runner.KindRefused,
 			Error: "the hosts differ, so the action runs on none of them: " + strings.Join(differences, "; "),
-			Hint: "if versions differ, give all hosts the same package repository and wait until their mirrors agree; " +
-				"otherwise fix the differences above; then run the same command again",
+			Hint: "if versions differ, give all hosts the same package repository and wait until their mirrors agree. Fix " +
+				"any other differences listed above, then run the same command again",
 		},
 	})
 }

@@ -34,7 +34,7 @@ func (p *Plan) collectVariable(v runner.Variable) {
 	case value != "":
 		p.given[v.Name] = value
 	case given:
-		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is empty: write %s", v.What)
+		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is empty: set it to %s", v.What)
 	case p.needsConsent(v):
 		p.pendingConsent = v.Name
 	case v.Required && !o.ListOnly:
@@ -46,8 +46,8 @@ func (p *Plan) collectVariable(v runner.Variable) {
 	if v.Departs {
 		p.removedHost = value
 		if value != "" && (o.Limit != "" || o.Local) {
-			o.Problems.Add(config.Pos{File: "-e"}, v.Name, "removes a host from the cluster, which involves all other hosts: "+
-				"run it without --limit and --local")
+			o.Problems.Add(config.Pos{File: "-e"}, v.Name, "removes a host from the cluster, so all other hosts must take "+
+				"part: run the playbook without --limit and --local")
 		}
 	}
 }
@@ -66,8 +66,8 @@ func (p *Plan) Agree(value string) error {
 	return p.options.Problems.Err()
 }
 
-// validateVariables has the actions validate their variables for every host of their plays, and reports whether all are
-// valid. A problem shared by several hosts is reported once.
+// validateVariables calls each action's variable validation for every host of the action's play, and reports whether
+// all variables are valid. A problem shared by several hosts is reported once.
 func (p *Plan) validateVariables() bool {
 	reported := map[string]bool{}
 	for entry, hosts := range p.roleEntries() {
@@ -146,8 +146,8 @@ func (p *Plan) splitsCluster() bool {
 	})
 }
 
-// noteUnreachable records that a host which is being removed, or failed over from, is unreachable. That is not a
-// failure: it is often the reason for the run.
+// noteUnreachable records an unreachable host that the run is removing or failing over from. This is not a failure: the
+// lost host is often the reason for the run.
 func (r *run) noteUnreachable(host string, failure *runner.Failure) {
 	r.mu.Lock()
 	r.gone = append(r.gone, host)

@@ -12,7 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The role and key with which a cluster names another cluster whose monitor hosts monitor it.
+// The role and key of the setting pgmonitor.watched_by, which names the cluster whose monitor hosts monitor this
+// cluster.
 const (
 	monitorRole = "pgmonitor"
 	watchedKey  = "watched_by"
@@ -28,8 +29,8 @@ func watchedBy(host *inventory.Host) string {
 
 func isMonitor(host *inventory.Host) bool { return slices.Contains(host.Groups, runner.Monitors) }
 
-// findWatchers maps each cluster that sets watched_by, and has no monitor host of its own, to the cluster that monitors
-// it.
+// findWatchers maps each externally monitored cluster to the cluster that monitors it. A cluster is externally
+// monitored if it sets watched_by and has no monitor host of its own.
 func findWatchers(inv *inventory.Inventory) map[string]string {
 	by := map[string]string{}
 	for _, host := range slices.Backward(inv.Hosts) { // the first host wins
@@ -45,12 +46,12 @@ func findWatchers(inv *inventory.Inventory) map[string]string {
 	return by
 }
 
-// externalMonitors returns the monitor hosts of another cluster that monitor this cluster.
+// externalMonitors returns the hosts in another cluster that monitor the given cluster.
 func (f *fleet) externalMonitors(cluster string) []runner.Peer {
 	return f.clusters[f.watchers[cluster]][runner.Monitors]
 }
 
-// allowedPeers returns the hosts that may connect to a cluster's port that is open to a group.
+// allowedPeers returns the hosts that may connect to a port that the cluster opens to the given group.
 func (f *fleet) allowedPeers(cluster, group string) []runner.Peer {
 	if group == runner.Monitors && f.watchers[cluster] != "" {
 		return f.externalMonitors(cluster)
@@ -69,8 +70,8 @@ func (f *fleet) setWatchers() {
 }
 
 // setWatchedClusters gives each monitor host the other clusters that it monitors, based on the whole inventory
-// regardless of --limit. A host that the run does not set up gets only their names, because their inventory data has
-// not been validated.
+// regardless of --limit. If the run does not configure a monitor host, that host gets only the clusters' names, because
+// the rest of their inventory data has not been validated.
 func (p *Plan) setWatchedClusters(plays []PlannedPlay) {
 	f := p.fleet
 	inRun := map[string]bool{}
@@ -143,8 +144,9 @@ func (p *Plan) findMonitoring(plays []PlannedPlay) {
 	}
 }
 
-// monitoredHosts returns the hosts of other clusters that the run describes to a monitor host. They are involved even
-// if --limit excludes them, because an error in their variables would remove their scrape targets.
+// monitoredHosts returns the hosts of other clusters that are scraped by a monitor host that this run configures. They
+// count as involved even if --limit excludes them, because an error in their variables would remove their scrape
+// targets.
 func (p *Plan) monitoredHosts() []*inventory.Host {
 	inv := p.options.Inventory
 	by, collecting := findWatchers(inv), map[string]bool{}
@@ -173,7 +175,7 @@ func (p *Plan) validateMonitored() {
 	}
 }
 
-// checkWatchers reports a watched_by that names an unsuitable cluster or differs between the hosts of a cluster.
+// checkWatchers reports a watched_by value that names an unsuitable cluster or differs between the hosts of a cluster.
 func (f *fleet) checkWatchers() {
 	for _, cluster := range slices.Sorted(maps.Keys(f.watchers)) {
 		by := f.watchers[cluster]
@@ -190,8 +192,8 @@ func (f *fleet) checkWatchers() {
 				v.Problem(watchedKey, "the monitor host %s of %s has no address of its own, so %s cannot allow it to connect: "+
 					"run without --limit to see what is wrong", f.members[lost].host.Name, by, cluster)
 			case len(m.watch.By) == 0:
-				v.Problem(watchedKey, "the inventory has no cluster %q with a host in the group %s: write the cluster.name of "+
-					"the monitor hosts", by, runner.Monitors)
+				v.Problem(watchedKey, "the inventory has no cluster %q with a host in the group %s: use the cluster.name of the "+
+					"cluster that contains the monitor hosts", by, runner.Monitors)
 			}
 		}
 	}
@@ -205,8 +207,8 @@ func (p *Plan) checkMonitorPasswords(ctx context.Context) {
 			for _, m := range f.managedMembers(cluster) {
 				if (p.monitoring[m.host.Name] || p.monitoring[monitor.Name]) && f.secretsDiffer(ctx, m.host,
 					f.byName[monitor.Name].host, monitorRole, "password") {
-					f.roleView(m, monitorRole).Problem("password", "differs between %s and %s, which monitors that cluster and "+
-						"would get no metrics: set a single password under all", cluster, monitor.Name)
+					f.roleView(m, monitorRole).Problem("password", "differs between %s and its monitor host %s, so no metrics "+
+						"would be collected: set a single password under all", cluster, monitor.Name)
 				}
 			}
 		}
@@ -253,12 +255,12 @@ func (f *fleet) warnUnmonitored() {
 	}
 	f.problems.Warn(first.host.Pos(), "",
 		"no monitor host watches %s: set `%s: {%s: %s}` under all to use the monitor hosts of %[4]s. site.yml then "+
-			"installs exporters there, and restarts etcd, one member at a time",
+			"installs exporters on the newly monitored hosts and restarts their etcd, one member at a time",
 		joinFirstFew(clusters), monitorRole, watchedKey, watching[0])
 }
 
-// warnAboutWatchers warns about clusters that are set up without their external monitor hosts, and about clusters that
-// would expose the shared exporter password.
+// warnAboutWatchers warns if the run configures a cluster but excludes its external monitor hosts, and if a cluster
+// without TLS would expose the shared exporter password.
 func (p *Plan) warnAboutWatchers() {
 	f := p.fleet
 	applies := func(m *member) bool { return slices.Contains(p.applies[m.host.Name], monitorRole) }
@@ -273,8 +275,8 @@ func (p *Plan) warnAboutWatchers() {
 			}
 		}
 		if f.outlineCluster(cluster).Authority == "" {
-			f.problems.Warn(config.Pos{}, "", "%s has no TLS, so the exporters' password, which it shares with %s, crosses "+
-				"the network unencrypted: give it a pki section", cluster, f.watchers[cluster])
+			f.problems.Warn(config.Pos{}, "", "%s has no TLS, so the exporter password that it shares with %s crosses the "+
+				"network unencrypted: add a pki section to the cluster without TLS", cluster, f.watchers[cluster])
 		}
 	}
 }
@@ -286,8 +288,8 @@ func (p *Plan) isForWatchers(planned PlannedPlay) bool {
 	})
 }
 
-// inviteWatchers prepares a --limit run that needs the monitor hosts of other clusters. If the limit contains no other
-// host of a monitor's own cluster, the monitor is "invited": it runs only the plays for monitors.
+// inviteWatchers prepares a --limit run that needs the monitor hosts of other clusters. A monitor host is "invited" if
+// the limit includes no other host of its own cluster. An invited host runs only the plays meant for monitor hosts.
 func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	o := p.options
 	if o.Limit == "" || o.Local || !slices.ContainsFunc(plays, p.isForWatchers) {
@@ -308,9 +310,9 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	}
 	if len(missing) > 0 {
 		o.Problems.Add(config.Pos{File: "--limit"}, "",
-			"the monitor hosts that watch a cluster must take part in this playbook, or they would stop getting its metrics. "+
-				"Their own cluster is not changed: use -l '%s,%s'. If they are down, add --skip-tags watchers instead, and run "+
-				"site.yml on them when they are back", o.Limit, strings.Join(missing, ","))
+			"the monitor hosts that watch a cluster must take part in this playbook, or they would stop getting its metrics: "+
+				"use -l '%s,%s', which does not change their own cluster. If they are down, add --skip-tags watchers instead, "+
+				"and run site.yml on them when they are back", o.Limit, strings.Join(missing, ","))
 	}
 	for i, planned := range plays {
 		if !p.isForWatchers(planned) {
@@ -319,8 +321,8 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	}
 }
 
-// watchersOf returns the clusters that monitor the given hosts, and the clusters that have non-monitor hosts among
-// them.
+// watchersOf looks at the non-monitor hosts in the list. needed is the set of clusters that monitor those hosts, and
+// meant is the set of clusters that they belong to.
 func (p *Plan) watchersOf(hosts []string) (needed, meant map[string]bool) {
 	inv := p.options.Inventory
 	by := findWatchers(inv)

@@ -36,11 +36,9 @@ const anotherValue = "*** (another value)"
 // extra rules:
 //
 //   - A value is hidden if its key looks like the name of a secret.
-//   - If the new text holds a secret, an old line is hidden that begins like the
-//     line with the secret. If a whole line is the secret, every old line that is
-//     gone is hidden.
-//   - If the new text holds a secret and pgrun did not write the old one, every
-//     old line that is gone is hidden.
+//   - If a new line contains a secret, old lines that begin the same way are hidden. If the secret is a whole line,
+//     all removed lines are hidden.
+//   - If the new content contains a secret and pgrun did not write the old content, all removed lines are hidden.
 func (e *Engine) maskBothSides(before, after string) (string, string) {
 	old, masked := e.Masked(before), e.Masked(after)
 	kept, starts := e.secretLines(after)
@@ -96,7 +94,7 @@ func hideSimilarLines(text string, kept map[string]bool, starts map[string]secre
 	return strings.Join(slices.CompactFunc(lines, func(a, b string) bool { return a == anotherValue && b == a }), "\n")
 }
 
-// hideLine hides all but the key of a line that begins like one with a secret.
+// hideLine hides everything but the key of an old line, if the line begins like a new line that contains a secret.
 func hideLine(line string, starts map[string]secretContext) (shown string, alike bool) {
 	word := firstWord(line)
 	secret, alike := starts[word]
@@ -119,7 +117,7 @@ func firstWord(line string) string {
 	return line
 }
 
-// keepHead truncates a string to its beginning. The string must already be masked, because the masker does not
+// keepHead truncates a string, keeping its beginning. The string must already be masked, because the masker does not
 // recognize half a secret.
 func keepHead(text string, maxLen int) string {
 	if len(strings.TrimSuffix(text, wire.CutMark)) <= maxLen {
@@ -128,7 +126,7 @@ func keepHead(text string, maxLen int) string {
 	return strings.ToValidUTF8(text[:maxLen], "") + wire.CutMark
 }
 
-// keepTail truncates a string to its end, where commands print their errors.
+// keepTail truncates a string, keeping its end, where commands print their errors.
 func keepTail(text string, maxLen int) string {
 	if len(text) <= maxLen {
 		return text

@@ -34,7 +34,7 @@ type Engine struct {
 	Signer func(ctx context.Context, request runner.SigningRequest) ([]byte, error)
 	// Reacher, if set, asks the controller to open a new connection to this host.
 	Reacher func(ctx context.Context) error
-	// Holder, if set, asks the controller for an action of the cluster's poolers.
+	// Holder, if set, asks the controller to run an action on the cluster's poolers.
 	Holder func(ctx context.Context, action string) error
 	// Fetcher, if set, asks the controller for a file that another host has offered.
 	Fetcher func(ctx context.Context, host string, number int) ([]byte, error)
@@ -66,7 +66,7 @@ func (e *Engine) Reader() modules.Reader {
 	return e.Host
 }
 
-// Excuses reports whether a change that check mode did not apply may explain a failed read by a role.
+// Excuses reports whether a read by a role may have failed only because check mode did not apply an earlier change.
 func (e *Engine) Excuses(role string) bool { return e.pending.mayExplainFailure(role) }
 
 // Look runs a read-only function with the timeout LookLimit. what names the operation in the timeout error.
@@ -153,7 +153,8 @@ func (r *announcer) setStatus(status string) {
 	r.status = status
 }
 
-// stop is called before the step's result is reported. A later announcement would look like a step that never ends.
+// stop must be called before the step's result is reported. An announcement after the result would look like a step
+// that never ends.
 func (r *announcer) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -199,7 +200,8 @@ func (e *Engine) Announce(role, step string) (status func(string), end func()) {
 }
 
 // pendingChanges records the changes that check mode did not apply. They can explain why a later read fails or a wait
-// does not finish. Each was counted as a change or follows from one, so an excused fault never results in exit code 0.
+// does not finish. Each entry was either counted as a change or caused by one, so a check that ignores a failure for
+// this reason never exits with 0.
 type pendingChanges struct {
 	affectsOthers bool // a step would have installed, started or waited for something that other roles read
 	roles         map[string]bool
@@ -213,7 +215,7 @@ func (u *pendingChanges) add(role string, change *modules.Change) {
 	u.affectsOthers = u.affectsOthers || change.Brings || change.Waits
 }
 
-// mayExplainFailure reports whether a pending change may explain a failed read by a role. That holds for the role's own
-// changes, and for any change that installs, starts or waits for a service. A differing kernel setting, for example,
-// does not explain an unreachable etcd.
+// mayExplainFailure reports whether a pending change may explain a failed read by a role. The role's own changes
+// qualify, and so does any change that installs, starts or waits for a service. Other changes do not: a differing
+// kernel setting, for example, does not explain an unreachable etcd.
 func (u *pendingChanges) mayExplainFailure(role string) bool { return u.affectsOthers || u.roles[role] }

@@ -45,8 +45,8 @@ func (e *Engine) Failure(err error) *runner.Failure {
 	return f
 }
 
-// splitRefusal splits an error message into the parts of the runner.Refusal that it wraps. A prefix added by wrapping
-// errors goes to the first part, and a suffix to the last.
+// splitRefusal splits an error message into the parts of the runner.Refusal that it wraps. Text that wrapping errors
+// added before the refusal is prepended to the first part, and text added after it is appended to the last part.
 func splitRefusal(err error) (what, why string, next []string) {
 	refusal, ok := errors.AsType[*runner.Refusal](err)
 	if !ok {
@@ -101,9 +101,9 @@ func kindOf(err error) string {
 	}
 }
 
-// Cause replaces an error with the cause of the context's cancellation, if any: a query that was aborted because the
-// run stopped does not indicate a fault of the queried host. Errors of reported steps, and panics, are returned
-// unchanged.
+// Cause returns the cause of the context's cancellation in place of err, if the context was canceled. A query that was
+// aborted because the run stopped does not indicate a fault of the queried host. Panics and errors that a step has
+// already reported are returned unchanged.
 func Cause(ctx context.Context, err error) error {
 	var reported *stepError
 	var broken *panicError

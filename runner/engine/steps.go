@@ -103,8 +103,8 @@ func (s *steps) Ensure(ctx context.Context, m modules.Module) error {
 	return nil
 }
 
-// checkAndApply returns the result of a step. Stopping the run cancels a wait, but not a change in progress: only the
-// change's own deadline ends that.
+// checkAndApply returns the result of a step. Stopping the run cancels a wait, but not a change in progress. A change
+// is canceled only by its own deadline.
 func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Event, error) {
 	var change *modules.Change
 	err := s.Look(ctx, "checking the current state", func(ctx context.Context) (err error) {

@@ -108,13 +108,13 @@ const (
 	maxFailuresPerStep = 10
 	// maxFailures is how many failures are shown in full in total.
 	maxFailures = 100
-	// maxFailuresPerHost is how many failures of one host are shown in full. An uncompromised host leaves the run after
-	// its first.
+	// maxFailuresPerHost is how many failures of one host are shown in full. Only a compromised host reaches this limit,
+	// because a host normally leaves the run after its first failure.
 	maxFailuresPerHost = 3
 )
 
-// failureTracker records which failures were shown in full. Repeated failures, and failures over the limits, share a
-// short line.
+// failureTracker records which failures were shown in full. Repeated failures, and failures beyond the limits, are
+// shown as one short line.
 type failureTracker struct {
 	first map[string]string // the first host that failed for each reason
 	steps map[string]int    // number shown, by step

@@ -8,7 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Identical lines from several hosts are merged, so a line waits for the other hosts.
+// Identical lines from several hosts are merged, so each line is held back until the other hosts have had time to
+// report it.
 const (
 	// minWait is the minimum time that a line waits.
 	minWait = time.Second
@@ -29,8 +30,8 @@ type lineContent struct {
 	below string // the lines under it, ready to be printed
 }
 
-// pendingLine is a line that waits for other hosts. It keeps its position after it was shown, so that later hosts are
-// merged too.
+// pendingLine is a line that is held back for other hosts. It stays in the buffer after it was shown, so that hosts
+// that report it later are also merged with each other.
 type pendingLine struct {
 	lineContent
 	hosts []string // not shown yet
@@ -62,8 +63,8 @@ func (h *lineMerger) add(host string, s lineContent, steps int, took int64, now 
 	return len(h.lines) >= maxPending || h.bytes >= maxPendingBytes
 }
 
-// findOrInsert finds an equal line after the host's last line, or inserts one there. If another line differs only in
-// its diff, the new line goes after it.
+// findOrInsert looks for an equal line after the host's last line, and inserts a new line there if it finds none. Lines
+// that differ only in their diff are kept next to each other.
 func (h *lineMerger) findOrInsert(host string, s lineContent) *pendingLine {
 	after := slices.Index(h.lines, h.last[host]) + 1
 	at := after
@@ -162,7 +163,8 @@ func (v *view) formatLines(list []pendingLine) string {
 	return b.String()
 }
 
-// alignFor widens the host column for an event's host, and at the first play for all hosts.
+// alignFor widens the host column to fit the event's host. At the first play, it also makes room for the list of all
+// hosts.
 func (v *view) alignFor(e runner.Event) {
 	if e.Event == runner.EventPlay && v.live.play.Event == "" {
 		v.widenHostColumn(formatHosts(v.live.order))

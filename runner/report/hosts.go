@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// maxHostsWidth is the maximum width of a host list. Longer lists are written as inventory-style ranges, and then
-// truncated. A single name is never truncated.
+// maxHostsWidth is the maximum width of a host list. Longer lists are written as inventory-style ranges, and truncated
+// if still too long. A single name is never truncated.
 const maxHostsWidth = 20
 
 // formatHosts returns the hosts of a line: "db1 db2 db3", "db[1:100]" or "db1 db7 and 20
@@ -73,7 +73,8 @@ func toRanges(hosts []string) []hostRange {
 	return list
 }
 
-// isSuccessor reports whether b is a with one number incremented, and returns the text around that number.
+// isSuccessor reports whether name b equals name a with one number incremented (db1, db2), and returns the text around
+// that number.
 func isSuccessor(a, b string) (before, after string, ok bool) {
 	minLen := min(len(a), len(b))
 	start, end := 0, 0

@@ -16,8 +16,7 @@ import (
 // JSON writes each event as a line.
 func JSON(w io.Writer) Reporter { return newJSONWriter(w) }
 
-// Log appends each event with its time to a file. Only the owner can read the
-// file, because it has all diffs.
+// Log appends each event with a timestamp to a file. Only the owner can read the file, because it contains all diffs.
 func Log(path string) (Reporter, error) {
 	f, err := openLog(path)
 	if err != nil {
@@ -34,9 +33,8 @@ func newJSONWriter(w io.Writer) *jsonWriter {
 	return l
 }
 
-// openLog opens the log file. It makes an existing file unreadable for others,
-// but leaves the mode of a device or pipe as it is. It does not follow a link,
-// which could lead to any file.
+// openLog opens the log file. It restricts an existing regular file to its owner, but does not change the mode of a
+// device or pipe. It does not follow a symbolic link, which could point to any file.
 func openLog(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if errors.Is(err, syscall.ELOOP) {
@@ -51,7 +49,7 @@ func openLog(path string) (*os.File, error) {
 	}
 	if err != nil {
 		_ = f.Close() // nothing was written
-		return nil, fmt.Errorf("make it unreadable for others: %w", err)
+		return nil, fmt.Errorf("restrict the file to its owner: %w", err)
 	}
 	return f, nil
 }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxUngroupedHosts is the number of hosts up to which each gets its own recap row. Above it, hosts with equal counts
-	// share a row.
+	// maxUngroupedHosts is the largest run in which every host gets its own recap row. With more hosts, those with equal
+	// counts share a row.
 	maxUngroupedHosts = 12
 	// maxRows is the number of rows after which the remaining hosts are summed up.
 	maxRows = 20
@@ -133,7 +133,7 @@ func (v *view) closingLine(e runner.Event, check bool) string {
 	return v.colorize(green, "done: nothing to change") + end
 }
 
-// severity orders hosts for the recap.
+// severityOf ranks a host for the order of the recap.
 func severityOf(c runner.Counts) int {
 	switch {
 	case c.Unreachable:

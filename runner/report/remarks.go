@@ -42,8 +42,8 @@ type remark struct {
 	text  string
 }
 
-// mergeLines returns the remarks as lines. Equal warnings share a line. If there are too many remarks, equal adjacent
-// ones do too.
+// mergeLines returns the remarks as lines. Equal warnings always share a line. Other equal remarks share a line only if
+// they are adjacent and the section is too long.
 func (r *remarks) mergeLines(text func(runner.Event) string) []remark {
 	var list []remark
 	known := map[string]int{}
@@ -71,7 +71,7 @@ func (r *remarks) mergeLines(text func(runner.Event) string) []remark {
 	return fair
 }
 
-// formatSection returns a title and the hosts' remarks. Excess lines are only counted.
+// formatSection returns a title and the hosts' remarks. Lines beyond the limit are replaced by "and N more".
 func (v *view) formatSection(c color, title string, r remarks, text func(runner.Event) string) string {
 	list := r.mergeLines(text)
 	if len(list) == 0 {

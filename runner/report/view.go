@@ -112,8 +112,8 @@ func (v *view) formatStep(e runner.Event) string {
 	return ""
 }
 
-// formatSkipped shows a skipped step. With --check, skipped steps are those that cannot be predicted, which matters
-// only once something would change.
+// formatSkipped shows a skipped step. With --check, a step is skipped if its result cannot be predicted. Such steps are
+// shown only after another step has reported a change.
 func (v *view) formatSkipped(e runner.Event) string {
 	if v.Verbose || v.Check && v.changes || e.Output != "" {
 		return v.queueLine(e, lineContent{state: "skipped", color: cyan, text: stepTitle(e) + inParens(e.Why),
@@ -193,7 +193,7 @@ func (v *view) countStep(e runner.Event) {
 	}
 }
 
-// endPlay sums up the steps that were not shown, if the play has shown any line.
+// endPlay returns a summary of the unchanged and skipped steps, or "" if the play has printed nothing else.
 func (v *view) endPlay() string {
 	quiet := v.steps[runner.Unchanged]
 	if v.head != "" || quiet == 0 && v.steps[runner.Skipped] == 0 || v.Verbose {

@@ -20,8 +20,7 @@ type Step struct {
 	Diff  string
 }
 
-// Report is a line of the report at the end of a run, or of the plan of a
-// check.
+// Report is a line of the report at the end of a run or, in check mode, a line of the plan.
 type Report struct {
 	Done string
 	Gap  time.Duration // how long clients cannot write
@@ -40,7 +39,7 @@ type Steps struct {
 	figures  map[string]int64
 }
 
-// roleEngine gives Steps the methods of an engine without an exported field.
+// roleEngine lets Steps embed a runner.Engine without exporting the field.
 type roleEngine = runner.Engine
 
 func newSteps(h modules.Host, role string, check bool) *Steps {
@@ -74,8 +73,8 @@ func (s *Steps) recordEvent(e runner.Event) {
 	}
 }
 
-// isBuiltInRole reports whether a role is part of pgrun, and therefore checked by strictEngine. A custom role may leave
-// owner, group and mode unset.
+// isBuiltInRole reports whether a role is part of pgrun. Only built-in roles are checked by strictEngine; a custom role
+// may leave owner, group and mode unset.
 func isBuiltInRole(role runner.Role) bool {
 	kind := reflect.Indirect(reflect.ValueOf(role)).Type()
 	return strings.HasPrefix(kind.PkgPath(), "github.com/pgrun/pgrun/roles/")
@@ -91,8 +90,8 @@ func (s strictEngine) Ensure(ctx context.Context, m modules.Module) error {
 	return s.Engine.Ensure(ctx, m)
 }
 
-// checkAttributes returns an error for a file or directory without an owner, group or mode. An existing file would keep
-// its old ones.
+// checkAttributes returns an error for a file or directory that does not set owner, group and mode. An existing file
+// would otherwise keep whatever attributes it had.
 func checkAttributes(m modules.Module) error {
 	var a modules.Attributes
 	switch m := m.(type) {

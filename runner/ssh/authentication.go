@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// keyOffer holds the keys that one login tries, in order, and those that it cannot use.
+// keyOffer holds the keys to try for one login, in order, and the keys that had to be skipped.
 type keyOffer struct {
 	signers []ssh.Signer
 	names   []string // of the signers
@@ -37,8 +37,8 @@ func (o *keyOffer) add(name string, signers ...ssh.Signer) {
 	}
 }
 
-// collectKeys collects the keys for a login: first the named ones, then the agent's, then the configured or default
-// files. The order matters, because a server gives up after six tries.
+// collectKeys collects the keys for a login: first the keys named in the inventory or on the command line, then the
+// agent's keys, then the configured or default files. The order matters, because a server gives up after six tries.
 func (d *Dialer) collectKeys(t *openssh.Target) (*keyOffer, error) {
 	o := &keyOffer{seen: map[string]bool{}}
 	held := d.agents.loadSigners(t.Keys.Agent)
@@ -69,7 +69,7 @@ func (d *Dialer) offerFile(o *keyOffer, path string, held []ssh.Signer, named bo
 		return nil
 	case id.err != nil && named:
 		return &runner.FailureError{Kind: runner.KindUnreachable, Err: id.err,
-			Hint: "name a private key that you can read in ansible_ssh_private_key_file or --private-key"}
+			Hint: "set ansible_ssh_private_key_file or --private-key to a readable private key"}
 	case id.err != nil:
 		o.skipped = append(o.skipped, id.err.Error())
 	case !id.encrypted:
@@ -151,7 +151,7 @@ func (o *keyOffer) refusedError(t *openssh.Target, cause error) *runner.FailureE
 	return unreachableError(hint, "%s: %w: %s", t, loginError(cause), text)
 }
 
-// loginError returns the cause without the prefixes of the library.
+// loginError returns the cause without the prefixes that x/crypto/ssh adds.
 func loginError(cause error) error {
 	text := toPrintable(cause.Error())
 	if strings.Contains(text, "unable to authenticate") {

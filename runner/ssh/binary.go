@@ -69,16 +69,16 @@ func (b *binaries) fileFor(path string) *binaryFile {
 	return f
 }
 
-// HashAhead starts hashing the binary in the background. Starting a worker needs the hash, so this is called while the
-// first host is dialled. Further calls do nothing.
+// HashAhead starts hashing the binary in the background. Call it while dialling the first host, so that the hash is
+// ready when the worker starts. Further calls do nothing.
 func (d *Dialer) HashAhead(self Binary) {
 	d.binaries.ahead.Do(func() {
 		go func() { _, _ = d.binaries.allHashes(self) }() // StartWorker returns the error
 	})
 }
 
-// allHashes returns the hashes of the binaries for all platforms. A host runs the
-// one that it has.
+// allHashes returns the hashes of the binaries for all platforms. Each host runs whichever of these binaries it has
+// installed.
 func (b *binaries) allHashes(self Binary) (string, error) {
 	var list []string
 	var missing []error
@@ -113,7 +113,8 @@ func hashFile(path string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// packFile compresses on several cores. Each produces one gzip member, and gzip -d concatenates them.
+// packFile compresses a file on several cores. Each core produces one gzip member, and gzip -d concatenates the
+// members.
 func packFile(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {

@@ -35,14 +35,14 @@ func (c *Client) Close() error { return c.conn.Close() }
 // Wait blocks until the connection has ended.
 func (c *Client) Wait() error { return c.conn.Wait() }
 
-// startCommand starts a command on a channel of its own. The context limits only this
-// call. If it ends before the command has started, the connection is closed,
-// because the library offers no other way to stop waiting.
+// startCommand starts a command on its own SSH channel. The context limits only this call, not the command. If the
+// context ends before the command has started, the connection is closed, because x/crypto/ssh offers no other way to
+// stop waiting.
 func (c *Client) startCommand(ctx context.Context, argv ...string) (*Stream, error) {
 	return c.startPrompted(ctx, nil, argv...)
 }
 
-// startPrompted is run for a command whose sudo may ask for a password.
+// startPrompted is like startCommand, for a command in which sudo may ask for a password.
 func (c *Client) startPrompted(ctx context.Context, sudo *prompter, argv ...string) (*Stream, error) {
 	line, err := commandLine(argv...)
 	if err != nil {
@@ -112,7 +112,7 @@ func newToken() string {
 // remote shell go through it. An argument cannot contain a NUL.
 func quoteWord(word string) (string, error) {
 	if strings.ContainsRune(word, 0) {
-		return "", fmt.Errorf("argument %q has a NUL", word)
+		return "", fmt.Errorf("argument %q contains a NUL byte", word)
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'", nil
 }

@@ -34,8 +34,8 @@ func (d *Dialer) connectWithRetry(ctx context.Context, t *openssh.Target) (*ssh.
 	}
 }
 
-// shouldRetry reports whether to try again: if the server closed the connection
-// early, or if ansible_ssh_retries allows it and the host could not be reached.
+// shouldRetry reports whether to try again. It retries if the server closed the connection early, or if the host was
+// unreachable and ansible_ssh_retries allows another attempt.
 func (d *Dialer) shouldRetry(t *openssh.Target, try int, cut bool, err error) bool {
 	if cut {
 		return try < max(d.limits.retries, t.Retries+1)

@@ -144,28 +144,27 @@ type Options struct {
 // limits holds all timeouts. They are fields so that tests can shorten them.
 type limits struct {
 	dial         time.Duration // until TCP is connected
-	handshake    time.Duration // from there until the login
+	handshake    time.Duration // from the TCP connection until the login completes
 	keepalive    time.Duration // between two keepalive requests
 	silence      time.Duration // without an answer, until the connection is closed
-	start        time.Duration // from a command until its first line, sudo included
-	install      time.Duration // the same for the command that unpacks the binary
-	stall        time.Duration // of an upload without progress
+	start        time.Duration // from starting a command until its first line of output, including sudo
+	install      time.Duration // like start, for the command that unpacks the binary
+	stall        time.Duration // how long an upload may make no progress
 	lock         time.Duration // for the lock of known_hosts
-	retry        time.Duration // before the second try, doubled before each further one
+	retry        time.Duration // wait before the second attempt; doubles for each further attempt
 	maxRetryWait time.Duration // longest wait between two tries
 	retries      int           // attempts if the server closes the connection before presenting its host key
 	perServer    int           // concurrent handshakes with one sshd
 }
 
-// defaultLimits returns the limits of a real run. perServer is 8 because sshd
-// drops connections at random when more than 10 have not logged in yet
-// (MaxStartups 10:30:100), and still counts some that are already closed.
+// defaultLimits returns the limits of a real run. sshd drops connections at random when more than 10 are waiting to log
+// in (MaxStartups 10:30:100). perServer is only 8 because sshd also counts some connections that are already closed.
 func defaultLimits() limits {
 	return limits{
 		dial: 10 * time.Second, handshake: 15 * time.Second,
 		keepalive: 15 * time.Second, silence: 45 * time.Second,
 		start: 30 * time.Second, install: 2 * time.Minute, stall: 30 * time.Second,
-		lock:  5 * time.Second, // others hold it for milliseconds
+		lock:  5 * time.Second, // other runs hold this lock for only milliseconds
 		retry: 300 * time.Millisecond, maxRetryWait: 10 * time.Second, retries: 4, perServer: 8,
 	}
 }

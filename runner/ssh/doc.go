@@ -17,8 +17,6 @@
 // The password for sudo goes to sudo's standard input, after its prompt, and is
 // tried once on each host.
 //
-// Every wait has a deadline: for the connection, the handshake, the start of
-// the worker and an upload that has stopped. A connection whose other side is
-// silent for 45 s is closed. Everything that is read from a host is limited in
-// length.
+// Every wait has a timeout: connecting, the handshake, starting the worker, and a stalled upload. A connection is
+// closed if the host is silent for 45 s. Everything that is read from a host is limited in length.
 package ssh

@@ -17,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// login is the state of one handshake. Its progress determines how an error is explained.
+// login is the state of one handshake. How far the handshake got determines the explanation of an error.
 type login struct {
 	target   *openssh.Target
 	offer    *keyOffer
@@ -105,14 +105,14 @@ func (d *Dialer) logIn(l *login, raw net.Conn) outcome {
 // timeoutError returns the error for a handshake that timed out.
 func (l *login) timeoutError(limit time.Duration) *runner.FailureError {
 	if l.keySeen.Load() {
-		return noConnection("a slow DNS or PAM on the host, or an agent that waits for a confirmation, can be the cause",
+		return noConnection("possible causes: slow DNS or PAM on the host, or an SSH agent that is waiting for confirmation",
 			"%s: the login timed out after %s", l.target, limit)
 	}
 	return noConnection("check that it is an SSH server and not overloaded",
-		"%s is connected but sent no SSH handshake within %s", l.target.Address(), limit)
+		"%s accepted the connection but sent no SSH handshake within %s", l.target.Address(), limit)
 }
 
-// explainError turns an error of the library into one that helps the operator.
+// explainError turns an error from x/crypto/ssh into one that helps the operator.
 func (l *login) explainError(err error) error {
 	var typed *runner.FailureError
 	var old *ssh.AlgorithmNegotiationError
@@ -169,7 +169,7 @@ func (l *login) negotiationError(e *ssh.AlgorithmNegotiationError) *runner.Failu
 	offered := slices.DeleteFunc(slices.Clone(e.RequestedAlgorithms), func(name string) bool {
 		return strings.HasPrefix(name, "kex-strict-") || strings.HasPrefix(name, "ext-info-") // not algorithms
 	})
-	return noConnection("update the SSH server, or allow one of these in its sshd_config "+
+	return noConnection("update the SSH server, or enable an algorithm that pgrun accepts in its sshd_config "+
 		"(KexAlgorithms, Ciphers, MACs, HostKeyAlgorithms)",
 		"%s has no %s that pgrun accepts: it offers %s; pgrun accepts %s", l.target.Address(), kindOf(e.What),
 		toPrintable(strings.Join(offered, ", ")), strings.Join(e.SupportedAlgorithms, ", "))

@@ -28,7 +28,7 @@ type hostKeys struct {
 	lockTimeout time.Duration // for locking files[0]
 
 	accepting sync.Mutex // held while a key is added; taken before mu
-	lockErr   error      // set when files[0] could not be locked, so that other hosts do not wait too
+	lockErr   error      // set once locking files[0] has failed, so that other hosts fail without waiting
 
 	mu       sync.Mutex
 	db       *skeema.HostKeyDB
@@ -99,8 +99,8 @@ func (h *hostKeys) compareKey(t *openssh.Target, remote net.Addr, key ssh.Public
 	return db.HostKeyCallback()(t.KeyName, parsableAddr(remote), key)
 }
 
-// parsableAddr returns an address that the database can parse. A connection
-// through a jump host has none.
+// parsableAddr returns an address that the known_hosts database can parse. A connection through a jump host has no TCP
+// address, so it gets a placeholder.
 func parsableAddr(remote net.Addr) net.Addr {
 	if tcp, ok := remote.(*net.TCPAddr); ok {
 		return tcp
@@ -128,8 +128,9 @@ func (h *hostKeys) explainError(t *openssh.Target, key ssh.PublicKey, err error)
 			known = append(known, fmt.Sprintf("%s (%s:%d)", formatFingerprint(want.Key), h.origin(want.Filename), want.Line))
 		}
 		return unreachableError(
-			fmt.Sprintf("somebody may be intercepting the connection. If the host was reinstalled: compare the fingerprint with the host's own "+
-				"(ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub, there), then ssh-keygen -R '%s' -f %s",
+			fmt.Sprintf("somebody may be intercepting the connection. If the host was reinstalled, check the fingerprint on "+
+				"the host itself (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then remove the old key here: ssh-keygen "+
+				"-R '%s' -f %s",
 				skeema.Normalize(t.KeyName), h.origin(keyError.Want[0].Filename)),
 			"the host key of %s has changed: it presents %s, but the known key is %s", t.KeyName, formatFingerprint(key),
 			strings.Join(known, ", "))

@@ -16,8 +16,7 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// jumpHosts has the connections to jump hosts. All hosts behind the same chain
-// of jump hosts share one.
+// jumpHosts holds the connections to jump hosts. All hosts behind the same chain of jump hosts share one connection.
 type jumpHosts struct {
 	mu     sync.Mutex
 	closed bool

@@ -91,7 +91,7 @@ func blankInvalidLines(path string, text []byte, warn func(string, ...any)) ([]b
 			continue
 		}
 		if bytes.HasPrefix(line, []byte("@revoked")) {
-			return nil, unreachableError("correct or remove the line", "%s:%d: a revocation that does not parse: %w", path, i+1,
+			return nil, unreachableError("correct or remove the line", "%s:%d: cannot parse this revocation: %w", path, i+1,
 				err)
 		}
 		lines[i] = nil
@@ -121,17 +121,18 @@ func stampOf(path string) stamp {
 }
 
 // acceptKey adds the key of an unknown host. It locks the file against other processes and rereads it if it has
-// changed, because another run may have accepted a key for this host. Known hosts do not wait for the lock.
+// changed, because another run may have accepted a key for this host. Connections to known hosts do not wait for this
+// lock.
 func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
 	if err := checkKnownHostsFile(h.files[0]); err != nil {
-		return unreachableError("name a file known_hosts in UserKnownHostsFile, or add the key yourself",
-			"remember the host key of %s: %w", t.KeyName, err)
+		return unreachableError("set UserKnownHostsFile to a file named known_hosts, or add the key yourself",
+			"cannot save the host key of %s: %w", t.KeyName, err)
 	}
 	h.accepting.Lock()
 	defer h.accepting.Unlock()
 	file, err := h.openLocked()
 	if err != nil {
-		return unreachableError("make it writable, or add the key yourself", "remember the host key of %s: %w", t.KeyName,
+		return unreachableError("make it writable, or add the key yourself", "cannot save the host key of %s: %w", t.KeyName,
 			err)
 	}
 	defer file.Close()
@@ -141,7 +142,7 @@ func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicK
 		return h.explainError(t, key, err)
 	}
 	if err := appendLine(file, skeema.Line([]string{skeema.Normalize(t.KeyName)}, key)); err != nil {
-		return unreachableError("", "remember the host key of %s in %s: %w", t.KeyName, h.files[0], err)
+		return unreachableError("", "cannot save the host key of %s in %s: %w", t.KeyName, h.files[0], err)
 	}
 	h.mu.Lock()
 	h.stamp = stampOf(h.files[0])
@@ -230,8 +231,8 @@ func appendLine(file *os.File, line string) error {
 	return file.Sync()
 }
 
-// checkKnownHostsFile returns an error for a file that host keys must not be added to, judging by its name or content.
-// UserKnownHostsFile can name any file, and in authorized_keys the new line would allow a login.
+// checkKnownHostsFile returns an error if a file's name or content shows that it is not a known_hosts file.
+// UserKnownHostsFile can name any file, and a host key appended to authorized_keys would allow a login.
 func checkKnownHostsFile(path string) error {
 	resolved, err := filepath.EvalSymlinks(path)
 	if err != nil { // the file does not exist yet
@@ -239,7 +240,7 @@ func checkKnownHostsFile(path string) error {
 	}
 	switch name := filepath.Base(resolved); {
 	case strings.HasPrefix(name, "authorized_keys"):
-		return fmt.Errorf("%s lists who may log in, it is not a known_hosts file", path)
+		return fmt.Errorf("%s lists who may log in and is not a known_hosts file", path)
 	case strings.HasPrefix(name, "known_hosts"):
 		return nil
 	}

@@ -43,7 +43,7 @@ func startProxy(command string) (*proxyConn, error) {
 	c.command = exec.Command(cmp.Or(os.Getenv("SHELL"), "/bin/sh"), "-c", "exec "+command)
 	c.command.Stdin, c.command.Stdout, c.command.Stderr = stdin, stdout, &c.stderr
 	c.command.WaitDelay = proxyTerm // its children may keep stderr open
-	// Ctrl-C must not reach it: running steps need the connection in order to finish.
+	// Keep Ctrl-C from reaching the command: running steps need the connection in order to finish.
 	c.command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := c.command.Start(); err != nil {
 		return nil, errors.Join(err, from.Close(), to.Close())
@@ -67,8 +67,8 @@ func (c *proxyConn) Close() error {
 	return nil
 }
 
-// explainError adds the exited command's stderr to a handshake error. A failed command would fail again, so it is not
-// retried like a connection dropped by a busy sshd.
+// explainError adds the command's stderr to a handshake error. If the command itself failed, the connection is not
+// retried, because the command would only fail again.
 func (c *proxyConn) explainError(t *openssh.Target, cut bool, err error) (bool, error) {
 	if _, unconnected := errors.AsType[*connectError](err); !unconnected {
 		return cut, err
@@ -98,7 +98,7 @@ func (c *proxyConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero
 func dialProxy(t *openssh.Target) (net.Conn, error) {
 	c, err := startProxy(t.Command)
 	if err != nil {
-		return nil, unreachableError("check the variable SHELL", "start ProxyCommand %q: %w", t.Command, err)
+		return nil, unreachableError("check the SHELL environment variable", "start ProxyCommand %q: %w", t.Command, err)
 	}
 	return c, nil
 }

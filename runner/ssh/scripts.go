@@ -2,10 +2,9 @@ package ssh
 
 import "strings"
 
-// The scripts that install and start the worker. They contain no values, only
-// arguments. Each becomes one line, without quotes and backslashes that a login
-// shell other than sh would read differently. They answer with a line that
-// begins with a token of the controller.
+// The scripts that install and start the worker. All values are passed as arguments, never interpolated. Each script is
+// joined into one line, and avoids the quotes and backslashes that login shells other than sh would read differently. A
+// script answers with a line that begins with the controller's token.
 
 // installRoots returns the directories that may hold the binary, in the order in which they are tried. Only root can
 // write to them. /usr/local/lib is excluded, because the group staff can write there on systems upgraded from an old
@@ -14,9 +13,9 @@ func installRoots() []string {
 	return []string{"/var/lib/pgrun", "/opt/pgrun", "/run/pgrun"}
 }
 
-// safeFunction is a shell function that prints those of its arguments that are writable by anyone but root and the
-// login user. It needs $uid. The binary runs as root and receives the secrets of the run, so no other user may be able
-// to replace it.
+// safeFunction defines the shell function "others", which prints each given path that a user other than root and the
+// login user can write to. It needs $uid. The binary runs as root and receives the secrets of the run, so no other user
+// must be able to replace it.
 const safeFunction = `
 others() { find -L "$@" -maxdepth 0 "(" ! -user 0 ! -user "$uid" -o -perm -020 -o -perm -002 ")" 2>&1; };`
 

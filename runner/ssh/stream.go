@@ -79,8 +79,8 @@ func (s *Stream) waitExitCode() int {
 	return -1
 }
 
-// readAnswer reads lines until one contains the token. If the line starts with the token and has more text, that text
-// is the answer. Earlier lines are login output, which is returned if the token never appears.
+// readAnswer reads lines until one contains the token. If that line starts with the token, the rest of the line is the
+// answer. Earlier lines are login output, which is returned only if the token never appears.
 func (s *Stream) readAnswer(token string) (string, *loginOutput) {
 	output := &loginOutput{last: tail{limit: maxShown}}
 	for output.read < maxLoginOutput {

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// sudoOptions returns the sudo options for the command with this token. Only sudo turns %% into %, so an echoed command
-// line is not mistaken for the prompt.
+// sudoOptions returns the sudo options for the command with this token. The prompt option contains %%, which only sudo
+// turns into %, so an echo of the command line is not mistaken for the prompt.
 func (c *Client) sudoOptions(token string) []string {
 	if !c.password.IsSet() {
 		return []string{"-n"}
@@ -20,8 +20,8 @@ func (c *Client) sudoOptions(token string) []string {
 	return []string{"-S", "-p", token + "%%:"}
 }
 
-// prompter is the standard error of a command that may run sudo. It sends the
-// password only after sudo's prompt: with NOPASSWD the worker would read it.
+// prompter receives the stderr of a command that may run sudo. It sends the password only after it sees sudo's prompt:
+// with NOPASSWD there is no prompt, and the worker would read the password as input.
 type prompter struct {
 	prompt   string
 	password config.Secret
@@ -38,7 +38,8 @@ func (p *prompter) Write(b []byte) (int, error) {
 	_, _ = p.stream.errors.Write(b) // never fails
 	for !p.over && p.stream.errors.dropThrough(p.prompt) {
 		p.prompts++
-		// These fail only if the command has exited, which its reader reports.
+		// Errors are ignored: these writes fail only if the command has exited, and the code that reads its output reports
+		// that.
 		if p.prompts == 1 {
 			_, _ = io.WriteString(p.stream, p.password.Reveal()+"\n")
 			continue
@@ -65,7 +66,7 @@ func (c *Client) checkPassword() error {
 	}
 	if strings.ContainsAny(c.password.Reveal(), "\r\n") {
 		return failedError("correct ansible_become_password or the file of --become-password-file",
-			"the password for sudo has several lines, and sudo reads one")
+			"the password for sudo has several lines, but sudo reads only one")
 	}
 	return nil
 }
@@ -105,7 +106,7 @@ func (c *Client) explainSudoError(stderr string) *runner.FailureError {
 	switch {
 	case strings.Contains(stderr, "not found"):
 		what = fmt.Errorf("%s: sudo is not installed: %s", c.target, stderr)
-		hint = fmt.Sprintf("log in as root, or install sudo and give %s a rule", user)
+		hint = fmt.Sprintf("log in as root, or install sudo and give %s a sudoers rule", user)
 	case strings.Contains(stderr, "password is required"), strings.Contains(stderr, "authentication is required"):
 		what = errors.New("sudo requires a password, and none was given") // the same for all hosts
 		hint = ask + "; or give the login user a rule with NOPASSWD in /etc/sudoers.d"

@@ -12,8 +12,8 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// uploadFile writes a file as the login user. It fails when no data moves for a
-// while. A slow connection has no other limit.
+// uploadFile writes a file as the login user. It fails if the transfer stalls, but has no overall timeout, so slow
+// connections work.
 func (c *Client) uploadFile(ctx context.Context, content []byte, path string) error {
 	stalled, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -72,8 +72,8 @@ func (c *Client) uploadSFTP(content io.Reader, path string) error {
 
 const maxInFlight = 64 // packets of 32 KiB: the window of OpenSSH
 
-// inFlight returns how many packets keep a 64 MB/s link busy. With more, a nearby sshd spends half a second growing its
-// buffers.
+// inFlight returns how many concurrent packets are needed to keep a 64 MB/s link busy. Sending more than that makes a
+// low-latency sshd spend half a second growing its buffers.
 func inFlight(roundTrip time.Duration) int {
 	return min(max(int(2*roundTrip/time.Millisecond), 8), maxInFlight)
 }

@@ -11,15 +11,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// StartWorker starts this program on the host as root. If become is off and sudo
-// does not let the login user become root, it starts it as that user. It
-// uploads the binary first if it is missing there. argv are the worker's
-// arguments, to which the hash of the binary and a random token are added. The
-// worker must print the token on a line before anything else. The stream begins
-// after that line.
+// StartWorker starts this program on the host as root, uploading the binary first if it is missing. If ansible_become
+// is false and sudo refuses, the worker runs as the login user instead. The worker's arguments are argv, followed by
+// the binary's hash and a random token. The worker must print the token on a line before anything else, and the
+// returned stream begins after that line.
 //
-// With the binary in place this takes one command. The context limits only the
-// start. The worker runs until its input ends.
+// If the binary is already installed, this needs only one SSH command. The context limits only the start: the worker
+// runs until its input ends.
 func (c *Client) StartWorker(ctx context.Context, self Binary, argv []string) (*Stream, error) {
 	if err := c.checkPassword(); err != nil {
 		return nil, err
@@ -107,8 +105,8 @@ func (c *Client) runScript(ctx context.Context, limit time.Duration, token strin
 }
 
 func (c *Client) startTimeoutError(limit time.Duration, output *loginOutput, stderr string) error {
-	return failedError("sudo may be waiting for DNS or a directory server, the login shell for input, or a disk may be "+
-		"blocked",
+	return failedError("sudo may be waiting for DNS or a directory server, the login shell may be waiting for input, "+
+		"or a disk may be blocked",
 		"%s: the worker did not start within %s; %s", c.target, limit, withStderr(output, stderr))
 }
 

@@ -28,8 +28,8 @@ type Conn[Out, In any] struct {
 	out   bytes.Buffer  // frames that wait for the next Send or Flush
 }
 
-// New returns a Conn over a stream. Receive must be called by one goroutine at
-// a time, the other methods by any.
+// New returns a Conn over a stream. Only one goroutine at a time may call Receive; the other methods are safe for
+// concurrent use.
 func New[Out, In any](r io.Reader, w io.Writer) *Conn[Out, In] {
 	return &Conn[Out, In]{lines: bufio.NewReaderSize(r, 64<<10), lock: make(chan struct{}, 1), w: w}
 }
@@ -124,8 +124,8 @@ func (c *Conn[Out, In]) readLine() ([]byte, error) {
 	}
 }
 
-// The maximum lengths of a worker's strings, in bytes. The strings of a failed step fit into one frame even if JSON
-// expands every byte to six.
+// The maximum lengths of a worker's strings, in bytes. They are chosen so that a failed step fits into one frame even
+// if JSON expands every byte to six bytes.
 const (
 	MaxDiff   = 64 << 10
 	MaxError  = 16 << 10
@@ -133,7 +133,7 @@ const (
 	MaxArgv   = 16 << 10
 	MaxWhy    = 4 << 10
 	MaxStep   = 1 << 10
-	MaxSign   = 16 << 10 // a certificate request; one with an elliptic-curve key has 300 bytes
+	MaxSign   = 16 << 10 // a certificate request; about 300 bytes with an elliptic-curve key
 )
 
 // CutMark marks where a string was truncated. It does not count toward the length limit.

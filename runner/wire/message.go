@@ -8,7 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Request is a frame from the controller. One field is set, besides Body, Journal, Parked and Partner.
+// Request is a frame from the controller. Exactly one field is set, except that Body, Journal, Parked and Partner may
+// accompany it.
 type Request struct {
 	Setup  *Setup        `json:"setup,omitempty"`
 	Peers  []runner.Peer `json:"peers,omitempty"` // in one or more frames before Setup
@@ -46,7 +47,7 @@ type Request struct {
 type Setup struct {
 	Host     string            `json:"host"`
 	Cluster  string            `json:"cluster"`
-	Owner    string            `json:"owner"` // who runs pgrun, for other runs that find the host locked
+	Owner    string            `json:"owner"` // describes this run to other runs that find the host locked
 	User     string            `json:"user"`  // who runs it, and where
 	Playbook string            `json:"playbook"`
 	Sections map[string]string `json:"sections"`
@@ -67,8 +68,8 @@ type Setup struct {
 
 	// TasksOnly is set for a host without roles in this run. Its last-run metrics are not updated.
 	TasksOnly bool `json:"tasks_only,omitempty"`
-	// Unlocked is set for a worker that takes no lock, because another worker of this run holds it or the worker runs on
-	// the controller.
+	// Unlocked is set for a worker that does not take the host lock, either because another worker of this run holds the
+	// lock or because this worker runs on the controller.
 	Unlocked bool `json:"unlocked,omitempty"`
 
 	Tagged bool         `json:"tagged,omitempty"` // the run has --tags or --skip-tags
@@ -112,12 +113,13 @@ type Action struct {
 	Rank int    `json:"rank,omitempty"` // in Request.Turn: the rank that the survey returned
 	// Next is set when another host has just run its rolling step. The cluster may need a moment to settle.
 	Next bool `json:"next,omitempty"`
-	// After is set when a host of the cluster ran a rolling step earlier in the run, even for another service: an etcd
-	// restart affects Patroni members.
+	// After is set when a host of the cluster ran a rolling step earlier in the run. Steps for other services count too,
+	// because an etcd restart affects Patroni members, for example.
 	After bool `json:"after,omitempty"`
 	// Failed is set in Request.Turn. It names the hosts of the cluster that have failed in this run.
 	Failed []string `json:"failed,omitempty"`
-	// Ends is set for an action that ends what an earlier one started. The worker runs it even after the run was stopped.
+	// Ends is set for an action that undoes an earlier one, such as resuming paused clients. The worker runs it even after
+	// the run was stopped.
 	Ends bool `json:"ends,omitempty"`
 }
 
@@ -147,7 +149,7 @@ type Held struct {
 	Inside bool `json:"inside,omitempty"`
 }
 
-// Reply is a frame from the worker. One field is set, besides Body, Step and Left.
+// Reply is a frame from the worker. Exactly one field is set, except that Body, Step and Left may accompany it.
 type Reply struct {
 	Hello    *Hello        `json:"hello,omitempty"`
 	Ready    *Ready        `json:"ready,omitempty"`    // answers Setup
@@ -156,7 +158,7 @@ type Reply struct {
 	Surveyed *Surveyed     `json:"surveyed,omitempty"` // answers Survey
 	Pong     bool          `json:"pong,omitempty"`
 
-	// the kind of a request to the controller during a step; answered by Request.Answer
+	// Ask is the kind of request that a step makes to the controller. Request.Answer answers it.
 	Ask  string `json:"ask,omitempty"`
 	Body []byte `json:"body,omitempty"` // belongs to Ask, or to the Done that answers Tasks
 	More []byte `json:"more,omitempty"` // a leading chunk of the next Body, alone in its frame
@@ -176,8 +178,7 @@ type Reply struct {
 	Left time.Duration `json:"left,omitempty"`
 }
 
-// Hello is the worker's first frame. It has no version, because the controller
-// started the binary by its hash.
+// Hello is the worker's first frame. It needs no version, because the controller selected the binary by its hash.
 type Hello struct {
 	PID int `json:"pid"`
 }
@@ -260,7 +261,7 @@ type Pieces struct {
 	buffered []byte
 }
 
-// Take buffers the chunk more. When a body arrives, it prepends the buffered chunks to it.
+// Take appends the chunk in more to its buffer. When a body arrives, Take prepends the buffered chunks to that body.
 func (p *Pieces) Take(more []byte, body *[]byte) error {
 	if p.Most > 0 && len(p.buffered)+len(more)+len(*body) > p.Most {
 		return fmt.Errorf("%w: a body of more than %d MiB", ErrFrame, p.Most>>20)

@@ -12,8 +12,7 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// defaultSettleTime is how long an action's gate may take to pass after the action, unless the action sets another
-// limit.
+// defaultSettleTime is how long to wait for an action's gate to pass after the action, unless Action.Settle is set.
 const defaultSettleTime = 2 * time.Minute
 
 // prepareAction finds an action and prepares it to run.
@@ -191,7 +190,7 @@ func (s *session) runWithGates(ctx context.Context, a wire.Action, action runner
 		first = action.Gate
 	}
 	if first != nil {
-		// With --local it is unknown whether another host has just run its rolling step.
+		// With --local, always allow the full settle time: another host may have just run its rolling step.
 		before := time.Duration(0)
 		switch {
 		case a.Next || s.setup.Wait:

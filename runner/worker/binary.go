@@ -28,14 +28,14 @@ func verifyHash(path, want string) error {
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != want {
 		name, _ := os.Executable()
-		return fmt.Errorf("%s has the SHA-256 %s, not %.64s as in its directory name: remove that directory, and pgrun "+
+		return fmt.Errorf("%s has the SHA-256 %s, but its directory is named %.64s: remove that directory so that pgrun "+
 			"uploads the binary again", name, got, want)
 	}
 	return nil
 }
 
-// checkOwnership rejects a file that anyone but root and the current user can modify or replace, because it runs as
-// root on the hosts.
+// checkOwnership rejects a binary that a user other than root and the current user can modify or replace, because the
+// binary runs as root on the hosts.
 func checkOwnership(path string) error {
 	target, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -47,7 +47,8 @@ func checkOwnership(path string) error {
 			return err
 		}
 		if who := otherWriters(info); who != "" {
-			return fmt.Errorf("%s is run as root on the hosts, but %s can write to %s: make it yours or root's, and chmod go-w it", path, who, part)
+			return fmt.Errorf("%s is run as root on the hosts, but %s can write to %s: change its owner to yourself or root, "+
+				"and run chmod go-w on it", path, who, part)
 		}
 	}
 	return nil
@@ -89,7 +90,7 @@ func howToBuild(this *debug.BuildInfo, goos, goarch, path string) string {
 	if this.Main.Sum == "" { // built from a source directory, so the version may not be published
 		return fmt.Sprintf("%s go build -o %q, in its source directory", env, path)
 	}
-	// Go refuses GOBIN for another platform.
+	// go install does not allow GOBIN when cross-compiling.
 	name := this.Path[strings.LastIndex(this.Path, "/")+1:]
 	return fmt.Sprintf(`%s GOBIN= go install %s@%s && mv "$(go env GOPATH)/bin/%s_%s/%s" %q`,
 		env, this.Path, this.Main.Version, goos, goarch, name, path)

@@ -7,7 +7,7 @@ import (
 )
 
 // hardenProcess protects this process's memory, which holds all secrets of the run, from core dumps and from other
-// processes of the same user. Child processes are readable again, but do not dump core either.
+// processes of the same user. Child processes inherit only the protection from core dumps.
 func hardenProcess() error {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_CORE, &limit); err != nil {

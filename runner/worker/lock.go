@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// LockPath is the host's lock file. It allows one run at a time, or any number of checks. The kernel releases the lock
-// however the worker exits.
+// LockPath is the host's lock file. It allows either one real run or any number of check-mode runs at a time. The
+// kernel releases the lock no matter how the worker exits.
 const LockPath = "/run/pgrun/lock"
 
 // orphanedSuffix is appended to the lock owner when the controller was killed or lost its connection.
@@ -74,8 +74,8 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Cl
 	return lock, nil
 }
 
-// hostLock is a held lock. Its mutex guarantees that the lock is released when Close returns: a file that is closed
-// during a write stays locked until the write finishes.
+// hostLock is a held lock. Its mutex keeps Close from overlapping with a write, so the lock is always released when
+// Close returns. A file that is closed during a write would stay locked until the write finishes.
 type hostLock struct {
 	mu   sync.Mutex
 	file *os.File

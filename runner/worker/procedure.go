@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// findRole returns the host's first role that is a T, and its name; "" for none.
+// findRole returns the host's first role that implements T, and its name. The name is "" if there is no such role.
 func findRole[T any](s *session) (keeper T, name string) {
 	for _, entry := range s.worker.Registry {
 		if found, ok := s.roles[entry.Name].(T); ok {
@@ -34,7 +34,8 @@ func (s *session) readProcedureState(ctx context.Context, quorum bool) (j *runne
 	return j
 }
 
-// findProcedure returns the procedure that j belongs to, and its refusal for other runs, which may be nil.
+// findProcedure returns the procedure that j describes, and the refusal that other runs get while it is in progress.
+// The refusal may be nil.
 func (s *session) findProcedure(j runner.Journal) (runner.Procedure, *runner.Refusal) {
 	for _, p := range s.worker.Registry.Procedures() {
 		if p.Name == j.Procedure {
@@ -74,8 +75,8 @@ func (s *session) isParkedFor(role, action string) bool {
 	return s.worker.Registry.Scope(role, runner.Action{Name: action})&runner.AllHosts == 0
 }
 
-// handleAdmit replies whether the run may start, and which hosts are parked. An intent without actions queries only the
-// parked hosts.
+// handleAdmit replies whether the run may start, and which hosts are parked. If the intent has no actions, the reply
+// only lists the parked hosts.
 func (s *session) handleAdmit(ctx context.Context, run wire.Intent) {
 	s.runAndReply(ctx, func() wire.Reply {
 		done := &wire.Done{}
@@ -89,7 +90,7 @@ func (s *session) handleAdmit(ctx context.Context, run wire.Intent) {
 	})
 }
 
-// refuseIfParked refuses another procedure that needs all hosts while one is parked.
+// refuseIfParked refuses a run that needs all hosts while the procedure in progress keeps a host out of service.
 func (s *session) refuseIfParked(p runner.Procedure, j *runner.Journal, steps []runner.Step) *runner.Refusal {
 	if len(j.Parked) == 0 || !slices.ContainsFunc(steps, func(step runner.Step) bool {
 		return s.worker.Registry.Scope(step.Role, runner.Action{Name: step.Action})&runner.AllHosts != 0

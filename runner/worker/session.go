@@ -149,7 +149,8 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 		s.roles[name] = role
 	}
 	s.suffix = runner.NewView(setup.Cluster, s.findPeer(setup.Host), nil, nil, nil).Suffix()
-	// Only root can take the lock. Non-root tasks may skip it, since they cannot change anything that roles manage.
+	// Only root can take the lock. A run with only tasks and without root skips the lock, since it cannot change anything
+	// that roles manage.
 	if !setup.Shows && !setup.Unlocked && (!setup.TasksOnly || s.worker.LockPath != LockPath || os.Geteuid() == 0) {
 		lock, err := takeLock(ctx, s.worker.LockPath+s.suffix, setup.Owner, setup.Check, setup.Wait)
 		if err != nil {
@@ -190,7 +191,7 @@ func (s *session) applyRoles(ctx context.Context, request wire.Apply) *runner.Fa
 func (s *session) prepareTarget(name, action string) (runner.Role, *runner.Target, error) {
 	role, ok := s.roles[name]
 	if !ok {
-		return nil, nil, fmt.Errorf("role %s was not announced for this host", name)
+		return nil, nil, fmt.Errorf("the controller sent no section for role %s to this host", name)
 	}
 	o := s.newObserver(name)
 	o.Completes = o.Completes && action != runner.ActionComplete
@@ -270,8 +271,8 @@ type progress struct {
 	idle  bool
 }
 
-// begin is called before an operation that may take up to limit. Call end afterwards, when the role's own code
-// continues.
+// begin is called before an operation that may take up to limit. Call end when the operation is over and control
+// returns to the role.
 func (p *progress) begin(limit time.Duration) (end func()) {
 	p.setDeadline(limit, false)
 	return func() { p.setDeadline(betweenStepsTimeout, false) }

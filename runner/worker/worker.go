@@ -132,7 +132,7 @@ func (w Worker) receiveLoop(conn *wire.Conn[wire.Reply, wire.Request], box *outb
 		case requests <- request:
 		default:
 			stop(errGone)
-			return fmt.Errorf("%w: more requests than a controller sends", wire.ErrFrame)
+			return fmt.Errorf("%w: too many requests are queued, which a pgrun controller never causes", wire.ErrFrame)
 		}
 	}
 }
@@ -140,15 +140,16 @@ func (w Worker) receiveLoop(conn *wire.Conn[wire.Reply, wire.Request], box *outb
 // Verb is the subcommand that makes the binary a worker.
 const Verb = "worker"
 
-// Self represents this binary as a worker. Only Hook returns one, and the controller's options require it, so a program
-// cannot build a controller without calling Hook.
+// Self represents this binary as a worker. The controller's options require a Self, and only Hook returns one. This
+// ensures that every program that builds a controller calls Hook.
 type Self struct{ executable string }
 
-// Hook must be the first line of main. If the process was started as a worker, Hook serves the controller and exits. It
-// likewise runs the helper commands that a host's services call, and exits. Otherwise it returns the binary's Self.
+// Hook must be called on the first line of main. If the process was started as a worker, Hook serves the controller and
+// exits. If a host's service started it to run a helper command, Hook runs that command and exits. Otherwise it returns
+// the binary's Self.
 //
-// It also protects the memory of the process, which will hold all secrets of
-// the run, from core dumps and from other processes of the same user.
+// Hook also protects the process's memory, which will hold all secrets of the run, from core dumps and from other
+// processes of the same user.
 func Hook(registry runner.Registry) Self {
 	if len(os.Args) > 1 && os.Args[1] == helper.Prefix {
 		os.Exit(hostcmd.Main(context.Background(), os.Args[2:], helper.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
@@ -201,11 +202,10 @@ func serveStdio(registry runner.Registry, args []string) int {
 		fmt.Fprintln(os.Stderr, "pgrun worker is started by pgrun itself, on the hosts of a run")
 		return 4
 	}
-	// The signals are received and dropped. Ignoring them would make children
-	// ignore them too.
+	// Catch these signals and discard them. With signal.Ignore, child processes would ignore them too.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
-	syscall.Umask(0o022)    // whatever the login shell has set
-	debug.SetGCPercent(300) // with this small heap, GC took a tenth of a run without changes
+	syscall.Umask(0o022)    // override the umask of the login shell
+	debug.SetGCPercent(300) // the heap is small; by default, GC took a tenth of the time of a run that changed nothing
 	if err := verifyHash("/proc/self/exe", args[0]); err != nil {
 		fmt.Fprintln(os.Stderr, "pgrun worker:", err)
 		return 1

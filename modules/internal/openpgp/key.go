@@ -142,7 +142,7 @@ func decodeKeyFile(text string) ([]byte, error) {
 	return decodeArmor(body)
 }
 
-// onlyBlock returns the text between the first and the last line of the only block.
+// onlyBlock returns the text between the BEGIN and END lines. The file must contain exactly one armoured block.
 func onlyBlock(text string) (string, error) {
 	outside, after, _ := strings.Cut(text, armorBegin)
 	block, rest, found := strings.Cut(after, armorEnd)

@@ -8,8 +8,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// arguments has the options of an ssh command line: those of
-// ansible_ssh_common_args, for example, or of a ProxyCommand.
+// arguments holds the options of an ssh command line, for example from ansible_ssh_common_args or a ProxyCommand.
 type arguments struct {
 	settings
 	forward  bool     // accept -W and a host, for a ProxyCommand
@@ -49,8 +48,8 @@ func (a *arguments) parse(words []string) error {
 	return nil
 }
 
-// checkFlags checks a group of flags without a value, such as -qC. The accepted flags have no effect on pgrun. -4 and
-// -6 would have one, so they are errors.
+// checkFlags checks a group of flags without a value, such as -qC. It accepts only flags that pgrun can safely ignore.
+// -4 and -6 would change how it connects, so they are errors.
 func checkFlags(word string) error {
 	for _, letter := range word[1:] {
 		if letter == 'A' {
@@ -99,10 +98,9 @@ func (a *arguments) parseKeyword(text string) error {
 	return nil
 }
 
-// parseLine splits a line of ssh_config into a keyword and its arguments, which
-// may be quoted. Blanks or one = stand between them. The argument of
-// ProxyCommand is the rest of the line. An empty line and a comment have no
-// keyword.
+// parseLine splits a line of ssh_config into a keyword and its arguments, which may be quoted. Whitespace or one "="
+// separates the keyword from the arguments. The argument of ProxyCommand is the rest of the line. For an empty line or
+// a comment, the keyword is "".
 func parseLine(line string) (key string, values []string, err error) {
 	line = strings.TrimSpace(line)
 	if strings.HasPrefix(line, "#") {

@@ -15,8 +15,8 @@ var (
 	shellSafe = regexp.MustCompile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@%+-]*$`)
 )
 
-// expandCommand replaces the tokens of a ProxyCommand. Anyone who can tag an instance may control a host's name, so
-// values must not contain shell syntax.
+// expandCommand replaces the tokens of a ProxyCommand. It rejects values that contain shell syntax, because anyone who
+// can tag an EC2 instance may control a host's name.
 func expandCommand(command string, t *Target) (string, error) {
 	values := map[string]string{"%h": t.Host, "%n": t.Alias, "%p": strconv.Itoa(t.Port), "%r": t.User}
 	for _, found := range token.FindAllString(command, -1) {
@@ -24,7 +24,7 @@ func expandCommand(command string, t *Target) (string, error) {
 		switch {
 		case found == "%%":
 		case !known:
-			return "", fmt.Errorf("ProxyCommand: %q is not a valid token: write %%h, %%n, %%p, %%r, or %%%% for a percent sign",
+			return "", fmt.Errorf("ProxyCommand: %q is not a valid token: use %%h, %%n, %%p, %%r, or %%%% for a percent sign",
 				found)
 		case !shellSafe.MatchString(value):
 			return "", fmt.Errorf("ProxyCommand: %s would be %q, which a shell could interpret as syntax: use only letters, "+
@@ -35,7 +35,7 @@ func expandCommand(command string, t *Target) (string, error) {
 	return token.ReplaceAllStringFunc(command, func(found string) string { return values[found] }), nil
 }
 
-// trimQuotes removes the quotes around a whole ProxyCommand, but keeps those of sh -c "...".
+// trimQuotes removes the quotes around a whole ProxyCommand, but keeps inner quotes, as in sh -c "...".
 func trimQuotes(command string) string {
 	if strings.Count(command, `"`) == 2 && command[0] == '"' && strings.HasSuffix(command, `"`) {
 		return command[1 : len(command)-1]

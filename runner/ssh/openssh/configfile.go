@@ -83,8 +83,8 @@ func checkSource(path string, before, after *proxy) error {
 	return nil
 }
 
-// applyKeyword applies a line of an active block. Unknown keywords are ignored, and so is accept-new, for which pgrun
-// has its own flag. An unsupported ProxyCommand is an error.
+// applyKeyword applies a line of an active block. It ignores unknown keywords, and StrictHostKeyChecking=accept-new,
+// for which pgrun has its own flag. An unsupported ProxyCommand is an error.
 func (c configFiles) applyKeyword(s *settings, where, key string, values []string, active bool) error {
 	if !active {
 		return nil
@@ -131,8 +131,8 @@ func (c configFiles) applyInclude(s *settings, from string, patterns []string, a
 	return nil
 }
 
-// matchCriteria decides whether a Match block applies. It understands only criteria
-// about the host. A block with others, such as exec, is ignored with a warning.
+// matchCriteria decides whether a Match block applies. It supports only "all" and host criteria. A block with other
+// criteria, such as exec, is ignored with a warning.
 func (c configFiles) matchCriteria(where string, criteria []string, alias string) bool {
 	if len(criteria) == 1 && strings.EqualFold(criteria[0], "all") {
 		return true
@@ -144,8 +144,8 @@ func (c configFiles) matchCriteria(where string, criteria []string, alias string
 	return false
 }
 
-// matchHost matches a list of patterns as OpenSSH does: one must match, and no
-// negated one.
+// matchHost matches a list of patterns as OpenSSH does: at least one pattern must match, and no negated pattern may
+// match.
 func matchHost(patterns []string, alias string) bool {
 	found := false
 	for _, p := range patterns {

@@ -51,8 +51,7 @@ func (s *settings) setProxy(key, value string) error {
 	return err
 }
 
-// parseJumps reads ProxyJump: [user@]host[:port], a list of them or ssh://
-// URIs.
+// parseJumps parses ProxyJump: a comma-separated list of [user@]host[:port] entries or ssh:// URIs.
 func parseJumps(value string) ([]hop, error) {
 	var hops []hop
 	for _, text := range strings.Split(value, ",") {
@@ -100,8 +99,8 @@ func splitPort(text string) (host, port string) {
 	return text, ""
 }
 
-// parseProxyCommand treats ssh -W as a jump host, whose connection all hosts can share. Any other command is run by the
-// shell.
+// parseProxyCommand converts an ssh -W command to a jump host, so that all hosts can share one connection to it. Any
+// other command is run by the shell.
 func (p *proxy) parseProxyCommand(value string) error {
 	command := strings.TrimPrefix(value, "exec ")
 	words, err := config.Words(command)
@@ -119,7 +118,7 @@ func (p *proxy) parseProxyCommand(value string) error {
 	}
 	if err != nil {
 		return fmt.Errorf("ProxyCommand %q: pgrun implements ssh -W itself, and understands only \"ssh -W %%h:%%p "+
-			"[options] [user@]host\" (%s); ProxyJump does the same", value, err.Error())
+			"[options] [user@]host\" (%s); you can use ProxyJump instead", value, err.Error())
 	}
 	return nil
 }

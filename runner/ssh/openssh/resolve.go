@@ -141,8 +141,8 @@ func (r Resolver) resolveKeys(t *Target, s settings) Keys {
 	return k
 }
 
-// resolveJumps resolves the jump hosts before a host. Each has its own settings in ~/.ssh/config. --private-key is
-// tried on them too, but the host's own key is not.
+// resolveJumps resolves the jump hosts that lead to a host. Each has its own settings in ~/.ssh/config. The key from
+// --private-key is also tried on jump hosts, but the target host's own key file is not.
 func (r Resolver) resolveJumps(t *Target, s settings, depth int) error {
 	if s.proxy == nil || s.proxy.isSelf(t) {
 		return nil

@@ -158,13 +158,12 @@ func checkStrict(value string) error {
 		return fmt.Errorf("StrictHostKeyChecking=%s: pgrun always checks host keys; remove the option, and use "+
 			"--accept-new-host-keys for new hosts", value)
 	}
-	return fmt.Errorf("StrictHostKeyChecking: %q is not yes or ask", value)
+	return fmt.Errorf("StrictHostKeyChecking: %q is not valid: use \"yes\" or \"ask\"", value)
 }
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$`)
 
-// setHostKeyAlias accepts only the name of a host, because it is written to
-// known_hosts.
+// setHostKeyAlias accepts only a host name or address, because the alias is written to known_hosts.
 func (s *settings) setHostKeyAlias(value string) error {
 	if _, err := netip.ParseAddr(value); err != nil && !hostName.MatchString(value) {
 		return fmt.Errorf("HostKeyAlias: %q is not the name or address of a host", value)

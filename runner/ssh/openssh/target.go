@@ -30,7 +30,7 @@ type Target struct {
 type Keys struct {
 	Named      []Key    // offered first; they must be readable
 	Configured []string // files that ~/.ssh/config names, or OpenSSH's defaults; they may be missing
-	Only       bool     // offer no other keys of the agent
+	Only       bool     // do not offer the agent's other keys
 	Agent      string   // the agent's socket; "" for no agent
 }
 
@@ -54,7 +54,7 @@ func (t *Target) validate() error {
 			return fmt.Errorf("%s: the %s is missing", t.Alias, what)
 		}
 		if strings.HasPrefix(value, "-") || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
-			return fmt.Errorf("%s %q has a blank, a control character or a leading dash", what, value)
+			return fmt.Errorf("%s %q contains a space, a control character or a leading dash", what, value)
 		}
 	}
 	return nil
