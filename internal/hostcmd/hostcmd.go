@@ -1,10 +1,10 @@
-// Package hostcmd holds the helper commands that services and timers run on a host between two runs: pgrun __host NAME
-// ARGS... Package roles/internal/program installs the binary there. The commands use os and os/exec, and compile on
-// every controller platform.
+// Package hostcmd holds the helper commands (pgrun __host NAME ARGS...) that services and timers run on a host between
+// pgrun runs. Package roles/internal/program installs the binary on the host. The commands use os and os/exec, and
+// compile on every controller platform.
 //
-// A helper command's name, arguments, exit codes and output are a stored format. Units and settings written by an
-// earlier release call the binary of a later one, because the binary is replaced first, by any role that needs it. So a
-// command must keep accepting what it once did: for different behavior, add a new command.
+// A helper command's name, arguments, exit codes and output must stay compatible across releases. Any role that needs
+// the binary replaces it first, so units and settings written by an earlier release may call a newer binary. To change
+// a command's behavior, add a new command.
 package hostcmd
 
 import (
@@ -22,8 +22,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
 )
 
-// exitUnknown is the exit code for a call that this release does not understand. It is the shell's code for a missing
-// program: PostgreSQL would treat a lower code from restore_command as the end of the archive.
+// exitUnknown is the exit code for a call that this release does not understand. It equals the shell's "command not
+// found" code, because PostgreSQL would treat a lower code from restore_command as the end of the archive.
 const exitUnknown = 127
 
 func allCommands() []helper.Command {

@@ -10,9 +10,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions returns the role's actions. No client waits for this service, so all hosts restart and upgrade it at once:
-// different pgBackRest versions cannot talk to each other. The actions archive and backup take backups, and try runs a
-// restore test of the newest one.
+// Actions returns the role's actions. All hosts restart and upgrade pgBackRest at once, because different versions
+// cannot talk to each other and no client waits for this service. The "archive" and "backup" actions take backups, and
+// "try" runs a restore test of the newest backup.
 func (r *Role) Actions() []runner.Action {
 	actions := service.AtOnce(service.Actions(r.serviceSpec))
 	for i := range actions {

@@ -62,8 +62,8 @@ func (r *Role) takeUrgentBackups(ctx context.Context, t *runner.Target) error {
 	return r.coverTablespaces(ctx, t)
 }
 
-// canQueryRepo reports whether pgBackRest can be queried. In check mode it may not be installed yet, and a restore has
-// not yet produced the data to compare the repository with.
+// canQueryRepo reports whether pgBackRest can be queried, which is in doubt only in check mode. pgBackRest may not be
+// installed yet. Or the run is a restore, and there is no restored data yet to compare with the repository.
 func canQueryRepo(ctx context.Context, t *runner.Target) (bool, error) {
 	if !t.Check {
 		return true, nil
@@ -196,8 +196,9 @@ func (r *Role) checkArchivable(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refusePartialRun refuses a new repository if another backup host is missing from the run, unless the run has fully
-// covered the leader. Either host would abort the run if the cluster had to be restored first.
+// refusePartialRun refuses to create a repository while another backup host is missing from the run, unless the run
+// includes the leader and is not restricted by tags. If the cluster had to be restored first, either that backup host
+// or the leader would abort the run.
 func refusePartialRun(ctx context.Context, t *runner.Target, p repository) error {
 	others := t.Unreached(t.Group(group))
 	if len(others) == 0 || !t.Tagged && reachesLeader(ctx, t.Observer) {

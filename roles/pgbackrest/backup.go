@@ -19,7 +19,7 @@ func validateBackupType(_ *runner.View, kind string) error {
 	if slices.Contains(backupTypes(), kind) {
 		return nil
 	}
-	return fmt.Errorf("%q is not a backup type; write full, diff or incr", kind)
+	return fmt.Errorf(`%q is not a backup type; use "full", "diff" or "incr"`, kind)
 }
 
 // backupDeadline allows for a large database. The backup continues if the run ends earlier.

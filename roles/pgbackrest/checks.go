@@ -112,11 +112,12 @@ func refuseShared(ctx context.Context, t *runner.Target) error {
 	return runner.Refusing("%s has the backups of %s, and this run would stop that cluster's archiving", t.Host.Name,
 		ownerName).
 		Next("use another host, or share this one with cluster.guest_of").
-		Next("or, if nothing archives there any more, move %s on %s away and run again", layoutOf(t.View).Dir(), t.Host.Name)
+		Next("or, if that cluster no longer archives to this host, move %s on %s away and run again", layoutOf(t.View).Dir(),
+			t.Host.Name)
 }
 
-// refuseUnknownGuests refuses a machine that serves a guest missing from the inventory. The run would close the guest's
-// port, or upgrade pgBackRest without upgrading the guest's cluster.
+// refuseUnknownGuests refuses to run on a backup host that also serves a guest cluster which the inventory does not
+// list. The run would close the guest's port, or upgrade pgBackRest here but not on the guest's database hosts.
 func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
 	if !t.Host.In(group) || t.Host.Guest() {
 		return nil

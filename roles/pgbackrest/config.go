@@ -58,8 +58,8 @@ func (r *Role) writeTimeouts(f *configFile, v *runner.View) {
 		}
 	}
 	if r.S3 != nil {
-		// If the storage does not respond, a command fails after nine times this timeout. Until then it blocks all archiving,
-		// even after the inventory has been corrected. Backups use a longer timeout.
+		// If the storage does not respond, a command fails only after nine times this timeout. Until then, the command blocks
+		// all archiving, even if the inventory has been corrected. Backups use a longer timeout.
 		wait(10, "archive-push", "archive-get")
 	} else if v.Host.In("postgres") {
 		// If a backup host loses power, archive-push fails after three times this timeout. With the default it hangs for ten

@@ -33,8 +33,8 @@ func (r *Role) copyOn(v *runner.View) status.Copy {
 	return status.Copy{Folder: r.copyDir(), Unit: unit, UnitFile: unitDir + unit}
 }
 
-// copyService returns the copy's unit. It does not start at boot, and systemd discards it after a failure because
-// nothing depends on it.
+// copyService returns the systemd unit that runs the copy. The unit does not start at boot. After a failure, systemd
+// unloads it, because no other unit depends on it.
 func (r *Role) copyService(v *runner.View, c restore.Copy) string {
 	options := `"` + strings.Join(c.Options, `" "`) + `"`
 	return `# Written by pgrun.
@@ -164,8 +164,8 @@ func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy)
 	return nil
 }
 
-// tableRestoreCommands returns the commands that recover one table. The second runs as the table's owner, because
-// loading it as the superuser would run the owner's functions with full privileges.
+// tableRestoreCommands returns the commands that recover one table. The second command loads the dump as the table's
+// owner, because loading it as the superuser would run the owner's functions with full privileges.
 func (r *Role) tableRestoreCommands(t *runner.Target, major int, leader string) []string {
 	members := t.Group("postgres")
 	server := hostInfoOf(members[max(0, slices.IndexFunc(members, func(p runner.Peer) bool { return p.Name == leader }))])

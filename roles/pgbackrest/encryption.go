@@ -16,9 +16,9 @@ import (
 // passwordLine matches repoN-cipher-pass, which is the same for all repositories.
 var passwordLine = regexp.MustCompile(`(?m)^repo[0-9]+-cipher-pass=(.*)$`)
 
-// refuseUnverifiedPassword refuses to create a repository if this run includes no other backup host and --limit
-// excludes one that has the password. All repositories must share one password, and this one could end up with a
-// different one.
+// refuseUnverifiedPassword refuses to create a repository whose password cannot be compared with the existing ones.
+// That is the case if --limit excludes a backup host and no other backup host is in the run. All repositories must
+// share one password.
 func (r *Role) refuseUnverifiedPassword(ctx context.Context, t *runner.Target) error {
 	others := slices.DeleteFunc(t.Group(group), func(p runner.Peer) bool { return p.Name == t.Host.Name })
 	missing := t.Unreached(others)
@@ -59,8 +59,8 @@ func (r *Role) refusePasswordChange(ctx context.Context, t *runner.Target) error
 	return r.refuseIfReadable(ctx, t, string(text))
 }
 
-// refuseUnlessWrong refuses the change unless the old password cannot read the repository, so that a wrong password can
-// be corrected.
+// refuseUnlessWrong refuses a password change if the old password can read the repository. Otherwise the old password
+// is wrong, and may be corrected.
 func (r *Role) refuseUnlessWrong(ctx context.Context, t *runner.Target, p repository) error {
 	if _, err := repo.Read(ctx, t, repo.Of(t.View)); runner.IsRefused(err) {
 		return nil
@@ -68,8 +68,8 @@ func (r *Role) refuseUnlessWrong(ctx context.Context, t *runner.Target, p reposi
 	return passwordChangeError(t, p, ", remove "+p.markerPath()+" on that host")
 }
 
-// passwordChangeError returns the refusal of a changed password. also is an extra step needed to abandon the backups,
-// besides moving them.
+// passwordChangeError returns the refusal of a changed password. The parameter also describes an extra step that the
+// operator must take to abandon the backups, besides moving them away.
 func passwordChangeError(t *runner.Target, p repository, also string) error {
 	return runner.Refusing("pgbackrest.cipher_pass and encrypt cannot change").
 		Because("%s could no longer be read", p).
@@ -93,9 +93,9 @@ func passwordIn(configuration string) string {
 }
 
 // A repository in S3 or in a shared directory is opened by several hosts, each with the password from its own
-// configuration. Only hosts that have backed up to it have its marker file, and --limit may exclude them. A host
-// without the marker therefore queries the repository itself. A repository on a backup host is opened by that host
-// only.
+// configuration. Only the hosts that have written a backup to it have its marker file, and --limit may exclude those
+// hosts. A host without the marker therefore queries the repository directly. A repository on a backup host is opened
+// by that host only.
 
 // sharedRepos returns the repositories that both this host and other hosts open directly.
 func (r *Role) sharedRepos(v *runner.View) []repository {
@@ -104,8 +104,8 @@ func (r *Role) sharedRepos(v *runner.View) []repository {
 	})
 }
 
-// refuseIfReadable refuses a new password for a repository that is readable with the old one, which is still in the
-// configuration.
+// refuseIfReadable refuses a new password if a shared repository is readable with the old password, which is still in
+// the configuration file.
 func (r *Role) refuseIfReadable(ctx context.Context, t *runner.Target, configuration string) error {
 	for _, p := range r.sharedRepos(t.View) {
 		number := r.repoNumberIn(configuration, p)
@@ -122,14 +122,15 @@ func (r *Role) refuseIfReadable(ctx context.Context, t *runner.Target, configura
 				"still be readable, because it does not respond (%w)", p, err).
 				Next("run again when it responds").
 				Next("or restore the previous values, which are in %s on %s", layoutOf(t.View).Config(), t.Host.Name).
-				Next("or, if they are wrong, or its backups are no longer needed, move that file away, and run again")
+				Next("or, if the previous values are wrong or the backups are no longer needed, move that file away, and run again")
 		}
 	}
 	return nil
 }
 
-// refuseUnreadable refuses a password that cannot decrypt the WAL archived by hosts that --limit excludes. Those hosts
-// would refuse it if they were in the run. A new host can check this only after pgBackRest is installed.
+// refuseUnreadable refuses a password that cannot decrypt the WAL already in a repository. The hosts that archived that
+// WAL would refuse the password themselves, but --limit may exclude them. A new host can run this check only after
+// pgBackRest is installed.
 func (r *Role) refuseUnreadable(ctx context.Context, t *runner.Target) error {
 	if t.Check || len(t.LeftOut) == 0 {
 		return nil

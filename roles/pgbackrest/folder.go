@@ -67,9 +67,9 @@ func (r *Role) refuseWritableParents(ctx context.Context, t *runner.Target) erro
 	return nil
 }
 
-// missingBackupDirs returns the directories that a new repository needs for the cluster's backups. Database hosts treat
-// an empty cluster directory as proof that there are no backups, so it refuses if this host had the repository earlier
-// and it has disappeared.
+// missingBackupDirs returns the directories that a new repository needs for the cluster's backups. It refuses if this
+// host had the repository earlier and it has disappeared, because database hosts would treat a recreated, empty
+// directory as proof that there are no backups.
 func (r *Role) missingBackupDirs(ctx context.Context, t *runner.Target) ([]string, error) {
 	var missing []string
 	for _, dir := range []string{r.Folder + "/backup", r.Folder + "/backup/" + t.Cluster} {

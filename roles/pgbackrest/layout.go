@@ -25,8 +25,8 @@ func (l layout) checkedDigestPath() string { return l.Dir() + "/tried" }
 // spoolDir is pgBackRest's default, unless the host is a guest.
 func (l layout) spoolDir() string { return "/var/spool/pgbackrest" + l.Suffix }
 
-// lockPath is under a directory that only pgBackRest's user can write to and that exists after a reboot. Any user could
-// claim pgBackRest's default path in /tmp.
+// lockPath returns the lock directory. Its parent exists after a reboot and is writable only by pgBackRest's user.
+// pgBackRest's default is in /tmp, where any user could create the directory first.
 func (l layout) lockPath() string {
 	if l.Suffix == "" {
 		return lockDir
@@ -67,14 +67,14 @@ func (l layout) dirAttributes() modules.Attributes {
 	return modules.Attributes{Owner: l.User(), Group: l.User(), Mode: 0o750}
 }
 
-// guestAccountSteps sets up for a guest what the package sets up on other hosts.
+// guestAccountSteps creates a guest's user and spool directory. On other hosts, the package provides them.
 func (l layout) guestAccountSteps() []modules.Module {
 	if l.Suffix == "" {
 		return nil
 	}
 	return []modules.Module{
-		// The postgres user belongs to the machine's owner and can write to /etc/postgresql. This unit would run a program
-		// configured there as any user, including the guest's. An empty file masks the unit.
+		// Mask postgresql@.service with an empty file. The postgres user belongs to the cluster that owns the machine, and
+		// can write to /etc/postgresql. Through that unit, it could run a program as any user, including the guest's.
 		modules.File{Path: unitDir + "postgresql@.service", Attributes: modules.Root(0o644)},
 		modules.User{Name: l.User(), System: true, Home: l.spoolDir(), Shell: "/usr/sbin/nologin"},
 		modules.Directory{Path: l.spoolDir(), Attributes: l.dirAttributes()},

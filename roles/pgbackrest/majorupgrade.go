@@ -21,8 +21,8 @@ func (r *Role) upgradeActions() []runner.Action {
 }
 
 // switchDataPath points pgBackRest at the target version's data directory before a server starts on it. With the old
-// path, pgBackRest would archive the file of the same name from the old directory. The leader commits the upgrade only
-// after all members have done this.
+// path, pgBackRest would archive WAL files with the same names from the old directory. The leader commits the upgrade
+// only after all members have switched.
 func (r *Role) switchDataPath(ctx context.Context, t *runner.Target) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	if err != nil {
@@ -34,8 +34,8 @@ func (r *Role) switchDataPath(ctx context.Context, t *runner.Target) error {
 	return plan.OrReturn(ctx, t, r.applyConfig(ctx, t))
 }
 
-// upgradeStanza makes the repositories archive the version that now runs on the leader. They keep the other version's
-// backups.
+// upgradeStanza switches the repositories to the major version that now runs on the leader. The other version's backups
+// are kept.
 func (r *Role) upgradeStanza(ctx context.Context, t *runner.Target) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	if err != nil {

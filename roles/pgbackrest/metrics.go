@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// missingService is the unit that scans for missing WAL. A large archive may take minutes, and the timer starts no
-// second scan meanwhile. Its memory is limited because it may run on a database host.
+// missingService is the unit that scans for missing WAL. Scanning a large archive may take minutes, and the timer
+// starts no second scan meanwhile. The unit's memory is limited because it may run on a database host.
 const missingService = `# Written by pgrun.
 [Unit]
 Description=Look for WAL that the repositories lack
@@ -30,8 +30,8 @@ LimitCORE=0
 NoNewPrivileges=yes
 `
 
-// missingWALDir returns the directory for the result of the last scan. On a monitored host, Prometheus collects it from
-// there.
+// missingWALDir returns the directory that holds the result of the last scan. On a monitored host, this is the
+// directory that Prometheus collects metric files from.
 func missingWALDir(v *runner.View) string {
 	if v.Monitored() {
 		return pgmonitor.TextFilesOf(v)
@@ -51,7 +51,8 @@ func (r *Role) gapScanSteps(v *runner.View) []modules.Module {
 	}, timerSteps(name+".timer", renderTimer(what, "hourly", name+".service"), name+".service", unwanted)...)
 }
 
-// backupMetricsStep exports metrics for backups taken before monitoring was set up. Later backups export their own.
+// backupMetricsStep exports metrics for backups taken before monitoring was set up. Later backups export their metrics
+// themselves.
 func backupMetricsStep(v *runner.View) modules.Module {
 	l := layoutOf(v)
 	command := modules.Command{Argv: []string{l.scriptPath(backup.Metrics()), "backup"}, Env: l.Env()}
@@ -82,8 +83,8 @@ Unit=` + droppedUnit + `.service
 WantedBy=timers.target
 `
 
-// droppedFile returns the file that records when this host last dropped WAL. Prometheus reads it, or `pgrun status` if
-// there is no monitoring.
+// droppedFile returns the file that records when this host last dropped WAL. The file is read by Prometheus or, without
+// monitoring, by `pgrun status`.
 func droppedFile(v *runner.View) string {
 	if v.Monitored() {
 		return pgmonitor.TextFiles + "/pgrun_dropped.prom"

@@ -66,9 +66,9 @@ func scriptFile(path, text string) modules.File {
 	return modules.File{Path: path, Content: text, Attributes: modules.Root(0o755)}
 }
 
-// pushRepos returns the repositories that a database host archives to separately, or nil if there is only one. When
-// pgBackRest pushes to several itself, one unreachable repository blocks all of them, and a full queue drops WAL for
-// all.
+// pushRepos returns the repositories that a database host archives to with one pgBackRest process each, or nil if there
+// is only one repository. If a single process pushed to all of them, one unreachable repository would block the others,
+// and a full queue would drop WAL for all of them.
 func (r *Role) pushRepos(v *runner.View) []repository {
 	if list := r.allRepos(v); v.Host.In("postgres") && len(list) > 1 {
 		return list

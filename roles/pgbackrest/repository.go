@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// repository is a location for backups and WAL. Its number is the same on all hosts of the cluster, because they use it
-// to refer to the repository.
+// repository is a location for backups and WAL. Its number is the same on all hosts of the cluster, because the hosts
+// identify a repository to each other by number.
 type repository struct {
 	number int
 	host   runner.Peer // the backup host; the zero Peer for S3 or a shared directory
@@ -59,8 +59,8 @@ func (r *Role) allRepos(v *runner.View) []repository {
 	return list
 }
 
-// backupTargets returns the repositories that this host backs up to: its own and, on the first backup host, the one in
-// S3. Without backup hosts, the leader backs up to all of them.
+// backupTargets returns the repositories that this host writes backups to. A backup host writes to its local
+// repository, and the first backup host also writes to S3. Without backup hosts, the leader writes to all repositories.
 func (r *Role) backupTargets(v *runner.View) []repository {
 	hosts := v.Group(group)
 	return slices.DeleteFunc(r.allRepos(v), func(p repository) bool {

@@ -32,8 +32,8 @@ type Role struct {
 	CipherPass config.Secret `yaml:"cipher_pass"`
 	// Whether the repositories are encrypted.
 	Encrypt bool `yaml:"encrypt"`
-	// How many days back the cluster can be restored. Older backups are deleted when there is
-	// a newer full backup of at least this age.
+	// How many days back the cluster can be restored. An older backup is deleted once a later full backup has reached this
+	// age.
 	KeepDays int `yaml:"keep_days"`
 	// The directory of the repository on the hosts of the backup group. It should be on a separate disk.
 	Folder string `yaml:"folder" config:"folder"`
@@ -48,11 +48,11 @@ type Role struct {
 	Port int `yaml:"port"`
 	// How much WAL, in MiB, may queue on the leader while a repository is unreachable or too slow. Above this limit, WAL
 	// is dropped for that repository so that the disk does not fill up. Once a repository accepts WAL again, its queue may
-	// grow to twice the limit if the disk has room. If free space is below both 5 % and 10 GiB, all queued WAL is dropped
-	// once some of it has waited for ten minutes. Until the next backup, a restore from that repository cannot go past the
-	// dropped WAL, and `pgrun status` reports this. The repository also misses WAL if another member becomes the leader
-	// while it is unreachable. Other repositories get all WAL. The default, 0, is between an eighth and a quarter of the
-	// disk.
+	// grow to twice the limit if the disk has room. If free space is below both 5 % and 10 GiB, the whole queue is dropped
+	// as soon as any WAL has waited for ten minutes. Until the next backup, a restore from the affected repository cannot
+	// go past the dropped WAL, and `pgrun status` reports this. An unreachable repository also misses WAL if the leader
+	// changes during the outage. Other repositories get all WAL. The default, 0, selects a limit between an eighth and a
+	// quarter of the disk.
 	QueueMaxMB int `yaml:"queue_max_mb"`
 	// How many processes compress and copy in parallel. The default, 0, uses a quarter of the host's CPUs (1 to 4), which
 	// leaves the rest for the database.
@@ -153,7 +153,8 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 }
 
 // runsTLSServer reports whether other hosts connect to pgBackRest on this host. Database hosts connect to each other
-// only to back up a replica, and only if outsiders cannot get a certificate from the CA.
+// only to take a backup from a replica. This is enabled only if nobody outside the cluster can get a certificate from
+// its CA.
 func (r *Role) runsTLSServer(v *runner.View) bool {
 	certificates := runner.Section[*pki.Role](v)
 	return certificates.On() && (v.Size(group) > 0 || v.Size("postgres") > 1 && certificates.Own())

@@ -116,7 +116,8 @@ func TestValidate(t *testing.T) {
 		{s3("bucket: orders, region: eu"), "db1", "s3.endpoint: is missing"},
 		{s3("bucket: orders, endpoint: \"http://minio:9000\", region: eu"), "db1",
 			"s3.endpoint: \"http://minio:9000\" does not use TLS"},
-		{s3("bucket: orders, endpoint: \"10.0.0.9:9000\", region: eu, key: k, key_secret: s"), "db1", "s3.style: must be path"},
+		{s3("bucket: orders, endpoint: \"10.0.0.9:9000\", region: eu, key: k, key_secret: s"), "db1",
+			`s3.style: must be "path"`},
 		{s3("bucket: orders, endpoint: \"10.0.0.9:9000\", region: eu, key: k, key_secret: s, style: path"), "db1", ""},
 	} {
 		problems := strings.Join(newInventory(t, x.section).Validate(t, x.host, "pgbackrest").Lines(), "\n")

@@ -18,15 +18,16 @@ import (
 
 // S3 describes a repository in an S3 bucket.
 type S3 struct {
-	// The name of an existing bucket. A name with a dot needs style: path, and pgBackRest 2.58 or later.
+	// The name of an existing bucket. A name that contains a dot needs `style: path` and pgBackRest 2.58 or later.
 	Bucket string `yaml:"bucket"`
 	// The host name of the storage, with a port unless it is 443: s3.eu-central-1.amazonaws.com. It must serve HTTPS, with
 	// a certificate for that name.
 	Endpoint string `yaml:"endpoint"`
 	// The region. For storage without regions, any word works.
 	Region string `yaml:"region"`
-	// The source of the credentials. The default, shared, uses key and key_secret. With auto, pgBackRest gets temporary
-	// credentials from the EC2 instance's IAM role, which all database hosts and the first backup host then need.
+	// The source of the credentials. The default, `shared`, uses key and key_secret. With `auto`, pgBackRest gets
+	// temporary credentials from the EC2 instance's IAM role. All database hosts and the first backup host must then have
+	// such a role.
 	KeyType string `yaml:"key_type"`
 	// The access key. Required, unless key_type is auto.
 	Key config.Secret `yaml:"key"`
@@ -34,8 +35,8 @@ type S3 struct {
 	KeySecret config.Secret `yaml:"key_secret"`
 	// The directory in the bucket. Several clusters can share it.
 	Folder string `yaml:"folder"`
-	// How the bucket is named in requests: host (bucket.endpoint) or path (endpoint/bucket),
-	// which most storage other than Amazon's needs.
+	// How the bucket is named in requests: `host` (bucket.endpoint) or `path` (endpoint/bucket). Most storage other than
+	// Amazon's needs `path`.
 	Style string `yaml:"style"`
 	// The certificate of the CA that signed the storage's certificate, in PEM, or !file with its path. By default, the
 	// system's trusted CAs are used.
@@ -91,7 +92,7 @@ func (s *S3) validate(v *runner.View) {
 		v.Problem("s3.bucket", "%q is not a valid bucket name", s.Bucket)
 	} else if s.hasDottedBucket() && s.Style != stylePath {
 		v.Problem("s3.bucket", "%q has a dot, so the storage's certificate would not match, and pgBackRest refuses it: "+
-			"use a bucket without a dot, or write s3.style: path, with pgBackRest 2.58 or later", s.Bucket)
+			"use a bucket without a dot, or set `s3.style: path`, which needs pgBackRest 2.58 or later", s.Bucket)
 	}
 	name := repository{s3: true}.stableName()
 	if slices.ContainsFunc(v.Group(group), func(p runner.Peer) bool { return p.Name == name }) {
@@ -123,7 +124,7 @@ func (s *S3) validateEndpoint(v *runner.View) {
 		v.Problem("s3.endpoint", "%q is not a host name with an optional port: write one such as "+
 			"s3.eu-central-1.amazonaws.com", s.Endpoint)
 	case err == nil && s.Style != stylePath:
-		v.Problem("s3.style", "must be path: the endpoint is an IP address, and %s.%s is not a valid host name", s.Bucket,
+		v.Problem("s3.style", "must be \"path\": the endpoint is an IP address, so %s.%s is not a valid host name", s.Bucket,
 			host)
 	}
 }
@@ -143,7 +144,7 @@ func (s *S3) hostPort() (host, port string) {
 // validateAccess reports settings that would keep pgBackRest from accessing the storage.
 func (s *S3) validateAccess(v *runner.View) {
 	if s.Style != "" && s.Style != "host" && s.Style != stylePath {
-		v.Problem("s3.style", "%q is not a style; write host or path", s.Style)
+		v.Problem("s3.style", `%q is not a style; use "host" or "path"`, s.Style)
 	}
 	s.validateKey(v)
 	if s.CACertificate != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CACertificate)) {
@@ -157,20 +158,20 @@ func (s *S3) validateKey(v *runner.View) {
 	case keyAuto:
 		if s.Key.IsSet() || s.KeySecret.IsSet() {
 			v.Problem("s3.key_type", "is auto, so the instance's IAM role provides the credentials, and key and key_secret "+
-				"would not be used: leave them out, or leave key_type out")
+				"would not be used: remove either these two keys or key_type")
 		}
 		if imds.RejectsUsers(v.Host) {
 			v.Problem("s3.key_type", "is auto, and imds.root_only blocks pgBackRest's access to the instance's IAM role: "+
-				"name a role that may use the bucket in imds.user_role")
+				"set imds.user_role to a role that may use the bucket")
 		}
 	case "", "shared":
 		if !s.Key.IsSet() || !s.KeySecret.IsSet() {
-			v.Problem("s3.key", "key and key_secret are both required: set them as in key: !file secrets/s3_key. On EC2 "+
-				"instances with an IAM role, write key_type: auto instead")
+			v.Problem("s3.key", "key and key_secret are both required: set them like `key: !file secrets/s3_key`. On EC2 "+
+				"instances with an IAM role, write `key_type: auto` instead")
 		}
 	default:
-		v.Problem("s3.key_type", "%q is not a key type; write shared for key and key_secret, or auto for the IAM role of "+
-			"an EC2 instance", s.KeyType)
+		v.Problem("s3.key_type", "%q is not a key type; use \"shared\" with key and key_secret, or \"auto\" for the IAM "+
+			"role of an EC2 instance", s.KeyType)
 	}
 }
 
@@ -196,10 +197,11 @@ func (s *S3) checkInstalledVersion(ctx context.Context, o *runner.Observer) erro
 		return err
 	}
 	return s.refuseVersion(o, version, "upgrade pgBackRest before you add this bucket: "+
-		"set apt_repo to a source that has it, such as pgdg, and run site.yml and rolling-upgrade.yml")
+		"set apt_repo to a source that has a newer version, such as pgdg, and run site.yml and rolling-upgrade.yml")
 }
 
-// checkCandidateVersion does the same for the version that apt would install, which is known once apt_repo is applied.
+// checkCandidateVersion is like checkInstalledVersion, but checks the version that apt would install. That version is
+// known once apt_repo is applied.
 func (s *S3) checkCandidateVersion(ctx context.Context, o *runner.Observer) error {
 	if !s.hasDottedBucket() {
 		return nil
@@ -211,7 +213,8 @@ func (s *S3) checkCandidateVersion(ctx context.Context, o *runner.Observer) erro
 	if offers["pgbackrest"].Installed != "" {
 		return s.checkInstalledVersion(ctx, o)
 	}
-	return s.refuseVersion(o, offers["pgbackrest"].Candidate, "set apt_repo to a source that has it, such as pgdg")
+	return s.refuseVersion(o, offers["pgbackrest"].Candidate, "set apt_repo to a source that has a newer version, such "+
+		"as pgdg")
 }
 
 // precheckCandidateVersion is checkCandidateVersion for the preflight checks, when apt may still lack the inventory's

@@ -31,8 +31,8 @@ func (s *S3) toLocation() *bucketLocation {
 	return &bucketLocation{s.Bucket, s.Endpoint, s.Region, s.Folder, s.Style}
 }
 
-// sourceArchive returns the configuration that a database host uses to read the partner cluster's archive, and the
-// repositories in it. For a bucket, the host uses its own key and cipher_pass.
+// sourceArchive returns the pgBackRest configuration that a database host uses to read the partner cluster's archive,
+// and the repositories that it lists. To read the partner's bucket, the host uses its own S3 key and cipher_pass.
 func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repository) {
 	partner, f := v.Partner(), &configFile{}
 	members := partner.Group("postgres")
@@ -60,8 +60,8 @@ func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repo
 	return f.String(), list
 }
 
-// sourceFiles returns the file with that configuration. A former partner's file is removed, because it contains the
-// backup password.
+// sourceFiles returns the step that writes the configuration from sourceArchive. If there is no longer a partner, the
+// file is removed, because it contains the backup password.
 func (r *Role) sourceFiles(ctx context.Context, t *runner.Target) []modules.Module {
 	text, _ := r.sourceArchive(t.View)
 	if there, _ := modules.Lookup(ctx, t, archive.SourceConfig); text == "" && there == nil || t.Host.Guest() {
@@ -116,8 +116,8 @@ func mayBeStandby(ctx context.Context, t *runner.Target) (is bool, err error) {
 	return is, nil
 }
 
-// backUpAfterPromotion takes a backup after a region switch, because the archive lacks the WAL from the time as a
-// standby cluster.
+// backUpAfterPromotion takes a backup after a region switch, because the archive has no WAL for the period in which
+// this cluster was a standby cluster.
 func (r *Role) backUpAfterPromotion(ctx context.Context, t *runner.Target) error {
 	writer, _ := rest.OwnSide(ctx, t, t.View).Writer()
 	promoted := writer.Side.Own.Promoted

@@ -20,8 +20,9 @@ import (
 // servedHost matches a database host in the configuration of a backup host.
 var servedHost = regexp.MustCompile(`(?m)^pg\d+-host=(.+)\n(?:pg\d+-host-type=.*\n)?pg\d+-host-port=(\d+)$`)
 
-// refuseTakeover refuses to assign a backup host to new database hosts while its current ones are still running. If the
-// inventory has one of the current hosts, this is the same cluster and hosts are only being replaced.
+// refuseTakeover refuses to assign a backup host to new database hosts while the ones that it now serves are still
+// running. If the inventory lists any of the hosts now served, the cluster is the same and its hosts are only being
+// replaced.
 func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	config := layoutOf(t.View).Config()
 	text, err := t.ReadFile(ctx, config, modules.MaxFile)
@@ -48,8 +49,9 @@ func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, former.Stopped(t))
 }
 
-// hasArchivedData reports whether a member in the inventory runs on the data that this host's repository archives. A
-// new host that reuses an old host's name can connect, so all hosts may have been replaced without a run on this one.
+// hasArchivedData reports whether a member in the inventory has the system identifier that this host's repository
+// archives. All database hosts may have been replaced without a run on the backup host, because a new host can connect
+// if it reuses an old host's name.
 func hasArchivedData(ctx context.Context, t *runner.Target) bool {
 	has, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil {

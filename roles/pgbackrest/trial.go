@@ -20,10 +20,10 @@ const restoreTestDeadline = 24 * time.Hour
 // restoredDataSandbox returns the systemd settings for a unit that runs PostgreSQL on restored data. The unit gets one
 // CPU and idle I/O priority.
 //
-// The data may contain code written by the cluster's superuser, so the unit cannot change backups or WAL. It has its
-// own locks and writes no log files, because a backup would follow a symlink planted among them. It runs in a different
-// group, so the kernel denies it access to backup processes and to their files through /proc. It cannot escape its
-// mounts through a new namespace or through systemd.
+// The data may contain code written by the cluster's superuser, so the unit is not allowed to change backups or WAL. It
+// uses separate locks and writes no pgBackRest log files, because a backup would follow a symlink planted in a shared
+// lock or log directory. It runs in a different group, so the kernel denies it access to backup processes and to their
+// files through /proc. It cannot escape its mounts through a new namespace or through systemd.
 func (r *Role) restoredDataSandbox(l layout) string {
 	return `User=` + l.User() + `
 Group=nogroup
@@ -118,7 +118,7 @@ type actionFunc = func(context.Context, *runner.Target) error
 func isBackupHost(v *runner.View) bool { return v.Host.In(group) }
 
 // withLocales wraps an action so that a backup host first generates the cluster's locales. Restore tests and copies
-// open every database.
+// need the locales, because they open every database.
 func withLocales(do actionFunc) actionFunc {
 	return func(ctx context.Context, t *runner.Target) error {
 		members := t.Group("postgres")

@@ -23,8 +23,8 @@ func (r *Role) Validate(v *runner.View) {
 		return
 	}
 	if r.Encrypt && !r.CipherPass.IsSet() {
-		v.Problem("cipher_pass", "is missing: it encrypts the backups; generate one with `openssl rand -base64 48`, keep "+
-			"a copy outside the cluster, and reference it: cipher_pass: !file secrets/cipher_pass")
+		v.Problem("cipher_pass", "is missing: it encrypts the backups. Generate a password with `openssl rand -base64 "+
+			"48`, keep a copy outside the cluster, and set `cipher_pass: !file secrets/cipher_pass`")
 	}
 	if r.KeepDays < 1 {
 		v.Problem("keep_days", "%d would keep no backup; write 1 or more", r.KeepDays)
@@ -60,7 +60,7 @@ func (r *Role) validateDirs(v *runner.View) {
 	}
 	if r.SharedFolder != "" && v.Size(group) > 0 {
 		v.Problem("shared_folder", "is for clusters without a host in the group backup, but %s is in that group: remove "+
-			"one of the two", v.First(group).Name)
+			"either shared_folder or the backup host", v.First(group).Name)
 	}
 }
 
@@ -142,8 +142,8 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 		case !postgres.Encodable(value) || strings.TrimSpace(value) != value:
 			v.Problem(key, "has characters that are not printable ASCII, or a space at its beginning or end")
 		case key == "cipher_pass" && len(value) < 16:
-			v.Problem(key, "has %d characters and needs at least 16: it could be guessed; generate one with `openssl rand "+
-				"-base64 48`", len(value))
+			v.Problem(key, "has %d characters and needs at least 16, or it could be guessed; generate a password with "+
+				"`openssl rand -base64 48`", len(value))
 		}
 	}
 }

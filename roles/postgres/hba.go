@@ -32,14 +32,14 @@ type Rule struct {
 	// scram-sha-256. With ldap, radius and pam, clients send the password in clear text. These methods therefore need type
 	// hostssl or a loopback address, and ldap also needs TLS to its server.
 	Method string `yaml:"method"`
-	// Options of the method, by their names in pg_hba.conf. The two below are
-	// secrets, and may come from !env, !file or !command.
+	// Options of the method, by their names in pg_hba.conf. ldapbindpasswd and radiussecrets are secrets, and may come
+	// from !env, !file or !command.
 	Options Options `yaml:"options"`
 }
 
 // Options are the options of an authentication method.
 type Options struct {
-	// The password that PostgreSQL binds to the LDAP server with to search for a user.
+	// The password that PostgreSQL uses to bind to the LDAP server when it searches for a user.
 	LDAPBindPassword config.Secret `yaml:"ldapbindpasswd"`
 	// The shared secrets of the RADIUS servers, separated by commas.
 	RADIUSSecrets config.Secret `yaml:"radiussecrets"`
@@ -100,7 +100,8 @@ func (r Rule) validate(v *runner.View, key string) {
 func (r Rule) validateMethod(v *runner.View, key string) {
 	switch {
 	case r.Method == "trust":
-		v.Problem(key+".method", "trust lets in anyone who can reach the port; write scram-sha-256, or peer with type local")
+		v.Problem(key+".method", "trust lets in anyone who can reach the port; use \"scram-sha-256\", or \"peer\" with "+
+			"type \"local\"")
 	case !slices.Contains(hbaMethods(), r.authMethod()):
 		v.Problem(key+".method", "%q cannot be used; write one of %s", r.Method, strings.Join(hbaMethods(), ", "))
 	case r.typeMismatch() != "":
@@ -108,7 +109,9 @@ func (r Rule) validateMethod(v *runner.View, key string) {
 	case r.cleartextProblem() != "":
 		v.Problem(key+".method", "%s", r.cleartextProblem())
 	case r.Method == "md5":
-		v.Problem(key+".method", "with md5, anybody who has read a stored password hash can log in, and PostgreSQL will remove this method: write scram-sha-256. It works for the roles that pgrun made. First set a new password for every other role whose rolpassword in pg_authid begins with md5")
+		v.Problem(key+".method", "with md5, anybody who has read a stored password hash can log in, and PostgreSQL will "+
+			"remove this method: write scram-sha-256. That method already works for the roles that pgrun created. Before "+
+			"switching, set a new password for every other role whose rolpassword in pg_authid begins with md5")
 	}
 }
 
@@ -189,8 +192,8 @@ func (r Rule) Refusing(users ...string) Rule {
 	return Rule{Type: r.Type, Database: r.Database, User: strings.Join(users, ","), Address: r.Address, Method: "reject"}
 }
 
-// hbaWords quotes names that are not plain words, so that they cannot end the field. A group's + stays outside the
-// quotes, since inside it would be part of the name.
+// hbaWords quotes names that are not plain words, so that no character in a name can end the field. A group's + prefix
+// stays outside the quotes; otherwise it would be part of the name.
 func hbaWords(list string) string {
 	if list == "" {
 		return "all"
@@ -257,7 +260,7 @@ func (r Rule) missingOption() string {
 	case "ldap":
 		how := has("ldapprefix") || has("ldapsuffix") || has("ldapbasedn")
 		if !has("ldapurl") && (!has("ldapserver") || !how) {
-			return "ldap needs ldapserver and ldapprefix, ldapsuffix or ldapbasedn, or ldapurl"
+			return "ldap needs ldapserver together with one of ldapprefix, ldapsuffix and ldapbasedn; alternatively, set ldapurl"
 		}
 	case "radius":
 		if !has("radiusservers") || !r.Options.RADIUSSecrets.IsSet() {
@@ -284,7 +287,7 @@ func (r Rule) cleartextProblem() string {
 		strings.HasPrefix(o["ldapurl"], "ldaps://") || server == "localhost" || server == "127.0.0.1" {
 		return ""
 	}
-	return "PostgreSQL sends the passwords to the LDAP server in clear text: write ldaptls: 1, or ldapscheme: ldaps"
+	return "PostgreSQL sends the passwords to the LDAP server in clear text: set `ldaptls: 1` or `ldapscheme: ldaps`"
 }
 
 // typeMismatch returns why the method does not work with the connection type, or "".
@@ -299,7 +302,7 @@ func (r Rule) typeMismatch() string {
 	return ""
 }
 
-// Inside returns the members and the load balancers that clients connect through.
+// Inside returns the cluster's members and load balancers.
 func Inside(v *runner.View) []runner.Peer {
 	return slices.DeleteFunc(v.Peers(), func(p runner.Peer) bool { return !p.In("postgres") && !p.In("balancers") })
 }

@@ -46,8 +46,8 @@ type Installation struct {
 // Wanted returns the installation that the inventory describes for the host.
 func Wanted(v *runner.View) Installation { return runner.Section[*Role](v).wantedInstallation(v) }
 
-// Running returns the installation that has data on the host, even if its server is stopped. If several have, it
-// prefers the inventory's version, then the oldest. Without any data, Major is 0.
+// Running returns the installation that has data on the host, even if its server is stopped. If several versions have
+// data, it prefers the inventory's version, then the oldest. Without any data, Major is 0.
 func Running(ctx context.Context, o *runner.Observer) (Installation, error) {
 	return runner.Section[*Role](o.View).findRunning(ctx, o, Wanted(o.View).Major, o.Cluster)
 }
@@ -122,7 +122,8 @@ func (r *Role) Prepare(ctx context.Context, t *runner.Target) error {
 // RefuseSettings refuses postgres.parameters if the inventory's version would not start with them.
 func (r *Role) RefuseSettings(ctx context.Context, t *runner.Target) error {
 	wanted := r.wantedInstallation(t.View)
-	// postgres loads no libraries when it checks settings, so neither refusal hides the other.
+	// Run both checks and report both refusals. The settings check loads no libraries, so a missing library does not
+	// affect it.
 	missing := r.tuningParameters().RefuseMissingLibraries(ctx, t, wanted.Major)
 	return errors.Join(missing, r.tuningParameters().Check(ctx, t, r.tuningServer(wanted)))
 }
@@ -161,8 +162,8 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 	return r.Install(wanted.Major), nil
 }
 
-// Install returns the server's packages, put on hold. Debian's packages create and start a default cluster, unless
-// postgresql-common is configured not to before it is installed.
+// Install returns the server's packages, put on hold. It preconfigures postgresql-common, because Debian's packages
+// would otherwise create and start a default cluster during installation.
 func (r *Role) Install(version int) apt.Packages {
 	return apt.Packages{
 		Names:    r.PackageNames(version),

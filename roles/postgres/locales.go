@@ -19,7 +19,7 @@ type NamedLocale struct {
 	Name string
 	// Place describes where it is used, for messages.
 	Place string
-	// Database is the database that is created with it, or nil if it is the value of a setting.
+	// Database is the database that is created with this locale, or nil if the locale is the value of a setting.
 	Database *Database
 }
 
@@ -109,7 +109,8 @@ func (l NamedLocale) Misfit(charmap string) string {
 		return ""
 	}
 	if !inUTF8 {
-		return fmt.Sprintf("%s is for UTF-8, and the encoding is %s: leave the encoding out, or write a locale for it",
+		return fmt.Sprintf("%s is for UTF-8, and the encoding is %s: leave the encoding out, or choose a locale that "+
+			"matches it",
 			l.Name, l.Database.Encoding)
 	}
 	advice := "write a locale for UTF-8, such as de_DE.UTF-8"

@@ -24,8 +24,8 @@ type DatabaseRole struct {
 	// The role's name.
 	Name string `yaml:"name"`
 	// The password: printable ASCII, at least 8 bytes. The host computes a SCRAM-SHA-256 verifier from it, so the password
-	// never reaches the server or its log. A role without one cannot log in over TCP. If none is given, an existing
-	// password is kept.
+	// never reaches the server or its log. A role without a password cannot log in over TCP. If this key is omitted, an
+	// existing password is kept.
 	Password config.Secret `yaml:"password"`
 	// Makes a role that cannot log in and only groups others.
 	NoLogin bool `yaml:"nologin"`
@@ -41,8 +41,9 @@ type DatabaseRole struct {
 	BypassRLS bool `yaml:"bypassrls"`
 	// The maximum number of concurrent connections of the role. 0, the default, and -1 mean no limit.
 	ConnectionLimit int `yaml:"connection_limit"`
-	// Roles whose privileges this one has. Other memberships are left alone, unless member_of_exact is true. A role
-	// created with NOINHERIT keeps that attribute, and gets these privileges only through SET ROLE.
+	// The roles that this role is a member of and inherits privileges from. Other memberships are left alone, unless
+	// member_of_exact is true. A role created with NOINHERIT keeps that attribute, and gets these privileges only through
+	// SET ROLE.
 	MemberOf []string `yaml:"member_of"`
 	// Revokes memberships that member_of does not list. It is false by default,
 	// since applications may grant some themselves.
@@ -52,7 +53,7 @@ type DatabaseRole struct {
 	ValidUntil string `yaml:"valid_until"`
 	// Default settings for the role's sessions. If given, the role's other settings are reset; {} resets all.
 	Settings map[string]any `yaml:"settings"`
-	// The same for sessions in one database, keyed by its name.
+	// Like settings, but for the role's sessions in one database. The key is the database's name.
 	SettingsIn map[string]map[string]any `yaml:"settings_in"`
 	// Whether the role exists: present, the default, or absent. If a role to be dropped owns objects, has privileges or is
 	// connected, the run fails before changing anything and reports why. Removing the entry does not drop the role.
@@ -66,8 +67,7 @@ type Database struct {
 	// The role that owns the database; the default is postgres. An existing database is transferred to this role. The
 	// postgres database stays owned by postgres, because Patroni and pgrun use it.
 	Owner string `yaml:"owner"`
-	// Extensions to create in this database, in addition to those of all
-	// databases.
+	// Extensions to create in this database, in addition to those in postgres.extensions.
 	Extensions []Extension `yaml:"extensions"`
 	// What roles other than the owner may do in the database.
 	Grants []Grant `yaml:"grants"`
@@ -113,13 +113,14 @@ type Grant struct {
 	Tables []string `yaml:"tables"`
 	// Privileges on all sequences of the schema: usage, select or update.
 	Sequences []string `yaml:"sequences"`
-	// The execute privilege on all functions and procedures of the schema, except those that an extension withholds from
-	// public: a role that may execute dblink's dblink_connect_u can become the superuser. PostgreSQL grants execute to
-	// public by default. With state: absent, public does not get it on future functions either. That applies to all
-	// schemas of the database, since PostgreSQL cannot limit it to one.
+	// The execute privilege on all functions and procedures of the schema. Functions that an extension withholds from
+	// public are excluded, because they are dangerous: a role that may execute dblink's dblink_connect_u can become the
+	// superuser. PostgreSQL grants execute to public by default. Revoking it from public with `state: absent` also covers
+	// future functions. This applies to all schemas of the database, since PostgreSQL cannot limit it to one schema.
 	Functions []string `yaml:"functions"`
 	// The roles whose future tables, sequences and functions get the same privileges (default privileges). The default is
-	// the database's owner; [] means none. Functions created by a superuser get them in the next run.
+	// the database's owner; [] means none. For functions that a superuser creates, the privileges are granted only by the
+	// next run.
 	CreatedBy *[]string `yaml:"created_by"`
 	// Whether the role has these privileges: present, the default, or absent, which revokes them regardless of who granted
 	// them. Removing the entry does not revoke them.
@@ -130,9 +131,10 @@ type Grant struct {
 type Extension struct {
 	// The extension's name.
 	Name string `yaml:"name"`
-	// The schema for the extension's objects, which is created if it is missing. The default is public, or the schema that
-	// the extension requires. The extension's script runs as a superuser. An untrusted extension is therefore not created
-	// in a schema where other roles could plant functions: it needs a schema owned by postgres, such as extensions.
+	// The schema for the extension's objects. pgrun creates the schema if it is missing. The default is public, or the
+	// schema that the extension requires. The extension's script runs as a superuser, so pgrun does not create an
+	// untrusted extension in a schema where other roles could plant functions. Use a schema owned by postgres, such as
+	// `extensions`.
 	Schema string `yaml:"schema"`
 	// Whether the extension exists: present, the default, or absent. It is not dropped while other objects in the database
 	// depend on it.
@@ -172,16 +174,17 @@ func (d Database) toObject() objects.Database {
 type Admission func(context.Context, *runner.Target) bool
 
 // Objects converges roles, databases and extensions to the state that the section describes. It runs only on the
-// leader, and refuses impossible changes before making any. own are the roles that Patroni and pgrun use. If report is
-// set, it warns about settings that the inventory does not describe. admits is called only while no application can use
-// the cluster yet.
+// leader, and refuses impossible changes before making any. The argument own lists the roles that Patroni and pgrun
+// use. If report is set, Objects warns about settings that the inventory does not describe. The admits callback is
+// called only while no application can use the cluster yet.
 func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole, report bool,
 	admits Admission,
 ) error {
 	return r.wantedObjects().Ensure(ctx, t, s, mapSlice(own, DatabaseRole.toObject), report, admits)
 }
 
-// EnsureOwn creates only the roles that Patroni and pgrun use, and the objects that pgrun's roles claim.
+// EnsureOwn creates only the database roles that Patroni and pgrun use, and the objects that pgrun itself needs (see
+// [Claimed]).
 func EnsureOwn(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole) error {
 	return objects.EnsureOwn(ctx, t, s, mapSlice(own, DatabaseRole.toObject))
 }
@@ -191,9 +194,9 @@ func (r *Role) RefuseUncreatable(ctx context.Context, reader modules.Reader, lea
 	return r.wantedObjects().RefuseUncreatable(ctx, reader, leader)
 }
 
-// UpdateExtensions updates a database's outdated extensions, but only those whose scripts cannot call code written by
-// non-superusers. For each one it skips, it returns the reason and what to do. Its commits do not wait for a
-// synchronous replica.
+// UpdateExtensions updates a database's outdated extensions. It skips an extension if the update script could call code
+// written by a non-superuser, and returns an error with the reason and what to do. The updates commit without waiting
+// for a synchronous replica.
 func (s Server) UpdateExtensions(ctx context.Context, h modules.Host, database string) (left []error) {
 	return objects.UpdateExtensions(ctx, h, s, database)
 }
@@ -204,7 +207,7 @@ func Admitted(t *runner.Target, s Server, own []DatabaseRole) []modules.Module {
 	return objects.Admitted(t, s, mapSlice(own, DatabaseRole.toObject))
 }
 
-// Claimed returns the database roles and objects that pgrun's roles on the cluster's hosts need.
+// Claimed returns the database roles and objects that are claimed by the pgrun roles running on the cluster's hosts.
 func Claimed(v *runner.View) ([]DatabaseRole, []runner.Object) {
 	roles, claimed := objects.Claimed(v)
 	return mapSlice(roles, func(role objects.Role) DatabaseRole { return DatabaseRole(role) }), claimed

@@ -68,8 +68,8 @@ func (r *Role) Local(m Machine) map[string]string {
 // for a setting that the server does not know.
 func Shown(name, vartype string) bool { return tuning.Shown(name, vartype) }
 
-// PluginLacks returns what must be added to the section for a logical decoding output plugin. The host's server must be
-// running.
+// PluginLacks returns instructions for the changes that the postgres section needs before a logical decoding output
+// plugin can be used. The host's server must be running.
 func (r *Role) PluginLacks(ctx context.Context, reader modules.Reader, s Server, plugin string) ([]string, error) {
 	var lacks []string
 	missing, err := r.isLibraryMissing(ctx, reader, s.Major, plugin)
@@ -98,7 +98,8 @@ func (r *Role) PluginLacks(ctx context.Context, reader modules.Reader, s Server,
 	return lacks, nil
 }
 
-// isLibraryMissing reports whether a library is missing and no package that is yet to be installed could provide it.
+// isLibraryMissing reports whether a library is missing. It returns false while any of postgres.packages is not
+// installed yet, since that package may provide the library.
 func (r *Role) isLibraryMissing(ctx context.Context, reader modules.Reader, major int, name string) (bool, error) {
 	if set, _ := r.Settings(); set["dynamic_library_path"] != "" {
 		return false, nil

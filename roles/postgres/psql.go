@@ -19,8 +19,9 @@ func (s Server) Script(ctx context.Context, r modules.Reader, database, text str
 	}
 }
 
-// currentPort returns the port that the server listens on now, since a change takes effect only after a restart. It is
-// the fourth line of postmaster.pid. Without that file, psql reports the error.
+// currentPort returns the port that the server listens on now, from the fourth line of postmaster.pid. It may differ
+// from the configured port until the next restart. Without that file, currentPort returns the configured port, and psql
+// reports the error.
 func (s Server) currentPort(ctx context.Context, r modules.Reader) int {
 	text, err := r.ReadFile(ctx, s.Data+"/postmaster.pid", 0)
 	lines := strings.Split(string(text), "\n")
@@ -34,8 +35,8 @@ func (s Server) currentPort(ctx context.Context, r modules.Reader) int {
 	return port
 }
 
-// Read runs a script in a read-only session and returns its output. Event triggers are disabled, because one that
-// records logins would fail to write and reject the session.
+// Read runs a script in a read-only session and returns its output. Event triggers are disabled, because a trigger that
+// records logins could not write, and its failure would abort the connection.
 func (s Server) Read(ctx context.Context, r modules.Reader, database, text string, values map[string]string,
 ) ([]byte, error) {
 	command := s.Script(ctx, r, database, text, values).Command()

@@ -20,17 +20,17 @@ const Name = "postgres"
 // Role is the section `postgres`: the server's packages, settings and objects.
 type Role struct {
 	// The base directory for PostgreSQL's data. The cluster is in <data_dir>/<version>/<cluster name>, owned by postgres.
-	// pgrun does not move existing data. The default is Debian's. A system directory (/etc, /home, /var ...) is refused.
-	// So is a directory that holds other files, except below /var/lib, /srv, /data and /mnt, where pgrun leaves its owner
-	// and mode alone.
+	// pgrun does not move existing data. The default is Debian's. pgrun refuses a system directory (/etc, /home, /var ...)
+	// and a directory that holds other files. Below /var/lib, /srv, /data and /mnt, a directory with other files is
+	// accepted, and its owner and mode are left alone.
 	DataDir string `yaml:"data_dir" config:"folder"`
 	// A separate disk for the data, mounted at data_dir. pgrun never overwrites data: it creates a file system on an empty
 	// disk, mounts an existing file system as it is, and refuses any other disk. The device may differ from host to host.
 	// By default the data is on the disk that holds data_dir.
 	Volume *Volume `yaml:"volume"`
 	// The base directory for the WAL, on a separate disk that you have mounted. The WAL is in <wal_dir>/<version>/<cluster
-	// name>. pgrun does not move existing WAL: it refuses a host that has it elsewhere, and explains how to move it. By
-	// default the WAL is in the data directory.
+	// name>. pgrun does not move existing WAL: if a host keeps its WAL elsewhere, pgrun refuses to run and explains how to
+	// move it. By default the WAL is in the data directory.
 	WALDir string `yaml:"wal_dir" config:"folder"`
 	// The tablespaces. The leader creates a tablespace once all database hosts have created its directory. Other
 	// tablespaces are left alone, and none is dropped.
@@ -46,13 +46,11 @@ type Role struct {
 	// requires it, unless restarts are postponed. null removes one of pgrun's defaults. A list setting, such as
 	// shared_preload_libraries or search_path, may be written as a YAML list.
 	//
-	// These are derived from the size of each host, unless they are given:
-	// shared_buffers (a quarter of the memory, at most 16 GB), huge pages for it
-	// from 8 GB of memory on, effective_cache_size, work_mem,
-	// maintenance_work_mem, autovacuum_max_workers and max_parallel_workers; and
-	// from the size of the WAL's disk, max_wal_size (5 %, at most 8 GB),
-	// min_wal_size (an eighth of that) and max_slot_wal_keep_size (10 %). A
-	// replica that is away for long thus loses its slot before the disk is full.
+	// Unless they are given, these settings are derived from the size of each host: shared_buffers (a quarter of the
+	// memory, at most 16 GB), effective_cache_size, work_mem, maintenance_work_mem, autovacuum_max_workers and
+	// max_parallel_workers. Hosts with at least 8 GB of memory also get huge pages for shared_buffers. These are derived
+	// from the size of the WAL's disk: max_wal_size (5 %, at most 8 GB), min_wal_size (an eighth of that) and
+	// max_slot_wal_keep_size (10 %). A replica that is down for a long time thus loses its slot before the disk is full.
 	//
 	// Once PostgreSQL is running, it reports how many huge pages it needs. If that is more than are reserved, the next run
 	// corrects the number, which takes effect at the next boot. If shared_buffers is given, pgrun reserves none: set

@@ -49,8 +49,8 @@ type Wrong struct {
 	Error string `json:"error"`
 }
 
-// PostgreSQL reports a file's change time in whole seconds. A change time in the future is ignored: the clock has been
-// set back since, and no reload could be later.
+// PostgreSQL reports a file's change time in whole seconds. The query ignores a change time in the future, which means
+// that the clock was set back. Otherwise the file would still count as changed after every reload.
 const readServer = `SELECT pg_catalog.json_build_object(
   'settings', (SELECT pg_catalog.json_agg(s) FROM (SELECT name, context, vartype, boot_val,
     reset_val, pg_catalog.current_setting(name, true) AS shown, source, sourcefile, pending_restart FROM pg_catalog.pg_settings) s),
@@ -117,8 +117,9 @@ func (s Setting) OfSession() bool {
 	return slices.Contains([]string{"database", "user", "database user", "client", "session"}, s.Source)
 }
 
-// Runs reports whether the server runs with the value exactly as spelled in text: it either shows the value that way or
-// has read it from the effective configuration line. Value handles other spellings.
+// Runs reports whether the server is using the value in text, spelled exactly that way. This is true if the server
+// shows that spelling, or has loaded it from the effective configuration line. Use [Server.Value] to compare other
+// spellings.
 func (l Live) Runs(s Setting, text string) bool {
 	if text == s.Reset || text == s.Shown {
 		return true

@@ -126,9 +126,9 @@ const FoldersTag = objects.FoldersTag
 type Tablespace struct {
 	// The tablespace's name.
 	Name string `yaml:"name"`
-	// Its directory, which is the same on all database hosts; pgrun creates it. It must be used only by this tablespace,
-	// and be below the mount point of its disk, as in /mnt/fast/orders, because a restore renames it. pgrun does not move
-	// a tablespace.
+	// The tablespace's directory, which is the same on all database hosts; pgrun creates it. Nothing else may use the
+	// directory. A restore renames it, so it must be below its disk's mount point, as in /mnt/fast/orders. pgrun does not
+	// move a tablespace.
 	Location string `yaml:"location" config:"folder"`
 	// The role that owns the tablespace and may create tables in it; the default is postgres. An existing tablespace is
 	// transferred to this role.
@@ -201,7 +201,8 @@ func (s Tablespace) locationProblem(taken []string) string {
 	return ""
 }
 
-// refuseUnprepared refuses on the leader, before anything is changed, a tablespace that could not be created.
+// refuseUnprepared refuses a new tablespace if an unreachable member may lack its directory. It runs on the leader,
+// before anything is changed.
 func (r *Role) refuseUnprepared(ctx context.Context, o *runner.Observer, data string) error {
 	if len(r.Tablespaces) == 0 || len(o.Unreached(o.Group("postgres"))) == 0 {
 		return nil

@@ -38,16 +38,18 @@ func TestValidate(t *testing.T) {
 		{"settings in no database", "roles: [{name: a, settings_in: {d: {jit: off}}}]", "problem: roles[0].settings_in.d: is not in postgres.databases"},
 		{"grants", "databases: [{name: a, grants: [{to: public, database: [CONNECT], state: absent}, {to: r, tables: [select], sequences: [usage], functions: [execute], created_by: [m]}]}]", ""},
 		{"a grant of nothing", "databases: [{name: a, grants: [{to: r}]}]", "problem: databases[0].grants[0]: grants nothing"},
-		{"a privilege that is none", "databases: [{name: a, grants: [{to: r, tables: [execute]}]}]", "problem: databases[0].grants[0].tables: \"execute\" is not a privilege on tables; there are select, insert"},
+		{"a privilege that is none", "databases: [{name: a, grants: [{to: r, tables: [execute]}]}]",
+			"problem: databases[0].grants[0].tables: \"execute\" is not a privilege on tables; use one of select, insert"},
 		{"a grant in a schema of PostgreSQL's", "databases: [{name: a, grants: [{to: r, schema: pg_catalog, tables: " +
 			"[select]}]}]", "problem: databases[0].grants[0].schema: \"pg_catalog\" is not a valid name"},
 		{"a grant to a role that goes", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: r, " +
-			"create: true}]}]}", "problem: databases[0].grants[0]: r has state: absent: first run with state: absent on this " +
-			"grant only, then remove the grant and set state: absent on the role"},
+			"create: true}]}]}", "problem: databases[0].grants[0]: r has state: absent: first run with `state: absent` on " +
+			"this " +
+			"grant only; then remove the grant and set `state: absent` on the role"},
 		{"a grant beside one to a role that goes", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: public, create: true}, {to: r, create: true}]}]}", "problem: databases[0].grants[1]: r has"},
 		{"a grant that goes with its role", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: r, create: true, state: absent}]}]}",
-			"problem: databases[0].grants[0]: r has state: absent: first run with state: absent on this grant only, then " +
-				"remove the grant and set state: absent on the role"},
+			"problem: databases[0].grants[0]: r has state: absent: first run with `state: absent` on this grant only; then " +
+				"remove the grant and set `state: absent` on the role"},
 		{"folder", "data_dir: /srv/pg_data-1.2", ""},
 		{"relative folder", "data_dir: data", "problem: data_dir:"},
 		{"the root", "data_dir: /", "problem: data_dir:"},

@@ -12,7 +12,8 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Times are in whole seconds here. Paths are relative to the data directory, in which PostgreSQL runs its commands.
+// In this package, times are whole seconds. Paths are relative to the data directory, where PostgreSQL runs its
+// commands.
 
 // statFile returns the zero value for a missing file.
 func statFile(path string) (s unix.Stat_t, found bool) {
@@ -37,8 +38,8 @@ func modTime(path string) int64 {
 	return s.Mtim.Sec
 }
 
-// touchFile creates an empty file with the current time. Errors are ignored: the file only saves later calls some
-// waiting.
+// touchFile creates an empty file with the current time. Errors are ignored, because the file is only a hint that lets
+// later calls skip a wait.
 func touchFile(path string) { _ = os.WriteFile(path, nil, 0o666) }
 
 func appendTo(path, text string) error {
@@ -86,13 +87,14 @@ func timelineOf(name string) string { return name[:min(8, len(name))] }
 
 var switchLine = regexp.MustCompile(`(?m)^(\d+)\t([0-9A-F]+)/([0-9A-F]+)`)
 
-// parseSwitches returns the lines of a history file, each as the timeline and the two halves of the LSN at which it
+// parseSwitches parses a history file. Each match holds a timeline and the two halves of the LSN at which that timeline
 // ends.
 func parseSwitches(history []byte) [][]string {
 	return switchLine.FindAllStringSubmatch(string(history), -1)
 }
 
-// dataOf returns the data directory in the absolute path of a WAL file, which Patroni passes for a former leader.
+// dataOf extracts the data directory from the absolute path of a WAL file. Patroni passes such a path when it archives
+// a former leader's WAL.
 func dataOf(file string) (data string, absolute bool) {
 	i := strings.LastIndex(file, "/pg_wal/")
 	return file[:max(i, 0)], i > 0 && file[0] == '/'

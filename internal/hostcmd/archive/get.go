@@ -77,11 +77,12 @@ func (a *archiver) archiveGet(r Repository, limit bool, name, to string) int {
 	return runCommand(argv...)
 }
 
-// getFile is restore_command. It uses short timeouts, because a server in recovery calls it often, and no client can
-// write during a promotion. pg_rewind, which passes an absolute path, gets no short timeouts: it would fail permanently
-// without a response.
+// getFile implements restore_command. It uses short timeouts, because a server in recovery calls it often, and no
+// client can write during a promotion. The exception is a call from pg_rewind, recognized by its absolute path, because
+// pg_rewind would fail permanently after a timeout.
 func (a *archiver) getFile(name, to string) error {
-	if a.Source != nil && region.IsStandby(a.Data) { // a standby cluster's own archive ends where it last accepted writes
+	// a standby cluster reads the source's archive: its own has no WAL since it last accepted writes
+	if a.Source != nil && region.IsStandby(a.Data) {
 		a.Stanza, a.Repositories, a.Locks = a.Source.Stanza, a.Source.Repositories, a.Locks+"-source"
 		a.options = []string{"--config=" + SourceConfig}
 	}
@@ -105,7 +106,8 @@ func (a *archiver) getFile(name, to string) error {
 // getWAL is the restore_command of a restored server: STANZA REPOSITORIES NAME FILE.
 //
 // PostgreSQL treats any exit code up to 125 as the end of the archive, and would be promoted without the later WAL. So
-// only a segment that is really missing returns 1. If a repository fails, this retries and then aborts the recovery.
+// getWAL returns 1 only if the segment is really missing. If a repository fails, getWAL retries and finally aborts the
+// recovery.
 func getWAL(args []string, pause time.Duration) int {
 	const fatal = 255
 	if len(args) != 4 || args[1] == "" {
@@ -120,7 +122,8 @@ func getWAL(args []string, pause time.Duration) int {
 			time.Sleep(pause)
 		}
 		failed := false
-		// Query each separately: for all at once, pgBackRest also exits with 1 if one lacks the file and another fails.
+		// Query each repository separately. In a combined query, pgBackRest also exits with 1 if one repository lacks the
+		// file and another fails.
 		for number := range strings.SplitSeq(args[1], ",") {
 			// In asynchronous mode, pgBackRest would wait for the WAL that the leader archives meanwhile.
 			code := runCommand("pgbackrest", "archive-get", "--stanza="+args[0], "--repo="+number, "--pg1-path="+data,

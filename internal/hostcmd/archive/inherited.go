@@ -8,9 +8,9 @@ import (
 	"strconv"
 )
 
-// archiveInherited makes a new leader archive all WAL of earlier timelines that it still has; pgBackRest skips what a
-// repository already has. PostgreSQL treats WAL that a replica receives as archived. If the leader is lost before
-// archiving it, no server does, and a restore cannot get past the gap.
+// archiveInherited makes a new leader archive all the WAL that it still has from earlier timelines; pgBackRest skips
+// duplicates. PostgreSQL marks the WAL that a replica receives as archived. So if the old leader is lost before
+// archiving that WAL, no other server would archive it, and a restore could not get past the gap.
 func (a *archiver) archiveInherited([]string) error {
 	if err := os.Chdir(a.Data + "/pg_wal"); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 // exitMissing is the exit code of pgBackRest's archive-get, and of a restore_command, for a file that is not archived.
 const exitMissing = 1
 
-// exitStatus is an exit code whose reason was already printed, or needs no message.
+// exitStatus is an error that carries only an exit code. The reason was already printed, or needs no message.
 type exitStatus int
 
 func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
@@ -37,8 +37,8 @@ func prepareProcess() {
 	}
 }
 
-// newCommand returns a command that shares this process's streams. It stays in the process group, which PostgreSQL
-// signals.
+// newCommand returns a command that shares this process's streams. The command stays in the same process group, so it
+// receives PostgreSQL's signals.
 func newCommand(argv ...string) *exec.Cmd {
 	c := exec.Command(argv[0], argv[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = os.Stdin, os.Stdout, os.Stderr

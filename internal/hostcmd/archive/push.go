@@ -38,15 +38,15 @@ func (a *archiver) failureMarker() string { return a.Locks + "-failed" }
 
 // pushOne archives for a leader that has one repository.
 func (a *archiver) pushOne(file string) error {
-	// PostgreSQL would try six times before it shuts down, and no client can write meanwhile.
+	// Fail fast during a shutdown: PostgreSQL makes six attempts before it stops, and no client can write meanwhile.
 	if stops := stoppingSince(); stops != 0 && (modTime(a.failureMarker()) >= stops || len(a.listReachable(false)) == 0) {
 		return errors.New("the repository does not accept the WAL: it will be archived when there is a leader again")
 	}
 	if !a.diskFull() {
 		return a.archivePush(append(a.longerQueue(), file)...)
 	}
-	// Try normally first, because the repository may be back. With the lower limit, pgBackRest drops everything without
-	// trying.
+	// Try a normal push first, because the repository may be reachable again. With the 1 MiB limit below, pgBackRest drops
+	// the whole queue without trying to archive it.
 	var refused exitStatus
 	if err := a.archivePush("--archive-timeout=15", file); !errors.As(err, &refused) {
 		return err
@@ -82,8 +82,8 @@ func (a *archiver) archivePush(args ...string) error {
 	}
 }
 
-// diskFull reports whether the disk is nearly full and WAL has been queued for ten minutes. The queue limit does not
-// help then: PostgreSQL would run out of space before reaching it.
+// diskFull reports whether the disk is nearly full and WAL has been queued for ten minutes. In that state, PostgreSQL
+// would run out of space before the queue reaches its limit.
 func (a *archiver) diskFull() bool {
 	queued, _ := listUnarchived()
 	if !slices.ContainsFunc(queued, func(name string) bool {
@@ -98,7 +98,8 @@ func (a *archiver) diskFull() bool {
 
 // longerQueue returns the option that doubles the queue limit, if that is safe. Above the limit pgBackRest drops the
 // whole queue, although a backup host would soon catch up after an outage. pgBackRest checks the limit only when it
-// starts on the queue, and as much WAL again may be written until it finishes, so the disk needs space for that.
+// starts to process the queue. The same amount of WAL may be written again before it finishes, so the disk needs that
+// much extra space.
 func (a *archiver) longerQueue() []string {
 	if a.Repositories[0].Host == "" {
 		return nil

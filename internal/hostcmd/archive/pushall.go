@@ -12,17 +12,18 @@ import (
 
 const (
 	downAfter  = 300 // seconds until a failing repository counts as down
-	retryPause = 60  // seconds between attempts after that
+	retryPause = 60  // seconds between attempts while a repository is down
 )
 
-// fanOut archives one file to several repositories. Each has its own configuration, spool and lock, so one that is down
-// does not block the others. PostgreSQL keeps a segment until all have it. When the queue exceeds its limit, the
-// segment is dropped for repositories that have failed for five minutes; at twice the limit, for all that lack it.
+// fanOut archives one file to several repositories. Each repository has its own configuration, spool and lock, so one
+// that is down does not block the others. PostgreSQL keeps a segment until all repositories have it. When the queue
+// exceeds its limit, repositories that have been failing for five minutes are skipped, and never get the segment. At
+// twice the limit, any repository that still lacks the segment is skipped.
 type fanOut struct {
 	*archiver
 	now, stoppingSince int64
 	former             bool     // Patroni is archiving a former leader's queue, one file at a time
-	system             string   // separates spools, because an earlier cluster used the same file names
+	system             string   // system identifier; keeps spools apart, since an earlier cluster used the same WAL names
 	segments           []string // the queued segments
 	queueRatio         float64  // the queue's size as a multiple of the limit
 }
@@ -86,7 +87,8 @@ func (a *archiver) newFanOut(file string) (*fanOut, error) {
 // failingMarker is the file of a failing repository. Its mtime is the first failure, and its atime the last attempt.
 func (f *fanOut) failingMarker(r Repository) string { return f.Locks + "/failing-" + r.Name }
 
-// failureTimes returns the marker's times. It ignores an old attempt: this server may not have been the leader since.
+// failureTimes returns the times of the last attempt and of the first failure. It ignores a marker whose last attempt
+// is old, because this server may not have been the leader in the meantime.
 func (f *fanOut) failureTimes(r Repository) (tried, since int64) {
 	if s, found := statFile(f.failingMarker(r)); found && f.now-s.Atim.Sec < downAfter {
 		return s.Atim.Sec, s.Mtim.Sec
@@ -108,14 +110,15 @@ func (f *fanOut) recordResult(r Repository, has bool) {
 	}
 }
 
-// isDue skips a repository that is down for a while, if many segments are queued.
+// isDue reports whether to try a repository now. A repository that is down is tried only once per retryPause if the
+// queue exceeds its limit or this is a former leader.
 func (f *fanOut) isDue(r Repository) bool {
 	tried, _ := f.failureTimes(r)
 	return !f.former && f.queueRatio <= 1 || !f.isDown(r) || f.now-tried >= retryPause
 }
 
-// shouldTry avoids waiting for pgBackRest, which would delay PostgreSQL's shutdown or the other repositories.
-// PostgreSQL would try six times before it shuts down, so a failing repository gets only one attempt then.
+// shouldTry reports whether to run pgBackRest for a repository. A futile attempt would delay PostgreSQL's shutdown or
+// the other repositories. During a shutdown PostgreSQL makes six attempts, but a failing repository is tried only once.
 func (f *fanOut) shouldTry(r Repository) bool {
 	s, fails := statFile(f.failingMarker(r))
 	if f.stoppingSince == 0 {
@@ -124,7 +127,8 @@ func (f *fanOut) shouldTry(r Repository) bool {
 	return r.isReachable(2*time.Second) && (f.former || s.Atim.Sec < f.stoppingSince)
 }
 
-// spoolPath lies in a directory that a restore empties, because its status files may describe a different WAL history.
+// spoolPath returns a repository's spool. It is inside a directory that a restore empties, because status files from
+// before the restore may describe a different WAL history.
 func (f *fanOut) spoolPath(r Repository) string {
 	return f.Spool + "/archive/" + f.Stanza + "/" + r.Name + "/" + f.system
 }
@@ -141,7 +145,7 @@ func (f *fanOut) pushTo(file string, asked ...Repository) []Repository {
 	var all sync.WaitGroup
 	for i, r := range asked {
 		argv := []string{"pgbackrest", "--config=" + r.Config(), "--stanza=" + f.Stanza, "--archive-timeout=" + wait}
-		if os.Getenv(asyncVariable) != "n" { // otherwise the other queued segments must not be archived
+		if os.Getenv(asyncVariable) != "n" { // async mode archives the whole queue, which refuseDiverged may forbid
 			argv = append(argv, "--spool-path="+f.spoolPath(r))
 		}
 		all.Go(func() { took[i] = runCommand(append(argv, "archive-push", file)...) == 0 })
@@ -150,8 +154,8 @@ func (f *fanOut) pushTo(file string, asked ...Repository) []Repository {
 	return filter(asked, func(r Repository) bool { return took[slices.Index(asked, r)] })
 }
 
-// pushNext keeps a repository up to date while PostgreSQL retries only the oldest segment. Given a segment that the
-// repository lacks, pgBackRest archives the whole queue.
+// pushNext keeps a working repository up to date while PostgreSQL keeps retrying the oldest segment. It pushes the
+// first segment that the repository lacks, which makes pgBackRest archive the whole queue.
 func (f *fanOut) pushNext(r Repository) {
 	for _, name := range f.segments {
 		if !fileExists(f.spoolPath(r) + "/archive/" + f.Stanza + "/out/" + name + ".ok") {

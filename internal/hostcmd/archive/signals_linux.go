@@ -6,8 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dieOfSignals lets the signals of an immediate shutdown kill this process. Go would print its stacks to the server's
-// log and exit with 2, which PostgreSQL treats as an ordinary failure. os/signal cannot restore the default action.
+// dieOfSignals lets the signals of an immediate shutdown kill this process. By default, Go would print its stacks to
+// the server's log and exit with 2, which PostgreSQL treats as an ordinary failure. A raw system call is needed,
+// because os/signal cannot restore the default action.
 func dieOfSignals() {
 	var byDefault [4]uint64 // a struct sigaction
 	for _, signal := range []unix.Signal{unix.SIGQUIT, unix.SIGABRT} {

@@ -14,8 +14,8 @@ import (
 // up to an hour for the promotion to finish, and then switches to the next WAL segment. Otherwise it exits with 1.
 //
 // A leader whose disk is full crashes at the end of a segment, in the middle of a record. The other members then
-// request the following segment, and wait until the new leader reaches it, which takes hours if little is written.
-// Patroni reports them as streaming meanwhile.
+// request the following segment, and wait until the new leader starts writing it. On a quiet cluster this takes hours,
+// during which Patroni reports them as streaming.
 func SwitchWAL() helper.Command { return helper.Command{Name: "switch-wal", Needs: 4, Run: switchWAL} }
 
 func switchWAL(ctx context.Context, args []string, _ helper.Stdio) (int, error) {

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// A server that was promoted while another member is the leader must not archive its timeline: every server that starts
-// would follow it, until none could become the leader. PostgreSQL archives a timeline's history file before its WAL, so
-// refusing that file keeps the whole timeline out of the archive.
+// A server that was promoted while another member is the leader must not archive its timeline. Every server that starts
+// would follow that stray timeline, and eventually no server could become the leader. PostgreSQL archives a timeline's
+// history file before its WAL, so refusing that file keeps the whole timeline out of the archive.
 var errStray = errors.New("another member is the leader: the timeline of this server is not archived")
 
 // leadership is what Patroni reports about the leader.
@@ -47,8 +47,9 @@ func (a *archiver) queryLeadership() (leadership, error) {
 	return leadership{answered: members != nil}, nil
 }
 
-// refuseStray refuses a history file while another member is the leader. If Patroni does not respond, its last response
-// applies: PostgreSQL retries repeatedly, and on a busy host some query will time out.
+// refuseStray refuses a history file while another member is the leader. If Patroni does not respond, the previous
+// decision stands. Otherwise, on a busy host, one of PostgreSQL's many retries would succeed just because the query
+// timed out.
 func (a *archiver) refuseStray(history string) error {
 	refused := a.Locks + "-refused-" + path.Base(history)
 	l, err := a.queryLeadership()
@@ -66,8 +67,8 @@ func (a *archiver) refuseStray(history string) error {
 	return nil
 }
 
-// refuseDiverged checks what Patroni archives before a former leader follows a new one. Only ancestors of the leader's
-// timeline may be archived, because the leader may have reused another timeline's number.
+// refuseDiverged checks a WAL file that Patroni archives for a former leader before it rejoins. Only the leader's
+// timeline and its ancestors may be archived, because the leader may have reused the number of any other timeline.
 func (a *archiver) refuseDiverged(file string) error {
 	leaders, err := a.leadersLineage()
 	if err != nil {
@@ -87,7 +88,8 @@ func (a *archiver) refuseDiverged(file string) error {
 	return nil
 }
 
-// readLineage returns the timelines in a history file, each with its end, followed by the file's own timeline.
+// readLineage returns the lines of a history file (a timeline and its end LSN), followed by the number of the timeline
+// that the file describes.
 func readLineage(history string, own int) string {
 	text, _ := os.ReadFile(history) // the first timeline has none
 	var lines strings.Builder
@@ -97,8 +99,8 @@ func readLineage(history string, own int) string {
 	return lines.String() + strconv.Itoa(own) + "\t"
 }
 
-// leadersLineage returns "" if no other member is the leader. It is called for each segment, so the result is cached
-// for a minute.
+// leadersLineage returns the result of readLineage for the leader, or "" if no other member is the leader. It is called
+// for each segment, so the result is cached for a minute.
 func (a *archiver) leadersLineage() (string, error) {
 	known := a.Locks + "-leads"
 	if fileAge(known) <= 60 {

@@ -47,7 +47,8 @@ const (
 	otherError   = 99
 )
 
-// checkVacant runs before applications are admitted to a new cluster.
+// checkVacant checks that no repository holds another cluster's backups. It runs before applications are admitted to a
+// new cluster.
 func (a *archiver) checkVacant([]string) error {
 	system, err := systemIdentifier(a.Data + "/global/pg_control")
 	if err != nil {
@@ -68,7 +69,7 @@ func (a *archiver) checkVacant([]string) error {
 			unread = append(unread, name+" "+why)
 			continue
 		}
-		// pgrun creates the cluster's directory on a backup host only if that host has never had the repository.
+		// pgrun creates this directory when it first sets up a backup host, and never recreates it. So it should exist.
 		if r.Hosted && code == noStanzaPath {
 			unread = append(unread, name+" has no directory backup/"+a.Stanza+": check whether its disk is mounted")
 		}
@@ -78,7 +79,7 @@ func (a *archiver) checkVacant([]string) error {
 		}
 		if len(has.Backup) > 0 && archived != system {
 			return takenError(fmt.Sprintf("%[1]s has backups of another cluster under the name %[2]s "+
-				"(its data is %[3]s, and this cluster's is %[4]s). "+
+				"(its system identifier is %[3]s, and this cluster's is %[4]s). "+
 				"To restore those backups into this cluster, run `pgrun restore.yml -e latest=true`; "+
 				"if nobody needs them, move the directories archive/%[2]s and backup/%[2]s of the repository away",
 				name, a.Stanza, archived, system))
@@ -133,7 +134,7 @@ func explainUnreadable(message string) (why string, foreign bool) {
 	if wrongCipher.MatchString(message) && !aboutTLS.MatchString(message) {
 		return "cannot be read with pgbackrest.cipher_pass: set the password with which it was created", true
 	}
-	if s3 := s3Message.FindStringSubmatch(message); s3 != nil { // it follows all the headers
+	if s3 := s3Message.FindStringSubmatch(message); s3 != nil { // S3's own message comes after the HTTP headers
 		message = s3[1]
 	}
 	if line := firstLine.FindString(message); line != "" {

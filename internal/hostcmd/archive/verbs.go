@@ -1,11 +1,12 @@
 // Package archive holds the helper commands that PostgreSQL and Patroni call to archive and fetch WAL.
 //
 // A server requests WAL before its promotion, and archives its remaining WAL before it shuts down. A repository that is
-// down or hangs must not delay either, so the commands fail fast then: PostgreSQL keeps the segment, or streams it from
-// another server. They exit with 1, because PostgreSQL aborts its archiver or its recovery on a code above 125.
+// down or hangs must delay neither the promotion nor the shutdown, so the commands fail fast in both cases. PostgreSQL
+// then keeps the segment, or streams it from another server. A failing command exits with 1, because PostgreSQL aborts
+// its archiver or its recovery on a code above 125.
 //
-// The commands own their process: they change its working directory, and pgBackRest inherits its streams or replaces
-// it.
+// Each command needs a process of its own: it changes the working directory, and pgBackRest either inherits the
+// standard streams or replaces the process.
 package archive
 
 import (
@@ -77,8 +78,8 @@ func Verbs() []helper.Command {
 // WAL is archive_command with `push FILE`, and restore_command with `get NAME FILE`.
 func WAL() helper.Command { return withSettings("wal", (*archiver).runWAL) }
 
-// PushAll archives FILE to several repositories. WAL does that itself; this is for the archive_command of earlier
-// releases, which may be running while it is replaced.
+// PushAll archives FILE to several repositories. The [WAL] command now does this too. PushAll remains because the
+// archive_command of an earlier release may be running while the binary is replaced.
 func PushAll() helper.Command { return withSettings("push-all", (*archiver).pushAllFor) }
 
 // Inherited makes a new leader archive the WAL that the former one did not.
@@ -100,8 +101,8 @@ func GetWAL() helper.Command {
 	}}
 }
 
-// Crash is the environment variable that makes a Go runtime failure, such as running out of memory or threads, end with
-// a signal. PostgreSQL would treat the usual exit code 2 as the end of the archive.
+// Crash is an environment variable that makes the process die from a signal on a Go runtime failure, such as running
+// out of memory or threads. PostgreSQL would treat Go's usual exit code 2 as the end of the archive.
 const Crash = "GOTRACEBACK=crash"
 
 func withSettings(name string, do func(*archiver, []string) error) helper.Command {
@@ -130,7 +131,7 @@ func loadArchiver(path string) (*archiver, error) {
 	if err := json.Unmarshal(text, &a.Settings); err != nil {
 		return nil, err
 	}
-	if a.Stanza == "" || a.QueueMB <= 0 || len(a.Repositories) == 0 { // WAL would be dropped
+	if a.Stanza == "" || a.QueueMB <= 0 || len(a.Repositories) == 0 { // with such settings, WAL would be dropped
 		return nil, errors.New("the stanza, the archive queue limit or the repositories are missing")
 	}
 	return a, nil

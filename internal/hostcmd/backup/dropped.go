@@ -55,7 +55,8 @@ func lastDropped(log string) (last int64) {
 			continue
 		}
 		if found := droppedLine.FindStringSubmatch(line); found != nil {
-			at, _ := time.ParseInLocation(time.DateTime, found[1], time.Local) // on error, the zero time loses to any other
+			// a parse error gives the zero time, which max ignores
+			at, _ := time.ParseInLocation(time.DateTime, found[1], time.Local)
 			last = max(last, at.Unix())
 		}
 	}

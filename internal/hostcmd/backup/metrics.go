@@ -130,7 +130,7 @@ func (h host) backupMetrics(ctx context.Context, g *gauges, failed int64) error 
 	return nil
 }
 
-// isFile is false for a named pipe, on which root would block.
+// isFile reports whether a path is a regular file. Reading a named pipe would block the command, which runs as root.
 func isFile(path string) bool {
 	stat, err := os.Stat(path)
 	return err == nil && stat.Mode().IsRegular()

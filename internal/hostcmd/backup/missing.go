@@ -19,8 +19,8 @@ import (
 // backups would only slow down archiving.
 const catchUpPause = 6 * time.Hour
 
-// Missing is `tell-missing SETTINGS`, which root runs. It writes how many WAL segments each repository lacks. A restore
-// cannot get past the first gap, so it starts a backup if none was taken after the gap.
+// Missing is `tell-missing SETTINGS`, which root runs. It writes metrics that count the WAL segments missing from each
+// repository. A restore cannot get past a gap, so the command starts a backup if none was taken after the gap.
 func Missing() helper.Command { return withSettings("tell-missing", host.reportMissing) }
 
 func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
@@ -68,7 +68,7 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 // to S3.
 func (h host) findMissingWAL(ctx context.Context, number int, began time.Time) (*repo.Missing, error) {
 	at, archive := "--repo="+strconv.Itoa(number), "archive/"+h.Stanza
-	// List first: anything that expires meanwhile is then older than the oldest backup.
+	// List the archive before the backups. Any WAL that expires in between is then older than the oldest backup.
 	list, err := h.captureOutput(ctx, h.asUser("pgbackrest", "repo-ls", at, "--recurse", "--output=json", archive)...)
 	if err != nil {
 		return nil, err

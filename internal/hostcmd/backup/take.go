@@ -24,7 +24,7 @@ func Take() helper.Command { return withSettings("take-backup", host.takeBackups
 
 func (h host) takeBackups(ctx context.Context, args []string) (code int, _ error) {
 	if len(args) == 0 {
-		return exitBroken, errors.New("take-backup needs full, diff, incr or leads")
+		return exitBroken, errors.New(`take-backup needs one of the arguments "full", "diff", "incr" or "leads"`)
 	}
 	if args[0] == "leads" {
 		if h.isLeader(ctx) {
@@ -46,7 +46,7 @@ func (h host) takeBackups(ctx context.Context, args []string) (code int, _ error
 	return code, nil
 }
 
-// isLeader queries the server on this host. before is the command that switches the user, if any.
+// isLeader queries the server on this host. before is an optional command prefix that switches the user.
 func (h host) isLeader(ctx context.Context, before ...string) bool {
 	// a restore test's own options take precedence
 	h.env = append([]string{"PGOPTIONS=" + modules.SessionOptions(0)}, h.env...)
@@ -55,8 +55,8 @@ func (h host) isLeader(ctx context.Context, before ...string) bool {
 	return answer == "f\n"
 }
 
-// runBackup reports whether the backup succeeded. It waits for another backup host's backup, because the cluster allows
-// only one at a time.
+// runBackup takes a backup and reports whether it succeeded. If another backup host is taking a backup, runBackup
+// waits, because only one backup of a cluster can run at a time.
 func (h host) runBackup(ctx context.Context, kind string, repository int, from string) bool {
 	for {
 		c := h.newCommand(ctx, "pgbackrest", "backup", "--stanza="+h.Stanza, "--type="+kind,

@@ -26,10 +26,11 @@ var (
 
 // Try is `try-backup SETTINGS`, the restore test. It restores the newest backup to a scratch directory, lets PostgreSQL
 // replay all WAL in the repository, checks the data, and removes the directory. If the newest backup has page checksum
-// errors, it tests the newest one without any, as a restore would, and fails even if that one is good.
+// errors, Try tests the newest undamaged backup instead, as a restore would. It then reports a failure even if that
+// test passes.
 //
-// `try-backup SETTINGS DIRECTORY OPTION...` makes a copy for the operator instead: it restores to the target in
-// pgBackRest's options, and leaves the server running.
+// `try-backup SETTINGS DIRECTORY OPTION...` makes a point-in-time copy for the operator instead. The OPTIONs are
+// pgBackRest options that set the recovery target. The copy's server is left running.
 func Try() helper.Command { return withSettings("try-backup", host.runRestoreTest) }
 
 // restoreTest is one restore into a scratch directory.
@@ -77,7 +78,8 @@ func (h host) runRestoreTest(ctx context.Context, args []string) (int, error) {
 	if err != nil {
 		return 1, err
 	}
-	if t.damaged != "" { // the server may still have these pages, and no other alert fires until a query reads one
+	// the live server may have the same damaged pages, and no other alert fires until a query reads one
+	if t.damaged != "" {
 		return 1, fmt.Errorf("%s can be restored, but the backup %s has page checksum errors: "+
 			"check the server's data with pg_amcheck, repair it, and take a full backup", t.backup.Label, t.damaged)
 	}
@@ -159,7 +161,8 @@ func (t *restoreTest) selectVersion(context.Context) error {
 	return nil
 }
 
-// prepareDir recreates the directory, which an interrupted restore test may have left, and checks the free space.
+// prepareDir recreates the scratch directory, in case an interrupted restore test left files in it, and checks the free
+// space.
 func (t *restoreTest) prepareDir(ctx context.Context) error {
 	if err := t.runCommands(ctx, []string{"rm", "-rf", t.dir}, []string{"mkdir", "-m", "0700", t.dir}); err != nil {
 		return err
@@ -242,8 +245,9 @@ func (t *restoreTest) findStop(ctx context.Context) error {
 	return nil
 }
 
-// serverSettings override what depends on the original host: its memory, addresses, files, and libraries that are not
-// installed here. Subscriptions are disabled, because they would consume changes meant for the real cluster.
+// serverSettings override the settings that depend on the original host: memory sizes, addresses, file paths, and
+// libraries that are not installed here. Subscriptions are disabled, because they would consume changes meant for the
+// real cluster.
 const serverSettings = `listen_addresses='' port=5432 ssl=off hot_standby=off max_connections=20
 	unix_socket_directories='%[1]s' hba_file='%[1]s/pg_hba.conf' ident_file='%[1]s/pg_ident.conf'
 	shared_buffers=256MB huge_pages=off
@@ -254,8 +258,8 @@ const serverSettings = `listen_addresses='' port=5432 ssl=off hot_standby=off ma
 
 // startServer starts the server and waits for the end of recovery, which pg_ctl does not wait for.
 func (t *restoreTest) startServer(ctx context.Context) error {
-	// Only this user can reach the socket. Operators inspect a copy as a database's owner, because the owner's functions
-	// run in that session.
+	// Trust authentication is safe, because only this OS user can reach the socket. It lets operators inspect a copy as
+	// the database's owner, which matters because the owner's functions run in their session.
 	if err := saveFile(t.dir+"/pg_hba.conf", "local all all trust\n"); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ type host struct {
 	env []string // added to the helper command's own environment
 }
 
-// exitBroken is the only exit code that systemd treats as a failure of an ExecCondition, rather than as "no".
+// exitBroken makes systemd treat an ExecCondition as failed. Any other nonzero exit code only skips the unit.
 const exitBroken = 255
 
 // withSettings returns a helper command whose first argument is the settings file.
@@ -85,7 +85,7 @@ func (h host) captureOutput(ctx context.Context, argv ...string) (string, error)
 	return string(text), err
 }
 
-// asUser is for the helper commands that run as root.
+// asUser prefixes a command so that it runs as pgBackRest's user. It is for the helper commands that run as root.
 func (h host) asUser(argv ...string) []string {
 	return append([]string{"runuser", "-u", h.User, "--"}, argv...)
 }

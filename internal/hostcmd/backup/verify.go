@@ -32,8 +32,9 @@ type Report struct {
 	Shrunk []string `json:"shrunk,omitzero"`
 }
 
-// countRows counts by copying one column of a built-in type from each table. For count(*), the planner would run the
-// table owner's functions as the superuser, and would need extension libraries that are not installed here.
+// countRows counts each table's rows by running COPY on one column of a built-in type. It avoids count(*), because the
+// planner would run the table owner's functions as the superuser, and would need extension libraries that are not
+// installed here.
 const countRows = `SELECT DISTINCT ON (c.oid)
     pg_catalog.format('SELECT %L', pg_catalog.translate(
         pg_catalog.concat(pg_catalog.current_database(), '.', c.oid::pg_catalog.regclass), E'\n', ' ')),
@@ -58,12 +59,14 @@ func (r rowCounts) sum() (sum int64) {
 	return sum
 }
 
-// sessionEnv returns the environment for psql: pgrun's usual settings against a hostile database owner, and a few more.
-// Event triggers are disabled, because some, such as pgaudit's, need libraries that are not installed here.
+// sessionEnv returns the environment for psql. It contains pgrun's usual protections against a hostile database owner,
+// and a few more settings. Event triggers are disabled, because some, such as pgaudit's, need libraries that are not
+// installed here.
 func sessionEnv(major int) []string {
 	options := modules.SessionOptions(major,
 		"session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
-	// Names pass through psql and back. With an encoding conversion, a character could come back as a backslash.
+	// Disable encoding conversion: names are read from psql and passed back to it, and a conversion could turn a character
+	// into a backslash.
 	return []string{"PGOPTIONS=" + options, "PGUSER=postgres", "PGCLIENTENCODING=SQL_ASCII"}
 }
 
@@ -167,8 +170,8 @@ func (t *restoreTest) countDatabase(ctx context.Context, database string, into r
 	return err
 }
 
-// compareRows records the tables that have shrunk since the previous restore test. A valid backup does not help if its
-// data was deleted earlier, and nobody notices until the older backups have expired.
+// compareRows records the tables that have shrunk since the previous restore test. A valid backup is of no use if rows
+// were deleted before it was taken. Without this check, nobody might notice until the older backups have expired.
 func (t *restoreTest) compareRows(now rowCounts) {
 	const named = 5
 	var before rowCounts

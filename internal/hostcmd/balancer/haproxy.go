@@ -41,7 +41,8 @@ func sendCommand(socket, line string, timeout time.Duration) (string, error) {
 	return string(answer), err
 }
 
-// BackendsUp returns the backends of the HAProxy at a socket that have a server for new connections.
+// BackendsUp queries HAProxy through its socket, and returns the backends that have a server available for new
+// connections.
 func BackendsUp(socket string) (backends []string, err error) {
 	state, err := sendCommand(socket, "show servers state", 5*time.Second)
 	if err != nil {

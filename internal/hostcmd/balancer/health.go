@@ -9,9 +9,9 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Check takes SOCKET [ADDRESS:PORT...]. It fails silently if HAProxy on this host does not respond. Given the write
-// ports of other load balancers, it also fails if one of them reaches the leader and this HAProxy does not. keepalived
-// runs it every second.
+// Check takes SOCKET [ADDRESS:PORT...]. It fails silently if HAProxy on this host does not respond. The optional
+// addresses are the write ports of other load balancers. Check also fails if one of those load balancers reaches the
+// leader while this HAProxy does not. keepalived runs Check every second.
 func Check() helper.Command { return helper.Command{Name: "haproxy-check", Needs: 1, Run: runCheck} }
 
 func runCheck(_ context.Context, args []string, _ helper.Stdio) (int, error) {
@@ -37,7 +37,7 @@ func isHealthy(socket string, others []string) bool {
 func anyReachesServer(ports []string) bool {
 	// Any PostgreSQL server replies to an SSLRequest with one letter. Nothing else is sent, so the server logs nothing.
 	const sslRequest = "\x00\x00\x00\x08\x04\xd2\x16\x2f"
-	// any longer, and keepalived would count the others' silence as a failure of this check
+	// With a longer wait for unresponsive load balancers, keepalived would time out and count this check as failed.
 	end := time.Now().Add(2 * time.Second)
 	for _, port := range ports {
 		if time.Now().After(end) {

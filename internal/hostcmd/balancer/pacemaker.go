@@ -22,9 +22,10 @@ const (
 //go:embed agent.xml
 var metaData string
 
-// Agent takes ACTION SOCKET [ADDRESS:PORT...], with the addresses as for Check. It is the OCF resource agent through
-// which Pacemaker monitors HAProxy, which systemd runs on every load balancer. Starting the resource checks HAProxy,
-// and stopping it leaves HAProxy running. The virtual addresses are colocated with the resource.
+// Agent takes ACTION SOCKET [ADDRESS:PORT...], with the addresses as for Check. It is the OCF resource agent that
+// Pacemaker uses to monitor HAProxy. HAProxy itself is run by systemd on every load balancer, so starting the resource
+// only checks HAProxy, and stopping the resource leaves HAProxy running. The virtual addresses are colocated with the
+// resource.
 func Agent() helper.Command { return helper.Command{Name: "haproxy-ocf", Needs: 2, Run: runAgent} }
 
 func runAgent(_ context.Context, args []string, std helper.Stdio) (int, error) {
@@ -66,7 +67,7 @@ func (a agent) runAction(action string, std helper.Stdio) (int, error) {
 	return 0, nil
 }
 
-// checkAlive fails if HAProxy does not respond twice in a row.
+// checkAlive fails if two consecutive checks get no response from HAProxy.
 func (a agent) checkAlive() error {
 	if isHealthy(a.socket, nil) {
 		return nil

@@ -16,8 +16,8 @@ type Command struct {
 	Name string
 	// Needs is the minimum number of arguments. With fewer, Run is not called.
 	Needs int
-	// Run gets the arguments after the name and returns the exit code. An error is printed as a line on standard error,
-	// and turns the code 0 into 1. Signals have their default effect unless Run handles them.
+	// Run gets the arguments after the name and returns the exit code. If it returns an error, the error is printed on
+	// standard error, and an exit code of 0 becomes 1. Signals have their default effect unless Run handles them.
 	Run func(ctx context.Context, args []string, std Stdio) (int, error)
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// Once five minutes are left, pgBackRest fetches credentials before each request to S3. Renewing well before that lets
-	// archiving survive an STS outage.
+	// When credentials expire within five minutes, pgBackRest fetches them again before each request to S3. Renewing them
+	// much earlier lets archiving survive an STS outage.
 	renewBefore   = 30 * time.Minute
 	assumeTimeout = 10 * time.Second
 	// After a failure, STS is not called for this long, because any user can send any number of requests.
@@ -25,7 +25,7 @@ type cacheFile struct {
 	aws.Temporary
 }
 
-// getCredentials returns the cached credentials, renewed if that is due and possible.
+// getCredentials returns the cached credentials. If they expire soon, it first tries to renew them.
 func (p *Proxy) getCredentials() (aws.Temporary, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

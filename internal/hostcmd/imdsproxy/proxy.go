@@ -23,7 +23,8 @@ const Idle = time.Minute
 const (
 	rolesPath = "/latest/meta-data/iam/security-credentials"
 	ttlHeader = "X-Aws-Ec2-Metadata-Token-Ttl-Seconds"
-	// Any local user may get a token. It only blocks programs that were tricked into fetching a URL.
+	// The token is no secret: any local user may get it. Requiring it only blocks programs that were tricked into fetching
+	// a URL.
 	token = "pgrun"
 )
 

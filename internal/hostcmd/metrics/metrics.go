@@ -21,8 +21,8 @@ import (
 // Verbs lists the helper commands of this package.
 func Verbs() []helper.Command { return []helper.Command{Kernel(), Databases()} }
 
-// Kernel takes DIRECTORY RELEASE, where RELEASE is that of the running kernel. It writes a metric to the directory that
-// shows whether the host booted an older kernel than the newest installed one.
+// Kernel takes DIRECTORY RELEASE, where RELEASE is the running kernel's release. It writes a metric file to DIRECTORY.
+// The metric shows whether the host booted an older kernel than the newest installed one.
 func Kernel() helper.Command {
 	return helper.Command{Name: "kernel-metrics", Needs: 2, Run: olderKernel}
 }
@@ -40,7 +40,8 @@ func olderKernel(ctx context.Context, args []string, _ helper.Stdio) (int, error
 	return 0, writeKernelMetric(ctx, args[0], args[1], kernelsAt("/boot", time.Unix(time.Now().Unix()-seconds, 0)))
 }
 
-// kernelsAt lists the kernel releases that were installed at boot time. One installed later counts from the next boot.
+// kernelsAt lists the kernel releases that were already installed when the host booted. A kernel installed later is
+// ignored until the next boot.
 func kernelsAt(dir string, boot time.Time) (releases []string) {
 	files, _ := filepath.Glob(dir + "/vmlinuz-*") // the pattern is valid
 	for _, file := range files {

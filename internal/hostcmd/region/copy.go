@@ -12,7 +12,8 @@ import (
 )
 
 // CopySource is Patroni's method to create a member of a standby cluster, with --datadir=, --connstring= and optionally
-// --waldir=. It discards the source's configuration, which is for another host or is not in the data directory at all.
+// --waldir=. It discards any configuration files copied from the source, because they were written for another host.
+// The source may also keep them outside its data directory, so CopySource writes new ones.
 func CopySource() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		options := map[string]string{}

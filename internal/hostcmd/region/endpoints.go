@@ -46,9 +46,9 @@ type Route struct {
 }
 
 // UpdateEndpoints is `update-endpoints SETTINGS [now]`, which a timer runs as root. It makes the kernel reject
-// connections to ports that have no backend, and prints those ports. libpq tries its next host only after a refused
-// connection, not after one that a proxy accepts and then closes. With now, it queries the members even while HAProxy
-// still has a primary.
+// connections to ports that have no backend, and prints those ports. This is needed because libpq tries its next host
+// only if a connection is refused, not if a proxy accepts and then closes it. With the argument "now", the command
+// queries the members even if HAProxy still routes to a primary.
 func UpdateEndpoints() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		file, err := os.Open(args[0])
@@ -126,11 +126,11 @@ func (e Endpoints) choosePorts(ctx context.Context, before []int, now bool) (clo
 	return closed
 }
 
-// shouldCloseWrites leaves the ports open during a failover within the cluster, because reopening them would prolong
-// the outage.
+// shouldCloseWrites reports whether to close the write ports. They stay open during a failover within the cluster,
+// because reopening them would prolong the outage.
 func (e Endpoints) shouldCloseWrites(ctx context.Context, hasPrimary, isClosed, now bool) bool {
 	switch {
-	case isClosed && !hasPrimary: // PgBouncer would cache a failed login, and fail its next client
+	case isClosed && !hasPrimary: // PgBouncer would cache a failed login, and then reject its next client
 		return true
 	case !isClosed && hasPrimary && !now:
 		return false

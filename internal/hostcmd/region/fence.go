@@ -29,7 +29,7 @@ const ExitSuperseded = 6
 // Superseded is `superseded SETTINGS`, which Patroni runs before it promotes its member.
 func Superseded() helper.Command {
 	return withFencing("superseded", func(ctx context.Context, f Fencing, _ []string) (int, error) {
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout/2) // a failover within the region waits for it
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout/2) // short, because this check delays every local failover
 		defer cancel()
 		if f.isMarked() || f.isSuperseded(ctx) {
 			return ExitSuperseded, errors.New("the other region has taken over: see `pgrun status`")
@@ -38,8 +38,9 @@ func Superseded() helper.Command {
 	})
 }
 
-// Fence is `fence SETTINGS [now]`, which a timer runs as root. It stops the member permanently if the other cluster has
-// taken over by a failover. With now, it does so unconditionally, because that failover is about to happen.
+// Fence is `fence SETTINGS [now]`, which a timer runs as root. It stops the member permanently if there has been a
+// failover to the other cluster. With the argument "now", it stops the member unconditionally, because such a failover
+// is about to happen.
 func Fence() helper.Command {
 	return withFencing("fence", func(ctx context.Context, f Fencing, args []string) (int, error) {
 		if f.isMarked() || IsStandby(f.Data) || len(args) == 0 && !f.isSuperseded(ctx) {
@@ -86,7 +87,7 @@ func (f Fencing) isSuperseded(ctx context.Context) bool {
 }
 
 // stopMember stops PostgreSQL directly, because Patroni may be paused or hung. It returns the time at which the fast
-// shutdown was requested, since that terminates all sessions first.
+// shutdown was requested, since a fast shutdown begins by terminating all sessions.
 func (f Fencing) stopMember(ctx context.Context) (time.Time, error) {
 	run := func(argv ...string) error {
 		if out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {

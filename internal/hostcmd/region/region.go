@@ -1,4 +1,4 @@
-// Package region holds the helper commands for a cluster that has a standby cluster, or is one.
+// Package region holds the helper commands for standby clusters and their primary clusters.
 package region
 
 import (
@@ -31,7 +31,8 @@ type side struct {
 	} `json:"pgrun"`
 }
 
-// readSide reads the copy that Patroni keeps in the data directory, so it needs neither Patroni nor etcd.
+// readSide reads Patroni's copy of the dynamic configuration in the data directory, so it works even if Patroni and
+// etcd are down.
 func readSide(data string) (side, error) {
 	var s side
 	text, err := os.ReadFile(data + "/patroni.dynamic.json")
@@ -97,8 +98,9 @@ func fetchSide(ctx context.Context, client *http.Client, url string) (s side, er
 	return s, err
 }
 
-// Primary is `primary-side CA URL...`, a condition for systemd units. It exits with 1 if a member reports at its URL
-// that the cluster is a standby cluster. If no member responds, the unit runs and reports the problem itself.
+// Primary is `primary-side CA URL...`, a condition for systemd units. It queries the members' URLs, and exits with 1 if
+// any member reports that the cluster is a standby cluster. If no member responds, the unit runs and reports the
+// problem itself.
 func Primary() helper.Command {
 	run := func(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 		if anyMemberMatches(ctx, args[0], args[1:], func(s side) bool { return s.Follows != nil }) {

@@ -27,7 +27,8 @@ const (
 
 const pageSize = 8192
 
-// windowSize spans the catalogs of a large database, which are very similar to those of the next one.
+// windowSize is the compression window. It is large enough to hold the catalogs of a large database, because the
+// catalogs of different databases are very similar.
 const windowSize = 32 << 20
 
 var (
@@ -128,7 +129,7 @@ func (b bundler) isUnlogged(name string) bool {
 }
 
 // usedSize returns the size of a file without its trailing zero pages. A server extends a table by several pages at
-// once, but its replicas receive only those that are used.
+// once, but its replicas receive only the pages that get used.
 func usedSize(file io.ReaderAt, size int64) (int64, error) {
 	var page [pageSize]byte
 	for ; size >= pageSize; size -= pageSize {

@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// pendingControl is the control file's name until everything else is on disk, so that data with a control file is
-// complete.
+// pendingControl is the control file's temporary name until all other files are on disk. A data directory that contains
+// pg_control is therefore complete.
 const pendingControl = control + ".new"
 
 type unbundler struct {
@@ -138,8 +138,9 @@ func (u *unbundler) makeDir(name string, mode fs.FileMode) (err error) {
 	return os.Symlink(target, path)
 }
 
-// linkFile hard-links this member's own file. Contents cannot be compared, because hint bits differ between healthy
-// members. The matching shutdown checkpoint is the proof of equality, and the size is a sanity check.
+// linkFile hard-links a file from this member's old data into the new data. The contents cannot be compared with the
+// leader's, because hint bits differ even between healthy members. The matching shutdown checkpoint proves that the
+// data is the same; the size is only a sanity check.
 func (u *unbundler) linkFile(header *tar.Header) error {
 	old, path := filepath.Join(u.old, header.Linkname), filepath.Join(u.data, header.Name)
 	minSize, _ := strconv.ParseInt(header.PAXRecords[minSizeKey], 10, 64)

@@ -29,8 +29,9 @@ func Unbundle() helper.Command {
 	return helper.Command{Name: "upgrade-unbundle", Needs: 4, Run: runUnbundle}
 }
 
-// Discard takes MAJOR DATA WAL [OTHER...]. It deletes the data of that version, including its part of the tablespaces.
-// OTHER is the data of another version, which is used to find the tablespaces if DATA no longer links to them.
+// Discard takes MAJOR DATA WAL [OTHER...]. It deletes the data of version MAJOR, including that version's subdirectory
+// in each tablespace. OTHER is the data directory of another version. Its links locate the tablespaces if DATA no
+// longer links to them.
 func Discard() helper.Command {
 	return helper.Command{Name: "upgrade-discard", Needs: 3, Run: runDiscard}
 }
@@ -55,8 +56,8 @@ func majorOf(data string) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// walkData visits a data directory by relative names, each directory before its contents. It follows the WAL symlink,
-// and enters only this version's directory in each tablespace.
+// walkData walks a data directory and passes relative names to visit, each directory before its contents. It follows
+// the WAL symlink, and enters only this version's directory in each tablespace.
 func walkData(data string, visit func(name string, info fs.FileInfo) error) error {
 	major, err := majorOf(data)
 	if err != nil {

@@ -136,8 +136,8 @@ func (a *archive) scratchName(segment uint64) string {
 	return a.scratch + "/" + a.segmentFileName(1, segment)
 }
 
-// readRecords fetches one segment at a time. A record may continue in the next segment, so it resumes from the last
-// record read.
+// readRecords fetches one segment at a time. A record may continue in the next segment, so each pg_waldump call starts
+// at the last record already read.
 func (a *archive) readRecords(ctx context.Context, from, limit uint64, visit func(record) bool) error {
 	oldest, next := from, from
 	removeBefore := func(segment uint64) {

@@ -53,7 +53,7 @@ func (r record) endsTransaction() bool {
 	return r.manager == "Transaction" && (strings.HasPrefix(r.kind, "COMMIT") || strings.HasPrefix(r.kind, "ABORT"))
 }
 
-// isHarmless reports whether the record is known to change nothing that a query could see without a later commit.
+// isHarmless reports whether the record is known to have no visible effect unless a later commit follows.
 func (r record) isHarmless() bool {
 	switch r.manager {
 	case "XLOG", "Standby", "Heap2", "Btree":

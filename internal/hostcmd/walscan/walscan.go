@@ -1,4 +1,4 @@
-// Package walscan finds the WAL location at which a recovery has the state of a given time.
+// Package walscan finds the WAL location at which a recovery must stop to reproduce the data as of a given time.
 //
 // With recovery_target_time, PostgreSQL replays everything up to the first commit after that time. But some commands
 // take effect before their commit, and a rollback does not undo them: DROP DATABASE, ALTER DATABASE SET TABLESPACE,
@@ -71,8 +71,9 @@ func parseArgs(args []string) (s Search, err error) {
 	return s, err
 }
 
-// StopBefore returns the postgres options that end a recovery before a record, whatever target its configuration has.
-// PostgreSQL counts even an empty target as a second one, unless the real target comes last.
+// StopBefore returns the postgres options that end a recovery before a record, overriding any target in the
+// configuration. The real target must come last; otherwise PostgreSQL counts even an empty target setting as a second
+// target.
 func StopBefore(stop controldata.LSN) (options []string) {
 	for _, setting := range []string{"=", "_name=", "_time=", "_xid=", "_inclusive=off", "_lsn=" + stop.String()} {
 		options = append(options, "-c", "recovery_target"+setting)
@@ -134,8 +135,8 @@ func (s Search) findStop(ctx context.Context, w walReader) (controldata.LSN, err
 	return stop, nil
 }
 
-// lastSegmentBefore returns the last segment whose next commit is not after the target time, or the first segment if
-// there is none.
+// lastSegmentBefore returns the last segment from which the next commit in the WAL is at or before the target time. If
+// no segment qualifies, it returns the first one.
 func (s Search) lastSegmentBefore(ctx context.Context, w walReader) uint64 {
 	isBefore := func(from, limit uint64) (before bool) {
 		// Unreadable WAL counts as after the target. If the recovery needs it, findStop reports the error.

@@ -138,7 +138,7 @@ func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error
 		}
 	}
 	var text string
-	for repository, path := range a.dirs { // a repository may be newer than the timeline
+	for repository, path := range a.dirs { // a recently added repository may lack the history file
 		if text == "" && slices.Contains(a.names, historyName(timeline)) {
 			text, err = a.runRepoCommand(ctx, repository, "repo-get", path+"/"+historyName(timeline))
 		}
@@ -174,9 +174,9 @@ func (a *archive) parseHistory(history string, timeline int) error {
 	return nil
 }
 
-// RefuseLostHistory refuses an archive with files of a timeline that PostgreSQL would not find because a history file
-// is missing. Whatever the target, the restored server would reuse that timeline number, and the members would mix the
-// WAL of both timelines. timeline is the one that the restore follows, or 0 for the newest.
+// RefuseLostHistory refuses an archive that contains a timeline which PostgreSQL cannot find, because a history file is
+// missing. Whatever the target, the restored server would reuse that timeline's number, and the members would mix the
+// WAL of both timelines. The timeline argument is the timeline that the restore follows, or 0 for the newest.
 func (s Stanza) RefuseLostHistory(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) error {
 	if len(from.Archive.Start) < 8 {
 		return nil // pgBackRest refuses such a backup
@@ -207,5 +207,5 @@ func (a *archive) newestTimeline(timeline int) (int, error) {
 		Next("find a database host that has the missing file in pg_wal, and run there "+
 			"as postgres: `pgbackrest --stanza=%s archive-push --no-archive-async DATA/pg_wal/%s`", a.client.Stanza, lost).
 		Next("or, if no host has it, move the files and directories of all timelines after %d (%08X* and others) out of "+
-			"archive/%s/* in the repository: what was written on them is lost", timeline, found, a.client.Stanza)
+			"archive/%s/* in the repository; the writes on those timelines are then lost", timeline, found, a.client.Stanza)
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Lists tells the operator how to list the backups. From 2.59 on, pgBackRest refuses to run as root except for a
-// restore. A database host must name the stanza, or the backup host does not report it.
+// Lists tells the operator how to list the backups. The command uses sudo because, from 2.59 on, pgBackRest refuses to
+// run as root except for a restore. It passes --stanza because the backup host otherwise reports nothing about the
+// cluster.
 const Lists = "`sudo -u postgres pgbackrest info --stanza=CLUSTER` on a database host lists them"
 
 // TimeLayout is the format of a recovery target time in pgBackRest's options.
@@ -24,8 +25,8 @@ const TimeLayout = "2006-01-02 15:04:05.999999-07"
 
 // Client runs pgBackRest on a host for its cluster.
 //
-// A guest has its own user and configuration. pgBackRest's server opens any directory that a client names, so only that
-// user's file permissions keep one cluster out of another's backups.
+// A guest has its own user and configuration. pgBackRest's server opens any directory that a client names, so file
+// permissions are all that keeps one cluster out of another's backups.
 type Client struct {
 	Stanza string
 	Suffix string // see runner.View.Suffix
@@ -159,14 +160,15 @@ func refusePassword(output string) error {
 		Next("set the password that the repository was created with")
 }
 
-// Readable refuses if any repository is unreachable or unreadable, because it may hold WAL that no other has.
+// Readable refuses if any repository is unreachable or unreadable, because that repository may hold the only copy of
+// some WAL.
 func (s Stanza) Readable() error {
 	err := s.Failure()
 	if err == nil || runner.IsRefused(err) {
 		return err
 	}
-	return runner.Refusing("%w. This repository may have WAL that no other has, so make it available again", err).
-		Next("if it is lost for good, run restore-undo.yml if a restore has begun, remove the repository from the " +
+	return runner.Refusing("%w. This repository may have the only copy of some WAL, so make it available again", err).
+		Next("if it is lost for good: run restore-undo.yml (only if a restore has begun), remove the repository from the " +
 			"inventory, run site.yml, and then run restore.yml again")
 }
 
@@ -203,9 +205,9 @@ func Failure(log, stanza string) error {
 	}
 	if code == codeWrite || strings.Contains(output, "No space left on device") {
 		return modules.Hint(errors.New(output), "check with `df -h` whether the disk of the repository is full. If it is, "+
-			"make it bigger, or, if there are several full backups, delete the oldest with all that depends on it: "+
-			"`pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres (`pgbackrest info --stanza=%[1]s` lists them). With "+
-			"a lower pgbackrest.keep_days backups expire earlier, after the next backup", stanza)
+			"make it bigger, or, if there are several full backups, delete the oldest one and the backups that depend on it: "+
+			"run `pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres (`pgbackrest info --stanza=%[1]s` lists the "+
+			"labels). A lower pgbackrest.keep_days makes backups expire earlier, starting with the next backup", stanza)
 	}
 	if known := explainCode(code, output); known != nil {
 		return known

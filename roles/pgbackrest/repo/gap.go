@@ -20,10 +20,10 @@ import (
 // nameLength is the length of a WAL segment's name.
 const nameLength = 24
 
-// Gap returns the first WAL segment that is in no repository although later ones are, or "" if there is no gap.
-// PostgreSQL treats a gap as the end of the archive, so a restore of all WAL from this backup would silently stop
-// there. timeline is the one that the restore follows, or 0 for the newest. until is when the segment before the gap
-// was archived.
+// Gap returns the first WAL segment that is missing from all repositories although later segments exist, or "" if there
+// is no gap. PostgreSQL treats a gap as the end of the archive, so a restore of all WAL from this backup would silently
+// stop there. The timeline argument is the timeline that the restore follows, or 0 for the newest. The result until is
+// the time at which the segment before the gap was archived.
 func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) (missing string, until time.Time, err error) {
 	if len(from.Archive.Start) != nameLength {
 		return "", until, fmt.Errorf("pgbackrest info has no WAL for the backup %s", from.Label)
@@ -155,15 +155,15 @@ func Position(lsn string) uint64 {
 	return uint64(position)
 }
 
-// maxReorderSeconds is how long a segment may arrive after later ones.
+// maxReorderSeconds is how long a segment may still arrive in the archive after later segments have arrived.
 const maxReorderSeconds = 600
 
 // Missing counts the WAL segments that a repository lacks since its oldest backup and since its latest.
 type Missing struct{ SinceOldest, SinceLast int64 }
 
-// Missing counts the missing segments in the stanza of a single repository. It returns nil if no backup shows yet which
-// segments to expect. list is the JSON output of a recursive repo-ls of the archive, started at now. get reads a file
-// from that list.
+// Missing counts the missing segments in the stanza of a single repository. It returns nil if there is no backup yet
+// from which the expected segments can be derived. list is the JSON output of a recursive repo-ls of the archive, and
+// now is the time at which that listing started. get reads one of the listed files.
 func (s Stanza) Missing(list string, now time.Time, get func(file string) (string, error)) (*Missing, error) {
 	if len(s.Archive) == 0 {
 		return nil, nil
@@ -235,7 +235,8 @@ func (a *archive) startSegments(backups []Backup) (numbers []uint64) {
 	return numbers
 }
 
-// countMissing counts the missing segments from next on. An arrival time in the future comes from a wrong clock.
+// countMissing counts the missing segments, starting at segment number next. An arrival time in the future is caused by
+// a wrong clock.
 func (a *archive) countMissing(next uint64, arrived map[string]int64, now time.Time) (missing int64) {
 	for _, name := range slices.Sorted(maps.Keys(arrived)) { // on one path, later timelines have later segments
 		number := a.segmentNumber(name)

@@ -21,8 +21,8 @@ import (
 
 // Read runs `pgbackrest info` for all repositories. It fails only if none of them is readable.
 //
-// Each repository is queried separately, because pgBackRest applies the first one's encryption settings to all
-// (pgBackRest issue 2291), and one that hangs would block the others.
+// Each repository is queried separately. In a combined query, pgBackRest applies the first repository's encryption
+// settings to all of them (pgBackRest issue 2291), and a hanging repository would block the others.
 func Read(ctx context.Context, r modules.Reader, c Client) (Stanza, error) {
 	numbers, err := configuredRepos(ctx, r, c)
 	if err != nil {
@@ -79,7 +79,8 @@ func queryInfo(ctx context.Context, r modules.Reader, c Client, timeout time.Dur
 	if err != nil {
 		return s, err
 	}
-	for _, b := range s.Backups { // root writes labels into files, and other users can write to the repository
+	// labels are untrusted: other users can write to the repository, and root writes labels into files
+	for _, b := range s.Backups {
 		if !IsLabel(b.Label) {
 			return Stanza{}, fmt.Errorf("%.80q is not a valid backup label: somebody has changed backup.info in the "+
 				"repository, so find out who, and restore a trusted copy of that file", b.Label)
@@ -166,7 +167,8 @@ func Tablespaces(ctx context.Context, r modules.Reader, c Client, of Backup) ([]
 		if b.Label != of.Label {
 			continue
 		}
-		for i, s := range b.Tablespaces { // root creates these directories, and other users can write to the repository
+		// paths are untrusted: other users can write to the repository, and root creates these directories
+		for i, s := range b.Tablespaces {
 			if b.Tablespaces[i].Location = path.Clean(s.Location); !path.IsAbs(s.Location) {
 				return nil, fmt.Errorf("the backup %s has a tablespace in %q, which is not an absolute path: use `pgbackrest "+
 					"restore` by hand, with --tablespace-map", b.Label, s.Location)
@@ -177,8 +179,9 @@ func Tablespaces(ctx context.Context, r modules.Reader, c Client, of Backup) ([]
 	return nil, fmt.Errorf("pgbackrest info does not list the backup %s any more", of.Label)
 }
 
-// Removed returns the label of b, or of a backup that b depends on, whose directory is missing from the repository. It
-// returns "" if all exist. `pgbackrest info` does not detect this, since it reads only the list of backups.
+// Removed checks that the directories of b and of the backups that b depends on still exist in the repository. It
+// returns the label of the first missing backup, or "". `pgbackrest info` does not detect this, since it reads only the
+// list of backups.
 func Removed(ctx context.Context, r modules.Reader, c Client, b Backup) (string, error) {
 	a := archive{Reader: r, client: c}
 	text, err := a.runRepoCommand(ctx, b.Database.Repository, "repo-ls", "backup/"+c.Stanza)

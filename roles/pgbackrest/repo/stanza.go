@@ -111,7 +111,7 @@ func (s Stanza) Current(number int) string {
 	return ""
 }
 
-// Prefer drops the backups of other clusters if there are any with the given system identifier.
+// Prefer keeps only the backups that have the given system identifier. If there are none, it keeps all backups.
 func (s Stanza) Prefer(system string) Stanza {
 	own := slices.DeleteFunc(slices.Clone(s.Backups), func(b Backup) bool { return s.systemID(b.Database) != system })
 	if len(own) > 0 {
@@ -120,7 +120,7 @@ func (s Stanza) Prefer(system string) Stanza {
 	return s
 }
 
-// Having returns the numbers of the repositories that archive the cluster that b was taken from.
+// Having returns the numbers of the repositories that archive WAL for b's cluster.
 func (s Stanza) Having(b Backup) (numbers []int) {
 	of := slices.IndexFunc(s.Systems, func(known System) bool { return known.Place == b.Database })
 	for _, known := range s.Systems {
@@ -157,8 +157,8 @@ func Size(bytes int64) string {
 	return fmt.Sprintf("%.1f GB", float64(bytes)/1e9)
 }
 
-// BackedUp reports whether a repository has a backup of the cluster that it currently archives. Right after a major
-// upgrade, it has only backups of the old version.
+// BackedUp reports whether a repository has a backup of the cluster that it currently archives. This is false right
+// after a major upgrade, when all backups are of the old version.
 func (s Stanza) BackedUp(number int) bool {
 	last, there := s.Last(number)
 	for _, known := range slices.Backward(s.Systems) {

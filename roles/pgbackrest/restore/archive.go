@@ -58,7 +58,7 @@ func (j *job) strandedSegments(ctx context.Context) ([]string, error) {
 	return j.pendingSegments(ctx, j)
 }
 
-// matchingRepos returns the repositories that archive the cluster that the local data belongs to.
+// matchingRepos returns the repositories that archive the same system identifier as the local data.
 func (j *job) matchingRepos(ctx context.Context) (numbers []int, err error) {
 	has, err := repo.Read(ctx, j, repo.Of(j.View))
 	if err != nil {
@@ -94,8 +94,8 @@ func (j *job) isSameCluster(ctx context.Context, r modules.Reader) (bool, error)
 // walScript archives a segment of a stopped server.
 const walScript = "/etc/pgbackrest/wal"
 
-// archiveLastWAL archives the WAL that the old server could not, because the repository was unreachable when it
-// stopped. A restore to the end of the archive needs that WAL, and a later restore may too.
+// archiveLastWAL archives any WAL that the old server left unarchived because the repository was unreachable at
+// shutdown. A restore to the end of the archive needs that WAL, and a later restore may too.
 func (j *job) archiveLastWAL() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		if done, err := modules.Lookup(ctx, r, j.markerPath("promoted")); err != nil || done != nil {
@@ -138,8 +138,8 @@ func (j *job) warnUnarchived(err error) {
 		err)
 }
 
-// segmentsToPush returns the segments that still have to be archived. If a repository is unreadable, it skips those
-// that another one has.
+// segmentsToPush returns the segments that still have to be archived. If a repository is unreadable, segments that are
+// already in another repository are skipped.
 func (j *job) segmentsToPush(ctx context.Context, r modules.Reader, segments []string) []string {
 	has, err := repo.Read(ctx, r, repo.Of(j.View))
 	if err != nil {
@@ -218,16 +218,17 @@ func (j *job) pushAll(ctx context.Context, h modules.Host, segments []string) er
 	return nil
 }
 
-// The restored copy reads from all repositories that responded when it was made, and its recovery fails while any of
-// them fails. It can skip a failed repository if missing WAL would be detected: PostgreSQL fails if it does not reach
-// the target, and refuseTruncated compares the end of the WAL with the old leader's.
+// The restored copy fetches WAL from every repository that responded when the copy was made, so its recovery fails
+// while any of these repositories is down. A failed repository may be skipped only if missing WAL would be detected.
+// There are two such checks: PostgreSQL fails if it does not reach the target, and refuseTruncated compares the end of
+// the restored WAL with the end of the old leader's WAL.
 
 // canDetectTruncation reports whether a recovery that ends too early would be noticed, assuming the data is from this
 // cluster.
 func (j *job) canDetectTruncation() bool { return j.target.kind != "default" || j.needsAllWAL() }
 
-// shouldKeepUnlistedCopy reports whether to keep a copy whose backup no repository lists. The backup may be in an
-// unreachable repository, and the members would stay down during a new copy.
+// shouldKeepUnlistedCopy reports whether to keep a restored copy although no repository lists its backup. The backup
+// may be in an unreachable repository, and copying another backup would keep the members down for longer.
 func (j *job) shouldKeepUnlistedCopy(ctx context.Context) bool {
 	return j.stanza.Failure() != nil && j.plan.Halted && j.canDetectTruncation() && Leader(ctx, j, j.View) == ""
 }

@@ -44,17 +44,18 @@ func (t target) namedBackup(has repo.Stanza) (repo.Backup, error) {
 	}
 	if t.kind != "immediate" && !t.descendsFrom(has.Backups[i]) {
 		return repo.Backup{}, runner.Refusing("after the backup %s, the cluster was restored to an earlier point, so this "+
-			"backup does not lead to %s", t.set, t.text).Next("leave set out, or write it without another target")
+			"backup does not lead to %s", t.set, t.text).Next("omit -e set, or use it without another target")
 	}
 	if !t.isAfterBackup(has.Backups[i]) {
 		return repo.Backup{}, runner.Refusing("the backup %s ended after the target", t.set).
-			Next("name an older one, or leave set out")
+			Next("name an older backup, or omit -e set")
 	}
 	return has.Backups[i], nil
 }
 
-// isAfterBackup reports whether the target is after the end of a backup. For an xid or a name, that is unknown until
-// the WAL is replayed, but the target must predate the start of the restore.
+// isAfterBackup reports whether the target is after the end of a backup. The position of an xid or a restore point is
+// unknown until the WAL is replayed, so for those targets it only checks that the backup ended before the restore
+// began.
 func (t target) isAfterBackup(b repo.Backup) bool {
 	switch t.kind {
 	case "time":
@@ -82,8 +83,8 @@ func (t target) restoreOptions(from repo.Backup, action string) []string {
 	return options
 }
 
-// bestBackup returns the backup to restore from. It skips one with page checksum errors if an older one has none and
-// leads to the same data.
+// bestBackup returns the backup to restore from. It skips a backup with page checksum errors if an older, undamaged
+// backup leads to the same data.
 func (t target) bestBackup(ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza) (repo.Backup, error) {
 	newest, err := t.findBackup(has)
 	if err != nil {
@@ -122,8 +123,8 @@ func (t target) canSubstitute(has repo.Stanza, b, damaged repo.Backup) bool {
 func (t target) damageWarning(has repo.Stanza, from repo.Backup) string {
 	if from.Error {
 		return fmt.Sprintf("the backup %[1]s has page checksum errors, so the restored data may have damaged pages: check "+
-			"it with pg_amcheck. `sudo -u postgres pgbackrest info --stanza=%[2]s --set=%[1]s` on a database host names the "+
-			"files. To start from another backup, write -e set=LABEL", from.Label, has.Name)
+			"it with pg_amcheck. `sudo -u postgres pgbackrest info --stanza=%[2]s --set=%[1]s` on a database host lists the "+
+			"damaged files. To start from another backup, write -e set=LABEL", from.Label, has.Name)
 	}
 	newest, err := t.findBackup(has)
 	if err != nil {
@@ -171,7 +172,7 @@ func (j *job) refuseGap(ctx context.Context) error {
 }
 
 // refuseLateGap checks for gaps again after the copy, while the cluster still serves clients. The copy may take hours,
-// and WAL archived meanwhile may follow a gap. The next run then copies a later backup.
+// and a gap may have appeared in the meantime. After a refusal, the next run copies a later backup.
 func (j *job) refuseLateGap(ctx context.Context) error {
 	err := j.refuseGap(ctx)
 	if runner.IsRefused(err) { // keep the copy if the repository is merely unreachable
@@ -181,8 +182,9 @@ func (j *job) refuseLateGap(ctx context.Context) error {
 }
 
 // refuseGap refuses a restore to the end of the archive if segments are missing, because PostgreSQL would silently stop
-// at the gap. It also refuses a target time after the gap, which would fail only after the whole copy. Other targets
-// may be before the gap, and the restore fails if they are not.
+// at the gap. It also refuses a target time after the gap, because that restore would fail only after the whole backup
+// was copied. Other kinds of target are accepted, since they may lie before the gap; if they do not, the restore fails
+// later.
 func (t target) refuseGap(
 	ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup,
 ) error {
@@ -211,12 +213,13 @@ func (t target) refuseGap(
 	}
 	return runner.Refusing("the archive lacks the segment %s, but has later ones", gap).
 		Because("the restored data would end there, and everything since would be lost").
-		Next("if the cluster works, run backup.yml and then this again").
+		Next("if the cluster works, run backup.yml and then run this again").
 		Next("if a member is down, it may have that WAL: start it, so that it archives the WAL").
 		Next("to restore only up to the gap, write -e latest=incomplete in place of latest=true")
 }
 
-// findGap returns the first missing segment if the target is after it, and when the preceding segment was archived.
+// findGap returns the first missing segment before the target, and the time at which the preceding segment was
+// archived.
 func (t target) findGap(
 	ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup,
 ) (missing string, until time.Time, err error) {
@@ -237,9 +240,9 @@ func (t target) findGap(
 // maxClockSkew is the tolerated clock difference between a database host and a repository.
 const maxClockSkew = time.Minute
 
-// resumeCopy continues with the backup that an earlier run copied, even if there is a newer one, because a new copy can
-// take hours. The data is copied again if that backup has expired, if later WAL is missing, or if the cluster has a
-// leader again.
+// resumeCopy continues with the backup that an earlier run copied, even if there is a newer backup, because a new copy
+// can take hours. The data is copied again if the copied backup has expired, if later WAL is missing, or if the cluster
+// has a leader again.
 func (j *job) resumeCopy(ctx context.Context) error {
 	if j.plan == nil { // any markers belong to a finished restore
 		return nil

@@ -27,7 +27,7 @@ type Copy struct {
 
 // CopyVariables returns the variables that set the copy's target or delete the copy.
 func CopyVariables() []runner.Variable {
-	return append(Targets(), runner.Variable{Name: "end", What: "true, to stop the copy and delete it",
+	return append(Targets(), runner.Variable{Name: "end", What: "\"true\" stops the copy and deletes it",
 		Valid: acceptOnly("true", "leave the variable out to make a copy")})
 }
 
@@ -43,7 +43,7 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	switch err := j.chooseBackup(ctx); {
-	case errors.Is(err, errOtherMajor): // that version's archive is closed, and the members have no information on it
+	case errors.Is(err, errOtherMajor): // that version's archive no longer grows, and the members know nothing about it
 		return nil
 	case err != nil:
 		return err
@@ -59,8 +59,9 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	return j.archiveCurrentWAL(ctx)
 }
 
-// refuseAmbiguousPath refuses a target for which the backup host would choose a different backup or timeline, because
-// only the members know about earlier restores. The operator must then specify both.
+// refuseAmbiguousPath refuses a target for which the backup host would choose a different backup or timeline than this
+// member. That can happen because only the members know about earlier restores. The operator must then specify the
+// backup and the timeline.
 func (j *job) refuseAmbiguousPath(ctx context.Context) error {
 	if len(j.target.past) == 0 {
 		return nil

@@ -71,7 +71,8 @@ func (j *job) whyNotReplaceable(ctx context.Context, dir string) (string, error)
 	if why, err := postgres.Immovable(ctx, j, dir); err != nil || why != "" {
 		return why, err
 	}
-	// Root moves and creates these directories, and postgres can change the links that point to them.
+	// The path is untrusted: root moves and creates these directories, but postgres can change the links that point to
+	// them.
 	owner, err := modules.SomebodyElses(ctx, j, dir, postgres.Superuser)
 	if err != nil || owner != "" {
 		return "it belongs to " + owner, err
@@ -89,7 +90,7 @@ func (j *job) refuseDeletion(ctx context.Context) error {
 		return nil
 	}
 	return runner.Refusing("there is no leader, so any replica may have the newest data, and keep=leader would delete it").
-		Next("leave keep=leader out, and make room or attach bigger disks")
+		Next("omit -e keep=leader, and make room or attach bigger disks")
 }
 
 // refuseFull refuses if a disk has no room for both the old and the restored data.

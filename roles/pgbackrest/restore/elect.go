@@ -21,9 +21,10 @@ import (
 )
 
 // When a restore is rolled back, all members start and Patroni elects the leader. Patroni knows which members have
-// every acknowledged commit, and compares the WAL positions of the others.
+// every acknowledged commit. For the other members, it compares WAL positions.
 
-// cleanupHost returns the host that closes the plan. It is always one that this run can reach.
+// cleanupHost returns the host that deletes the plan at the end of a rollback. It always picks a host that this run can
+// reach.
 func cleanupHost(o *runner.Observer, plan *restoring.Plan) string {
 	names := []string{plan.Keeper(o.View), plan.Last}
 	members := o.Group("postgres")
@@ -54,16 +55,17 @@ func (j *job) hasSyncState(ctx context.Context) (bool, error) {
 	return json.Unmarshal(kv.Value, &sync) == nil && sync.Leader != "", nil
 }
 
-// regainTimeout is how long Patroni may take to promote an eligible member. electionTimeout is how long it may take to
-// elect one when all are running.
+// regainTimeout is how long Patroni may take to promote an eligible member. electionTimeout is how long Patroni may
+// take to elect a leader when all members are running.
 const (
 	regainTimeout   = 2 * time.Minute
 	electionTimeout = time.Minute
 )
 
-// waitLeaderOrReplica waits until there is a leader, or until the local server has run as a replica for a while. In
-// that case etcd or its WAL position prevents its promotion, and Patroni needs the other members. During recovery its
-// position is unknown, so another member could become the leader without the WAL that only this one has.
+// waitLeaderOrReplica waits until there is a leader, or until the local server has run as a replica for a while. If it
+// stays a replica, then etcd or its WAL position prevents its promotion, and Patroni needs the other members. They must
+// not start sooner: while this server is in recovery, its WAL position is unknown, so a member with less WAL could
+// become the leader.
 func (j *job) waitLeaderOrReplica() modules.Until {
 	return j.waitLeaderOr(regainTimeout, func(ctx context.Context, r modules.Reader) bool {
 		n, err := rest.Of(j.Host).Node(ctx, r)
@@ -125,8 +127,8 @@ func (j *job) awaitElection(ctx context.Context) error {
 }
 
 // If the restoring host is lost, the member that starts first becomes the leader. The order in which the members
-// stopped does not show which has the newest data, since any of them may have lagged. So they compare their WAL end
-// positions.
+// stopped does not show which one has the newest data, since any of them may have lagged. The members therefore compare
+// the positions at which their WAL ends.
 
 // isLeaderless reports whether the restoring host is permanently lost and no other member has taken over.
 func (j *job) isLeaderless(ctx context.Context) bool {
@@ -195,8 +197,8 @@ func (j *job) readWALEnd(ctx context.Context, h modules.Host) (end restoring.End
 	return restoring.End{Timeline: timeline, Position: position}, nil
 }
 
-// lastReceivedLSN returns a position inside the last WAL record after the replayed one, if there is any. pg_waldump
-// always fails at the end of the WAL, so only its output is used.
+// lastReceivedLSN returns a position inside the last WAL record that follows the replayed position. If there is no such
+// record, it returns the replayed position. pg_waldump always fails at the end of the WAL, so its exit code is ignored.
 func (j *job) lastReceivedLSN(ctx context.Context, h modules.Host, timeline int, replayed controldata.LSN) (uint64,
 	error) {
 	result, err := h.Exec(ctx, modules.Command{Argv: []string{

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// readPlan returns the plan of a restore whose data the replicas have yet to copy, or nil.
+// readPlan returns the restore's plan, or nil if there is none or the replicas have already copied the restored data.
 func readPlan(ctx context.Context, o *runner.Observer) (*restoring.Plan, error) {
 	plan, err := restoring.Read(ctx, o.Get, o.View)
 	if plan != nil && plan.Followed {
@@ -75,8 +75,8 @@ func (j *job) startReplica(ctx context.Context) error {
 	return err
 }
 
-// waitForLeader waits until there is a leader. Until then, this host may have the last copy of the data, and without
-// data it would bootstrap an empty cluster.
+// waitForLeader waits until there is a leader. Until then, this host must keep its old data: it may be the last copy,
+// and Patroni would bootstrap an empty cluster on a host without data.
 func (j *job) waitForLeader() modules.Until {
 	return modules.Until{Name: "the cluster has a leader", Deadline: leaderTimeout, Met: func(ctx context.Context,
 		r modules.Reader) (string, error) {
@@ -127,8 +127,9 @@ func (j *job) retireOldData() modules.Module {
 	}}
 }
 
-// Finish allows other runs to start members again, once all have the restored data. The plan stays in etcd, so that
-// rerunning the command continues with the backup. Restoring again would lose what clients have written since.
+// Finish allows other runs to start members again, once all members have the restored data. The plan stays in etcd, so
+// that rerunning the command only takes the remaining backup. Restoring again would lose what clients have written
+// since.
 func Finish(ctx context.Context, t *runner.Target) error {
 	j, err := loadJob(ctx, t)
 	if err != nil {
@@ -158,8 +159,8 @@ func Finish(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// lacksOnlyBackup reports whether an earlier run has already restored the target, and warns if so. Only the operator
-// can know whether that data has been lost since.
+// lacksOnlyBackup reports whether an earlier run has already restored the target, so that only the final backup
+// remains. It warns in that case, because only the operator can know whether the restored data has been lost since.
 func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	if j.plan == nil || !j.plan.Followed {
 		return false, nil
@@ -171,7 +172,7 @@ func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 			"which then changes no data, and run this again", earlier)
 	}
 	if j.plan.Keeper(j.View) == j.Host.Name {
-		j.Warn("%s: this one only takes the missing backup. To restore the data again, run restore-undo.yml, which then "+
+		j.Warn("%s: this run only takes the missing backup. To restore the data again, run restore-undo.yml, which then "+
 			"changes no data, and run this again", earlier)
 	}
 	return true, nil
@@ -186,8 +187,8 @@ func Complete(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, deletePlan(t))
 }
 
-// removeMarkers removes the marker files and the censuses, which are valid for one restore only. The first marker
-// invalidates the others when it is removed.
+// removeMarkers removes the marker files and the censuses, which are valid for one restore only. The "copied" marker is
+// removed first, because its removal invalidates the others.
 func (j *job) removeMarkers() []modules.Module {
 	var marks []modules.Module
 	for _, stage := range []string{"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker} {

@@ -20,15 +20,15 @@ import (
 //nolint:gochecknoglobals // the public API has it as a variable
 var GetWAL = "#!/bin/sh\n" + archive.Crash + " exec " + program.Line(archive.GetWAL(), `"$@"`) + "\n"
 
-// restoreCommand returns the restored server's restore_command, which requires program.Install. Patroni replaces it
-// later. A copy made by an earlier release uses the script at markerPath("get-wal"), which is kept until the restore is
-// over.
+// restoreCommand returns the restored server's restore_command, which requires program.Install. Patroni replaces the
+// setting later. A copy made by an earlier release calls the script at markerPath("get-wal") instead, so that script is
+// kept until the restore is over.
 func (j *job) restoreCommand() string {
 	return archive.Crash + " " + program.Line(archive.GetWAL(), `"`+j.Cluster+`"`, `"`+j.repoList()+`"`, "%f", `"%p"`)
 }
 
-// reserveTimeline writes a history file for a skipped timeline and queues it for archiving. It uses the real file if
-// the archive has one, because overwriting that would make the timeline's WAL unusable.
+// reserveTimeline writes a history file for a skipped timeline and queues it for archiving. If the archive already has
+// a history file for that timeline, it is reused, because overwriting it would make the timeline's WAL unusable.
 func (j *job) reserveTimeline(ctx context.Context, h modules.Host, name string) error {
 	wal := j.walDirOf(ctx, h, j.server.Data) + "/"
 	private := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
@@ -58,11 +58,12 @@ func (j *job) fetchFromArchive(ctx context.Context, h modules.Host, name, to str
 	return err == nil, err
 }
 
-// waitHistoryArchived waits until the archive has this server's history files. A member that started earlier would
-// treat a skipped timeline as the newest and never leave it. An unreadable archive cannot mislead a member.
+// waitHistoryArchived waits until the archive has this server's history files. If another member started before that,
+// it would treat a skipped timeline as the newest and stay on it forever. An unreadable archive cannot mislead a member
+// in this way.
 func (j *job) waitHistoryArchived() modules.Until {
 	return j.waitOrWarn("the archive has the new timeline", "the archive does not have the new timeline yet: if a "+
-		"member stays in the state starting, restart Patroni there",
+		"member stays in the state \"starting\", restart Patroni there",
 		func(ctx context.Context, r modules.Reader) bool {
 			pending, err := j.pendingSegments(ctx, r)
 			pending = slices.DeleteFunc(pending, func(name string) bool { return !strings.HasSuffix(name, ".history") })
@@ -83,8 +84,8 @@ func (j *job) waitHistoryArchived() modules.Until {
 
 // waitServerUp waits until the local server is up.
 func (j *job) waitServerUp() modules.Until {
-	return j.waitOrWarn("PostgreSQL is running", "PostgreSQL is not running here yet: see `pgrun status`. If it stays "+
-		"so, `pgrun reinit.yml -e host="+j.Host.Name+"` copies the leader's data",
+	return j.waitOrWarn("PostgreSQL is running", "PostgreSQL is not running here yet: see `pgrun status`. If it does "+
+		"not start, `pgrun reinit.yml -e host="+j.Host.Name+"` copies the leader's data",
 		func(ctx context.Context, r modules.Reader) bool {
 			n, err := rest.Of(j.Host).Node(ctx, r)
 			return err == nil && n.Up()

@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// One host inspects the restored data and publishes its findings through etcd. Each member then checks that it can
-// serve that data: once while the cluster is still up, and once before the data is replaced.
+// One host inspects the restored data and publishes its findings through etcd. Each member then checks twice that it
+// can serve that data: while the cluster is still up, and again just before the data is replaced.
 
 // inspection lists what the restored data needs and what is wrong with it.
 type inspection struct {
@@ -118,8 +118,8 @@ WHERE oid OPERATOR(pg_catalog.>=) 16384
   AND (pg_catalog.pg_stat_file(pg_catalog.concat('pg_tblspc/', oid), true)).isdir IS NULL;
 `
 
-// findHalfDropped reports objects that were being dropped at the target. They are not faults of the restore if the
-// current data has them in the same state, or if the target is the end of the archive.
+// findHalfDropped reports objects that were being dropped at the recovery target. Such an object does not count as a
+// fault of the restore if it is also half-dropped in the current data, or if the target is the end of the archive.
 func (j *job) findHalfDropped(ctx context.Context, h modules.Host, restored *census.Census) (faults []string,
 	err error) {
 	if j.target.kind == "default" {
@@ -148,8 +148,8 @@ func (j *job) findHalfDropped(ctx context.Context, h modules.Host, restored *cen
 	return faults, nil
 }
 
-// previewStep inspects the replayed data as a paused replica, so that faults are found while the cluster is still up.
-// If it fails, the inspection at the end of the recovery still runs.
+// previewStep starts the replayed data as a paused replica and inspects it, so that faults are found while the cluster
+// is still up. If this step fails, the inspection at the end of the recovery still runs.
 func (j *job) previewStep() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		if err := j.inspectPaused(ctx, h); err != nil {
@@ -165,8 +165,9 @@ func (j *job) previewStep() modules.Module {
 		if signal != nil {
 			return nil
 		}
-		// PostgreSQL pauses only if it can accept queries; otherwise it starts a new timeline. This run can continue with
-		// that timeline, but a later run must not, because the cluster may have used the number by then.
+		// The server started a new timeline instead of pausing, which PostgreSQL does if it cannot accept queries yet. This
+		// run can continue with that timeline. A later run must copy the backup again, because the cluster may have used the
+		// timeline's number by then.
 		return h.Remove(ctx, j.markerPath("copied"))
 	}
 	return j.unlessMarked("promoted", "census of the restored data",
@@ -184,7 +185,7 @@ func (j *job) inspectPaused(ctx context.Context, h modules.Host) error {
 	}
 	settings := map[string]string{"hot_standby": "on", "recovery_target_action": "pause",
 		"restore_command": j.restoreCommand()}
-	for name, value := range control.Settings { // a hot standby needs the limits of its primary
+	for name, value := range control.Settings { // a hot standby needs limits at least as high as its primary's
 		settings[name] = strconv.Itoa(value)
 	}
 	if err := j.startIsolated(ctx, h, j.restoredDir(), settings); err != nil {

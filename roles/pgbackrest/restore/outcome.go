@@ -29,7 +29,8 @@ func (j *job) takeCurrentCensus(ctx context.Context, r modules.Reader) *census.C
 	return present
 }
 
-// saveCurrentCensus saves that census. A restore to the end of the archive needs the same files as the current data.
+// saveCurrentCensus saves the census of the current data. For a restore to the end of the archive, it also publishes
+// the census as the inspection, because the restored data needs the same files as the current data.
 func (j *job) saveCurrentCensus() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		present := j.takeCurrentCensus(ctx, r)
@@ -50,8 +51,8 @@ func (j *job) saveCurrentCensus() modules.Module {
 	return modules.Func{Name: "census of the current data", Find: find}
 }
 
-// expectedLosses lists what a restore changes in the current data that no backup contains or that other servers depend
-// on.
+// expectedLosses lists the side effects of a restore. They concern state that no backup contains, and state that other
+// servers depend on.
 func (j *job) expectedLosses(present *census.Census) census.Plan {
 	var slots, subscriptions, publications []string
 	for _, slot := range present.Slots {
@@ -74,8 +75,8 @@ func (j *job) expectedLosses(present *census.Census) census.Plan {
 			"they have sent since the target: " + census.List(subscriptions)})
 	}
 	if len(publications) > 0 {
-		plan = append(plan, census.Change{Text: "the subscribers of these publications keep the changes that this " +
-			"cluster loses: " + census.List(publications)})
+		plan = append(plan, census.Change{Text: "the subscribers of these publications keep changes that the restore " +
+			"removes from this cluster: " + census.List(publications)})
 	}
 	return plan
 }
@@ -85,8 +86,8 @@ func notInWAL() census.Plan {
 	return census.Plan{{Kind: census.KindUnlogged}, {Kind: census.KindSlot}, {Kind: census.KindSetting}}
 }
 
-// recordRestored inspects the restored data at the end of its recovery. If all of the cluster's WAL was replayed, it
-// must match the current data.
+// recordRestored inspects the restored data at the end of its recovery. If all of the cluster's WAL was replayed, the
+// restored data must match the current data.
 func (j *job) recordRestored(ctx context.Context, h modules.Host) error {
 	restored, faults, err := j.inspectRestored(ctx, h)
 	if err != nil {
@@ -187,8 +188,8 @@ func (j *job) warnOfSubscriptions(former, restored *census.Census, changes []cen
 			"ALTER SUBSCRIPTION NAME ENABLE", census.List(disabled))
 	}
 	if len(behind) > 0 {
-		j.Warn("these subscriptions may lack changes that their publishers do not resend: %s. To copy the tables of one "+
-			"again, drop it, empty them, and create it again", census.List(behind))
+		j.Warn("these subscriptions may lack changes that their publishers do not resend: %s. To resynchronize a "+
+			"subscription, drop it, empty its tables, and create it again", census.List(behind))
 	}
 }
 

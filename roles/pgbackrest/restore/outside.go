@@ -2,8 +2,8 @@ package restore
 
 // The WAL (with postgres.wal_dir) and the tablespaces are in external directories, which the data directory links to.
 // Each is treated like the data directory: it is restored to DIR.restored, and the old one is kept as DIR.before-TIME.
-// Only directories with such a suffix are ever deleted, and links are never followed for that, so a link left by an
-// interrupted run cannot cause data loss.
+// A restore deletes only directories with one of these suffixes, and never follows a link when deleting. A link left by
+// an interrupted run therefore cannot cause data loss.
 
 import (
 	"cmp"
@@ -42,7 +42,8 @@ func (j *job) externalLinks(ctx context.Context, r modules.Reader, data string) 
 	return links, err
 }
 
-// walDirOf returns the WAL directory of a data directory. Root must not follow a link that postgres can change.
+// walDirOf returns the WAL directory of a data directory. It trusts the pg_wal link only if the target matches the
+// inventory, because postgres can change the link and the caller runs as root.
 func (j *job) walDirOf(ctx context.Context, r modules.Reader, data string) string {
 	if j.wal != "" {
 		if stat, err := r.Lstat(ctx, data+"/pg_wal"); err == nil && livePath(path.Clean(stat.Target)) == j.wal {
@@ -116,7 +117,7 @@ func makeMissing(ctx context.Context, h modules.Host, directories ...string) err
 // moveExternalAside moves the old data's external directories aside and updates its links. The old data directory must
 // have been moved already.
 func (j *job) moveExternalAside(ctx context.Context, h modules.Host) error {
-	// the directories already belong to the new data
+	// If the data directory exists, the external directories already hold the new data.
 	if present, err := modules.Lookup(ctx, h, j.server.Data); err != nil || present != nil {
 		return err
 	}
@@ -135,8 +136,8 @@ func (j *job) moveExternalAside(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// preserveDir moves an external directory of the old data aside, once. DIR.before-TIME marks this as done, even if it
-// is empty. An empty directory is created in its place, since postgres may not be allowed to create one.
+// preserveDir moves an external directory of the old data to DIR.before-TIME. It skips the move if that directory
+// exists, even if empty. It then creates an empty DIR, since postgres may lack the permission to do so.
 func (j *job) preserveDir(ctx context.Context, h modules.Host, dir string) error {
 	kept, err := modules.Lookup(ctx, h, j.plan.Former(dir))
 	if err != nil {
@@ -194,8 +195,8 @@ func (j *job) clearExternalDirs() modules.Module {
 	return modules.Func{Name: "old WAL and tablespaces", Find: find}
 }
 
-// deleteOldData deletes the old data and its external directories. The data directory goes last, because its links
-// identify the others.
+// deleteOldData deletes the old data and its external directories. The data directory is deleted last, because its
+// links are needed to find the external directories.
 func (j *job) deleteOldData(ctx context.Context, h modules.Host) error {
 	former := j.plan.Former(j.server.Data)
 	if err := j.moveExternalAside(ctx, h); err != nil {
@@ -204,8 +205,8 @@ func (j *job) deleteOldData(ctx context.Context, h modules.Host) error {
 	return j.removeWithExternal(ctx, h, former, j.plan.Former, former)
 }
 
-// removeWithExternal deletes a data directory. It first deletes named(dir) for each external directory of the data
-// directories in of.
+// removeWithExternal deletes a data directory. Before that, it finds the external directories of the data directories
+// listed in the last argument, and deletes named(dir) for each of them.
 func (j *job) removeWithExternal(ctx context.Context, h modules.Host, data string, named func(string) string,
 	of ...string,
 ) error {
@@ -238,7 +239,7 @@ func (j *job) activateExternalDirs(ctx context.Context, h modules.Host) error {
 		dir := livePath(link.Target)
 		if has, err := hasEntries(ctx, h, dir); err != nil || !has {
 			return cmp.Or(err, runner.Refuse("the restored data is no longer in %s: run restore-undo.yml, "+
-				"and then this again", dir+restoredSuffix))
+				"and then run this again", dir+restoredSuffix))
 		}
 		if err := retargetLink(ctx, h, link, dir); err != nil {
 			return err
@@ -247,8 +248,8 @@ func (j *job) activateExternalDirs(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// activateDir renames DIR.restored to DIR. An empty DIR.restored belongs to a tablespace that the restored data does
-// not have.
+// activateDir renames DIR.restored to DIR. If DIR.restored is empty, the restored data does not have that tablespace,
+// and the empty directory is just removed.
 func (j *job) activateDir(ctx context.Context, h modules.Host, dir string) error {
 	has, err := hasEntries(ctx, h, dir+restoredSuffix)
 	if err != nil {

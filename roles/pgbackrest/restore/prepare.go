@@ -71,8 +71,8 @@ func (j *job) prepareCopy(ctx context.Context) error {
 	return j.Ensure(ctx, steps...)
 }
 
-// removeStaleMarkers removes markers that belong to no restored data: they are from an earlier restore, or the data was
-// deleted.
+// removeStaleMarkers removes marker files if the restored data that they describe does not exist. Either they are from
+// an earlier restore, or the data was deleted.
 func (j *job) removeStaleMarkers(ctx context.Context) ([]modules.Module, error) {
 	if j.plan == nil {
 		return j.removeMarkers(), nil

@@ -102,8 +102,8 @@ func (j *job) finalizeData(ctx context.Context, h modules.Host, data string) err
 	return j.dropUncommitted(ctx, h, data)
 }
 
-// syncPatroniPasswords sets Patroni's roles to their current passwords. If they have changed since the target, no
-// member could replicate otherwise.
+// syncPatroniPasswords sets Patroni's roles to their current passwords. The restored data has the passwords as of the
+// target, and if they have changed since, no member could replicate.
 func (j *job) syncPatroniPasswords(ctx context.Context, h modules.Host, data string) error {
 	passwords, err := conf.Passwords(ctx, h)
 	if err != nil {
@@ -143,16 +143,16 @@ func stopRecoveryUnit(ctx context.Context, h modules.Host) error {
 	return h.Job(ctx, recoveryUnit+".service", "stop")
 }
 
-// waitRecoveryEnd waits until the restored server accepts writes. systemd considers it started as soon as it replays
-// WAL.
+// waitRecoveryEnd waits until the restored server accepts writes. systemd reports the unit as started much earlier, as
+// soon as the server begins to replay WAL.
 func (j *job) waitRecoveryEnd(data string) modules.Until {
 	alone := j.serverIn(data)
 	return modules.Until{Name: "the recovery has ended", Deadline: restoreTimeout, Every: 500 * time.Millisecond,
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
 			if unit, err := r.Unit(ctx, recoveryUnit+".service"); err != nil || !unit.Running() {
 				return "", modules.Hopeless(errors.Join(err, errors.New("the restored server exited before it was promoted (see "+
-					"`journalctl -u "+recoveryUnit+"`): if it could not restore WAL, the repository failed, and the same command "+
-					"resumes the restore")))
+					"`journalctl -u "+recoveryUnit+"`). If it could not restore WAL, the repository failed; running the same "+
+					"command again resumes the restore")))
 			}
 			inRecovery := true
 			err := alone.Query(ctx, r, "postgres", "SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery());\n", nil,
@@ -176,9 +176,9 @@ func (j *job) checkCleanShutdown(ctx context.Context, r modules.Reader, data str
 	return nil
 }
 
-// resetPatroniState removes Patroni's state of the old data from etcd, since it would keep a member with less WAL from
-// becoming the leader. The cluster's settings are kept. It then records in the plan whether the restored data has
-// replaced the old data.
+// resetPatroniState removes from etcd the state that Patroni recorded for the old data, since that state would keep a
+// member with less WAL from becoming the leader. The cluster's settings are kept. The step then records in the plan
+// whether the restored data has replaced the old data.
 func (j *job) resetPatroniState(replaced bool) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		own, err := conf.Read(ctx, h)
@@ -206,8 +206,8 @@ func (j *job) resetPatroniState(replaced bool) modules.Module {
 	return modules.Always("Patroni's state of the old data in etcd", modules.Change{Summary: "removed", Apply: apply})
 }
 
-// resetPatroniKey removes one of Patroni's keys. It keeps the settings, except for a pause set after the members
-// stopped, which would keep Patroni from starting the restored data.
+// resetPatroniKey removes one of Patroni's keys. The cluster's settings are kept, but their pause flag is cleared.
+// Someone may have set it after the members stopped, and a paused Patroni would not start the restored data.
 func resetPatroniKey(ctx context.Context, etcd api.Client, kv api.KeyValue, name string) error {
 	switch {
 	case name == "config":

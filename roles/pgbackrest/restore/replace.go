@@ -33,7 +33,8 @@ func (j *job) recoverySteps() []modules.Module {
 	return []modules.Module{program.Install(), j.archiveLastWAL(), j.promoteStep(), j.refuseTruncated()}
 }
 
-// replaceData passes the point of no return. It repeats the preceding steps, since a playbook may skip them.
+// replaceData swaps in the restored data, which is the point of no return. It first repeats the preceding steps, since
+// a playbook may have skipped them.
 func (j *job) replaceData(ctx context.Context) error {
 	if err := j.Ensure(ctx, j.recoverySteps()...); err != nil {
 		return err
@@ -113,7 +114,7 @@ func (j *job) refuseMissing(ctx context.Context, r modules.Reader) error {
 		return err
 	}
 	return runner.Refusing("the restored data is no longer in %s", j.restoredDir()).
-		Next("run restore-undo.yml, and then this again")
+		Next("run restore-undo.yml, and then run this again")
 }
 
 // dataDirAttributes returns the owner and mode of a data directory.

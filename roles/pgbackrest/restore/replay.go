@@ -42,8 +42,8 @@ func (j *job) replayWAL(ctx context.Context) error {
 	}}))
 }
 
-// stopAtOptions returns options that end a recovery at an LSN. Patroni writes empty recovery targets to the
-// configuration, and PostgreSQL rejects even those as multiple targets unless the real one comes last.
+// stopAtOptions returns options that end a recovery at an LSN. The LSN must come last: Patroni writes empty recovery
+// targets to the configuration, and PostgreSQL would otherwise reject them as multiple targets.
 func stopAtOptions(position string) (options []string) {
 	for _, setting := range []string{"=", "_name=", "_time=", "_xid=", "_action=shutdown", "_lsn=" + position} {
 		options = append(options, "-c", "recovery_target"+setting)
@@ -51,8 +51,8 @@ func stopAtOptions(position string) (options []string) {
 	return options
 }
 
-// replayToTarget replays to a target before the end of the archive. It runs only once, since PostgreSQL would not stop
-// there again. For a time target, the marker holds the LSN at which the recovery stops.
+// replayToTarget replays WAL up to a target that lies before the end of the archive. It runs only once, since a second
+// replay would not stop at the same point. For a time target, the marker holds the LSN at which the recovery stops.
 func (j *job) replayToTarget() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		var location string
@@ -91,7 +91,7 @@ func (j *job) findStop(ctx context.Context, h modules.Host) (controldata.LSN, er
 	return controldata.ParseLSN(strings.TrimSpace(string(result.Stdout)))
 }
 
-// stopOptions returns the options that make a later start of the replayed data stop at the same LSN as the first.
+// stopOptions returns the options that make later starts of the replayed data stop at the same LSN as the first replay.
 func (j *job) stopOptions(ctx context.Context, r modules.Reader) ([]string, error) {
 	location, err := r.ReadFile(ctx, j.markerPath("replayed"), 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -164,8 +164,8 @@ func Unreached(err error) bool {
 		strings.Contains(exit.Stderr, "recovery ended before configured recovery target was reached"))
 }
 
-// isolatedSettings returns the settings for a server that only replays WAL, next to the live one. The restored
-// configuration comes from the server that was backed up.
+// isolatedSettings returns the settings for a server that only replays WAL, alongside the live server. They override
+// the restored configuration, which was written for the server that was backed up.
 func (j *job) isolatedSettings() map[string]string {
 	return map[string]string{
 		"hot_standby": "off", // otherwise it would need the leader's max_connections
@@ -270,8 +270,8 @@ func (j *job) prepareBindMount(ctx context.Context, h modules.Host, dir string) 
 	return true, makeMissing(ctx, h, dir+restoredSuffix, dir)
 }
 
-// dropUncommitted removes the remains of a CREATE TABLESPACE that was replayed without its commit, as in a restore to
-// just before it. pgBackRest refuses to back up data with such a link.
+// dropUncommitted removes the link and directory left by a CREATE TABLESPACE that was replayed without its commit. This
+// happens in a restore to just before that commit. pgBackRest refuses to back up data that contains such a link.
 func (j *job) dropUncommitted(ctx context.Context, h modules.Host, data string) error {
 	links, err := postgres.TablespaceLinks(ctx, h, data)
 	if err != nil || len(links) == 0 || data != j.restoredDir() {
@@ -290,7 +290,7 @@ func (j *job) dropUncommitted(ctx context.Context, h modules.Host, data string) 
 		names, _ := h.ReadDir(ctx, own) // there may be none
 		for _, name := range names {
 			if strings.HasPrefix(name, "PG_") {
-				_ = h.Remove(ctx, own+"/"+name) // succeeds only if it is empty; it would block the next CREATE
+				_ = h.Remove(ctx, own+"/"+name) // fails unless empty; a leftover would block the next CREATE TABLESPACE
 			}
 		}
 		if err := h.Remove(ctx, link.Path); err != nil {

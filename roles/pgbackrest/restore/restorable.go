@@ -98,8 +98,8 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 	return j.announcePlan(ctx)
 }
 
-// refuseOrphaned refuses to continue a restore whose host is gone, unless another member is the leader with the
-// restored data. The others would stop, or lose their data, for nothing.
+// refuseOrphaned refuses to continue a restore if the restoring host is gone, unless another member has the restored
+// data and is the leader. Continuing would stop the other members, or remove their data, for nothing.
 func (j *job) refuseOrphaned(ctx context.Context) error {
 	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && Leader(ctx, j, j.View) != "" {
 		return nil
@@ -181,8 +181,8 @@ func (j *job) refuseUnreadableRepo(ctx context.Context, has repo.Stanza) error {
 	return err
 }
 
-// restoringHost returns the host that runs the restore: the leader or, if there is none, the host that the operator
-// names or the first member.
+// restoringHost returns the host that runs the restore. This is the leader if there is one; otherwise the host that the
+// operator names, or by default the first member.
 func (j *job) restoringHost(ctx context.Context) (string, error) {
 	if j.plan != nil {
 		return j.plan.Host, nil

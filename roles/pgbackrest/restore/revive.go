@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// rollbackTimelineSteps starts a new timeline on the old data if the lost host was the leader with the restored data.
-// The archive may then have that timeline's history. Patroni starts each server as a replica, which would follow the
-// newest timeline and fail, because its data is not on that timeline.
+// rollbackTimelineSteps starts a new timeline on the old data if the lost host had already become the leader with the
+// restored data. The archive may then contain the history file of the restored data's timeline. Patroni starts each
+// server as a replica, which would try to follow that newest timeline and fail, because the old data is not on it.
 func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, error) {
 	there, err := modules.Lookup(ctx, j, j.server.Data+"/global/pg_control")
 	if err != nil {
@@ -59,8 +59,8 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 const skippedTimelines = 8
 
 // skipTimelines writes a history file for each timeline that the lost host may have started, so that this server picks
-// a higher number. With the same number, that host could return as a replica whose data differs from the leader's.
-// Members and restores request every history file in between, so these files must exist.
+// a higher number. If both used the same number, the lost host could return as a replica whose data differs from the
+// leader's. The files must exist because members and restores request the history file of every intermediate timeline.
 func (j *job) skipTimelines(on int) modules.Module {
 	summary := fmt.Sprintf("the %d numbers after %d are skipped, since that host may have used them", skippedTimelines, on)
 	apply := func(ctx context.Context, h modules.Host) error {

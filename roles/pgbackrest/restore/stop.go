@@ -44,9 +44,9 @@ func HaltDue(ctx context.Context, o *runner.Observer) (string, error) {
 	return "the restored data replaces its data", refuseOtherLeader(ctx, o, plan)
 }
 
-// refuseOtherLeader refuses to stop a member while the leader is not plan.Host. It also refuses while there is no
-// leader, if plan.Host was the leader and has not been stopped. plan.Host stops last, since only a leader archives the
-// newest WAL. If it is lost, another member must be able to take over.
+// refuseOtherLeader refuses to stop a member while a host other than plan.Host is the leader. It also refuses if
+// plan.Host has lost the leadership before being stopped and there is no new leader yet. plan.Host must stop last,
+// since only a leader archives the newest WAL. If plan.Host is lost, another member must be able to take over.
 func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.Plan) error {
 	leader := ""
 	for range 3 { // the leader may be slow to respond
@@ -72,7 +72,7 @@ func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.
 }
 
 // HaltRank orders the shutdown. The restoring member, which is the leader if there is one, stops last so that no
-// replica takes over. The members that could replace it if it is lost stop just before it.
+// replica takes over. Failover candidates stop after the other replicas, in case the restoring member is lost.
 func HaltRank(ctx context.Context, o *runner.Observer) (int, error) {
 	plan, err := readPlan(ctx, o)
 	switch {
@@ -92,8 +92,8 @@ func isFailoverCandidate(ctx context.Context, o *runner.Observer) bool {
 	return err == nil && n.Up() && !rest.On(n.Tags["nofailover"]) && !rest.On(n.Tags["nosync"])
 }
 
-// Halt stops Patroni and its server on a member. It first records that this member has the newest data among those that
-// could replace the restoring host.
+// Halt stops Patroni and its server on a member. If the member is a failover candidate, Halt first records it in the
+// plan as the candidate with the newest data.
 func Halt(ctx context.Context, t *runner.Target) error {
 	if err := refusePaused(ctx, t.Observer); err != nil {
 		return err
@@ -147,7 +147,7 @@ func refusePaused(ctx context.Context, o *runner.Observer) error {
 	}
 	if _, paused := withoutPause(kv.Value); paused {
 		return runner.Refusing("Patroni is paused, and would leave PostgreSQL running when it stops").
-			Next("find out who paused it and why, run resume.yml, and then this again")
+			Next("find out who paused it and why, run resume.yml, and then run this again")
 	}
 	return nil
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The restored data archives a new timeline, which every later restore follows. So another cluster's data may become
-// the primary here only after that cluster has stopped. Its backup shows which hosts it ran on.
+// The restored server archives a new timeline, which every later restore follows. So data restored from another
+// cluster's backup may be promoted here only after that cluster has stopped. The backup shows which hosts that cluster
+// ran on.
 
 // ownerStoppedMarker records that the repository's cluster was found to be stopped. It holds the time of that cluster's
 // last WAL.
@@ -83,7 +84,7 @@ func readIfExists(ctx context.Context, r modules.Reader, file string) (string, e
 	return string(text), err
 }
 
-// awaitOtherCluster refuses to continue with the copy of a cluster that still runs on other hosts.
+// awaitOtherCluster refuses to continue if the restored data comes from a cluster that is still running on other hosts.
 func (j *job) awaitOtherCluster(ctx context.Context) error {
 	restored, err := modules.Lookup(ctx, j, j.restoredDir()+"/global/pg_control")
 	if err != nil {

@@ -48,16 +48,17 @@ var (
 func Variables() []runner.Variable {
 	return append(Targets(),
 		runner.Variable{Name: "host", What: "the database host that runs the restore; by default the leader"},
-		runner.Variable{Name: "keep", What: "leader, to delete the replicas' old data if their disks are too small for both",
+		runner.Variable{Name: "keep", What: "\"leader\" deletes the replicas' old data, for disks too small to hold both " +
+			"the old and the restored data",
 			Valid: acceptOnly("leader", "leave the variable out to keep the old data on all hosts")},
 		runner.Variable{Name: "ignore", Valid: validIgnore, What: dataFaults +
-			", to restore data that lacks files or has an invalid database; " + formerHosts +
-			", if the hosts of the backup are certainly lost; or both, separated by a comma"},
+			" restores even data that lacks files or has an invalid database; " + formerHosts +
+			" confirms that the hosts which the backup came from are lost; separate the two values with a comma to give both"},
 		runner.Consent(),
 	)
 }
 
-// The checks that the variable ignore overrides.
+// The checks that the operator can override with -e ignore.
 const dataFaults, formerHosts = "faults", "former-hosts"
 
 func validIgnore(_ *runner.View, value string) error {
@@ -99,12 +100,14 @@ func Targets() []runner.Variable {
 				_, err := timestamp.Parse(value)
 				return err
 			}},
-		{Name: "latest", What: "true, for all that was archived; incomplete, to stop at the first gap in the WAL",
+		{Name: "latest", What: "\"true\" restores everything that was archived; \"incomplete\" stops at the first gap in " +
+			"the WAL",
 			Valid: func(_ *runner.View, value string) error {
 				if value == "true" || value == "incomplete" {
 					return nil
 				}
-				return fmt.Errorf("%q is neither true nor incomplete: name another target, or leave the variable out", value)
+				return fmt.Errorf("%q is neither \"true\" nor \"incomplete\": name another target, or leave the variable out",
+					value)
 			}},
 		{Name: "xid", What: "the last transaction to restore", Valid: valid("a transaction ID", xidForm.MatchString)},
 		{Name: "lsn", What: "a position in the WAL such as 0/5000060",
@@ -116,8 +119,8 @@ func Targets() []runner.Variable {
 			What:  "the backup to start from (" + repo.Lists + "); without another target, the restore stops at its end",
 			Valid: valid("a backup; write one such as 20261121-010003F", repo.IsLabel),
 		},
-		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; by default pgrun " +
-			"finds it for a time", Valid: valid("a timeline; write its number, or latest", timelineForm.MatchString)},
+		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; for a time target, " +
+			"pgrun finds it by default", Valid: valid("a timeline; use its number, or \"latest\"", timelineForm.MatchString)},
 	}
 }
 
@@ -136,7 +139,7 @@ func targetOf(given map[string]string) (target, error) {
 			Next("leave all but one of them out")
 	case len(named) == 0 && t.set == "":
 		return t, runner.Refusing("no recovery target is given").
-			Next("write -e time=2026-11-21T14:05Z, or -e latest=true, lsn, xid, name or set")
+			Next("write -e time=2026-11-21T14:05Z, -e latest=true, -e lsn=LSN, -e xid=XID, -e name=NAME or -e set=LABEL")
 	case len(named) == 0:
 		t.timeline = "" // that of the backup
 		t.kind, t.text = "immediate", "the end of the backup "+t.set
@@ -172,8 +175,8 @@ func (t target) describePath() (text string) {
 	return text
 }
 
-// unreachedAdvice returns advice for when all WAL was replayed without reaching the target. again describes how to
-// start over.
+// unreachedAdvice returns advice for a recovery that replayed all WAL without reaching the target. The argument is the
+// phrase that tells the operator how to start over.
 func (t target) unreachedAdvice(again string) string {
 	switch {
 	case t.kind == "time" && t.timeline != "" && t.timeline != latest:
@@ -183,7 +186,8 @@ func (t target) unreachedAdvice(again string) string {
 		return "the archive has nothing that was committed after that time, or lacks WAL before it. " + again + " with -e latest=true, which restores everything that was archived; " +
 			"or, if WAL is missing, with -e latest=incomplete -e set=LABEL, which restores from that backup up to the gap"
 	case t.kind == "default":
-		return "WAL is missing in the archive: run backup.yml and then this again, which starts from that backup"
+		return "WAL is missing in the archive: run backup.yml and then run this again, so that the restore starts from " +
+			"the new backup"
 	case t.kind == "lsn":
 		return "the archive does not reach that position. " + again + " with -e latest=true, which restores everything that was archived"
 	}
@@ -256,8 +260,8 @@ func (t target) identicalUntil(from repo.Backup) time.Time {
 	return from.End()
 }
 
-// recordRestore records the time of this restore and the cluster's previous timeline. The restored server has started
-// the next one.
+// recordRestore records the time of this restore and the cluster's previous timeline, which is one below the restored
+// server's timeline.
 func (j *job) recordRestore(ctx context.Context, h modules.Host) error {
 	number, err := j.timelineIn(ctx, h, j.server.Data)
 	if err != nil {
@@ -271,7 +275,8 @@ func (j *job) recordRestore(ctx context.Context, h modules.Host) error {
 }
 
 // refuseFutureLSN refuses an LSN that the leader has not reached, since the recovery would fail only after the whole
-// copy. It does not compare with the archive, which gets the newest WAL only when the restore starts.
+// backup was copied. It checks the leader rather than the archive, because the newest WAL is archived only when the
+// restore starts.
 func (j *job) refuseFutureLSN(ctx context.Context) error {
 	if j.isOtherCluster { // the local WAL belongs to a different cluster
 		return nil

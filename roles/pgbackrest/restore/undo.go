@@ -17,8 +17,8 @@ import (
 // UndoVariables returns the variables of restore-undo.yml.
 func UndoVariables() []runner.Variable {
 	return []runner.Variable{{
-		Name: "without", What: "archive, to continue while no repository can be read; transactions that only the archive " +
-			"has are lost", Valid: acceptOnly("archive", "leave the variable out to wait for the archive"),
+		Name: "without", What: "\"archive\" continues even if no repository can be read; transactions that only the " +
+			"archive has are lost", Valid: acceptOnly("archive", "leave the variable out to wait for the archive"),
 	}}
 }
 
@@ -64,7 +64,7 @@ func LeadAgain(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if plan.Replaced && Leader(ctx, t, t.View) == "" { // the data was replaced by a host that is now lost
-		plan.Last = t.Host.Name // this host closes the plan and then removes its markers
+		plan.Last = t.Host.Name // makes this host delete the plan, and then its own markers
 		steps, err := j.rollbackTimelineSteps(ctx)
 		if err != nil {
 			return err
@@ -82,7 +82,7 @@ func (j *job) startFirst(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// otherwise etcd keeps members with less WAL from being promoted
+	// Wait only if etcd has no sync state, which would keep members with less WAL from being promoted.
 	if (j.plan.Led && j.plan.Host == j.Host.Name || j.plan.Orphaned(j.View)) && !guarded {
 		steps = append(steps, j.waitLeaderOrReplica())
 	}
@@ -110,8 +110,8 @@ func (j *job) checkUndoable(ctx context.Context) error {
 	return j.refuseWithoutArchive(err)
 }
 
-// refuseMissingMembers refuses to continue without a member that may have the latest writes, unless etcd keeps the
-// others from being promoted.
+// refuseMissingMembers refuses to continue while an unreachable member may have the latest writes. It is safe to
+// continue if the sync state in etcd keeps members without those writes from being promoted.
 func (j *job) refuseMissingMembers(ctx context.Context) error {
 	missing := j.Unreached(j.Group("postgres"))
 	if len(missing) == 0 {
@@ -273,8 +273,9 @@ func (j *job) adviseUndo(ctx context.Context, format string, args ...any) error 
 	return runner.Refuse("%s%s", fmt.Sprintf(format, args...), lost)
 }
 
-// describeUndoLoss describes the writes that only the restored data has, or returns "" if it never replaced the old
-// data. After an interrupted undo, the plan no longer records that.
+// describeUndoLoss describes the writes that only the restored data has, or returns "" if the restored data never
+// replaced the old data. It reads the list of past restores, because after an interrupted undo the plan no longer
+// records the replacement.
 func (j *job) describeUndoLoss(ctx context.Context) (string, error) {
 	past, err := restoring.ReadPast(ctx, j.Get, j.View)
 	for _, p := range past {

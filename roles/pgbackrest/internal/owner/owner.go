@@ -1,7 +1,8 @@
-// Package owner finds out whether the cluster that a repository belongs to still runs on other hosts.
+// Package owner checks whether a repository's cluster is still running on other hosts.
 //
-// A name and a CA do not identify a cluster, since a copied inventory has both. New hosts may take over a repository
-// only after a disaster, that is, only if the former database hosts neither respond nor archive WAL.
+// The cluster name and CA do not identify a cluster, since a copy of the inventory has the same name and CA. New hosts
+// may take over a repository only after a disaster, that is, only if the former database hosts neither respond nor
+// archive WAL.
 package owner
 
 import (
@@ -23,8 +24,8 @@ import (
 )
 
 const (
-	// maxArchiveSilence is the longest time that an active cluster archives no WAL: pgrun's archive_timeout plus one
-	// minute.
+	// maxArchiveSilence is the longest interval between two archived segments of an active cluster: pgrun's
+	// archive_timeout plus one minute.
 	maxArchiveSilence = 6 * time.Minute
 	// dialTimeout exceeds the 3 s that Linux needs to detect an unreachable host on the local network.
 	dialTimeout = 5 * time.Second
@@ -32,18 +33,19 @@ const (
 
 // Cluster describes the cluster that a repository belongs to.
 type Cluster struct {
-	// Hosts are its database hosts that are not in the inventory, each with a port that it listens on.
+	// Hosts are the cluster's database hosts that are not in the inventory. Each has a port to probe.
 	Hosts []netip.AddrPort
 	// Replaced is when the replacement cluster was bootstrapped, or zero if unknown. WAL that arrived later shows that
 	// this cluster survived the supposed disaster.
 	Replaced time.Time
-	// Archived is when its WAL last arrived, as of the latest check. It is zero until Stopped sets it.
+	// Archived is when the cluster's WAL last arrived, as of the latest check. It is zero until Stopped sets it.
 	Archived time.Time
-	// HasMoved is set if the inventory's hosts already have its data, so new WAL may come from them.
+	// HasMoved is set if the inventory's hosts already have the cluster's data, so new WAL may come from them.
 	HasMoved bool
-	// IsLost is set if the operator has confirmed that Hosts no longer belong to it. Then only new WAL is checked.
+	// IsLost is set if the operator has confirmed that Hosts are no longer part of the cluster. The hosts are then not
+	// probed, and only the archive is checked for new WAL.
 	IsLost bool
-	// Override describes how the operator can confirm that.
+	// Override tells the operator how to give that confirmation.
 	Override string
 }
 

@@ -33,8 +33,8 @@ func Leader(members rest.Snapshot) (leader string, timeline int) {
 	return leader, timeline
 }
 
-// RefuseOtherCluster refuses a repository that archives a different system identifier under this cluster's name.
-// PostgreSQL keeps its WAL until that is resolved.
+// RefuseOtherCluster refuses a repository that archives a different system identifier under this cluster's name. Until
+// the conflict is resolved, PostgreSQL cannot archive, and its WAL accumulates.
 func RefuseOtherCluster(v *runner.View, members rest.Snapshot, repository fmt.Stringer, archived string) error {
 	for _, n := range members.Nodes {
 		if n.System != "" && archived != "" && n.System != archived {
@@ -66,8 +66,8 @@ func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status ru
 	}
 	if leader, on := Leader(members); on > 0 && newestTimeline(info) > on {
 		status.Faults = []string{fmt.Sprintf("the archive has timeline %d, but the leader %s is on timeline %d: another "+
-			"server was promoted. A member that starts follows the newest timeline and fails, so do not restart any until "+
-			"this is fixed: run `patronictl -c /etc/patroni/config.yml switchover` as root on %[2]s, which starts a newer "+
+			"server was promoted. A member that starts follows the newest timeline and fails, so do not restart any member "+
+			"yet. To fix this, run `patronictl -c /etc/patroni/config.yml switchover` as root on %[2]s, which starts a newer "+
 			"timeline. If no replica is left to take over, move the timeline aside: %08[1]X* in pg_wal on the database "+
 			"hosts, and in archive/%[4]s of the repository",
 			newestTimeline(info), leader, on, o.Cluster)}
@@ -111,7 +111,8 @@ func (h Host) droppedWAL(ctx context.Context, o *runner.Observer) (status runner
 }
 
 // faultsSinceDrop reports each repository that has no backup since WAL was dropped. A restore from a later backup is
-// not affected by the gap. Hosts that take backups report unreachable repositories elsewhere.
+// not affected by the gap. On a host that takes backups, unreachable repositories are skipped here, because another
+// check reports them.
 func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.Time) (faults []string) {
 	info, failed := repo.Read(ctx, o, repo.Of(o.View))
 	for _, p := range h.Repositories {
@@ -128,8 +129,8 @@ func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.T
 				formatMinute(at), p, unread))
 		case !there || last.End().Before(at):
 			faults = append(faults, fmt.Sprintf("WAL was dropped at %s, and there is no later backup in %s: a restore from "+
-				"there cannot reach every point in time after that. Check that the repository is reachable and its disk has "+
-				"room, and run backup.yml", formatMinute(at), p))
+				"that repository cannot reach every point in time after that. Check that the repository is reachable and its "+
+				"disk has room, and run backup.yml", formatMinute(at), p))
 		}
 	}
 	return faults

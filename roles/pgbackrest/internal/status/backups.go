@@ -84,7 +84,8 @@ func (h Host) Well(ctx context.Context, o *runner.Observer) error {
 	if len(h.Filled) == 0 || rest.Standby(ctx, o, o.View) {
 		return nil
 	}
-	late, unknown := pgmonitor.BackupAge(ctx, o, h.Calendars) // in a status, the repositories are queried meanwhile
+	// in `pgrun status`, other checks query the repositories meanwhile
+	late, unknown := pgmonitor.BackupAge(ctx, o, h.Calendars)
 	info, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err := cmp.Or(err, unknown); err != nil {
 		return err
@@ -118,8 +119,8 @@ func (p Repository) noBackupError(ctx context.Context, o *runner.Observer, state
 	return fmt.Errorf("%s has no backup yet: run site.yml, or backup.yml", p)
 }
 
-// scheduleFaults returns faults of the host that takes the backups. The age of the newest backup would reveal them only
-// a day later, or never.
+// scheduleFaults reports stopped timers, failed backups and removed backups on the host that takes the backups. The age
+// of the newest backup would reveal these faults only a day later, or never.
 func (h Host) scheduleFaults(ctx context.Context, o *runner.Observer) (faults []string, err error) {
 	if len(h.Filled) == 0 {
 		return nil, nil
@@ -146,7 +147,7 @@ func (h Host) stoppedTimers(ctx context.Context, o *runner.Observer) (faults []s
 	return faults, nil
 }
 
-// failedBackups reports the backups that failed on this host, unless all repositories have a later one.
+// failedBackups reports each backup that failed on this host, unless all repositories have received a backup since.
 func (h Host) failedBackups(ctx context.Context, o *runner.Observer) (faults []string, err error) {
 	for _, u := range h.Units {
 		unit, err := o.Unit(ctx, u.Name)

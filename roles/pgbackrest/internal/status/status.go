@@ -63,7 +63,7 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 	}
 	parts := []struct {
 		answer query[runner.Status]
-		minor  bool // omit its faults and error after an earlier error, which may have caused them
+		minor  bool // hide this part's faults and error if an earlier part failed, which may be the cause
 	}{
 		{answer: startQuery(ctx, all, h.serviceQuery(s))},
 		{answer: startQuery(ctx, all, restoreLeftovers)},
@@ -77,7 +77,7 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 	for _, part := range parts {
 		result, err := part.answer(ctx, o)
 		status.Facts = append(status.Facts, result.Facts...)
-		if len(result.Causes) > 0 { // following any other advice could destroy the only copy of the data
+		if len(result.Causes) > 0 { // report only the cause: advice for other faults could destroy the only copy of the data
 			return runner.Status{Facts: status.Facts, Causes: result.Causes}, nil
 		}
 		if failed == nil || !part.minor {

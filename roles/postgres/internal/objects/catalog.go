@@ -40,8 +40,8 @@ type otherRole struct {
 	Super bool   `json:"super"`
 }
 
-// readLive reads everything in one query, because one psql process per question would dominate the time of a run
-// without changes. It reads only the named objects, since a cluster may have thousands of roles and command output is
+// readLive reads everything in one query, because starting psql for each object would dominate the time of a run that
+// changes nothing. It reads only the named objects, since a cluster may have thousands of roles and command output is
 // limited.
 const readLive = `WITH
 role AS (SELECT pg_catalog.json_array_elements_text(:'roles'::pg_catalog.json) AS name),

@@ -144,7 +144,8 @@ func (d Database) createSQL() string {
 
 func (d Database) immutableError(what, live, wanted string) error {
 	return modules.Hint(fmt.Errorf("database %s: its %s is %s and the inventory says %s", d.Name, what, live, wanted),
-		"a database cannot change its %s: write %s, or dump it, drop it and restore it into a new one", what, live)
+		"a database cannot change its %s: write %s, or dump the database, drop it, and restore the dump into a new "+
+			"database", what, live)
 }
 
 // serverInventory lists what a running server can provide for new databases.

@@ -94,7 +94,7 @@ func (w *Wanted) refuseUnsafeDrops(ctx context.Context, reader modules.Reader, v
 		if there := live.Roles[role.Name]; role.isAbsent() && there != nil {
 			if there.Sessions > 0 {
 				return runner.Refusing("the role %s has %d open sessions and cannot be dropped", role.Name, there.Sessions).
-					Next("write nologin: true first, which keeps it out").Next("end the sessions with pg_terminate_backend")
+					Next("write nologin: true first, which blocks new sessions").Next("end the sessions with pg_terminate_backend")
 			}
 			roles = append(roles, role.Name)
 		}
@@ -126,8 +126,8 @@ func refuseDependencies(ctx context.Context, reader modules.Reader, v *catalogCa
 		return nil
 	}
 	return runner.Refusing("roles with state: absent cannot be dropped").Because("%s", strings.Join(list, "; ")).
-		Next("in each of these databases, REASSIGN OWNED BY the role TO another, then DROP OWNED BY it, which by then " +
-			"only revokes privileges").
+		Next("in each of these databases, run `REASSIGN OWNED BY role TO other_role` and then `DROP OWNED BY role`, which " +
+			"at that point only revokes privileges").
 		Next("or write nologin: true instead of state: absent")
 }
 

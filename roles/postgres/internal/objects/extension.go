@@ -26,7 +26,7 @@ type liveExtension struct {
 	Relocatable bool   `json:"relocatable"`
 	Fixed       string `json:"fixed"`    // the schema that its control file requires
 	Requires    bool   `json:"requires"` // it requires other extensions
-	// an open schema that holds a required extension, and so is on the script's search path
+	// Beside is an open schema that holds a required extension, and is therefore on the script's search path.
 	Beside     string `json:"beside"`
 	Owner      string `json:"owner"`      // the database's owner
 	Super      bool   `json:"super"`      // the owner is a superuser
@@ -151,7 +151,8 @@ func (e Extension) refuseWrongSchema(database string, live liveExtension) error 
 	}
 	return runner.Refusing("the extension %s of the database %s is in the schema %s, and the inventory says %s",
 		e.Name, database, live.Lies, e.Schema).
-		Next("write that schema").Next("or move it with ALTER EXTENSION ... SET SCHEMA, if its users allow that")
+		Next("set the extension's current schema in the inventory").Next(
+		"or move it with ALTER EXTENSION ... SET SCHEMA, if its users allow that")
 }
 
 const (
@@ -160,11 +161,12 @@ const (
 	newSchema = "CREATE SCHEMA :\"schema\";\nGRANT USAGE ON SCHEMA :\"schema\" TO PUBLIC;\n"
 )
 
-// createSQL returns the SQL that creates an extension. The extension's script runs as a superuser. Its search path has
-// the target schema first, then the schemas of required extensions. Anyone who can create objects there could plant a
-// function that the script calls. PostgreSQL guarantees that trusted extensions are safe, so the database owner creates
-// those and gains no privileges through pgrun. The others are created in a schema that only superusers can write to:
-// either the target schema, or a temporary one from which they are moved in the same transaction.
+// createSQL returns the SQL that creates an extension. The extension's script runs as a superuser, with the target
+// schema and then the schemas of required extensions on its search path. Anyone who can create objects in these schemas
+// could plant a function that the script calls. PostgreSQL guarantees that trusted extensions are safe from this, so
+// they are created as the database owner, who gains no privileges through pgrun. An untrusted extension is created in a
+// schema that only superusers can write to. If the target schema does not qualify, the extension is created in a
+// temporary schema and moved in the same transaction.
 func (e Extension) createSQL(database string, live liveExtension) (string, error) {
 	const moved = "BEGIN;\nCREATE SCHEMA :\"clean\";\nCREATE EXTENSION :\"name\" SCHEMA :\"clean\";\n" +
 		"ALTER EXTENSION :\"name\" SET SCHEMA :\"schema\";\nDROP SCHEMA :\"clean\";\nCOMMIT;\n"
@@ -187,8 +189,8 @@ func (e Extension) createSQL(database string, live liveExtension) (string, error
 	return "", e.refuseCreation(database, e.targetSchema(), "which it would be created in")
 }
 
-// createAsOwnerSQL creates the extension as the database owner. A new schema is owned by postgres, because other
-// extensions may be added to it, and some need such a schema.
+// createAsOwnerSQL creates the extension as the database owner. If the schema must be created, postgres becomes its
+// owner, because untrusted extensions may be added to it later and need such a schema.
 func (e Extension) createAsOwnerSQL(live liveExtension) string {
 	if live.Fixed == "" && e.Schema != "" && !live.Schema {
 		return "BEGIN;\n" + newSchema + "SET LOCAL ROLE :\"owner\";\n" + createInSchema + "COMMIT;\n"

@@ -149,13 +149,13 @@ func (w *Wanted) validateGrants(v *runner.View, key string, db Database) {
 			v.Problem(at+".schema", "%q is not a valid name for a user schema", g.Schema)
 		}
 		if !g.hasSchemaPrivileges() && len(g.Database) == 0 {
-			v.Problem(at, "grants nothing; write database, create, tables, sequences or functions")
+			v.Problem(at, `grants nothing; set "database", "create", "tables", "sequences" or "functions"`)
 		}
 		g.validatePrivileges(v, at)
 		for _, role := range w.Roles {
 			if role.isAbsent() && slices.Contains(g.referencedRoles(db), role.Name) {
-				v.Problem(at, "%s has state: absent: first run with state: absent on this grant only, then remove the grant and "+
-					"set state: absent on the role", role.Name)
+				v.Problem(at, "%s has state: absent: first run with `state: absent` on this grant only; then remove the grant "+
+					"and set `state: absent` on the role", role.Name)
 			}
 		}
 		validateState(v, at, g.State)
@@ -166,7 +166,7 @@ func (g Grant) validatePrivileges(v *runner.View, at string) {
 	for name, list := range map[string][]string{"database": g.Database, "tables": g.Tables, "sequences": g.Sequences, "functions": g.Functions} {
 		for _, privilege := range list {
 			if !slices.Contains(grantablePrivileges()[name], strings.ToLower(privilege)) {
-				v.Problem(at+"."+name, "%q is not a privilege on %s; there are %s", privilege, name,
+				v.Problem(at+"."+name, "%q is not a privilege on %s; use one of %s", privilege, name,
 					strings.Join(grantablePrivileges()[name], ", "))
 			}
 		}

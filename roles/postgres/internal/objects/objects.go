@@ -139,9 +139,10 @@ func (w *Wanted) allSteps(t *runner.Target, v *catalogCache, own []Role) []modul
 	return append(steps, w.dropSteps(v)...)
 }
 
-// Claimed returns the database roles and objects that pgrun's roles on the cluster's hosts need, without duplicates.
+// Claimed returns the database roles and objects that are claimed by the pgrun roles running on the cluster's hosts,
+// without duplicates.
 func Claimed(v *runner.View) (roles []Role, objects []runner.Object) {
-	for _, p := range append(v.Peers(), v.Partner().Hosts...) { // a standby cluster cannot create its own
+	for _, p := range append(v.Peers(), v.Partner().Hosts...) { // include the partner: a standby cluster is read-only
 		for _, c := range p.Claims {
 			for _, name := range c.Roles {
 				if !hasRole(roles, name) {

@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// grantCount counts the objects on which the role has a privilege by a direct grant. A privilege that comes from a
-// membership or from public could be revoked at any time.
+// grantCount counts the objects on which a privilege is granted directly to the role. A privilege inherited from a
+// membership or from public does not count, because it could be revoked at any time.
 type grantCount struct {
 	N      int  `json:"n"`
 	Has    int  `json:"has"`
@@ -42,10 +42,11 @@ HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0 \gexec
 // asLiteral quotes a psql variable as a string literal instead of an identifier.
 func asLiteral(variable string) string { return strings.ReplaceAll(variable, `"`, `'`) }
 
-// readGrants reads the ACLs. An object without one has PostgreSQL's defaults. Default privileges have one ACL per
-// creator, schema and kind, and a missing ACL lacks the privilege. The ACL for all schemas is read only for functions,
-// which PostgreSQL grants to public by default. A superuser's future functions never count as lacking it, because they
-// would include the functions of extensions, even withheld ones.
+// readGrants reads the ACLs. An object without an ACL has PostgreSQL's default privileges. For future objects there is
+// one ACL per creator, schema and kind; if that ACL is missing, the privilege counts as not granted. The default ACL
+// for all schemas is read only for functions, which PostgreSQL grants to public by default. A privilege on a
+// superuser's future functions is never reported as missing, because granting it would also cover the functions of
+// extensions, even withheld ones.
 const readGrants = `WITH
 want AS (SELECT pg_catalog.json_object_field_text(e, 'n')::pg_catalog.int4 AS n, pg_catalog.json_object_field_text(e, 'kind') AS kind,
     pg_catalog.json_object_field_text(e, 'name') AS name, pg_catalog.json_object_field_text(e, 'creator') AS creator,
@@ -179,7 +180,7 @@ const (
 )
 
 // revokeOthers revokes a privilege that roles other than the owner have granted. A superuser's REVOKE affects only the
-// owner's grants, so it switches to each other grantor's role.
+// owner's grants, so the SQL runs SET ROLE for each of the other grantors.
 func (p privilege) revokeOthers(name func(kind, value string) string) string {
 	to, grantee := "'PUBLIC'", "0::pg_catalog.oid"
 	if p.To != "public" {

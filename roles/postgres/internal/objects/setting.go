@@ -160,8 +160,8 @@ func shownName(name string) string {
 	return strconv.Quote(name)
 }
 
-// settingIdentifier passes a setting's name as psql variables, since a database owner may have chosen the name that is
-// reset.
+// settingIdentifier passes a setting's name through psql variables, so that it is quoted. The name of a setting to
+// reset is untrusted, since a database owner may have chosen it.
 func settingIdentifier(values map[string]string, key, name string) string {
 	var parts []string
 	for i, part := range strings.Split(name, ".") {

@@ -66,7 +66,7 @@ func (w *Wanted) findTablespace(ctx context.Context, reader modules.Reader, t *r
 	case existing.Name != s.Name || existing.Location != s.Location:
 		return nil, runner.Refusing("postgres.tablespaces has %s in %s, and the cluster has %s in %s",
 			s.Name, s.Location, existing.Name, existing.Location).Because("pgrun neither moves nor renames a tablespace").
-			Next("write what the cluster has").Next("or add a tablespace with another name and directory")
+			Next("change the inventory to match the cluster").Next("or add a tablespace with another name and directory")
 	case existing.Owner != s.Owner:
 		return sqlChange(server, "belongs to "+existing.Owner, joinLines("owner: "+existing.Owner),
 			joinLines("owner: "+s.Owner), "postgres",
@@ -75,8 +75,8 @@ func (w *Wanted) findTablespace(ctx context.Context, reader modules.Reader, t *r
 	return nil, nil
 }
 
-// createChange creates the tablespace once every member reports that it has the directory. A replica without it would
-// stop at that WAL record and not start again.
+// createChange creates the tablespace once every member reports that it has the directory. A replica without the
+// directory would stop when it replays CREATE TABLESPACE, and could not start again.
 func (s Tablespace) createChange(ctx context.Context, r modules.Reader, t *runner.Target, server Server,
 	values map[string]string,
 ) (*modules.Change, error) {

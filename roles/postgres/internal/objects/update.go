@@ -17,7 +17,7 @@ const readOutdated = `SELECT pg_catalog.to_json(ARRAY(SELECT a.name FROM pg_cata
 func UpdateExtensions(ctx context.Context, h modules.Host, s Server, database string) (left []error) {
 	var names []string
 	if err := s.Query(ctx, h, database, readOutdated, nil, &names); err != nil {
-		return []error{fmt.Errorf("run ALTER EXTENSION with UPDATE for those of the database %s: %w", database, err)}
+		return []error{fmt.Errorf("run ALTER EXTENSION with UPDATE for the extensions of the database %s: %w", database, err)}
 	}
 	for _, name := range names {
 		if err := (Extension{Name: name}).runUpdate(ctx, h, s, database); err != nil {
@@ -50,8 +50,8 @@ func (e Extension) runUpdate(ctx context.Context, h modules.Host, s Server, data
 	return nil
 }
 
-// updateSQL returns the SQL that updates an extension, by the same rules as createSQL. The superuser also updates
-// trusted extensions, since pg_upgrade has made it the owner of all.
+// updateSQL returns the SQL that updates an extension, by the same rules as createSQL. Even trusted extensions are
+// updated as the superuser, since pg_upgrade has made the superuser the owner of all extensions.
 func (e Extension) updateSQL(database string, live liveExtension) (string, error) {
 	const (
 		inPlace = "ALTER EXTENSION :\"name\" UPDATE;\n"

@@ -84,7 +84,7 @@ func (w *Wanted) validateRoles(v *runner.View) {
 
 func validateState(v *runner.View, key, state string) {
 	if state != "" && state != Present && state != Absent {
-		v.Problem(key+".state", "%q is not a state; write present or absent", state)
+		v.Problem(key+".state", `%q is not a state; use "present" or "absent"`, state)
 	}
 }
 
@@ -153,8 +153,8 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 	validateExtensions(v, "extensions", w.Extensions)
 }
 
-// ValidateNamed warns about a role name that looks like a misspelling of one in the section. The role may exist in the
-// cluster; if it does not, Objects refuses it.
+// ValidateNamed warns about a role name that looks like a misspelling of a role in the section. This is only a warning,
+// because the role may exist in the cluster. If it does not, Objects refuses the name.
 func (w *Wanted) ValidateNamed(v *runner.View, key, name string) {
 	var names []string
 	for _, role := range w.Roles {

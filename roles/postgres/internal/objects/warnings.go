@@ -40,8 +40,8 @@ func canBreakGuarantee(name string) bool {
 	return name == "synchronous_commit" || name == "default_transaction_read_only"
 }
 
-// unmanagedSettingsWarning lists the settings of roles and databases that the inventory does not describe. They
-// override the server's. It omits their values, which may be secret.
+// unmanagedSettingsWarning lists the settings of roles and databases that the inventory does not describe. Such
+// settings override the server's settings. The warning omits their values, which may be secret.
 func (w *Wanted) unmanagedSettingsWarning(live *liveCluster, own []Role) string {
 	const maxShown = 20
 	list := w.unmanagedSettings(live, own)
@@ -66,8 +66,8 @@ func (w *Wanted) unmanagedSettingsWarning(live *liveCluster, own []Role) string 
 		risk = ". Without synchronous_commit, a failover can lose commits that were acknowledged"
 	}
 	return "settings that the inventory does not describe: " + strings.Join(texts, "; ") +
-		"; write them in settings of the database or role (settings: {} resets), or reset them with ALTER ROLE or ALTER " +
-		"DATABASE ... RESET (patroni.unmanaged)" + risk
+		"; add them to the `settings` of the database or role (`settings: {}` resets all), or reset them with ALTER ROLE " +
+		"or ALTER DATABASE ... RESET (patroni.unmanaged)" + risk
 }
 
 // unmanagedSettings returns the settings that the inventory does not describe. Those that can break a guarantee come
@@ -97,9 +97,9 @@ func (w *Wanted) unmanagedSettings(live *liveCluster, own []Role) []unmanagedSet
 	return append(risky, others...)
 }
 
-// scopeClassifier returns a function that classifies a scope. managed means that the inventory describes its settings,
-// or drops its role or database. known means that the inventory has both the role and the database. Both names are ""
-// for all roles.
+// scopeClassifier returns a function that classifies a scope, given as a role name and a database name. A scope is
+// managed if the inventory describes its settings, or drops its role or database. It is known if the inventory lists
+// both the role and the database. For settings that apply to all roles, both names are "".
 func (w *Wanted) scopeClassifier(own []Role) func(role, database string) (known, managed bool) {
 	roles, databases := map[string]string{"": Present}, map[string]string{"": Present}
 	for _, role := range slices.Concat(own, w.Roles) {
@@ -152,7 +152,8 @@ func (d Database) unusableWarnings(live *liveDatabase) []string {
 	}
 	if live.Barred && (d.Owner == "" || d.Owner == live.Owner) && !d.managesConnect(live.Owner) {
 		list = append(list, fmt.Sprintf("%s owns the database %s and cannot connect to it: GRANT CONNECT ON DATABASE %s "+
-			"TO %s, or write a grant of connect in its grants", live.Owner, d.Name, quoteIdent(d.Name), quoteIdent(live.Owner)))
+			"TO %s, or add the connect privilege to the database's grants in the inventory", live.Owner, d.Name,
+			quoteIdent(d.Name), quoteIdent(live.Owner)))
 	}
 	return list
 }

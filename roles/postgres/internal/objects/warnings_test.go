@@ -52,7 +52,7 @@ func TestSettingsThatTheInventoryDoesNotDescribe(t *testing.T) {
 		want := ""
 		if c.want != "" {
 			want = "settings that the inventory does not describe: " + c.want +
-				"; write them in settings of the database or role (settings: {} resets), " +
+				"; add them to the `settings` of the database or role (`settings: {}` resets all), " +
 				"or reset them with ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)"
 			if strings.Contains(c.want, "synchronous_commit") {
 				want += ". Without synchronous_commit, a failover can lose commits that were acknowledged"
@@ -73,7 +73,7 @@ func TestTwentyUndescribedSettingsAreNamed(t *testing.T) {
 		Promises: []liveSettings{{Role: "old", List: []string{"synchronous_commit"}}}, MorePromises: 2}
 	got := parseSection(t, "databases: [{name: app}]").unmanagedSettingsWarning(live, nil)
 	if !strings.Contains(got, ": role old: synchronous_commit; database app: x.s00, ") ||
-		!strings.Contains(got, "x.s18; and 7 more; write") || strings.Contains(got, "secret") {
+		!strings.Contains(got, "x.s18; and 7 more; add them") || strings.Contains(got, "secret") {
 		t.Error(got)
 	}
 }
@@ -96,7 +96,9 @@ func TestUnusableObjectsAreReported(t *testing.T) {
 			"database app: DROP DATABASE was interrupted; drop it, and site.yml creates an empty one"},
 		{"closed", plain, liveDatabase{Owner: "app", Closed: true}, liveRole{}, "nobody can connect to the database app: " +
 			"it allows no connections; ALTER DATABASE app ALLOW_CONNECTIONS true allows them again"},
-		{"without its owner", plain, liveDatabase{Owner: "app", Barred: true}, liveRole{}, "app owns the database app and cannot connect to it: GRANT CONNECT ON DATABASE app TO app, or write a grant of connect in its grants"},
+		{"without its owner", plain, liveDatabase{Owner: "app", Barred: true}, liveRole{}, "app owns the database app and " +
+			"cannot connect to it: GRANT CONNECT ON DATABASE app TO app, or add the connect privilege to the database's " +
+			"grants in the inventory"},
 		{"another owner is due", plain, liveDatabase{Owner: "old", Barred: true}, liveRole{}, ""},
 		{"the grant is due", "databases: [{name: app, grants: [{to: public, database: [CONNECT]}]}]", liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
 		{"taken from the owner", "databases: [{name: app, grants: [{to: app, database: [connect], state: absent}]}]", liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},

@@ -20,8 +20,8 @@ var (
 	confData  = regexp.MustCompile(`(?m)^\s*data_directory\s*=?\s*'([^']*)'`)
 	confStart = regexp.MustCompile(`(?m)^\s*(\w+)`)
 
-	// clusterName matches the names that Debian's tools accept for a cluster. Other names are ignored, because postgres
-	// owns the directory and operators paste commands with the name as root.
+	// clusterName matches the names that Debian's tools accept for a cluster. Other names are ignored as unsafe: postgres
+	// can create any name in /etc/postgresql, and the name appears in suggested commands that operators run as root.
 	clusterName = regexp.MustCompile(`^[A-Za-z0-9_.][A-Za-z0-9_.-]*$`)
 )
 
@@ -116,7 +116,7 @@ func (f *debianCluster) refuseConflict(port int, data string) error {
 		return runner.Refusing("the Debian-managed cluster %s/%s has port %d, which pgrun would use, and %s",
 			f.version, f.name, port, when).
 			Next("give pgrun another postgres.port").
-			Next("or stop it for good: `systemctl stop postgresql@%[1]s-%[2]s`, and write manual in "+
+			Next("or stop it for good: `systemctl stop postgresql@%[1]s-%[2]s`, and write \"manual\" in "+
 				"/etc/postgresql/%[1]s/%[2]s/start.conf", f.version, f.name)
 	}
 	return nil

@@ -117,14 +117,16 @@ func (l Layout) checkWAL(ctx context.Context, o *runner.Observer) error {
 	return runner.Refusing("postgres.wal_dir puts the WAL in %s, and %s has it in %s", l.WAL, o.Host.Name, actual).
 		Because("pgrun does not move WAL").
 		Next("revert the change").
-		Next("or move it on one host at a time, on the leader after switchover.yml, and run again: "+
+		Next("or move the WAL with this command, one host at a time (on the leader, run switchover.yml first), and then "+
+			"run again: "+
 			"`systemctl stop patroni && install -d -o postgres -g postgres %[3]s && mv -T %[2]s %[1]s && "+
 			"ln -sfnT %[1]s %[4]s/pg_wal && chown -h postgres: %[4]s/pg_wal && systemctl start patroni`",
 			l.WAL, actual, path.Dir(l.WAL), l.Data)
 }
 
-// walDirSteps sets up the parent of the WAL directory, and the directory itself if it exists. Patroni deletes it to
-// reinitialize a replica, and the program that copies the data recreates it as postgres.
+// walDirSteps sets up the parent of the WAL directory, and the directory itself if it exists. To reinitialize a
+// replica, Patroni deletes the WAL directory, and the program that copies the data then recreates it as the postgres
+// user.
 func (l Layout) walDirSteps(ctx context.Context, o *runner.Observer) ([]modules.Module, error) {
 	if l.WAL == "" {
 		return nil, nil
@@ -146,8 +148,8 @@ func (l Layout) walDirSteps(ctx context.Context, o *runner.Observer) ([]modules.
 	return append(steps, own), err
 }
 
-// RefuseLocations refuses directories that cannot hold tablespaces for a data directory. A directory that already holds
-// one only needs its disk to be mounted.
+// RefuseLocations refuses directories that cannot hold tablespaces for a data directory. If a directory already holds
+// one of its tablespaces, the only check is that the disk is mounted.
 func RefuseLocations(ctx context.Context, o *runner.Observer, data string, locations []string) error {
 	if len(locations) == 0 {
 		return nil

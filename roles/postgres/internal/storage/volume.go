@@ -57,7 +57,7 @@ func (v *Volume) findChange(ctx context.Context, reader modules.Reader) (*module
 	case "":
 	default:
 		return nil, runner.Refusing("postgres.volume.device is %s, and another disk is mounted at %s", v.Device, v.At).
-			Next("name that one (findmnt %s)", v.At).Next("or move the data first")
+			Next("name the mounted disk (findmnt %s)", v.At).Next("or move the data first")
 	}
 	if err := v.checkMountable(ctx, reader, disk); err != nil {
 		return nil, err
@@ -274,9 +274,9 @@ func (v *Volume) mountAndPersist(ctx context.Context, h modules.Host) error {
 	return change.Apply(ctx, h)
 }
 
-// fstabChange returns the change that mounts the disk at boot. It keeps an administrator's line that names the disk
-// differently. The line has no nofail: if the disk is missing, the host does not boot, so no service mistakes the empty
-// directory for the data.
+// fstabChange returns the change that mounts the disk at boot. If an administrator's line in fstab names the disk
+// differently, that line is kept. pgrun's line omits nofail, so the host does not boot if the disk is missing.
+// Otherwise a service could mistake the empty mount point for the data.
 func (v *Volume) fstabChange(ctx context.Context, reader modules.Reader, uuid string) (*modules.Change, error) {
 	text, err := reader.ReadFile(ctx, fstab, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -38,8 +38,9 @@ func (s *checker) addProblem(format string, args ...any) {
 	s.problems = append(s.problems, fmt.Sprintf(format, args...))
 }
 
-// Check validates the parameters with the postgres binary, and compares their resource needs with the machine. Patroni
-// would drop an invalid value and only log that. A value that is too large would keep every member from restarting.
+// Check validates the parameters with the postgres binary, and compares their resource needs with the machine. Without
+// this check, Patroni would drop an invalid value with only a log message, and a value that is too large would keep
+// every member from restarting.
 func (p Parameters) Check(ctx context.Context, t *runner.Target, server Server) error {
 	s := &checker{Target: t, parameters: p, server: server, program: server.Bin + "/postgres", values: p.explicitValues()}
 	// PostgreSQL accepts a locale only after pgrun has generated it.
@@ -94,8 +95,8 @@ func (s *checker) checkSizes(ctx context.Context) error {
 	return nil
 }
 
-// checkValues finds the settings that the postgres binary rejects, with its reasons. It does not report all of them at
-// once, so pgrun removes the reported ones and runs it again.
+// checkValues finds the settings that the postgres binary rejects, with its reasons. The binary does not report all of
+// them at once, so checkValues removes the reported settings and runs the binary again.
 func (s *checker) checkValues(ctx context.Context) error {
 	var types map[string]string
 	left := maps.Clone(s.values)
@@ -226,8 +227,8 @@ func settingErrors(stderr string) []settingError {
 	return list
 }
 
-// settingName returns the setting that the message names before it quotes any value. It ignores case, since PostgreSQL
-// capitalizes some names.
+// settingName returns the name of the setting that the message is about. It uses the first name in the message, because
+// a value quoted later could contain another. It ignores case, since PostgreSQL capitalizes some names.
 func (c settingError) settingName(values map[string]string) string {
 	_, output, _ := strings.Cut(strings.ToLower(c.message), `parameter "`)
 	for _, name := range slices.Sorted(maps.Keys(values)) {

@@ -21,8 +21,8 @@ const (
 
 // ReserveHugePages reserves huge pages for shared_buffers. With 4 kB pages, the page tables take a few MB per
 // connection. PostgreSQL uses huge pages if there are enough, and otherwise starts without them. The kernel reserves
-// them at boot, before memory is fragmented. pgrun reserves them immediately only if PostgreSQL is not running, because
-// a running server already has its memory and would have less left.
+// them at boot, before memory is fragmented. pgrun reserves them immediately only if PostgreSQL is not running. A
+// running server has already allocated its shared memory, so new huge pages would only reduce the free memory.
 func (p Parameters) ReserveHugePages(ctx context.Context, t *runner.Target, server Server) error {
 	if t.Facts.Container {
 		return nil // a container shares its kernel with others
@@ -99,8 +99,8 @@ func reserveChange(ctx context.Context, r modules.Reader, pages int64) (*modules
 	}, nil
 }
 
-// checkHugePages refuses huge_pages = on if the kernel has not reserved enough. If no server is running, pgrun reserves
-// them before one starts.
+// checkHugePages refuses huge_pages = on if the kernel has reserved too few huge pages. The check is skipped if no
+// server is running and pgrun will reserve the pages before starting it.
 func (s *checker) checkHugePages(ctx context.Context) error {
 	if s.values["huge_pages"] != "on" {
 		return nil
@@ -118,7 +118,7 @@ func (s *checker) checkHugePages(ctx context.Context) error {
 	buffers := cmp.Or(s.parameters.explicitValues()[name], s.parameters.Local(machineFromFacts(s.Facts, 0))[name])
 	blocks, err := queryNumber(ctx, s, s.program, name, map[string]string{name: buffers})
 	if need := blocks * 8 << 10; err == nil && reserved < need {
-		s.addProblem("huge_pages = on: the kernel has reserved %d MB, and shared_buffers need %d MB; write try, or "+
+		s.addProblem("huge_pages = on: the kernel has reserved %d MB, and shared_buffers need %d MB; use \"try\", or "+
 			"reserve more (vm.nr_hugepages) and run again", reserved/megabyte, need/megabyte)
 	}
 	return err
@@ -127,8 +127,9 @@ func (s *checker) checkHugePages(ctx context.Context) error {
 // neededPages returns how many huge pages to reserve for the server's shared memory. It returns 0 if they are not
 // worthwhile, or would leave too little other memory.
 //
-// A running server reports what it needs. Otherwise the number from an earlier run is used, since the server may have
-// reported it. The estimate is a lower bound, so a new server's first report changes nothing unless it is higher.
+// A running server reports how many pages it needs. For a stopped server, the number written by an earlier run is used,
+// since it may come from such a report. The result is never below the estimate, so a new server's first report changes
+// it only if the server needs more.
 func (p Parameters) neededPages(ctx context.Context, t *runner.Target, server Server, running bool, size int64,
 ) (int64, error) {
 	pages := p.estimatedPages(t.Facts.Memory, size)

@@ -81,11 +81,11 @@ func Defaults() []Default {
 				"max_replication_slots = 10"}},
 		{"a prepared transaction that is never finished holds its locks forever; raise this for applications that use them",
 			[]string{"max_prepared_transactions = 0"}},
-		{"replicas need the first, and pg_rewind needs the second where checksums are off",
+		{"replicas need wal_level, and pg_rewind needs wal_log_hints if checksums are off",
 			[]string{"wal_level = replica", "wal_log_hints = on"}},
 		// This cannot depend on a host's disk: Patroni reads it from the cluster-wide configuration, and ignores it in a
 		// member's local one.
-		{"slots keep the WAL that replicas need; this is for a replica that briefly has no slot",
+		{"slots keep the WAL that replicas need; this setting covers a replica that briefly has no slot",
 			[]string{"wal_keep_size = 128MB"}},
 		{"a replica that has just lost its leader can be promoted only after this time; with PostgreSQL's 5 s, some " +
 			"failovers take that much longer",
@@ -118,24 +118,25 @@ const NoArchive = "/bin/true"
 
 func logDefaults() []Default {
 	return []Default{
-		{"PostgreSQL itself writes its log to files: if it wrote to journald and that hung, no client could connect",
+		{"PostgreSQL itself writes its log to files: if it logged to journald and journald hung, no client could connect",
 			[]string{"logging_collector = on", "log_destination = jsonlog", "log_directory = " + storage.LogDirectory,
 				"log_file_mode = 0640", "log_timezone = UTC"}},
-		{"a file for each day of the week, which the next week overwrites: no job has to remove old ones",
+		{"one file for each day of the week, overwritten a week later, so no job has to remove old files",
 			[]string{"log_filename = postgresql-%a.log", "log_rotation_age = 1d", "log_rotation_size = 0",
 				"log_truncate_on_rotation = on"}},
-		{"for what is logged before the collector runs", []string{"log_line_prefix = %m [%p] %q%u@%d %h %a "}},
+		{"applies to messages that are logged before the collector starts",
+			[]string{"log_line_prefix = %m [%p] %q%u@%d %h %a "}},
 		{"the events that are needed after an incident",
 			[]string{"log_checkpoints = on", "log_connections = on", "log_disconnections = on", "log_lock_waits = on",
 				"log_temp_files = 10MB"}},
-		{"users notice a statement that takes a second; a vacuum of ten seconds is worth a line",
+		{"users notice a statement that takes a second; a vacuum that takes ten seconds is worth logging",
 			[]string{"log_min_duration_statement = 1s", "log_autovacuum_min_duration = 10s"}},
 	}
 }
 
-// Logs returns the glob of the server's log files if they are JSON, which has exactly one message per line. It returns
-// nil for a directory inside the data directory, which only postgres can read, and for a path with characters that the
-// log collector would interpret.
+// Logs returns the glob of the server's log files if they are in JSON format, which has exactly one message per line.
+// It returns nil if the log directory is inside the data directory, where only postgres can read it. It also returns
+// nil if the path contains characters that are special to the log collector.
 func (p Parameters) Logs() []string {
 	set, _ := p.Settings()
 	collects := slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(set["logging_collector"]))
@@ -156,8 +157,8 @@ func quotesElements(name string) bool {
 	}, name)
 }
 
-// takesList reports whether a setting's value is a comma-separated list. An extension's setting may be one, which pgrun
-// cannot know.
+// takesList reports whether a setting's value is a comma-separated list. It assumes so for every setting of an
+// extension, since pgrun cannot know their types.
 func takesList(name string) bool {
 	return quotesElements(name) || strings.Contains(name, ".") || slices.Contains([]string{
 		"createrole_self_grant", "datestyle", "debug_io_direct", "log_connections", "log_destination",

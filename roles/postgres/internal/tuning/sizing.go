@@ -90,9 +90,10 @@ func (p Parameters) MaxConnections() int {
 }
 
 // memorySettings divides memory as the PostgreSQL manual recommends. shared_buffers gets a quarter, up to 16 GB;
-// anything higher should be based on measurements. The planner assumes that three quarters are cache. A vacuum or index
-// build gets 1/32, so several at once still use little. All connections sorting at once use a quarter. Rounding to 64,
-// 16 and 4 MB avoids a restart when the kernel reports a few megabytes more or less.
+// anything higher should be based on measurements. effective_cache_size is three quarters. maintenance_work_mem is
+// 1/32, so that several vacuums or index builds at once still use little. work_mem is set so that all connections
+// together use a quarter if each runs a sort. The values are rounded to 64, 16 or 4 MB, which avoids a restart when the
+// kernel reports a few megabytes more or less.
 func memorySettings(memory, connections int64) map[string]string {
 	return map[string]string{
 		"shared_buffers":       clampSize(memory/4, 64*megabyte, 128*megabyte, 16*gigabyte),

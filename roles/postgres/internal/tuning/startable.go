@@ -15,9 +15,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// checkStartable finds settings that keep the server from starting although each value is valid, which is all that the
-// postgres binary checks. A running server accepts most of them on reload, so a member would then fail to restart after
-// its next crash.
+// checkStartable finds settings that are valid but keep the server from starting. The postgres binary checks only that
+// each value is valid. A running server accepts most such settings on reload, so the problem would appear only when a
+// member has to restart after a crash.
 func (s *checker) checkStartable(ctx context.Context) error {
 	given := maps.Clone(s.values)
 	for _, name := range []string{"ssl", "logging_collector", "huge_pages"} {

@@ -48,12 +48,13 @@ func (p Parameters) Validate(v *runner.View) {
 		case managed:
 			v.Problem(key, "cannot be set here: %s", instead)
 		case strings.HasPrefix(lower, "recovery_target"):
-			v.Problem(key, "cannot be set here: it belongs to a single recovery, and every replica would stop there")
+			v.Problem(key, "cannot be set here: it is meant for a one-time recovery, and every replica would stop replaying "+
+				"WAL at that target")
 		case err != nil:
 			v.Problem(key, "%v", err)
 		case lower == "recovery_min_apply_delay" && strings.ContainsAny(text, "123456789"):
-			v.Problem(key, "cannot be set here: every replica would lag by it, including the one that has to take over. For "+
-				"a delayed replica, write patroni.recovery_min_apply_delay for that host")
+			v.Problem(key, "cannot be set here: every replica would lag by that delay, including the one that has to take "+
+				"over. For a delayed replica, write patroni.recovery_min_apply_delay for that host")
 		case patroniProblem(lower, value != nil, text) != "":
 			v.Problem(key, "%s", patroniProblem(lower, value != nil, text))
 		case dataLossWarning(lower, strings.ToLower(text), v.Size("postgres")) != "":
@@ -75,8 +76,8 @@ func (p Parameters) validateCron(v *runner.View) {
 	}
 }
 
-// validateReserved reports reserved connections that leave none for ordinary roles. They are reserved for superusers
-// and, from PostgreSQL 16 on, for other privileged roles.
+// validateReserved reports a problem if the reserved connections leave none for ordinary roles. Connections can be
+// reserved for superusers and, from PostgreSQL 16 on, for other privileged roles.
 func (p Parameters) validateReserved(v *runner.View) {
 	var kept int
 	var key string
@@ -99,8 +100,8 @@ func dataLossWarning(name, text string, hosts int) string {
 	case (name == "fsync" || name == "full_page_writes") && off:
 		return "a crash of the host can then corrupt the data beyond repair"
 	case name == "synchronous_commit" && (off || text == "local") && hosts > 1:
-		return "a failover can then lose commits that were acknowledged, whatever patroni.synchronous_mode says: write " +
-			"on, and override it per role or database for sessions that can tolerate the loss"
+		return "a failover can then lose commits that were acknowledged, whatever patroni.synchronous_mode says: set it " +
+			"to \"on\", and override it per role or database for sessions that can tolerate the loss"
 	}
 	return ""
 }
@@ -114,7 +115,7 @@ func patroniProblem(name string, set bool, text string) string {
 	}[name]
 	switch {
 	case name == "wal_level" && !slices.Contains([]string{"replica", "logical"}, text):
-		return "Patroni accepts only replica or logical"
+		return `Patroni accepts only "replica" or "logical"`
 	case !is:
 		return ""
 	case !set:
