@@ -32,9 +32,9 @@ func Registry() runner.Registry {
 		{Name: os.Name, New: os.New},
 		{Name: aptrepo.Name, New: aptrepo.New},
 		{Name: firewall.Name, New: firewall.New}, // before any service needs to reach a new host
-		// Before anyone can run a program as postgres.
+		// Runs before anyone can run a program as the user postgres.
 		{Name: imds.Name, New: imds.New},
-		// Before PostgreSQL archives its first WAL.
+		// Runs before PostgreSQL archives its first WAL segment.
 		{Name: pgbackrest.Name, New: pgbackrest.New, Guests: true, Reads: []string{cluster.Name, pki.Name, postgres.Name}},
 		{Name: etcd.Name, Group: "etcd", Called: []string{"etcd_cluster"}, New: etcd.New, Reads: []string{pki.Name}},
 		{Name: postgres.Name, Group: "postgres", Called: []string{"databases", "postgres_cluster", "pg_cluster"}, New: postgres.New, Reads: []string{cluster.Name, pki.Name}},

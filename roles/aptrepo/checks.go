@@ -17,16 +17,16 @@ func (r *Role) Actions() []runner.Action {
 	return []runner.Action{{Name: "check", Unanimous: true, Do: r.checkHost}}
 }
 
-// checkHost runs before any host is changed. It rejects a source that cannot be set up, and a host on which a role
-// would refuse to install its packages.
+// checkHost runs before any host is changed. It fails if the package source cannot be set up, or if any role would
+// refuse to install its packages on this host.
 func (r *Role) checkHost(ctx context.Context, t *runner.Target) error {
 	if !t.Tagged { // with tags, the role may be skipped
 		if err := r.refuseSource(ctx, t); err != nil {
 			return err
 		}
 	}
-	// On database hosts, the check of the role postgres does this. It runs after etcd's check, whose advice must come
-	// before Patroni's if both refuse a change.
+	// On database hosts, the postgres role's check validates the installations instead. That check runs after etcd's, so
+	// if both etcd and Patroni refuse a change, etcd's advice comes first, as it must.
 	if t.Host.In("postgres") {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (r *Role) Validate(v *runner.View) {
 	case Distribution:
 		r.validateUnused(v)
 	default:
-		v.Problem("source", "%q is not a source: choose pgdg, distribution, mirror or folder", r.Source)
+		v.Problem("source", "%q is not a source: choose \"pgdg\", \"distribution\", \"mirror\" or \"folder\"", r.Source)
 	}
 	if r.Path != "" && r.Source != Folder {
 		v.Problem("path", "is only for source: folder")
@@ -97,7 +97,7 @@ func (r *Role) validateRepository(v *runner.View) {
 			v.Problem("components", "does not go with a flat repository, whose suite ends in a slash: leave it out")
 		}
 	default:
-		v.Problem("suites", "either all end in a slash (flat repositories) or none")
+		v.Problem("suites", "must either all end in a slash (flat repositories), or none of them may")
 	}
 	r.validateKey(v)
 }

@@ -16,8 +16,8 @@ import (
 // maxEntries limits how many directory entries are checked. A full copy of PGDG has fewer.
 const maxEntries = 100_000
 
-// checkDirectory rejects a directory that apt could not read, or that anyone but root could add a package to: root
-// installs its packages without checking signatures.
+// checkDirectory rejects a package directory that apt cannot read, or that users other than root can modify. The latter
+// is unsafe because root installs these packages without checking signatures.
 func (r *Role) checkDirectory(ctx context.Context, t *runner.Target) error {
 	w := permissionWalker{reader: t}
 	why, err := w.checkParents(ctx, r.Path)
@@ -106,8 +106,8 @@ func (w *permissionWalker) checkContents(ctx context.Context, dir string) (strin
 // plainPath matches paths that need no shell quoting.
 var plainPath = regexp.MustCompile(`^/[A-Za-z0-9/._+~:=@%-]*$`)
 
-// whyInsecure returns how a user other than root could change a path, and what to do. That user may have chosen the
-// name, and operators paste commands, so unusual names are kept out of commands.
+// whyInsecure returns how a user other than root could change a path, and how to fix that. Such a user may have chosen
+// the file name, and operators paste the suggested commands, so an unusual name is never put into a command.
 func whyInsecure(place string, stat *modules.Stat) string {
 	own, shut := "chown root:root "+place, "chmod go-w "+place
 	if !plainPath.MatchString(place) {

@@ -43,15 +43,14 @@ var pgdgKey []byte
 
 // Role is the section apt_repo: where apt gets PostgreSQL and related packages.
 type Role struct {
-	// Where the packages come from. pgdg is apt.postgresql.org, which has every supported major version for every
-	// distribution release soon after it is published. mirror is a copy of it, or another signed repository. folder is a
-	// directory of .deb files on the host, for hosts without a network. distribution adds no repository to those that the
-	// host has.
+	// Where the packages come from. `pgdg` is apt.postgresql.org, which offers every supported major version for every
+	// distribution release soon after it is published. `mirror` is a copy of that repository, or another signed one.
+	// `folder` is a directory of .deb files on the host, for hosts without a network. `distribution` uses only the
+	// repositories that the host already has.
 	Source string `yaml:"source"`
-	// The repository's addresses. pgdg has a default,
-	// https://apt.postgresql.org/pub/repos/apt; mirror needs one. A proxy is a
-	// setting of apt, for all its sources: Acquire::http::Proxy in a file below
-	// /etc/apt/apt.conf.d.
+	// The repository's URLs. With source `pgdg` the default is https://apt.postgresql.org/pub/repos/apt; with `mirror` a
+	// URL is required. To use a proxy, set Acquire::http::Proxy in a file in /etc/apt/apt.conf.d; that applies to all of
+	// apt's sources.
 	URIs []string `yaml:"uris"`
 	// The repository's suites. The default is the one for the host's release, such
 	// as trixie-pgdg.
@@ -62,8 +61,7 @@ type Role struct {
 	// The key that signs a mirror: an armoured OpenPGP public key. The default is
 	// the key of apt.postgresql.org, which also signs plain copies of it.
 	Key string `yaml:"key"`
-	// The fingerprint of the key, all 40 digits. A key with another one is
-	// refused.
+	// The fingerprint of the key, all 40 digits. A key whose fingerprint differs is refused.
 	Fingerprint string `yaml:"fingerprint"`
 	// The directory on the host, for source: folder. It needs a package index (Packages, Packages.gz or Packages.xz), as
 	// written by `dpkg-scanpackages`. Nothing in it is signed, so the directory, its contents and its parents must belong
@@ -129,13 +127,13 @@ func (r *Role) buildRepository(codename string) apt.Repository {
 	return repository
 }
 
-// published is the package source, for roles that decide based on apt's candidate versions.
+// published describes the package source to other roles, whose decisions depend on apt's candidate versions.
 type published struct {
 	Source string
 	URIs   []string // of a repository that the operator maintains
 }
 
-// Publish shares the source, unless it is apt.postgresql.org itself.
+// Publish shares the package source with other roles, unless the source is apt.postgresql.org itself.
 func (r *Role) Publish(*runner.View) any {
 	switch {
 	case r.Source == Folder:
@@ -165,12 +163,12 @@ func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
 	return err == nil && !there, err
 }
 
-// pgdgURI is the repository of the source pgdg, unless the inventory names others.
+// pgdgURI is the default repository URL for the source "pgdg".
 const pgdgURI = "https://apt.postgresql.org/pub/repos/apt"
 
-// Offered returns the version of a package that apt would install. It returns "" while that is unknown, because apt has
-// no package lists or does not read the inventory's source yet. It also returns "" on a guest, whose owning cluster
-// manages the packages.
+// Offered returns the version of a package that apt would install. It returns "" if that is not known yet, because apt
+// has no package lists or is not yet configured with the inventory's source. It also returns "" on a guest, since the
+// cluster that owns the machine manages the packages.
 func Offered(ctx context.Context, o *runner.Observer, name string) (string, error) {
 	if o.Host.Guest() {
 		return "", nil

@@ -17,7 +17,7 @@ import (
 // source is an apt source on the host.
 type source struct {
 	uris, suites []string
-	signedBy     string // the key's file, or the key
+	signedBy     string // the path of the signing key, or the key itself
 }
 
 // refuseConflict fails if another file lists the same repository with a different key: apt would then read no sources
@@ -38,9 +38,9 @@ func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) 
 		for _, s := range parseSources(file, string(text)) {
 			if uri, suite := s.findOverlap(ours); uri != "" && s.signedBy != "" && s.signedBy != ownKey {
 				return runner.Refusing("apt_repo: %s on %s has %s %s too, with another key", file, t.Host.Name, uri, suite).
-					Because("apt reads no source at all then").
-					Next("remove it there, since pgrun adds it").
-					Next("or leave the packages to it (apt_repo: {source: distribution})")
+					Because("with such a conflict, apt reads no source at all").
+					Next("remove the entry from that file, since pgrun adds the repository itself").
+					Next("or keep the entry, and tell pgrun to add no repository (apt_repo: {source: distribution})")
 			}
 		}
 	}
@@ -135,9 +135,9 @@ func parseStanzas(text string) []source {
 	return list
 }
 
-// installAll installs the packages of all roles that this run applies to the host. If any role rejects the host,
-// nothing is installed here: each role then installs its own packages, until the run reaches the role that reports the
-// error.
+// installAll installs, in one step, the packages of all roles that this run applies to the host. If any role rejects
+// the host, it installs nothing. Each role then installs its own packages, and the run fails when it reaches the
+// rejecting role.
 func installAll(ctx context.Context, t *runner.Target) error {
 	list, err := t.Installations(ctx)
 	var together apt.Together

@@ -38,19 +38,19 @@ type Role struct {
 	// Allows a network that matches every address, such as 0.0.0.0/0, here, in postgres.hba and in
 	// haproxy.client_networks. Anyone can then try passwords.
 	OpenToAll bool `yaml:"open_to_all"`
-	// Whether site.yml may restart services: allow or postpone. With postpone it applies changes and reloads, then lists
-	// the restarts that are due, for `pgrun restart.yml`. --no-restart does the same for one run. The default is allow,
-	// since a setting that is written but not in effect is a surprise at the next failover.
+	// Whether site.yml may restart services: `allow` or `postpone`. With `postpone`, site.yml applies changes and reloads
+	// services, but only lists the pending restarts; `pgrun restart.yml` performs them. --no-restart does the same for one
+	// run. The default is `allow`, since a setting that is written but not in effect is a surprise at the next failover.
 	Restarts string `yaml:"restarts"`
-	// Lets one machine keep the backups of several clusters. Set it on one host of the group backup, to the name of
-	// another cluster's backup host with the same address. That host, the owner, manages the packages, the firewall and
-	// all other settings of the machine. The guest has its own user, certificates and services, and needs its own
-	// pgbackrest.port and pgbackrest.folder, and with monitoring its own pgmonitor.node_port.
+	// Lets one machine keep the backups of several clusters. Set it on one host of the group backup, which becomes the
+	// guest. The value names the owner: another cluster's backup host that has the same address. The owner manages the
+	// packages, the firewall and all other settings of the machine. The guest has its own user, certificates and services.
+	// It needs its own pgbackrest.port and pgbackrest.folder and, if it is monitored, its own pgmonitor.node_port.
 	GuestOf string `yaml:"guest_of"`
 	// The minimum number of hosts in each group, such as {etcd: 3, postgres: 3, balancers: 2}. While the inventory has
-	// fewer, site.yml changes nothing and a booting instance waits. Required if the hosts come from EC2, which may list
-	// only some of them: those would bootstrap their own cluster, or lock the others out. Lower it when you remove a host
-	// permanently.
+	// fewer, site.yml changes nothing and a booting instance waits. Required if the hosts come from EC2, because EC2 may
+	// list only some of them; the listed hosts would then bootstrap their own cluster, or lock the others out. Lower the
+	// number when you remove a host permanently.
 	Expected Counts `yaml:"expected"`
 	// This host's location: a data centre or region that can be lost as a whole. The default is the region for a host from
 	// EC2, and none for others. Either all hosts of a cluster have a site or none has. See docs/sites.md.
@@ -63,8 +63,8 @@ type Role struct {
 	// have several hosts, and ?sslmode=prefer, require or verify-full. The key sets only the initial roles: after a
 	// switchover or failover, the two clusters keep their new roles. See docs/regions.md.
 	StandbyOf string `yaml:"standby_of"`
-	// The certificate of the CA that signed the certificate of the server in standby_of, in PEM, or !file with its path.
-	// Use it with sslmode=verify-full.
+	// The CA certificate with which to verify the server in standby_of, in PEM, or !file with its path. Use it with
+	// sslmode=verify-full.
 	StandbyCACertificate config.Text `yaml:"standby_ca_certificate"`
 	// Allows adopting a server in standby_of that sorts text differently, because it uses musl or another version of glibc
 	// or ICU. The switchover then rebuilds the indexes on text before it admits clients; until then, queries on the
@@ -93,7 +93,8 @@ func (*Role) BaseRole() {}
 // clusterName matches names that are safe in a path, a unit name, Patroni's scope and an etcd token.
 var clusterName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$`)
 
-// maxGuestName leaves room for a role's prefix in the 31 characters that systemd allows for a user name.
+// maxGuestName is the longest name that a guest's cluster may have. systemd allows 31 characters in a user name, and
+// the rest is needed for a role's prefix.
 const maxGuestName = 17
 
 // Validate reports invalid settings, and those that differ between the cluster's hosts.
@@ -109,8 +110,8 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("restarts", "%q is neither allow nor postpone", r.Restarts)
 	}
 	if r.GuestOf != "" && len(r.Name) > maxGuestName {
-		v.Problem("guest_of", "the name %s is too long for a guest, whose user names leave %d characters for "+
-			"cluster.name: give this cluster a backup host of its own", r.Name, maxGuestName)
+		v.Problem("guest_of", "the name %s is too long for a guest, whose system user names have room for only %d "+
+			"characters of cluster.name: give this cluster a backup host of its own", r.Name, maxGuestName)
 	}
 	r.validateNetworks(v)
 	r.validateSite(v)
@@ -139,8 +140,8 @@ func (r *Role) RefuseOpen(v *runner.View, key string, network netip.Prefix) {
 	}
 }
 
-// validatePeers compares the section with the other database hosts. A difference would surface at the next leader
-// change, and break clients or replicas.
+// validatePeers compares the section with that of the other database hosts. A difference would go unnoticed until the
+// next leader change, and then break clients or replicas.
 func (r *Role) validatePeers(v *runner.View) {
 	if _, serves := v.Host.Door(runner.DoorServer); !serves {
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Sites returns the sites that have a host of a group, sorted; "" is the group of all hosts.
+// Sites returns the sorted names of the sites that have at least one host in group. An empty group means all hosts.
 // Callers share the result, and must not change it.
 func Sites(v *runner.View, group string) []string {
 	type sites string
@@ -40,7 +40,8 @@ func (r *Role) validatePreferredSite(v *runner.View) {
 	site, all := r.PreferredSite, Sites(v, "")
 	switch {
 	case site == "" || slices.Contains(Sites(v, "postgres"), site):
-	// the site's hosts may be the missing ones, and status and switchover must still work
+	// Some expected hosts are missing and may be the ones at this site. Report nothing, so that status and switchover
+	// still work.
 	case r.Expected.Missing(v.Size) != "":
 	case len(all) == 0:
 		v.Problem("preferred_site", "has no effect while no host has a site: write cluster.site for each host")

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Source is a server that pgrun does not manage, and that a standby cluster follows.
+// Source is an external server, not managed by pgrun, from which a standby cluster replicates.
 type Source struct {
 	Hosts   []string // names or addresses; the one that accepts writes is used
 	Port    int
@@ -39,7 +39,7 @@ func ParseSource(uri string) (Source, error) {
 			"patroni.replication_password")
 	}
 	rest, query, _ := strings.Cut(rest, "?")
-	hosts, _, _ := strings.Cut(rest, "/") // all databases are copied
+	hosts, _, _ := strings.Cut(rest, "/") // the database name is ignored: all databases are replicated
 	var s Source
 	for host := range strings.SplitSeq(hosts, ",") {
 		if err := s.addHost(host); err != nil {
@@ -75,19 +75,19 @@ func (s *Source) setOptions(query string) error {
 	s.SSLMode = cmp.Or(options.Get("sslmode"), "prefer")
 	options.Del("sslmode")
 	if err != nil {
-		return errors.New("the options after ? cannot be parsed: the only one is sslmode")
+		return errors.New("the options after ? cannot be parsed: the only supported option is sslmode")
 	}
 	if len(options) > 0 {
 		return errors.New("the only option is sslmode")
 	}
 	if !slices.Contains([]string{"prefer", "require", "verify-full"}, s.SSLMode) {
-		return fmt.Errorf("sslmode %.20q is none of prefer, require and verify-full", s.SSLMode)
+		return fmt.Errorf("sslmode %.20q is not supported: use \"prefer\", \"require\" or \"verify-full\"", s.SSLMode)
 	}
 	return nil
 }
 
-// Source returns the external server in standby_of. The bool is false if standby_of names no such server, for example a
-// cluster in the inventory.
+// Source returns the external server in standby_of. The bool is false if there is none, for example because standby_of
+// names a cluster in the inventory.
 func (r *Role) Source() (Source, bool) {
 	source, err := ParseSource(r.StandbyOf)
 	return source, err == nil

@@ -35,7 +35,7 @@ func TestParseSourceRefuses(t *testing.T) {
 		"postgresql://old:99999":           "port",
 		"postgresql://fd00::1":             "brackets",
 		"postgresql://old user=x":          "neither a name nor an address",
-		"postgresql://old?sslmode=disable": "none of prefer",
+		"postgresql://old?sslmode=disable": `is not supported: use "prefer"`,
 	} {
 		_, err := cluster.ParseSource(uri)
 		if err == nil {

@@ -20,9 +20,9 @@ import (
 // settleTimeout is how long an action waits for a member to become healthy again.
 const settleTimeout = 2 * time.Minute
 
-// Actions returns the common service actions and etcd's own. check compares etcd's members with the inventory. replace
-// adds or re-adds one member at a time. removable, remove and leave take a host out of the cluster. strike kills the
-// leader in a drill.
+// Actions returns the common service actions and etcd's own. "check" compares etcd's members with the inventory.
+// "replace" adds or re-adds one member at a time. "removable", "remove" and "leave" take a host out of the cluster.
+// "strike" kills the leader in a drill.
 func (r *Role) Actions() []runner.Action {
 	return append(append(service.Actions(r.serviceFor), r.rereadAction()),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},
@@ -37,8 +37,8 @@ func (r *Role) Actions() []runner.Action {
 	)
 }
 
-// rereadAction is the restart for rotate-ca.yml, which --no-restart does not postpone: a member that has not loaded the
-// new CA would reject the others after the next step.
+// rereadAction returns the action with which rotate-ca.yml restarts etcd. --no-restart does not postpone it, because a
+// member that has not loaded the new CA would reject the other members after the rotation's next step.
 func (r *Role) rereadAction() runner.Action {
 	actions := service.Actions(r.serviceFor)
 	action := actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Restarts })]
@@ -118,7 +118,8 @@ func (m *member) quotaFaults(ctx context.Context, o *runner.Observer) ([]string,
 	if err != nil {
 		return nil, err
 	}
-	const advice = "find what fills it (`%s get --prefix --keys-only /`), delete that, then compact and defragment etcd"
+	const advice = "find what fills it (`%s get --prefix --keys-only /`), delete those keys, then compact and " +
+		"defragment etcd"
 	switch ctl := api.Ctl(m.me.Client); {
 	case slices.ContainsFunc(s.Errors, func(text string) bool { return strings.Contains(text, "NOSPACE") }):
 		return []string{fmt.Sprintf("etcd is full and rejects writes, so no replica could take over: "+advice+

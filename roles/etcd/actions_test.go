@@ -187,7 +187,8 @@ func TestNumberOfMembersIsWarnedOfOnce(t *testing.T) {
 	if got := one.Validate(t, "db1", Name).Lines(); len(got) != 1 || !strings.Contains(got[0], "one etcd member") {
 		t.Errorf("one member: %q", got)
 	}
-	if got := two.Validate(t, "db1", Name).Lines(); len(got) != 1 || !strings.Contains(got[0], "2 etcd members survive as many failures as 1") {
+	if got := two.Validate(t, "db1", Name).Lines(); len(got) != 1 ||
+		!strings.Contains(got[0], "2 etcd members survive only as many failures as 1") {
 		t.Errorf("two members: %q", got)
 	}
 	if got := two.Validate(t, "db2", Name).Lines(); len(got) != 0 {

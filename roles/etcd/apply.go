@@ -85,8 +85,8 @@ func (m *member) checkDataDir(ctx context.Context, r modules.Reader) error {
 	return m.refuseForeignDir(ctx, r)
 }
 
-// prepareHost creates the directories and certificates that etcd needs to start, and pgrun needs to query the other
-// members.
+// prepareHost creates the directories and certificates. etcd needs them to start, and pgrun needs the certificates to
+// query the other members.
 func (m *member) prepareHost(ctx context.Context, t *runner.Target) error {
 	if err := m.checkDataDir(ctx, t); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (m *member) refuseForeignDir(ctx context.Context, r modules.Reader) error {
 }
 
 func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.Decision, error) {
-	if missing := section.Missing(t.View); missing != "" { // for playbooks without the checks
+	if missing := section.Missing(t.View); missing != "" { // repeated here for playbooks that skip the checks
 		return founding.Decision{}, runner.Refuse("etcd is not bootstrapped: %s", missing)
 	}
 	record, err := founding.ReadRecord(ctx, t, t.Cluster)
@@ -153,8 +153,8 @@ func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
 	return m.awaitQuorum(ctx, t)
 }
 
-// startWithoutData permits etcd to start without data, and withdraws the permission once it has written some. A member
-// that later loses its data must not start as a new one.
+// startWithoutData permits etcd to start without data, and withdraws the permission once etcd has written its data.
+// Otherwise a member that later loses its data would start as a new member.
 func (m *member) startWithoutData(ctx context.Context, t *runner.Target, initial bootstrap) error {
 	s := m.serviceSpec()
 	return t.Ensure(ctx,
@@ -176,11 +176,12 @@ func (m *member) explainNoData(ctx context.Context, r modules.Reader) (string, e
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s is %s (%s) and has no data in %s: see `journalctl -u etcd` on %s, "+
-		"and whether another drop-in overrides %s", unit, u.ActiveState, u.SubState, m.data, m.me.Name, dropIn), nil
+	return fmt.Sprintf("%s is %s (%s) and has no data in %s: see `journalctl -u etcd` on %s, and check whether another "+
+		"drop-in overrides %s", unit, u.ActiveState, u.SubState, m.data, m.me.Name, dropIn), nil
 }
 
-// confirmData reports whether the member has data. It first stops an etcd that could still create some.
+// confirmData reports whether the member has data. If etcd is still permitted to create data, it is stopped first, so
+// that the answer stays true.
 func (m *member) confirmData(ctx context.Context, t *runner.Target) (data bool, err error) {
 	if data, err = m.hasData(ctx, t); err != nil || data {
 		return data, err
@@ -192,8 +193,8 @@ func (m *member) confirmData(ctx context.Context, t *runner.Target) (data bool, 
 	case err != nil:
 		return false, err
 	}
-	// An earlier run permitted the start and was interrupted. Stop etcd, so that this host is certain to have no data when
-	// it announces that to the others.
+	// An earlier run permitted etcd to start without data and was then interrupted. Stop etcd, so that it cannot create
+	// data while this host announces to the others that it has none.
 	err = t.Ensure(ctx, modules.File{Path: m.startPermitPath(), Absent: true}, modules.Service{Name: unit, Stopped: true})
 	if err != nil {
 		return false, err
@@ -247,7 +248,7 @@ func (m *member) explainNoQuorum(ctx context.Context, r modules.Reader) (string,
 		e := all[name]
 		if e.Condition == founding.Healthy {
 			if isRunning(u) && m.isLearner(e.Listed) {
-				return "", nil // the action replace promotes it once it has caught up
+				return "", nil // the "replace" action promotes this learner once it has caught up
 			}
 			advice = fmt.Sprintf("see `journalctl -u etcd` on %s; if its data is an old copy (a disk restored from an "+
 				"image), stop etcd, move %s away and run pgrun again, which re-adds the member", m.me.Name, m.data)
@@ -312,16 +313,16 @@ func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id str
 	if err != nil || record.ClusterID == "" || record.ClusterID == id {
 		return err
 	}
-	return runner.Refusing("etcd: %s was a member of cluster %s according to its membership record, and this is "+
+	return runner.Refusing("etcd: %s was a member of cluster %s according to its membership record, but is now in "+
 		"cluster %s",
 		m.me.Name, record.ClusterID, id).
 		Next("if this is the right cluster, remove %s there", founding.RecordPath(m.view.Cluster)).
 		Next("if not, stop etcd and move its data away")
 }
 
-// untilServing waits until this member has a quorum. If etcd exits soon after every start, it fails early with the
-// message that etcd logged. It allows a sixth of the timeout for such exits, because at boot the host's address may
-// come up later than etcd.
+// untilServing waits until this member has a quorum. If etcd keeps exiting right after it starts, the wait fails early
+// with the message that etcd logged. Such exits are tolerated for a sixth of the timeout, because at boot the host's
+// address may come up later than etcd.
 func (m *member) untilServing(name string, timeout time.Duration) modules.Until {
 	var since time.Time
 	return modules.Until{Name: name, Deadline: timeout, Met: func(ctx context.Context, r modules.Reader) (string, error) {

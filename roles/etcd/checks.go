@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// checkMembers is the action check. It fails the run before any change if etcd's member list contradicts the inventory,
-// or if this host belongs to a cluster with another name or another transport (TLS or plain text).
+// checkMembers implements the "check" action. It fails the run before any change if etcd's member list contradicts the
+// inventory, or if this host's etcd was set up with a different cluster name or transport (TLS or plain text).
 func (r *Role) checkMembers(ctx context.Context, t *runner.Target) error {
 	if !t.Host.In(Name) {
 		return nil
@@ -64,8 +64,8 @@ func mergeMemberLists(evidence map[string]founding.Evidence) []api.Member {
 	return all
 }
 
-// refuseExtraMembersOnceKnown is called once etcd runs. An unreadable member list is an error at that point, since it
-// could contain extra members.
+// refuseExtraMembersOnceKnown is refuseExtraMembers for when etcd is running. Failing to read the member list is then
+// an error, since the list could contain extra members.
 func (m *member) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
 	var listed []api.Member
 	known, err := t.Known(ctx, "the members of etcd", func(ctx context.Context) (err error) {
@@ -106,14 +106,14 @@ func (m *member) refuseExtraMembers(listed []api.Member, departing string) error
 	return fmt.Errorf("etcd: %w", all)
 }
 
-// inventoryConflict returns how a member contradicts the inventory, or nil. A host at a new address, or one whose
-// member has never started, is not a conflict: the run on that host handles it.
+// inventoryConflict returns a refusal if a member contradicts the inventory, or nil. A host that has a new address, or
+// whose member has never started, is not a conflict: pgrun handles both cases when it runs on that host.
 func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 	for _, known := range m.members {
 		if !l.At(known.Peer) || l.Name == "" || l.Name == known.Name {
 			continue
 		}
-		return runner.Refusing("the member at %s is %s, and the inventory calls the host there %s",
+		return runner.Refusing("the member at %s is %s, but the inventory calls the host there %s",
 			known.Peer, nameOf(l), known.Name).
 			Because("two hosts have swapped their addresses, or one was renamed").
 			Next("give each host in the inventory its old address or its old name")
@@ -133,8 +133,8 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 		Next("bring %s back into the inventory", nameOf(l)).Next("or take it out of the cluster: %s", removal)
 }
 
-// memberArg returns how an operator names a member in a command: by its name, by its address if it has never started,
-// or else by its ID.
+// memberArg returns the string that identifies a member in an operator's command: its name, or its address if it has
+// never started, or else its ID.
 func memberArg(l api.Member) string {
 	if l.Name != "" {
 		return naming.Handle(l.Name)
@@ -168,8 +168,9 @@ func (m *member) matchesHost(l api.Member, host string) bool {
 		slices.ContainsFunc(m.members, func(known founding.Member) bool { return known.Name == host && l.At(known.Peer) })
 }
 
-// refuseMoved rejects a new address while etcd still runs at the old one. It must run before any change: etcd reloads
-// its certificate automatically, and a certificate for the new address would cut it off from the cluster.
+// refuseMoved rejects a new address while etcd still runs at the old one. This check must come before any change: etcd
+// reloads its certificate automatically, and a certificate for the new address would cut the member off from the
+// cluster.
 func (m *member) refuseMoved(ctx context.Context, r modules.Reader) error {
 	c, err := readHostConfig(ctx, r)
 	if err != nil {
@@ -186,8 +187,8 @@ func (m *member) refuseMoved(ctx context.Context, r modules.Reader) error {
 	return c.checkAddress(m.me, isRunning(u), id.member, m.adviseMove)
 }
 
-// moveAdvisor adds to a refusal the steps that move this host to its inventory address. id is the member ID, or 0 if
-// unknown.
+// moveAdvisor extends a refusal with instructions for moving this member to its inventory address. id is the member ID,
+// or 0 if unknown.
 type moveAdvisor func(moved *runner.Refusal, id uint64) error
 
 func (m *member) adviseMove(moved *runner.Refusal, id uint64) error {
@@ -205,7 +206,7 @@ func (m *member) adviseMove(moved *runner.Refusal, id uint64) error {
 		stop = "`systemctl stop patroni etcd` on " + m.me.Name + " (if it is the leader, a replica takes over)"
 	}
 	return moved.Next("restore the old address").
-		Next("or, one host at a time, run %s as root on %s, then %s, and pgrun again", update, where, stop)
+		Next("or, one host at a time, run %s as root on %s, then %s, and then run pgrun again", update, where, stop)
 }
 
 // checkAddress fails if etcd runs at an address other than the inventory's.
@@ -238,12 +239,12 @@ func (m *member) refuseOtherTransport(ctx context.Context, r modules.Reader) err
 		return runner.Refusing("etcd of %s uses plain text (%s), with data in %s, and pki.members is true",
 			m.me.Name, configPath, c.DataDir).
 			Because(why).
-			Next("leave pki.members out. Only a new cluster can get TLS between its members")
+			Next("leave pki.members out. Only a new cluster can enable TLS between its members")
 	}
 	return runner.Refusing("etcd of %s uses TLS with the other members (%s), with data in %s, "+
 		"and pki.members is not true", m.me.Name, configPath, c.DataDir).
 		Because(why).
-		Next("write members: true into the section pki again, with its CA")
+		Next("write members: true into the section pki again, together with the CA")
 }
 
 // refuseNewCA rejects certificates that the running members would not trust: they read the CA file only at startup.
@@ -268,7 +269,7 @@ func (m *member) refuseNewCA(ctx context.Context, r modules.Reader) error {
 	}
 	_, stale, err := m.serviceSpec().Running().Stale(ctx, r)
 	if err == nil && slices.Contains(stale, pki.AuthorityPath) {
-		err = runner.Refusing("etcd of %s has not restarted since pki.ca_certificate changed, and it changes again",
+		err = runner.Refusing("etcd of %s has not restarted since pki.ca_certificate changed, and this run changes it again",
 			m.me.Name).
 			Because("the members may reject each other").
 			Next("run `pgrun restart.yml` first")

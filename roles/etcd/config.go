@@ -59,8 +59,8 @@ func (m *member) metricsURL() string {
 	return m.metricsAddress(m.view).String()
 }
 
-// tlsFiles returns the files with which etcd authenticates to peers and clients. etcd requires a certificate from both,
-// and rereads its own for each connection.
+// tlsFiles returns the files with which etcd authenticates to peers and clients. etcd requires a certificate from both
+// peers and clients, and rereads its own certificate for each connection.
 func (m *member) tlsFiles() *modules.TLS {
 	if !m.usesTLS() {
 		return nil
@@ -83,8 +83,8 @@ ProtectControlGroups=yes
 	return shield + "ProtectHome=yes\n"
 }
 
-// originalBootstrap returns the bootstrap settings with which a member with data first started. They stay in its
-// configuration file; otherwise every membership change would rewrite the files of all other members.
+// originalBootstrap returns the bootstrap settings that this member was first started with. They stay in its
+// configuration file unchanged; otherwise every membership change would rewrite the files of all other members.
 func (m *member) originalBootstrap(ctx context.Context, r modules.Reader) (bootstrap, error) {
 	c, err := readHostConfig(ctx, r)
 	if err != nil || c.Begin.Cluster != "" && c.Begin.State != "" {
@@ -131,12 +131,13 @@ func (m *member) refuseOtherName(ctx context.Context, r modules.Reader) error {
 		m.me.Name, c.Token, configPath, c.DataDir, m.view.Cluster).
 		Because("cluster.name cannot be changed once the cluster exists").
 		Next("change it back to %q", c.Token).
-		Next("or, to move this host to another cluster, take it out of that one first "+
-			"(`pgrun remove-node.yml -e host=%s` with that cluster's inventory) and move %s away", m.me.Name, c.DataDir)
+		Next("or, to move this host to another cluster, take it out of its current cluster first (`pgrun remove-node.yml "+
+			"-e host=%s` with that cluster's inventory) and move %s away", m.me.Name, c.DataDir)
 }
 
-// Within one site, the timing is etcd's default. The timing between sites tolerates round trips of 200 ms, and an
-// election (which starts within twice the timeout) still takes less than half of Patroni's usual retry_timeout.
+// Raft timing in milliseconds. The near values, for one site, are etcd's defaults. The far values, for several sites,
+// tolerate round trips of 200 ms. Even with those, an election (which starts within twice the timeout) takes less than
+// half of Patroni's usual retry_timeout.
 const (
 	nearHeartbeat, nearElection = 100, 1000
 	farHeartbeat, farElection   = 200, 2000

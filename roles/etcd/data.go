@@ -85,9 +85,9 @@ func (h dataCheck) checkClusterID() error {
 	return nil
 }
 
-// checkMembership looks up the data's member in the other members' lists, because the data does not change when the
-// cluster removes a member. A removed member can never rejoin, and the others cannot reach a member that runs at an
-// address other than the listed one.
+// checkMembership checks that the other members still list the member that this data belongs to, at the right address.
+// The local data cannot show that, since it does not change when the cluster removes a member. A removed member can
+// never rejoin, and a member that runs at an unlisted address is unreachable for the others.
 func (h dataCheck) checkMembership() error {
 	listed, quorum, responded := h.findOwnEntry()
 	switch {
@@ -105,8 +105,8 @@ func (h dataCheck) checkMembership() error {
 			Next("%s the data away, and run pgrun again, which adds %s again", first, h.me.Name).
 			Next("or take %s out of the inventory's groups etcd and postgres", h.me.Name)
 	case !responded && len(h.others) > 0 && h.PeerURL != "" && h.PeerURL != h.me.Peer.String():
-		return runner.Refusing("etcd: %s has data as the member at %s, and the inventory says %s, "+
-			"which no running member knows", h.me.Name, h.PeerURL, h.me.Peer).
+		return runner.Refusing("etcd: %s has data as the member at %s, but the inventory says %s, an address which no "+
+			"running member knows", h.me.Name, h.PeerURL, h.me.Peer).
 			Next("start the others first").Next("or restore the old address")
 	}
 	return nil
@@ -138,20 +138,20 @@ func (h dataCheck) movedError(l api.Member, quorum bool) error {
 			return runner.Refusing("etcd: the data in %s of %s is a copy of %s's", h.data, h.me.Name, m.Name).
 				Because("two members must never run with the same data").
 				Next("stop etcd on %s, move the data away", h.me.Name).
-				Next("run pgrun again, which adds %s as a member of its own", h.me.Name)
+				Next("run pgrun again, which adds %s as a separate member", h.me.Name)
 		}
 	}
 	moved := runner.Refusing("etcd: the cluster knows %s at %s, and the inventory says %s",
 		h.me.Name, l.PeerURLs, h.me.Peer)
 	if !quorum {
-		return moved.Because("there is no quorum to change that").
+		return moved.Because("there is no quorum to change that address").
 			Next("restore the old address").Next("or start the members that are missing")
 	}
 	return h.adviseMove(moved, l.ID)
 }
 
-// identity holds the member and cluster IDs stored in etcd's data, regardless of the configuration. They are 0 if the
-// data does not contain them.
+// identity holds the member and cluster IDs that are stored in etcd's data, whatever the configuration says. They are 0
+// if the data does not contain them.
 type identity struct{ member, cluster uint64 }
 
 // headBytes covers the first two records of a WAL file.

@@ -116,9 +116,9 @@ func isRunning(u *modules.Unit) bool {
 	return u.ActiveState == "active" || u.ActiveState == "activating" && u.SubState != "auto-restart"
 }
 
-// clientAddress returns a listed member's client address, and whether pgrun may query it. A member can register any
-// URL, and pgrun would request it from inside the network. So pgrun queries only inventory hosts and the host being
-// removed.
+// clientAddress returns a listed member's client address, and whether pgrun may query it. pgrun queries only inventory
+// hosts and the host being removed. Otherwise a member could register any URL and make pgrun request it from inside the
+// network.
 func (m *member) clientAddress(l api.Member) (runner.Address, bool) {
 	for _, a := range parseAddresses(l.ClientURLs) {
 		if ip := a.Host.Addr(); m.inCluster(ip) || m.departing != "" && m.matchesHost(l, m.departing) && isRemoteAddr(ip) &&
@@ -129,8 +129,8 @@ func (m *member) clientAddress(l api.Member) (runner.Address, bool) {
 	return runner.Address{}, false
 }
 
-// peerAddresses returns the addresses at which to probe a member that is missing from the inventory or has another
-// address there. Only the inventory's peer port is allowed.
+// peerAddresses returns the addresses at which to probe a member whose address is not in the inventory, because the
+// host was removed or has moved. Only addresses with the inventory's peer port are returned.
 func (m *member) peerAddresses(l api.Member) []runner.Address {
 	return slices.DeleteFunc(parseAddresses(l.PeerURLs), func(a runner.Address) bool {
 		return a.Port() != m.PeerPort || !m.inCluster(a.Host.Addr()) && !isRemoteAddr(a.Host.Addr())

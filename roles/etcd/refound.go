@@ -19,7 +19,8 @@ const (
 )
 
 // recoverQuorum is etcd's part of a site failover. If there is no quorum, the first member at the target site restarts
-// with force-new-cluster and keeps its keys. It then rejects the former members, so they exit when they come back.
+// with force-new-cluster, keeping its key-value data. From then on it rejects the former members, so they exit if they
+// come back.
 func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
 	left := slices.DeleteFunc(t.Group(Name), func(p runner.Peer) bool { return p.Site != t.Given["to"] })
 	if t.Check || !regions.SiteTakesOver(t.View) || len(left) == 0 || left[0].Name != t.Host.Name {

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// removal is a remaining member's view of the member to remove.
+// removal describes the removal of a member, as seen by one of the remaining members.
 type removal struct {
 	*member
 	cluster   *cluster
@@ -62,8 +62,8 @@ func (d *removal) checkSafe() error {
 	return nil
 }
 
-// checkRemovable returns nil if the remaining members keep a quorum. A majority of them must be healthy; all of them
-// must be if the departing member is healthy.
+// checkRemovable returns nil if the remaining members would keep a quorum. A majority of them must be healthy. If the
+// departing member is itself healthy, all of them must be.
 func (c *cluster) checkRemovable(departing api.Member) error {
 	if err := c.checkQuorum(); err != nil {
 		return err
@@ -88,7 +88,8 @@ func (c *cluster) checkRemovable(departing api.Member) error {
 		return fmt.Errorf("of the %d remaining members, too few are healthy for a quorum (%s): bring those back first",
 			len(left), strings.Join(down, "; "))
 	case c.isHealthy(departing.ID) && len(down) > 0:
-		return fmt.Errorf("it is healthy, and another is not (%s): bring that one back, or remove it first", strings.Join(down, "; "))
+		return fmt.Errorf("it is healthy, and another is not (%s): bring the unhealthy member back, or remove it first",
+			strings.Join(down, "; "))
 	}
 	return nil
 }
@@ -133,7 +134,7 @@ func (r *Role) removeMember(ctx context.Context, t *runner.Target) error {
 	t.Report(fmt.Sprintf("%s is no longer a member of etcd; the members are %s", nameOf(d.departing),
 		strings.Join(d.remainingVoters(), ", ")), 0)
 	if n := len(d.remainingVoters()); n%2 == 0 {
-		t.Warn("etcd has %d members now, of which %d may fail; with one more member, %d may", n, (n-1)/2,
+		t.Warn("etcd has %d members now, of which %d may fail; with one more member, %d may fail", n, (n-1)/2,
 			n/2)
 	}
 	return nil
@@ -226,8 +227,8 @@ func (m *member) wouldBeRemoved(t *runner.Target) bool {
 // etcd restart takes, even on a busy host.
 const goneAfter = 15 * time.Second
 
-// removeStale removes this host's previous members: one at its address whose data is gone, and an unreachable one with
-// its name at another address.
+// removeStale removes the members that this host had earlier: a member at this host's address whose data is gone, and
+// an unreachable member that has this host's name but another address.
 func (m *member) removeStale(ctx context.Context, t *runner.Target, c *cluster) error {
 	for _, l := range c.listed {
 		here := l.At(m.me.Peer)

@@ -16,7 +16,8 @@ import (
 
 const promoteTimeout = 10 * time.Minute
 
-// replaceDue returns a reason to run replace if the cluster has a quorum and this host is not a voting member.
+// replaceDue returns why the "replace" action is due: the cluster has a quorum, and this host is not a voting member.
+// Otherwise it returns "".
 func (r *Role) replaceDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if !o.Host.In(Name) || len(o.Group(Name)) == 1 {
 		return "", nil
@@ -33,8 +34,8 @@ func (r *Role) replaceDue(ctx context.Context, o *runner.Observer) (string, erro
 	return c.whyNotVoter(m.me.Peer, data), nil
 }
 
-// whyNotVoter returns why a host is not yet a voting member, or "" if it is one. data is whether the host has etcd
-// data.
+// whyNotVoter returns why a host is not yet a voting member, or "" if it is one. The argument data is true if the host
+// has etcd data.
 func (c *cluster) whyNotVoter(peer runner.Address, data bool) string {
 	mine, known := c.findByPeer(peer)
 	switch {
@@ -123,8 +124,8 @@ func (m *member) addStep() modules.Module {
 		for _, l := range c.listed {
 			if l.Learner {
 				return nil, runner.Refusing("etcd: %s is still a learner, and etcd allows only one at a time", nameOf(l)).
-					Next("run pgrun for it first").
-					Next("or, if it is permanently gone, `%s member remove %x`", api.Ctl(m.me.Client), l.ID)
+					Next("run pgrun for that host first").
+					Next("or, if it is permanently gone, run `%s member remove %x`", api.Ctl(m.me.Client), l.ID)
 			}
 		}
 		return &modules.Change{Summary: "not a member", Apply: func(ctx context.Context, h modules.Host) error {
@@ -133,8 +134,8 @@ func (m *member) addStep() modules.Module {
 	}}
 }
 
-// addWithRetry retries while etcd rejects new members as "unhealthy cluster": the others must have been connected for
-// five seconds, and one of them may have just been added.
+// addWithRetry adds the member, retrying while etcd responds with "unhealthy cluster". etcd accepts a new member only
+// after the existing ones have been connected for five seconds, and one of them may have just joined.
 func (m *member) addWithRetry(ctx context.Context, h modules.Host) error {
 	for end := time.Now().Add(20 * time.Second); ; {
 		err := m.peersClient(h.Send).MemberAdd(ctx, m.me.Peer)
@@ -214,11 +215,11 @@ func (m *member) tryPromote(ctx context.Context, h modules.Host) error {
 	return m.peersClient(h.Send).MemberPromote(ctx, mine.ID)
 }
 
-// A new instance cannot know whether its predecessor with the same name is gone: EC2 forgets a terminated instance
-// within an hour, and an unreachable one may only be partitioned. The other members saw the termination, so they remove
-// the old member, and the new instance waits for that.
+// A new instance cannot know whether its predecessor with the same name is gone: EC2 stops listing a terminated
+// instance within an hour, and an unreachable instance may only be partitioned. The other members did see the
+// termination, so they remove the old member while the new instance waits.
 
-// isTerminated reports whether a member ran on an instance that EC2 reported as terminated and that has a successor.
+// isTerminated reports whether a member ran on a terminated EC2 instance that a new instance has replaced.
 func (m *member) isTerminated(l api.Member) bool {
 	if m.inventoryHas(l) {
 		return false
@@ -277,8 +278,8 @@ func (m *member) removeOnce(l api.Member) modules.Module {
 	})
 }
 
-// awaitPredecessor blocks a new instance, and therefore its Patroni, while etcd still lists another member with its
-// name.
+// awaitPredecessor makes a new instance wait while etcd still lists another member with the same name. This also delays
+// the start of the instance's Patroni.
 func (m *member) awaitPredecessor(ctx context.Context, t *runner.Target) error {
 	if !t.Unattended {
 		return nil
@@ -298,6 +299,7 @@ func (m *member) awaitPredecessor(ctx context.Context, t *runner.Target) error {
 func (m *member) predecessorError(l api.Member) error {
 	return runner.Refusing("the member %s is at %s", m.me.Name, formatPeerURLs(l)).
 		Because("the other members remove it once EC2 reports its instance as terminated").
-		Next("if it is terminated and they do not remove it, see `journalctl -u pgrun-converge` there").
+		Next("if the instance is terminated and the member is still listed, see `journalctl -u pgrun-converge` on the "+
+			"other members").
 		Next("or run `%s member remove %x` on one of them", api.Ctl(m.otherMembers()[0].Client), l.ID)
 }

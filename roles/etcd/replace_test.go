@@ -113,7 +113,7 @@ func TestReplaceIsRefused(t *testing.T) {
 			"no leader"},
 		"record of another": {func(s *simulator) { s.Member("db1").Up = false },
 			func(h *fake.Host) { h.Put("/var/lib/pgrun/etcd-orders.json", `{"cluster_id":"c2"}`) },
-			"db1 was a member of cluster c2 according to its membership record, and this is cluster c1"},
+			"db1 was a member of cluster c2 according to its membership record, but is now in cluster c1"},
 		"etcd runs on other data": {nobodyElse, func(h *fake.Host) { h.SetUnit(modules.Unit{Name: unit, ActiveState: "active"}) }, "not with the data in /var/lib/etcd/orders"},
 		"it waits for its quorum": {nobodyElse, func(h *fake.Host) { h.SetUnit(modules.Unit{Name: unit, ActiveState: "activating", SubState: "start"}) }, "not with the data in /var/lib/etcd/orders"},
 	} {

@@ -1,8 +1,8 @@
 // Package etcd sets up and maintains the etcd cluster in which Patroni keeps its leader key. etcd also holds the
 // maintenance lock, which lets only one host at a time interrupt a service.
 //
-// A member without data bootstraps a new cluster, joins one that already lists it, or waits for the action replace.
-// pgrun never decides this from the inventory alone: it queries the other members each time.
+// A member without data bootstraps a new cluster, joins a cluster that already lists it, or waits to be added by the
+// "replace" action. pgrun never decides this from the inventory alone: it queries the other members each time.
 package etcd
 
 import (
@@ -38,13 +38,15 @@ type Role struct {
 	// The peer port, on the host's address only. It is part of a member's identity, so it cannot change once the member
 	// has data.
 	PeerPort int `yaml:"peer_port"`
-	// The port for metrics, used if the cluster has a host in the group monitor and pki.members is true. The client port
-	// then requires a certificate, which would also let the monitor hosts change the leader. The metrics port uses plain
-	// HTTP and exposes only numbers, no keys or values. With the section firewall, only the monitor hosts can reach it.
-	// Monitor hosts of another cluster (pgmonitor.watched_by) use this port even without pki.members.
+	// The port for metrics, used if the cluster has a host in the group monitor and pki.members is true. In that case the
+	// client port requires a certificate, and such a certificate would also let the monitor hosts change the leader. The
+	// metrics port uses plain HTTP and exposes only numbers, no keys or values. If the firewall is enabled, only the
+	// monitor hosts can reach it. Monitor hosts of another cluster (pgmonitor.watched_by) use this port even without
+	// pki.members.
 	MetricsPort int `yaml:"metrics_port"`
 	// The heartbeat interval in milliseconds: about the round-trip time between members. 0 means etcd's default of 100,
-	// which suits one data centre, or 200 if the members span several sites (cluster.site) and election_timeout is 0 too.
+	// which suits one data centre. If the members span several sites (cluster.site) and election_timeout is 0 too, it
+	// means 200.
 	HeartbeatInterval int `yaml:"heartbeat_interval"`
 	// The milliseconds without a heartbeat after which the members elect a new leader: at least 5 heartbeats, preferably
 	// 10. Patroni cannot write to etcd during that time. It must be the same on all members. 0 means etcd's default of
@@ -57,9 +59,9 @@ type Role struct {
 	QuotaMB int `yaml:"quota_mb"`
 	// The minimum log level: debug, info, warn or error.
 	LogLevel string `yaml:"log_level"`
-	// Members that a new cluster is bootstrapped without, although pgrun could not verify that they have no data. Listing
-	// a member declares that any data on it is not needed. It joins later, through the action replace. Remove the names
-	// once the cluster runs.
+	// Members to leave out when a new cluster is bootstrapped, for when pgrun cannot verify that they have no data. By
+	// listing a member you declare that any data on it is not needed. It joins later, through the `replace` action. Remove
+	// the names once the cluster runs.
 	BootstrapWithout []string `yaml:"bootstrap_without"`
 }
 
@@ -120,9 +122,10 @@ func (r *Role) metricsAddress(v *runner.View) runner.Address {
 	return runner.HTTP(v.Host.Address, r.ClientPort)
 }
 
-// Installation returns etcd's packages. They may be installed long before etcd is set up, and the packaged unit would
-// bootstrap a cluster of its own at the next boot. So they come with a drop-in that keeps etcd from starting until
-// Apply replaces it. An etcd that is already installed is left alone, whatever its origin.
+// Installation returns etcd's packages. They may be installed long before etcd is set up, and if the host rebooted
+// meanwhile, the packaged unit would bootstrap a separate cluster. So the installation adds a drop-in that keeps etcd
+// from starting; Apply later replaces that drop-in. An etcd that is already installed is left alone, whatever its
+// origin.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	if err := newMember(r, o.View).checkHost(ctx, o); err != nil {
 		return nil, err
@@ -197,7 +200,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateDataDir(v)
 	r.validateTimes(v)
 	if !slices.Contains([]string{"debug", "info", "warn", "error"}, r.LogLevel) {
-		v.Problem("log_level", "%q is not a level: debug, info, warn or error", r.LogLevel)
+		v.Problem("log_level", "%q is not a level: use \"debug\", \"info\", \"warn\" or \"error\"", r.LogLevel)
 	}
 	if r.QuotaMB < 16 {
 		v.Problem("quota_mb", "%d MiB is too small: etcd needs at least 16", r.QuotaMB)
@@ -232,7 +235,7 @@ func (r *Role) validateTimes(v *runner.View) {
 		v.Problem("election_timeout", "%d ms is more than the 50000 that etcd accepts", t.ElectionTimeout)
 	}
 	if r.CompactionRetention < time.Minute {
-		v.Problem("compaction_retention", "%s is too short: at least 1m", r.CompactionRetention)
+		v.Problem("compaction_retention", "%s is too short: use at least 1m", r.CompactionRetention)
 	}
 }
 
@@ -273,7 +276,7 @@ func warnMemberCount(v *runner.View, members []founding.Member) {
 	case len(members) == 1:
 		v.Warning("", "the cluster has one etcd member: when %s stops, no failover is possible; use three", members[0].Name)
 	case len(members)%2 == 0:
-		v.Warning("", "%d etcd members survive as many failures as %d: use an odd number", len(members), len(members)-1)
+		v.Warning("", "%d etcd members survive only as many failures as %d: use an odd number", len(members), len(members)-1)
 	case len(members) > 7:
 		v.Warning("", "%d etcd members make every write slower: 3 or 5 are enough", len(members))
 	}

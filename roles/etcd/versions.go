@@ -72,7 +72,7 @@ func candidateVersion(ctx context.Context, o *runner.Observer) (string, error) {
 		return "", context.Cause(ctx)
 	}
 	if candidates[serverPackage] == "" && o.Facts.OS == "ubuntu" && o.Facts.Version == "22.04" {
-		return "3.3.25", nil // an image without package lists; they will offer this version
+		return "3.3.25", nil // the image has no package lists yet; once fetched, they offer this version
 	}
 	return candidates[serverPackage], nil
 }
@@ -115,9 +115,9 @@ func (m *member) refuseInstalled(ctx context.Context, r modules.Reader, c *clust
 	return c.refuseVersion(m.me.Name, version)
 }
 
-// refuseVersion rejects a version that is incompatible with those of the members. etcd must be upgraded one minor
-// version at a time, on all members before the next, and cannot be downgraded. 3.6 resurrects removed members if the
-// data comes from a 3.5 before 3.5.26.
+// refuseVersion rejects a version that is incompatible with the versions that the members run. etcd cannot be
+// downgraded, and all members must reach one minor version before any moves to the next. In addition, etcd 3.6
+// resurrects removed members if its data was written by a 3.5 release older than 3.5.26.
 func (c *cluster) refuseVersion(host, version string) error {
 	next := parseRelease(version)
 	if !next.isKnown() {
@@ -137,7 +137,8 @@ func (c *cluster) refuseVersion(host, version string) error {
 		return beside.Because("etcd cannot be downgraded").Next("make apt_repo offer %d.%d there", oldest.major, oldest.minor)
 	case next.minor == 6 && oldest.minor == 5 && oldest.patch < 26:
 		return runner.Refusing("etcd: %s on %s cannot be used yet", version, host).
-			Because("3.6 resurrects removed members from data of a 3.5 before 3.5.26, and %s runs %s", who, runs).
+			Because("3.6 resurrects removed members from data written by a 3.5 release before 3.5.26, and %s runs %s", who,
+				runs).
 			Next("make apt_repo offer 3.5.26 or later first %s", offers)
 	}
 	return nil

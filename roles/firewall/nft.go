@@ -36,7 +36,7 @@ func listTable(ctx context.Context, r modules.Reader) (string, error) {
 // noFirewallError explains why the kernel rejects rules.
 func noFirewallError(err error) error {
 	return runner.Refusing("the kernel does not let this host have a firewall: %w", err).
-		Next("a container needs the capability NET_ADMIN for that").
+		Next("a container needs the capability NET_ADMIN to load rules").
 		Next("or leave out firewall.enabled")
 }
 
@@ -48,8 +48,8 @@ func loadRules(ctx context.Context, h modules.Host, text string) error {
 	return nil
 }
 
-// sealPrefix starts the last line of the confirmed rules file. That line, the seal, has checksums of the file's text
-// and of the kernel's listing, so that a change to either is detected.
+// sealPrefix starts the last line of the confirmed rules file. That line, the seal, contains two checksums: one of the
+// file's text, and one of the rules as the kernel lists them. A change to either is thus detected.
 const sealPrefix = "# In effect: "
 
 // addSeal appends the seal to the rules' text.
@@ -80,8 +80,9 @@ type loadStep struct {
 
 func (m loadStep) String() string { return "firewall " + rulesPath }
 
-// Check compares the file with the desired rules, and its seal with the rules in effect. Earlier rules are taken from
-// the file, which holds the confirmed ones, not from what a killed run left in the kernel.
+// Check compares the rules file with the desired rules, and the file's seal with the rules in effect. It reads the
+// earlier rules from the file, which holds only confirmed rules; the kernel may have unconfirmed ones from a killed
+// run.
 func (m loadStep) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	now, err := listTable(ctx, r)
 	if err != nil {
@@ -102,7 +103,7 @@ func (m loadStep) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 	}
 	change := &modules.Change{
 		Summary: "other rules", Before: []byte(before), After: []byte(text), Deadline: rollbackAfter + 2*time.Minute,
-		// Check mode rereads the file to see what would be closed.
+		// In check mode, a later step reads this predicted file to see which ports would be closed.
 		Foresees: modules.Foreseen{Files: map[string]modules.Content{rulesPath: rulesFile(addSeal(text, now))}},
 		Apply:    func(ctx context.Context, h modules.Host) error { return m.applyRules(ctx, h, text) },
 	}
@@ -130,7 +131,7 @@ func (m loadStep) applyRules(ctx context.Context, h modules.Host, text string) e
 		return err
 	}
 	if err := h.WriteFile(ctx, rulesFile(addSeal(text, listed))); err != nil {
-		return fmt.Errorf("the rules are in effect, but not after a reboot: %w", err)
+		return fmt.Errorf("the rules are in effect, but could not be saved and will be lost at a reboot: %w", err)
 	}
 	return nil
 }

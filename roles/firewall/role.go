@@ -1,8 +1,8 @@
 // Package firewall admits only SSH, the traffic that a host's services need, and what you allow. The services' needs
 // are derived from the inventory: each role declares its ports and which hosts must reach them.
 //
-// The rules are a separate nftables table. A packet must also pass all other tables (ufw, Docker, your own), so this
-// one cannot open what they close. It does not filter traffic forwarded to containers.
+// The rules are a separate nftables table. A packet must also pass all other tables (ufw, Docker, your own), so pgrun's
+// table cannot open a port that another table blocks. It does not filter traffic forwarded to containers.
 //
 // After loading new rules, pgrun opens a new connection, and checks that the host still reaches the gateway and the
 // other hosts. If a check fails, the host rolls back to the previous rules within a minute. With --local there is no
@@ -10,8 +10,8 @@
 //
 // If the hosts reach each other through a tunnel such as VXLAN, add its port to allow.
 //
-// When a host is added or changes its address, the same run updates the other hosts' rules. A run with --limit does
-// not, so they will block that host.
+// When a host is added or changes its address, the same run updates the other hosts' rules. A run with --limit skips
+// the other hosts, so they will block the new address.
 package firewall
 
 import (
@@ -33,9 +33,9 @@ const Name = "firewall"
 
 // Role is the section firewall.
 type Role struct {
-	// Whether the host has the firewall; false removes it. Without this key pgrun leaves a
-	// host as it is, and refuses one that has pgrun's firewall: the old rules would block the
-	// ports of services that are added later.
+	// Whether the host has the firewall; false removes it. If this key is unset, pgrun changes nothing on the host. It
+	// then refuses a host that still has pgrun's firewall, since the old rules would block the ports of services that are
+	// added later.
 	Enabled *bool `yaml:"enabled"`
 	// Additional ports to open, such as for monitoring.
 	Allow []Opening `yaml:"allow"`
@@ -51,8 +51,8 @@ type Opening struct {
 	Port int `yaml:"port"`
 	// tcp or udp. The default is tcp.
 	Protocol string `yaml:"protocol"`
-	// The networks that may reach it. There is no default. Write a single address as 10.0.0.9/32, and everywhere as
-	// 0.0.0.0/0 and ::/0.
+	// The networks that may reach the port. There is no default. For a single address write 10.0.0.9/32; for any address
+	// write 0.0.0.0/0 and ::/0.
 	Networks []netip.Prefix `yaml:"networks"`
 }
 
@@ -64,8 +64,8 @@ func (*Role) BaseRole() {}
 
 func (r *Role) isEnabled() bool { return r.Enabled != nil && *r.Enabled }
 
-// Apply opens the ports that are now needed. Previously open ports stay open until the action tighten, since services
-// may still listen on them.
+// Apply opens the ports that are now needed. Previously open ports stay open until the "tighten" action runs, since
+// services may still listen on them.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	switch {
 	case r.Enabled == nil:
@@ -92,7 +92,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	)
 }
 
-// refuseForgotten refuses a host that has pgrun's firewall if the inventory no longer mentions it. The stale rules
+// refuseForgotten refuses a host that has pgrun's firewall although firewall.enabled is no longer set. The stale rules
 // would block services that are added or moved later.
 func refuseForgotten(ctx context.Context, o *runner.Observer) error {
 	_, err := o.Lstat(ctx, rulesPath) // this file is created first and removed last
@@ -106,7 +106,7 @@ func refuseForgotten(ctx context.Context, o *runner.Observer) error {
 		Next("write firewall.enabled: true to keep it, or false to remove it")
 }
 
-// Actions returns the preflight check and tighten, which closes old ports.
+// Actions returns "check", a preflight check, and "tighten", which closes ports that are no longer needed.
 func (r *Role) Actions() []runner.Action {
 	on := func(*runner.View) bool { return r.isEnabled() }
 	return []runner.Action{
@@ -115,8 +115,8 @@ func (r *Role) Actions() []runner.Action {
 	}
 }
 
-// checkHost rejects a host that cannot have a firewall, and rules that would lock the operator out. Before the first
-// rules are loaded, it warns about other listening ports that they will close.
+// checkHost rejects a host that cannot have a firewall, and rules that would lock the operator out. If the host has no
+// firewall yet, it also warns about other services' listening ports that the new rules will close.
 func (r *Role) checkHost(ctx context.Context, t *runner.Target) error {
 	if _, err := listTable(ctx, t); err != nil {
 		return err

@@ -26,7 +26,7 @@ const (
 	// maxCommentLen is the longest comment that nftables accepts, in bytes.
 	maxCommentLen = 120
 
-	// The comments of rules that no role claims.
+	// The nftables comments for rules that do not come from a role's claims.
 	sshd    = "SSH"
 	allowed = "firewall.allow"
 )
@@ -57,8 +57,8 @@ func (r *Role) rulesOf(v *runner.View, ssh sshAccess) rules {
 	return list
 }
 
-// groupAddresses returns the addresses of the other hosts in groups. The host itself needs no rule, since its local
-// traffic does not cross the network.
+// groupAddresses returns the addresses of the other hosts in the given groups. The host itself needs no rule, since its
+// local traffic does not cross the network.
 func groupAddresses(v *runner.View, groups []string) []netip.Prefix {
 	var list []netip.Prefix
 	for _, p := range v.Peers() {
@@ -101,8 +101,8 @@ func (l *rules) addAccept(why, what string, from []netip.Prefix) {
 	}
 }
 
-// mergePrefixes returns networks in nftables syntax, sorted and without those contained in others, since nftables
-// rejects a set with overlapping elements. A network of all addresses becomes "".
+// mergePrefixes returns the networks in nftables syntax, sorted. It drops any network that is contained in another,
+// since nftables rejects a set with overlapping elements. A network of all addresses becomes "".
 func mergePrefixes(networks []netip.Prefix) []string {
 	slices.SortFunc(networks, func(a, b netip.Prefix) int {
 		return cmp.Or(a.Masked().Addr().Compare(b.Masked().Addr()), cmp.Compare(a.Bits(), b.Bits()))
@@ -150,10 +150,10 @@ func (l rules) renderTable() string {
 // sourcesPattern matches a rule's source addresses. A rule without them admits everyone.
 var sourcesPattern = regexp.MustCompile(`saddr \{ (.*?) \}`)
 
-// keepLockedOut narrows an earlier rule to the hosts that the new rules would lock out, or returns "" if there are
-// none. That includes a host that has left a group, until it leaves the inventory: its services run until someone stops
-// them, and a former balancer's HAProxy still routes to the database hosts. In a partial run it keeps any address,
-// since it may belong to a host that has not moved yet.
+// keepLockedOut narrows an earlier rule to the inventory hosts that the new rules would lock out, or returns "" if
+// there are none. A host that has left a group thus keeps its access until it leaves the inventory. Its services run
+// until someone stops them: a former balancer's HAProxy, for example, still routes to the database hosts. In a partial
+// run, addresses outside the inventory are kept too, since a host that has not moved yet may still use one.
 func (l rules) keepLockedOut(v *runner.View, rule string, partial bool) string {
 	found := sourcesPattern.FindStringSubmatch(rule)
 	if found == nil {
@@ -162,7 +162,7 @@ func (l rules) keepLockedOut(v *runner.View, rule string, partial bool) string {
 	var out []string
 	for source := range strings.SplitSeq(found[1], ", ") {
 		address, err := netip.ParseAddr(source)
-		if err != nil { // a network; those are up to the operator
+		if err != nil { // not a single address but a network, which the operator manages
 			continue
 		}
 		known := slices.ContainsFunc(v.Peers(), func(p runner.Peer) bool { return p.Address.Unmap().WithZone("") == address })
@@ -196,8 +196,8 @@ func (l rules) isAllowed(address netip.Addr, to string) bool {
 // acceptLine matches the accept rules with a comment in pgrun's rules file.
 var acceptLine = regexp.MustCompile(`(?m)^\t\t(.* accept comment ".*")$`)
 
-// mergeEarlier returns the rules plus the earlier ones in before, as filtered by keep. All are accept rules, so their
-// order does not matter.
+// mergeEarlier returns the rules plus the earlier rules, which it parses from the text before and filters with keep.
+// All are accept rules, so their order does not matter.
 func (l rules) mergeEarlier(before string, keep func(rule string) string) rules {
 	var more rules
 	for _, found := range acceptLine.FindAllStringSubmatch(before, -1) {
@@ -234,9 +234,10 @@ func ruleTarget(rule string) string {
 	return name
 }
 
-// stillNeeded returns a filter that keeps the part of an earlier rule that is still needed at the end of a run. A
-// service that was removed from the inventory runs until someone stops it, and one whose restart was postponed still
-// uses its old port. A host that this run did not move to its new address still connects from the old one.
+// stillNeeded returns a filter that reduces an earlier rule to the part still needed at the end of a run. There are
+// three reasons to keep a rule. A service that was removed from the inventory runs until someone stops it. A service
+// whose restart was postponed still uses its old port. And a host that this run did not move to its new address still
+// connects from the old one.
 func (l rules) stillNeeded(ctx context.Context, o *runner.Observer) (func(rule string) string, error) {
 	listening := map[string]map[int]service.Socket{}
 	for what, protocol := range map[string]string{"tcp dport": "tcp", "udp dport": "udp", "meta l4proto": "raw"} {
@@ -253,7 +254,8 @@ func (l rules) stillNeeded(ctx context.Context, o *runner.Observer) (func(rule s
 	partial := len(o.Failed)+len(o.LeftOut) > 0
 	return func(rule string) string {
 		found := acceptPattern.FindStringSubmatch(rule)
-		if found == nil || found[3] == allowed { // firewall.allow is up to the operator
+		// an earlier rule from firewall.allow is never kept: the operator decides on those
+		if found == nil || found[3] == allowed {
 			return ""
 		}
 		number, _ := strconv.Atoi(found[2])

@@ -39,7 +39,7 @@ func (r *Role) buildRuleset(ctx context.Context, o *runner.Observer) (rules, ssh
 	inside := func(n netip.Prefix) bool { return n.Contains(ssh.from) }
 	if ssh.from.IsValid() && len(r.SSHNetworks) > 0 && !slices.ContainsFunc(r.SSHNetworks, inside) {
 		return nil, ssh, runner.Refusing("firewall.ssh_networks would close the port of your own connection").
-			Because("%s sees your connection coming from %s, which is in none of them", o.Host.Name, ssh.from).
+			Because("%s sees your connection coming from %s, which is in none of those networks", o.Host.Name, ssh.from).
 			Next("add that address, or its network")
 	}
 	return r.rulesOf(o.View, ssh), ssh, nil
@@ -64,7 +64,7 @@ func findAccess(ctx context.Context, r modules.Reader) (sshAccess, error) {
 }
 
 // currentConnection finds the SSH connection that started this process. sshd sets SSH_CONNECTION for the shell, but
-// sudo removes it, so it searches the environment of each ancestor process.
+// sudo removes the variable, so the function searches the environment of each ancestor process.
 func currentConnection(ctx context.Context, r modules.Reader) (sshAccess, error) {
 	for pid := "self"; pid != "" && pid != "0"; {
 		environment, err := r.ReadFile(ctx, "/proc/"+pid+"/environ", 0)
@@ -101,8 +101,9 @@ func parseConnection(value string) (sshAccess, error) {
 	return sshAccess{ports: []int{port}, from: from.Unmap().WithZone("")}, err
 }
 
-// configuredPorts queries sshd's configuration. -T needs the runtime state of a running sshd, which a socket-activated
-// one lacks before its first connection. -G does not, but only newer versions have it.
+// configuredPorts queries sshd's configuration. `sshd -T` needs the runtime state of a running sshd, which a
+// socket-activated sshd lacks before its first connection. `sshd -G` works without that state, but exists only in newer
+// versions.
 func configuredPorts(ctx context.Context, r modules.Reader) ([]int, error) {
 	var failed error
 	for _, option := range []string{"-T", "-G"} {
@@ -123,7 +124,8 @@ func configuredPorts(ctx context.Context, r modules.Reader) ([]int, error) {
 	return nil, failed
 }
 
-// peerWait is longer than a host takes to notice that its new rules cut it off.
+// peerWait is how long to wait for an unreachable host. It is longer than that host needs to notice that its own new
+// rules have cut it off.
 const peerWait = 10 * time.Second
 
 // neighbour is another machine whose reachability can be probed.
@@ -132,8 +134,8 @@ type neighbour struct {
 	responds func(context.Context) bool
 }
 
-// outboundCheck returns a check that the host itself can run to show that it is not cut off: every neighbour that
-// responds now must still respond under the new rules. If none responds now, the check proves nothing.
+// outboundCheck returns a check, run on the host itself, that the host is not cut off: every neighbour that responds
+// now must still respond under the new rules. If none responds now, the check proves nothing.
 func (m loadStep) outboundCheck(ctx context.Context, h modules.Host) func(context.Context) error {
 	before, _ := probeAll(ctx, gatewayNeighbours(ctx, h))
 	before = append(before, awaitResponders(ctx, h, peerNeighbours(m.target.View, h))...)
@@ -150,8 +152,8 @@ func (m loadStep) outboundCheck(ctx context.Context, h modules.Host) func(contex
 	}
 }
 
-// awaitResponders returns the neighbours that respond within peerWait. All hosts of a run get here at about the same
-// time, so an unreachable one may be testing rules that cut it off.
+// awaitResponders returns the neighbours that respond within peerWait. All hosts of a run reach this step at about the
+// same time, so a neighbour may be unreachable only because it is testing bad rules of its own.
 func awaitResponders(ctx context.Context, h modules.Host, unreachable []neighbour) (responding []neighbour) {
 	_ = modules.Wait(ctx, h, modules.Until{Name: "other hosts respond", Deadline: peerWait,
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
@@ -193,8 +195,8 @@ func probeAll(ctx context.Context, all []neighbour) (responding, unreachable []n
 	return responding, unreachable
 }
 
-// peerNeighbours returns the other inventory hosts that this one must reach, each probed on a port that it needs. A
-// refused connection counts as a response: the service may not be running yet.
+// peerNeighbours returns the other inventory hosts that this host must reach. Each is probed on a port that this host
+// needs. A refused connection counts as a response: the service may not be running yet.
 func peerNeighbours(v *runner.View, h modules.Reader) (list []neighbour) {
 	in := func(group string) bool { return group == "all" || v.Host.In(group) }
 	for _, p := range v.Peers() {

@@ -14,11 +14,11 @@ import (
 const (
 	// rollbackAfter is how long unconfirmed rules stay in effect.
 	rollbackAfter = time.Minute
-	// confirmTimeout limits the connectivity check. It is shorter than rollbackAfter, so that this process rolls back
-	// itself and can report why.
+	// confirmTimeout limits the connectivity check. It is shorter than rollbackAfter, so that this process, rather than
+	// the timer, does the rollback and can report the reason.
 	confirmTimeout = 45 * time.Second
 
-	// rollbackUnit is the timer, and its service, that rolls back if this process cannot.
+	// rollbackUnit names the systemd timer and service that roll the rules back if this process cannot.
 	rollbackUnit = "pgrun-firewall-undo"
 	// rollbackPath holds the previous rules, which the timer loads.
 	rollbackPath = "/run/pgrun/firewall-before.nft"
@@ -85,7 +85,8 @@ func startRollbackTimer(ctx context.Context, h modules.Host, before string) erro
 		"--on-active=" + strconv.Itoa(int(rollbackAfter.Seconds())), "--timer-property=AccuracySec=1s",
 	}, rollbackCommand()...)})
 	if err != nil {
-		return fmt.Errorf("nothing was changed, since nothing would roll the new rules back: %w", err)
+		return fmt.Errorf("nothing was changed, since the timer that would roll the new rules back could not be started: %w",
+			err)
 	}
 	return nil
 }
@@ -106,10 +107,10 @@ func rollBackNow(ctx context.Context, h modules.Host) error {
 // rollbackCommand returns the command that loads the previous rules.
 func rollbackCommand() []string { return []string{"/usr/sbin/nft", "--file", rollbackPath} }
 
-// connectivityCheck returns a check that the host is neither locked nor cut off: the controller can reconnect, and the
-// other hosts respond as before. Both are needed, since pgrun may use a different route than they do. It also runs both
-// before any change, since a check that fails now proves nothing later. With --local there is no outside connection, so
-// inbound access is not tested.
+// connectivityCheck returns a check with two parts: the controller can reconnect to the host, and the other hosts
+// respond as before. Both are needed, since the controller may use a different route than the other hosts. Both parts
+// also run once now, before any change, since a check that already fails would prove nothing later. With --local there
+// is no outside connection, so inbound access is not tested.
 func (m loadStep) connectivityCheck(ctx context.Context, h modules.Host) (func(context.Context) error, error) {
 	bounded, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
@@ -118,7 +119,7 @@ func (m loadStep) connectivityCheck(ctx context.Context, h modules.Host) (func(c
 	if err != nil && !alone {
 		return nil, modules.Hint(fmt.Errorf("pgrun cannot connect to this host a second time, so it could not confirm "+
 			"that new rules admit it. Nothing was changed: %w", err),
-			"a key that asks for a confirmation each time, or a limit of sshd (MaxStartups), can be the cause")
+			"possible causes are an SSH key that asks for a confirmation on each use, or sshd's connection limit (MaxStartups)")
 	}
 	inside := m.outboundCheck(bounded, h)
 	return func(ctx context.Context) error {

@@ -80,7 +80,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 }
 
 // awaitPrimary waits until the writes port routes to exactly one server. It skips the wait if all database hosts have
-// left the run.
+// dropped out of the run.
 func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 	members := t.Group("postgres")
 	if len(members) == 0 {
@@ -118,8 +118,9 @@ func prepareReload(ctx context.Context, t *runner.Target, config modules.Templat
 	return checkBackends(ctx, t)
 }
 
-// keepHealthSocket keeps the health socket for a service that still manages a virtual IP which was removed from the
-// inventory. Without the socket, that service would release the address, and its clients would lose access.
+// keepHealthSocket keeps the health socket if keepalived or Pacemaker still manages a virtual IP that was removed from
+// the inventory. Without the socket, that service would release the address, and the clients that use it would lose
+// access.
 func (p *templateData) keepHealthSocket(ctx context.Context, t *runner.Target) error {
 	if p.Health != "" {
 		return nil
@@ -129,8 +130,9 @@ func (p *templateData) keepHealthSocket(ctx context.Context, t *runner.Target) e
 		return err
 	}
 	p.Health, p.HealthUser = virtual.Socket, former.User
-	t.Warn("%s still runs on %s, with an address that the inventory no longer has: write it into %[1]s.virtual_ips again, "+
-		"or, when no client uses it any more, run `systemctl disable --now %[1]s` on all balancers", former.Role, t.Host.Name)
+	t.Warn("%s still runs on %s, with an address that the inventory no longer has: write the address into "+
+		"%[1]s.virtual_ips again, or, when no client uses it any more, run `systemctl disable --now %[1]s` on all "+
+		"balancers", former.Role, t.Host.Name)
 	return nil
 }
 

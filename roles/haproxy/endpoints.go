@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// describeEndpoints lists this balancer's ports, including that of a pooler in front of it.
+// describeEndpoints lists this balancer's ports, including the port of a pooler that runs in front of HAProxy.
 func (r *Role) describeEndpoints(v *runner.View) hostcmd.Endpoints {
 	e := hostcmd.Endpoints{
 		Writes: hostcmd.Route{Backend: writes}, HAProxy: socketPath,
@@ -44,8 +44,8 @@ func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 	return endpoints.Install(ctx, t, r.describeEndpoints(t.View))
 }
 
-// updateEndpoints opens or closes the ports now, so that clients need not wait for the timer or, after a promotion, for
-// HAProxy's health checks.
+// updateEndpoints opens or closes the ports immediately, so that clients need not wait for the timer. After a promotion
+// it also routes to the new leader without waiting for HAProxy's health checks.
 func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromotion bool) error {
 	if t.Check || !cluster.Replicates(t.View) {
 		return nil

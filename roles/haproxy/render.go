@@ -41,8 +41,8 @@ type templateData struct {
 	Collectors     []string // those that may read the metrics without the password
 	HealthUser     string   // the user that may connect to the health socket
 	Health         string   // the socket for the virtual IP's health check; "" if unused
-	// Leader is the proxy that tracks the leader. In a standby cluster, the writes proxy has no server up and cannot do
-	// that.
+	// Leader is the proxy that tracks the leader. That is usually the writes proxy, but not in a standby cluster, where
+	// the writes proxy has no server up.
 	Leader string
 }
 
@@ -56,7 +56,8 @@ type listener struct {
 	Fallback bool
 	// Quorum also routes to the servers of the proxy "quorum".
 	Quorum bool
-	// Seldom marks a port in which some members are always down; see healthChecks.Seldom.
+	// Seldom marks a port whose backend always has some servers down, which are checked less often; see
+	// healthChecks.Seldom.
 	Seldom bool
 }
 
@@ -105,8 +106,9 @@ func (r *Role) allowedClients(v *runner.View) []string {
 	return append(list, "127.0.0.0/8", "::1")
 }
 
-// allowedCollectors returns metrics_networks and the cluster's monitor hosts. They are not given the password, since
-// the page uses plain HTTP if the cluster has no certificates.
+// allowedCollectors returns the sources that may read the metrics without a password: metrics_networks and the
+// cluster's monitor hosts. They are not given the password, since it would travel over plain HTTP if the cluster has no
+// certificates.
 func (r *Role) allowedCollectors(v *runner.View) []string {
 	var list []string
 	for _, network := range r.MetricsNetworks {
@@ -146,8 +148,8 @@ func (r *Role) listListeners() []listener {
 }
 
 // statsCertName is the name in the statistics certificate of every balancer. No real host can have a name under
-// .invalid (RFC 6761). PostgreSQL clients connect to HAProxy by its host's names and addresses, so a certificate for
-// those would let an intruder in HAProxy impersonate the database.
+// .invalid (RFC 6761). The host's real names and addresses are avoided because PostgreSQL clients connect to them: with
+// such a certificate, an intruder in HAProxy could impersonate the database.
 const statsCertName = "haproxy.invalid"
 
 // usesTLS reports whether the statistics page uses TLS. It does not depend on pki.members: browsers and Prometheus read
@@ -184,8 +186,8 @@ func (r *Role) allowedGroups(v *runner.View, port int) []string {
 	return []string{"all"}
 }
 
-// clientFacingAddress returns the address at which `bind: *` serves clients outside the members' network. That is the
-// host's SSH address, if it is in the clients' networks and the host's main address is not.
+// clientFacingAddress returns the address at which `bind: *` serves clients outside the members' network. This is the
+// host's SSH address, provided that the clients' networks contain the SSH address but not the host's main address.
 func (r *Role) clientFacingAddress(v *runner.View) (netip.Addr, bool) {
 	if !slices.Contains(r.Bind, "*") {
 		return netip.Addr{}, false
@@ -193,7 +195,7 @@ func (r *Role) clientFacingAddress(v *runner.View) (netip.Addr, bool) {
 	return v.Host.SecondIn(r.Networks(v))
 }
 
-// extraEndpoints returns the write endpoints at HAProxy's listen addresses other than own.
+// extraEndpoints returns a write endpoint for each of HAProxy's listen addresses, except for the address passed as own.
 func (r *Role) extraEndpoints(v *runner.View, own netip.Addr) []runner.Door {
 	hosts := slices.Clone(r.Bind)
 	if second, ok := r.clientFacingAddress(v); ok {

@@ -25,16 +25,16 @@ const Name = "haproxy"
 
 // Role is the section haproxy.
 type Role struct {
-	// The addresses that HAProxy listens on: IP addresses, or * for all IPv4 addresses. * includes IPv6 if the host's
-	// address, a virtual IP or an ansible_host in the clients' networks is an IPv6 address. pgrun connects to the first
-	// address, which must be the host's own.
+	// The addresses that HAProxy listens on: IP addresses, or * for all IPv4 addresses. * also covers IPv6 if any of these
+	// is an IPv6 address: the host's address, a virtual IP, or an ansible_host in the clients' networks. pgrun connects to
+	// the first address in the list, which must be the host's own.
 	Bind []string `yaml:"bind"`
 
 	// The port that routes to the leader, the only server that accepts writes.
 	WritesPort int `yaml:"writes_port"`
-	// The port that routes to the replicas that lag less than max_lag; 0 turns it off. A replica cancels a query after 30
-	// s if it needs rows that the leader has vacuumed away. With hot_standby_feedback: true in postgres.parameters the
-	// leader keeps those rows, and its tables grow meanwhile.
+	// The port that routes to the replicas that lag less than max_lag; 0 turns it off. If a query needs rows that the
+	// leader has vacuumed away, the replica cancels it after 30 s. With hot_standby_feedback: true in postgres.parameters
+	// the leader keeps those rows, and its tables grow meanwhile.
 	ReplicasPort int `yaml:"replicas_port"`
 	// Routes replicas_port to the leader while no replica is available: in a single-host cluster, or when all replicas are
 	// down or lagging. Reads then continue on the leader; false rejects them instead. The port does not enforce read-only
@@ -51,9 +51,9 @@ type Role struct {
 	// front of this one must be in one of the networks.
 	ClientNetworks []netip.Prefix `yaml:"client_networks"`
 
-	// The port of the statistics page and, at /metrics, of the Prometheus metrics. With the section pki it uses TLS, with
-	// a certificate for haproxy.invalid, a name that no client connects by: your own Prometheus needs `server_name:
-	// haproxy.invalid`. Otherwise it uses plain HTTP.
+	// The port of the statistics page and, at /metrics, of the Prometheus metrics. If the section pki is set, the port
+	// uses TLS; otherwise it uses plain HTTP. The certificate is for haproxy.invalid, a name that no client connects to,
+	// so your own Prometheus needs `server_name: haproxy.invalid`.
 	StatisticsPort int `yaml:"statistics_port"`
 	// The user of the statistics page.
 	StatisticsUser string `yaml:"statistics_user"`
@@ -82,9 +82,8 @@ type Role struct {
 	// health.
 	HardStopAfter time.Duration `yaml:"hard_stop_after"`
 
-	// The package's version, as dpkg writes it; a trailing * is a glob. Without
-	// one, an installed version stays until an upgrade, and a new host gets the
-	// newest.
+	// The package's version, as dpkg writes it; a trailing * is a glob. If it is unset, an installed version stays until
+	// an upgrade, and a new host gets the newest.
 	Version string `yaml:"version"`
 }
 
@@ -152,8 +151,8 @@ func (r *Role) validateStatistics(v *runner.View) {
 	}
 	// a pooler on a database host reads the section, but needs no password
 	if !r.StatisticsPassword.IsSet() && v.Host.In("balancers") {
-		v.Problem("statistics_password", "is missing: the statistics page has no default password. Write it, "+
-			"or say where it is: statistics_password: !env HAPROXY_STATISTICS_PASSWORD")
+		v.Problem("statistics_password", "is missing: the statistics page has no default password. Write one, or refer to "+
+			"one, as in statistics_password: !env HAPROXY_STATISTICS_PASSWORD")
 	}
 	for i, network := range r.MetricsNetworks {
 		if network.Bits() == 0 {
@@ -223,7 +222,7 @@ func (r *Role) validateServers(v *runner.View) {
 	}
 }
 
-// Shares returns what a role needs in order to give this balancer virtual IPs.
+// Shares returns the settings that the keepalived or pacemaker role needs to assign virtual IPs to this balancer.
 func (r *Role) Shares(by virtual.Mover, addresses []virtual.Address, on string) virtual.Wanted {
 	return virtual.Wanted{By: by, Addresses: addresses, Interface: on, Bind: r.Bind, Page: r.StatisticsPort}
 }

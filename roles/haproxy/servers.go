@@ -152,15 +152,17 @@ type healthChecks struct {
 	Rise, Fall        int           // consecutive checks that mark a server up or down
 }
 
-// Seldom is the check interval for a server that is down in the synchronous or asynchronous port. It is longer because,
-// while there is no leader, each check makes Patroni open a replication connection, which takes CPU from the failover.
+// Seldom is the check interval for a server that is down in the synchronous or asynchronous backend. The interval is
+// longer than usual because checks are costly while there is no leader: each makes Patroni open a replication
+// connection, which takes CPU time from the failover.
 func (c healthChecks) Seldom() time.Duration { return 3 * c.Inter }
 
 // checksFor returns the health checks for an RTO preset. They match the preset's Patroni settings: a hung leader is
 // marked down well before another can be promoted, and a new leader is detected within the preset's RTO. The intervals
-// are Pigsty's, with two changes: two consecutive successes are enough, and a server that is down is checked as often
-// as one in transition, since it may be the next leader and writes wait until it is detected. Slower presets also give
-// a busy host more time to respond, since three timeouts close its sessions.
+// are Pigsty's, with two changes. First, two consecutive successes mark a server up. Second, a server that is down is
+// checked as often as one in transition, since it may become the next leader and writes wait until HAProxy detects
+// that. Slower presets also give a busy host more time to respond, since HAProxy closes its sessions after three
+// timeouts.
 func checksFor(rto string) (healthChecks, bool) {
 	const ms = time.Millisecond
 	switch rto {
@@ -176,8 +178,8 @@ func checksFor(rto string) (healthChecks, bool) {
 	return healthChecks{}, false
 }
 
-// checksOf returns the health checks for the servers' common preset. The role patroni validates the preset at its own
-// key; the errors here are for runs that exclude the database hosts.
+// checksOf returns the health checks for the RTO preset that all servers share. The patroni role normally validates
+// patroni.rto; the errors here cover runs that exclude the database hosts.
 func checksOf(v *runner.View) (healthChecks, error) {
 	first, rto := "", ""
 	for _, p := range v.Group("postgres") {
@@ -192,15 +194,16 @@ func checksOf(v *runner.View) (healthChecks, error) {
 	}
 	times, ok := checksFor(rto)
 	if !ok {
-		return healthChecks{}, fmt.Errorf("patroni.rto of %s is %q, which is not a preset: write fast, norm, safe or wide",
+		return healthChecks{}, fmt.Errorf("patroni.rto of %s is %q, which is not a preset: write \"fast\", \"norm\", "+
+			"\"safe\" or \"wide\"",
 			first, rto)
 	}
 	return times, nil
 }
 
-// refuseLostServers refuses a new configuration that drops a server still running at its currently configured address.
-// That happens when the inventory has a wrong address: pgrun cannot connect to that host, and continues with the
-// others. Keeping the old configuration causes no outage, but losing the leader would.
+// refuseLostServers refuses a new configuration that would drop a server which still runs at its old address. That
+// happens when the inventory has a wrong address for a host: pgrun cannot connect to that host, and continues with the
+// others. Keeping the old configuration causes no outage, but dropping the leader would.
 func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) error {
 	text, err := r.ReadFile(ctx, configPath, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -224,7 +227,7 @@ func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) er
 		node, runs := before.MemberOf(ctx, r, v.Cluster)
 		switch {
 		case runs && i >= 0:
-			return runner.Refusing("Patroni of %s responds at %s, and not at %s, which the inventory says",
+			return runner.Refusing("Patroni of %s responds at %s, and not at %s, its address in the inventory",
 				before.Member, old, servers[i].Address).
 				Because("clients of %s would lose that server", v.Host.Name).Next("restore the old address")
 		case runs && node.TakesWrites():

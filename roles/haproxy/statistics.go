@@ -39,8 +39,8 @@ func (r *Role) explainNoWriter(ctx context.Context, o modules.Reader, v *runner.
 	return missing, checkLeaderRoutable(ctx, o, v, states)
 }
 
-// whyNotOneUp returns "" if exactly one server is up and all have been checked. HAProxy counts a server as up until its
-// first check, so just after a start the only one up may be unchecked. Disabled servers are never checked and are
+// whyNotOneUp returns "" if exactly one server is up and all have been checked. The second condition matters just after
+// a start, because HAProxy counts a server as up until its first check. Disabled servers are never checked and are
 // exempt.
 func whyNotOneUp(states []serverState) string {
 	var up int
@@ -66,8 +66,8 @@ func whyNotOneUp(states []serverState) string {
 // serverState is a server's row in the statistics.
 type serverState struct{ server, status, check string }
 
-// isUp reports whether HAProxy routes clients to the server: its status is UP, or like "UP 1/3" while checks begin to
-// fail.
+// isUp reports whether HAProxy routes clients to the server. Its status is then "UP", or for example "UP 1/3" if its
+// checks have begun to fail.
 func (s serverState) isUp() bool { return s.status == "UP" || strings.HasPrefix(s.status, "UP ") }
 
 // isChecked reports whether HAProxy has checked the server since it started. INI means never checked, and an asterisk
@@ -129,8 +129,8 @@ func statisticsLines(text []byte) ([]statsRow, error) {
 	return lines, nil
 }
 
-// fetchStats returns a statistics page. It uses TLS if the configuration on the host does, which may be older than the
-// inventory.
+// fetchStats returns a statistics page. Whether it uses TLS depends on the configuration file on the host, not on the
+// inventory, since the file may be older.
 func (r *Role) fetchStats(ctx context.Context, o modules.Reader, path string) ([]byte, error) {
 	present, _ := modules.Now(o) // in check mode, HAProxy keeps its current configuration
 	text, err := present.ReadFile(ctx, configPath, 0)

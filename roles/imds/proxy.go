@@ -57,7 +57,8 @@ func removeProxySteps() []modules.Module {
 	}
 }
 
-// findLeftovers is used instead of a File step, whose diff would show the program and the credentials.
+// findLeftovers returns the change that removes the proxy's program and cached credentials. A File step is not used,
+// because its diff would show their contents.
 func findLeftovers(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	there, err := modules.Lookup(ctx, r, programPath)
 	if there == nil {
@@ -73,8 +74,9 @@ func findLeftovers(ctx context.Context, r modules.Reader) (*modules.Change, erro
 	}}, nil
 }
 
-// findProgram is used instead of a File step, because earlier releases put their binary at this path. It also stops a
-// proxy from an older pgrun, which may never become idle. The next request starts the new one.
+// findProgram returns the change that writes the proxy's script. A File step is not used, because earlier releases put
+// their binary at this path. The change also stops a proxy started by an older pgrun, which may never become idle and
+// exit. The next request starts the new proxy.
 func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	const script = "#!/bin/sh\nexec " + program.Path + ` "$@"` + "\n"
 	unit, err := r.Unit(ctx, proxyService)

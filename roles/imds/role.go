@@ -1,6 +1,6 @@
 // Package imds restricts EC2's instance metadata service (IMDS) to root. IMDS hands out the credentials of the
-// instance's IAM role, which can read the cluster's secrets, and a PostgreSQL superuser can run programs as the user
-// postgres.
+// instance's IAM role, which can read the cluster's secrets. Without the restriction, a PostgreSQL superuser could get
+// them by running a program as the user postgres.
 //
 // The rules are a separate nftables table, independent of the role firewall. Programs that read metadata as another
 // user, such as EC2 Instance Connect, stop working.
@@ -24,9 +24,9 @@ type Role struct {
 	// Whether only root reaches the metadata service; false removes the rules. Without this
 	// key pgrun leaves a host as it is.
 	RootOnly *bool `yaml:"root_only"`
-	// An IAM role whose credentials all other users get in place of the instance's: its name in
-	// the instance's account, or its ARN. pgBackRest needs one for s3.key_type: auto. The
-	// instance's role must be allowed sts:AssumeRole on it. By default they get none.
+	// The name (in the instance's account) or ARN of an IAM role. Users other than root get this role's credentials
+	// instead of the instance's; by default they get no credentials. pgBackRest needs such a role for s3.key_type: auto.
+	// The instance's role must be allowed sts:AssumeRole on it.
 	UserRole string `yaml:"user_role"`
 	// A metadata service at another address, as in AWS_EC2_METADATA_SERVICE_ENDPOINT:
 	// http://10.0.0.2:1338. It is guarded in addition to EC2's own addresses.
@@ -73,7 +73,7 @@ func (r *Role) Validate(v *runner.View) {
 			"or arn:aws:iam::123456789012:role/orders-backups", r.UserRole)
 	}
 	if r.Endpoint != "" && !r.parseEndpoint().IsValid() {
-		v.Problem("endpoint", "%q is not http:// and an IPv4 address: write it as http://10.0.0.2:1338", r.Endpoint)
+		v.Problem("endpoint", "%q is not an http:// URL with an IPv4 address: write it as http://10.0.0.2:1338", r.Endpoint)
 	}
 }
 
@@ -90,7 +90,8 @@ func (r *Role) parseEndpoint() netip.AddrPort {
 	return at
 }
 
-// Apply starts the proxy before the rules redirect to it, and removes it only after they no longer do.
+// Apply starts the proxy before loading the rules that redirect to it, and removes the proxy only after those rules are
+// gone.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	switch {
 	case r.RootOnly == nil:

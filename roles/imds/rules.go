@@ -19,8 +19,8 @@ const (
 	table     = "pgrun_imds"
 	// deleteTable removes the table, and succeeds even if it does not exist.
 	deleteTable = "table inet " + table + "\ndelete table inet " + table + "\n"
-	// commentPlaceholder stands for the comment that identifies pgrun's rules. They cannot be compared as text, because
-	// each version of nftables lists them differently.
+	// commentPlaceholder is replaced by a comment with a digest of the rules. pgrun recognizes its rules by that comment;
+	// it cannot compare their text, because each version of nftables lists them differently.
 	commentPlaceholder = "@MARK@"
 )
 

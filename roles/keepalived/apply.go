@@ -32,7 +32,8 @@ ProtectKernelModules=yes
 ProtectControlGroups=yes
 `
 
-// Apply runs keepalived. It comes before HAProxy, which may have to bind an address that another balancer holds.
+// Apply runs keepalived. This role is applied before haproxy, because HAProxy may have to bind an address that another
+// balancer holds.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
@@ -55,8 +56,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		modules.File{Path: virtual.Keepalived().Check, Content: virtual.CheckText(), Attributes: modules.Root(0o755)},
 		modules.Template{
 			Path: virtual.Keepalived().Config, Text: configText, Data: content, Attributes: modules.Root(0o644),
-			// Before version 2.2.8, keepalived kills itself while checking the scripts if it can see its parent process, hence
-			// the PID namespace.
+			// Run the check in its own PID namespace: before version 2.2.8, keepalived kills itself while checking the scripts
+			// if it can see its parent process.
 			Validate: []string{"unshare", "--pid", "--fork", "/usr/sbin/keepalived", "--config-test", "--use-file", "{}"},
 		},
 		awaitAdvertStep(t.View),
@@ -128,8 +129,8 @@ func readConfig(ctx context.Context, r modules.Reader) (string, error) {
 const advertTimeout = 30 * time.Second
 
 // awaitAdvertStep waits, before keepalived starts, for a VRRP advertisement from the balancer that holds the virtual
-// IPs. Without one, both would hold them. Advertisements are unicast only to peers that the sender knows, and a
-// firewall may block them.
+// IPs. If none arrived, this host would take the addresses too. Advertisements can be missing because they are sent
+// only to the peers that the sender knows, or because a firewall blocks them.
 func awaitAdvertStep(v *runner.View) modules.Module {
 	published, _ := virtual.Of(v.Host)
 	return modules.Func{Name: "messages of the other balancers",
@@ -163,7 +164,8 @@ func awaitAdvertStep(v *runner.View) modules.Module {
 		}}
 }
 
-// holderClaim returns the value that the balancers compare: only one may report that it holds the virtual IPs.
+// holderClaim reports this host as the holder of the virtual IPs, if it is. The balancers' results are compared, so the
+// run fails if more than one is the holder.
 func holderClaim(ctx context.Context, o *runner.Observer) (map[string]string, error) {
 	published, _ := virtual.Of(o.Host)
 	holds, err := published.Holds(ctx, o)
@@ -177,9 +179,9 @@ func holderClaim(ctx context.Context, o *runner.Observer) (map[string]string, er
 // formerPeer matches a peer in the configuration on the host.
 var formerPeer = regexp.MustCompile(`(?m)^ +(\S+) min_ttl 255$`)
 
-// checkAddresses is the action check. Before any host is changed, it rejects addresses that this host cannot have or
-// that another machine uses. It also refuses to drop a balancer that is still serving: without the others'
-// advertisements it would take the addresses too.
+// checkAddresses implements the "check" action. Before any host is changed, it rejects addresses that this host cannot
+// have or that another machine uses. It also refuses to drop a balancer that is still serving, since that balancer
+// would stop receiving advertisements and take the addresses too.
 func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err

@@ -1,12 +1,12 @@
 // Package keepalived gives the balancers virtual IPs. One balancer holds them at a time, and another takes over when it
 // fails, so clients need no other address.
 //
-// The balancers exchange VRRP advertisements. The holder releases the addresses when its HAProxy does not respond, or
-// has no leader to route to while another balancer does. It keeps them if no balancer has a leader, since moving them
-// would needlessly disconnect the replicas' clients.
+// The balancers exchange VRRP advertisements. The holder releases the addresses if its HAProxy does not respond, or if
+// its HAProxy cannot route to a leader while another balancer's can. If no balancer can route to a leader, the holder
+// keeps the addresses, since moving them would needlessly disconnect the replicas' clients.
 //
-// It needs a network in which any host can claim an address, which most clouds do not offer. Admit only trusted hosts
-// to that network: any host in it can claim the addresses, even without VRRP.
+// keepalived needs a network in which any host can claim an address, which most clouds do not offer. Admit only trusted
+// hosts to that network: any host in it can claim the addresses, even without VRRP.
 package keepalived
 
 import (
@@ -25,16 +25,16 @@ type Role struct {
 	// The addresses that clients connect to: unused ones in a network of the balancers. One balancer holds all of them at
 	// a time. If the list is empty, pgrun installs nothing and does not stop a running keepalived.
 	VirtualIPs []virtual.Address `yaml:"virtual_ips"`
-	// The network interface that gets the addresses. By default each address goes to the
-	// interface that is in its network.
+	// The network interface that gets the addresses. By default each address is assigned to the interface whose network
+	// contains it.
 	Interface string `yaml:"interface"`
 	// The VRRP router ID, 1 to 255, which identifies the messages of a cluster's balancers. 0 means the last byte of the
 	// first address. It matters only if a balancer also runs another VRRP instance, since the messages are unicast to the
 	// other balancers.
 	VirtualRouterID int `yaml:"virtual_router_id"`
-	// The VRRP priority, 1 to 254: of the balancers that could take over, the one with the highest number does. 0 prefers
-	// them in inventory order. A balancer that comes back never preempts, whatever its priority, since each move closes
-	// connections.
+	// The VRRP priority, 1 to 254. Among the balancers that can take over, the one with the highest number wins. With 0,
+	// balancers are preferred in inventory order. A balancer that comes back never preempts, whatever its priority, since
+	// each move closes connections.
 	Priority int `yaml:"priority"`
 }
 
@@ -47,8 +47,9 @@ func (r *Role) Wanted(*runner.View) bool { return len(r.VirtualIPs) > 0 }
 // maxPriority is the first balancer's priority. VRRP reserves 255 for the address owner.
 const maxPriority = 254
 
-// vrrpPriority is unique per balancer, and does not change when one is appended to the inventory. It counts down from
-// the top, because the takeover delay grows with the distance from 256.
+// vrrpPriority returns this balancer's priority. The default is unique per balancer, and does not change when another
+// balancer is appended to the inventory. It counts down from maxPriority, because a lower priority means a longer
+// takeover delay.
 func (r *Role) vrrpPriority(v *runner.View) int {
 	if r.Priority != 0 {
 		return r.Priority
@@ -117,7 +118,7 @@ func (r *Role) Validate(v *runner.View) {
 		return
 	}
 	if n := v.Size("balancers"); n > maxPriority {
-		v.Problem("virtual_ips", "%d balancers are more than can share an address: %d at most", n, maxPriority)
+		v.Problem("virtual_ips", "%d balancers are too many to share an address: %d at most", n, maxPriority)
 		return
 	}
 	r.addressSpec(v).Validate(v)
@@ -142,7 +143,8 @@ func (r *Role) validateNumbers(v *runner.View, before []runner.Peer) {
 		switch {
 		case !has || !slices.Equal(other.Addresses, mine.Addresses): // already reported as a problem
 		case other.RouterID != mine.RouterID:
-			v.Problem("virtual_router_id", "is %d, and %d on %s: the balancers of a cluster need the same value", mine.RouterID,
+			v.Problem("virtual_router_id", "is %d here and %d on %s: the balancers of a cluster need the same value",
+				mine.RouterID,
 				other.RouterID, p.Name)
 		case other.Priority == mine.Priority:
 			v.Problem("priority", "%d is the priority of %s too: write another, or leave it out on all balancers",

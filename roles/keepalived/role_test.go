@@ -100,7 +100,7 @@ func TestValidate(t *testing.T) {
 		{"", []string{"", shared}, "problem: virtual_ips: lb1 has none of 10.0.0.20, which all balancers share"},
 		{"", []string{shared}, "warning: virtual_ips: lb1 is the only balancer"},
 		{"", []string{shared, shared + "\nvirtual_router_id: 256"}, "problem: virtual_router_id: 256 is out of range"},
-		{"", []string{shared, shared + "\nvirtual_router_id: 9"}, "problem: virtual_router_id: is 9, and 20 on lb1"},
+		{"", []string{shared, shared + "\nvirtual_router_id: 9"}, "problem: virtual_router_id: is 9 here and 20 on lb1"},
 		{"", []string{shared, shared + "\npriority: 255"}, "problem: priority: 255 is out of range"},
 		{"", []string{shared, shared + "\npriority: 254"}, "problem: priority: 254 is the priority of lb1 too"},
 		{"", []string{shared, shared + "\ninterface: 'a b'"}, `problem: interface: "a b" is not the name`},

@@ -52,7 +52,8 @@ func TestABalancerThatStillRunsIsNotForgotten(t *testing.T) {
 		c := newBalancers("", shared, shared)
 		target, _ := c.Target(t, "lb1", "keepalived", h, false)
 		err := c.Action(t, "lb1", "keepalived", "check").Do(t.Context(), target)
-		if runs != runner.IsRefused(err) || runs && !strings.HasPrefix(err.Error(), "a balancer at 10.0.0.13 still runs, and the inventory has none there") {
+		if runs != runner.IsRefused(err) || runs && !strings.HasPrefix(err.Error(),
+			"a balancer at 10.0.0.13 still runs, and the inventory has no balancer at that address") {
 			t.Errorf("runs %t: %v", runs, err)
 		}
 	}

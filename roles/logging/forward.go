@@ -112,7 +112,7 @@ func (r *Role) ensureForwarding(ctx context.Context, t *runner.Target) error {
 	content := r.buildTemplateData(t.View)
 	return t.Ensure(ctx,
 		modules.Func{Name: "group of the journal", Find: findJournal},
-		// rsyslogd needs it to validate the configuration
+		// rsyslogd needs this directory to validate the configuration
 		modules.Directory{Path: spool, Attributes: modules.Attributes{Owner: user, Group: user, Mode: 0o700}},
 		modules.File{Path: caPath, Content: string(r.CACertificate), Absent: r.CACertificate == "",
 			Attributes: modules.Root(0o644)},
@@ -157,8 +157,8 @@ func (p templateData) serviceStep() modules.Service {
 	return modules.Service{Name: unit, RestartAtOnce: true, Restart: files}
 }
 
-// installRsyslog installs rsyslog. The package's own service stays off unless it was already running, since it would
-// copy everything from journald to /var/log/syslog.
+// installRsyslog installs rsyslog. The package's own service would copy everything from journald to /var/log/syslog, so
+// it is kept off unless it was already running.
 func installRsyslog(ctx context.Context, t *runner.Target) error {
 	own, err := t.Unit(ctx, "rsyslog.service")
 	if err != nil {

@@ -1,8 +1,8 @@
 // Package logging makes journald's logs persistent and limits their size. It also forwards PostgreSQL's log and the
 // journald entries of the cluster's services to a receiver over TLS.
 //
-// A second rsyslog instance reads both from disk and sends them as syslog (RFC 5424), so no service blocks on it or on
-// the receiver. The system's own rsyslog is not changed.
+// A second rsyslog instance reads both logs from disk and sends them as syslog (RFC 5424), so a slow rsyslog or
+// receiver never blocks a service. The system's own rsyslog is not changed.
 //
 // PostgreSQL's log has one line of JSON per message (log_destination = jsonlog), which pgBadger can read directly. Its
 // files are overwritten after a week.
@@ -22,19 +22,19 @@ const Name = "logging"
 
 // Role is the section logging.
 type Role struct {
-	// The maximum disk space for journald, in MiB. systemd's default is a tenth of the disk, up to 4 GiB, which the
-	// database might need.
+	// The maximum disk space for journald, in MiB. systemd's default is a tenth of the disk, up to 4 GiB; the database
+	// might need that space.
 	JournalMaxMB int `yaml:"journal_max_mb"`
-	// Where to forward the logs: the name of a syslog receiver with TLS, as it appears in its certificate, and the port
-	// unless that is 6514: logs.example.com:6514. By default nothing is forwarded. Lines in transit when the receiver
-	// fails may not reach it, but stay on the host. If a message may contain a password, only the fields before its text
-	// are forwarded.
+	// Where to forward the logs: a syslog receiver with TLS, such as logs.example.com:6514. The name must be the one in
+	// the receiver's certificate, and the port defaults to 6514. By default nothing is forwarded. Lines in transit when
+	// the receiver fails may not reach it, but stay on the host. If a message may contain a password, only the fields that
+	// precede its text are forwarded.
 	Forward string `yaml:"forward"`
 	// The certificate of the CA that signed the receiver's certificate, in PEM, or !file with its path. The default is any
 	// CA that the system trusts. With the section pki, the host also presents its own certificate to the receiver.
 	CACertificate config.Text `yaml:"ca_certificate"`
-	// The maximum disk space, in MiB, for lines queued for the receiver. When the queue is full, further lines wait in the
-	// logs themselves, and any that are overwritten there are not forwarded.
+	// The maximum disk space, in MiB, for lines queued for the receiver. When the queue is full, further lines stay in the
+	// log files until there is room. Lines that are overwritten before then are never forwarded.
 	QueueMaxMB int `yaml:"queue_max_mb"`
 }
 

@@ -19,13 +19,13 @@ var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?$`)
 // Validate reports what is wrong with the section.
 func (r *Role) Validate(v *runner.View) {
 	if r.JournalMaxMB < 64 {
-		v.Problem("journal_max_mb", "%d is too little for the journal of a day: write 64 or more", r.JournalMaxMB)
+		v.Problem("journal_max_mb", "%d is too little for one day of journald's logs: write 64 or more", r.JournalMaxMB)
 	}
 	if r.QueueMaxMB < 64 {
 		v.Problem("queue_max_mb", "%d is too little: write 64 or more", r.QueueMaxMB)
 	}
 	if r.CACertificate != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(r.CACertificate)) {
-		v.Problem("ca_certificate", "has no certificate in PEM: write !file and the path of one")
+		v.Problem("ca_certificate", "has no certificate in PEM: write !file followed by the path of a certificate")
 	}
 	if r.Forward == "" {
 		return
@@ -33,7 +33,8 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateReceiver(v)
 	if _, serves := v.Host.Door(runner.DoorServer); serves && len(logFiles(v.Host)) == 0 {
 		v.Warning("forward", "PostgreSQL's log is not forwarded, because postgres.parameters changes its format or its "+
-			"directory, or turns its files off: remove log_destination, log_directory and logging_collector from it")
+			"directory, or turns its files off: remove log_destination, log_directory and logging_collector from "+
+			"postgres.parameters")
 	}
 }
 

@@ -29,8 +29,8 @@ func Shown(name string) string {
 	return text
 }
 
-// Handle returns how an operator names a member on the command line: by its name, or by a digest if the name is not a
-// valid host name. The digest has a colon, so it cannot collide with a host name.
+// Handle returns the string that identifies a member on the command line: its name, or a digest if the name is not a
+// valid host name. The digest contains a colon, so it cannot collide with a host name.
 func Handle(name string) string {
 	if hostName.MatchString(name) {
 		return name

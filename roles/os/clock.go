@@ -30,8 +30,8 @@ func (r *Role) validateClock(v *runner.View) {
 	}
 }
 
-// applyClock configures the host's time daemon with the time servers. If the section has none, the daemon uses those of
-// the distribution or the cloud.
+// applyClock configures the host's time daemon with os.time_servers. If that list is empty, the daemon uses the default
+// servers of the distribution or the cloud.
 func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 	if len(r.TimeServers) == 0 {
 		return removeTimeServers(ctx, t)
@@ -47,7 +47,8 @@ func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 		}
 		if unit.Running() {
 			t.Skip(ctx, "time servers", other+" sets the clock, and pgrun does not configure it")
-			t.Warn("os.time_servers: %s sets the clock, and pgrun does not configure it: name the servers in its own configuration, or remove its package and run again", other)
+			t.Warn("os.time_servers: %s sets the clock, and pgrun does not configure it: name the servers in that daemon's "+
+				"configuration, or remove its package and run again", other)
 			return nil
 		}
 	}

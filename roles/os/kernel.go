@@ -20,7 +20,7 @@ import (
 // setting is a kernel setting and why it is set.
 type setting struct{ key, value, why string }
 
-// networkSettings returns the settings that belong to a network namespace, so they also apply in containers.
+// networkSettings returns the settings that are per network namespace, and can therefore be set in containers too.
 func networkSettings() []setting {
 	return []setting{
 		{"net.core.somaxconn", "4096", "bursts of connections after a failover wait in the queue and are not refused"},
@@ -57,8 +57,9 @@ func databaseSettings(memory int64) []setting {
 	)
 }
 
-// dirtyBytes scales Autobase's 64 and 512 MiB down on small hosts, to at most 1/64 and 1/8 of the memory. It rounds to
-// steps, because the reported memory varies slightly between kernels.
+// dirtyBytes returns vm.dirty_background_bytes and vm.dirty_bytes. They are 64 and 512 MiB, as in Autobase, but on
+// small hosts at most 1/64 and 1/8 of the memory. They are rounded to multiples of 8 MiB, because the reported memory
+// varies slightly between kernels.
 func dirtyBytes(memory int64) (background, limit int64) {
 	const step = 8 << 20
 	return max(step, min(64<<20, memory/64/step*step)), max(64<<20, min(512<<20, memory/8/step*step))
@@ -135,8 +136,8 @@ func (r *Role) mergeSysctl(settings []setting) map[string]string {
 	return values
 }
 
-// toDottedKey converts a key to the form with dots. As in sysctl.d(5), the first separator decides which character
-// separates parts. With slashes, a dot is part of a name: net/ipv4/conf/eth0.100.
+// toDottedKey converts a sysctl key to the form with dots. As in sysctl.d(5), the first separator in the key decides
+// whether dots or slashes separate its parts. If slashes do, a dot is part of a name, as in net/ipv4/conf/eth0.100.
 func toDottedKey(key string) string {
 	if i := strings.IndexAny(key, "./"); i < 0 || key[i] == '.' {
 		return key
@@ -151,9 +152,10 @@ const (
 	overcommitRatio = "vm.overcommit_ratio"
 )
 
-// dropOvercommit omits pgrun's strict overcommit if programs have already committed more memory than it would allow:
-// every fork would fail at once, including the login needed to repair it. It also omits it for a Patroni that may hang
-// under it. A value set by the operator is always kept.
+// dropOvercommit removes pgrun's strict overcommit setting from values in two cases. One is that programs have already
+// committed more memory than the setting would allow: every fork would fail at once, including the login needed to
+// repair the host. The other is a Patroni version that may hang under strict overcommit. A value set by the operator is
+// always kept.
 func (r *Role) dropOvercommit(ctx context.Context, t *runner.Target, values map[string]string) error {
 	if values[overcommit] != "2" || r.mergeSysctl(nil)[overcommit] != "" {
 		return nil
@@ -191,7 +193,7 @@ const patroniHangs = "with strict overcommit and little free memory, the REST AP
 	"4.1.1 can hang, and the balancers then consider the server down"
 
 // patroniMayHang reports whether the host has, or will get, a Patroni that starts a thread for each request. From
-// Python 3.11 on, a thread that gets no memory never starts, and its parent waits forever.
+// Python 3.11 on, a thread that cannot allocate memory never starts, and its parent waits forever.
 func patroniMayHang(ctx context.Context, o *runner.Observer) (bool, error) {
 	const name = "patroni"
 	runs := slices.ContainsFunc(o.Host.Claims, func(c runner.Claims) bool { return slices.Contains(c.Packages, name) })
@@ -212,11 +214,13 @@ func patroniMayHang(ctx context.Context, o *runner.Observer) (bool, error) {
 		}
 		version = candidates[name]
 	}
-	// Without package lists the version is unknown, but every supported distribution ships an old one.
+	// Without package lists the version is unknown. Assume the worst, since every supported distribution ships an old
+	// Patroni.
 	return version == "" || apt.Older(version, "4.0.8") || apt.Upstream(version) == "4.1.0", nil
 }
 
-// commitmentFits reports whether at least a tenth of the limit would be left.
+// commitmentFits reports whether the memory committed now would leave at least a tenth of the commit limit free under
+// strict overcommit.
 func commitmentFits(ctx context.Context, o modules.Reader, percent string) (bool, error) {
 	text, err := o.ReadFile(ctx, "/proc/meminfo", 0)
 	if err != nil {

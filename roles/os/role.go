@@ -26,20 +26,18 @@ type Role struct {
 	// Sets the host's name to its name in the inventory. This is off by default,
 	// since the cloud or another tool often sets the name.
 	Hostname bool `yaml:"hostname"`
-	// Kernel settings, in addition to pgrun's own or in their place. An empty
-	// value leaves that setting alone.
+	// Kernel settings that extend or override pgrun's own. An empty value leaves that setting alone.
 	Sysctl map[string]string `yaml:"sysctl"`
-	// Whether hosts of the group postgres use transparent huge pages: never,
-	// madvise, or leave, which changes nothing. The default is never, since
-	// compacting memory for them stalls a database for milliseconds to seconds.
+	// Whether hosts of the group postgres use transparent huge pages: `never`, `madvise`, or `leave` (do not change the
+	// setting). The default is `never`, since compacting memory for huge pages stalls a database for milliseconds to
+	// seconds.
 	TransparentHugePages string `yaml:"transparent_huge_pages"`
 	// The limit of open files in login sessions of the user postgres, for
 	// maintenance by hand. The services have limits of their own.
 	OpenFiles int `yaml:"open_files"`
-	// Keeps unattended-upgrades from upgrading, and needrestart from restarting,
-	// the services of the cluster: an unplanned restart of Patroni, etcd or
-	// PostgreSQL is a failover. Security updates of these packages come with
-	// rolling-upgrade.yml.
+	// Keeps unattended-upgrades and needrestart away from the cluster's services, so that they are not upgraded or
+	// restarted automatically. An unplanned restart of Patroni, etcd or PostgreSQL causes a failover. Use
+	// rolling-upgrade.yml to install security updates of these packages.
 	RestartGuard bool `yaml:"restart_guard"`
 	// The host's NTP servers, as names or addresses. pgrun configures the installed time daemon, systemd-timesyncd or
 	// chrony, and installs chrony if there is none. By default pgrun changes nothing, and warns if the clock is not
@@ -58,7 +56,8 @@ func (*Role) BaseRole() {}
 // Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
 	if !slices.Contains([]string{"never", "madvise", "leave"}, r.TransparentHugePages) {
-		v.Problem("transparent_huge_pages", "%q is not a choice: never, madvise or leave", r.TransparentHugePages)
+		v.Problem("transparent_huge_pages", "%q is not a choice: use \"never\", \"madvise\" or \"leave\"",
+			r.TransparentHugePages)
 	}
 	if r.OpenFiles < 1024 {
 		v.Problem("open_files", "%d is below the 1024 that every Linux allows", r.OpenFiles)
@@ -79,8 +78,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// hasEndpoint reports whether a role on the host accepts clients for a purpose. That determines which settings the host
-// needs.
+// hasEndpoint reports whether a role on the host has a client endpoint with the given purpose. The host's endpoints
+// determine which settings it needs.
 func hasEndpoint(t *runner.Target, purpose string) bool {
 	_, ok := t.Host.Door(purpose)
 	return ok

@@ -40,7 +40,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	}
 	t.Hide(key)
 	mover := virtual.Pacemaker()
-	// Running members reload only once all of them have the new files: see loadResources.
+	// Do not reload corosync here. loadResources reloads it once all members have the new files.
 	s := r.serviceSpec(t.View)
 	s.Unit.Reload = nil
 	if err := t.Ensure(ctx, r.addressSpec(t.View).Kernel()); err != nil {
@@ -129,9 +129,9 @@ func refuseForeign(ctx context.Context, o *runner.Observer) error {
 // formerNode matches a node in the configuration on the host.
 var formerNode = regexp.MustCompile(`(?m)^ +ring0_addr: (\S+)$`)
 
-// checkAddresses is the action check. Before any host is changed, it rejects addresses that this host cannot have or
-// that another machine uses. It also refuses to drop a balancer that is still serving, since the others would consider
-// it lost.
+// checkAddresses implements the "check" action. Before any host is changed, it rejects addresses that this host cannot
+// have or that another machine uses. It also refuses to drop a balancer that is still serving, since the other
+// balancers would consider it lost.
 func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
@@ -163,8 +163,8 @@ func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	})
 }
 
-// refuseAnotherKey refuses to change the key on only some balancers: the others could no longer read their messages,
-// would consider them lost, and would fence them.
+// refuseAnotherKey refuses to change the key on only some balancers. Balancers with different keys cannot read each
+// other's messages, so they would consider each other lost and start fencing.
 func (r *Role) refuseAnotherKey(ctx context.Context, o *runner.Observer) error {
 	missing := o.Unreached(o.Group("balancers"))
 	now, err := o.ReadFile(ctx, keyPath, modules.MaxFile)

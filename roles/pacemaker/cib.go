@@ -16,9 +16,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// loadResources is the action verify. Once the role is applied to all balancers, it configures the cluster's resources
-// and waits until one balancer holds the addresses. It runs on every balancer, and skips what another has already
-// written.
+// loadResources implements the "verify" action. Once the role is applied to all balancers, it configures the cluster's
+// resources and waits until one balancer holds the addresses. It runs on every balancer, and skips whatever another
+// balancer has already configured.
 func (r *Role) loadResources(ctx context.Context, t *runner.Target) error {
 	if err := r.reloadCorosync(ctx, t); err != nil {
 		return err

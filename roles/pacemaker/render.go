@@ -44,8 +44,8 @@ func nodeID(p runner.Peer) int {
 	return max(1, int(end[14])<<8+int(end[15]))
 }
 
-// agentScript returns the resource agent. It mentions the check script, by which virtual.Former recognizes it as
-// pgrun's.
+// agentScript returns the resource agent. The script contains the path of the check script, because virtual.Former
+// looks for that path to recognize pgrun's agent.
 func agentScript(v *runner.View) string {
 	args := []string{`"$1"`, virtual.Socket}
 	for _, p := range virtual.Others(v) {

@@ -121,7 +121,7 @@ func TestAddressesThatCannotBeHadAreRefused(t *testing.T) {
 		"nowhere": {section: strings.Replace(unfenced, "10.0.0.20", "10.9.0.20", 1),
 			want: "10.9.0.20 is in none of the networks of lb1 (10.0.0.0/24)"},
 		"keepalived": {section: unfenced, keepalived: "active", want: "keepalived still runs on lb1 and manages virtual " +
-			"IPs, as pacemaker would"},
+			"IPs, which would conflict with pacemaker"},
 		"stopped": {section: unfenced, keepalived: "inactive"},
 	} {
 		inventory, h := newBalancers(c.section, c.section, c.section), newMachine(c.addresses...)

@@ -2,9 +2,9 @@
 // addresses only while it reaches more than half of all balancers. So it needs three of them, and survives the loss of
 // one.
 //
-// In a network partition, keepalived lets both parts hold the addresses. Pacemaker makes the smaller part release them.
-// To guarantee that, the others power a lost balancer off before they take over. This is fencing, and it needs a
-// suitable device.
+// In a network partition, keepalived lets both sides hold the addresses, whereas Pacemaker makes the minority release
+// them. To guarantee the release, the majority powers off a lost balancer before taking over. This is called fencing,
+// and it needs a suitable device.
 //
 // systemd runs HAProxy on every balancer all the time. Pacemaker only monitors it, as a resource that moves with the
 // addresses. So a balancer takes over without starting HAProxy, and is upgraded like any other.
@@ -32,8 +32,8 @@ type Role struct {
 	// The addresses that clients connect to: unused ones in a network of the balancers. One balancer holds all of them at
 	// a time. If the list is empty, pgrun installs nothing and does not stop a running Pacemaker.
 	VirtualIPs []virtual.Address `yaml:"virtual_ips"`
-	// The network interface that gets the addresses, the same on all balancers. By default
-	// each address goes to the interface that is in its network.
+	// The network interface that gets the addresses, the same on all balancers. By default each address is assigned to the
+	// interface whose network contains it.
 	Interface string `yaml:"interface"`
 	// The balancers encrypt their messages with a key derived from this secret, and ignore all other messages. 16 bytes or
 	// more, the same on all balancers. By Pacemaker's design, anyone who knows it, such as root on one balancer, can run
@@ -42,20 +42,20 @@ type Role struct {
 	// How the other balancers power this one off when they lose contact with it. None of them takes over its addresses
 	// until that has succeeded.
 	Fencing Fencing `yaml:"fencing"`
-	// Runs without fencing. A balancer that hangs and recovers, or that reaches its clients but not the other balancers,
-	// then holds the addresses for a few seconds while another holds them too. Both route clients to the same leader, so
-	// no data is at risk.
+	// Runs without fencing. Two balancers can then hold the addresses at once for a few seconds: if one hangs and
+	// recovers, or if it reaches its clients but not the other balancers. Both route clients to the same leader, so no
+	// data is at risk.
 	AcceptSplitBrain bool `yaml:"i_accept_split_brain"`
 }
 
 // Fencing is a device that powers a balancer off: its management board, its hypervisor or a switched power outlet.
 type Fencing struct {
-	// The program that controls the device, such as fence_redfish. It must be in Debian's
-	// package fence-agents. Those that use ipmitool, such as fence_ipmilan, pass it the
-	// password as an argument, which every account of a balancer can read.
+	// The program that controls the device, such as fence_redfish. It must be in Debian's package fence-agents. Agents
+	// that use ipmitool, such as fence_ipmilan, pass the password on ipmitool's command line, where every user on a
+	// balancer can read it.
 	Agent string `yaml:"agent"`
-	// The program's options, as `pcs stonith describe fence_redfish` lists them:
-	// {ip: 10.0.9.21, username: pgrun}. None may name another program.
+	// The program's options, as `pcs stonith describe fence_redfish` lists them: {ip: 10.0.9.21, username: pgrun}. Options
+	// that name another program to run are not allowed.
 	Options map[string]string `yaml:"options"`
 	// The options that are secret: {password: !file secrets/board}. Root can read them on
 	// every balancer.
@@ -117,8 +117,8 @@ func (r *Role) Validate(v *runner.View) {
 		return
 	}
 	if _, both := runner.Published[virtual.Told](v.Host, virtual.Keepalived().Role); both {
-		v.Problem("virtual_ips", "keepalived.virtual_ips has addresses of %s too, and only one of the two can move them: "+
-			"leave out the section keepalived, or this one", v.Host.Name)
+		v.Problem("virtual_ips", "keepalived.virtual_ips is set for %s too, and only one of the two can move the "+
+			"addresses: leave out the section keepalived, or this one", v.Host.Name)
 		return
 	}
 	if n := v.Size("balancers"); n > maxMembers {
@@ -128,13 +128,13 @@ func (r *Role) Validate(v *runner.View) {
 	r.addressSpec(v).Validate(v)
 	virtual.WarnOnEC2(v)
 	if n := len(v.Group("balancers")); n < minBalancers {
-		v.Problem("virtual_ips", "%d balancers are too few, since no majority is left when one fails: have %d or more, "+
-			"or choose keepalived, which needs two", n, minBalancers)
+		v.Problem("virtual_ips", "%d balancers are too few, since no majority is left when one fails: use %d or more, or "+
+			"choose keepalived, which needs two", n, minBalancers)
 	}
 	r.validateOthers(v)
 	if !r.Secret.IsSet() {
 		v.Problem("secret", "is missing: the balancers need it to authenticate each other. Make one with `openssl rand "+
-			"-base64 24`, and say where it is: secret: !file secrets/pacemaker")
+			"-base64 24`, and refer to it, as in secret: !file secrets/pacemaker")
 	}
 	r.validateFencing(v)
 }
@@ -150,10 +150,10 @@ func (r *Role) validateFencing(v *runner.View) {
 	f := r.Fencing
 	switch {
 	case f.Agent == "" && !r.AcceptSplitBrain:
-		v.Problem("fencing", "is missing: without it a balancer that hangs can come back and have the addresses beside "+
-			"another. Say how to switch %s off, "+
-			"like {agent: fence_redfish, options: {ip: 10.0.9.21, username: pgrun}, secrets: {password: "+
-			"!file secrets/board}}, or accept that: i_accept_split_brain: true", v.Host.Name)
+		v.Problem("fencing", "is missing: without it, a balancer that hangs and recovers can hold the addresses at the "+
+			"same time as another. Configure how to switch %s off, as in {agent: fence_redfish, options: {ip: 10.0.9.21, "+
+			"username: pgrun}, secrets: {password: !file secrets/board}}, or accept the risk with i_accept_split_brain: true",
+			v.Host.Name)
 	case f.Agent != "" && r.AcceptSplitBrain:
 		v.Problem("i_accept_split_brain",
 			"is true, and there is a device for fencing: leave one of them out, on all balancers")
@@ -187,11 +187,12 @@ func (r *Role) validateOthers(v *runner.View) {
 			return
 		}
 		if other, has := virtual.Of(p); has && other.Interface != r.Interface {
-			v.Problem("interface", "is %q, and %q on %s: set the same one on all balancers, or on none", r.Interface,
+			v.Problem("interface", "is %q here and %q on %s: set the same one on all balancers, or on none", r.Interface,
 				other.Interface, p.Name)
 		}
 		if other, has := virtual.Of(p); has && other.Fenced != (r.Fencing.Agent != "") {
-			v.Problem("fencing", "only one of %s and %s can be switched off: say how for all balancers, or for none", p.Name,
+			v.Problem("fencing", "only one of %s and %s can be switched off: configure fencing for all balancers, or for none",
+				p.Name,
 				v.Host.Name)
 		}
 		if nodeID(p) == nodeID(v.Host) {

@@ -102,8 +102,9 @@ func TestValidate(t *testing.T) {
 		{three(unfenced), ""},
 		{[]string{fenced, fenced, fenced}, ""},
 		{[]string{"", "", ""}, ""},
-		{[]string{unfenced, unfenced}, "problem: virtual_ips: 2 balancers are too few, since no majority is left when one fails: have 3 or more, or choose keepalived"},
-		{three(address), "problem: fencing: is missing: without it a balancer that hangs can come back"},
+		{[]string{unfenced, unfenced}, "problem: virtual_ips: 2 balancers are too few, since no majority is left when one " +
+			"fails: use 3 or more, or choose keepalived"},
+		{three(address), "problem: fencing: is missing: without it, a balancer that hangs and recovers"},
 		{three(fenced), "problem: fencing: only one of lb1 and lb3 can be switched off"},
 		{[]string{fenced, fenced, fenced + "i_accept_split_brain: true"}, "problem: i_accept_split_brain: is true, and there is a device for fencing"},
 		{[]string{fenced, fenced, strings.Replace(fenced, "fence_ipmilan", "ipmilan", 1)},
@@ -117,7 +118,7 @@ func TestValidate(t *testing.T) {
 		{three(strings.Replace(unfenced, "[10.0.0.20]", "[10.0.0.20, 10.0.0.20]", 1)),
 			"problem: virtual_ips[1]: 10.0.0.20 is listed twice"},
 		{three(strings.Replace(unfenced, "10.0.0.20", "10.0.0.12", 1)), "problem: virtual_ips[0]: 10.0.0.12 is the address of lb2 itself"},
-		{three(unfenced + "interface: eth1"), `problem: interface: is "eth1", and "" on lb1`},
+		{three(unfenced + "interface: eth1"), `problem: interface: is "eth1" here and "" on lb1`},
 	} {
 		got := strings.Join(newBalancers(c.sections...).Validate(t, fmt.Sprint("lb", len(c.sections)), "pacemaker").Lines(),
 			"\n")
@@ -133,8 +134,8 @@ func TestOnlyOneRoleMovesTheAddresses(t *testing.T) {
 		c.Hosts[i].Sections["keepalived"] = "virtual_ips: [10.0.0.20]"
 	}
 	got := strings.Join(c.Validate(t, "lb1", "pacemaker").Lines(), "\n")
-	if want := "problem: virtual_ips: keepalived.virtual_ips has addresses of lb1 too, and only one of the two can " +
-		"move them"; !strings.HasPrefix(got, want) {
+	if want := "problem: virtual_ips: keepalived.virtual_ips is set for lb1 too, and only one of the two can " +
+		"move the addresses"; !strings.HasPrefix(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -30,8 +30,8 @@ const (
 //go:embed pgbouncer.ini.tmpl
 var configText string
 
-// serviceOptions run the pooler as a dedicated user. The package runs it as postgres, which would make an intruder in
-// the pooler a database superuser.
+// serviceOptions run the pooler as a dedicated user. The package runs it as postgres, so anyone who broke into the
+// pooler would be a database superuser.
 const serviceOptions = `User=pgbouncer
 Group=pgbouncer
 RuntimeDirectory=%s
@@ -102,13 +102,14 @@ func reloadFiles(v *runner.View) []string {
 	return files
 }
 
-// Actions returns the common service actions, a certificate reload, a check against changes that would lock clients
-// out, a reconnect that applies changed server settings, and, on balancers, the actions that pause and resume clients.
+// Actions returns the common service actions and a certificate reload. It adds "check", which refuses changes that
+// would lock clients out, and "reconnect", which applies changed server settings. On balancers it also adds the actions
+// that pause and resume clients.
 func (r *Role) Actions() []runner.Action {
 	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkChanges},
 		runner.Action{Name: "reconnect", Do: r.reconnectIfChanged},
-		// Pausing clients uses the psql of the configured major version.
+		// Installs the psql of the configured major version, which pgrun needs to pause clients.
 		runner.Action{Name: "major-client", Wanted: isOnBalancer, Do: func(ctx context.Context, t *runner.Target) error {
 			return t.Ensure(ctx, aptPackages(t.View))
 		}},
@@ -202,8 +203,8 @@ func (r *Role) refuseMoved(ctx context.Context, t *runner.Target) error {
 			"and then run site.yml on all hosts")
 }
 
-// refuseLostTLS refuses to turn TLS off merely because the section pki is missing: it may be in an inventory file that
-// was left out by mistake. TLS is turned off the same way as for PostgreSQL.
+// refuseLostTLS refuses to turn TLS off merely because the section pki is missing: the section may be in an inventory
+// file that was left out by mistake. To turn TLS off, the operator must set ssl: off, as for PostgreSQL.
 func refuseLostTLS(ctx context.Context, t *runner.Target) error {
 	text, err := t.ReadFile(ctx, configPath, 0)
 	if errors.Is(err, fs.ErrNotExist) || usesTLS(t.View) || !strings.Contains(string(text), pki.CertificatePath(Name)) {
@@ -217,7 +218,7 @@ func refuseLostTLS(ctx context.Context, t *runner.Target) error {
 	}
 	return runner.Refusing("PgBouncer would lose TLS").
 		Because("it uses a certificate of the section pki, and the inventory no longer has that section").
-		Next("restore it as it was").
+		Next("restore the section as it was").
 		Next("or, to turn TLS off, write ssl: off in postgres.parameters")
 }
 
@@ -256,8 +257,8 @@ func (r *Role) restartProcesses(ctx context.Context, t *runner.Target, unit modu
 	return nil
 }
 
-// clearPort stops surplus processes if the first one is down: it may need the port exclusively, and could not start
-// otherwise.
+// clearPort stops surplus processes if the first process is down. The first process may need the port exclusively, and
+// could not start while they hold it.
 func (r *Role) clearPort(ctx context.Context, t *runner.Target) error {
 	u, err := t.Unit(ctx, unit)
 	if err != nil || u.LoadState != "loaded" || u.Running() {

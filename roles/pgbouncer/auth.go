@@ -61,7 +61,7 @@ func renderHBA(v *runner.View) string {
 	return text.String()
 }
 
-// canMatchClient reports whether a server rule can match a client of the pooler.
+// canMatchClient reports whether one of PostgreSQL's HBA rules could apply to a client of the pooler.
 func canMatchClient(r postgres.Rule) bool {
 	return slices.Contains([]string{"", "host", "hostssl", "hostnossl", "hostnogssenc"}, r.Type)
 }
@@ -91,7 +91,7 @@ func isUnsupported(r postgres.Rule) bool {
 	return false
 }
 
-// clientNetworks returns the networks that may connect. On a balancer, these are HAProxy's.
+// clientNetworks returns the networks that may connect. On a balancer, they are the same as for HAProxy.
 func clientNetworks(v *runner.View) []netip.Prefix {
 	if isOnBalancer(v) {
 		return runner.Section[*haproxy.Role](v).Networks(v)
@@ -99,8 +99,8 @@ func clientNetworks(v *runner.View) []netip.Prefix {
 	return runner.Section[*cluster.Role](v).Networks
 }
 
-// LeftOut returns the hosts that --limit excludes although they need the same password: the other poolers on balancers
-// and, if this host is such a pooler, the database hosts.
+// LeftOut returns the hosts that need the same pooler password but are excluded by --limit. These can be the poolers on
+// balancers and, if this host is such a pooler, the database hosts.
 func LeftOut(o *runner.Observer) []string {
 	if !InFront(o.View) {
 		return nil
@@ -132,9 +132,9 @@ func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	return runner.Refusing("pgbouncer.password differs from the one that PgBouncer on %s has, and --limit leaves out %s",
+	return runner.Refusing("pgbouncer.password differs from the one that PgBouncer on %s uses, and --limit leaves out %s",
 		t.Host.Name, strings.Join(left, ", ")).
-		Because("new clients would be rejected until all hosts have it").
+		Because("new clients would be rejected until all hosts have the new password").
 		Next("run on all hosts, without --limit")
 }
 

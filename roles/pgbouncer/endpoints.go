@@ -11,8 +11,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// ensureEndpoints arranges for the pooler's port to close while it has no backend, in a cluster that has a partner
-// cluster. On a balancer the role haproxy does that, and behind a balancer it is not needed.
+// ensureEndpoints makes the pooler's port close while it has no backend. This is needed only if the cluster has a
+// partner cluster. On a balancer the haproxy role closes the port instead, and a pooler behind a balancer can keep it
+// open.
 func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 	isBalancer := t.Host.In("balancers")
 	if !cluster.Replicates(t.View) || !isOnBalancer(t.View) && t.Size("balancers") > 0 {

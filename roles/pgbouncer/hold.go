@@ -24,7 +24,7 @@ const (
 	pauseTimeout = 5 * time.Second
 )
 
-// holdClients pauses PgBouncer, so that clients wait once their transactions have finished.
+// holdClients pauses PgBouncer: running transactions finish, and new ones wait.
 func (r *Role) holdClients(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "clients wait", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 		return &modules.Change{Summary: fmt.Sprintf("for %s at most", runner.HoldLimit), Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
@@ -47,11 +47,11 @@ func (r *Role) holdClients(ctx context.Context, t *runner.Target) error {
 // errForeignPause means that PAUSE failed because of a pause that pgrun did not start.
 var errForeignPause = errors.New("somebody else has paused this PgBouncer")
 
-// alreadyPaused matches PgBouncer's response to a second PAUSE. Since 1.26 it is the shorter form.
+// alreadyPaused matches PgBouncer's response to a second PAUSE. Since 1.26 the response omits "suspended/".
 var alreadyPaused = regexp.MustCompile(`already (suspended/)?paused`)
 
-// pauseAll pauses all processes. If someone else has paused one, it resumes the others and fails, because the timer
-// would also end that foreign pause.
+// pauseAll pauses all processes. If someone else has already paused one of them, pauseAll resumes the rest and fails,
+// because the resume timer would otherwise end that person's pause too.
 func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all []process) error {
 	var each sync.WaitGroup
 	results := make([]error, len(all))
@@ -104,8 +104,8 @@ func startResumeTimer(ctx context.Context, h modules.Host, all []process) error 
 	return nil
 }
 
-// resumeIfHeld resumes the clients that pgrun paused. If the timer is not running, the pause has ended or is someone
-// else's.
+// resumeIfHeld resumes the clients that pgrun paused. If the resume timer is not running, it does nothing: either the
+// pause has ended, or pgrun did not start it.
 func resumeIfHeld(ctx context.Context, h modules.Host) error {
 	waits, err := isResumeTimerActive(ctx, h)
 	if err != nil || !waits {

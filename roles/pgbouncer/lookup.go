@@ -5,9 +5,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// loginBody returns the SCRAM verifier of a role that may log in through the pooler. It excludes superusers and
-// replication roles, which could harm the cluster, and roles with an expired password, which the server itself would
-// reject. It must also exclude roles without a password: PgBouncer would accept the password "md5" for them.
+// loginBody is the query that returns the SCRAM verifier of a role that may log in through the pooler. It excludes
+// superusers and replication roles, which could harm the cluster, and roles with an expired password, which the server
+// itself would reject. It must also exclude roles without a password: PgBouncer would accept the password "md5" for
+// them.
 const loginBody = `SELECT r.rolname::pg_catalog.text, r.rolpassword FROM pg_catalog.pg_authid r
   WHERE r.rolname OPERATOR(pg_catalog.=) $1 AND r.rolcanlogin AND r.rolpassword IS NOT NULL AND NOT r.rolsuper AND NOT r.rolreplication
     AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil OPERATOR(pg_catalog.>) pg_catalog.now())`

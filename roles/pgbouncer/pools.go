@@ -20,8 +20,8 @@ const (
 // plainName matches names that never need quoting.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9_]+$`)
 
-// listableName matches names that can have a line in the section [databases]. PgBouncer's manual puts other names in
-// double quotes, but no version parses those, and only 1.25 and later parse single quotes.
+// listableName matches the database names that can be listed in the section [databases]. Other names need quoting.
+// PgBouncer's manual prescribes double quotes, but no version parses them, and only 1.25 and later parse single quotes.
 var listableName = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 
 // isReservedName reports whether the pooler itself uses this database name.
@@ -74,8 +74,8 @@ func minConnections(v *runner.View, count int) int {
 	return reservedConns + (internalConns+count)*poolersPerServer(v)
 }
 
-// maxPoolSize returns the largest pool for each of count databases, in a pooler with n processes, that leaves the
-// reserved connections free.
+// maxPoolSize returns the largest pool size per database that still leaves the reserved connections free, given count
+// databases and n processes per pooler.
 func maxPoolSize(v *runner.View, n, count int) int {
 	return (serverLimits(v).MaxConnections - reservedConns - internalConns*n*poolersPerServer(
 		v)) / count / poolersPerServer(v)

@@ -61,7 +61,7 @@ func TestSizesWithAnyName(t *testing.T) {
 		{"pool_size: 170", "Shop-DB", "warning: pool_size: 170 connections for each of 2 databases are more than"},
 		{"pool_size: 171", "Shop-DB", "problem: pool_size: 171 connections for each of 2 databases are more than"},
 		{"processes: 14", "my shop", ""},
-		{"processes: 18", "my shop", "warning: processes: 18 processes leave some without a connection"},
+		{"processes: 18", "my shop", "warning: processes: 18 processes are too many, since every process needs a connection"},
 		{"", "pgbouncer", "warning: : clients cannot reach the database pgbouncer"},
 	} {
 		got := strings.Join(withDatabase(c.section, c.name).Validate(t, "db1", "pgbouncer").Lines(), "\n")

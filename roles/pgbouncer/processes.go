@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// process is the peer_id of one of the PgBouncer processes that share the port. The first is the package's service, and
-// the others start with it.
+// process identifies, by its peer_id, one of the PgBouncer processes that share the port. The first process is the
+// package's service, and starting it also starts the others.
 type process int
 
 const (
@@ -40,7 +40,8 @@ func (p process) Sockets() string {
 	return fmt.Sprintf("/run/pgbouncer-process-%d", p)
 }
 
-// Config is the configuration of one of several processes. It includes the common one.
+// Config returns the path of the process's own configuration file, used if there are several processes. That file
+// includes the common configuration.
 func (p process) Config() string { return fmt.Sprintf("/etc/pgbouncer/process-%d.ini", p) }
 
 // wantedProcesses returns the processes that the host should run.
@@ -67,7 +68,7 @@ func runningProcesses(ctx context.Context, r modules.Reader) ([]process, error) 
 	return slices.Compact(append([]process{first}, all...)), err
 }
 
-// processesWith returns the processes whose file or directory exists.
+// processesWith returns the processes for which the path returned by place exists.
 func processesWith(ctx context.Context, r modules.Reader, place func(process) string) ([]process, error) {
 	names, err := r.ReadDir(ctx, path.Dir(place(first)))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,9 +103,9 @@ var siblingText string
 //go:embed process.ini.tmpl
 var processText string
 
-// dropInHeader returns the start of the drop-in. With several processes, the first also gets its own configuration
-// file, so that a reload cannot apply the peer settings before it restarts. Its existing clients would not know its
-// peer_id, and their cancel requests would be lost.
+// dropInHeader returns the start of the drop-in. With several processes, the first process also gets its own
+// configuration file, so that the peer settings take effect only at its restart, not at a reload. After a reload, its
+// existing clients would not know its peer_id, and their cancel requests would be lost.
 func (r *Role) dropInHeader() string {
 	others := r.wantedProcesses()[1:]
 	if len(others) == 0 {
@@ -114,9 +115,10 @@ func (r *Role) dropInHeader() string {
 		"\n\n[Service]\nExecStart=\nExecStart=/usr/sbin/pgbouncer " + first.Config() + "\n"
 }
 
-// processFiles returns the steps that write the files for several processes, and those that remove surplus files. A
-// surplus process loses its file, runs until the resulting restart, and does not start again. Until then the first
-// process stays one of several, and all keep their connections.
+// processFiles returns the steps that write the per-process files, and the steps that remove the files of surplus
+// processes. A surplus process keeps running after its file is removed, until the restart that this change requires; it
+// then does not start again. Until that restart, the first process keeps its multi-process configuration, and no
+// process loses its connections.
 func (r *Role) processFiles(ctx context.Context, t *runner.Target) (files, surplus []modules.Module, err error) {
 	configured, err := processesWith(ctx, t, process.Config)
 	if err != nil || r.Processes == 1 && len(configured) == 0 {
@@ -158,8 +160,8 @@ func (r *Role) multiProcessFiles(o *runner.Observer, n int) []modules.Module {
 	return steps
 }
 
-// sibling is a process other than the first. It can bind the port only once the first process shares it, so it waits
-// for any pending restart of the first.
+// sibling is a process other than the first. It can bind the port only after the first process has been started with
+// port sharing, so it waits for any pending restart of the first process.
 type sibling struct {
 	modules.Service
 	first modules.Service

@@ -199,8 +199,9 @@ func TestValidateProcesses(t *testing.T) {
 		{2, "", ""},
 		{0, "", "problem: processes: 0 is out of range; write 1 to 32"},
 		{33, "", "problem: processes: 33 is out of range"},
-		{12, "", "problem: processes: 12 processes leave some without a connection to each of 2 databases"},
-		{4, ", pool_size: 3", "problem: processes: 4 processes leave some without a connection"},
+		{12, "", "problem: processes: 12 processes are too many, since every process needs a connection to each of 2 " +
+			"databases"},
+		{4, ", pool_size: 3", "problem: processes: 4 processes are too many, since every process needs a connection"},
 		{4, ", pool_size: 4", ""},
 	} {
 		got := strings.Join(withProcesses(t, x.processes, x.more).Validate(t, "lb1", "pgbouncer").Lines(), "\n")

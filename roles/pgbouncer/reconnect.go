@@ -16,16 +16,17 @@ import (
 )
 
 const (
-	// seenPath holds the digest of the server's settings at the last RECONNECT. It is written afterwards, so the next run
-	// repeats the RECONNECT if this one was killed.
+	// seenPath holds the digest of the server's settings at the last RECONNECT. It is written only after the RECONNECT, so
+	// if a run is killed in between, the next run reconnects again.
 	seenPath = "/run/pgrun/pgbouncer-settings"
 	// passfile holds the pooler's password while pgrun queries the leader.
 	passfile = "/run/pgrun/pgbouncer-passfile"
 )
 
-// reconnectIfChanged is the action reconnect. A server connection keeps the settings that it started with, and
-// PgBouncer passes some of the first connection's settings to all later clients; a reload changes neither. It queries
-// the server rather than the inventory, because the leader and the pooler may be updated in different runs.
+// reconnectIfChanged implements the "reconnect" action. A reload is not enough to apply new server settings: a server
+// connection keeps the settings that it started with, and PgBouncer passes some settings of its first connection to all
+// later clients. The action reads the settings from the server rather than the inventory, because the leader and the
+// pooler may be updated in different runs.
 func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil // no setting has changed
@@ -50,8 +51,8 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, reconnectStep(consoles, digest))
 }
 
-// reconnectStep makes the pooler reconnect, unless it already has since the settings got this digest. If the current or
-// the previous digest is unknown, it reconnects as a precaution and reports no change.
+// reconnectStep makes the pooler reconnect, unless digest equals the digest recorded at the last reconnect. If either
+// digest is unknown, the pooler reconnects as a precaution, and the step reports no change.
 func reconnectStep(consoles []modules.Command, digest string) modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		seen, err := r.ReadFile(ctx, seenPath, 0)

@@ -3,8 +3,8 @@
 // pgrun restarts the leader or switches over. On database hosts it runs beside PostgreSQL, and balancers route clients
 // to it.
 //
-// It stores no client passwords. Clients log in with their PostgreSQL passwords, whose verifiers a function in the
-// database looks up, and the pooler logs in to the server with the client's SCRAM proof.
+// PgBouncer stores no client passwords. Clients log in with their PostgreSQL passwords: a function in the database
+// looks up the verifier, and the pooler logs in to the server with the client's SCRAM proof.
 package pgbouncer
 
 import (
@@ -33,16 +33,15 @@ const unit = "pgbouncer.service"
 type Role struct {
 	// The pooler's TCP port on each host. The default is PgBouncer's own.
 	Port int `yaml:"port"`
-	// How long a client keeps a connection to the server: transaction (for one
-	// transaction, the default) or session (until it disconnects). With
-	// transaction, SET, LISTEN, WITH HOLD cursors and advisory locks of a session
-	// do not work: write session for applications that need them.
+	// How long a client keeps a connection to the server: `transaction` (for one transaction, the default) or `session`
+	// (until it disconnects). In transaction mode these do not work: SET, LISTEN, WITH HOLD cursors and session-level
+	// advisory locks. Use `session` for applications that need them.
 	PoolMode string `yaml:"pool_mode"`
 	// The maximum number of server connections for each database in postgres.databases. Other databases get 5, and only
-	// pgrun can use the database postgres. 0 computes the size: max_connections, minus 22 for Patroni, monitoring and
-	// operators and 8 for each pooler process, divided among these databases and among the poolers on balancers. If a name
-	// in postgres.databases has a character other than ASCII letters, digits, _, - and ., other databases get this size
-	// too, because PgBouncer cannot distinguish them from that one.
+	// pgrun can use the database postgres. With 0, pgrun computes the size. It takes max_connections, subtracts 22 (for
+	// Patroni, monitoring and operators) and 8 for each pooler process, and divides the rest among the listed databases
+	// and the poolers on balancers. If a listed name contains a character other than ASCII letters, digits, "_", "-" and
+	// ".", PgBouncer cannot distinguish that database from unlisted ones, so they all get this size.
 	PoolSize int `yaml:"pool_size"`
 	// The maximum number of connected clients. Each uses about 2 kB of memory.
 	MaxClients int `yaml:"max_clients"`
@@ -64,7 +63,7 @@ func New() runner.Role {
 // Validate reports what is wrong with the section.
 func (r *Role) Validate(v *runner.View) {
 	if !slices.Contains([]string{"transaction", "session"}, r.PoolMode) {
-		v.Problem("pool_mode", "%q is not a mode; write transaction or session", r.PoolMode)
+		v.Problem("pool_mode", "%q is not a mode; write \"transaction\" or \"session\"", r.PoolMode)
 	}
 	if r.MaxClients < 10 || r.MaxClients > 60000 {
 		v.Problem("max_clients", "%d is out of range; write 10 to 60000", r.MaxClients)
@@ -80,7 +79,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateSizes(v)
 	validateNames(v)
 	for i, rule := range runner.Section[*postgres.Role](v).HBA {
-		// An unsupported rule that admits clients is simply omitted, which is only stricter.
+		// An unsupported rule that admits clients is simply omitted, since that only makes the pooler stricter.
 		if canMatchClient(rule) && isUnsupported(rule) && toPoolerRule(rule).Method == "reject" {
 			v.Problem("", "postgres.hba[%d] rejects a group or a regular expression, which PgBouncer does not support: name "+
 				"the roles and databases, or take %s out of the group poolers", i, v.Host.Name)
@@ -92,14 +91,14 @@ func (r *Role) Validate(v *runner.View) {
 func validateNames(v *runner.View) {
 	for _, name := range serverLimits(v).Databases {
 		if isReservedName(name) {
-			v.Warning("", "clients cannot reach the database %s through PgBouncer, which has one of that name itself: "+
-				"give it another name in postgres.databases", name)
+			v.Warning("", "clients cannot reach the database %s through PgBouncer, which reserves that name for itself: give "+
+				"the database another name in postgres.databases", name)
 		}
 	}
 }
 
-// validateSizes reports pools that exceed the server's max_connections. Sizes that fit when only plain-named databases
-// are counted were valid in earlier releases, and only get a warning.
+// validateSizes reports pools that exceed the server's max_connections. Earlier releases counted only the databases
+// with plain names, so a size that fits under that older count gets only a warning.
 func (r *Role) validateSizes(v *runner.View) {
 	if n := r.Processes; n < 1 || n > int(maxProcesses) {
 		v.Problem("processes", "%d is out of range; write 1 to %d", n, maxProcesses)
@@ -113,13 +112,14 @@ func (r *Role) validateSizes(v *runner.View) {
 	}
 }
 
-// checkPoolFit returns the key and the reason if the pools of count databases do not fit, or "" if they do.
+// checkPoolFit checks whether the pools for count databases fit into max_connections. If they do not, it returns the
+// configuration key at fault and the reason; otherwise both are "".
 func (r *Role) checkPoolFit(v *runner.View, count int) (key, why string, refused bool) {
 	limit := maxPoolSize(v, r.Processes, count)
 	switch n := r.Processes; {
 	case n > 1 && min(limit, cmp.Or(r.PoolSize, limit)) < n:
-		return "processes", fmt.Sprintf("%d processes leave some without a connection to each of %d databases: "+
-			"write fewer, or raise pool_size or postgres.parameters.max_connections", n, count), true
+		return "processes", fmt.Sprintf("%d processes are too many, since every process needs a connection to each of %d "+
+			"databases: write fewer, or raise pool_size or postgres.parameters.max_connections", n, count), true
 	case limit < 1:
 		return "pool_size", fmt.Sprintf("postgres.parameters.max_connections leaves no connection for each of "+
 			"%d databases: write %d or more", count, minConnections(v, count)), true
@@ -149,8 +149,8 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		Roles:    []string{Name},
 		Rules:    []string{"local postgres " + Name + " peer", rejectRule},
 		Objects:  []runner.Object{loginFunction(), settingsFunction()},
-		// The pooler passes on the parameters that the server reported when the pooler first connected. Without a reconnect,
-		// clients that require a writable server (target_session_attrs) would mistake a new leader for a replica.
+		// The pooler reports to its clients the parameters that it got when it first connected to the server. Without a
+		// reconnect, clients that require a writable server (target_session_attrs) would mistake a new leader for a replica.
 		RoleChange: []string{r.reconnectCommand()},
 		Doors: []runner.Door{{Purpose: runner.DoorServer, Address: v.Host.Address, Port: r.Port, Rank: 1,
 			Plain: !usesTLS(v)}},
@@ -183,9 +183,9 @@ func aptPackages(v *runner.View) apt.Packages {
 	return apt.Packages{Names: names, Hold: true, Services: []string{"pgbouncer"}}
 }
 
-// digestBody returns a digest of the settings that do not reach a pooler's clients automatically: role and database
-// settings, and server settings that apply only at session start or that PgBouncer caches. xmin reveals a setting that
-// was changed by hand and then reverted.
+// digestBody is the query for a digest of the settings whose changes do not reach a pooler's clients automatically.
+// These are the role and database settings, and the server settings that apply only at session start or that PgBouncer
+// caches. The digest includes xmin, to detect a setting that was changed by hand and then reverted.
 const digestBody = `SELECT pg_catalog.encode(pg_catalog.sha256(pg_catalog.textsend(
     coalesce(pg_catalog.string_agg(line, ' ' ORDER BY line), ''))), 'hex') FROM (
   SELECT pg_catalog.concat_ws(' ', setdatabase, setrole, xmin, setconfig) AS line FROM pg_catalog.pg_db_role_setting
@@ -199,8 +199,8 @@ const digestBody = `SELECT pg_catalog.encode(pg_catalog.sha256(pg_catalog.textse
       session_preload_libraries, standard_conforming_strings, TimeZone}'::pg_catalog.text[])
   GROUP BY s.name) lines`
 
-// settingsFunction is the SQL function with which pgrun detects, from a pooler's host, that the pooler must reconnect.
-// It is needed because only a superuser can read the server's configuration files.
+// settingsFunction is the SQL function that pgrun calls from a pooler's host to detect that the pooler must reconnect.
+// A function is needed because only a superuser can read the server's configuration files.
 func settingsFunction() runner.Object {
 	return runner.Object{
 		Name: "function " + Name + ".settings",
@@ -211,7 +211,7 @@ func settingsFunction() runner.Object {
     AND pg_catalog.array_to_string(p.proacl, ',') OPERATOR(pg_catalog.=) 'postgres=X/postgres,pgbouncer=X/postgres'
     AND p.prosrc OPERATOR(pg_catalog.=) $body$` + digestBody + `$body$));
 `,
-		// The schema is created with the function login.
+		// loginFunction has already created the schema.
 		Make: `BEGIN;
 DROP FUNCTION IF EXISTS pgbouncer.settings();
 CREATE FUNCTION pgbouncer.settings() RETURNS pg_catalog.text LANGUAGE sql SECURITY DEFINER
@@ -241,7 +241,8 @@ func LogsIn(v *runner.View) bool {
 		slices.ContainsFunc(v.Partner().Group("poolers"), func(p runner.Peer) bool { return !p.In("postgres") })
 }
 
-// Replicated returns the key of the poolers' database password, which replication shares with a partner cluster.
+// Replicated returns the configuration key of the poolers' database password. Replication copies that password to a
+// partner cluster.
 func (*Role) Replicated() []string { return []string{"password"} }
 
 // hasPooler reports whether the cluster has a pooler on a database host (if beside is true) or on another host (if it
@@ -269,7 +270,7 @@ func (r *Role) validatePlace(v *runner.View) {
 }
 
 // ValidateSecrets reports a password that could be guessed, or that PostgreSQL cannot accept. Anyone on the network who
-// has it can read all password verifiers.
+// knows this password can read all password verifiers.
 func (r *Role) ValidateSecrets(v *runner.View) {
 	switch n := len(r.Password.Reveal()); {
 	case n == 0:
@@ -300,8 +301,8 @@ func (r *Role) claimsInFront(v *runner.View) runner.Claims {
 	}
 }
 
-// serverConninfo returns the pooler's connection target: the server's socket, or HAProxy on the same host, at the
-// address that is in the servers' certificates.
+// serverConninfo returns where the pooler connects to: the server's socket or, on a balancer, the local HAProxy. For
+// HAProxy it uses the address that the servers' certificates contain.
 func serverConninfo(v *runner.View) string {
 	for _, endpoint := range v.Host.Doors(runner.DoorWrites) {
 		if isOnBalancer(v) && endpoint.Rank == 0 && !endpoint.Shared {

@@ -117,8 +117,7 @@ func (r *Role) showTable(ctx context.Context, o *runner.Observer, p process, tab
 }
 
 // consoleCommand returns the psql call that runs a command on a process's console and prints CSV with a header. It uses
-// psql's full path: the psql in the PATH is Debian's wrapper, which takes longer to find the real psql than that takes
-// to run.
+// psql's full path, because the psql in the PATH is Debian's wrapper, which takes longer than the command itself.
 func (r *Role) consoleCommand(v *runner.View, p process, command string) modules.Command {
 	psql := fmt.Sprintf("/usr/lib/postgresql/%d/bin/psql", runner.Section[*cluster.Role](v).PostgresVersion)
 	return modules.Command{

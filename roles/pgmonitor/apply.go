@@ -104,8 +104,8 @@ func (e exporter) installAndStart(ctx context.Context, t *runner.Target) error {
 	return e.serviceSpec(t.View, append([]string{web}, arguments...)).Apply(ctx, t)
 }
 
-// probeExporter returns nil if an exporter runs and accepts the password. Whether it reaches its service is left to the
-// alerts, since a replica may be cloning for hours.
+// probeExporter returns nil if an exporter runs and accepts the password. It does not check that the exporter reaches
+// its service, since a replica may be cloning for hours; the alerts cover that.
 func (r *Role) probeExporter(ctx context.Context, o modules.Reader, e exporter, v *runner.View) error {
 	answer, err := o.Get(ctx, r.exporterRequest(e, v))
 	if err == nil && answer.Status == 401 {
@@ -190,14 +190,14 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 }
 
 const (
-	// missingPath holds a metric that shows the monitor hosts whether to expect PgBouncer's exporter. They know only the
-	// inventory, so they keep its target either way.
+	// missingPath holds a metric that shows the monitor hosts whether to expect PgBouncer's exporter. The monitor hosts
+	// know only the inventory, so they scrape that exporter even where it could not be installed.
 	missingPath   = TextFiles + "/exporters.prom"
 	poolerMissing = `pgrun_exporter_missing{exporter="pgbouncer"} `
 )
 
-// isUsablePoolerExporter reports whether a package version is the right program, whose versions have an epoch. Debian
-// 12 ships a different program under that name, without TLS or password support.
+// isUsablePoolerExporter reports whether a package version is that of the right exporter, which is recognized by the
+// epoch "1:". Debian 12 ships a different program under the same package name, without TLS or password support.
 func isUsablePoolerExporter(version string) bool { return strings.HasPrefix(version, "1:") }
 
 // poolerVersion returns the installed version of PgBouncer's exporter, or else apt's candidate.
@@ -238,15 +238,16 @@ func (r *Role) expectedExporters(ctx context.Context, o *runner.Observer) ([]exp
 	return r.neededExporters(o.View), nil
 }
 
-// decidePooler reports whether PgBouncer's exporter can run here, and informs the operator and the monitor hosts. apt
-// has package lists by now, since it has installed the node exporter.
+// decidePooler reports whether PgBouncer's exporter can run here. If it cannot, it warns the operator, and a metric
+// informs the monitor hosts. apt has package lists by now, since it has installed the node exporter.
 func decidePooler(ctx context.Context, t *runner.Target) (bool, error) {
 	version, installed, err := poolerVersion(ctx, t)
 	if err != nil {
 		return false, err
 	}
 	if t.Check && version == "" {
-		// Check mode does not fetch package lists. If there are none, apt has no candidate for the node exporter either.
+		// Check mode does not fetch package lists. Detect missing lists by the node exporter, which then has no candidate
+		// either.
 		if known, err := apt.Candidates(ctx, t, nodeExporter); err != nil || len(known) == 0 {
 			t.Skip(ctx, "PgBouncer's exporter", "apt has no package lists yet, so its availability is unknown")
 			return false, err
@@ -255,7 +256,7 @@ func decidePooler(ctx context.Context, t *runner.Target) (bool, error) {
 	missing := "0"
 	if !isUsablePoolerExporter(version) {
 		missing = "1"
-		advice := "give apt a source that has it"
+		advice := "give apt a source that has that package"
 		if installed {
 			advice += ", run `apt-get purge --allow-change-held-packages " + poolerExporter + "`"
 		}

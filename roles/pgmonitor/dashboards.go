@@ -79,7 +79,7 @@ func dashboardStep(t *runner.Target, path, text string) modules.Module {
 				return nil, err
 			}
 			if !dashboards.Untouched(now) {
-				t.Warn("somebody has edited %s on %s, and it stays as it is: to restore pgrun's version, delete it; to keep "+
+				t.Warn("somebody has edited %s on %s, so it stays as it is: to restore pgrun's version, delete it; to keep "+
 					"yours, give it another name", path, t.Host.Name)
 				return nil, nil
 			}

@@ -22,12 +22,13 @@ const (
 	// user is the system user that runs the exporters, and the database role that they log in as.
 	user      = postgres.Monitor
 	configDir = "/etc/pgrun-monitor"
-	// TextFiles is the textfile collector directory for pgrun's own programs on monitored hosts. They write as root, so
-	// root must own all parent directories; /var/lib/prometheus belongs to a user that an attacker may control.
+	// TextFiles is the textfile collector directory for pgrun's own programs on monitored hosts. These programs write as
+	// root, so root must own all parent directories. That rules out /var/lib/prometheus, whose owner is a user that an
+	// attacker may control.
 	TextFiles       = textFilesParent + "/node-exporter"
 	textFilesParent = "/var/lib/prometheus-pgrun"
-	// allTextFiles also matches Debian's directory, where the operator's programs write. Before version 1.9 the exporter
-	// accepts only one pattern.
+	// allTextFiles is one pattern that matches both TextFiles and Debian's directory, where the operator's programs write.
+	// Before version 1.9 the exporter accepts only one pattern.
 	allTextFiles = "/var/lib/prometheus*/node-exporter"
 
 	nodeExporter     = "prometheus-node-exporter"
@@ -35,8 +36,8 @@ const (
 	poolerExporter   = "prometheus-pgbouncer-exporter"
 )
 
-// TextFilesOf is TextFiles for roles that also run on guests. The owning cluster's exporter does not read a guest's
-// directory.
+// TextFilesOf is like TextFiles, for roles that also run on guests. A guest has its own directory, which the exporter
+// of the machine's owner does not read.
 func TextFilesOf(v *runner.View) string { return TextFiles + v.Suffix() }
 
 // systemUser returns the user that runs the exporters.
@@ -196,9 +197,9 @@ var databasesService string
 //go:embed databases.timer
 var databasesTimer string
 
-// ensureTextMetrics installs helpers for metrics that no exporter provides. One checks at each boot whether the kernel
-// is the newest. The other collects per-database metrics every ten minutes; an exporter would keep a session open in
-// each database, which would block DROP DATABASE.
+// ensureTextMetrics installs two helpers for metrics that no exporter provides. One checks at each boot whether the
+// kernel is the newest. The other collects per-database metrics every ten minutes. An exporter cannot do that, since it
+// would keep a session open in each database and so block DROP DATABASE.
 func ensureTextMetrics(ctx context.Context, t *runner.Target) error {
 	if !t.Facts.Container && !t.Host.Guest() { // containers and guests use another host's kernel
 		script := program.Script(metrics.Kernel(), TextFiles, `"$(uname -r)"`)

@@ -65,7 +65,7 @@ func postgresArguments(ctx context.Context, t *runner.Target) ([]string, error) 
 	return list, err
 }
 
-// hbaRules admits the role only over the local socket.
+// hbaRules returns the pg_hba.conf rules that admit the exporter's database role only over the local socket.
 func hbaRules() []string {
 	return []string{"local postgres " + user + " peer", "host all " + user + " all reject"}
 }

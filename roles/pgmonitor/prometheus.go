@@ -79,7 +79,7 @@ func (r *Role) runMonitor(ctx context.Context, t *runner.Target) error {
 	if err := r.prometheusService().Apply(ctx, t, r.prometheusConfig(t.View)); err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, stale...); err != nil { // only now does Prometheus no longer need these files to start
+	if err := t.Ensure(ctx, stale...); err != nil { // remove stale files last: the old configuration needed them to start
 		return err
 	}
 	return r.provisionGrafana(ctx, t)
@@ -141,7 +141,8 @@ type targetGroup struct {
 	Labels  map[string]string `yaml:"labels"`
 }
 
-// The standard scrape jobs. Endpoints whose certificate has a special name get an extra job with that name.
+// The standard scrape jobs. An endpoint whose certificate is issued for a special name gets an extra job, named after
+// that name.
 const (
 	exporters = "exporters" // with the password
 	services  = "services"
@@ -315,18 +316,18 @@ func removeStaleSteps(ctx context.Context, t *runner.Target, wanted []scrapeJob)
 	return steps, checkUnwatched(t, strings.Join(gone, ", "))
 }
 
-// checkUnwatched warns about clusters that are no longer watched. It fails if the cause may be an unreadable inventory
-// file.
+// checkUnwatched warns about clusters that are no longer watched. It fails instead if an inventory file is unreadable,
+// since those clusters may be defined in that file.
 func checkUnwatched(t *runner.Target, clusters string) error {
 	switch {
 	case clusters == "":
 	case t.Watch.Unread != "":
-		return runner.Refuse("%s would no longer watch %s, perhaps only because %s cannot be read: correct that file; "+
-			"a run without --limit says what is wrong with it",
+		return runner.Refuse("%s would no longer watch %s, perhaps only because %s cannot be read. Run without --limit to "+
+			"see the error in that file, then correct it",
 			t.Host.Name, clusters, t.Watch.Unread)
 	default:
-		t.Warn("%s stops watching %s. If that is a mistake, make sure that the run has all files of the inventory and "+
-			"pgmonitor.watched_by, and run site.yml again", t.Host.Name, clusters)
+		t.Warn("%s stops watching %s. If that is a mistake, make sure that the run includes all inventory files and that "+
+			"pgmonitor.watched_by is set, then run site.yml again", t.Host.Name, clusters)
 	}
 	return nil
 }

@@ -1,5 +1,5 @@
-// Package pgmonitor monitors a cluster that has a host in the group monitor, and the clusters that name that cluster in
-// watched_by. In any other cluster it installs nothing.
+// Package pgmonitor monitors clusters. A cluster is monitored if it has a host in the group monitor, or if its
+// watched_by names a cluster that has such a host. In any other cluster the role installs nothing.
 //
 // Every host gets exporters for the metrics of the host, PostgreSQL and PgBouncer. They use the cluster's certificates
 // (pki) and require a password, and only the monitor hosts need to reach them. HAProxy, Patroni and etcd expose their
@@ -36,9 +36,9 @@ type Role struct {
 	// monitored. All hosts need the same one, including those of other watched clusters, so set it for the group all.
 	Password config.Secret `yaml:"password"`
 	// The cluster.name of another cluster whose monitor hosts also watch this one. A cluster with its own monitor host
-	// ignores it, so one line for the group all gets every cluster monitored. There is no default, since it installs
-	// exporters on the hosts and restarts etcd once, one member at a time. The monitor hosts' receivers, intervals and
-	// backup_max_age apply.
+	// ignores this key, so setting it once for the group all gets every cluster monitored. There is no default, since
+	// monitoring installs exporters on the hosts and restarts etcd once, one member at a time. The receivers, intervals
+	// and backup_max_age of the monitor hosts apply.
 	WatchedBy string `yaml:"watched_by"`
 
 	// The port of the host's exporter (node_exporter). The default is the exporter's standard port.
@@ -74,9 +74,8 @@ type Role struct {
 	// Where alerts are sent. Without receivers, they appear only in `pgrun status` and the web interfaces.
 	Receivers Receivers `yaml:"receivers"`
 
-	// Installs Grafana on the monitor hosts. Debian does not have it: the hosts need
-	// Grafana's own repository, or a mirror of it. Where Grafana is installed already, it
-	// gets the dashboards anyway.
+	// Installs Grafana on the monitor hosts. Debian does not package it, so the hosts need Grafana's own repository, or a
+	// mirror of it. A Grafana that is already installed gets the dashboards even if this is false.
 	//
 	// It listens only on localhost, since the initial password of the user admin is admin. Use `ssh -L 3000:127.0.0.1:3000
 	// mon1`, and open http://127.0.0.1:3000 in your browser.
@@ -115,7 +114,7 @@ type Mail struct {
 type Webhook struct {
 	// Its URL: https://alerts.example.com/pgrun. It is treated as a secret, since such URLs often contain a token.
 	URL config.Secret `yaml:"url"`
-	// The token that it requires, if any (Authorization: Bearer).
+	// The token that the endpoint requires, if any (Authorization: Bearer).
 	Token config.Secret `yaml:"token"`
 }
 
@@ -207,7 +206,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 			maxPasswordLen)
 	}
 	if strings.ContainsAny(r.Password.Reveal(), "\r\n") {
-		v.Problem("password", "has a line break, which ends it in the file that Prometheus reads")
+		v.Problem("password", "has a line break, and Prometheus would read its password file only up to there")
 	}
 	if w := r.Receivers.Webhook; w != nil && w.URL.Reveal() != "" && isMonitorHost(v) {
 		w.validate(v)
@@ -216,21 +215,22 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 
 func (r Receivers) validate(v *runner.View) {
 	if r == (Receivers{}) {
-		v.Warning("receivers", "is empty, so alerts are sent to nobody: write mail, webhook, pagerduty or slack")
+		v.Warning("receivers", "is empty, so alerts are sent to nobody: configure \"mail\", \"webhook\", \"pagerduty\" or "+
+			"\"slack\"")
 	}
 	if r.Mail != nil {
 		r.Mail.validate(v)
 	}
 	if r.Webhook != nil && !r.Webhook.URL.IsSet() {
-		v.Problem("receivers.webhook.url", "is missing: say where the address is: url: !file secrets/webhook")
+		v.Problem("receivers.webhook.url", "is missing: refer to the address, as in url: !file secrets/webhook")
 	}
 	if r.PagerDuty != nil && !r.PagerDuty.RoutingKey.IsSet() {
 		v.Problem("receivers.pagerduty.routing_key",
-			"is missing: say where the service's integration key is: routing_key: !file secrets/pagerduty")
+			"is missing: refer to the service's integration key, as in routing_key: !file secrets/pagerduty")
 	}
 	if r.Slack != nil && !r.Slack.URL.IsSet() {
 		v.Problem("receivers.slack.url",
-			"is missing: say where the address of the incoming webhook is: url: !file secrets/slack")
+			"is missing: refer to the address of the incoming webhook, as in url: !file secrets/slack")
 	}
 }
 
@@ -241,13 +241,13 @@ func (w *Webhook) validate(v *runner.View) {
 	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
 		v.Problem("receivers.webhook.url", "is not an address: write it as in https://alerts.example.com/pgrun")
 	case w.Token.IsSet() && u.Scheme == "http":
-		v.Warning("receivers.webhook.url", "the token crosses the network unencrypted: write https")
+		v.Warning("receivers.webhook.url", "the token crosses the network unencrypted: use an https URL")
 	}
 }
 
 func (m *Mail) validate(v *runner.View) {
 	if len(m.To) == 0 {
-		v.Problem("receivers.mail.to", "names nobody: write to: [dba@example.com]")
+		v.Problem("receivers.mail.to", "names nobody: list the recipients, as in to: [dba@example.com]")
 	}
 	for i, to := range m.To {
 		if !strings.Contains(to, "@") || strings.ContainsAny(to, ", \n") {
@@ -263,7 +263,7 @@ func (m *Mail) validate(v *runner.View) {
 	switch {
 	case m.User != "" && !m.Password.IsSet():
 		v.Problem("receivers.mail.password",
-			"is missing: %s logs in to %s with it; say where it is: password: !file secrets/mail", m.User, m.Server)
+			"is missing: %s logs in to %s with it; refer to it, as in password: !file secrets/mail", m.User, m.Server)
 	case m.User == "" && m.Password.IsSet():
 		v.Problem("receivers.mail.user", "is missing: a password needs a user")
 	}

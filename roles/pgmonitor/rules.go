@@ -48,7 +48,8 @@ func describeCluster(w runner.Watched, backupAge time.Duration) alerts.Cluster {
 	return c
 }
 
-// backupAge returns the maximum backup age: the configured one, or else that of the host with the sparsest schedule.
+// backupAge returns the maximum backup age. If none is configured, it is derived from the host that takes backups least
+// often.
 func (r *Role) backupAge(ctx context.Context, o *runner.Observer, hosts []runner.Peer) (time.Duration, error) {
 	if r.BackupMaxAge > 0 {
 		return r.BackupMaxAge, nil
@@ -80,8 +81,8 @@ const (
 	calendarIterations = "200"
 )
 
-// BackupAge returns how old the newest backup may be under timers with these calendar expressions: the longest gap
-// between two backups, plus the time that a backup takes. 0 means no limit.
+// BackupAge returns how old the newest backup may be, given the calendar expressions of the backup timers. That is the
+// longest gap between two backups, plus the time that a backup takes. 0 means no limit.
 func BackupAge(ctx context.Context, r modules.Reader, calendars []string) (time.Duration, error) {
 	if len(calendars) == 0 {
 		return 0, nil
@@ -119,8 +120,8 @@ func BackupAge(ctx context.Context, r modules.Reader, calendars []string) (time.
 	return maxGap + backupDuration, nil
 }
 
-// syncModeMetric exports whether commits should wait for a synchronous replica. The metrics of Patroni and PostgreSQL
-// cannot distinguish synchronous mode being off from a missing synchronous replica.
+// syncModeMetric exports whether commits should wait for a synchronous replica. In the metrics of Patroni and
+// PostgreSQL, "synchronous mode is off" and "the synchronous replica is missing" look the same.
 func syncModeMetric(v *runner.View) modules.File {
 	const name = "pgrun_synchronous_mode"
 	value := "0"
@@ -134,8 +135,8 @@ func syncModeMetric(v *runner.View) modules.File {
 	}
 }
 
-// delayMetric exports that the host is a delayed replica. It cannot come from PostgreSQL's exporter, whose database
-// role reaches a new delayed replica only after the delay.
+// delayMetric exports the delay of a delayed replica. PostgreSQL's exporter cannot report it, because the exporter's
+// database role is replayed on a new delayed replica only after the delay.
 func delayMetric(v *runner.View) string {
 	const name = "pgrun_replay_delay_seconds"
 	d := rest.Delay(v.Host)

@@ -130,7 +130,7 @@ func (r *Role) getAPI(ctx context.Context, reader modules.Reader, path string, i
 		return fmt.Errorf("query Prometheus: %w", err)
 	}
 	if answer.Status != 200 {
-		return fmt.Errorf("status %d of Prometheus for %s", answer.Status, path)
+		return fmt.Errorf("status %d from Prometheus for %s", answer.Status, path)
 	}
 	if err := json.Unmarshal(answer.Body, into); err != nil {
 		return fmt.Errorf("cannot parse the response of Prometheus: %w", err)
@@ -172,8 +172,8 @@ func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, stat
 	return err
 }
 
-// withoutRemoved drops the failures of removed targets, whose last sample Prometheus keeps for two more intervals. If
-// the active targets cannot be fetched, it drops nothing.
+// withoutRemoved drops the "down" samples of targets that have been removed; Prometheus keeps their last sample for two
+// more intervals. If the active targets cannot be fetched, it drops nothing.
 func (r *Role) withoutRemoved(ctx context.Context, o *runner.Observer, up []sample) []sample {
 	if !slices.ContainsFunc(up, sample.isDown) {
 		return up
@@ -223,8 +223,8 @@ func owningCluster(v *runner.View, labels map[string]string) string {
 	return v.Cluster
 }
 
-// clusterPrefix returns a prefix for an item that is reported under one cluster but belongs to another. Prometheus
-// keeps watching a cluster that has left the inventory until site.yml runs.
+// clusterPrefix returns a prefix that names an item's real cluster, if the item is reported under a different one. That
+// happens when a cluster has left the inventory, since Prometheus keeps watching it until site.yml runs.
 func clusterPrefix(cluster string, labels map[string]string) string {
 	if other := labels["cluster"]; other != "" && other != cluster {
 		return "(cluster " + other + ") "

@@ -21,8 +21,8 @@ import (
 const (
 	// scrapeUser is the user name for the exporters' basic authentication.
 	scrapeUser = "prometheus"
-	// bcryptCost is low: a password of 16 characters cannot be guessed at any speed, and the exporters compute the hash
-	// for their clients' requests.
+	// bcryptCost is low because the exporters compute the hash when clients make requests. That is safe: a password of 16
+	// characters cannot be guessed at any speed.
 	bcryptCost = 5
 )
 
@@ -31,7 +31,8 @@ var hashLine = regexp.MustCompile(`(?m)^  ` + scrapeUser + `: "(.*)"$`)
 // usesTLS reports whether the cluster has certificates.
 func usesTLS(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
 
-// webConfig writes the exporters' web configuration: their certificate and the password, of which it holds only a hash.
+// webConfig writes the exporters' web configuration, which holds the paths of their certificate and key, and a hash of
+// the password.
 func (r *Role) webConfig(v *runner.View) modules.Module {
 	file := modules.File{Path: webPath(v), Attributes: modules.Attributes{Owner: "root", Group: systemUser(v),
 		Mode: 0o640}}
@@ -78,8 +79,9 @@ func (r *Role) exporterRequest(e exporter, v *runner.View) modules.Request {
 	return request
 }
 
-// defaultExpiryWarning is how long before the expiry of a one-year certificate the alert fires. An external CA may
-// issue shorter certificates; a twelfth of the lifetime is enough then, since site.yml renews them in the last third.
+// defaultExpiryWarning is how long before a one-year certificate expires the alert fires. For a shorter-lived
+// certificate from an external CA, the alert fires in the last twelfth of the lifetime. That is early enough, since
+// site.yml renews certificates in the last third.
 const defaultExpiryWarning = 30 * 24 * time.Hour
 
 // certificateMetrics writes the expiry times of the host's certificates as metrics. Only pgrun renews the certificates,

@@ -254,9 +254,9 @@ func newKey() (string, error) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})), err
 }
 
-// Brought checks a user-supplied certificate and key for PostgreSQL, both in PEM. The error explains why they cannot be
-// used, and the warning why clients may not trust the certificate. Anything that cannot be parsed here, such as an
-// encrypted key, is left to the server.
+// Brought checks a user-supplied certificate and key for PostgreSQL, both in PEM. It returns an error if they cannot be
+// used, and a warning if clients may not trust the certificate. Anything that cannot be parsed here, such as an
+// encrypted key, is left for the server to check.
 func (r *Role) Brought(v *runner.View, certificate, key string) (warning string, err error) {
 	c := firstCertificate(certificate)
 	if c == nil {

@@ -164,9 +164,9 @@ func describeNames(content []byte) []byte {
 	return []byte("for " + namesIn(list[0]).String() + "\n")
 }
 
-// Ensure creates and renews the certificates that a role claims on this host. The role calls it after the keys' owners
-// exist and before its service needs them. With TLS between members, it also covers pgrun's own certificate, since a
-// run may skip the role pki.
+// Ensure creates and renews the certificates that a role claims on this host. The role calls it after creating the
+// users that own the keys, and before starting the service that needs them. With TLS between members, Ensure also
+// handles pgrun's own certificate, since a run may skip the pki role.
 func Ensure(ctx context.Context, t *runner.Target, role string) error {
 	r := runner.Section[*Role](t.View)
 	var list []runner.Certificate
@@ -196,8 +196,8 @@ func (r *Role) ensureCertificates(ctx context.Context, t *runner.Target, role st
 	}
 	for _, c := range list {
 		w := r.specFor(t.View, c, now.signer)
-		// Do not repeat a request that a failing CA has rejected: the controller accepts only as many requests as the host
-		// has certificates.
+		// The pki role renews pgrun's own certificate. If the CA rejected that request, other roles must not repeat it: the
+		// controller accepts only as many requests as the host has certificates.
 		w.renewLate = c.Purpose == pgrunPurpose && role != Name
 		steps = append(steps, w.keyAndCertSteps(t)...)
 	}
@@ -209,9 +209,9 @@ func (w certSpec) keyAndCertSteps(t *runner.Target) []modules.Module {
 	return []modules.Module{w.keyStep(), w.certStep(t)}
 }
 
-// reserveDivisor sets the last part of a certificate's lifetime (counted as a year at most) in which a failed renewal
-// fails the run: a quarter. For a year that is three months, so an operator who runs site.yml that often notices the
-// problem before the clients do, even without reading warnings.
+// reserveDivisor determines when a failed renewal fails the run instead of only warning: in the last quarter of the
+// certificate's lifetime, but at most in the last three months. An operator who runs site.yml every three months thus
+// notices the problem before the clients do, even without reading warnings.
 const reserveDivisor = 4
 
 // renewalReason returns why a certificate must be renewed, or "" if it need not be.

@@ -14,8 +14,7 @@ const useTrustedCAHint = "set ca_certificate and ca_key to the CA that it trusts
 	"rotate-ca.yml"
 
 // Replaced compares the CAs that this host trusts with those that it should trust. It reports whether they differ, and
-// whether the host trusts the current signing CA. A host without certificates trusts no CA yet, which does not count as
-// a difference.
+// whether the host trusts the current signing CA. For a host that has no certificates yet, it reports no difference.
 func (r *Role) Replaced(ctx context.Context, v *runner.View, h modules.Reader) (differ, known bool, err error) {
 	before, now, err := r.currentAndDesiredCAs(ctx, v, h)
 	if err != nil || len(before) == 0 {
@@ -58,8 +57,8 @@ func (r *Role) checkCAChange(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseUntrusted(ctx, t, before, now, kept); err != nil {
 		return err
 	}
-	// A host that trusts none of the configured CAs was down during their rotation, and has nothing to lose. If the other
-	// hosts were not down, their etcd role refuses the change.
+	// If this host trusts none of the configured CAs, it presumably was down during a CA rotation, and has nothing to
+	// lose. If the other hosts do not trust the CA either, the etcd role refuses the change on them.
 	if missing := unreachedHosts(t.Observer); len(missing) > 0 {
 		return runner.Refusing("pki: the CA changes, and this run does not include %s", strings.Join(missing, ", ")).
 			Because("the hosts would reject each other's certificates").
@@ -69,8 +68,8 @@ func (r *Role) checkCAChange(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseUntrusted refuses a CA that the hosts do not trust yet. kept are the CAs that this host trusts and that are
-// still in the inventory.
+// refuseUntrusted refuses a CA that the hosts do not trust yet. The argument kept lists the CAs that this host trusts
+// and that are still in the inventory.
 func (r *Role) refuseUntrusted(ctx context.Context, t *runner.Target, before, now, kept []*x509.Certificate) error {
 	switch {
 	case len(kept) > 0 && !containsCert(before, now[0]):
@@ -107,8 +106,8 @@ func (r *Role) refuseHalfway(ctx context.Context, t *runner.Target, kept []*x509
 	return nil
 }
 
-// refuseNewHost refuses to issue a host's first certificates during a CA rotation. Only a host that already has
-// certificates can tell how far the rotation has progressed.
+// refuseNewHost refuses to issue a host's first certificates during a CA rotation. The rotation's progress is derived
+// from a host's existing certificates, so it is unknown on a new host.
 func (r *Role) refuseNewHost(ctx context.Context, t *runner.Target) error {
 	if r.NextCertificate == "" || len(t.Host.Certificates()) == 0 {
 		return nil

@@ -8,8 +8,8 @@
 //
 // A certificate is valid for a year. `site.yml` renews it in the last third of that time and reloads the service. So
 // run `site.yml` at least every three months: clients that verify the server reject an expired certificate. Member
-// certificates are valid for five years, unless sign_command signs them for less. If signing fails, the run only warns
-// as long as the current certificate has a quarter of its lifetime left (three months at most).
+// certificates are valid for five years, unless sign_command issues shorter ones. If signing fails, the run continues
+// with a warning, provided that the current certificate has a quarter of its lifetime, or three months, left.
 //
 // The certificates of a host that leaves the cluster stay valid until they expire. remove-node.yml deletes the keys
 // that gave it access to etcd. If the host was unreachable, or you do not trust it, replace the CA.
@@ -36,26 +36,27 @@ const Name = "pki"
 
 // Role is the section pki.
 type Role struct {
-	// The CA certificate in PEM, or !file with its path. With it and sslmode=verify-full, clients can verify that they are
-	// connected to this cluster, and replicas that they replicate from their leader. Without it, PostgreSQL has TLS only
-	// if postgres.parameters has ssl and a certificate, which take precedence over this section. `pgrun init` creates a
-	// CA, and rotate-ca.yml replaces it. If there are several certificates, the first is the one that signs. To turn TLS
-	// off in a running cluster, remove the section and write `ssl: off` into postgres.parameters.
+	// The CA certificate in PEM, or !file with its path. With this certificate and sslmode=verify-full, clients can verify
+	// that they are connected to this cluster, and replicas can verify their leader. If it is unset, PostgreSQL uses TLS
+	// only if postgres.parameters sets ssl and a certificate; those parameters always take precedence over this section.
+	// `pgrun init` creates a CA, and rotate-ca.yml replaces it. If there are several certificates, the first is the
+	// signing CA. To turn TLS off in a running cluster, remove the section and write `ssl: off` into postgres.parameters.
 	CACertificate config.Text `yaml:"ca_certificate"`
 	// The CA's private key in PEM, not encrypted. Anyone who has it can impersonate any server of the cluster and access
 	// etcd. pgrun never sends it to a host; with --local each host must have it.
 	CAKey config.Secret `yaml:"ca_key"`
 	// A program that signs certificates in place of ca_key, as a list of arguments: the client of Vault, step-ca or a
 	// cloud CA. The machine that runs pgrun (with --local, the host) starts it without a shell, in the directory of the
-	// file that names it. The program reads a certificate request in PEM from its standard input. Within 30 seconds it
-	// must print the certificate in PEM, followed by any intermediate certificates. It runs for several hosts
+	// inventory file that sets this key. The program reads a certificate request in PEM from its standard input. Within 30
+	// seconds it must print the certificate in PEM, followed by any intermediate certificates. It runs for several hosts
 	// concurrently, which `openssl x509 -CAcreateserial` does not support. The certificate must have all names and key
-	// usages of the request. With members, or if pgBackRest uses TLS, a certificate requested for servers only must not be
-	// valid for clients, since it would grant access to etcd or the backups. An example for Vault: [vault, write,
-	// -field=certificate, pki/sign-verbatim, csr=-, ttl=8760h]. With members, write ttl=43800h: the cluster has no leader
-	// once the members' certificates have expired. The program's error messages are shown and sent to the host, so they
-	// must not contain secrets. In ca_certificate, write the certificate of the signing CA first, followed by that of its
-	// root. With members, or a host in the group backup, the CA must itself be a root, such as a dedicated mount in Vault.
+	// usages of the request. If pki.members is true or pgBackRest uses TLS, a certificate requested for servers only must
+	// not be valid for clients, since it would grant access to etcd or the backups. An example for Vault: [vault, write,
+	// -field=certificate, pki/sign-verbatim, csr=-, ttl=8760h]. If pki.members is true, use ttl=43800h, because the
+	// cluster loses its leader when the members' certificates expire. The program's error messages are shown and sent to
+	// the host, so they must not contain secrets. In ca_certificate, write the certificate of the signing CA first,
+	// followed by that of its root. If pki.members is true or there is a host in the group backup, the CA must itself be a
+	// root, such as a dedicated mount in Vault.
 	SignCommand config.Command `yaml:"sign_command"`
 	// The certificate of the CA that will replace the one in ca_certificate. `pgrun init --next` creates it, and
 	// rotate-ca.yml does the rotation; site.yml does not. Clients that verify the server need both certificates before the
@@ -78,9 +79,9 @@ type Role struct {
 	Required bool `yaml:"required"`
 	// Enables TLS between the members of the cluster: etcd requires a client certificate from the cluster's CA, and
 	// Patroni's REST API presents a server certificate. Without it, anyone who can reach etcd's port can change the leader
-	// and run programs on the database hosts. A running etcd cannot change this, so only a new cluster can enable it: the
-	// default is false for the sake of existing clusters, and `pgrun init` writes true. The members must reach each other
-	// at their inventory addresses, without NAT. The CA must not sign for anything else.
+	// and run programs on the database hosts. Only a new cluster can enable it, since a running etcd cannot switch to TLS.
+	// The default is false for the sake of existing clusters, and `pgrun init` writes true. The members must reach each
+	// other at their inventory addresses, without NAT. The CA must be dedicated to this cluster.
 	Members bool `yaml:"members"`
 }
 
@@ -151,8 +152,9 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 }
 
 // Apply creates pgrun's client certificate, or deletes its key on a host that no longer runs a service of the cluster.
-// The services request their own certificates through Ensure. Server certificates that are also valid for clients are
-// replaced here, before the run interrupts anything, because the CA may need to be reconfigured for that.
+// The services request their own certificates through Ensure. Apply also replaces server certificates that are wrongly
+// valid for clients too. It does so early, before the run interrupts anything, because the operator may first have to
+// reconfigure the CA.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if r.Between() && !runsService(t.Host) {
 		return t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(pgrunPurpose), Absent: true})
@@ -191,7 +193,7 @@ func (f Folder) Certificate(purpose string) string { return string(f) + "/" + pu
 // Key returns the file with the private key for a purpose.
 func (f Folder) Key(purpose string) string { return string(f) + "/" + purpose + ".key" }
 
-// TLS returns the files for a request with the certificate for a purpose.
+// TLS returns the files needed to make a request with the certificate that has the given purpose.
 func (f Folder) TLS(purpose string) modules.TLS {
 	return modules.TLS{Authority: f.Authority(), Certificate: f.Certificate(purpose), Key: f.Key(purpose)}
 }
@@ -212,7 +214,7 @@ func (r reader) Get(ctx context.Context, request modules.Request) (*modules.Resp
 	return r.Reader.Get(ctx, request)
 }
 
-// AuthorityPath is the file with the CA certificates with which members of the cluster verify each other.
+// AuthorityPath is the file of CA certificates that the members of the cluster use to verify each other.
 const AuthorityPath = certDir + "/ca.crt"
 
 // pgrunPurpose is the purpose of pgrun's own client certificate.
@@ -241,8 +243,8 @@ func allRoots(text string) bool {
 	return !slices.ContainsFunc(list, func(c *x509.Certificate) bool { return !isRoot(c) })
 }
 
-// validatePeers requires the same section on all database hosts, since clients trust one CA whichever host is the
-// leader. With TLS between members, it compares the hosts of all groups.
+// validatePeers requires the same section on all database hosts, since clients must be able to trust the same CA
+// whichever host is the leader. With TLS between members, it compares the hosts of all groups.
 func (r *Role) validatePeers(v *runner.View) {
 	if r.Between() {
 		validateMembers(v)

@@ -60,8 +60,8 @@ func (r *Role) NextAuthority() string { return string(r.NextCertificate) }
 func (r *Role) validateNext(v *runner.View) {
 	switch {
 	case r.NextCertificate == "" && r.nextCA().canSign():
-		v.Problem("next_certificate", "is missing: write the certificate of the next CA, or take next_key and "+
-			"next_sign_command out too")
+		v.Problem("next_certificate", "is missing: write the certificate of the next CA, or remove next_key and "+
+			"next_sign_command too")
 	case r.NextCertificate == "":
 	default:
 		r.nextCA().validateSigner(v)
@@ -127,7 +127,7 @@ func (r *Role) reissueCertificates(ctx context.Context, t *runner.Target) error 
 	for _, c := range t.Host.Certificates() {
 		steps = append(steps, r.specFor(t.View, c, next).keyAndCertSteps(t)...)
 	}
-	// Write this file last: once it exists, a reload waits until the services present certificates from the CA in it.
+	// Write this file last: once it exists, a reload waits until the services present certificates signed by the next CA.
 	if text != string(r.NextCertificate) {
 		steps = append(steps, modules.File{Path: FolderOf(t.View).Certificate("next"), Content: string(r.NextCertificate), Attributes: modules.Root(0o644)})
 	}
@@ -146,8 +146,8 @@ func (r *Role) dropOldCA(ctx context.Context, t *runner.Target) error {
 	return err
 }
 
-// rotationStage is a host's progress in a CA rotation. It is derived from the host's own files, so site.yml neither
-// undoes nor anticipates the steps of rotate-ca.yml.
+// rotationStage is a host's progress in a CA rotation. It is derived from the host's own files, so that site.yml
+// neither undoes a step of rotate-ca.yml nor performs one early.
 type rotationStage struct {
 	trusted string // the CAs that this host should trust now, in PEM
 	signer  signer
@@ -161,8 +161,8 @@ type signer struct {
 
 func (s signer) hasSigned(c *x509.Certificate) bool { return c.CheckSignatureFrom(s.ca) == nil }
 
-// detectStage determines a host's rotation stage. If the next CA signed any of its certificates, all hosts trust that
-// CA, so it may sign the rest too. If it signed none, all hosts still trust the old CA.
+// detectStage determines a host's rotation stage. If the next CA has signed any of the host's certificates, then all
+// hosts trust the next CA, so it may sign the rest too. If it has signed none, all hosts still trust the old CA.
 func (r *Role) detectStage(ctx context.Context, v *runner.View, h modules.Reader) (rotationStage, error) {
 	current, err := parseCertificates(string(r.CACertificate))
 	if err != nil {

@@ -25,15 +25,15 @@ const (
 	// lifetime is a certificate's validity period. site.yml renews in the last third, so running it every four months
 	// keeps all certificates valid.
 	lifetime = 365 * 24 * time.Hour
-	// memberLifetime applies to the certificates with which members authenticate each other. When they expire the cluster
-	// loses its leader, and it must keep running even if it is neglected for years.
+	// memberLifetime applies to the certificates with which members authenticate each other. It is long because the
+	// cluster loses its leader when they expire, and a cluster must keep running even if it is neglected for years.
 	memberLifetime = 5 * lifetime
 	// clockSkew is how far the clock of a host or client may be behind.
 	clockSkew = time.Hour
 )
 
-// Sign signs a host's key for a purpose that its roles claim, with the names that the inventory gives it. It refuses a
-// request for anything else.
+// Sign issues a certificate for a host's key. The purpose must be one that the host's roles claim, and the names must
+// be those of the host in the inventory. Any other request is refused.
 func (r *Role) Sign(ctx context.Context, v *runner.View, request runner.SigningRequest) ([]byte, error) {
 	at := slices.IndexFunc(v.Host.Certificates(), func(c runner.Certificate) bool { return c.Purpose == request.Purpose })
 	if at < 0 {
@@ -128,12 +128,12 @@ func verifyRequest(der []byte, own altNames) (*ecdsa.PublicKey, error) {
 	}
 	for _, name := range asked.hosts {
 		if !slices.Contains(own.hosts, name) {
-			return nil, fmt.Errorf("it asks for the name %.60q, which the inventory does not give it", name)
+			return nil, fmt.Errorf("it asks for the name %.60q, which the inventory does not give to that host", name)
 		}
 	}
 	for _, a := range asked.addresses {
 		if !slices.Contains(own.addresses, a) {
-			return nil, fmt.Errorf("it asks for the address %s, which the inventory does not give it", a)
+			return nil, fmt.Errorf("it asks for the address %s, which the inventory does not give to that host", a)
 		}
 	}
 	return key, nil
@@ -190,7 +190,7 @@ func (a caConfig) signWithCommand(ctx context.Context, w certSpec, request []byt
 }
 
 // checkExactRequest rejects a request that differs from the one that pgrun would build. The signing program may copy
-// anything from it, including the CA flag.
+// any field of the request into the certificate, including the CA flag.
 func (w certSpec) checkExactRequest(request []byte) error {
 	other, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -212,7 +212,7 @@ func (w certSpec) checkExactRequest(request []byte) error {
 		asked.RawSubjectPublicKeyInfo, 1)
 	if !bytes.Equal(asked.RawTBSCertificateRequest, same) {
 		return fmt.Errorf("the request of %s is not signed: it asks for something other than the names and the key usage "+
-			"that the inventory gives it", w.host)
+			"that the inventory gives to that host", w.host)
 	}
 	return nil
 }
@@ -260,8 +260,9 @@ func (w certSpec) describeUsage() string {
 	return "servers"
 }
 
-// fixKeyUsage replaces the certificates on this host that have the wrong key usage. They date from before any service
-// authenticated clients by certificate. In check mode, the services' roles report them instead.
+// fixKeyUsage replaces the certificates on this host that have the wrong key usage. Such certificates were issued
+// before any service authenticated clients by certificate. In check mode it does nothing, since each service's role
+// reports its own certificate.
 func (r *Role) fixKeyUsage(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil
@@ -281,7 +282,7 @@ func (r *Role) fixKeyUsage(ctx context.Context, t *runner.Target) error {
 	if err := r.ensureCertificates(ctx, t, Name, found); err != nil || len(found) == 0 {
 		return err
 	}
-	// The old certificates were sent to every client, and their keys are still in use.
+	// Every client has seen the old certificates, and the new ones use the same keys.
 	t.Warn("the former certificates for %s were valid for clients too. Until they expire, anyone who obtains their "+
 		"keys can use them to access pgBackRest. To prevent that, replace the CA (rotate-ca.yml)",
 		strings.Join(purposes, ", "))

@@ -70,8 +70,8 @@ type expiry struct {
 	at      time.Time
 }
 
-// warnShortLifetime warns if an external CA issued a much shorter lifetime than pgrun would, and states when site.yml
-// must run.
+// warnShortLifetime warns if an external CA issued a certificate with a much shorter lifetime than pgrun would have.
+// The warning states when site.yml must run to renew it.
 func (w certSpec) warnShortLifetime(t *runner.Target, signed []byte) {
 	list, err := parseCertificates(string(signed))
 	if err != nil {
@@ -84,8 +84,8 @@ func (w certSpec) warnShortLifetime(t *runner.Target, signed []byte) {
 	}
 	end := list[0].NotAfter
 	if good := end.Sub(list[0].NotBefore); good < usual/2 {
-		t.Warn("the certificate for %s expires on %s UTC, and %s. site.yml renews it from %s on: run it in between, or "+
-			"have the CA sign for %s",
+		t.Warn("the certificate for %s expires on %s UTC, and %s. site.yml renews it from %s on: run site.yml between "+
+			"these two dates, or have the CA issue certificates for %s",
 			w.Purpose, end.UTC().Format(time.DateTime), then, end.Add(-good/3).UTC().Format(time.DateTime), long)
 	}
 }

@@ -147,7 +147,7 @@ func (r *Role) checkMinDisk(ctx context.Context, o *runner.Observer) (string, er
 	return diskProblems(ctx, o, lessThan(r.MinDiskMB, fmt.Sprintf("less than preflight.min_disk_mb (%d)", r.MinDiskMB)))
 }
 
-// lessThan returns a test that reports a file system with less than floor MiB free.
+// lessThan returns a function that reports a problem if a file system has less than floor MiB free.
 func lessThan(floor int, which string) func(filesystem) string {
 	return func(f filesystem) string {
 		if f.available>>20 >= int64(floor) {
@@ -157,7 +157,7 @@ func lessThan(floor int, which string) func(filesystem) string {
 	}
 }
 
-// diskProblems applies wrong to each file system and joins the problems that it reports.
+// diskProblems calls the function wrong on each file system, and joins the problems that it returns.
 func diskProblems(ctx context.Context, o *runner.Observer, wrong func(filesystem) string) (string, error) {
 	list, err := listFilesystems(ctx, o)
 	if err != nil {
@@ -216,7 +216,7 @@ func (r *Role) refuseFullDisk(ctx context.Context, o *runner.Observer) (string, 
 	return "", err
 }
 
-// diskStatus reports only disk problems, which may be why other services are down.
+// diskStatus reports problems only, and reports them as causes: a full disk may be why other services are down.
 func (r *Role) diskStatus(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	tell := r.nearlyFull
 	if o.HasMonitor() { // an alert covers nearly full disks
@@ -244,6 +244,6 @@ func fullDiskRefusal(v *runner.View, wrong string) *runner.Refusal {
 				"(`pgbackrest info --stanza=%[1]s` lists them)", v.Cluster)
 	}
 	return full.Because("a full disk stops PostgreSQL and etcd").
-		Next("WAL is kept by slots that nobody reads (pg_replication_slots) and by an archive_command " +
-			"that fails (pg_stat_archiver): repair those, and remove nothing in pg_wal by hand")
+		Next("WAL is kept by slots that nobody reads (pg_replication_slots) and by an archive_command that fails " +
+			"(pg_stat_archiver): fix these causes, and remove nothing in pg_wal by hand")
 }

@@ -28,8 +28,8 @@ func checkSystemd(ctx context.Context, o *runner.Observer) (string, error) {
 	return "", err
 }
 
-// checkAddress catches an inventory address that belongs to a load balancer, NAT or another host: services could not
-// bind to it, or members would connect to the wrong host.
+// checkAddress refuses an inventory address that is not this host's, but that of a load balancer, a NAT gateway or
+// another host. Services could not bind to it, or members would connect to the wrong host.
 func checkAddress(_ context.Context, o *runner.Observer) (string, error) {
 	if slices.Contains(o.Facts.Addresses, o.Host.Address) {
 		return "", nil
@@ -40,9 +40,9 @@ func checkAddress(_ context.Context, o *runner.Observer) (string, error) {
 			have = append(have, a.String())
 		}
 	}
-	return "", runner.Refusing("the inventory says that %s is at %s, but it has %s",
+	return "", runner.Refusing("the inventory says that %s is at %s, but the host has %s",
 		o.Host.Name, o.Host.Address, strings.Join(have, ", ")).
-		Next("set `address` to the one where cluster members reach it")
+		Next("set `address` to the address at which cluster members reach the host")
 }
 
 func checkLocale(ctx context.Context, o *runner.Observer) (string, error) {
@@ -153,13 +153,14 @@ func osRelease(o *runner.Observer) string {
 	return o.Facts.OS + " " + o.Facts.Version
 }
 
-// checkRelease refuses an untested release, so that a database is not the first to run on untested package versions.
+// checkRelease refuses an OS release that pgrun is not tested on, since a database should not be the first to try its
+// package versions.
 func (r *Role) checkRelease(_ context.Context, o *runner.Observer) (string, error) {
 	have := osRelease(o)
 	if slices.Contains(supportedReleases(), have) || slices.Contains(r.UntestedReleases, have) {
 		return "", nil
 	}
-	return "", runner.Refusing("%s is %s", o.Host.Name, have).
+	return "", runner.Refusing("%s runs %s", o.Host.Name, have).
 		Because("pgrun supports Debian 12 and 13, Ubuntu 22.04 and 24.04").
 		Next("to try it where no data can be lost, set `preflight: {untested_releases: [%s]}`", have)
 }
@@ -178,7 +179,8 @@ func (r *Role) validateReleases(v *runner.View) {
 	for _, name := range r.UntestedReleases {
 		if !releaseName.MatchString(name) {
 			v.Problem("untested_releases",
-				"%q is not a release: write it as in debian 14, or debian forky while it has no number", name)
+				"%q is not a release: write \"debian 14\", for example, or \"debian forky\" for a release that has no number yet",
+				name)
 		}
 	}
 }

@@ -12,7 +12,7 @@ func TestRelease(t *testing.T) {
 	cases := []struct{ os, version, codename, section, refused, noted string }{
 		{"debian", "13", "trixie", "", "", ""},
 		{"debian", "13", "trixie", "untested_releases: [debian 13]", "", ""},
-		{"debian", "", "forky", "", "db1 is debian forky", ""},
+		{"debian", "", "forky", "", "db1 runs debian forky", ""},
 		{"debian", "", "forky", "untested_releases: [debian forky]", "", "debian forky is not"},
 		{"debian", "14", "forky", "untested_releases: [debian forky]", "set `preflight: {untested_releases: [debian 14]}`", ""},
 		{"ubuntu", "26.04", "resolute", "untested_releases: [debian 14, ubuntu 26.04]", "", "ubuntu 26.04 is not"},

@@ -23,8 +23,8 @@ type Role struct {
 	// more.
 	MinMemoryMB int `yaml:"min_memory_mb"`
 	// The minimum free space, in MiB, on / and on the disks for packages and data. The packages of a database host take
-	// about 1 GiB. On a host that already has them, less than this is a warning, and only less than 256 MiB is refused: a
-	// database stops when its disk is full.
+	// about 1 GiB. If they are already installed, less free space only causes a warning. Below 256 MiB the host is still
+	// refused, since a database stops when its disk is full.
 	MinDiskMB int `yaml:"min_disk_mb"`
 	// The free space that an upgrade needs, in percent of each file system. If the
 	// disks fill up while the hosts restart one by one, no replica is left to take
@@ -56,14 +56,14 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateReleases(v)
 }
 
-// check is one requirement. look returns what is wrong, or ""; a refusal with reason and advice is returned as the
-// error.
+// check is one requirement. Its function look returns what is wrong, or "" if nothing is. To add a reason and advice,
+// look returns a refusal as the error instead.
 type check struct {
 	name string
 	look func(ctx context.Context, o *runner.Observer) (wrong string, err error)
 }
 
-// Apply runs all checks, and refuses with every failure.
+// Apply runs all checks. If any fail, it refuses the host and reports all the failures.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.noteClock(ctx, t); err != nil {
 		return err
@@ -84,8 +84,8 @@ func (r *Role) machineChecks() []check {
 	}
 }
 
-// runChecks refuses what Apply would refuse, but before any host is changed. It is skipped with --tags, which may
-// exclude the role and apply only to Apply.
+// runChecks refuses what Apply would refuse, but before any host is changed. It is skipped with --tags: the tags may
+// exclude this role, and they filter only Apply, not actions.
 func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 	if t.Tagged {
 		return nil
@@ -97,8 +97,8 @@ func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 	return runAll(ctx, t, append(r.machineChecks(), r.diskCheck(installed))...)
 }
 
-// Actions returns check, status and ready, the gate that every host must pass before an upgrade. upgradable is the name
-// of ready in playbooks from the first release.
+// Actions returns "check", "status" and "ready". Every host must pass "ready" before an upgrade. "upgradable" is an
+// alias of "ready", for playbooks from the first release.
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
 		{Name: "check", Unanimous: true, Do: r.runChecks},
@@ -136,8 +136,8 @@ func (c check) asModule(o *runner.Observer) modules.Module {
 // attempt removes it.
 const FailedAttempt = "/run/pgrun/converged.failed"
 
-// statusWithTimer adds the failure of an instance's last attempt to configure itself. Its services may be healthy and
-// yet receive no changes.
+// statusWithTimer returns the disk status, plus a fault if the instance's last attempt to configure itself failed.
+// Otherwise that could go unnoticed: the services may be healthy although they receive no changes.
 func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	status, diskErr := r.diskStatus(ctx, o)
 	text, err := o.ReadFile(ctx, FailedAttempt, modules.MaxFile)
@@ -153,8 +153,8 @@ func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.
 	return status, diskErr
 }
 
-// noteTimer warns that the timer will revert a manual run's changes. Only EC2 hosts distinguish manual runs from the
-// timer's.
+// noteTimer warns that pgrun-converge.timer will revert the changes of a manual run. Only on EC2 hosts can a manual run
+// be distinguished from one started by the timer.
 func noteTimer(ctx context.Context, t *runner.Target) error {
 	if t.Host.Instance == "" || t.Unattended || t.Check {
 		return nil
@@ -165,7 +165,7 @@ func noteTimer(ctx context.Context, t *runner.Target) error {
 	}
 	if timer.ActiveState == "active" {
 		t.Warn("%s reverts whatever differs from the instances' own inventory, within an hour: to keep a change, upload "+
-			"an archive with it (`pgrun user-data --archive`)", timer.Name)
+			"an archive that contains the change (`pgrun user-data --archive`)", timer.Name)
 	}
 	return nil
 }

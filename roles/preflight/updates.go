@@ -29,8 +29,8 @@ type cachedOffers struct {
 	Waiting []string `json:"waiting"` // "patroni 4.0.7-1 -> 4.0.7-2"
 }
 
-// noteUpdates warns about newer versions of the packages that pgrun holds: neither site.yml nor anything else on the
-// host installs them.
+// noteUpdates warns about newer versions of the packages that pgrun has put on hold, because neither site.yml nor
+// anything else on the host installs those versions.
 func noteUpdates(ctx context.Context, t *runner.Target) error {
 	held, err := heldPackages(ctx, t)
 	maps.DeleteFunc(held, func(name, _ string) bool { // ignore packages that others have put on hold

@@ -37,8 +37,8 @@ type Patroni struct {
 	// RTO is the preset that determines, for Patroni and the balancers, how soon a lost leader is replaced: fast, norm,
 	// safe or wide.
 	RTO string
-	// Synchronous is the synchronous mode: off, on or quorum. auto appears as off or on, since only the hosts know whether
-	// their Patroni supports quorum mode.
+	// Synchronous is the synchronous mode: "off", "on" or "quorum". The setting "auto" is published as "off" or "on",
+	// since support for quorum mode is known only on the hosts.
 	Synchronous string
 	// DataDir is PostgreSQL's data directory.
 	DataDir string

@@ -15,9 +15,9 @@ import (
 // Of returns the service of a host.
 type Of func(v *runner.View) Service
 
-// Actions returns the actions that every service has. ready and download prepare an upgrade on all hosts at once;
-// restart and upgrade act on one host at a time; status is read-only; healthy refuses if the service is unhealthy, and
-// recovered waits until it is healthy.
+// Actions returns the actions that every service has. "ready" and "download" prepare an upgrade on all hosts at once.
+// "restart" and "upgrade" act on one host at a time. "status" is read-only. "healthy" refuses if the service is
+// unhealthy, and "recovered" waits until it is healthy.
 func Actions(of Of) []runner.Action {
 	return []runner.Action{
 		{Name: "status", Show: bindQuery(of, Service.collectStatus)},
@@ -172,7 +172,7 @@ func (s Service) upgradeDue(ctx context.Context, o *runner.Observer) (string, er
 		return "", err
 	}
 	if installed, err := apt.InstalledVersion(ctx, o, s.Packages.Names[0]); err != nil || installed == "" {
-		return "", err // site.yml installs it, with its files
+		return "", err // not installed: that is left to site.yml, which also writes the configuration
 	}
 	change, err := s.latestPackages().Check(ctx, o)
 	if err != nil {

@@ -24,7 +24,8 @@ func Install(v *runner.View, packages apt.Packages) modules.Module {
 	}}
 }
 
-// RefuseWithoutOwner refuses a guest that lacks one of these packages, in a run that leaves out the owner.
+// RefuseWithoutOwner refuses a guest that lacks one of these packages if the run excludes the machine's owner, which
+// would install them.
 func RefuseWithoutOwner(ctx context.Context, o *runner.Observer, packages apt.Packages) error {
 	if !o.WithoutOwner {
 		return nil
@@ -55,8 +56,8 @@ func refuseGuestInstall(v *runner.View, name string) error {
 		"run site.yml with that host too", name, v.Machine())
 }
 
-// guestUnit returns the guest's replacement for the package's unit, which belongs to the owner. The drop-in sets the
-// user and the command.
+// guestUnit returns the unit file for a guest, which cannot use the package's unit because the machine's owner does.
+// The drop-in sets the user and the command.
 func (s Service) guestUnit(v *runner.View) modules.Module {
 	return modules.File{Path: "/etc/systemd/system/" + modules.UnitName(s.Unit.Name), Attributes: modules.Root(0o644), Content: `# Written by pgrun.
 [Unit]

@@ -1,6 +1,6 @@
-// Package service implements what all roles for a Debian-packaged service share: it installs the package, writes the
-// files, keeps the service running, and restarts or upgrades it one host at a time. A role fills in a Service and adds
-// only its own specifics.
+// Package service implements the behaviour common to all roles that run a Debian-packaged service: it installs the
+// package, writes the files, keeps the service running, and restarts or upgrades it one host at a time. A role fills in
+// a Service and adds only its own specifics.
 package service
 
 import (
@@ -28,19 +28,20 @@ type Service struct {
 	Oldest   string       // the minimum supported version: 1.21
 	Unit     modules.Service
 	DropIn   string // the text of pgrun's drop-in for the unit
-	// Shield holds the drop-in's sandboxing lines that need private mounts. In a container that may not mount, a unit with
-	// them does not start.
+	// Shield holds the drop-in's sandboxing options that need private mounts. They are omitted in containers, which may
+	// not be allowed to mount; the unit would not start there.
 	Shield string
-	// Needs lists the files that the unit requires once it has the drop-in. They are written first, in case the run stops
-	// in between and the host reboots.
+	// Needs lists the files that the drop-in makes the unit depend on. They are written before the drop-in, so that the
+	// unit can still start if the run is interrupted and the host reboots.
 	Needs []modules.Module
-	// More lists further units of the service. Their changed files also make a restart due, and Restart restarts them.
+	// More lists further units of the service. A change to their files also makes a restart due, and the Restart function
+	// must restart them.
 	More []modules.Service
 
 	// PackagesOn replaces Packages for a service whose packages differ between systems.
 	PackagesOn func(runner.Facts) apt.Packages
-	// Present reports whether this host has the service. If it is nil, the host has the service if the package is
-	// installed.
+	// Present reports whether this host has the service. If Present is nil, an installed package counts as having the
+	// service.
 	Present func(ctx context.Context, r modules.Reader) (bool, error)
 	// Version returns the running version. If it is nil, the installed version is used.
 	Version func(ctx context.Context, r modules.Reader) (string, error)
@@ -53,7 +54,7 @@ type Service struct {
 	// Suits refuses the version that apt offers, if the service cannot be upgraded
 	// to it.
 	Suits func(ctx context.Context, o *runner.Observer) error
-	// Restart restarts a service for which the unit's restart alone is not enough.
+	// Restart replaces the plain restart of the unit, for a service that needs more than that.
 	Restart func(ctx context.Context, t *runner.Target, unit modules.Restart) error
 	// Well is the health check: it passes if the service is healthy and the other hosts could briefly do without this one.
 	Well func(ctx context.Context, o *runner.Observer) error

@@ -78,7 +78,8 @@ func Down(ctx context.Context, o *runner.Observer, title, unit string) (status r
 }
 
 // RefuseForeign refuses to overwrite a configuration file that is neither pgrun's nor the package's default, since
-// someone's service may depend on it. ours is the content that pgrun writes; its first line identifies pgrun's files.
+// someone's service may depend on it. The argument ours is the content that pgrun writes; a file that starts with the
+// same first line is pgrun's.
 func RefuseForeign(ctx context.Context, o *runner.Observer, name, path, ours string) error {
 	text, err := o.ReadFile(ctx, path, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -50,8 +50,8 @@ func (i Interface) Has(address netip.Addr) bool {
 	return slices.ContainsFunc(i.Networks, func(n netip.Prefix) bool { return n.Addr() == address })
 }
 
-// Reaches reports whether an address is in one of the interface's networks. The interface's own entry for that address
-// does not count.
+// Reaches reports whether an address is in one of the interface's networks. If the address is itself assigned to the
+// interface, that assignment is ignored.
 func (i Interface) Reaches(address netip.Addr) bool {
 	return slices.ContainsFunc(i.Networks, func(n netip.Prefix) bool { return n.Addr() != address && n.Contains(address) })
 }
@@ -170,7 +170,7 @@ func (w Wanted) validateOthers(v *runner.View) {
 				"%s has none of %s, which all balancers share: set them in the vars of the group balancers", p.Name, mine)
 		case !before:
 		case other.By != mine.By:
-			v.Problem("virtual_ips", "%s manages the addresses of %s, and %s those of %s: choose one for all balancers",
+			v.Problem("virtual_ips", "%s manages the addresses of %s, but %s manages those of %s: choose one for all balancers",
 				other.By, p.Name, mine.By, v.Host.Name)
 		case !slices.Equal(other.Addresses, mine.Addresses):
 			v.Problem("virtual_ips", "%s has %s, and %s has %s: set them once, in the vars of the group balancers",

@@ -19,7 +19,8 @@ const (
 	connectTimeout  = 2 * time.Second // a balancer on the same network responds within milliseconds
 )
 
-// Rank puts the holder of the virtual IPs last, so that they move only once, to a balancer that is already done.
+// Rank puts the holder of the virtual IPs last, so that they move only once, to a balancer that has already been
+// restarted.
 func Rank(ctx context.Context, o *runner.Observer) (int, error) {
 	published, has := Of(o.Host)
 	if !has {
@@ -33,8 +34,8 @@ func Rank(ctx context.Context, o *runner.Observer) (int, error) {
 }
 
 // Restart restarts a service that clients reach through the virtual IPs. If this host holds them, it hands them to
-// another balancer first, which is faster than a failover. It is all one step, because a step always runs to
-// completion: the host must not be left with keepalived or Pacemaker stopped.
+// another balancer first, which is faster than a failover. The handover and the restart form one step, because a step
+// always runs to completion: an interrupted run must not leave keepalived or Pacemaker stopped.
 func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error {
 	published, has := Of(t.Host)
 	others := Others(t.View)
@@ -60,7 +61,7 @@ func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error 
 	}})
 }
 
-// withHandover runs do while another balancer holds the virtual IPs.
+// withHandover hands the virtual IPs to another balancer, and then calls the function do.
 func (t Told) withHandover(ctx context.Context, h modules.Host, others []runner.Peer,
 	do func(context.Context, modules.Host) error) error {
 	answers := func(p runner.Peer) bool {
@@ -98,8 +99,8 @@ func Others(v *runner.View) []runner.Peer {
 	})
 }
 
-// statsRequest returns a plain TCP connect to HAProxy's statistics port. Only that host knows whether the port uses
-// TLS, and an accepted connection is enough.
+// statsRequest returns a request that only opens a TCP connection to HAProxy's statistics port. An accepted connection
+// is proof enough, and only the target host knows whether the port uses TLS.
 func statsRequest(address netip.Addr, port int) modules.Request {
 	return modules.Request{URL: "tcp://" + netip.AddrPortFrom(address, uint16(port)).String(), Deadline: connectTimeout}
 }

@@ -23,18 +23,19 @@ func (w Wanted) Device(v *runner.View, interfaces []Interface, address netip.Add
 	case i < 0:
 		return "", runner.Refusing("%s is in none of the networks of %s (%s)", address, v.Host.Name,
 			formatNetworks(interfaces)).
-			Because("no client could reach it there").Next("write an address of one of them into %s.virtual_ips", w.By.Role)
+			Because("no client could reach it there").Next("write an address from one of those networks into %s.virtual_ips",
+			w.By.Role)
 	case w.Interface == "":
 		return interfaces[i].Name, nil
 	case !slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Name == w.Interface }):
 		return "", runner.Refusing("%s has no network interface %s (%s.interface)", v.Host.Name, w.Interface, w.By.Role).
-			Next("leave it out, and %s goes to %s", address, interfaces[i].Name)
+			Next("remove that key, and %s goes to %s", address, interfaces[i].Name)
 	}
 	return w.Interface, nil
 }
 
-// RefuseTaken refuses virtual IPs that this host cannot use, or that another machine has. ours reports whether
-// keepalived or Pacemaker assigned an address to this host.
+// RefuseTaken refuses virtual IPs that this host cannot use, or that another machine has. The function ours reports
+// whether it was keepalived or Pacemaker that assigned an address to this host.
 func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []Interface, ours func(netip.Addr) bool) error {
 	if err := w.refuseOther(ctx, t); err != nil {
 		return err
@@ -69,7 +70,8 @@ func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 		if runs && m.Role != w.By.Role {
-			return runner.Refusing("%s still runs on %s and manages virtual IPs, as %s would", m.Role, t.Host.Name, w.By.Role).
+			return runner.Refusing("%s still runs on %s and manages virtual IPs, which would conflict with %s", m.Role,
+				t.Host.Name, w.By.Role).
 				Next("run `systemctl disable --now %s` on all balancers", m.Role).
 				Next("run this again; meanwhile no balancer has the addresses")
 		}
@@ -77,8 +79,8 @@ func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// RefuseFormer refuses to drop balancers that are still serving. known lists the balancers' addresses in the current
-// configuration, and units names the units that they run.
+// RefuseFormer refuses to drop balancers that are still serving. The argument known lists the balancers' addresses in
+// the current configuration, and units names their systemd units, for the message.
 func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, units string) error {
 	published, _ := Of(t.Host)
 	for _, address := range known {
@@ -86,7 +88,7 @@ func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, uni
 			continue
 		}
 		if published.Serves(ctx, t, address) {
-			return runner.Refusing("a balancer at %s still runs, and the inventory has none there", address).
+			return runner.Refusing("a balancer at %s still runs, and the inventory has no balancer at that address", address).
 				Because("it would take %s too", published).Next("correct the address in the inventory").
 				Next("or, if the balancer has left, run `systemctl disable --now %s haproxy` there first", units)
 		}
@@ -97,7 +99,7 @@ func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, uni
 // refuseTaken refuses an address that is in use by a machine other than a balancer.
 func (w Wanted) refuseTaken(ctx context.Context, t *runner.Target, interfaces []Interface, address netip.Addr) error {
 	if !slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Has(t.Host.Address) && i.Reaches(address) }) {
-		return nil // the balancers use other, unknown MAC addresses in that network
+		return nil // cannot check: the balancers' MAC addresses in that network are unknown
 	}
 	owner, err := w.lookupMAC(ctx, t, address)
 	if err != nil || owner == "" {

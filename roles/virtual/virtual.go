@@ -18,7 +18,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Told is the data that the role managing the virtual IPs publishes about a balancer.
+// Told is the data that the keepalived or pacemaker role publishes about a balancer.
 type Told struct {
 	By        string       `json:"by"` // the role
 	Addresses []netip.Addr `json:"addresses"`
@@ -95,8 +95,9 @@ func Facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
 // Address is a virtual IP as written in a section.
 type Address struct{ netip.Addr }
 
-// UnmarshalText parses 10.0.0.20, and also 10.0.0.20/24 as in keepalived's own syntax. It drops the prefix length: the
-// host already knows it, and with it an IPv6 address could become the source address of the host's own connections.
+// UnmarshalText parses 10.0.0.20, and also 10.0.0.20/24 as in keepalived's own syntax. It drops the prefix length,
+// which the host already knows. An IPv6 address assigned with its prefix length could become the source address of the
+// host's own connections.
 func (a *Address) UnmarshalText(text []byte) error {
 	prefix, err := netip.ParsePrefix(string(text))
 	if err == nil && !prefix.IsSingleIP() && prefix == prefix.Masked() {
@@ -157,8 +158,8 @@ func CheckText() string {
 	return strings.Replace(program.Script(balancer.Check(), Socket, `"$@"`), "\nexec ", "\n"+program.Unless(0)+"exec ", 1)
 }
 
-// Former returns a Mover that pgrun configured and that still runs here and checks HAProxy, although the inventory no
-// longer has a virtual IP.
+// Former returns the keepalived or Pacemaker service that pgrun configured earlier, if it still runs here. Such a
+// service keeps checking HAProxy even though the inventory no longer has a virtual IP.
 func Former(ctx context.Context, r modules.Reader) (*Mover, error) {
 	for _, m := range allMovers() {
 		if runs, err := m.isRunning(ctx, r); err != nil || runs {

@@ -127,8 +127,8 @@ func Ctl(member runner.Address) string {
 // AnswerWithin is how long etcd may take to respond while a service that needs it is running.
 const AnswerWithin = 15 * time.Second
 
-// Known queries etcd before a run changes anything, and reports whether it got a response. If the unit is not running,
-// having no response is not an error: the role queries again later, and requires a response then.
+// Known queries etcd before a run changes anything, and reports whether etcd responded. If the unit is not running, a
+// missing response is not an error: the role repeats the query later, and only then requires a response.
 func Known(ctx context.Context, t *runner.Target, what, unit string, ask func(ctx context.Context, now modules.Reader) error) (bool, error) {
 	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
 	for end := time.Now().Add(AnswerWithin); ; {
@@ -183,8 +183,8 @@ func (e *Refusal) Elsewhere() bool {
 		})
 }
 
-// notPromoted is etcd's error both for a learner that is not in sync yet and for a member that an earlier call has
-// promoted.
+// notPromoted is the error text that etcd returns in two cases: the learner is not in sync yet, or an earlier call has
+// already promoted it.
 const notPromoted = "can only promote a learner member"
 
 // NotPromoted reports whether etcd rejected a promotion for a transient reason.

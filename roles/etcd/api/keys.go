@@ -93,8 +93,8 @@ func (c Client) Delete(ctx context.Context, key []byte) error {
 	return c.callAPI(ctx, "/v3/kv/deleterange", rangeRequest{Key: key}, &struct{}{})
 }
 
-// Create writes a key if it does not exist, and reports whether the key now belongs to the lease. That includes a key
-// written by an earlier call whose response was lost.
+// Create writes a key if it does not exist, and reports whether the key is now attached to lease. That is also true if
+// an earlier call wrote the key but its response was lost.
 func (c Client) Create(ctx context.Context, key, value []byte, lease Lease) (bool, error) {
 	now, done, err := c.ifUnchanged(ctx, key, 0, operation{Put: &putRequest{key, value, lease}})
 	return done || lease != 0 && now.Lease == lease, err
@@ -123,7 +123,7 @@ type operation struct {
 }
 
 // ifUnchanged applies a change if the key is at the given revision, and returns the new revision. Otherwise it returns
-// the current key.
+// the key's current value and revision.
 func (c Client) ifUnchanged(ctx context.Context, key []byte, revision int64, change operation) (KeyValue, bool, error) {
 	type compare struct {
 		Key      []byte `json:"key"`

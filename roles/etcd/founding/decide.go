@@ -1,6 +1,6 @@
-// Package founding decides how an etcd member without data starts: it bootstraps a new cluster, joins one, or waits. A
-// second cluster beside the first would lose acknowledged transactions, so a new one is bootstrapped only if every
-// member was seen to have no data.
+// Package founding decides how an etcd member without data starts: it bootstraps a new cluster, joins one, or waits.
+// Bootstrapping a second cluster while the first exists would lose acknowledged transactions. So a new cluster is
+// bootstrapped only after every member was seen to have no data.
 package founding
 
 import (
@@ -20,7 +20,7 @@ const (
 	wait    Verdict = iota
 	Found           // bootstrap a new cluster
 	Join            // start as a member that a running cluster has already added
-	Replace         // do not start: the action replace has to add the member first
+	Replace         // do not start: the "replace" action has to add the member first
 	refuse
 )
 
@@ -41,7 +41,7 @@ type Question struct {
 // Decision is a verdict with its reason.
 type Decision struct {
 	Verdict        Verdict
-	InitialCluster string // Found, Join
+	InitialCluster string // set for the verdicts Found and Join
 	Why            string
 
 	refusal *runner.Refusal // the structured form of Why
@@ -91,7 +91,7 @@ func (q Question) twoClusters() (Decision, bool) {
 	return Decision{}, false
 }
 
-// runningCluster decides if another member has a quorum, in which case there is nothing to bootstrap.
+// runningCluster returns a decision if another member has a quorum. There is nothing to bootstrap in that case.
 func (q Question) runningCluster() (Decision, bool) {
 	for _, m := range q.otherMembers() {
 		e := q.evidence[m.Name]
@@ -115,8 +115,8 @@ func (q Question) runningCluster() (Decision, bool) {
 	return Decision{}, false
 }
 
-// formingCluster follows a member that is already bootstrapping the cluster. That member started only after it saw, in
-// this run, that no member has data.
+// formingCluster returns a decision if another member is already bootstrapping the cluster. Following that member is
+// safe: it started only after it saw, in this run, that no member has data.
 func (q Question) formingCluster() (Decision, bool) {
 	if slices.ContainsFunc(q.otherMembers(), func(m Member) bool { return q.evidence[m.Name].Condition == NoQuorum }) {
 		return Decision{}, false // that member has data, so there is nothing to bootstrap
@@ -133,8 +133,8 @@ func (q Question) formingCluster() (Decision, bool) {
 		case err != nil:
 			return refusalDecision(runner.Refusing("%w", err)), true
 		case q.unknownPeerURL(e.Listed) != "":
-			return refusalDecision(runner.Refusing("%s is bootstrapping a cluster with a member at %s, which the inventory "+
-				"does not have",
+			return refusalDecision(runner.Refusing("%s is bootstrapping a cluster with a member at %s, an address which the "+
+				"inventory does not have",
 				m.Name, q.unknownPeerURL(e.Listed))), true
 		case !slices.ContainsFunc(e.Listed, func(l api.Member) bool { return l.Name == q.Me.Name || l.At(q.Me.Peer) }):
 			return q.waitOrRefuse(runner.Refusing("%s is bootstrapping a cluster without %s and has no quorum yet",

@@ -16,13 +16,13 @@ import (
 
 const (
 	pollEvery = 500 * time.Millisecond
-	// lingerFor limits how long a host that has decided keeps responding to those that have not. Once its etcd runs, they
-	// can decide from that instead.
+	// lingerFor limits how long a host keeps announcing after its own decision, for hosts that are still undecided. Once
+	// its etcd runs, those hosts can query etcd instead.
 	lingerFor = 10 * time.Second
 )
 
-// Discover polls the other members until it is clear how this one starts. Meanwhile it announces on the peer port that
-// this host has no data, as every member without data does.
+// Discover polls the other members until it can decide how this member starts. Meanwhile it announces on the peer port
+// that this host has no data. Every member without data does the same.
 func Discover(ctx context.Context, t *runner.Target, q Question) (Decision, error) {
 	d := discovery{Question: q, cluster: t.Cluster, timeout: t.Patience}
 	if t.Check {
@@ -47,7 +47,7 @@ type discovery struct {
 	decision Decision
 
 	lock sync.Mutex
-	seen []string // members known to have no foreign data, for the announcement
+	seen []string // members known to hold no data of another cluster; included in the announcement
 }
 
 func (*discovery) stepName() string { return "find the other etcd members" }
@@ -110,8 +110,8 @@ func (d *discovery) announcementJSON() []byte {
 	return text
 }
 
-// keepAnnouncing keeps responding until every other initial member has the evidence that it needs, or runs etcd. If
-// this host stopped at once, another could keep polling it in vain.
+// keepAnnouncing continues the announcement until every other initial member either has seen all the members that it
+// needs to, or runs etcd. If this host stopped at once, another could keep polling it in vain.
 func (d *discovery) keepAnnouncing(ctx context.Context, h modules.Host) error {
 	others := withoutNames(d.initialMembers(), d.Me.Name)
 	for end := time.Now().Add(lingerFor); time.Now().Before(end); {

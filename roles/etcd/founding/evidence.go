@@ -48,7 +48,7 @@ func (e Evidence) isHarmless() bool {
 	return e.Condition == noData || e.Condition == Forming || e.Condition == Healthy
 }
 
-// String describes the member's state, to follow its name in a message.
+// String describes the member's state. In a message, the text follows the member's name.
 func (e Evidence) String() string {
 	switch e.Condition {
 	case noData:
@@ -68,8 +68,8 @@ func (e Evidence) String() string {
 
 func (e Evidence) reason() string { return cmp.Or(e.why, "not queried yet") }
 
-// noDataPath is the path on the peer port at which a host without data announces that. etcd serves nothing there, so a
-// response can only come from pgrun.
+// noDataPath is the URL path, on the peer port, at which a host announces that it has no data. etcd serves nothing at
+// this path, so a response can only come from pgrun.
 const noDataPath = "/pgrun/etcd/no-data"
 
 // announcement is the response of a host without data. Other versions of pgrun read it, so the JSON names must not
@@ -110,8 +110,8 @@ func probeMember(ctx context.Context, get api.Sender, cluster string, m Member) 
 	if response.Status == 200 {
 		return readAnnouncement(response.Body, cluster, m)
 	}
-	// A member that has just started returns an empty member list until it has replayed its log. A healthy member has done
-	// that, so check the health first.
+	// A member that has just started returns an empty member list until it has replayed its log. A healthy member has
+	// finished the replay, so check the health before reading the list.
 	healthy := api.New(get, m.Client).Health(ctx) == nil
 	id, listed, err := api.PeerMembers(ctx, get, m.Peer)
 	if err == nil && !healthy && isForming(listed) {
@@ -135,7 +135,7 @@ func probeMember(ctx context.Context, get api.Sender, cluster string, m Member) 
 	return e
 }
 
-// logReplayTime is longer than a member needs after its start to list the others.
+// logReplayTime is an upper bound on how long a member that has just started needs before it lists the others.
 const logReplayTime = time.Second
 
 // isForming reports whether the member list belongs to a cluster that has never had a quorum.
@@ -193,8 +193,8 @@ func InitialClusterOf(listed []api.Member, inventory []Member) (string, error) {
 			}
 		}
 		if name == "" {
-			return "", fmt.Errorf("the running cluster waits for a member at %s that the inventory does not name: "+
-				"remove it with `%s member remove %x`", l.PeerURLs[0], api.Ctl(client), l.ID)
+			return "", fmt.Errorf("the running cluster waits for a member at %s that the inventory does not name: remove "+
+				"that member with `%s member remove %x`", l.PeerURLs[0], api.Ctl(client), l.ID)
 		}
 		for _, url := range l.PeerURLs {
 			parts = append(parts, name+"="+url)
@@ -211,8 +211,8 @@ func withoutNames(members []Member, names ...string) []Member {
 // RecordFolder is the directory with the membership records of all clusters.
 const RecordFolder = "/var/lib/pgrun"
 
-// Record is a host's membership record: the cluster that it has been a healthy member of. It outlives etcd's data, so
-// that a host that lost its data is not mistaken for a new one.
+// Record is a host's membership record: it names the etcd cluster in which the host has been a healthy member. The
+// record outlives etcd's data, so that a host that lost its data is not mistaken for a new one.
 type Record struct {
 	ClusterID string `json:"cluster_id"`
 	Member    string `json:"member"`
@@ -233,7 +233,7 @@ func ReadRecord(ctx context.Context, r modules.Reader, cluster string) (Record, 
 	var k Record
 	if err := json.Unmarshal(text, &k); err != nil || k.ClusterID == "" {
 		return Record{}, fmt.Errorf("%s cannot be read (%v): it records which etcd cluster this host was a member of; "+
-			"repair it, or remove it if there was none", RecordPath(cluster), err)
+			"repair the file, or remove it if the host was never a member", RecordPath(cluster), err)
 	}
 	return k, nil
 }

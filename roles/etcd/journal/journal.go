@@ -1,8 +1,8 @@
 // Package journal stores a cluster's procedure state (runner.Journal) in one etcd key. Every change is a
 // compare-and-swap, so a run cannot overwrite another run's changes.
 //
-// The key and the layout of the data are those that earlier releases used for a restore. An earlier release that still
-// runs from a host's timer must be able to see that it may not start a member.
+// The key and the data layout are the same as those that earlier releases used for a restore. A host's timer may still
+// run such a release, and that release must be able to read the key to see that it may not start a member.
 package journal
 
 import (

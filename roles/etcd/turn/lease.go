@@ -32,7 +32,7 @@ func (l *lease) grant(ctx context.Context) (err error) {
 }
 
 // keepAlive renews the lease until the context is done. If the lease is lost, it calls lose, because this host must
-// stop before another one can begin.
+// stop its work before another host can take the lock.
 func (l *lease) keepAlive(ctx context.Context, lose context.CancelCauseFunc) {
 	last := l.granted
 	for wait := l.renewal; modules.Pause(ctx, wait) == nil; {
@@ -54,8 +54,8 @@ func (l *lease) keepAlive(ctx context.Context, lose context.CancelCauseFunc) {
 	}
 }
 
-// confirmHeld checks the lease now instead of at the next renewal. If etcd does not respond, the lock is not lost yet:
-// keepAlive decides how long that is tolerated.
+// confirmHeld checks the lease now instead of at the next renewal. If etcd does not respond, the lock still counts as
+// held; keepAlive decides when it is lost.
 func (l *lease) confirmHeld(ctx context.Context) error {
 	gone, _ := l.renew(ctx)
 	if ctx.Err() != nil {

@@ -67,8 +67,8 @@ func (q queue) tryLock(ctx context.Context) (before string, err error) {
 	return q.describeHolder(now), nil
 }
 
-// describeHolder names the lock's holder. A host has only one run at a time, so a lock held by this host was left
-// behind by a killed run.
+// describeHolder names the lock's holder. Only one run at a time can be active on a host, so if the holder is this
+// host, a killed run left the lock behind.
 func (q queue) describeHolder(now holder) string {
 	if now.Host == q.me.Host {
 		return fmt.Sprintf("an earlier run on %s holds the maintenance lock (%s), for %s at most", now.Host, now.What, ttl)

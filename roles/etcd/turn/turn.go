@@ -17,12 +17,12 @@ const (
 	ttl         = 60 * time.Second
 	lockTimeout = 30 * time.Minute
 	pollEvery   = time.Second
-	headStart   = 2 * time.Second // lets lower ranks that arrive at the same moment queue first
+	headStart   = 2 * time.Second // delay that lets a lower-ranked host, arriving at the same moment, queue first
 )
 
 // Take waits until this host holds its cluster's maintenance lock. The returned context is canceled when the lock is
-// lost. Among hosts that arrive at the same time, the lowest rank goes first. what is the purpose of the lock, for
-// messages.
+// lost. Among hosts that arrive at the same time, the lowest rank goes first. The argument what describes the purpose
+// of the lock in messages.
 func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, rank int) (context.Context, runner.Turn, error) {
 	if len(etcd.Endpoints) == 0 {
 		return nil, runner.Turn{}, runner.Refuse("cluster %s has no host in the group etcd, and the maintenance lock "+

@@ -32,7 +32,7 @@ type Alert struct {
 	Summary    string // what is wrong
 	Meaning    string // the consequences
 	Runbook    string // what to look at, and what to do
-	Needs      string // for the docs: a prerequisite that not all hosts have, without which the alert never fires
+	Needs      string // for the docs: a prerequisite that some hosts lack; on those, the alert never fires
 }
 
 // Cluster holds the properties of a cluster that its alerts depend on.
@@ -96,11 +96,11 @@ func (c Cluster) selectMetric(name string) string {
 	return name + "{" + c.joinMatchers() + "}"
 }
 
-// addClusterLabel distinguishes rules from those of other clusters. Prometheus identifies a rule by its name and
-// labels, and after a reload it would otherwise pass one rule's state to another.
+// addClusterLabel adds the cluster's name as a label, to distinguish its rules from those of other clusters. Prometheus
+// identifies a rule by its name and labels, and after a reload it would otherwise pass one rule's state to another.
 func (c Cluster) addClusterLabel(list []Alert) []Alert {
 	for i, a := range list {
-		if c.several && a.Labels == nil { // rules with labels already have this one
+		if c.several && a.Labels == nil { // rules that have labels already include the cluster label
 			list[i].Labels = map[string]string{"cluster": c.Name}
 		}
 	}
@@ -137,8 +137,8 @@ func Text(list []Alert) (string, error) {
 	return string(text), err
 }
 
-// Inhibition suppresses notifications for alerts while another one fires that duplicates them or is their cause. `pgrun
-// status` still shows all of them.
+// Inhibition suppresses the notifications for the Targets while the Source alert fires, because Source duplicates or
+// causes them. `pgrun status` still shows all alerts.
 type Inhibition struct {
 	Source  string
 	Targets []string // an alert must match all of these

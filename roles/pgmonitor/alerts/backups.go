@@ -31,8 +31,8 @@ func (c Cluster) dropAgeAlert(list []Alert) []Alert {
 	return slices.DeleteFunc(list, func(a Alert) bool { return c.BackupMaxAge == 0 && a.Name == tooOld })
 }
 
-// backupsOfHosts returns separate alerts for each backup host, since each must be enough if the others are lost. It
-// ignores database hosts, which may have stale metrics from when they took the backups.
+// backupsOfHosts returns separate alerts for each backup host, since each host's backups must suffice if the other
+// hosts are lost. It ignores database hosts, which may have stale metrics from when they took the backups.
 func (c Cluster) backupsOfHosts() []Alert {
 	const on = " on {{ $labels.instance }}"
 	hosts := c.joinMatchers(fmt.Sprintf(`instance=~"%s"`, strings.Join(c.BackupHosts, "|")))
@@ -65,9 +65,9 @@ func (c Cluster) backupsOfHosts() []Alert {
 		})
 }
 
-// backupsOfLeader returns the alerts for a cluster whose leader takes the backups because it has no backup hosts. Such
-// a cluster has no restore tests. After a failover the new leader has no metrics until its first backup, so the former
-// leader's count until that backup is due.
+// backupsOfLeader returns the alerts for a cluster that has no backup hosts, so that its leader takes the backups. Such
+// a cluster has no restore tests. After a failover, the new leader has no metrics until its first backup, so the alerts
+// use the former leader's metrics until that backup is due.
 func (c Cluster) backupsOfLeader() []Alert {
 	last := func(labels string) string {
 		return fmt.Sprintf(`max_over_time(%s{%s}[%ds])`, lastBackup, labels, int(cmp.Or(c.BackupMaxAge, month).Seconds()))

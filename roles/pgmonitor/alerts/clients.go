@@ -34,7 +34,7 @@ func (c Cluster) addressAlerts() []Alert {
 	for _, shared := range c.Shared {
 		address := shared.Address.String()
 		holders := fmt.Sprintf(`count(node_network_address_info{cluster="%s", address="%s"})`, c.Name, address)
-		// A host that is up but does not report its addresses may hold this one.
+		// Count a host that is up but does not report its addresses as a possible holder.
 		silent := fmt.Sprintf(`count(up{cluster="%[1]s", job="node", instance=~"%[2]s"} == 0 and on (instance) max by (instance) (up{cluster="%[1]s"}) == 1)`,
 			c.Name, strings.Join(shared.Hosts, "|"))
 		labels := map[string]string{"cluster": c.Name, "address": address}

@@ -5,12 +5,13 @@ import "time"
 // isPrimary is 1 for each member that is a primary. Patroni before version 4 calls it master.
 const isPrimary = `max by (cluster, instance) ({__name__=~"patroni_(primary|master)"})`
 
-// ofLeader excludes the slots that Patroni keeps on replicas for members that may follow them later. Those slots have
-// no consumer, and they retain WAL while the replica itself lags.
+// ofLeader restricts a slot metric to the leader. Patroni also keeps slots on replicas, for members that may follow
+// them later. Those slots have no consumer, and they retain WAL while the replica itself lags.
 const ofLeader = ` unless on (cluster, instance) patroni_replica == 1`
 
-// A delayed replica lags on purpose. It resumes streaming only after replaying the WAL that it has, and it gets the
-// exporter's role only after the delay, so Patroni's metrics show whether it runs.
+// These clauses exempt delayed replicas, which lag on purpose. Such a replica resumes streaming only after replaying
+// the WAL that it has. It also gets the exporter's database role only after the delay, so Patroni's metrics are used to
+// show whether it runs.
 const (
 	unlessDelayed     = ` unless on (cluster, member) pgrun_replay_delay_seconds`
 	unlessReplaying   = ` unless on (cluster, instance) pg_delay_replaying == 1`
@@ -80,9 +81,9 @@ func leaderAlerts() []Alert {
 	}
 }
 
-// synchronousAlerts uses the metrics of the leader's PostgreSQL, which decides whether a commit waits. Without a leader
-// there is no value. A paused Patroni is exempt: that is planned maintenance, during which it picks no synchronous
-// replica.
+// synchronousAlerts uses the metrics of the leader's PostgreSQL, since that server decides whether a commit waits.
+// Without a leader there is no value. The alert does not fire while Patroni is paused: that is planned maintenance,
+// during which Patroni picks no synchronous replica.
 func synchronousAlerts() []Alert {
 	const (
 		standbys = `count by (cluster) (pg_replication_lag_bytes{state="streaming", sync_state=~"sync|quorum"})`

@@ -5,12 +5,12 @@ import "time"
 // hostDown is the alert that inhibits all other alerts for its host.
 const hostDown = "HostDown"
 
-// alwaysRun matches services that must always run where they are installed and that export no metrics, so no other
-// alert fires when they stop. It excludes Debian's postgresql.service, since Patroni runs the server.
+// alwaysRun matches the services that must run wherever they are installed, but export no metrics. No other alert would
+// fire when they stop. It excludes Debian's postgresql.service, since Patroni runs the server.
 const alwaysRun = `(corosync|keepalived|pacemaker|pgbackrest(-.+)?|pgbouncer|pgbouncer-process@[0-9]+)[.]service`
 
-// Up is the metric up, without the exporters for which a host has no package. While a host's node exporter is down, its
-// last report of missing packages applies.
+// Up is Prometheus's "up" metric, excluding exporters that a host could not install for lack of a package. While a
+// host's node exporter is down, the host's last report of missing packages is used.
 const Up = `up unless on (cluster, instance, job) ` +
 	`label_replace(last_over_time(pgrun_exporter_missing[1d]) == 1, "job", "$1", "exporter", "(.+)")`
 

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// walMissing returns the alerts for gaps in the WAL archive. The next backup resolves WALMissing. The cluster still
-// cannot be restored to a time inside the gap, and nothing can fix that, so RestoreGap reports it for a day, even if
-// the gap was detected only after a backup.
+// walMissing returns the alerts for gaps in the WAL archive. The next backup resolves WALMissing, but the cluster can
+// never be restored to a time inside the gap. RestoreGap therefore reports the gap for a day, even if it was detected
+// only after a backup.
 func walMissing(hosts string) []Alert {
 	now := `max by (cluster, repository) (pgrun_backup_wal_missing_segments{` + hosts + `})`
 	// The check may not have run exactly a day ago.

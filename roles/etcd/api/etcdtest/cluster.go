@@ -28,7 +28,7 @@ type Cluster struct {
 	revision int64
 	keys     map[string]api.KeyValue
 	leases   map[api.Lease]lease
-	granted  api.Lease // the last one
+	granted  api.Lease // the lease granted most recently
 }
 
 // Member is one member of the cluster.
@@ -39,8 +39,8 @@ type Member struct {
 	Version string
 	Size    int64    // of the database, in bytes
 	Errors  []string // that the member reports, such as alarms
-	// Replays is the number of further requests for which the member returns an empty member list, as it does until it has
-	// replayed its log after a start. A health check ends the replay.
+	// Replays simulates a member that is still replaying its log after a start: the member answers this many more requests
+	// with an empty member list. A health check ends the replay.
 	Replays int
 }
 
@@ -56,8 +56,8 @@ func New(members ...api.Member) *Cluster {
 	return c
 }
 
-// Three returns db1, db2 and db3 at the addresses 10.0.0.1 to 10.0.0.3. Only those
-// that are named have started before.
+// Three returns db1, db2 and db3 at the addresses 10.0.0.1 to 10.0.0.3. Only the members named in started are marked as
+// having started before.
 func Three(started ...string) []api.Member {
 	var members []api.Member
 	for i, name := range []string{"db1", "db2", "db3"} {
@@ -206,7 +206,7 @@ func (c *Cluster) expireLeases() {
 	})
 }
 
-// keyRange returns the keys in [from, to), or only from if to is empty.
+// keyRange returns the keys in the range [from, to). If the range has no end, it returns only the start key.
 func (c *Cluster) keyRange(from, to []byte) []api.KeyValue {
 	list := []api.KeyValue{}
 	for _, key := range slices.Sorted(maps.Keys(c.keys)) {
