@@ -130,11 +130,11 @@ func TestMistakesInInventories(t *testing.T) {
 		{"    db1: {ansible_host: 10.0.0.11}\n    db2: {ansible_host: 10.0.0.12}\n    db3: {ansible_host: 10.0.0.13}\n    lb1: {ansible_host: 10.0.0.20}\n", "    - db1 ansible_host=10.0.0.11\n    - db2\n",
 			`inventory.yml:12:5: all.hosts: a mapping is expected: write each as a key, "db1:" and not "- db1", with its settings below it`},
 		{"rto: norm", "rto: soon",
-			`inventory.yml:6:12: patroni.rto: "soon" is not a preset; write fast, norm, safe or wide`},
+			`inventory.yml:6:12: patroni.rto: "soon" is not a preset; use "fast", "norm", "safe" or "wide"`},
 		{"db2: {ansible_host", "db2: {patroni: {rto: fast}, ansible_host",
 			`inventory.yml:13:21: patroni: the timing, lag, slots and synchronous mode differ from those of db1. ` +
 				`All members share them, so every new leader would apply its own values. ` +
-				`Write them where they apply to all hosts of the cluster`},
+				`Set them in one place for all hosts of the cluster`},
 		{"rto: norm", "rto: “norm”",
 			`inventory.yml:6:12: patroni.rto: the string "“norm”" has typographic quotes, which YAML does not recognize: write " or '`},
 		{"    ansible_user: admin", "    preflight: {min_memory_mb: 2GB}\n    ansible_user: admin",

@@ -88,7 +88,8 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 	if err == nil { // otherwise the file is missing, or Patroni cannot read it either
 		r.before = member.SortedNames(own.PostgreSQL.Parameters)
 	}
-	// A new member verifies server certificates from the start. A running one begins once all members have certificates.
+	// A new member verifies server certificates from its first start. An existing member starts verifying later, once all
+	// members have certificates.
 	r.verifies = allHaveCerts(t.View) && (err != nil || own.Verifies())
 	content, err := r.buildConfig(ctx, t)
 	if err != nil {
@@ -258,8 +259,8 @@ func priorityIgnored(version, mode string) string {
 	case apt.Older(version, "3.2"):
 		return "Patroni " + version + " does not support it; it needs 3.2 or later (apt_repo)"
 	case mode == synchronousQuorum:
-		return "Patroni ignores it with synchronous_mode quorum, which auto also selects here; write synchronous_mode: " +
-			"on, or nofailover: true for a host that must not become the leader"
+		return "Patroni ignores it with synchronous_mode quorum (which is what \"auto\" means here); set " +
+			"\"synchronous_mode: on\", or \"nofailover: true\" for a host that must not become the leader"
 	}
 	return ""
 }
@@ -297,9 +298,9 @@ func (r *Role) verifyMember(ctx context.Context, t *runner.Target) error {
 	return r.asRegion().CheckAdoption(ctx, t)
 }
 
-// reapplyIfLeader applies the cluster-wide changes if the leader changed during the run: two hosts may each have seen
-// the other as the leader and skipped them. A leader that applied them before all members were running decides the
-// synchronous mode again. clusterErr is the error from fetching c.
+// reapplyIfLeader applies the cluster-wide changes if the leader changed during the run, because two hosts may each
+// have seen the other as the leader and skipped them. It also reapplies them if this host chose the synchronous mode
+// before all members were running. clusterErr is the error from fetching c.
 func (r *Role) reapplyIfLeader(ctx context.Context, t *runner.Target, c rest.Cluster, clusterErr error) error {
 	if r.appliedAsLeader && !r.undecided {
 		return nil
@@ -319,8 +320,8 @@ func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 	return r.watchdogSpec().Verify(ctx, t, r.resolveTiming().Loops(2))
 }
 
-// runComplete implements the action complete: it creates the extensions and logical slots that needed a restart first.
-// Restarts move the leader, so this may run on a different host than the one that skipped them.
+// runComplete implements the "complete" action, which creates the extensions and logical slots that had to wait for a
+// restart. Restarts move the leader, so this may run on a different host than the one that skipped those objects.
 func (r *Role) runComplete(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
 	extended := func(db postgres.Database) bool { return len(db.Extensions) > 0 }

@@ -16,16 +16,16 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// admission keeps applications out of an empty cluster whose WAL archive belongs to another cluster. This happens when
-// all database hosts were replaced; a restore would then discard whatever applications had written. It removes nothing:
-// it only postpones creating the applications' roles and databases.
+// admission keeps applications out of an empty cluster whose WAL archive holds another cluster's data, which happens
+// when all database hosts were replaced. A later restore would discard whatever the applications had written. Nothing
+// is removed; pgrun only postpones creating the applications' roles and databases.
 type admission struct {
 	withheld error // why the roles and databases were not created
 	granted  bool
 }
 
-// isAdmitted is a [postgres.Admission]. It returns no error, because a restore needs the host's remaining roles to be
-// applied.
+// isAdmitted is a [postgres.Admission]. It returns no error, because the remaining pgrun roles must still be applied to
+// the host for a restore to work.
 func (a *admission) isAdmitted(ctx context.Context, t *runner.Target) bool {
 	if a.granted || !hasArchive(t.View) {
 		return true
@@ -41,8 +41,8 @@ func (a *admission) isAdmitted(ctx context.Context, t *runner.Target) bool {
 	return a.withheld == nil
 }
 
-// runAdmit implements the action admit, which runs after the archive hosts are set up. A refusal stops the run on all
-// hosts: otherwise a new repository would get a backup of the empty cluster, and a restore would prefer that backup.
+// runAdmit implements the "admit" action, which runs after the archive hosts are set up. A refusal stops the run on all
+// hosts. Otherwise a new repository would get a backup of the empty cluster, and a restore would prefer that backup.
 func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 	if r.admission.withheld == nil {
 		return nil
@@ -57,15 +57,15 @@ func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 		return runner.Refusing("the cluster is empty, and stays closed to applications until pgrun can check whether "+
 			"backups of its data exist: %w", err).
 			Next("fix that error, and run site.yml on all hosts").
-			Next("or, to start without that repository, remove it from the inventory; if it is the only one, " +
-				"see \"Stop taking backups\" in docs/backups.md")
+			Next("or, to start without that repository, remove it from the inventory; if it is the only repository, see " +
+				"\"Stop taking backups\" in docs/backups.md")
 	}
 	r.admission = admission{granted: true}
 	return r.applyIfLeader(ctx, t)
 }
 
-// awaitVacant is like checkVacant, but waits for backup hosts that may still come up: with --local, they may be set up
-// later.
+// awaitVacant is like checkVacant, but waits for the backup hosts to come up. With --local, they may be set up after
+// this host.
 func awaitVacant(ctx context.Context, t *runner.Target) error {
 	if hosts := t.Group(runner.Backups); t.Check || len(hosts) == 0 || len(t.Unreached(hosts)) > 0 {
 		return checkVacant(ctx, t)
@@ -120,14 +120,14 @@ func refuseNoArchive(ctx context.Context, t *runner.Target) error {
 			return err
 		} else if stat == nil {
 			return runner.Refusing("WAL archiving is configured, but %s is not installed on %s yet", program, t.Host.Name).
-				Next("run site.yml without --tags, or with pgbackrest among them")
+				Next("run site.yml without --tags, or add pgbackrest to the tags")
 		}
 	}
 	return nil
 }
 
-// refuseLostArchive refuses an inventory that no longer has a repository: the operator may have forgotten to pass a
-// file with -i. The run would discard new WAL and also remove the backup alerts.
+// refuseLostArchive refuses an inventory that no longer has a backup repository, because the operator may just have
+// forgotten to pass a file with -i. Such a run would stop archiving WAL and also remove the backup alerts.
 func (own installedConfig) refuseLostArchive(_ context.Context, t *runner.Target) error {
 	if hasArchive(t.View) || hasArchiveSetting(postgresSection(t.View)) {
 		return nil
@@ -138,8 +138,8 @@ func (own installedConfig) refuseLostArchive(_ context.Context, t *runner.Target
 	return runner.Refusing("PostgreSQL would stop archiving its WAL").
 		Because("the inventory no longer has a repository for backups").
 		Next("add the repository again, or add a different one").
-		Next("or, to continue without backups, write archive_command: %s in postgres.parameters, "+
-			"and see \"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
+		Next("or, to continue without backups, set archive_command: %s in postgres.parameters, and see \"Stop taking "+
+			"backups\" in docs/backups.md", postgres.NoArchive)
 }
 
 // hasArchiveSetting reports whether postgres.parameters configures WAL archiving explicitly. An empty archive_command
@@ -177,8 +177,8 @@ func archiverFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]
 		o.Host.Name, time.Unix(failed.At, 0).UTC().Format("2006-01-02 15:04Z"), failed.Segment)}, nil
 }
 
-// archiveOverrideFaults returns a fault for each archive setting overridden with ALTER SYSTEM. The archiver may then
-// report success for WAL that is in no repository.
+// archiveOverrideFaults returns a fault for each archive setting overridden with ALTER SYSTEM. With such an override,
+// the archiver may report success for WAL that never reached a repository.
 func archiveOverrideFaults(ctx context.Context, o *runner.Observer, node rest.Node) (faults []string, err error) {
 	if !node.Up() {
 		return nil, nil

@@ -43,8 +43,8 @@ func inOrder(checks ...check) check {
 	}
 }
 
-// inParallel gives the same result as inOrder, but runs the checks concurrently. They must be read-only and report no
-// step.
+// inParallel gives the same result as inOrder, but runs the checks concurrently. The checks must be read-only and must
+// not report any step.
 func inParallel(checks ...check) check {
 	return func(ctx context.Context, t *runner.Target) error {
 		var calls []func() error
@@ -55,7 +55,7 @@ func inParallel(checks ...check) check {
 	}
 }
 
-// runChecks implements the action check, which refuses a run before anything is changed.
+// runChecks implements the "check" action, which refuses an unsafe run before anything is changed.
 func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 	r.reportSiteLosses(t)
 	if !t.Host.In("postgres") {
@@ -118,7 +118,7 @@ func (r *Role) refuseForeignData(ctx context.Context, t *runner.Target) error {
 	return guard.RefuseForeignData(ctx, t, member.Paths(t.View))
 }
 
-// refuseImpossible reports everything that the inventory requests but the cluster cannot provide.
+// refuseImpossible refuses everything in the inventory that the cluster cannot provide.
 func (r *Role) refuseImpossible(ctx context.Context, t *runner.Target) error {
 	return errors.Join(r.refuseDelayedLeader(ctx, t.Observer), r.refuseLocales(ctx, t), r.refuseObjects(ctx, t))
 }
@@ -143,8 +143,8 @@ func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 	return r.refuseMoved(ctx, t.Observer, keys)
 }
 
-// refuseExtraMembersOnceKnown waits for etcd first: until the member list is readable, an extra member cannot be ruled
-// out.
+// refuseExtraMembersOnceKnown is like refuseExtraMembers, but first waits for etcd. An extra member cannot be ruled out
+// until the member list is readable.
 func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
 	var keys map[string]member.Key
 	if err := t.Ensure(ctx, modules.Until{Name: "Patroni's members are known",
@@ -179,7 +179,7 @@ func (r *Role) watchdogSpec() watchdog.Asked {
 	return watchdog.Asked{Mode: r.Watchdog, Device: r.WatchdogDevice}
 }
 
-// refuseWithoutWatchdog refuses watchdog: required if the cluster would lose its leader as a result.
+// refuseWithoutWatchdog refuses the setting "watchdog: required" if it would leave the cluster without a leader.
 func (r *Role) refuseWithoutWatchdog(ctx context.Context, t *runner.Target) error {
 	return r.watchdogSpec().Refuse(ctx, t.Observer, func() bool {
 		c, err := rest.Of(t.Host).Cluster(ctx, t)
@@ -217,8 +217,8 @@ func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
 		Next("run on all hosts, without --limit")
 }
 
-// refuseFormerProxies refuses to lock out a balancer or pooler that is still running at an address that the inventory
-// no longer lists. Its clients would get errors.
+// refuseFormerProxies refuses the run if a balancer or pooler is still running at an address that was removed from the
+// inventory. The new pg_hba.conf would lock it out, and its clients would get errors.
 func (own installedConfig) refuseFormerProxies(ctx context.Context, t *runner.Target) error {
 	lines := hbaLines(t.View)
 	for _, proxy := range []struct {
@@ -231,7 +231,7 @@ func (own installedConfig) refuseFormerProxies(ctx context.Context, t *runner.Ta
 			"systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
 	} {
 		now := allowedNetworks(lines, proxy.who)
-		if proxy.unit == "haproxy" { // its clients log in as themselves
+		if proxy.unit == "haproxy" { // HAProxy's clients log in with their own roles
 			now = allowedNetworks(lines, "all all")
 		}
 		for _, former := range allowedNetworks(own.PostgreSQL.HBA, proxy.who) {
@@ -284,8 +284,8 @@ func writesPort(v *runner.View) int {
 }
 
 // refuseOtherMember refuses a configuration that would change the member's identity. Patroni ignores such a change on
-// reload and applies it at its next start, whatever causes that start. A replica moved to another namespace would then
-// become a second leader there, and a leader with a different data directory would start without its data.
+// reload, but applies it at its next start, planned or not. A replica moved to another namespace would then become a
+// second leader, and a leader with a different data directory would start without its data.
 func (r *Role) refuseOtherMember(ctx context.Context, o *runner.Observer) error {
 	before, err := member.Configured(ctx, o)
 	if err != nil || before.Scope == "" {
@@ -328,7 +328,7 @@ func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now st
 	}
 	return runner.Refusing("this member's data is in %s, but the inventory now specifies %s, which holds no data "+
 		"(postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
-		Next("move it there, or revert the change; a new major version needs major-upgrade.yml").
+		Next("move the data to the new directory, or revert the change; a new major version needs major-upgrade.yml").
 		Next("or, if the data is not needed, move %s away and run again", previous)
 }
 

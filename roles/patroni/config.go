@@ -37,9 +37,9 @@ type configFile struct {
 // logging configures Patroni's log. It goes to standard error and so to journald, which adds timestamps.
 type logging struct{ Level, Format string }
 
-// restThreads is how many connections the REST API serves at once. Patroni 4.0.8 and 4.1.1 default to 5, and each idle
-// connection holds a thread that the balancers' health checks need. Older versions ignore the key; newer ones read it
-// at startup and reserve 512 kB per thread.
+// restThreads is how many connections the REST API serves at once. The default in Patroni 4.0.8 and 4.1.1 is 5, so a
+// few idle connections can use up the threads that the balancers' health checks need. Older versions ignore the key;
+// newer ones read it at startup and reserve 512 kB per thread.
 const restThreads = 64
 
 type restAPI struct {
@@ -62,8 +62,8 @@ type credentials struct {
 	Authority string `yaml:"sslrootcert,omitempty"`
 }
 
-// quotedString is always quoted in YAML. Patroni reads YAML 1.1, which parses more unquoted words as non-strings than
-// the encoder expects.
+// quotedString is always quoted in YAML. Patroni reads YAML 1.1, in which some words that the encoder leaves unquoted
+// would not be parsed as strings.
 type quotedString string
 
 // MarshalYAML returns the string in double quotes.
@@ -166,7 +166,7 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 			HBA:           hbaLines(o.View),
 			CreateReplica: []string{"basebackup"},
 			BaseBackup:    []any{map[string]string{"checkpoint": "fast"}},
-			// Setting these locally keeps the configuration in etcd from making Patroni run other programs.
+			// These are set locally so that nobody can make Patroni run other programs by editing the configuration in etcd.
 			Callbacks:  roleChangeCallbacks(o.Host, roleChangeCommand(paths, pg.Port, o.Host.Archive())),
 			BinName:    map[string]string{},
 			PrePromote: region.MayLead(o.View, freeSpaceCommand(paths.Data)), BeforeStop: beforeStop(paths),
@@ -187,8 +187,9 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 	return append([]byte(conf.Written), text...), err
 }
 
-// roleChangeCallbacks returns what Patroni runs when this member becomes the leader or a replica: first the commands of
-// this host's other roles, so that clients reconnect immediately, then Patroni's own.
+// roleChangeCallbacks returns the callback that Patroni runs when this member becomes the leader or a replica. The
+// commands of the host's other pgrun roles run first, so that clients reconnect immediately. The command in own runs
+// last.
 func roleChangeCallbacks(host runner.Peer, own string) map[string]string {
 	var commands []string
 	for _, c := range host.Claims {
@@ -239,34 +240,35 @@ func roleChangeCommand(p postgres.Paths, port int, to *runner.Archive) string {
 	return "{ " + command + "; } >/dev/null 2>&1"
 }
 
-// minFreeToPromote is the free space, in bytes, that a member needs to become the leader: a new timeline starts with
-// its own 16 MiB segment and a history file.
+// minFreeToPromote is the free space, in bytes, that a member needs to become the leader. Starting a new timeline
+// creates a 16 MiB WAL segment and a history file.
 const minFreeToPromote = 17 << 20
 
-// freeSpaceCommand returns the command that Patroni runs before promoting a member. If it fails, Patroni releases the
-// leader key, and the member does not try again for a while (ttl). Without it, a leader with a full disk could hold the
-// key forever: it starts as a replica, which needs no space, and stops as soon as it is promoted.
+// freeSpaceCommand returns the free-space check that Patroni runs before promoting a member. If the check fails,
+// Patroni releases the leader key, and the member does not try again for ttl seconds. Without the check, a leader with
+// a full disk could hold the key forever: it would keep starting as a replica, which needs no space, and stopping as
+// soon as it is promoted.
 //
-// It is not a helper command, so that failover does not depend on pgrun's binary.
+// The check is plain shell rather than a helper command, so that failover does not depend on pgrun's binary.
 //
-// In quorum mode another member takes over. In the other modes Patroni promotes no member that may lack this member's
-// commits, so an operator has to choose (see the alert NoLeader).
+// After a failed check, another member takes over in quorum mode. In the other modes Patroni does not promote a member
+// that may lack this member's commits, so an operator has to choose one (see the NoLeader alert).
 func freeSpaceCommand(data string) string {
 	return fmt.Sprintf(`/bin/sh -c 'test $(($(stat --file-system --format=%%a*%%S "%s/pg_wal"))) -ge %d'`, data,
 		minFreeToPromote)
 }
 
-// beforeStop returns the command that Patroni runs before it stops the server. Patroni polls for the shutdown only once
-// a second while clients wait for the next leader; pg_ctl polls ten times a second. If the server is still running
-// after a second, Patroni stops it as usual, including when the member has lost the leader key. Patroni 3.0 does not
-// support this setting.
+// beforeStop returns the command that Patroni runs before it stops the server. The command stops the server with
+// pg_ctl, which shortens the outage: pg_ctl polls for the shutdown ten times a second, and Patroni only once a second.
+// If the server is still running after a second, Patroni stops it as usual, even if the member has lost the leader key.
+// Patroni 3.0 does not support this setting.
 func beforeStop(p postgres.Paths) string {
 	return fmt.Sprintf("%s/pg_ctl stop --silent --mode=fast --timeout=1 --pgdata=%s", p.Bin, p.Data)
 }
 
-// allTags returns the section's tags plus two more: the preferred site's failover priority, unless the section sets
-// one, and the tag that lists this member's tablespace directories for the leader. The directories are created before
-// Patroni's configuration is written.
+// allTags returns the inventory's tags plus up to two more. A member at the preferred site gets a failover priority,
+// unless the inventory sets one. Another tag tells the leader which tablespace directories this member has; they are
+// created before Patroni's configuration is written.
 func (r *Role) allTags(v *runner.View) map[string]any {
 	own := r.effectiveTags()
 	if preferredSite(v) != "" && !isAtOtherSite(v) && !own.NoFailover && own.FailoverPriority == 0 {

@@ -43,21 +43,22 @@ func (r *Role) configureDelay(pg *postgresql) {
 	pg.Parameters[delayKey] = strconv.FormatInt(r.RecoveryMinApplyDelay.Milliseconds(), 10)
 	// Feedback would keep the leader from vacuuming for the length of the delay.
 	pg.Parameters["hot_standby_feedback"] = "off"
-	// The archive is always ahead of this server, so with restore_command it would never stream again, and its slot would
-	// retain the leader's WAL up to the limit. Without the archive it also cannot be created from a backup.
+	// Disable restore_command. The archive is always ahead of a delayed replica, so the replica would never stream again,
+	// and its slot would retain the leader's WAL up to the limit. Without the archive, the replica also cannot be created
+	// from a backup.
 	pg.Parameters["restore_command"] = ""
 	pg.CreateReplica, pg.FromBackup = []string{"basebackup"}, nil
 }
 
 func (r *Role) validateDelay(v *runner.View) {
 	if from := r.Tags.ReplicateFrom; slices.Contains(rest.Delayed(v), from) {
-		v.Problem("tags.replicatefrom", "%s is a delayed replica, which at times receives no WAL for the length of "+
-			"its delay: name another host", from)
+		v.Problem("tags.replicatefrom", "%s is a delayed replica, which at times receives no WAL for the length of its "+
+			"delay: choose another host", from)
 	}
 	switch d := r.RecoveryMinApplyDelay; {
 	case d == 0:
 	case d < time.Second || d > maxDelay:
-		v.Problem(delayKey, "%s is out of range: write 1s to 596h, or remove the key", formatDelay(d))
+		v.Problem(delayKey, "%s is out of range: use a value from 1s to 596h, or remove the key", formatDelay(d))
 	case rest.Undelayed(v) == 0:
 		v.Problem(delayKey, "is set on all database hosts, and a delayed replica never becomes the leader: set it for one "+
 			"host only")
@@ -66,13 +67,13 @@ func (r *Role) validateDelay(v *runner.View) {
 	case r.Tags.CloneFrom:
 		v.Problem("tags.clonefrom", "would make new replicas clone the outdated data of a delayed replica: remove it")
 	case r.SynchronousMode == synchronousAuto && v.Size("postgres") >= 3 && !rest.SurvivesLoss(v):
-		v.Warning(delayKey, "leaves fewer than three members that can be synchronous, so synchronous_mode auto means "+
-			"off, and a failover may lose the last commits: add a host, or write synchronous_mode: on or off")
+		v.Warning(delayKey, "leaves fewer than three members that can be synchronous, so synchronous_mode \"auto\" means "+
+			"\"off\", and a failover may lose the last commits: add a host, or set synchronous_mode to \"on\" or \"off\"")
 	}
 }
 
-// refuseDelayedLeader refuses to delay the leader: Patroni does not demote a leader tagged nofailover, so nothing would
-// be delayed.
+// refuseDelayedLeader refuses to make the current leader a delayed replica. Patroni does not demote a leader that is
+// tagged nofailover, so the delay would have no effect.
 func (r *Role) refuseDelayedLeader(ctx context.Context, o *runner.Observer) error {
 	if !r.isDelayed() || !rest.Of(o.Host).TakesWrites(ctx, o) {
 		return nil
@@ -111,8 +112,8 @@ func replayFaults(p member.Replay, host string, wanted time.Duration, streams bo
 			host, formatDelay(time.Duration(p.Delay)*time.Millisecond), formatDelay(wanted)))
 	}
 	if p.Paused {
-		faults = append(faults, "replay is paused on "+host+", so WAL piles up: when nobody needs its old data any "+
-			"more, run `SELECT pg_wal_replay_resume()` there")
+		faults = append(faults, "replay is paused on "+host+", so WAL piles up: once its old data is no longer needed, "+
+			"run `SELECT pg_wal_replay_resume()` on that host")
 	}
 	if p.Starved && !streams {
 		faults = append(faults, host+" is a delayed replica that has replayed all its WAL and receives no more: "+

@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// hbaLines returns the lines of pg_hba.conf; the first match wins. No line uses trust, and the superuser may connect
-// only through the socket, unless a rule in the section allows more.
+// hbaLines returns the lines of pg_hba.conf; the first match wins. No line uses the "trust" method. The superuser may
+// connect only through the socket, unless a rule in the postgres section allows more.
 func hbaLines(v *runner.View) []string {
 	lines := append(append([]string{"local all " + postgres.Superuser + " peer"}, claimedRules(v)...), internalRules(v)...)
 	reserved := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe}
@@ -60,7 +60,8 @@ func claimedRules(v *runner.View) []string {
 	return slices.Compact(lines)
 }
 
-// internalRules allows the roles of Patroni and pgrun, each only from the hosts that use it.
+// internalRules returns the rules for the database roles of Patroni and pgrun. Each role may connect only from the
+// hosts that use it.
 func internalRules(v *runner.View) []string {
 	lines := []string{"local replication " + postgres.Replicator + " scram-sha-256"}
 	for _, address := range loopbackNetworks() {

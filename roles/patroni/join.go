@@ -53,7 +53,7 @@ func (r *Role) joinCluster(ctx context.Context, t *runner.Target) (copying bool,
 }
 
 // awaitMember waits until this host is a running member, or has spent most of the timeout cloning the leader. If first
-// is set, it is checked beforehand and returns what is still missing.
+// is not nil, each poll calls it first, and keeps waiting as long as it returns a reason.
 func awaitMember(ctx context.Context, t *runner.Target, name string, watch *memberwatch.Watch,
 	first func(context.Context, modules.Reader) string,
 ) (copying bool, err error) {
@@ -141,8 +141,8 @@ func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
 	return nil
 }
 
-// runReinit implements the action reinit: Patroni replaces this replica's data with a copy of the leader's. pgrun does
-// not wait for the clone of a large database, which continues in the background.
+// runReinit implements the "reinit" action, in which Patroni replaces this replica's data with a copy of the leader's.
+// pgrun does not wait for the clone of a large database, which continues in the background.
 func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 	t.Plan(0, "its data is deleted and copied from the leader")
 	before, err := rest.Of(t.Host).Node(ctx, t)
@@ -168,7 +168,8 @@ func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 		return ""
 	}
 	watch := r.asMember().WatchStart(t.View)
-	watch.Grace = t.Patience / 8 // this run does not change the leader, but the leader may restart
+	// short: this run does not reconfigure the leader, so only a restart of the leader is tolerated
+	watch.Grace = t.Patience / 8
 	copying, err := awaitMember(ctx, t, "this host is a member again", watch, begun)
 	if err != nil {
 		return err
@@ -209,9 +210,9 @@ func (r *Role) copyFromLeader(t *runner.Target) modules.Module {
 		}, Deadline: rest.RestartDeadline})
 }
 
-// clearPartialClone deletes the WAL and tablespaces of a member with incomplete data, for reinit.yml. Patroni finds
-// these directories through symlinks in the data directory, which a clone creates last, and pg_basebackup requires them
-// to be empty.
+// clearPartialClone deletes the WAL and tablespace files left by an interrupted clone, for reinit.yml. pg_basebackup
+// requires these directories to be empty. Patroni cannot clear them itself, because it finds them through symlinks in
+// the data directory, and a clone creates those symlinks last.
 func clearPartialClone(ctx context.Context, t *runner.Target, locations []string) (found bool, err error) {
 	major := clusterSection(t.View).PostgresVersion
 	paths := postgresSection(t.View).Paths(major, t.Cluster)
@@ -237,7 +238,8 @@ func clearPartialClone(ctx context.Context, t *runner.Target, locations []string
 		return false, nil
 	}
 	remove := func(ctx context.Context, h modules.Host) error {
-		_, err := h.Exec(ctx, modules.Command{ // run as postgres, because that user can create symlinks there
+		// not as root, because postgres could have placed symlinks in these directories
+		_, err := h.Exec(ctx, modules.Command{
 			Argv: append([]string{"rm", "--recursive", "--force"}, left...), User: postgres.Superuser, Deadline: time.Hour,
 		})
 		return err
@@ -297,8 +299,8 @@ const rewindOrCopy = `pg_rewind: (error: could not write file|Done!)|replica has
 // noSpace matches the log line of a partial rewind. A failure before pg_rewind starts writing leaves the data intact.
 var noSpace = regexp.MustCompile(`^pg_rewind: error: could not write file .*: No space left on device`)
 
-// isHalfRewound reports whether the last rewind of this data ran out of space. Replacing the data recreates PG_VERSION
-// and pg_rewind does not touch it, so log lines older than that file concern earlier data.
+// isHalfRewound reports whether the last pg_rewind of this data ran out of space. It ignores log lines older than the
+// PG_VERSION file, because they concern earlier data: a clone recreates that file, and pg_rewind does not touch it.
 func isHalfRewound(ctx context.Context, r modules.Reader, data string) (bool, error) {
 	version, err := modules.Lookup(ctx, r, path.Join(data, "PG_VERSION"))
 	if err != nil || version == nil {

@@ -55,7 +55,7 @@ func (r *Role) refuseLocales(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	named, fresh := pg.Locales(), !runs && data == nil
-	if fresh { // an existing cluster keeps its own
+	if fresh { // patroni.locale applies only to a new cluster
 		named = append(named, postgres.NamedLocale{Name: r.Locale, Place: "patroni.locale", Database: &postgres.Database{}})
 	}
 	var wrong []error
@@ -86,9 +86,9 @@ func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale,
 	return nil
 }
 
-// ensureServerLocales implements the action locales. A host with a running server generates the locales that the
-// inventory names and that the server uses; the leader records the latter for hosts without a server. site.yml runs it
-// in a separate play, so that all members have a locale before the leader uses it.
+// ensureServerLocales implements the "locales" action. A host with a running server generates the locales in the
+// inventory, plus any others that its server uses. The leader records those others for hosts that have no server yet.
+// site.yml runs the action in a separate play, so that all members have a locale before the leader uses it.
 func (r *Role) ensureServerLocales(ctx context.Context, t *runner.Target) error {
 	s, named := member.Server(t.View), r.namedLocales(postgresSection(t.View))
 	use, known := s.LocaleUse(ctx, t)
@@ -147,7 +147,8 @@ func localeFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]st
 		}
 		advice := "run site.yml, which generates it"
 		if has {
-			advice = "it was generated after the server started; run site.yml, and if this persists, restart.yml -e force=true"
+			advice = "it was generated after the server started; run site.yml, and if this persists, run restart.yml -e " +
+				"force=true"
 		}
 		faults = append(faults, fmt.Sprintf("PostgreSQL on %s lacks the locale %s, which %s uses: %s",
 			o.Host.Name, escapeName(name), escapeName(use.Users[name]), advice))

@@ -45,7 +45,7 @@ func TestForget(t *testing.T) {
 						t.Errorf("%v, want %q", err, c.want)
 					}
 					if warned := strings.Contains(fmt.Sprint(steps.Warnings()),
-						"db3 has left the cluster but is still in the inventory: remove it from the groups etcd and postgres there. "+
+						"db3 has left the cluster but is still in the inventory: remove it from the groups etcd and postgres. "+
 							"Until then site.yml refuses, since its etcd data belongs to a removed member. To add the host again, move "+
 							"/var/lib/etcd/orders on it away"); warned != c.warned {
 						t.Errorf("warned: %q", steps.Warnings())

@@ -60,10 +60,10 @@ type Role struct {
 	// The TCP port of the REST API on each host. The default is Patroni's own.
 	RestPort int `yaml:"rest_port"`
 
-	// The worst-case time that clients behind the balancers are without a leader after losing one: fast (29 s), norm (41
-	// s), safe (83 s) or wide (150 s). The shorter the time, the more easily a slow network or disk triggers a failover:
-	// use norm for one site, safe or wide across regions. It sets ttl, loop_wait, retry_timeout and primary_start_timeout,
-	// unless they are given.
+	// The recovery time objective: the longest time that clients behind the balancers are without a leader after it is
+	// lost. The presets are "fast" (29 s), "norm" (41 s), "safe" (83 s) and "wide" (150 s). The shorter the time, the more
+	// easily a slow network or disk triggers a failover. Use "norm" for one site, and "safe" or "wide" across regions. The
+	// preset supplies the defaults of ttl, loop_wait, retry_timeout and primary_start_timeout.
 	RTO string `yaml:"rto"`
 	// The lifetime of the leader key, in seconds. 0 uses the rto preset: 20, 30, 60 or 120. It must be at least 20, and at
 	// least loop_wait plus twice retry_timeout.
@@ -77,15 +77,16 @@ type Role struct {
 	// 95. With Patroni's own default, 300, a leader that cannot start causes a five-minute outage.
 	PrimaryStartTimeout int `yaml:"primary_start_timeout"`
 
-	// The maximum lag, in bytes, of a replica that may take over. This plus the WAL of the last ttl seconds is the most
-	// that asynchronous replication can lose. The default is two WAL segments, 32 MiB: with less, a single segment switch
-	// can leave no candidate.
+	// The maximum lag, in bytes, of a replica that may take over. With asynchronous replication, a failover can lose at
+	// most this much WAL plus the WAL of the last ttl seconds. The default is two WAL segments (32 MiB); with a lower
+	// value, a single segment switch can disqualify every replica.
 	MaximumLagOnFailover int64 `yaml:"maximum_lag_on_failover"`
-	// Whether a commit waits for a synchronous replica. off: it does not, and a failover may lose the last commits. on: it
-	// waits for one replica, so an acknowledged commit survives the loss of the leader. quorum: the same, with whichever
-	// replica confirms first; this needs Patroni 4. auto, the default: with three or more database hosts, quorum if
-	// Patroni supports it on all of them, otherwise on; with fewer hosts off, since losing one would leave no replica to
-	// wait for. Waiting adds one round trip to a commit. When no replica is left, on and quorum continue without one.
+	// Whether a commit waits for a synchronous replica. With "off" it does not, and a failover may lose the last commits.
+	// With "on" it waits for one replica, so an acknowledged commit survives the loss of the leader. "quorum" is like
+	// "on", but waits for whichever replica confirms first; it needs Patroni 4. The default is "auto". With three or more
+	// database hosts, "auto" means "quorum" if Patroni supports it on all of them, and "on" otherwise. With fewer hosts it
+	// means "off", since losing one would leave no replica to wait for. Waiting adds one round trip to a commit. When no
+	// replica is left, "on" and "quorum" continue without one.
 	SynchronousMode string `yaml:"synchronous_mode" config:"onoff"`
 	// Blocks commits while no synchronous replica is left, instead of continuing without one.
 	SynchronousModeStrict bool `yaml:"synchronous_mode_strict"`
@@ -93,8 +94,8 @@ type Role struct {
 	SynchronousNodeCount int `yaml:"synchronous_node_count"`
 	// Whether a commit waits for a member at a site other than the leader's (cluster.site). Without this, losing the
 	// leader's site can lose commits, and Patroni then promotes no member. It adds a round trip between sites to each
-	// commit. While no other site is reachable, commits continue without one. The default is true if commits are
-	// synchronous, etcd keeps its quorum after losing any one site, and synchronous_node_count is not given.
+	// commit. While no other site is reachable, commits do not wait for one. The default is true if three conditions hold:
+	// commits are synchronous, etcd keeps its quorum after losing any one site, and synchronous_node_count is not set.
 	SynchronousSite *bool `yaml:"synchronous_site"`
 
 	// The locale of a new cluster; an existing one keeps its own. C.UTF-8 sorts by code point, so an update of the system
@@ -107,16 +108,16 @@ type Role struct {
 	ICULocale string `yaml:"icu_locale"`
 	// The builtin locale of a new cluster: C or C.UTF-8, which need PostgreSQL 17, or PG_UNICODE_FAST, which needs 18.
 	BuiltinLocale string `yaml:"builtin_locale"`
-	// Whether the leader uses a watchdog, which resets the host when Patroni hangs. Without one, PostgreSQL could keep
-	// accepting writes there after another member becomes the leader. automatic uses the host's watchdog, or else the
-	// kernel's (softdog), which pgrun loads; a container has none. With required, a host without a watchdog never becomes
-	// the leader. off uses none.
+	// Whether the leader uses a watchdog, which resets the host when Patroni hangs. Without one, the old leader could keep
+	// accepting writes after another member has taken over. "automatic" uses the host's watchdog device, or else loads the
+	// kernel's softdog module; a container has neither. With "required", a host without a watchdog never becomes the
+	// leader. "off" disables the watchdog.
 	Watchdog string `yaml:"watchdog" config:"onoff"`
 	// The watchdog's device.
 	WatchdogDevice string `yaml:"watchdog_device"`
 	// How many seconds before ttl expires the watchdog resets the host. The default is Patroni's own. -1 means half of
-	// ttl: only that guarantees that the host is down before another member is promoted, but a slow disk or etcd then
-	// triggers a reset more easily.
+	// ttl. Only -1 guarantees that the host is down before another member is promoted, but it also lets a slow disk or
+	// etcd trigger a reset more easily.
 	WatchdogSafetyMargin int `yaml:"watchdog_safety_margin"`
 	// The maximum age, in seconds, of a client transaction that a restart or switchover may abort. If one is older, pgrun
 	// refuses before it touches a host. The default is longer than most transactions and shorter than a batch job. For one
@@ -124,10 +125,11 @@ type Role struct {
 	LongestTransaction int `yaml:"longest_transaction"`
 	// Permanent replication slots, by name. Patroni keeps them on every member that can become the leader, so they survive
 	// a failover; it drops any other slot when its client disconnects. Patroni restarts the replicas once to copy a new
-	// logical slot. Removing a slot from this list does not drop it: write state: absent for that.
+	// logical slot. Removing a slot from this list does not drop it; to drop it, set "state: absent".
 	Slots map[string]Slot `yaml:"slots"`
-	// Non-permanent logical slots that planned maintenance may lose. Unless they are listed here, a switchover, restart or
-	// upgrade of their leader is refused. For one run: -e '{patroni: {lose_slots: [cdc]}}'.
+	// Non-permanent logical slots that planned maintenance is allowed to lose. pgrun refuses to switch over, restart or
+	// upgrade a leader that has such a slot unless the slot is listed here. For one run: -e '{patroni: {lose_slots:
+	// [cdc]}}'.
 	LoseSlots []string `yaml:"lose_slots"`
 	// Makes this host a delayed replica, which replays each commit after this delay, such as 1h. It implies the tags
 	// nofailover, noloadbalance and nosync, and synchronous_mode auto does not count the host. Set it for one host. See
@@ -135,15 +137,17 @@ type Role struct {
 	RecoveryMinApplyDelay time.Duration `yaml:"recovery_min_apply_delay"`
 	// Patroni's tags for this host.
 	Tags Tags `yaml:"tags"`
-	// What to do with unmanaged settings: those that are not in the inventory but were set in etcd (patronictl
-	// edit-config), with ALTER SYSTEM, or in postgresql.conf. report warns about each; remove reverts them, except slots
-	// and standby_cluster; ignore does neither. The default is report, since such a setting may be keeping the cluster up.
-	// A setting that has a different value in the inventory is always reverted. Settings of roles and databases (ALTER
-	// ROLE, ALTER DATABASE) are only reported: to reset them, write the key settings for that role or database.
+	// What to do with unmanaged settings. These are settings that are missing from the inventory but were set in etcd
+	// (patronictl edit-config), with ALTER SYSTEM, or in postgresql.conf. "report" warns about each one. "remove" reverts
+	// them, except for slots and standby_cluster. "ignore" does neither. The default is "report", because the cluster may
+	// depend on such a setting. A setting that the inventory does contain is always reverted to the inventory's value.
+	// Settings made with ALTER ROLE or ALTER DATABASE are only reported; to reset them, add the "settings" key to that
+	// role or database.
 	Unmanaged string `yaml:"unmanaged"`
-	// Hosts that the bootstrap of a new cluster does not wait for, although they have not announced that they are empty.
-	// Listing a host declares that none of its data is needed. If it announces data anyway, the run refuses: move the data
-	// away, or remove the host from the inventory. Remove the names once the cluster is running.
+	// Hosts to skip when bootstrapping a new cluster. Normally the bootstrap waits until every host has announced that it
+	// holds no data. Listing a host here declares that none of its data is needed. If a listed host announces that it does
+	// hold data, the run is refused: move the data away, or remove the host from the inventory. Clear this list once the
+	// cluster is running.
 	BootstrapWithout []string `yaml:"bootstrap_without"`
 
 	identity        string       // identity of the watchdog that Patroni may use; "" for none
@@ -175,9 +179,9 @@ type Tags struct {
 	CloneFrom bool `yaml:"clonefrom"`
 	// The host from which this one streams, instead of the leader.
 	ReplicateFrom string `yaml:"replicatefrom"`
-	// Breaks a tie between replicas: the one with the higher number takes over. 0 means Patroni's default, 1, or 2 at
-	// cluster.preferred_site. Patroni ignores it before 3.2 and does not guarantee it with synchronous_mode quorum: pgrun
-	// warns in both cases.
+	// Breaks a tie between replicas: the one with the higher number takes over. 0 selects the default, which is Patroni's
+	// 1, or 2 for a host at cluster.preferred_site. Patroni before 3.2 ignores the priority, and it is not guaranteed with
+	// synchronous_mode quorum; pgrun warns in both cases.
 	FailoverPriority int `yaml:"failover_priority"`
 	// Tags of your own, for balancers that read them.
 	Custom map[string]string `yaml:"custom"`
@@ -209,7 +213,7 @@ func (r *Role) Publish(v *runner.View) any {
 // Claims returns the ports, units, packages and certificates that Patroni uses on its host.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	clients := []string{"postgres", "balancers"}
-	if v.Size("backup") > 0 { // backup hosts query which cluster their backups belong to
+	if v.Size("backup") > 0 { // backup hosts query the API to learn which cluster they are backing up
 		clients = append(clients, "backup")
 	}
 	var metrics []runner.Endpoint
@@ -301,9 +305,9 @@ func (*Role) Procedures() []runner.Procedure {
 	}}...)
 }
 
-// Actions returns the actions that playbooks can run on a member. check, status, ready, healthy and verify only inspect
-// or prepare. admit opens a new cluster to applications, complete creates objects that needed a restart first, and
-// reload loads new certificates.
+// Actions returns the actions that playbooks can run on a member. "check", "status", "ready", "healthy" and "verify"
+// only inspect or prepare. "admit" opens a new cluster to applications, "complete" creates the objects that had to wait
+// for a restart, and "reload" loads new certificates.
 func (r *Role) Actions() []runner.Action {
 	work := r.maintenanceWork()
 	drills := drill.Drill{Member: work.Member, Watchdog: r.watchdogSpec(), Unused: work.Unused, Result: &r.drilled}

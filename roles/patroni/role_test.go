@@ -56,7 +56,7 @@ func TestValidate(t *testing.T) {
 		{"physical slots", "slots: {barman: {type: physical}, other: {}, old: {state: absent}}", ""},
 		{"slot's name", "slots: {My-Slot: {}}", `problem: slots: "My-Slot" is not a valid slot name`},
 		{"member's slot", "slots: {db2: {}}", "problem: slots.db2: is the slot of a member"},
-		{"slot's database", "slots: {cdc: {type: logical}}", "problem: slots.cdc: a logical slot belongs to one database"},
+		{"slot's database", "slots: {cdc: {type: logical}}", "problem: slots.cdc: a logical slot needs a database"},
 		{"wal_level", "slots: {cdc: {database: app}}", "problem: slots.cdc: a logical slot needs wal_level: logical"},
 		{"preset", "rto: quick", `problem: rto: "quick" is not a preset`},
 		{"rule", "ttl: 20", "problem: ttl: loop_wait + 2 * retry_timeout = 5 + 2 * 10 = 25 s does not fit into ttl = 20 s"},

@@ -50,8 +50,8 @@ func (r *Role) dynamicConfig(pg *postgres.Role) settings.Map {
 	}
 }
 
-// synchronousValue returns the mode in Patroni's format. auto is only used to compare hosts: it is resolved before
-// anything is written.
+// synchronousValue returns the mode in Patroni's format. It returns "auto" only for comparing the hosts' settings;
+// "auto" is resolved before anything is written.
 func (r *Role) synchronousValue() any {
 	switch r.SynchronousMode {
 	case synchronousOn:
@@ -62,16 +62,16 @@ func (r *Role) synchronousValue() any {
 	return false
 }
 
-// sharedDigests returns digests of the cluster-wide settings, which the leader applies. If they differed between the
-// hosts' sections, every failover would change the cluster.
+// sharedDigests returns digests of the cluster-wide settings, so that the hosts can compare them. Each leader applies
+// its own values, so if they differed between hosts, every failover would reconfigure the cluster.
 func (r *Role) sharedDigests(pg *postgres.Role) rest.Shared {
 	if known, ok := r.digests[pg]; ok {
 		return known
 	}
 	all := r.dynamicConfig(pg)
 	parameters := all["postgresql"]
-	// The role postgres rejects this parameter and names the right key. Advising to set it on all hosts would be
-	// misleading.
+	// Leave the delay parameter out of the digest. The postgres role already rejects it and names the right key, and a
+	// mismatch here would wrongly advise setting it on all hosts.
 	below, _ := parameters.(settings.Map)
 	each, _ := below["parameters"].(settings.Map)
 	delete(each, delayKey)
@@ -115,7 +115,7 @@ func (r *Role) validateAlike(v *runner.View) {
 	} {
 		if c.here != c.there {
 			v.Problem("", "%s differ from those of %s. All members share them, so every new leader would apply its own "+
-				"values. Write them where they apply to all hosts of the cluster", c.what, first.Name)
+				"values. Set them in one place for all hosts of the cluster", c.what, first.Name)
 		}
 	}
 }
@@ -152,8 +152,8 @@ func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.R
 		Next("correct the name, or remove it if only another version has it")
 }
 
-// predictSettings simulates on a replica, in check mode, the cluster-wide changes that the leader would make, if the
-// leader is in the run.
+// predictSettings runs on a replica in check mode. It simulates the cluster-wide changes that the leader would make,
+// provided that the leader is in the run.
 func (r *Role) predictSettings(ctx context.Context, t *runner.Target, leader string) {
 	if !t.Check || slices.Contains(t.LeftOut, leader) {
 		return
@@ -167,8 +167,8 @@ func (r *Role) predictSettings(ctx context.Context, t *runner.Target, leader str
 	}
 }
 
-// wouldChangeSettings reports in check mode whether the settings in etcd, and so the running configuration, would
-// change.
+// wouldChangeSettings reports, in check mode, whether the run would change the settings in etcd, and with them the
+// running configuration.
 func wouldChangeSettings(ctx context.Context, t *runner.Target) bool {
 	now, _ := modules.Now(t.Reader)
 	before, err := rest.Of(t.Host).Config(ctx, now)

@@ -16,8 +16,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// waitsForSite resolves synchronous_site. A witness at a third site exists to allow failover to another site, and
-// Patroni promotes a member there only if commits have waited for that site.
+// waitsForSite returns the effective value of synchronous_site. By default it is true only if etcd survives the loss of
+// any site, as with a witness at a third site. Such a layout is meant to fail over between sites, and Patroni promotes
+// a member at another site only if commits have waited for that site.
 func (r *Role) waitsForSite(v *runner.View) bool {
 	layout := sites.Of(v)
 	switch {
@@ -51,22 +52,22 @@ func (r *Role) validateSynchronousSite(v *runner.View) {
 	switch asked := r.SynchronousSite != nil && *r.SynchronousSite; {
 	case !asked:
 	case crossing == 0:
-		v.Problem("synchronous_site", "needs database hosts at two sites (cluster.site), "+
-			"each with one that has no delay and none of the tags nofailover, nosync and replicatefrom")
+		v.Problem("synchronous_site", "needs database hosts at two sites (cluster.site), and each of them needs a host "+
+			"that is not delayed and is not tagged nofailover, nosync or replicatefrom")
 	case !r.isSynchronous(v):
 		v.Problem("synchronous_site", "has no effect while synchronous_mode is off (auto means off with fewer than three "+
-			"hosts): write synchronous_mode: on")
+			"hosts): set \"synchronous_mode: on\"")
 	case r.nodeCount(v) < crossing:
 		v.Problem("synchronous_node_count", "%d is too low for synchronous_site, since the leader's own site can have "+
-			"that many replicas: write %d, or leave the key out", r.SynchronousNodeCount, crossing)
+			"that many replicas: set it to %d, or remove the key", r.SynchronousNodeCount, crossing)
 	case r.SynchronousModeStrict && crossing > 1:
 		v.Warning("synchronous_mode_strict", "does not stop commits when the other sites are lost: "+
 			"Patroni then continues with a synchronous replica at the leader's own site")
 	}
 }
 
-// validateElection warns if Patroni's leader may step down during an etcd leader election. An election starts within
-// twice the election timeout, and there must be time left for a retry.
+// validateElection warns if Patroni's leader may step down during an etcd leader election. An election can take up to
+// twice the election timeout to start, and retry_timeout must leave time for a retry after that.
 func (r *Role) validateElection(v *runner.View) {
 	if v.Host.Name != v.First("postgres").Name { // once for the cluster
 		return
@@ -138,8 +139,8 @@ func (r *Role) reportSiteLosses(t *runner.Target) {
 // health.Successor reads the tag too, with any version of Patroni.
 const preferredPriority = 2
 
-// headStart is how long the preferred site has to bootstrap a new cluster. It is shorter than the lifetime of this
-// host's no-data announcement, which the hosts at that site need.
+// headStart is how long the other sites wait for the preferred site to bootstrap a new cluster. It must be shorter than
+// the lifetime of a host's "no data" announcement, because the preferred site needs that announcement to bootstrap.
 const headStart = 30 * time.Second
 
 // preferredSite returns cluster.preferred_site, or "" if the database hosts are at fewer than two sites.

@@ -20,14 +20,14 @@ import (
 
 // Slot is a permanent replication slot.
 type Slot struct {
-	// physical or logical. By default a slot with a database is logical.
+	// The slot's type: "physical" or "logical". By default a slot with a database is logical.
 	Type string `yaml:"type"`
 	// The database of a logical slot.
 	Database string `yaml:"database"`
 	// The output plugin of a logical slot. The default is pgoutput, which
 	// subscriptions and Debezium use.
 	Plugin string `yaml:"plugin"`
-	// absent drops the slot on all members, as soon as no client uses it.
+	// Set to "absent" to drop the slot on all members, as soon as no client uses it.
 	State string `yaml:"state"`
 }
 
@@ -74,15 +74,15 @@ func (r *Role) validateSlots(v *runner.View) {
 func (s Slot) validateDefinition(v *runner.View, key, walLevel string) {
 	switch {
 	case s.State != "" && s.State != "present":
-		v.Problem(key+".state", "%q is not a state; write present or absent", s.State)
+		v.Problem(key+".state", "%q is not a state; use \"present\" or \"absent\"", s.State)
 	case s.Type == member.Physical:
 		if s.Database+s.Plugin != "" {
-			v.Problem(key, "a physical slot has no database and no plugin: remove them, or write type: logical")
+			v.Problem(key, "a physical slot has no database and no plugin: remove them, or set \"type: logical\"")
 		}
 	case s.Type != member.Logical:
-		v.Problem(key+".type", "%q is not a type of slot; write physical or logical", s.Type)
+		v.Problem(key+".type", "%q is not a type of slot; use \"physical\" or \"logical\"", s.Type)
 	case s.Database == "":
-		v.Problem(key, "a logical slot belongs to one database: write database: NAME")
+		v.Problem(key, "a logical slot needs a database: set \"database: NAME\"")
 	case !strings.EqualFold(walLevel, member.Logical):
 		v.Problem(key, "a logical slot needs wal_level: logical in postgres.parameters")
 	}
@@ -140,10 +140,10 @@ func (r *Role) refuseOtherSlot(live member.LiveSlots) error {
 	for _, has := range live.Slots {
 		s, declared := r.Slots[has.Name]
 		if declared && s.State != slotAbsent && s.withDefaults().String() != has.Declaration() {
-			return runner.Refusing("patroni.slots.%s is %s, and the slot that exists is %s", has.Name, s.withDefaults(),
+			return runner.Refusing("patroni.slots.%s is %s, but the existing slot is %s", has.Name, s.withDefaults(),
 				has.Declaration()).
 				Because("Patroni would drop it").
-				Next("declare it as it is, or drop it first with state: absent")
+				Next("declare the slot as it exists, or drop it first with \"state: absent\"")
 		}
 	}
 	return nil
@@ -167,8 +167,8 @@ func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live member.
 	return possible
 }
 
-// planSlotRestarts handles new logical slots, which Patroni copies to the replicas by restarting them. It adds the
-// restarts to the plan or, while restarts are postponed, removes the slots from possible.
+// planSlotRestarts handles new logical slots, for which Patroni has to restart the replicas. Normally it adds those
+// restarts to the plan. While restarts are postponed, it deletes the new slots from the map instead.
 func (r *Role) planSlotRestarts(ctx context.Context, t *runner.Target, possible map[string]Slot) error {
 	postponed := t.NoRestart || clusterSection(t.View).PostponesRestarts()
 	if !postponed && !t.Check || rest.Undelayed(t.View) < 2 {
@@ -252,7 +252,7 @@ func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live member.Li
 		if !slices.Contains(slices.Concat(live.Databases, pg.DatabaseNames()), s.Database) {
 			refusals = append(refusals, runner.Refusing("patroni.slots.%s names the database %s, "+
 				"which neither the inventory nor the cluster has", name, s.Database).
-				Next("write it in postgres.databases, or correct the name"))
+				Next("add the database to postgres.databases, or correct the name"))
 		}
 		if s.Plugin == defaultPlugin {
 			continue
@@ -294,8 +294,8 @@ func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Nod
 	return append(faults, r.lostSlots(live)...), nil
 }
 
-// awaitOwnSlots waits on a new replica for the logical slots, which Patroni copies with one more restart. If they do
-// not appear, a later switchover reports why.
+// awaitOwnSlots waits until a new replica has the logical slots; Patroni restarts the replica once more to copy them.
+// If they do not appear, a later switchover reports why.
 func (r *Role) awaitOwnSlots(ctx context.Context, t *runner.Target) error {
 	logical := func(name string) bool { return r.Slots[name].withDefaults().Type == member.Logical }
 	if r.effectiveTags().NoFailover || !slices.ContainsFunc(r.missingSlots(member.LiveSlots{}), logical) {
@@ -324,7 +324,7 @@ func (r *Role) lostSlots(live member.LiveSlots) []string {
 	for _, has := range live.Slots {
 		if s, declared := r.Slots[has.Name]; declared && s.State != slotAbsent && has.Lost {
 			list = append(list, "the slot "+has.Name+" has lost its WAL (max_slot_wal_keep_size), so its client must be "+
-				"resynchronized: run site.yml with state: absent for it, and then without")
+				"resynchronized: run site.yml with \"state: absent\" for the slot, then remove that line and run site.yml again")
 		}
 	}
 	return list
@@ -347,6 +347,6 @@ func slotFailed() func(context.Context, modules.Reader) error {
 			return nil
 		}
 		return modules.Hopeless(modules.Hint(errors.New(lines[len(lines)-1]),
-			"remove the cause, or write state: absent for the slot: Patroni tries again in every loop"))
+			"fix the cause (Patroni retries in every HA loop), or set \"state: absent\" for the slot"))
 	}
 }

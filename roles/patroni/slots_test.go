@@ -51,7 +51,7 @@ func TestPlannedWorkRefusesToLoseALogicalSlot(t *testing.T) {
 
 func TestSlotsThatPatroniCannotKeepAreNotDeclared(t *testing.T) {
 	for _, x := range []struct{ section, live, want string }{
-		{"slots: {cdc: {database: app}}", hasCDC, "the slot that exists is {database: app, plugin: wal2json}"},
+		{"slots: {cdc: {database: app}}", hasCDC, "the existing slot is {database: app, plugin: wal2json}"},
 		{"slots: {new: {database: shop}}", hasCDC, "names the database shop, which neither"},
 		{"slots: {new: {database: app}}", `{"databases":["app"]}`, "run site.yml again after the restarts"},
 	} {

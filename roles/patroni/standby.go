@@ -28,7 +28,8 @@ func (*Role) Side(ctx context.Context, o *runner.Observer, withSettings bool) ru
 	return region.ReportSide(ctx, o, withSettings)
 }
 
-// Replicated returns the keys of the database roles' passwords, which a standby cluster shares with its source.
+// Replicated returns the inventory keys that must be the same in a standby cluster and its source: the passwords of the
+// database roles.
 func (*Role) Replicated() []string {
 	return []string{"superuser_password", "replication_password", "rewind_password"}
 }
@@ -57,8 +58,8 @@ func (r *Role) logicalSlots() (slots []member.LiveSlot) {
 	return slots
 }
 
-// createOwnObjects creates only the objects that pooled clients need, a subset of createObjects. A source that pgrun
-// did not manage has none of them.
+// createOwnObjects is the subset of createObjects that creates only what PgBouncer's clients need. A cluster adopted
+// from a server that pgrun did not manage has none of these objects yet.
 func (r *Role) createOwnObjects(ctx context.Context, t *runner.Target) error {
 	return postgres.EnsureOwn(ctx, t, member.Server(t.View), r.ownRoles(t))
 }
@@ -76,14 +77,15 @@ func (r *Role) prepareStandby(ctx context.Context, t *runner.Target) (err error)
 	return r.asRegion().Seed(ctx, t)
 }
 
-// configureStandby adds what a member needs to follow the other cluster. Patroni logs in there with the same
-// credentials as to its own leader.
+// configureStandby adds the settings that a member needs to replicate from the other cluster. Patroni uses the same
+// credentials for that cluster as for its own leader.
 func (r *Role) configureStandby(f *configFile, v *runner.View, paths postgres.Paths) {
 	if !cluster.Replicates(v) {
 		return
 	}
 	f.PostgreSQL.FromSource = &replicaMethod{Command: program.Line(hostcmd.CopySource(), paths.Bin), WALDir: paths.WAL}
-	if clusterSection(v).StandbyOf != "" { // if the record in etcd is missing, it must not bootstrap an empty primary
+	// so that Patroni never bootstraps an empty primary if the record in etcd is missing
+	if clusterSection(v).StandbyOf != "" {
 		f.Bootstrap.DCS = f.Bootstrap.DCS.With(region.Following(v))
 	}
 	logins := f.PostgreSQL.Authentication
@@ -109,8 +111,8 @@ type replicaMethod struct {
 	WALDir  string `yaml:"waldir,omitempty"`
 }
 
-// requirePrimary makes the actions that need writes refuse a standby cluster. It also makes a major upgrade warn about
-// its effect on a standby cluster.
+// requirePrimary wraps the actions that write to the database, so that they refuse to run on a standby cluster. It also
+// makes a major upgrade warn about its effect on a standby cluster.
 func requirePrimary(actions []runner.Action) []runner.Action {
 	for i, a := range actions {
 		if slices.Contains([]string{"open-drill", upgrading.Rehearse}, a.Name) {

@@ -62,8 +62,8 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	}
 	if runs, wanted := node.ServerVersion/10000, member.Major(o.View); runs != 0 && runs < wanted {
 		status.Add("PostgreSQL", rest.VersionText(node.ServerVersion))
-		status.Causes = []string{fmt.Sprintf("PostgreSQL %d runs, and cluster.postgres_version is %d: run "+
-			"major-upgrade.yml, or write postgres_version: %[1]d, which gives a fuller status", runs, wanted)}
+		status.Causes = []string{fmt.Sprintf("PostgreSQL %d is running, but cluster.postgres_version is %d: run "+
+			"major-upgrade.yml, or set postgres_version: %[1]d to get the full status", runs, wanted)}
 		return nil
 	}
 	var gate health.Gate
@@ -181,8 +181,8 @@ func stateOf(n rest.Node, m rest.Member) string {
 	return n.State
 }
 
-// explainFailure adds why this member is not running or not streaming. All members see the fault, but only this one has
-// the logs.
+// explainFailure adds to the status why this member is not running or not streaming. All members see the fault, but
+// only this one has the logs that explain it.
 func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot,
 	status *runner.Status) {
 	cluster := snapshot.Clusters[o.Host.Name]

@@ -33,8 +33,8 @@ func (f *configFile) setWALDir(dir string) {
 	}
 }
 
-// ensureStorage creates the directories of the section's tablespaces. A member that is not running also gets those of
-// the leader's other tablespaces: it may be new, or may have stopped because one was missing.
+// ensureStorage creates the directories of the inventory's tablespaces. If the member is not running, it also creates
+// the directories of the leader's other tablespaces, because the member may be new or may have stopped for lack of one.
 func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 	paths, declared := member.Paths(t.View), postgresSection(t.View).Locations()
 	if err := postgres.RefuseLocations(ctx, t.Observer, paths.Data, declared); err != nil {
@@ -64,8 +64,8 @@ func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 	return err
 }
 
-// requireDisks keeps Patroni from starting unless these directories are mounted. Changing this needs no restart, so it
-// is not in Patroni's main drop-in.
+// requireDisks keeps Patroni from starting unless these directories are mounted. It uses a separate drop-in, because
+// any change to the main drop-in triggers a restart, and this list needs none.
 func requireDisks(ctx context.Context, t *runner.Target, dirs []string) error {
 	file := modules.File{Path: disksDropIn, Absent: true}
 	if len(dirs) > 0 {
@@ -113,7 +113,8 @@ func ensureLocations(ctx context.Context, t *runner.Target, locations []string) 
 	return postgres.EnsureLocations(ctx, t, wanted)
 }
 
-// unpreparedDirs filters out empty directories owned by postgres: a clone works in those, wherever they are.
+// unpreparedDirs returns the directories that still need preparing. An empty directory owned by postgres needs nothing,
+// because a clone can use it wherever it is.
 func unpreparedDirs(ctx context.Context, r modules.Reader, dirs []string) (left []string, err error) {
 	for _, dir := range dirs {
 		if names, err := r.ReadDir(ctx, dir); err == nil && len(names) == 0 {
@@ -169,7 +170,8 @@ func (r *Role) leaderLocations(ctx context.Context, t *runner.Target, timeout ti
 	return locations, err
 }
 
-// queryLocations logs in as the pg_rewind role, which members are allowed to use between each other.
+// queryLocations queries the leader for its tablespace directories. It logs in as the pg_rewind role, which pg_hba.conf
+// allows between members.
 func (r *Role) queryLocations(ctx context.Context, h modules.Host, o *runner.Observer, leader runner.Peer,
 ) ([]string, error) {
 	endpoint, ok := leader.Door(runner.DoorServer)

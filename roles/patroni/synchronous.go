@@ -19,13 +19,15 @@ const (
 	synchronousQuorum = "quorum"
 )
 
-// quorumSince is the first major version of Patroni that supports quorum. Earlier ones treat quorum as off.
+// quorumSince is the first major version of Patroni that supports the mode "quorum". Earlier versions treat it as
+// "off".
 const quorumSince = 4
 
 // isSynchronous reports whether commits wait for a replica.
 func (r *Role) isSynchronous(v *runner.View) bool { return r.publishedMode(v) != synchronousOff }
 
-// publishedMode resolves auto to on or off, which is as far as the inventory alone can resolve it.
+// publishedMode returns the synchronous mode, with "auto" resolved to "on" or "off". Resolving it to "quorum" needs the
+// Patroni versions, which the inventory does not contain.
 func (r *Role) publishedMode(v *runner.View) string {
 	switch {
 	case r.SynchronousMode != synchronousAuto:
@@ -52,7 +54,7 @@ func (r *Role) withMode(v *runner.View, mode string) *Role {
 	return &decided
 }
 
-// withOwnMode resolves auto for a new cluster, from this host's Patroni version.
+// withOwnMode resolves the mode "auto" for a new cluster, from this host's Patroni version.
 func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, error) {
 	if r.SynchronousMode != synchronousAuto || !r.isSynchronous(o.View) {
 		return r.withMode(o.View, r.publishedMode(o.View)), nil
@@ -64,8 +66,8 @@ func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, erro
 	return r.withMode(o.View, modeOf(packages["patroni"].Version)), nil
 }
 
-// withCommonMode resolves auto from the Patroni versions of all members. An unreachable member may run an older
-// Patroni, so in that case the mode is left unchanged and resolved again after all hosts have been applied.
+// withCommonMode resolves the mode "auto" from the Patroni versions of all members. If a member is unreachable, it may
+// run an older Patroni, so the mode is left unchanged and resolved again once all hosts are configured.
 func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
 	if r.SynchronousMode != synchronousAuto || !r.isSynchronous(o.View) {
 		return r.withMode(o.View, r.publishedMode(o.View)), nil
@@ -104,9 +106,9 @@ func modeOf(version string) string {
 	return synchronousOn
 }
 
-// refuseLiveQuorum keeps a Patroni without quorum support out of a cluster that uses quorum mode. It would treat quorum
-// as off: as the leader it would not wait for replicas, and it could be promoted without commits that others have
-// confirmed.
+// refuseLiveQuorum keeps a Patroni without quorum support out of a cluster that uses quorum mode. Such a member would
+// treat "quorum" as "off". As the leader it would not wait for replicas, and as a replica it could be promoted while
+// missing commits that others have confirmed.
 func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 	packages, err := apt.InstalledPackages(ctx, t)
 	if err != nil || packages["patroni"].Version == "" || modeOf(packages["patroni"].Version) == synchronousQuorum {
@@ -117,14 +119,14 @@ func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 		if err == nil && rest.Meaning(live["synchronous_mode"]) == synchronousQuorum {
 			return runner.Refusing("the cluster runs synchronous_mode quorum, and this host has Patroni %s, which does not "+
 				"support it", packages["patroni"].Version).
-				Next("write synchronous_mode: on and run this for the other hosts first, " +
-					"or take packages from apt.postgresql.org (apt_repo)")
+				Next("set \"synchronous_mode: on\" and run this for the other hosts first, or install packages from " +
+					"apt.postgresql.org (apt_repo)")
 		}
 	}
 	return nil
 }
 
-// refuseOldPatroni refuses quorum mode if the installed Patroni does not support it and would treat it as off.
+// refuseOldPatroni refuses the mode "quorum" if the installed Patroni does not support it and would treat it as "off".
 func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
 	if r.SynchronousMode == synchronousAuto {
 		return r.refuseLiveQuorum(ctx, t)
@@ -140,7 +142,7 @@ func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
 		versions["patroni"].Candidate) // in check mode it may not be installed yet
 	if apt.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
 		return runner.Refusing("synchronous_mode: quorum needs Patroni 4, and this host has %s", version).
-			Next("write synchronous_mode: on, or take packages from apt.postgresql.org (apt_repo)")
+			Next("set \"synchronous_mode: on\", or install packages from apt.postgresql.org (apt_repo)")
 	}
 	return nil
 }

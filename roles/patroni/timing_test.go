@@ -46,10 +46,10 @@ func TestTheWatchdogWaitsForARoundOfTheLoop(t *testing.T) {
 	}{
 		{Role{RTO: "fast", WatchdogSafetyMargin: 5}, "5"},
 		{Role{RTO: "norm", WatchdogSafetyMargin: 15}, "15"},
-		{Role{RTO: "norm", WatchdogSafetyMargin: 16}, "one Patroni HA loop may take 15 s; write 0 to 15"},
+		{Role{RTO: "norm", WatchdogSafetyMargin: 16}, "one Patroni HA loop may take 15 s; use a value from 0 to 15"},
 		{Role{RTO: "norm", WatchdogSafetyMargin: -1}, "-1"},
-		{Role{RTO: "norm", WatchdogSafetyMargin: -2}, "write 0 to 15"},
-		{Role{RTO: "norm", LoopWait: 10, WatchdogSafetyMargin: -1}, "write 0 to 10"},
+		{Role{RTO: "norm", WatchdogSafetyMargin: -2}, "use a value from 0 to 15"},
+		{Role{RTO: "norm", LoopWait: 10, WatchdogSafetyMargin: -1}, "use a value from 0 to 10"},
 		{Role{RTO: "fast", LoopWait: 14, RetryTimeout: 3, WatchdogSafetyMargin: 5}, "3"},
 	} {
 		var problems []string

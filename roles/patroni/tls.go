@@ -32,8 +32,8 @@ func neededCertificates(v *runner.View) []runner.Certificate {
 	return list
 }
 
-// usesManagedCert reports whether PostgreSQL presents a certificate issued by pgrun. It does not if the section
-// postgres configures TLS itself.
+// usesManagedCert reports whether PostgreSQL presents a certificate issued by pgrun. It returns false if
+// postgres.parameters has its own TLS settings.
 func usesManagedCert(v *runner.View) bool {
 	if !runner.Section[*pki.Role](v).On() {
 		return false
@@ -56,14 +56,16 @@ func validateTLS(v *runner.View) {
 	switch ssl, given := set["ssl"]; {
 	case !given: // PostgreSQL's default is off
 		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters has a certificate without turning "+
-			"TLS on: write ssl: on there too")
+			"TLS on: add \"ssl: on\" to postgres.parameters")
 	case rest.Meaning(ssl) == "off":
-		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters.ssl is off: leave one of them out")
+		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters.ssl is off: remove one of the two "+
+			"settings")
 	}
 }
 
-// refuseLostTLS refuses to turn TLS off just because the section pki is missing: the operator may have forgotten to
-// pass its file. Clients that require TLS would be locked out, and others would continue unencrypted.
+// refuseLostTLS refuses to turn TLS off just because the pki section is missing, since the operator may have forgotten
+// to pass the file that contains it. Clients that require TLS would be locked out, and others would continue
+// unencrypted.
 func (own installedConfig) refuseLostTLS(_ context.Context, t *runner.Target) error {
 	if own.PostgreSQL.Parameters["ssl_cert_file"] != pki.CertificatePath(conf.Certificate) || usesManagedCert(t.View) {
 		return nil
@@ -75,7 +77,7 @@ func (own installedConfig) refuseLostTLS(_ context.Context, t *runner.Target) er
 		Because("it uses a certificate of the section pki, and the inventory no longer turns TLS on").
 		Next("restore the section pki as it was").
 		Next("or, to use a certificate of your own, add ssl: on to postgres.parameters").
-		Next("or, to turn TLS off, write ssl: off there")
+		Next("or, to turn TLS off, add ssl: off to postgres.parameters")
 }
 
 // setInternalTLS sets the certificate that Patroni presents to etcd and to REST API clients, and the CA that it trusts.
@@ -101,8 +103,9 @@ func setServerTLS(local map[string]string, v *runner.View) {
 	}
 }
 
-// upstreamLogin returns the credentials with which Patroni and PostgreSQL log in to the upstream server. They connect
-// to the address that Patroni advertises for it, which is in its certificate.
+// upstreamLogin returns the credentials with which Patroni and PostgreSQL log in to the upstream server. Verification
+// works because they connect to the address that Patroni advertises for that server, and its certificate lists that
+// address.
 func (r *Role) upstreamLogin(user string, password config.Secret) credentials {
 	c := credentials{Username: user, Password: quotedString(password.Reveal())}
 	if r.verifies {
@@ -136,8 +139,9 @@ func (own installedConfig) refuseUncertified(_ context.Context, t *runner.Target
 		Next("run site.yml on all hosts at once")
 }
 
-// enableVerification makes a running member verify its upstream server, once all servers present their certificates:
-// any of them may become the leader, and commits may wait for this member. The member then reconnects to the leader.
+// enableVerification makes a running member start verifying its upstream server, which makes the member reconnect to
+// the leader. It does so only once all servers present their certificates, because any of them may become the leader,
+// and commits may depend on this member staying connected.
 func (r *Role) enableVerification(ctx context.Context, t *runner.Target) error {
 	own, err := conf.Read(ctx, t)
 	if err != nil || own.Verifies() || !allHaveCerts(t.View) || r.adopting { // Apply already reported any error
@@ -179,7 +183,7 @@ func hasValidCert(
 }
 
 // runReload makes Patroni and PostgreSQL reload their certificates. During a CA rotation it waits until both present
-// the new ones: Patroni reloads only at its next HA loop, and the next step may drop the old CA.
+// the new certificates, because Patroni reloads only in its next HA loop, and the next step may remove the old CA.
 func (r *Role) runReload(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, conf.Service()); err != nil || t.Check {
 		return err

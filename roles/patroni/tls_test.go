@@ -89,7 +89,7 @@ func TestRequiredTLS(t *testing.T) {
 	}
 	for parameters, want := range map[string]string{
 		"{ssl: off}": "postgres.parameters.ssl is off",
-		"{ssl_cert_file: /etc/own.crt, ssl_key_file: /etc/own.key}":          "write ssl: on there too",
+		"{ssl_cert_file: /etc/own.crt, ssl_key_file: /etc/own.key}":          `add "ssl: on" to postgres.parameters`,
 		"{ssl: on, ssl_cert_file: /etc/own.crt, ssl_key_file: /etc/own.key}": "",
 	} {
 		cluster = threeMembers(map[string]string{"pki": signed, "postgres": "parameters: " + parameters})

@@ -34,14 +34,14 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateSecrets(v)
 	validateTLS(v)
 	if _, ok := member.Presets()[r.RTO]; !ok {
-		v.Problem("rto", "%q is not a preset; write fast, norm, safe or wide", r.RTO)
+		v.Problem("rto", "%q is not a preset; use \"fast\", \"norm\", \"safe\" or \"wide\"", r.RTO)
 	} else if key, message := r.resolveTiming().Problem(); key != "" {
 		v.Problem(r.keyToReport(key), "%s", message)
 	} else {
 		r.validateElection(v)
 	}
 	if !namespaceForm.MatchString(r.Namespace) {
-		v.Problem("namespace", "%q is not a key prefix; write one such as /service", r.Namespace)
+		v.Problem("namespace", "%q is not a key prefix; use a value such as /service", r.Namespace)
 	}
 	if r.MaximumLagOnFailover < 0 {
 		v.Problem("maximum_lag_on_failover", "cannot be negative")
@@ -49,7 +49,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateSynchronous(v)
 	r.validateSynchronousSite(v)
 	if !localeForm.MatchString(r.Locale) {
-		v.Problem("locale", "%q is not a locale; write one such as C.UTF-8", r.Locale)
+		v.Problem("locale", "%q is not a locale; use a name such as C.UTF-8", r.Locale)
 	}
 	r.localeChoice().Validate(v, "", clusterSection(v).PostgresVersion)
 	r.validateModes(v)
@@ -61,20 +61,21 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateAlike(v)
 	region.Validate(v, allHaveCerts)
 	if v.Size("etcd") == 0 {
-		v.Problem("", "the cluster has no host in the group etcd, and Patroni needs etcd to agree on the leader; put three hosts there")
+		v.Problem("", "the cluster has no host in the group etcd, and Patroni needs etcd to agree on the leader; add "+
+			"three hosts to that group")
 	}
 }
 
 func (r *Role) validateModes(v *runner.View) {
 	if !slices.Contains([]string{"automatic", "required", "off"}, r.Watchdog) {
-		v.Problem("watchdog", "%q is not a mode; write automatic, required or off", r.Watchdog)
+		v.Problem("watchdog", "%q is not a mode; use \"automatic\", \"required\" or \"off\"", r.Watchdog)
 	}
 	if path.Dir(r.WatchdogDevice) != "/dev" || !deviceForm.MatchString(path.Base(r.WatchdogDevice)) {
-		v.Problem("watchdog_device", "%q is not a device; write one such as /dev/watchdog", r.WatchdogDevice)
+		v.Problem("watchdog_device", "%q is not a device; use a path such as /dev/watchdog", r.WatchdogDevice)
 	}
 	r.validateMargin(v)
 	if !slices.Contains([]string{"report", "remove", "ignore"}, r.Unmanaged) {
-		v.Problem("unmanaged", "%q is not a mode; write report, remove or ignore", r.Unmanaged)
+		v.Problem("unmanaged", "%q is not a mode; use \"report\", \"remove\" or \"ignore\"", r.Unmanaged)
 	}
 }
 
@@ -89,7 +90,7 @@ func (r *Role) validateMargin(v *runner.View) {
 	}
 	if maxMargin := times.MostMargin(); margin < 0 || margin > maxMargin {
 		v.Problem("watchdog_safety_margin", "%d would let the watchdog restart a healthy leader, since one Patroni HA "+
-			"loop may take %d s; write 0 to %d",
+			"loop may take %d s; use a value from 0 to %d",
 			r.WatchdogSafetyMargin, times.LoopWait+times.RetryTimeout, maxMargin)
 	}
 }
@@ -132,8 +133,8 @@ func (r *Role) validateSecrets(v *runner.View) {
 	}
 }
 
-// minPasswordLength makes a password infeasible to guess. This matters because all members know the probe's password,
-// which is derived from the superuser's.
+// minPasswordLength is long enough that a password cannot be guessed. This matters because the probe's password, which
+// all members know, is derived from the superuser's and could be used to test guesses.
 const minPasswordLength = 16
 
 // ValidateSecrets reports passwords that are easy to guess or that a program would misread: Patroni writes them to a
@@ -150,8 +151,8 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 			v.Problem(s.key, "has characters other than printable ASCII, which programs encode in different ways; generate "+
 				"one with `openssl rand -base64 24`")
 		case len(value) < minPasswordLength:
-			v.Problem(s.key, "has %d characters and needs at least %d: it can be guessed; generate one with `openssl rand "+
-				"-base64 24`", len(value), minPasswordLength)
+			v.Problem(s.key, "has %d characters and needs at least %d, or it could be guessed; generate one with `openssl "+
+				"rand -base64 24`", len(value), minPasswordLength)
 		}
 	}
 }
@@ -161,7 +162,7 @@ func (r *Role) validateSynchronous(v *runner.View) {
 	standbys := max(rest.Undelayed(v)-1, 0)
 	switch {
 	case !slices.Contains(modes, r.SynchronousMode):
-		v.Problem("synchronous_mode", "%q is not a mode; write auto, off, on or quorum", r.SynchronousMode)
+		v.Problem("synchronous_mode", "%q is not a mode; use \"auto\", \"off\", \"on\" or \"quorum\"", r.SynchronousMode)
 	case !r.isSynchronous(v):
 		if r.SynchronousModeStrict {
 			v.Problem("synchronous_mode_strict", "has no effect while synchronous_mode is off (auto means off with fewer "+
@@ -184,8 +185,8 @@ func (r *Role) validateTags(v *runner.View) {
 		v.Problem("tags.failover_priority", "has no effect with nofailover")
 	}
 	if r.Tags.FailoverPriority < 0 {
-		v.Problem("tags.failover_priority", "cannot be negative; write nofailover: true for a host that must never become "+
-			"the leader")
+		v.Problem("tags.failover_priority", "cannot be negative; set \"nofailover: true\" for a host that must never "+
+			"become the leader")
 	}
 	if from := r.Tags.ReplicateFrom; from != "" && !v.Has("postgres", from) {
 		v.Problem("tags.replicatefrom", "%q is not a host of the group postgres in this cluster", from)
@@ -227,7 +228,7 @@ func validateName(v *runner.View) {
 		report = v.Warning
 	}
 	slot := member.SlotOf(v.Host.Name)
-	if first := member.SlotOwners(v)[slot]; first != v.Host.Name { // the second of the two hosts reports it
+	if first := member.SlotOwners(v)[slot]; first != v.Host.Name { // only the second of the two hosts reports the clash
 		report("", "%s and %s would share the replication slot %s, from which only one replica can stream"+advice,
 			first, v.Host.Name, slot)
 	}

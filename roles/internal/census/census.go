@@ -35,7 +35,7 @@ type Census struct {
 	Settings map[string]string `json:"settings"`
 }
 
-// Database is a database with its content. The content is empty if it accepts no connections.
+// Database describes a database and its content. Content is empty if the database accepts no connections.
 type Database struct {
 	Name              string   `json:"name"`
 	Owner             string   `json:"owner"`
@@ -53,10 +53,10 @@ const invalidLimit = -2
 // IsInvalid reports whether DROP DATABASE has begun on the database.
 func (d Database) IsInvalid() bool { return d.ConnectionLimit == invalidLimit }
 
-// AcceptsConnections reports whether a superuser can connect to it.
+// AcceptsConnections reports whether a superuser can connect to the database.
 func (d Database) AcceptsConnections() bool { return d.AllowsConnections && !d.IsInvalid() }
 
-// Content holds the objects that only a session in that database can read.
+// Content holds the objects of a database that can be listed only while connected to that database.
 type Content struct {
 	Extensions    []Extension    `json:"extensions"`
 	Libraries     []string       `json:"libraries"` // used by its functions, such as $libdir/vector
@@ -149,7 +149,8 @@ func (c *Census) Save(ctx context.Context, h modules.Host, file string) error {
 	return h.WriteFile(ctx, modules.Content{Path: file, Data: text, Attributes: modules.Root(0o600)})
 }
 
-// Load returns a saved census, or nil if there is none: an earlier release may have begun the procedure.
+// Load returns a saved census, or nil if there is none. It may be missing if an earlier pgrun release began the
+// procedure.
 func Load(ctx context.Context, r modules.Reader, file string) (*Census, error) {
 	text, err := r.ReadFile(ctx, file, maxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -136,7 +136,8 @@ func List(names []string) string {
 	return cmp.Or(strings.Join(names, ", "), "none")
 }
 
-// describeEntries lists first the entries that other lacks, so that a truncated list still shows the difference.
+// describeEntries formats entries for a message. Entries that are missing from other come first, so that a truncated
+// list still shows the difference.
 func describeEntries(entries, other []string) string {
 	var own, shared []string
 	for _, entry := range entries {

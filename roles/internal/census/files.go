@@ -15,7 +15,7 @@ import (
 // Need is a file outside the data directory that a database needs on every member. Replication does not copy it.
 type Need struct {
 	Paths  []string // any one of them suffices; the first is the usual one
-	Advice string   // what needs it, and how to get it
+	Advice string   // describes what needs the file, and how to install it
 }
 
 // MissingFiles returns advice for each file that the databases need and that this host lacks for a major version. The
@@ -41,8 +41,8 @@ func (c *Census) MissingFiles(ctx context.Context, r modules.Reader, major int) 
 	return advice, nil
 }
 
-// Needs returns the control files of extensions, the libraries of functions and slots, and the files of text search
-// dictionaries, at the paths that Debian's packages of a major version use.
+// Needs returns the files that the databases need: extension control files, libraries for functions and slots, and text
+// search dictionary files. The paths are those of Debian's packages for the given major version.
 func (c *Census) Needs(major int) (list []Need) {
 	share := fmt.Sprintf("/usr/share/postgresql/%d", major)
 	add := func(paths []string, format string, args ...any) {
@@ -51,8 +51,8 @@ func (c *Census) Needs(major int) (list []Need) {
 	for _, d := range c.Databases {
 		for _, e := range d.Extensions {
 			add([]string{share + "/extension/" + e.Name + ".control"},
-				"the database %s has the extension %s, but PostgreSQL %d lacks it: add its package for that version to "+
-					"postgres.packages, or drop it", d.Name, e.Name, major)
+				"the database %s uses the extension %s, but PostgreSQL %d lacks it: add its package for that version to "+
+					"postgres.packages, or drop the extension", d.Name, e.Name, major)
 		}
 		for _, library := range d.Libraries {
 			paths := c.libraryPaths(library, major)

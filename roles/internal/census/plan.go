@@ -26,7 +26,7 @@ func (c Change) covers(d Difference) bool {
 // Plan lists everything that a procedure expects to change.
 type Plan []Change
 
-// Announce reports the changes: as the plan with --check, and as warnings otherwise.
+// Announce reports the changes. With --check they appear in the printed plan; otherwise they are warnings.
 func (p Plan) Announce(t *runner.Target) {
 	for _, change := range p {
 		switch {
@@ -92,7 +92,8 @@ func (c *Census) UnloggedWithData() (labels []string) {
 	return labels
 }
 
-// EmptyUnlogged returns the loss of unlogged data that results from promoting a replica or a backup.
+// EmptyUnlogged returns the Change that announces that unlogged tables will lose their rows, which happens when a
+// replica or a restored backup is promoted.
 func (c *Census) EmptyUnlogged() Change {
 	labels := c.UnloggedWithData()
 	if len(labels) == 0 {
@@ -102,8 +103,8 @@ func (c *Census) EmptyUnlogged() Change {
 		Text: "these unlogged tables lose their rows, because the WAL does not contain them: " + List(labels)}
 }
 
-// LoseSlots returns the loss of those named logical slots that exist. Listing them in patroni.lose_slots counts as
-// consent.
+// LoseSlots returns the Change that announces the loss of the named logical slots, ignoring those that do not exist. It
+// needs no further consent, because the operator has listed the slots in patroni.lose_slots.
 func (c *Census) LoseSlots(names []string) Change {
 	var lost []string
 	for _, slot := range c.Slots {
@@ -118,7 +119,7 @@ func (c *Census) LoseSlots(names []string) Change {
 		Text: "these logical slots lose their position, so their clients miss unread changes: " + List(lost)}
 }
 
-// MD5Roles returns the roles that log in with a password that SCRAM cannot check.
+// MD5Roles returns the login roles whose password is stored as an MD5 hash, which SCRAM authentication cannot verify.
 func (c *Census) MD5Roles() (names []string) {
 	for _, r := range c.Roles {
 		if r.Password == "md5" && slices.Contains(r.Attributes, "LOGIN") {

@@ -1,7 +1,7 @@
 package census
 
-// The queries return the same output for the same content in every major version. The key 'census' identifies each
-// query.
+// For the same content, these queries return the same output in every major version. Each result has a key 'census',
+// whose value names the query.
 
 // countedSettings selects the rows of pg_settings that a census includes.
 const countedSettings = `name OPERATOR(pg_catalog.=) ANY ('{search_path, TimeZone, DateStyle, IntervalStyle,

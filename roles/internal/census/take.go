@@ -38,8 +38,8 @@ func TakeAsSuperuser(ctx context.Context, query Query) (*Census, error) {
 	return c, nil
 }
 
-// TakeUnprivileged returns what any role may read. It lacks the password types, the positions of subscriptions, and the
-// settings that are hidden from the role or overridden in its session.
+// TakeUnprivileged returns the part of the census that any role may read. The result omits password types, subscription
+// positions, and settings that the role cannot see or that its session overrides.
 func TakeUnprivileged(ctx context.Context, query Query) (*Census, error) {
 	c := &Census{}
 	if err := queryJSON(ctx, query, "postgres", readCluster, c); err != nil {

@@ -1,5 +1,6 @@
-// Package endpoints makes a host refuse connections to its client ports while they have no backend. A client whose
-// connection string lists both a cluster and its standby cluster then tries the other one. See docs/regions.md.
+// Package endpoints makes a host refuse connections to a client port while that port has no backend. If a client's
+// connection string lists both a cluster and its standby cluster, the refusal makes the client try the other cluster.
+// See docs/regions.md.
 package endpoints
 
 import (
@@ -69,7 +70,7 @@ func Install(ctx context.Context, t *runner.Target, e hostcmd.Endpoints) error {
 	)
 }
 
-// DescribePooler writes the description of this host's PgBouncer for the timer.
+// DescribePooler writes the file from which the timer's command reads the details of this host's PgBouncer.
 func DescribePooler(ctx context.Context, t *runner.Target, p hostcmd.Pooler) error {
 	file, err := jsonFile(PoolerPath, p)
 	if err != nil {
@@ -80,7 +81,7 @@ func DescribePooler(ctx context.Context, t *runner.Target, p hostcmd.Pooler) err
 
 func jsonFile[T hostcmd.Endpoints | hostcmd.Pooler](path string, content T) (modules.File, error) {
 	text, err := json.MarshalIndent(content, "", "  ")
-	// Only root may open the file, because a lock on it blocks the timer.
+	// Only root may open the file, because any user who could open it could lock it and so block the timer.
 	return modules.File{Path: path, Content: string(text) + "\n", Attributes: modules.Root(0o600)}, err
 }
 
@@ -135,11 +136,11 @@ func Update(ctx context.Context, h modules.Host) (closed []int, err error) {
 	return closed, nil
 }
 
-// settleTimeout is longer than HAProxy's slowest health checks need to detect a lost server.
+// settleTimeout is longer than the time that HAProxy needs to detect a lost server with its slowest health checks.
 const settleTimeout = 15 * time.Second
 
-// Settle updates the ports until the given port is open or closed as requested. A cluster that temporarily has no
-// primary stays open, so a timeout is not an error.
+// Settle calls Update until the given port is open or closed, as requested. A timeout is not an error, because the
+// ports stay open in a cluster that is only temporarily without a primary.
 func Settle(ctx context.Context, h modules.Host, port int, open bool) error {
 	for end := time.Now().Add(settleTimeout); ; {
 		closed, err := Update(ctx, h)
@@ -155,7 +156,7 @@ func Settle(ctx context.Context, h modules.Host, port int, open bool) error {
 	}
 }
 
-// Faults reports a timer that does not keep the ports up to date.
+// Faults returns a fault if the timer is not running or its service has failed.
 func Faults(ctx context.Context, o *runner.Observer) ([]string, error) {
 	timer, err := o.Unit(ctx, unit+".timer")
 	if err != nil {

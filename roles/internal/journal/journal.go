@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Read returns a unit's last lines since the given time, which may be zero. It returns nothing if journald cannot be
-// read, because the lines only add detail to a known failure.
+// Read returns the last lines that a unit has logged since the given time, which may be zero. If journald cannot be
+// read, it returns no lines and no error, because the lines only add detail to a known failure.
 func Read(ctx context.Context, r modules.Reader, unit string, since time.Time) []string {
 	argv := []string{"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + unit, "--lines=4000"}
 	if !since.IsZero() {

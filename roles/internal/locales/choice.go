@@ -37,7 +37,7 @@ func (c Choice) Implied() string {
 func (c Choice) Validate(v *runner.View, prefix string, major int) {
 	provider := c.Implied()
 	if !slices.Contains([]string{"", Libc, ICU, Builtin}, provider) {
-		v.Problem(prefix+"locale_provider", "%q is not a provider; use libc, icu or builtin", provider)
+		v.Problem(prefix+"locale_provider", "%q is not a provider; use \"libc\", \"icu\" or \"builtin\"", provider)
 		return
 	}
 	for _, k := range []struct {
@@ -139,7 +139,7 @@ func Same(a, b string) bool {
 	return normalizeName(plain.Replace(a)) == normalizeName(plain.Replace(b))
 }
 
-// Needed returns the names that a host may lack, sorted and without duplicates.
+// Needed returns the locale names, sorted and without duplicates. It omits C and C.UTF-8, which every host has.
 func Needed(names ...string) []string {
 	list := slices.DeleteFunc(slices.Clone(names), func(text string) bool {
 		return text == "" || Same(text, "C") || Same(text, "C.UTF-8")

@@ -26,8 +26,8 @@ type Wanted struct {
 	Unseen []string
 }
 
-// Ensure generates the locales that the host lacks. It only warns about one that cannot be generated: other checks
-// refuse it where that helps, and here it must not keep a member or a backup from running.
+// Ensure generates the locales that the host lacks. If a locale cannot be generated, Ensure only warns, so that the
+// member or the backup can still run. Other checks refuse such a locale where a refusal is useful.
 func (w Wanted) Ensure(ctx context.Context, t *runner.Target) error {
 	for _, locale := range Needed(append(Without(w.Used, w.Named), w.Named...)...) {
 		if err := ensureLocale(ctx, t, generatedLocale{locale: locale, unseen: containsLocale(w.Unseen,
@@ -53,11 +53,11 @@ func ensureLocale(ctx context.Context, t *runner.Target, m generatedLocale) erro
 	return t.Ensure(ctx, m)
 }
 
-// generatedLocale is a locale compiled into its own directory, which each new session can find. locale-gen would add it
-// to libc's locale archive, which a running PostgreSQL does not reread.
+// generatedLocale is a locale compiled into its own directory, where every new PostgreSQL session can find it.
+// locale-gen is not used because it adds locales to libc's locale archive, which a running PostgreSQL does not reread.
 type generatedLocale struct {
 	locale string
-	unseen bool // an entry in the archive is not enough
+	unseen bool // the running server cannot load the locale, so an entry in the archive is not enough
 }
 
 func (m generatedLocale) String() string { return "locale " + m.locale }
@@ -135,8 +135,8 @@ func runCommands(ctx context.Context, h modules.Host, commands ...[]string) erro
 	return nil
 }
 
-// addToLocaleGen makes each libc upgrade compile the locale again. The result goes into the archive, which takes
-// precedence over the directory.
+// addToLocaleGen lists the locale in /etc/locale.gen, so that each libc upgrade recompiles it. The recompiled locale
+// goes into the locale archive, which takes precedence over the locale's own directory.
 func (recipe recipe) addToLocaleGen(ctx context.Context, h modules.Host) error {
 	stat, err := modules.Lookup(ctx, h, listPath)
 	if err != nil {

@@ -20,7 +20,7 @@ const (
 	charmapsDir   = "/usr/share/i18n/charmaps"
 )
 
-// ErrNoSources means that a locale is missing, and so is the package needed to generate it.
+// ErrNoSources means that a locale is missing and cannot be generated, because the "locales" package is not installed.
 var ErrNoSources = errors.New("the package locales is not installed")
 
 // UnknownError reports a locale that a host neither has nor can generate.
@@ -30,7 +30,7 @@ func (e *UnknownError) Error() string {
 	if e.Near != "" {
 		return fmt.Sprintf("there is no locale %q (did you mean %q?)", e.Name, e.Near)
 	}
-	return fmt.Sprintf("there is no locale %q (%s lists them)", e.Name, supportedPath)
+	return fmt.Sprintf("there is no locale %q (%s lists the valid names)", e.Name, supportedPath)
 }
 
 // Has reports whether a newly started program would find the locale.

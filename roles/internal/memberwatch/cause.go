@@ -25,12 +25,12 @@ const (
 	connectWindow = 30 * time.Second
 )
 
-// WhySilent returns the persistent failure of an unresponsive Patroni, if it has logged one.
+// WhySilent explains why Patroni does not respond. It returns nil unless the log shows a persistent failure.
 func (m Member) WhySilent(ctx context.Context, r modules.Reader) error {
 	return m.checkCrashLoop(ctx, r, time.Now().Add(-failureWindow))
 }
 
-// WhyDown returns the persistent failure of a stopped server, if one was logged.
+// WhyDown explains why the server is not running. It returns nil unless there is a persistent failure.
 func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) error {
 	since := time.Now().Add(-failureWindow)
 	if n.State == startFailed {
@@ -42,7 +42,8 @@ func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) erro
 	return cmp.Or(m.checkPartialCopy(ctx, r, time.Now().Add(-connectWindow)), m.checkRecovery(ctx, r, since))
 }
 
-// whyNoCopy reads the log back to Patroni's start, because a large copy may take hours to fill a disk.
+// whyNoCopy returns the error of a failing clone, if any. It reads the log back to Patroni's start, because a large
+// clone may run for hours before it fills the disk and fails.
 func (m Member) whyNoCopy(ctx context.Context, r modules.Reader) error {
 	if c := readCopies(ctx, r, time.Now().Add(-connectWindow)); c.failureCount() > 1 {
 		return c.lastError(m.View.Host.Name)
@@ -67,8 +68,8 @@ func (m Member) WhyNoStream(ctx context.Context, r modules.Reader) (messages []s
 	return fatalAmong(datedMatches(lines, fatalLine)), nil
 }
 
-// WithLog adds the server's last fatal messages since the given time to an error. They are in Patroni's journald log
-// until the server has opened its own log, and in that log afterwards.
+// WithLog appends to err the last fatal messages that the server logged since the given time. It reads both Patroni's
+// journald log, where the server writes during startup, and the server's own log file.
 func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, err error) error {
 	messages := fatalAmong(journal.Read(ctx, r, conf.Unit, since))
 	for _, message := range fatalAmong(m.serverLog(ctx, r, since)) {
@@ -84,8 +85,8 @@ func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, 
 		m.View.Host.Name)
 }
 
-// serverLog returns the last lines since the given time from the newest log in PostgreSQL's default log directory and
-// the newest in pgrun's.
+// serverLog returns the last lines that the server logged since the given time. It reads the newest file in each of two
+// log directories: PostgreSQL's default one and the one that pgrun configures.
 func (m Member) serverLog(ctx context.Context, r modules.Reader, since time.Time) []string {
 	var lines []string
 	for _, dir := range []string{m.Data + "/log", postgres.LogDirectory} {

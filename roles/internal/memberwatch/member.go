@@ -1,6 +1,6 @@
-// Package memberwatch distinguishes a failed Patroni member from one that needs more time. Patroni and systemd retry
-// forever, so the states look the same and only the logs differ. A Watch aborts the waits for a member; Member reports
-// the same causes to pgrun status.
+// Package memberwatch distinguishes a failed Patroni member from one that only needs more time. Patroni and systemd
+// retry forever, so both cases report the same state and only the logs differ. Watch aborts a wait for a member that
+// has failed. Member diagnoses the same failures for pgrun status.
 package memberwatch
 
 import (
@@ -29,8 +29,8 @@ type Member struct {
 var exitMessage = regexp.MustCompile(`\binitdb: |^((ERROR|CRITICAL|[\w.]+(Error|Exception)): |` +
 	regexp.QuoteMeta(conf.Unit) + `: (Main process exited|Control process exited|Failed at step|.* timed out))`)
 
-// checkCrashLoop reports a Patroni that has exited twice. One exit is not a failure: another host may bootstrap the
-// cluster instead, or the process may have read its configuration before a repair.
+// checkCrashLoop returns an error if Patroni has exited twice. A single exit is tolerated, because another host may
+// bootstrap the cluster instead, or the process may have read its configuration before it was repaired.
 func (m Member) checkCrashLoop(ctx context.Context, r modules.Reader, since time.Time) error {
 	count, last := journal.Deaths(journal.Read(ctx, r, conf.Unit, since), conf.Unit)
 	if count < 2 {
@@ -43,8 +43,8 @@ func (m Member) checkCrashLoop(ctx context.Context, r modules.Reader, since time
 	return m.WithLog(ctx, r, since, fmt.Errorf("%s keeps failing: %s", conf.Unit, strings.Join(messages, "; ")))
 }
 
-// checkPartialCopy reports data without a control file, as left by an interrupted copy. Patroni does not remove such
-// data.
+// checkPartialCopy returns an error if the data directory has files but no pg_control, as after an interrupted clone.
+// Patroni does not clean up such a directory.
 func (m Member) checkPartialCopy(ctx context.Context, r modules.Reader, since time.Time) error {
 	count := 0
 	for _, line := range journal.Read(ctx, r, conf.Unit, since) {
@@ -67,8 +67,8 @@ var errNoStart = errors.New("PostgreSQL does not start")
 // recoveryFailed matches a server exit during recovery. Patroni reports such a server as starting.
 var recoveryFailed = regexp.MustCompile(`startup process \(PID \d+\) (exited with exit code|was terminated)`)
 
-// checkRecovery reports a server whose recovery has failed three times. A former leader may fail before Patroni rewinds
-// it.
+// checkRecovery returns an error if the server's recovery has failed three times. Fewer failures are tolerated, because
+// a former leader's recovery may fail until Patroni rewinds it.
 func (m Member) checkRecovery(ctx context.Context, r modules.Reader, since time.Time) error {
 	if len(datedMatches(m.serverLog(ctx, r, since), recoveryFailed)) < 3 {
 		return nil
@@ -94,12 +94,12 @@ func datedMatches(lines []string, pattern *regexp.Regexp) []string {
 	})
 }
 
-// copyAttempts counts the failed attempts to copy the leader's data since the last success. Only pg_basebackup counts:
-// Patroni tries it last, and a new cluster has no backup to restore.
+// copyAttempts counts the failed attempts to copy the leader's data since the last success. Only pg_basebackup failures
+// count, because it is the last method that Patroni tries, and restoring a backup always fails in a new cluster.
 type copyAttempts struct {
 	broken   int      // failed for a persistent reason
 	refused  int      // could not connect, or were stopped: the leader may still be starting or changing
-	messages []string // output of the last attempt, and of pgBackRest before it
+	messages []string // output of the last attempt, preceded by pgBackRest's error, if any
 }
 
 var (

@@ -18,8 +18,8 @@ import (
 type Watch struct {
 	Member
 	Loop time.Duration // Patroni's loop_wait
-	// Grace is how long the leader may refuse a copy's connections: the same run may be about to give the leader this
-	// host's address, or a new password.
+	// Grace is how long to tolerate the leader refusing a clone's connections. The same run may be about to configure the
+	// leader with this host's address or a new password.
 	Grace time.Duration
 
 	began time.Time // time of the first check
@@ -30,18 +30,19 @@ type Watch struct {
 }
 
 const (
-	// attemptDuration is how long a failing attempt may take until Patroni reports it.
+	// attemptDuration is how long it may take for an attempt to fail and for Patroni to report the failure.
 	attemptDuration = 3 * time.Second
 	// readEvery is shorter than the delay after which systemd restarts Patroni.
 	readEvery = 2 * time.Second
 	// copyRetry is longer than Patroni's pause between two copy attempts, not counting loop_wait.
 	copyRetry = 15 * time.Second
-	// walRetry is longer than PostgreSQL waits between two requests for WAL
-	// (wal_retrieve_retry_interval), even with its own default of 5 s.
+	// walRetry is longer than PostgreSQL's pause between two requests for WAL (wal_retrieve_retry_interval), even if that
+	// setting is at PostgreSQL's default of 5 s.
 	walRetry = 6 * time.Second
 )
 
-// Failed is for modules.Until. Its error is marked as modules.Hopeless if waiting longer would not help.
+// Failed is the Failed function of a modules.Until. Its error is marked as modules.Hopeless if waiting longer would not
+// help.
 func (w *Watch) Failed(ctx context.Context, r modules.Reader) error {
 	if err := w.Hopeless(ctx, r); err != nil {
 		return err
@@ -52,8 +53,8 @@ func (w *Watch) Failed(ctx context.Context, r modules.Reader) error {
 	return w.copy.lastError(w.View.Host.Name)
 }
 
-// FailedToLead is like Failed, for a wait for any leader. A server that fails to start does not fail that wait while
-// another member can still become the leader.
+// FailedToLead is like Failed, but is used while waiting for any member to become the leader. It ignores a failure of
+// this host's server as long as another member can still become the leader.
 func (w *Watch) FailedToLead(ctx context.Context, r modules.Reader) error {
 	if _, err := rest.Of(w.View.Host).Node(ctx, r); err == nil && w.canOtherLead(ctx, r) {
 		return nil
@@ -79,8 +80,8 @@ func (w *Watch) Hopeless(ctx context.Context, r modules.Reader) error {
 	return nil
 }
 
-// CopyGoesOn reports whether a member that reports a copy in progress can be left to finish it. It returns an error if
-// the copy has failed and restarted.
+// CopyGoesOn reports whether the member's running clone can be left to finish unattended. It returns an error if the
+// clone has already failed and started over.
 func (w *Watch) CopyGoesOn(ctx context.Context, r modules.Reader) (bool, error) {
 	w.copy.updateFrom(readCopies(ctx, r, w.startTime()))
 	if w.copy.broken > 0 {
@@ -125,14 +126,14 @@ func (w *Watch) checkMember(ctx context.Context, r modules.Reader) error {
 
 const startFailed = "start failed"
 
-// failedStart tracks a server that fails to start. Patroni retries in each loop, and reports the last attempt's state
-// in between.
+// failedStart tracks a server that fails to start. Patroni retries in each HA loop; between retries it reports the
+// state of the last attempt.
 type failedStart struct {
 	since time.Time // when a failed start was first seen
 	again bool      // Patroni has tried again since
 }
 
-// hasFailedTwice reports whether the next attempt has failed too. n is zero if Patroni does not respond.
+// hasFailedTwice reports whether a failed start was followed by a second one. n is zero if Patroni does not respond.
 func (s *failedStart) hasFailedTwice(n rest.Node, loop time.Duration) bool {
 	switch {
 	case n.State == "" || n.Up() || n.Copies():
@@ -162,7 +163,8 @@ func (f *failedCopies) updateFrom(now copyAttempts) {
 	f.copyAttempts = now
 }
 
-// isPersistent reports whether the attempt after a failure has failed too.
+// isPersistent reports whether at least two copies have failed. Refused connections count only if they span the grace
+// period.
 func (f *failedCopies) isPersistent(grace time.Duration) bool {
 	return f.broken >= 2 || f.refused >= 2 && f.last.Sub(f.first) >= grace
 }
@@ -175,8 +177,8 @@ type missingWAL struct {
 	messages []string // its last fatal messages of any kind, such as a refused password
 }
 
-// checkMissingWAL reports a replica that was offline for too long. Such a replica requests the missing WAL repeatedly,
-// so the message is current if a newer one follows the first.
+// checkMissingWAL returns an error if the replica was offline for so long that the WAL it needs is gone. Such a replica
+// logs the error repeatedly, so the error counts only once a new occurrence appears during the wait.
 func (w *Watch) checkMissingWAL(ctx context.Context, r modules.Reader, n rest.Node) error {
 	if n.HoldsLock() || time.Since(w.wal.lastRead) < walRetry {
 		return nil

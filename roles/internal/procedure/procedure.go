@@ -27,7 +27,8 @@ func Always(name string, apply func(context.Context, modules.Host) error) module
 	return modules.Always(name, modules.Change{Deadline: LongDeadline, Apply: apply})
 }
 
-// WouldChange makes the plan count as a change in check mode, and ends the run there: later plays depend on the change.
+// WouldChange, in check mode, reports the plan as a change and ends the run, because later plays depend on that change
+// having been made. In a real run it does nothing.
 func WouldChange(ctx context.Context, t *runner.Target, name string) error {
 	if !t.Check {
 		return nil
@@ -36,8 +37,8 @@ func WouldChange(ctx context.Context, t *runner.Target, name string) error {
 	return t.Ensure(ctx, modules.Always(name, modules.Change{Summary: "see the plan"}))
 }
 
-// IsJournalWriter reports whether this host performs the steps that any one member could, such as writing the procedure
-// state. That host is the first member that the run reaches.
+// IsJournalWriter reports whether this host performs the steps that only one member needs to perform, such as writing
+// the procedure state. The first reachable member in the run performs them.
 func IsJournalWriter(t *runner.Target) bool {
 	members := t.Group("postgres")
 	gone := t.Unreached(members)
@@ -72,7 +73,7 @@ func UntilPaused(v *runner.View) modules.Until {
 	return modules.Until{Name: "every member has paused", Met: paused, Every: FastPoll}
 }
 
-// Decode returns a procedure's state, or nil if no procedure or a different one is open.
+// Decode returns the state of the named procedure, or nil if that procedure is not open.
 func Decode[State any](j *runner.Journal, name string) (*State, error) {
 	if j == nil || j.Procedure != name {
 		return nil, nil

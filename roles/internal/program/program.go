@@ -1,6 +1,6 @@
 // Package program keeps a copy of pgrun's binary at a fixed path, for the services and timers that call its helper
-// commands (see package hostcmd). A copy is needed because the worker's binary is removed after later uploads, and with
-// --local the binary may be anywhere.
+// commands (see package hostcmd). They cannot call the running binary: a worker's binary is removed after later
+// uploads, and with --local the binary may be anywhere.
 package program
 
 import (
@@ -16,12 +16,13 @@ import (
 )
 
 const (
-	// installDir is under /usr, because /var and /opt may be mounted noexec, and the group staff may be able to write to
-	// /usr/local. /usr/lib/pgrun belongs to pgrun's own package.
+	// installDir is under /usr, because /var and /opt may be mounted noexec, and /usr/local may be writable by the "staff"
+	// group. /usr/lib/pgrun is not used because pgrun's own package owns it.
 	installDir = "/usr/libexec/pgrun"
 	// Path is where the binary is. Every user can run it.
 	Path = installDir + "/pgrun"
-	// originPath is a symlink to the file that Path was copied from. It avoids comparing the two.
+	// originPath is a symlink to the file that Path was copied from. It lets later runs skip comparing the contents of the
+	// two files.
 	originPath     = installDir + "/origin"
 	maxBinaryBytes = 256 << 20
 )
@@ -37,14 +38,15 @@ func Line(v helper.Command, args ...string) string {
 	return strings.Join(Argv(v, args...), " ")
 }
 
-// Script returns a shell script that only runs a helper command, for callers that take a path, or whose settings cannot
-// change without a restart. args are shell words.
+// Script returns a shell script that only runs a helper command. It is for callers that accept only a path, or that
+// need a restart to change their command. args are shell words.
 func Script(v helper.Command, args ...string) string {
 	return "#!/bin/sh\n# Written by pgrun: a change made here is lost at its next run.\nexec " + Line(v, args...) + "\n"
 }
 
-// Unless returns a script line that exits with code if the binary is not executable. The shell's own 126 or 127 would
-// disrupt a service: PostgreSQL aborts recovery on those, and keepalived releases its address on any code but 0.
+// Unless returns a script line that exits with the given code if the binary is not executable. Without that line the
+// shell would exit with 126 or 127, which disrupts services: PostgreSQL aborts recovery on those codes, and keepalived
+// releases its address on any nonzero code.
 func Unless(code int) string {
 	return fmt.Sprintf("[ -x %s ] || { echo '%s' >&2; exit %d; }\n", Path, cannotRun, code)
 }
@@ -154,8 +156,8 @@ func installBinary(ctx context.Context, h modules.Host, source string) error {
 	}
 	content := modules.Content{Path: Path, Data: binary, Attributes: modules.Root(0o755)}
 	err = h.WriteFile(ctx, content)
-	// The worker of another cluster on this machine may be installing too, and may have removed our temporary file as a
-	// leftover. The worker that started last succeeds, so the others wait and retry.
+	// The worker of another cluster on this machine may be installing at the same time, and may have mistaken our
+	// temporary file for a leftover and removed it. The worker that started last succeeds, so the others wait and retry.
 	for pause := time.Second; errors.Is(err, fs.ErrNotExist) && pause < 20*time.Second; pause *= 2 {
 		if err := modules.Pause(ctx, pause); err != nil {
 			return err
@@ -168,8 +170,8 @@ func installBinary(ctx context.Context, h modules.Host, source string) error {
 	if err != nil {
 		return err
 	}
-	_ = h.Link(ctx, originPath, source) // without the link, the files are compared
-	// That worker may also have installed another release meanwhile.
+	_ = h.Link(ctx, originPath, source) // if this fails, later runs compare the contents instead
+	// Another cluster's worker may have installed a different release meanwhile.
 	if same, _ := isSameBinary(ctx, h, source); !same {
 		return h.Remove(ctx, originPath)
 	}

@@ -13,7 +13,8 @@ const (
 	Rejoin     = "region-rejoin"
 )
 
-// The actions. Refound belongs to etcd, Archive to pgBackRest, Route to HAProxy, and the others to Patroni.
+// The actions. The etcd role implements Refound, the pgbackrest role Archive, and the haproxy role Route. The patroni
+// role implements the others.
 const (
 	Switchable = "region-switchable"
 	Prepare    = "region-prepare"
@@ -35,8 +36,8 @@ const (
 	SetAside   = "region-set-aside"
 	Reseed     = "region-reseed"
 
-	// Close is a step of all three procedures, so that each may start while another is open: a stuck switchover may have
-	// to end in a failover. Their first steps refuse the combinations that make no sense.
+	// Close is a step of all three procedures, which allows each to start while another is open. For example, a stuck
+	// switchover may have to end in a failover. Each procedure's first step refuses the combinations that make no sense.
 	Close = "region-close"
 )
 
@@ -60,5 +61,6 @@ func Procedures() []runner.Procedure {
 	}
 }
 
-// SiteTakesOver reports whether a failover is to a site of one stretched cluster, and not to a standby cluster.
+// SiteTakesOver reports whether a failover promotes another site of the same stretched cluster, rather than a standby
+// cluster.
 func SiteTakesOver(v *runner.View) bool { return !cluster.Replicates(v) }

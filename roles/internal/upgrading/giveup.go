@@ -8,8 +8,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// OrReturn records a step's failure in the procedure state and starts a rollback, instead of returning the failure: a
-// failed host leaves the run, and could not roll back. Once no rollback is possible, it returns the failure.
+// OrReturn records a step's failure in the procedure state, which starts a rollback. It does not return the failure,
+// because a failed host leaves the run and so could not roll back. It returns the failure only if a rollback is no
+// longer possible.
 func (p *Plan) OrReturn(ctx context.Context, t *runner.Target, failure error) error {
 	if failure == nil || ctx.Err() != nil || !p.Returns() {
 		return failure
@@ -17,7 +18,7 @@ func (p *Plan) OrReturn(ctx context.Context, t *runner.Target, failure error) er
 	return p.GiveUp(ctx, t, t.Host.Name+": "+failure.Error())
 }
 
-// GiveUp makes all members roll back, unless the leader has committed. Only the first reason is recorded.
+// GiveUp makes all members roll back, unless the leader has committed the upgrade. Only the first reason is recorded.
 func (p *Plan) GiveUp(ctx context.Context, t *runner.Target, why string) error {
 	if p.Phase == Returning {
 		return nil

@@ -16,7 +16,7 @@ import (
 // Name is the name of the procedure.
 const Name = "major-upgrade"
 
-// The actions, in order. Repoint and Stanza belong to pgBackRest, the others to Patroni.
+// The actions, in order. The pgbackrest role implements Repoint and Stanza; the patroni role implements the others.
 const (
 	Rehearse = "major-rehearse"
 	Begin    = "major-begin"
@@ -85,13 +85,13 @@ func adviseStuck(_ *runner.View, j runner.Journal) *runner.Refusal {
 		return open.Next("run major-upgrade-undo.yml again")
 	case Lead:
 		return open.Next("run major-upgrade.yml again, which resumes it").
-			Next("or, if there is a rollback replica, major-upgrade-undo.yml, which loses what the new version has written")
+			Next("or, if there is a rollback replica, run major-upgrade-undo.yml, which loses what the new version has written")
 	}
 	return nil
 }
 
-// undoingStep is the recorded step during an undo. It is not an action, so it does not count as coming after the step
-// marked Whole.
+// undoingStep is the step recorded during an undo. It is deliberately not the name of an action, so that the runner
+// does not treat the upgrade as being past the step marked Whole.
 const undoingStep = "undo"
 
 // Phase is the progress of an upgrade.
@@ -136,7 +136,7 @@ type Plan struct {
 // Returns reports whether a lossless rollback to the old version is possible or in progress.
 func (p Plan) Returns() bool { return p.Phase == Begun || p.Phase == Returning }
 
-// Switches reports whether a host is about to start with the data of another version.
+// Switches reports whether the host is about to start PostgreSQL on the data of a different major version.
 func (p Plan) Switches(host string) bool {
 	if p.Phase == Undoing {
 		return host == p.Kept
@@ -144,10 +144,12 @@ func (p Plan) Switches(host string) bool {
 	return p.Phase == Begun && p.Converted != "" && host != p.Kept
 }
 
-// Serves reports whether the remaining version may accept writes.
+// Serves reports whether the version that the cluster keeps (the new one, or the old one after an undo) may accept
+// writes.
 func (p Plan) Serves() bool { return !p.Returns() && p.Phase != Undoing }
 
-// Left returns the system identifier of the version that is abandoned.
+// Left returns the system identifier of the version that the cluster abandons: the old one, or the new one after an
+// undo.
 func (p Plan) Left() string {
 	if p.Phase == Undone {
 		return p.NewSystem
@@ -171,8 +173,8 @@ func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	return p, nil
 }
 
-// Unfinished returns the refusal for other runs if an upgrade is open. It needs no quorum, and returns nil if etcd does
-// not respond.
+// Unfinished returns the refusal that blocks other runs while an upgrade is open. It works without an etcd quorum, and
+// returns nil if etcd does not respond.
 func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *runner.Refusal {
 	j, _ := journal.Glance(ctx, api.Of(v, send), v)
 	if j == nil || j.Procedure != Name {
@@ -181,8 +183,8 @@ func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *runner.Re
 	return Procedure().Refusal(v, *j)
 }
 
-// Write stores the plan. It refuses if another host has changed the procedure state since the plan was read, so either
-// the leader commits or all members roll back.
+// Write stores the plan. It refuses if another host has changed the procedure state since the plan was read. This
+// prevents the leader from committing the upgrade while another member starts a rollback.
 func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) error {
 	if p.journal == nil {
 		p.journal = &runner.Journal{Procedure: Name, Owner: o.Operator}

@@ -30,9 +30,9 @@ type Own struct {
 		Listen     string            `yaml:"listen"`
 		Parameters map[string]string `yaml:"parameters"`
 		HBA        []string          `yaml:"pg_hba"`
-		// CreateReplica has the methods by which a new replica gets its data.
+		// CreateReplica lists the methods by which a new replica gets its data.
 		CreateReplica []string `yaml:"create_replica_methods"`
-		// Authentication has the roles with which the member connects to others.
+		// Authentication holds the logins with which the member connects to other members.
 		Authentication map[string]struct {
 			SSLMode string `yaml:"sslmode"`
 		} `yaml:"authentication"`

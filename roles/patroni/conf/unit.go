@@ -28,12 +28,14 @@ const (
 	patroniCert = "patroni"
 )
 
-// DropIn returns a drop-in for the package's unit, so that upgrades of that unit still take effect. data is PGDATA.
+// DropIn returns pgrun's drop-in for the packaged Patroni unit. Unlike a full unit file, a drop-in lets package
+// upgrades of the unit take effect. data is PGDATA.
 //
 // PostgreSQL runs as a child of Patroni, with arbitrary archive commands, extensions and programs, so this unit is
 // sandboxed less than others. PrivateTmp would hide sockets in /tmp and files exchanged with COPY. ProtectHome would
 // hide backup data and keys. RestrictSUIDSGID and RestrictNamespaces would break commands that copy file modes or use
-// containers. In a container that may not mount, a unit with ProtectSystem does not start.
+// containers. ProtectSystem is omitted in containers, because the unit would not start in one that is not allowed to
+// mount file systems.
 func DropIn(data string, container bool) modules.Module {
 	file := dropIn(data, container)
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
@@ -67,8 +69,8 @@ func isNotifyUnit(ctx context.Context, r modules.Reader) (bool, error) {
 	return false, nil
 }
 
-// Runs reports whether Patroni has started. Since 4.1.2, its unit stays in the state reloading from a reload until the
-// next HA loop.
+// Runs reports whether Patroni has started. The state "reloading" counts too: since Patroni 4.1.2, a reload leaves the
+// unit in that state until the next HA loop.
 func Runs(unit *modules.Unit) bool {
 	return unit.ActiveState == "active" || unit.ActiveState == "reloading"
 }
@@ -111,8 +113,8 @@ var validation string
 // Files returns Patroni's files that refer to PostgreSQL's data directory and binaries.
 func Files() []string { return []string{Path, dropInPath} }
 
-// Service returns Patroni's unit. A changed configuration or certificate is reloaded immediately; a changed unit waits
-// for the action restart.
+// Service returns Patroni's unit. A changed configuration or certificate is reloaded immediately. A changed unit file
+// takes effect only when the "restart" action runs.
 func Service() modules.Service {
 	return modules.Service{
 		Name: Unit, Restart: []string{dropInPath}, Deadline: 2 * time.Minute,
@@ -125,16 +127,16 @@ func File(content []byte) modules.File {
 	return modules.File{
 		Path: Path, Content: string(content),
 		Attributes: modules.Attributes{Owner: "root", Group: "postgres", Mode: 0o640},
-		// The script reads the data directory, so it runs as postgres. -I keeps it from loading modules from the current
-		// directory or that user's home.
+		// The script reads the data directory, so it runs as postgres. -I keeps Python from loading modules from the current
+		// directory or from the home directory of postgres.
 		Validate:     []string{"/usr/bin/python3", "-I", "-c", validation, "{}"},
 		ValidateUser: postgres.Superuser,
 	}
 }
 
-// Step writes the configuration, and omits the section bootstrap from its diff. Every member has this section, so that
-// any of them can bootstrap the cluster again. The same settings are in etcd, so their diff is shown once for etcd
-// instead of once per member.
+// Step writes the configuration, but hides the bootstrap section in the diff. Every member has that section, so that
+// any of them can bootstrap the cluster again. It repeats the settings in etcd, whose diff is already shown once for
+// the whole cluster.
 func Step(content []byte) modules.Module {
 	file := File(content)
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {

@@ -32,8 +32,8 @@ type Asked struct {
 
 // Converge makes the running configuration match the inventory, regardless of what the files contain. It reverts ALTER
 // SYSTEM settings and edits to pg_hba.conf and postgresql.conf, and makes Patroni load changes that it missed. In check
-// mode, loads reports whether Patroni would have a new configuration to load. again suppresses warnings that this run
-// has already printed.
+// mode, the function loads reports whether Patroni would have a new configuration to load. If again is true, warnings
+// that this run has already printed are not repeated.
 func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool, again bool) error {
 	var x memberState
 	known, err := t.Known(ctx, "running configuration", func(ctx context.Context) (err error) {
@@ -72,11 +72,11 @@ func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool
 	return t.Ensure(ctx, a.awaitNoDrift(t, x.reloadTimeout()))
 }
 
-// connectionLost is psql's exit code when the server does not accept or has closed its connection.
+// connectionLost is psql's exit code when the connection to the server fails or is closed.
 const connectionLost = 2
 
-// observeAfterRestart waits for the server if it does not respond: Patroni may restart a replica at any time to copy a
-// logical slot.
+// observeAfterRestart reads the member's state, and waits for the server if it does not respond. Patroni may restart a
+// replica at any time to copy a logical slot.
 func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x memberState, err error) {
 	err = rest.Insist(func() (err error) {
 		x, err = a.observeMember(ctx, t, t.Observer)
@@ -166,8 +166,8 @@ func reloadStep(x memberState, changed *bool) modules.Module {
 	}}
 }
 
-// editedRules reports a hand-edited pg_hba.conf in check mode. It compares the file with Patroni's current rules, not
-// the wanted ones, since this run may change those too.
+// editedRules reports a hand-edited pg_hba.conf in check mode. It compares the file with the rules in Patroni's current
+// configuration rather than with the inventory's, because this run may be about to change the rules.
 func editedRules(x memberState) modules.Module {
 	return modules.Func{Name: "pg_hba.conf", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		now, _ := modules.Now(reader)

@@ -62,8 +62,9 @@ func (x memberState) isWrittenByPatroni(name string) bool {
 	})
 }
 
-// keepNewer reduces Newer to the files that changed after the server last loaded them. It uses ctime, which cannot be
-// set by hand. The comparison has sub-second precision, since Patroni reloads a file right after writing it.
+// keepNewer filters x.Newer, keeping only the files that changed after the server last loaded them. It uses ctime,
+// which cannot be set by hand. The comparison has sub-second precision, since Patroni reloads a file right after
+// writing it.
 func (x *memberState) keepNewer(ctx context.Context, reader modules.Reader) error {
 	if len(x.Newer) == 0 {
 		return nil
@@ -82,9 +83,9 @@ func (x *memberState) keepNewer(ctx context.Context, reader modules.Reader) erro
 	return nil
 }
 
-// unloadedFiles reports the files that changed after the last load. Such a file may differ from what is running:
-// someone may have loaded another version and then restored this one. Files with unmanaged settings are skipped, so
-// that they cause no reload: those settings may be meant for later.
+// unloadedFiles reports the files that changed after the server last loaded them. Such a file may look right and still
+// differ from what is running, if someone loaded another version and then restored this one. Files with unmanaged
+// settings are skipped, because a reload would activate settings that may be meant for later.
 func (x memberState) unloadedFiles() []string {
 	settings := x.findUnmanaged()
 	var list []string
@@ -100,9 +101,10 @@ func (x memberState) unloadedFiles() []string {
 // rewriteMark is a dummy setting. PostgreSQL accepts any name with a dot.
 const rewriteMark = "pgrun.rewrite"
 
-// forceRewrite makes Patroni rewrite postgresql.conf, which drops lines that others added. Only a change to Patroni's
-// own settings triggers that, not a plain reload, so it adds a dummy setting temporarily. pgrun does not edit the file
-// itself: that could restore an old synchronous_standby_names or primary_conninfo without Patroni noticing.
+// forceRewrite makes Patroni rewrite postgresql.conf, which drops lines that others added. Patroni rewrites the file
+// only when its own settings change, not on a plain reload, so forceRewrite temporarily adds a dummy setting. pgrun
+// does not edit the file directly, because that could restore an old synchronous_standby_names or primary_conninfo
+// without Patroni noticing.
 func (x memberState) forceRewrite(ctx context.Context, h modules.Host) error {
 	before, err := h.ReadFile(ctx, conf.Path, 0)
 	if err != nil {
@@ -144,7 +146,8 @@ func (x memberState) awaitMark(ctx context.Context, h modules.Host, value string
 		}})
 }
 
-// reloadTimeout returns how long Patroni may take to act on a reload request, which it checks for once per HA loop.
+// reloadTimeout returns how long Patroni may take to act on a reload request. Patroni handles such requests once per HA
+// loop.
 func (x memberState) reloadTimeout() time.Duration { return rest.LoopWait(x.shared)*2 + 20*time.Second }
 
 // reloadPatroni makes Patroni load its current configuration, and records that it did.

@@ -34,7 +34,7 @@ func (a Asked) observeMember(ctx context.Context, reader modules.Reader, o *runn
 	if x.shared, x.wanted, err = Settings(ctx, reader, o); err != nil {
 		return x, err
 	}
-	// Read this before the server's files, so that those files already reflect everything in Patroni's cache.
+	// Read Patroni's cache before the server's files, so that the files are at least as new as the cache.
 	if x.obsolete, err = a.findObsolete(ctx, reader, x); err != nil {
 		return x, err
 	}
@@ -109,8 +109,8 @@ func (x memberState) sameRules() bool {
 	return slices.Equal(x.hba, parseRules(strings.Join(x.Rules, "\n")))
 }
 
-// listDifferences describes where this member's running configuration differs from the wanted one. Settings pending a
-// restart do not count: the action restart applies them.
+// listDifferences describes where this member's running configuration differs from the wanted one. Settings that are
+// pending a restart do not count, because the "restart" action applies them.
 func (x memberState) listDifferences() []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(x.wanted)) {
@@ -130,8 +130,8 @@ func (x memberState) listDifferences() []string {
 		list = append(list, "pg_hba.conf differs from the inventory")
 	}
 	for _, wrong := range x.HBA {
-		// PostgreSQL's error quotes RADIUS secrets that it cannot parse, and pgrun does not know the secrets in a hand-edited
-		// line.
+		// Mask the error by key name: PostgreSQL includes RADIUS secrets that it cannot parse in its error, and pgrun does
+		// not know the secret values in a hand-edited line.
 		list = append(list, "pg_hba.conf: "+config.HideByKey(wrong.Error, "***", func(string) bool { return false }))
 	}
 	list = append(list, x.unloadedFiles()...)
@@ -145,7 +145,8 @@ func isReplicaOnly(name string) bool {
 	}, name)
 }
 
-// diffPlaceholder compares a setting that no loaded library defines. pg_settings hides those, so it checks the files.
+// diffPlaceholder compares a setting that no loaded library defines. pg_settings does not list such settings, so the
+// value is read from the configuration files.
 func (x memberState) diffPlaceholder(name, wanted string) string {
 	if entry, ok := x.Entry(name); ok && entry.Text == wanted && entry.Error == "" {
 		return ""
@@ -183,8 +184,9 @@ func describeMismatch(s postgres.Setting, name, value, where, wanted string) str
 	return name + " is " + value + where + ", and should be " + wanted
 }
 
-// isPending reports whether the next restart will apply a setting, that is, whether the files already have it. A
-// replica may have to keep a higher shared-memory setting for as long as its leader does.
+// isPending reports whether the next restart will apply a setting, that is, whether the files already contain it.
+// Shared-memory settings always count as pending, because a replica may have to keep the higher value until its leader
+// has lowered it.
 func (x memberState) isPending(s postgres.Setting, wanted string) bool {
 	if slices.Contains(SharedMemoryNames(), s.Name) {
 		return true

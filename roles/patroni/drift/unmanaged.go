@@ -33,7 +33,7 @@ func (s unmanagedSetting) String() string {
 	return text + " in " + path.Base(s.file)
 }
 
-// isAlterSystem reports whether the setting was made with ALTER SYSTEM, which can then reset it.
+// isAlterSystem reports whether the setting was made with ALTER SYSTEM, so that ALTER SYSTEM RESET can revert it.
 func (s unmanagedSetting) isAlterSystem() bool { return path.Base(s.file) == "postgresql.auto.conf" }
 
 // findUnmanaged returns the settings made with ALTER SYSTEM, or added by hand to postgresql.conf or a file that it
@@ -61,8 +61,8 @@ func (x memberState) isGenerated(file, name string) bool {
 	return slices.Contains(x.obsolete, name) || file == path.Join(x.Server.Data, "postgresql.base.conf") && slices.Contains(writtenByInitdb(), name)
 }
 
-// alwaysWritten returns the settings that Patroni always writes. ALTER SYSTEM overrides them, which can be harmful:
-// without synchronous_standby_names no commit waits for a replica.
+// alwaysWritten returns the settings that Patroni always writes. Overriding them with ALTER SYSTEM can be harmful; for
+// example, clearing synchronous_standby_names turns off synchronous commits.
 func alwaysWritten() []string {
 	return []string{
 		"hba_file", "ident_file", "hot_standby", "hot_standby_feedback", "synchronous_standby_names", "wal_keep_size", "wal_level",
@@ -80,9 +80,9 @@ func writtenByInitdb() []string {
 	}
 }
 
-// settingsToRevert returns the settings that this run reverts: always those that the inventory also sets, and the rest
-// if patroni.unmanaged is remove. A file outside the data directory is never written, since it may belong to someone
-// else.
+// settingsToRevert returns the settings that this run reverts. Settings that the inventory also sets are always
+// reverted; the rest only if patroni.unmanaged is "remove". Files outside the data directory are never changed, since
+// someone else may manage them.
 func (a Asked) settingsToRevert(list []unmanagedSetting) []unmanagedSetting {
 	return slices.DeleteFunc(slices.Clone(list), func(s unmanagedSetting) bool { return s.outside || !s.described && a.Unmanaged != "remove" })
 }
@@ -101,7 +101,7 @@ func (a Asked) warnOfUnmanaged(t *runner.Target, list []unmanagedSetting) {
 			t.Warn("PostgreSQL has %d more settings that the inventory does not describe", len(list)-i)
 			return
 		}
-		t.Warn("PostgreSQL has %s, which the inventory does not describe: write it to postgres.parameters, or remove it "+
+		t.Warn("PostgreSQL has %s, which the inventory does not describe: add it to postgres.parameters, or remove it "+
 			"(patroni.unmanaged)", s)
 	}
 }

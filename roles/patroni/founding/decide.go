@@ -9,8 +9,8 @@ type evidence struct {
 	without   []string // hosts listed in bootstrap_without
 	announced map[string]announcement
 	since     int64 // etcd's revision of this host's own first announcement
-	// settled means that every host in this run has had time to announce its data. Until then an older announcement may be
-	// outdated: the data may have been moved away.
+	// settled means that every host in this run has had time to announce its data. Until then, an announcement from an
+	// earlier run is not trusted, because the data may have been moved away since.
 	settled  bool
 	timedOut bool // the timeout has expired
 }
@@ -18,7 +18,7 @@ type evidence struct {
 type decision int
 
 const (
-	mustWait      decision = iota // for announcements from the returned hosts
+	mustWait      decision = iota // wait for announcements from the returned hosts
 	mayBootstrap                  // no host holds relevant data
 	dataElsewhere                 // the returned hosts hold data
 	unanswered                    // timed out waiting for announcements from the returned hosts

@@ -55,7 +55,7 @@ func (f bootstrapper) findChange(ctx context.Context, r modules.Reader) (*module
 }
 
 // gatherEvidence reads the current state from etcd. joins means that the cluster exists or is being bootstrapped. The
-// announcements are read first, so that they are never newer than a "no cluster" result.
+// announcements are read before the cluster's key, so that a "no cluster" result is never older than the announcements.
 func (f bootstrapper) gatherEvidence(ctx context.Context, r modules.Reader) (joins bool, e evidence, err error) {
 	e = evidence{others: f.otherHosts(), without: f.Without}
 	if e.announced, err = f.readAnnouncements(ctx, r, f.view); err != nil {
@@ -157,11 +157,12 @@ func (f bootstrapper) refuseUnanswered(hosts []string) error {
 			"with patroni.bootstrap_without: [%s]", names)
 }
 
-// noData is the announcement of a host without data. A host with data announces its system identifier instead.
+// noData is the value that a host without data announces. A host with data announces its system identifier instead.
 const noData = "none"
 
-// An announcement expires with its lease. "No data" can become false as soon as a disk is mounted, so it is trusted
-// only while the host keeps renewing it. "Has data" is announced once, by a run that then exits.
+// Announcements are written with an etcd lease, so they expire. A "no data" announcement can become false as soon as a
+// disk is mounted, so it has a short lease that the host keeps renewing. A "has data" announcement has a long lease,
+// because the run that writes it exits right afterwards and cannot renew it.
 const (
 	noneTTL   = time.Minute
 	noneEvery = 15 * time.Second
@@ -208,8 +209,8 @@ func (g Guard) readAnnouncements(ctx context.Context, r modules.Reader, v *runne
 	return all, nil
 }
 
-// announceData runs before a host with data refuses, so that hosts without data do not wait for it. If the write to
-// etcd fails, they refuse later.
+// announceData announces this host's data just before the host refuses to start, so that hosts without data do not keep
+// waiting for it. If the write to etcd fails, those hosts still refuse, only later.
 func (g Guard) announceData(id string, v *runner.View) modules.Module {
 	return modules.Always("announce this host's data to hosts without data",
 		modules.Change{Summary: id, Waits: true, Apply: func(ctx context.Context, h modules.Host) error {

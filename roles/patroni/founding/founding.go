@@ -1,6 +1,6 @@
-// Package founding guards the bootstrap: it decides whether Patroni may start on a host, based on the data there and on
-// the other hosts. A Patroni that has no data and finds no cluster in etcd bootstraps an empty one. Under the old name,
-// that would cut clients off from their data.
+// Package founding guards the bootstrap. It decides whether Patroni may start on a host, based on which hosts hold
+// data. If Patroni has no data and finds no cluster in etcd, it bootstraps an empty cluster. An empty cluster with the
+// name of an existing one would cut clients off from their data.
 package founding
 
 import (
@@ -51,7 +51,7 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 		return g.refuseUnknownData(ctx, t, here, made, paths)
 	}
 	if here != there {
-		return runner.Refusing("the data in %s has the system identifier %s, and the cluster %s in etcd has %s", paths.Data,
+		return runner.Refusing("the data in %s has the system identifier %s, but the cluster %s in etcd has %s", paths.Data,
 			here, t.Cluster, there).
 			Because("they are two different clusters").
 			Next("if this host's data is not needed, move %s away and run again", paths.Data).
@@ -71,8 +71,8 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 		return runner.Refusing("%s holds data (system identifier %s), and the cluster %s is being bootstrapped on another "+
 			"host, or its bootstrap was interrupted", paths.Data, here, t.Cluster).
 			Next("if this data is not needed, move it away and run again").
-			Next("or, if it is the cluster's, stop Patroni on the other hosts, run `systemctl start patroni` here, check " +
-				"that it becomes the leader, and run again")
+			Next("or, if it is the cluster's data, stop Patroni on the other hosts, run `systemctl start patroni` here, " +
+				"check that it becomes the leader, and run again")
 	}
 	if !t.Check && len(t.Group("postgres")) > 1 {
 		if err := t.Ensure(ctx, g.announceData(here, t.View)); err != nil {
@@ -83,7 +83,8 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 		paths.Data, here, t.Cluster), "")
 }
 
-// adviseLostEtcd adds the remedies for data that etcd has no record of. where names the hosts that hold it.
+// adviseLostEtcd adds advice for the case that a host holds data but etcd has no record of the cluster. where is
+// inserted after "move it away" to say which hosts are meant.
 func adviseLostEtcd(r *runner.Refusal, where string) error {
 	return r.Next("if etcd's data was lost: find the host with the newest data, run `systemctl start patroni` there, "+
 		"check that it becomes the leader, and run again").
@@ -123,8 +124,8 @@ func (g Guard) clusterID(ctx context.Context, send api.Sender, v *runner.View) (
 // two of its steps.
 const maxIdle = 15 * time.Second
 
-// Watch detects a bootstrap that a host started and will not finish, for example after a power loss. Its empty
-// initialize key stays in etcd, and all members would wait forever.
+// Watch detects an interrupted bootstrap, for example after a power loss. Such a bootstrap leaves an empty "initialize"
+// key in etcd, which would make all members wait forever.
 type Watch struct {
 	Guard
 	View *runner.View
@@ -161,8 +162,8 @@ func (w *Watch) Abandoned(ctx context.Context, r modules.Reader) error {
 			w.View.Group("etcd")[0].Name)
 }
 
-// mayBeBootstrapping reports whether any member may be bootstrapping the cluster. An unreachable member counts as one
-// that may.
+// mayBeBootstrapping reports whether any member may be bootstrapping the cluster. It returns true if a member is
+// unreachable.
 func mayBeBootstrapping(ctx context.Context, r modules.Reader, v *runner.View) bool {
 	snapshot := rest.TakeSnapshot(ctx, r, v.Group("postgres"))
 	for _, node := range snapshot.Nodes {

@@ -22,7 +22,7 @@ const maxLag = 10 << 20
 type Gate struct {
 	Members     []string // of the inventory
 	Synchronous bool     // a synchronous replica is required
-	ModeOff     bool     // there can be none, because synchronous_mode is off
+	ModeOff     bool     // synchronous_mode is off, so there can be no synchronous replica
 	Tags        map[string]map[string]any
 	Spared      string // the replica to restart, which need not be healthy
 	// Delayed lists the inventory's delayed replicas. They only have to be running: they lag on purpose, and resume
@@ -61,8 +61,8 @@ func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 // statusAdvice is the advice for an unhealthy member. Only its own logs show whether the problem is temporary.
 const statusAdvice = ": wait, or see whether `pgrun status` reports a persistent cause"
 
-// Faults returns the refusals for pgrun status. It drops statusAdvice, since the unhealthy member reports the cause
-// there itself.
+// Faults returns the refusals for pgrun status. It drops statusAdvice, since the status output already includes the
+// cause reported by the unhealthy member.
 func (g Gate) Faults(snapshot rest.Snapshot) []string {
 	faults := g.Refusals(snapshot)
 	for i, fault := range faults {
@@ -82,7 +82,7 @@ func (g Gate) noStandby() string {
 		return "synchronous_mode is off, but the inventory enables it: run site.yml"
 	}
 	return "there is no synchronous replica, so a commit would wait or could be lost: wait until one has caught up, " +
-		"see `patronictl list`. If one has, and this persists, run `systemctl reload patroni` on the leader"
+		"see `patronictl list`. If a replica has caught up and this persists, run `systemctl reload patroni` on the leader"
 }
 
 func (g Gate) memberRefusals(name string, cluster rest.Cluster, snapshot rest.Snapshot) []string {
@@ -137,10 +137,10 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 func Quiet(cluster rest.Cluster) []string {
 	var refusals []string
 	if cluster.Pause {
-		refusals = append(refusals, "Patroni is paused: find out who paused it and why, then `patronictl resume`")
+		refusals = append(refusals, "Patroni is paused: find out who paused it and why, then run `patronictl resume`")
 	}
 	if what := cluster.Scheduled(); what != "" {
-		refusals = append(refusals, what+": wait for it, or "+Unschedule)
+		refusals = append(refusals, what+": wait for it, or cancel it with "+Unschedule)
 	}
 	return refusals
 }
@@ -152,10 +152,10 @@ func (g Gate) entryRefusals(m rest.Member, cluster rest.Cluster, senders []rest.
 	var refusals []string
 	add := func(format string, args ...any) { refusals = append(refusals, m.Name+" "+fmt.Sprintf(format, args...)) }
 	if scheduled := m.Scheduled(); scheduled != "" {
-		add("has a restart scheduled (%s): wait for it, or `patronictl flush <cluster> restart`", scheduled)
+		add("has a restart scheduled (%s): wait for it, or cancel it with `patronictl flush <cluster> restart`", scheduled)
 	}
 	if slices.Contains(g.Delayed, m.Name) {
-		return refusals // skip its tags too: a leader gets them only after a switchover
+		return refusals // skip the tag check too: a leader that is to become delayed gets the tags only after a switchover
 	}
 	for _, tag := range []string{"nofailover", "nosync", "noloadbalance"} {
 		if wanted := g.Tags[m.Name]; wanted != nil && rest.On(m.Tags[tag]) != rest.On(wanted[tag]) {
@@ -182,7 +182,8 @@ func Behind(m, leader rest.Member, senders []rest.Sender) string {
 	case !m.Streams(senders):
 		return fmt.Sprintf("is %s and does not stream"+statusAdvice, m.State)
 	case m.Timeline != leader.Timeline && m.Timeline != 0:
-		return fmt.Sprintf("is on timeline %d and the leader on %d: wait, or `patronictl reinit` it", m.Timeline, leader.Timeline)
+		return fmt.Sprintf("is on timeline %d and the leader on %d: wait, or reinitialize it with `patronictl reinit`",
+			m.Timeline, leader.Timeline)
 	case m.Lag < 0 || m.Lag > maxLag:
 		return fmt.Sprintf("has a lag %s, but at most %d are allowed: wait until it has caught up", m.Lag, maxLag)
 	}
@@ -207,7 +208,7 @@ func (g Gate) Refuse(snapshot rest.Snapshot) error {
 	return err
 }
 
-// goneError is a refusal caused by a host that is gone, so waiting will not help. It has the refusal's message.
+// goneError is a refusal caused by a host that is gone, so waiting will not help. Its message is that of the refusal.
 type goneError struct {
 	error
 	cause error
@@ -223,8 +224,8 @@ func Refuse(refusals []string) error {
 	return runner.Refuse("%s", strings.Join(refusals, "; "))
 }
 
-// unreachableRefusals reports which members did not respond and, separately, which cannot read etcd. Patroni is healthy
-// on the latter, so the operator has to look elsewhere.
+// unreachableRefusals returns one refusal for the members that did not respond, and another for the members that cannot
+// read etcd. In the second case Patroni itself is healthy, so the advice points to etcd.
 func unreachableRefusals(snapshot rest.Snapshot) []string {
 	var silent, apart, refusals []string
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Silent)) {

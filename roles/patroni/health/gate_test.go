@@ -84,7 +84,8 @@ func TestGates(t *testing.T) {
 			"scheduled with its time", g, healthyScene().withCluster("db1", func(c *rest.Cluster) {
 				c.Switchover = []byte(`{"at":"2026-11-22T03:00:00+00:00","from":"db1","to":"db2"}`)
 			}),
-			"a switchover from db1 to db2 is scheduled for 2026-11-22T03:00:00+00:00: wait for it, or `patronictl flush",
+			"a switchover from db1 to db2 is scheduled for 2026-11-22T03:00:00+00:00: wait for it, or cancel it with " +
+				"`patronictl flush",
 		},
 		{"starts, and etcd has it as it was", g, healthyScene().withNode("db3", func(n *rest.Node) { n.State = "starting" }),
 			"PostgreSQL of db3 is starting"},

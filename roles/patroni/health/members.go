@@ -33,8 +33,8 @@ func Followed(snapshot rest.Snapshot, previous string, timeline int) string {
 	return ""
 }
 
-// Unequal reports version differences between the members, and pending restarts. Delayed replicas are exempt from the
-// latter, since their restart may have to wait.
+// Unequal reports version differences between the members, and pending restarts. It ignores a delayed replica's pending
+// restart, since that restart may have to wait.
 func Unequal(snapshot rest.Snapshot, delayed ...string) []string {
 	var refusals []string
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
@@ -60,8 +60,8 @@ func Versions(snapshot rest.Snapshot) []string {
 }
 
 // Unsynchronized returns a message if no replica is synchronous although one could be, and "" otherwise. Only replicas
-// that stream directly from the leader count: one that is catching up or cascading confirms no commits. If no replica
-// streams, the leader continues alone, as far as its settings allow.
+// that stream directly from the leader count, because a cascading replica, or one that is catching up, cannot confirm
+// commits. If no replica streams, the leader continues alone, as far as its settings allow.
 func Unsynchronized(c rest.Cluster, snapshot rest.Snapshot) string {
 	if c.Standby() { // a standby cluster has no commits of its own
 		return ""
@@ -95,7 +95,7 @@ func RefuseBeforeLeader(lower []string, snapshot rest.Snapshot) error {
 }
 
 // WaitingLeader returns the leader if it has a restart pending for one of the lowered settings, and "" otherwise.
-// Patroni 3 does not report which settings are pending, so there any pending restart counts.
+// Patroni 3 does not report which settings are pending, so with that version any pending restart counts.
 func WaitingLeader(lower []string, snapshot rest.Snapshot) string {
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
 		n := snapshot.Nodes[name]

@@ -9,9 +9,9 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-// Outruns describes a setting that is higher on this replica than on a member that would follow it after a switchover,
-// or returns "". PostgreSQL pauses replay on a replica whose value is lower than its leader's. The check needs members
-// that report which settings are pending a restart.
+// Outruns describes a setting that is higher on the named replica than on another member, or returns "". After a
+// switchover to that replica, the other member would pause replay, as PostgreSQL does when a replica's value is lower
+// than its leader's. The check works only if the members report which settings are pending a restart.
 func Outruns(name string, snapshot rest.Snapshot) string {
 	for _, setting := range []string{
 		"max_connections", "max_locks_per_transaction", "max_prepared_transactions", "max_wal_senders",

@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Removal is the remaining members' view of the departing one.
+// Removal describes the cluster as the remaining members see it, for deciding whether a host can be removed.
 type Removal struct {
 	Departing string
 	Stay      []runner.Peer
@@ -16,7 +16,8 @@ type Removal struct {
 	Strict    int // synchronous replicas that strict mode requires
 }
 
-// Refusals returns why a host cannot be removed now. Another dead member is not a reason: it may be removed next.
+// Refusals returns why a host cannot be removed now. A second dead member does not block the removal, because the
+// operator may want to remove it next.
 func (d Removal) Refusals() []string {
 	if len(d.Stay) == 0 {
 		return []string{d.Departing + " is the only database host of the cluster"}
@@ -33,8 +34,8 @@ func (d Removal) Refusals() []string {
 	}
 	standbys, after := d.countReplicas(cluster)
 	if leader == d.Departing && standbys == 0 {
-		refusals = append(refusals, departing+" is the leader, and no replica could take over: one must stream and have "+
-			"caught up")
+		refusals = append(refusals, departing+" is the leader, and no replica could take over: a replica must be "+
+			"streaming and caught up")
 	}
 	if leader == d.Departing {
 		after--

@@ -26,5 +26,5 @@ func (s Sites) Unconfirmed(c rest.Cluster, snapshot rest.Snapshot) string {
 	if len(could) == 0 {
 		return ""
 	}
-	return "commits wait for no replica outside the site " + s[leader] + ", such as " + strings.Join(could, " or ")
+	return "commits do not wait for any replica outside the site " + s[leader] + ", such as " + strings.Join(could, " or ")
 }

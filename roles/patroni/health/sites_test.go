@@ -20,7 +20,7 @@ func TestGateRequiresAReplicaAtAnotherSite(t *testing.T) {
 		spared, want string
 	}{
 		{"not asked for", near(), nil, "", ""},
-		{"only near", near(), two, "", "commits wait for no replica outside the site a, such as db3: wait"},
+		{"only near", near(), two, "", "commits do not wait for any replica outside the site a, such as db3: wait"},
 		{"both", near().withMember("db3", standby), two, "", ""},
 		{"a restart may repair the far one", down, two, "db3", ""},
 	} {

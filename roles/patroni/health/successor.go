@@ -20,15 +20,15 @@ type Successor struct {
 	Due func(name string) bool
 	// Then reports, in check mode, whether a replica will have been restarted before the switchover; nil means no.
 	Then func(name string) bool
-	// Level refuses a replica that Outruns another member. Restarts and upgrades do not need it: their order equalizes the
-	// members' settings first.
+	// Level makes Choose refuse a replica whose settings are higher than another member's (see Outruns). Restarts and
+	// upgrades do not need this check, because they equalize the members' settings before the switchover.
 	Level bool
 }
 
-// Choose returns the replica that takes over: a synchronous one if commits are synchronous, and preferably one that
-// will not soon need a restart itself. After a switchover to a named replica, the other replicas wait 2 s before
-// following it, which blocks synchronous commits. To avoid that, Choose returns all equally good replicas if Patroni
-// could pick no other, and Patroni promotes the first that is ready.
+// Choose returns the replica that takes over. It picks a synchronous replica if commits are synchronous, and prefers
+// one that will not soon need a restart itself. It returns several names if those replicas are equally good and Patroni
+// could pick no other; Patroni then promotes the first that is ready. That is faster than naming one candidate, which
+// makes the other replicas wait 2 s before following it and so blocks synchronous commits.
 func (s Successor) Choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, error) {
 	names, err := s.chooseCandidates(c, snapshot)
 	if err != nil {
@@ -144,11 +144,11 @@ func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]stri
 		case other.Synchronous() && !m.Synchronous():
 			return nil, runner.Refusing("%s cannot take over", m.Name).
 				Because("commits wait for %s and not for it", other.Name).
-				Next("name %s, or wait until Patroni has made %s a synchronous replica", other.Name, m.Name)
+				Next("choose %s, or wait until Patroni has made %s a synchronous replica", other.Name, m.Name)
 		case s.RestartDue(m, snapshot) && !s.RestartDue(other, snapshot):
 			return nil, runner.Refusing("%s has a restart due, so it would soon be down again, and %s has none", m.Name,
 				other.Name).
-				Next("run restart.yml first, or name %s", other.Name)
+				Next("run restart.yml first, or choose %s", other.Name)
 		}
 	}
 	return []string{m.Name}, nil

@@ -93,8 +93,8 @@ type Probe struct {
 	Rows *Rows
 }
 
-// passwordRounds is the PBKDF2 iteration count. For an attacker who knows the probe's password, each guess of the
-// superuser's costs as much as computing 25 of PostgreSQL's verifiers.
+// passwordRounds is the PBKDF2 iteration count. It slows down an attacker who knows the probe's password and tries to
+// guess the superuser's: each guess costs as much as computing 25 PostgreSQL password verifiers.
 const passwordRounds = 100_000
 
 // Password derives the probe's password from the superuser's, so that all members know it and the inventory needs no
@@ -172,8 +172,8 @@ func (p *Probe) writeToAll(ctx context.Context, h modules.Host, through []Endpoi
 	return taken, failed
 }
 
-// Everywhere returns a step that writes through every endpoint. It retries until within has passed, with a longer
-// timeout each time. failure builds the step's error from the last failures.
+// Everywhere returns a step that writes through every endpoint. The step retries for the duration given by within, with
+// a longer timeout each time. If writes still fail, it calls failure to build its error.
 func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) error) modules.Module {
 	return modules.Func{Name: "a write through " + p.endpointNames(), Find: func(context.Context,
 		modules.Reader) (*modules.Change, error) {

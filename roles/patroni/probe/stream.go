@@ -112,8 +112,8 @@ func (s *stream) maxOutage() time.Duration {
 	return longestOutage(s.began, s.attempts)
 }
 
-// hasResumed reports whether every client can write again: a write that started after the given time and after the last
-// failure was acknowledged, and no earlier write still hangs. It also returns the last failure.
+// hasResumed reports whether every client can write again. That requires an acknowledged write that started after both
+// the given time and the last failure, with no earlier write still hanging. It also returns the last failure.
 func (s *stream) hasResumed(after time.Time) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,9 +191,10 @@ func parseCommitTimes(result *modules.Result) []float64 {
 	return list
 }
 
-// persistentGap returns the longest gap between two writes over the persistent connection. It is valid only if that
-// connection survived and new connections always succeeded: then no client saw an outage, however long psql took to
-// start. Writes over new connections cover the time before its first and after its last write.
+// persistentGap returns the longest gap between two writes over the persistent connection. The result is valid (ok)
+// only if that connection survived and no new connection was refused. In that case no client saw an outage, no matter
+// how long psql took to start. The time before the connection's first write and after its last is covered by writes
+// over new connections.
 func (s *stream) persistentGap() (longest time.Duration, ok bool) {
 	if len(s.steady) == 0 {
 		return 0, false

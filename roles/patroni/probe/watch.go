@@ -57,7 +57,7 @@ func (w *Watch) measureOutage(ctx context.Context, h modules.Host, do func() err
 	endpoints := outermostEndpoints(w.Endpoints)
 	before, closed := w.writeToAll(ctx, h, endpoints)
 	w.Unwatched = slices.Sorted(maps.Keys(closed))
-	if len(closed) > 0 { // write again: the successful writes finished long before these failed
+	if len(closed) > 0 { // write again for a fresh baseline: the successful writes finished long before the others failed
 		endpoints = slices.DeleteFunc(endpoints, func(e Endpoint) bool { return closed[e.Name] != nil })
 		before, _ = w.writeToAll(ctx, h, endpoints)
 	}
@@ -92,8 +92,8 @@ func outermostEndpoints(all []Endpoint) []Endpoint {
 }
 
 const (
-	// haproxyHold is how long HAProxy holds a client after its server goes down. That second may start shortly before or
-	// after the new leader takes over, so the outages of two clients differ by up to a second.
+	// haproxyHold is how long HAProxy holds a client's connection after the server goes down. The hold may start shortly
+	// before or after the new leader takes over, so two clients' outages can differ by up to this much.
 	haproxyHold = time.Second
 	// retrySlack is the measurement's tolerance: a client whose write failed is assumed to retry when the probe's next
 	// write starts, give or take this much.
@@ -123,8 +123,8 @@ func (a *attempt) wasRefused(all []*attempt) bool {
 // write fails. Other clients may have seen up to a second less. The attempts must be in order of start time.
 //
 // On a busy machine psql is slow to start, whereas a connected client writes immediately. An outage is therefore
-// measured from the last acknowledgement of an earlier attempt, even if that came after this attempt started. As long
-// as acknowledgements keep arriving there is no outage, however long each attempt takes.
+// measured from the last acknowledgement of any earlier attempt, even if that acknowledgement arrived after the current
+// attempt started. As long as acknowledgements keep arriving there is no outage, however long each attempt takes.
 func longestOutage(began time.Time, attempts []*attempt) (longest time.Duration) {
 	last := began
 	for i, a := range attempts {
@@ -168,8 +168,8 @@ ALTER TABLE pgrun_drill.written OWNER TO ` + postgres.Probe + `;
 `
 
 const (
-	// writeRow is a transaction of its own, and psql prints the row when the server has
-	// acknowledged the commit.
+	// writeRow inserts one row in its own transaction. psql prints the row only after the server has acknowledged the
+	// commit.
 	writeRow = "INSERT INTO pgrun_drill.written SELECT pg_catalog.gen_random_uuid() RETURNING id, " +
 		"extract(epoch FROM pg_catalog.clock_timestamp())"
 

@@ -146,8 +146,8 @@ func (a API) checkAddress() error {
 type Published struct {
 	REST         runner.Address
 	PostgresPort int
-	// RTO is the preset by which Patroni and the balancers agree on how soon a lost
-	// leader is replaced: fast, norm, safe, wide.
+	// RTO is the preset ("fast", "norm", "safe" or "wide") that determines how soon a lost leader is replaced. Patroni and
+	// the balancers both derive their timing from it.
 	RTO    string
 	Shared Shared
 	// Delay is the replay delay of a delayed replica.
@@ -199,8 +199,8 @@ func Undelayed(v *runner.View) int { return v.Size("postgres") - len(Delayed(v))
 // SurvivesLoss reports whether a synchronous replica remains after the loss of one member.
 func SurvivesLoss(v *runner.View) bool { return Undelayed(v) >= 3 }
 
-// SynchronousMode returns the mode of the view's host. It corrects the published mode, which a host computes before it
-// knows which other members are delayed.
+// SynchronousMode returns the synchronous mode of the view's host. The published mode may need correcting, because a
+// host computes it before it knows which other members are delayed.
 func SynchronousMode(v *runner.View) string {
 	published, _ := PublishedBy(v.Host)
 	if published.Auto && !SurvivesLoss(v) {

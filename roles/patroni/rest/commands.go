@@ -34,7 +34,8 @@ const (
 	switchoverDeadline = 90 * time.Second
 )
 
-// Patroni does one thing at a time: it may be starting the server after an upgrade.
+// Patroni rejects a request while it is busy with another operation, such as starting the server after an upgrade. The
+// request is then retried.
 const (
 	busyTimeout = 50 * time.Second
 	busyPause   = time.Second
@@ -110,9 +111,9 @@ func (a API) postCommand(ctx context.Context, h modules.Host, what, path string,
 	return newRefusal(what, response)
 }
 
-// Switchover makes one of the candidates the leader. With several candidates, the first request lets Patroni choose, so
-// they must include every replica that it could choose. If Patroni rejects that request because one is unfit, each
-// candidate is requested by name. Any member can receive the request.
+// Switchover makes one of the candidates the leader. With several candidates, the first request names none and lets
+// Patroni choose, so the list must include every replica that Patroni could choose. If Patroni rejects that request
+// because a replica is unfit, the retries name each candidate in turn. Any member can receive the request.
 func (a API) Switchover(ctx context.Context, h modules.Host, leader string, candidates []string) error {
 	body := map[string]string{"leader": leader}
 	var response *modules.Response

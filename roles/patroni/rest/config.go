@@ -54,8 +54,8 @@ func (a API) Wake(ctx context.Context, h modules.Host) error {
 	return a.PatchConfig(ctx, h, map[string]any{"pgrun_absent": nil})
 }
 
-// UpdateConfig sends the patch that differ computes from the current settings. It reads them right before patching,
-// since someone may be editing them concurrently, and retries if Patroni reports a conflict.
+// UpdateConfig reads the current settings, calls differ to compute a patch, and sends the patch. It reads the settings
+// right before patching, since someone may be editing them concurrently, and retries if Patroni reports a conflict.
 func (a API) UpdateConfig(ctx context.Context, h modules.Host, differ func(live map[string]any) map[string]any) error {
 	var refused *Refusal
 	for range 3 {
@@ -139,7 +139,8 @@ func (a API) NoteLocales(ctx context.Context, h modules.Host, locales []string) 
 	return a.PatchConfig(ctx, h, map[string]any{ownKey: note})
 }
 
-// UsedLocales reads the recorded locales from the first member that responds. runs is false if none does.
+// UsedLocales reads the recorded locales from the first member that responds. The result runs is false if no member
+// responds.
 func UsedLocales(ctx context.Context, r modules.Reader, members []runner.Peer) (locales []string, runs bool) {
 	answers := make(chan map[string]any, len(members))
 	for _, p := range members {

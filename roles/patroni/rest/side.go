@@ -27,15 +27,16 @@ func (s Side) Standby() bool { return s.Follows != nil }
 // Region is pgrun's part of that record. It is a stored format, which the partner cluster also reads.
 type Region struct {
 	Partner string `json:"partner"`
-	// Epoch is raised to the current Unix time at each failover; a counter could tie with a failover that this cluster has
-	// not seen. A primary is fenced when its partner is a primary with a higher epoch.
+	// Epoch orders failovers: each one raises it to the current Unix time. A simple counter could tie with a failover that
+	// this cluster has not seen. A primary is fenced when its partner is a primary with a higher epoch.
 	Epoch int64 `json:"epoch"`
 	// Promoted is the Unix time at which this cluster was last promoted.
 	Promoted int64 `json:"promoted"`
 	// Stopped is the shutdown checkpoint of the source in a switchover, and StoppedMS is when it last accepted writes.
 	Stopped   string `json:"stopped"`
 	StoppedMS int64  `json:"stopped_ms"`
-	// Declined is a checkpoint of the partner at which this cluster will never be promoted.
+	// Declined is the partner's shutdown checkpoint in a switchover that this cluster gave up. The cluster will never be
+	// promoted at that checkpoint.
 	Declined string `json:"declined"`
 }
 

@@ -1,5 +1,6 @@
 // Package restoring records in etcd that a cluster is being restored from a backup, so that every host and every later
-// run sees it. Nothing else may start a member meanwhile, since it would become the leader with the old data.
+// run can see this. No other run may start a member meanwhile, because that member would become the leader with the old
+// data.
 package restoring
 
 import (
@@ -22,9 +23,9 @@ type Plan struct {
 	Began  time.Time `json:"began"`
 	// To is the time up to which the restored data is known to match the old data; zero means all of it.
 	To time.Time `json:"to,omitzero"`
-	// Led is set if Host was the leader when the restore began or when it stopped. It then has all writes.
+	// Led is set if Host was the leader when the restore began or when Host was stopped. In that case Host has all writes.
 	Led bool `json:"led,omitempty"`
-	// Halted is set when Host stops, as the last member. Until then it must be the leader.
+	// Halted is set when Host, the last member to stop, has stopped. Until then Host must be the leader.
 	Halted bool `json:"halted,omitempty"`
 	// Last is the last member to stop before Host. Apart from Host, it has the newest data, unless it lagged.
 	Last string `json:"last,omitempty"`

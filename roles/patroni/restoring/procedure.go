@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The procedure's name, the role that has its actions, and the steps that write its state.
+// The name of the procedure, the role that implements its actions, and the steps that write its state.
 const (
 	name, role                           = "restore", "pgbackrest"
 	prepared, halted, replaced, followed = "prepare", "halt", "restore", "finish"
@@ -32,13 +32,13 @@ func Procedure() runner.Procedure {
 			{Role: role, Action: "rejoin"}, {Role: role, Action: "forget-restore"},
 		},
 		Allows: []runner.Step{
-			// Another member has taken over, Patroni is paused, or a member cannot follow.
+			// For when another member has taken over, Patroni is paused, or a member cannot follow the leader.
 			{Role: "pgbouncer", Action: runner.ActionRelease}, {Role: "patroni", Action: "switchover"},
 			{Role: "patroni", Action: "resume"}, {Role: "patroni", Action: "reinit"},
-			// The archive has a gap, or the operator looks for a better target.
+			// For when the archive has a gap, or the operator is looking for a better recovery target.
 			{Role: role, Action: "backup"}, {Role: role, Action: "try"},
 			{Role: role, Action: "copyable"}, {Role: role, Action: "copy"},
-			// A member of etcd is lost: remove-node.yml -t etcd.
+			// For when an etcd member is lost (remove-node.yml -t etcd).
 			{Role: "etcd", Action: "removable"}, {Role: "etcd", Action: "remove"}, {Role: "etcd", Action: "leave"},
 		},
 	}

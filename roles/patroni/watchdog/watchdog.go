@@ -72,7 +72,7 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, a.ensureOwner())
 }
 
-// ensureOwner gives postgres a device that existed before the udev rule.
+// ensureOwner makes postgres the owner of the device. The udev rule does not cover a device that already existed.
 func (a Asked) ensureOwner() modules.Module {
 	return modules.Func{Name: "watchdog " + a.Device, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		stat, err := r.Lstat(ctx, a.Device)
@@ -88,8 +88,9 @@ func (a Asked) ensureOwner() modules.Module {
 	}}
 }
 
-// Identity returns the kernel's name for the watchdog, or "" if there is none. It goes into Patroni's configuration so
-// that a leader that found no watchdog checks again, which Patroni does only when that section changes.
+// Identity returns the kernel's name for the watchdog, or "" if there is none. The name is written to Patroni's
+// watchdog section, so that the section changes when a watchdog appears. A leader that found no watchdog looks for one
+// again only after such a change.
 func (a Asked) Identity(ctx context.Context, r modules.Reader) string {
 	stat, err := r.Lstat(ctx, a.Device)
 	if a.Mode == Off || err != nil || stat.Owner != postgres.Superuser {
@@ -168,8 +169,8 @@ func (a Asked) readAttribute(ctx context.Context, r modules.Reader, what string)
 
 func formatPID(number int) string { return strconv.Itoa(number) }
 
-// Refuse refuses a required watchdog if the host cannot have one, or if the current leader runs without one and would
-// step down. It runs before anything is changed.
+// Refuse refuses the mode "required" if the host cannot have a watchdog, or if it is the leader and runs without one,
+// since it would then step down. Refuse runs before anything is changed.
 func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() bool) error {
 	if a.Mode != Required {
 		return nil
@@ -179,9 +180,9 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() b
 		return err
 	}
 	if from == none {
-		return runner.Refusing("patroni.watchdog is required, and %s would never become the leader", o.Host.Name).
+		return runner.Refusing("patroni.watchdog is \"required\", so %s would never become the leader", o.Host.Name).
 			Because("%s", why).
-			Next("write automatic")
+			Next("set patroni.watchdog to \"automatic\"")
 	}
 	u, err := o.Unit(ctx, conf.Unit)
 	if err != nil || !u.Running() {
@@ -190,10 +191,10 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() b
 	if armed, err := a.Armed(ctx, o); err != nil || armed || !isLeader() {
 		return err
 	}
-	return runner.Refusing("patroni.watchdog is required, but the leader %s runs without one", o.Host.Name).
+	return runner.Refusing("patroni.watchdog is \"required\", but the leader %s runs without one", o.Host.Name).
 		Because("Patroni would step down at once").
-		Next("write automatic and run site.yml").
-		Next("when that no longer warns of the watchdog, write required")
+		Next("set patroni.watchdog to \"automatic\" and run site.yml").
+		Next("when site.yml no longer warns about the watchdog, set it to \"required\"")
 }
 
 // Verify warns if the leader has a watchdog but does not use it. timeout is how long Patroni may take to notice a new

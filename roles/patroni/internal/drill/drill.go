@@ -61,7 +61,8 @@ func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 			}}))
 }
 
-// drillDue selects a host that will not be killed: it writes during the drill, and requests the kill from another host.
+// drillDue selects a host that will not be killed. That host writes during the drill, and asks another host to perform
+// the kill.
 func drillDue(ctx context.Context, o *runner.Observer) (string, error) {
 	killed, err := false, error(nil)
 	switch what := service.Killed(o); what {
@@ -73,7 +74,7 @@ func drillDue(ctx context.Context, o *runner.Observer) (string, error) {
 	case service.Etcd:
 		killed, err = isEtcdLeader(ctx, o)
 		if err == nil && killed && len(o.Group("postgres")) == 1 {
-			err = runner.Refusing("%s is etcd's leader and has the only database", o.Host.Name).
+			err = runner.Refusing("%s is etcd's leader and the only database host", o.Host.Name).
 				Because("no other host could write meanwhile")
 		}
 	}
@@ -199,8 +200,8 @@ func strikeRank(ctx context.Context, o *runner.Observer) (int, error) {
 	return 1, nil
 }
 
-// killMember kills Patroni and PostgreSQL together. It then disarms the watchdog, which would otherwise reset the host:
-// a drill must not take down other services there.
+// killMember kills Patroni and PostgreSQL together. It then disarms the watchdog, which would otherwise reset the host
+// and take down its other services.
 func (d Drill) killMember(ctx context.Context, t *runner.Target) error {
 	armed, err := d.Watchdog.Armed(ctx, t)
 	if err != nil {
@@ -260,7 +261,8 @@ func (d Drill) brokenPromises(what string, outage time.Duration, lost int, v *ru
 	return strings.Join(list, "; ")
 }
 
-// closeDrill reports whether the promise held, once everything is back.
+// closeDrill reports whether the outage and the data loss stayed within the promised limits. It runs once everything is
+// running again.
 func (d Drill) closeDrill(_ context.Context, t *runner.Target) error {
 	switch {
 	case d.Result.began.IsZero():

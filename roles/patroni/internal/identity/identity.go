@@ -29,15 +29,15 @@ const (
 	moveAll = "or, to move it, plan an outage: " + stopAll + "run site.yml on all hosts"
 )
 
-// Compare refuses the first difference that a running member would not survive.
+// Compare returns a refusal for the first difference that cannot safely be applied to a running member.
 func Compare(observed, wanted Identity) error {
 	switch changes := describeChanges(observed, wanted); {
 	case changes != "":
 		return runner.Refusing("Patroni runs here with an identity that differs from the inventory's: %s", changes).
 			Because("at its next start it would be a different member, or would not find its data").
 			Next("revert the change").
-			Next("or, if it is intended, switch over if this host is the leader, run `systemctl stop patroni` here, move " +
-				"what has to move, and run again")
+			Next("or, if it is intended, switch over if this host is the leader, run `systemctl stop patroni` here, move any " +
+				"affected data, and run again")
 	case len(observed.EtcdHosts) > 0 && !shareAddress(observed.EtcdHosts, wanted.EtcdHosts):
 		return runner.Refusing("Patroni runs here with the etcd hosts %s, and none of them is left in the group etcd",
 			strings.Join(observed.EtcdHosts, ", ")).
@@ -49,7 +49,7 @@ func Compare(observed, wanted Identity) error {
 		return runner.Refusing("Patroni's REST API listens here on port %d, but patroni.rest_port is %d", observed.RestPort,
 			wanted.RestPort).
 			Because("until the balancers have the new port, they would find no server").
-			Next("write rest_port: %d", observed.RestPort).Next(moveAll)
+			Next("set rest_port: %d", observed.RestPort).Next(moveAll)
 	case hasChanged(observed.Address.Unmap(), wanted.Address.Unmap()):
 		return runner.Refusing("Patroni of %s runs at %s, but the inventory specifies %s", wanted.Name, observed.Address,
 			wanted.Address).
@@ -64,8 +64,8 @@ func Compare(observed, wanted Identity) error {
 		return runner.Refusing("PostgreSQL of %s listens on port %d, but postgres.port is %d", wanted.Name, observed.Port,
 			wanted.Port).
 			Because("members would switch to the new port one at a time, and clients behind the balancers would not be able "+
-				"to write until the last has it").
-			Next("write port: %d", observed.Port).Next(moveAll)
+				"to write until the last member has switched").
+			Next("set port: %d", observed.Port).Next(moveAll)
 	}
 	return nil
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// aptArchives has the packages that apt has downloaded.
+// aptArchives is the directory where apt caches downloaded packages.
 const aptArchives = "/var/cache/apt/archives"
 
-// refuseDroppedFiles refuses the downloaded version of a package in postgres.packages if it lacks a file that a
-// database needs. For example, TimescaleDB's library has the version in its file name.
+// refuseDroppedFiles refuses to upgrade a package in postgres.packages if its new version lacks a file that a database
+// needs. For example, the file name of TimescaleDB's library contains the version.
 func refuseDroppedFiles(ctx context.Context, t *runner.Target) error {
 	names := runner.Section[*postgres.Role](t.View).Packages
 	if len(names) == 0 || t.Check {
@@ -63,7 +63,7 @@ func checkPackage(ctx context.Context, h modules.Host, t *runner.Target, name st
 		Because("queries would fail until the extension is updated, which a replica cannot do").
 		Next("in a maintenance window, run `apt-get install --allow-change-held-packages %s` on all members, and then "+
 			"ALTER EXTENSION with UPDATE in each database, as the first command of `psql -X`", name).
-		Next("or keep its version: remove it from postgres.packages for this run")
+		Next("or, to keep the installed version, remove the package from postgres.packages for this run")
 }
 
 // listDroppedFiles returns the files of an installed package that its downloaded version does not have.

@@ -88,7 +88,7 @@ func validTime(_ *runner.View, value string) error {
 
 func validTrue(_ *runner.View, value string) error {
 	if value != "true" {
-		return fmt.Errorf("%q is not true: omit the variable if you do not want it", value)
+		return fmt.Errorf("%q is not true, the only accepted value: omit the variable to turn the option off", value)
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (w Work) Unused(ctx context.Context, o *runner.Observer) error {
 	return w.refuseLongTransactions(ctx, o)
 }
 
-// Ready implements the action ready. It refuses to upgrade an unhealthy cluster, and changes nothing.
+// Ready implements the "ready" action. It refuses to upgrade an unhealthy cluster, and changes nothing.
 func (w Work) Ready(ctx context.Context, t *runner.Target) error {
 	if err := w.Healthy(ctx, t.Observer); err != nil {
 		return err
@@ -187,8 +187,8 @@ func (x *transaction) refuseIfLong(host string, maxSeconds int) error {
 			x.Seconds+600)
 }
 
-// verifyUpgrade implements the action close. It checks that there is one leader, that all members run the installed
-// version, and that nothing is pending.
+// verifyUpgrade implements the "close" action. It checks that there is one leader, that all members run the installed
+// version, and that no restart is pending.
 func (w Work) verifyUpgrade(ctx context.Context, t *runner.Target) error {
 	g, snapshot := w.InspectForGate(ctx, t.Observer)
 	refusals := g.Refusals(snapshot)
@@ -213,8 +213,8 @@ func (w Work) verifyUpgrade(ctx context.Context, t *runner.Target) error {
 	return w.checkWritable(ctx, t)
 }
 
-// reportSiteDue reports the settings that site.yml would change now. Some depend on the version: synchronous_mode auto
-// means quorum once all members run Patroni 4.
+// reportSiteDue reports the settings that site.yml would change now. An upgrade can cause such changes: for example,
+// synchronous_mode "auto" means "quorum" once all members run Patroni 4.
 func (w Work) reportSiteDue(ctx context.Context, t *runner.Target) error {
 	live, err := rest.Of(t.Host).Config(ctx, t)
 	if err != nil {
@@ -233,9 +233,9 @@ func (w Work) reportSiteDue(ctx context.Context, t *runner.Target) error {
 // probeTimeout allows for load balancers that were just reloaded: they need two health checks to find the leader.
 const probeTimeout = 30 * time.Second
 
-// proveWritable implements the action prove. The leader writes through every load balancer, because clients may be
-// unable to connect even though every host is configured correctly. Load balancers excluded by --limit are skipped:
-// they may be down.
+// proveWritable implements the "prove" action. The leader writes through every load balancer, because clients may be
+// unable to connect even though every host is configured correctly. Load balancers excluded by --limit are skipped,
+// since they may be down.
 func (w Work) proveWritable(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil || c.Leader() != t.Host.Name || c.Standby() {
@@ -252,8 +252,8 @@ func (w Work) proveWritable(ctx context.Context, t *runner.Target) error {
 	}))
 }
 
-// deniedError matches the errors of a server that was reached. unreachableError matches those of a connection that
-// never reached it.
+// deniedError matches the errors of a server that rejected the login. unreachableError matches the errors of a
+// connection that never reached the server.
 var (
 	deniedError = regexp.MustCompile(`pg_hba\.conf|authentication failed|no password supplied|` +
 		`role .* does not exist|not permitted to log in`)

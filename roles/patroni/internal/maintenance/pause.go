@@ -12,7 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// pauseDue returns the Due function of pause and resume: the cluster must be in the state that the action ends.
+// pauseDue returns the Due function of the "pause" and "resume" actions. "pause" is due only if the cluster is not
+// paused, and "resume" only if it is.
 func pauseDue(isPaused bool) func(context.Context, *runner.Observer) (string, error) {
 	return func(ctx context.Context, o *runner.Observer) (string, error) {
 		c, err := rest.Of(o.Host).Cluster(ctx, o)
@@ -38,8 +39,8 @@ func isOtherReachable(ctx context.Context, o *runner.Observer) bool {
 	return false
 }
 
-// setPause pauses or resumes Patroni, and waits until every reachable member has confirmed it. It only warns about the
-// others, so that a dead member does not block it.
+// setPause pauses or resumes Patroni, and waits until every reachable member has confirmed the change. Unreachable
+// members only cause a warning, so that a dead member does not block the action.
 func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error {
 	name, until := "resume Patroni", "every reachable member has resumed"
 	if wanted {

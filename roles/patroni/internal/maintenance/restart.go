@@ -58,8 +58,8 @@ func (w Work) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) 
 	return "PostgreSQL needs a restart for " + strings.Join(names, ", "), nil
 }
 
-// restartRequested returns a reason if the operator requests a restart that is not otherwise due. The server's start
-// time shows whether it has restarted since, so an interrupted run can be resumed.
+// restartRequested returns a reason if the operator requested a restart that is not otherwise due. With "since", a
+// server that started after the given time is skipped, so that an interrupted run can be resumed.
 func restartRequested(given map[string]string, n rest.Node) (string, error) {
 	if given["force"] == "true" {
 		return "requested (force)", nil
@@ -85,8 +85,8 @@ func restartRequested(given map[string]string, n rest.Node) (string, error) {
 	return "requested (since): PostgreSQL has been running since " + n.Started, nil
 }
 
-// runRestart implements the action restart. The leader switches over first, unless no replica can take over or it must
-// restart before the replicas.
+// runRestart implements the "restart" action. The leader switches over first, unless no replica can take over or the
+// leader must restart before the replicas.
 func (w Work) runRestart(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	_, stale, err := conf.Service().Stale(ctx, t)
 	if err != nil {
@@ -202,8 +202,8 @@ func (w Work) handOverFirst(
 	case err != nil:
 		return isLeader, all, err
 	case lowers && all:
-		// A replica may take over only once it runs with the lower settings. So PostgreSQL restarts now, and the Patroni
-		// service after the replicas.
+		// A replica may take over only once it runs with the lower settings. So restart only PostgreSQL now, and restart the
+		// Patroni service in a second pass, after the replicas.
 		if !t.Check {
 			t.Again()
 		}
@@ -257,8 +257,8 @@ func (w Work) restartPostgres(t *runner.Target) modules.Module {
 		}})
 }
 
-// waitForStart waits for a server that starts too slowly for Patroni's request, or that Patroni starts in its next
-// loop. It fails as soon as that start fails too.
+// waitForStart waits for the server after Patroni's restart request has failed. The server may just be slow to start,
+// or Patroni may start it in its next HA loop. The wait ends as soon as that start fails too.
 func (w Work) waitForStart(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
 	failed := w.WatchStart(t.View)
 	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline,

@@ -20,7 +20,7 @@ func restartRank(ctx context.Context, o *runner.Observer) (int, error) {
 		return 0, err
 	}
 	if rank != leaderRank {
-		// A stopped replica may need exactly this restart, and no other member is restarted while it is down.
+		// Restart a stopped replica first: the restart may repair it, and no other member can be restarted while it is down.
 		if n, err := rest.Of(o.Host).Node(ctx, o); err == nil && !n.Up() {
 			return stoppedRank, nil
 		}
@@ -53,9 +53,10 @@ func warnOfRestarts(ctx context.Context, t *runner.Target) {
 	}
 }
 
-// deferLeaderRestart reports whether the leader's restart is left to a later run. If every failover candidate also
-// needs a restart, the new leader would soon be down again. Also, a replica that still has lower settings could not
-// follow a restarted one. In a run on all hosts, the replicas have already restarted.
+// deferLeaderRestart reports whether the leader's restart is left to a later run. That happens if every failover
+// candidate also needs a restart, because the new leader would soon be down again. It also happens if a replica still
+// has lower settings than the successor, and so could not follow it. Neither case arises in a run on all hosts, where
+// the replicas restart first.
 func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, choice health.Successor) (bool, error) {
 	if !isLeader || len(t.Group("postgres")) < 2 {
 		return false, nil
@@ -83,9 +84,9 @@ func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, ch
 	return true, nil
 }
 
-// waitForLowered waits, if a shared memory setting is lowered, until this replica has replayed the leader's restart
-// with the lower value. Until then pg_control has the old value, so Patroni would start the replica with it and the
-// restart would have no effect.
+// waitForLowered applies when a shared memory setting is being lowered. It waits until this replica has replayed the
+// WAL in which the leader restarted with the lower value. Until then pg_control holds the old value, so Patroni would
+// start the replica with that value and the restart would have no effect.
 func waitForLowered(ctx context.Context, t *runner.Target) error {
 	memory, err := settings.PendingMemory(ctx, t.Observer)
 	if err != nil || len(memory.Lower) == 0 {
@@ -143,9 +144,9 @@ func memberRank(ctx context.Context, o *runner.Observer) (int, error) {
 	return 0, nil
 }
 
-// onlyAwaitsReplay reports whether a restart of this host would apply none of the named settings: they are being
-// lowered, and a delayed replica must keep the old values until it has replayed the leader's restart. Patroni 3 does
-// not report the names.
+// onlyAwaitsReplay reports whether restarting this host would apply none of the named settings. That is the case on a
+// delayed replica if all of them are being lowered, because the replica must keep the old values until it has replayed
+// the leader's restart. names is empty with Patroni 3, which does not report them.
 func (w Work) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.Node, names []string) (bool, error) {
 	if !w.Delayed || !n.Up() || n.TakesWrites() {
 		return false, nil

@@ -20,7 +20,7 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if to := o.Given["to"]; slices.Contains(rest.Delayed(o.View), to) {
 		return "", runner.Refusing("%s cannot take over", to).
 			Because("it is a delayed replica").
-			Next("name another host, or remove patroni.recovery_min_apply_delay from it and run site.yml first")
+			Next("choose another host, or remove patroni.recovery_min_apply_delay from this one and run site.yml first")
 	}
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	leader := c.Leader()
@@ -48,7 +48,7 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	return "", nil
 }
 
-// handOver implements the action switchover on the current leader.
+// handOver implements the "switchover" action on the current leader.
 func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	if err := w.switchLeader(ctx, t, out, health.Successor{Named: t.Given["to"], Level: true}); err != nil {
 		return err
@@ -145,8 +145,9 @@ func (w Work) untilFullQuorum(t *runner.Target, choice health.Successor) modules
 		}}
 }
 
-// readClientSlots returns the slots of clients on this host: those that are permanent in the dynamic configuration, and
-// the others. Patroni drops the others as soon as their client disconnects.
+// readClientSlots returns this host's replication slots that are used by clients rather than members. permanent holds
+// the slots declared in the dynamic configuration. others holds the rest, which Patroni drops as soon as their client
+// disconnects.
 func readClientSlots(ctx context.Context, o *runner.Observer) (permanent, others []member.LiveSlot, err error) {
 	live, err := member.ReadSlots(ctx, o, o)
 	if err != nil {
@@ -196,7 +197,7 @@ func (w Work) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
 }
 
 // keepSlots runs before a switchover. It warns about the slots that will be lost, and waits until the successor has the
-// others.
+// permanent ones.
 func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string) error {
 	permanent, others, err := readClientSlots(ctx, t.Observer)
 	if err != nil {
@@ -212,9 +213,9 @@ func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string)
 	return t.Ensure(ctx, w.SlotsCopied(t, successor, true))
 }
 
-// SlotsCopied waits until the failover candidates, or only the named one, have the leader's permanent logical slots. A
-// replica gets a new slot a few loops later, through a restart. Unless all is set, replicas that are not streaming are
-// skipped: they copy the slots when they return.
+// SlotsCopied waits until the failover candidates, or only the named one, have the leader's permanent logical slots.
+// Patroni copies a new slot to a replica after a few HA loops, by restarting the replica. If all is false, replicas
+// that are not streaming are skipped; they copy the slots when they come back.
 func (w Work) SlotsCopied(t *runner.Target, named string, all bool) modules.Module {
 	const name = "the replicas have the logical slots"
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {

@@ -36,14 +36,14 @@ func upgradeDue(ctx context.Context, o *runner.Observer) (string, error) {
 	return cmp.Or(patroni, server), err
 }
 
-// availableVersions returns the candidate versions. The members compare them before an upgrade, because all must get
-// the same.
+// availableVersions returns apt's candidate versions. The members compare them before an upgrade, because all members
+// must install the same versions.
 func availableVersions(ctx context.Context, o *runner.Observer) (map[string]string, error) {
 	return apt.UpstreamCandidates(ctx, o, packageNames(o.View)...)
 }
 
-// downloadPackages implements the action download. It fetches the packages first, so that a mirror failure cannot stop
-// an upgrade midway.
+// downloadPackages implements the "download" action. It fetches the packages in advance, so that a mirror failure
+// cannot stop an upgrade midway.
 func downloadPackages(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, apt.Packages{Names: packageNames(t.View), Latest: true, Fetch: true}); err != nil {
 		return err
@@ -51,8 +51,8 @@ func downloadPackages(ctx context.Context, t *runner.Target) error {
 	return refuseDroppedFiles(ctx, t)
 }
 
-// runUpgrade implements the action upgrade. It installs the newer packages, which does not affect running processes,
-// and then restarts whatever has a new version.
+// runUpgrade implements the "upgrade" action. It installs the newer packages, which does not affect running processes,
+// and then restarts the programs that were upgraded.
 func (w Work) runUpgrade(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil {
@@ -202,8 +202,8 @@ func (s software) findStale() (patroni, server string, err error) {
 	return patroni, server, nil
 }
 
-// upgradedFilter returns a function that reports whether another member runs the versions available here. While
-// versions are mixed, a leader switches over only to an upgraded member.
+// upgradedFilter returns a function that reports whether another member already runs the newest versions available on
+// this host. While versions are mixed, a leader switches over only to an upgraded member.
 func (s software) upgradedFilter() func(rest.Node) bool {
 	newest := func(name string) string { return cmp.Or(s.packages[name].Candidate, s.packages[name].Installed) }
 	version, err := postgres.ServerVersion(newest(s.server))

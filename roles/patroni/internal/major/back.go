@@ -48,7 +48,8 @@ func (j *job) rollBackReplica(ctx context.Context) error {
 	if err := j.startPatroni(ctx); err != nil {
 		return err
 	}
-	// While Patroni is paused, an isolated leader does not demote itself. A failover is only safe if it has stopped.
+	// Resuming could trigger a failover, which is safe only if the missing leader is known to have stopped. While Patroni
+	// is paused, an isolated leader does not demote itself.
 	if slices.Contains(j.Failed, j.plan.Leader) && j.plan.Checkpoint == "" {
 		j.Warn("Patroni stays paused, because %s may still accept writes", j.plan.Leader)
 		return nil
@@ -196,7 +197,8 @@ func (j *job) promoteRollbackReplica(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Even with the old system identifier, etcd may list only other members as eligible for promotion.
+	// Reset etcd even if it already has the old system identifier, because it may list only other members as eligible for
+	// promotion.
 	if !unit.Running() {
 		if err := j.applyChange(ctx, "remove the other members' state from etcd", j.resetDCS(j.plan.OldSystem)); err != nil {
 			return err
@@ -239,8 +241,9 @@ func (j *job) wipeForReinit(ctx context.Context) error {
 	return nil
 }
 
-// abortUndo continues with the new version, because the rollback replica was lost before the others deleted their data.
-// Any of them may have been the last leader, so all start at once and Patroni elects one.
+// abortUndo cancels an undo and continues with the new version. It is used when the rollback replica was lost before
+// the other members deleted their data. Any of them may have been the last leader, so all start at once and Patroni
+// elects one.
 func (j *job) abortUndo(ctx context.Context) error {
 	j.Plan(0, "starts with PostgreSQL %d again, because %s is gone", j.plan.To, j.plan.Kept)
 	if j.Check || !procedure.IsJournalWriter(j.Target) {

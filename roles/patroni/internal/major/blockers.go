@@ -18,8 +18,8 @@ type schemaFacts struct {
 	Nullable  []string // nullable columns that are NOT NULL in their parent table
 }
 
-// readSchema finds columns of types that hold OIDs of built-in objects, which differ between versions. These include
-// the row types of the system catalogs.
+// readSchema finds columns whose type stores OIDs of built-in objects, since those OIDs differ between versions.
+// Columns that use the row type of a system catalog count too.
 const readSchema = `WITH RECURSIVE contained(container, element) AS (
   SELECT oid, typbasetype FROM pg_catalog.pg_type WHERE typtype OPERATOR(pg_catalog.=) 'd'
   UNION ALL SELECT typarray, oid FROM pg_catalog.pg_type WHERE typarray OPERATOR(pg_catalog.<>) 0

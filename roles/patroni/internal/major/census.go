@@ -40,7 +40,7 @@ func (j *job) announceUpgrade(s *source) {
 	}
 	if j.plan.From < 16 && len(creators) > 0 {
 		census.Plan{{Text: "from PostgreSQL 16 on, CREATEROLE manages only roles that were granted WITH ADMIN OPTION: " +
-			"grant those to " + census.List(creators)}}.Announce(j.Target)
+			"grant the roles that they manage to " + census.List(creators)}}.Announce(j.Target)
 	}
 }
 
@@ -59,8 +59,8 @@ type oldState struct {
 	replication replication
 }
 
-// readOld reads the old data after the shutdown. An earlier census would miss the final position of the subscriptions,
-// and a role dropped in between would cause a needless rollback.
+// readOld takes the census of the old data after the shutdown. A census taken earlier would miss the final position of
+// the subscriptions, and a role dropped between that census and the shutdown would cause a needless rollback.
 func (j *job) readOld(ctx context.Context, h modules.Host) (oldState, error) {
 	var state oldState
 	err := j.withOffline(ctx, h, j.old, func() (err error) {
@@ -130,8 +130,8 @@ func (j *job) saveReplicaCensus(ctx context.Context, h modules.Host) error {
 	return &modules.LeftError{Why: err.Error()}
 }
 
-// announceRollback adds to the plan what a rollback to the rollback replica loses, and refuses if this member could not
-// run on the old data. There is no saved census if an earlier pgrun release began the upgrade.
+// announceRollback adds to the plan what will be lost when the rollback replica takes over. It refuses if this member
+// could not run on the old data. There is no saved census if an earlier pgrun release began the upgrade.
 func (j *job) announceRollback(ctx context.Context) error {
 	saved, err := census.Load(ctx, j, j.censusFile())
 	if err != nil {
@@ -192,8 +192,8 @@ func (j *job) announceLosses(ctx context.Context, saved *census.Census) {
 	plan.Announce(j.Target)
 }
 
-// planResubscription announces the gap in subscribed tables: a publisher does not resend changes that the new version
-// has confirmed.
+// planResubscription announces that subscribed tables will miss changes after the rollback, because a publisher does
+// not resend changes that the new version has already confirmed.
 func planResubscription(c *census.Census) census.Plan {
 	labels := listSubscriptions(c)
 	if len(labels) == 0 {
@@ -219,6 +219,6 @@ func (j *job) verifyRollback(ctx context.Context) error {
 		return err
 	}
 	err = census.Plan{{Kind: census.KindSetting}, {Kind: census.KindSlot}}.Verify(saved, now)
-	return modules.Hint(err, "the other members still have their data. Repair this on %s, or accept it by removing %s "+
-		"there, and run major-upgrade-undo.yml again", j.Host.Name, j.censusFile())
+	return modules.Hint(err, "the other members still have their data. Repair the differences on %s, or accept them by "+
+		"removing %s on that host; then run major-upgrade-undo.yml again", j.Host.Name, j.censusFile())
 }

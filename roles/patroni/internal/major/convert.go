@@ -126,7 +126,7 @@ func (j *job) pausePoolers(ctx context.Context, _ modules.Host) (err error) {
 	run := j.upgrade.Run
 	j.plan.Stopped = time.Now()
 	if run.predicted > runner.HoldLimit {
-		return &modules.LeftError{Why: fmt.Sprintf("clients would wait for %s, and the limit is %s", run.predicted,
+		return &modules.LeftError{Why: fmt.Sprintf("clients would wait for %s, but the limit is %s", run.predicted,
 			runner.HoldLimit)}
 	}
 	if run.resumePoolers, err = j.Hold(ctx); err != nil {
@@ -143,7 +143,8 @@ func (j *job) convertData(ctx context.Context) error {
 	return j.applyChange(ctx, "pg_upgrade --link", j.convertLeader)
 }
 
-// convertLeader runs as a single change, so that a killed run leaves no offline server running.
+// convertLeader must run as a single change, so that it completes even if the run is killed and never leaves an offline
+// server running.
 func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	if err := j.makeWorkDir(ctx, h); err != nil {
 		return err
@@ -199,8 +200,8 @@ var (
 	detailsFile   = regexp.MustCompile(`/\S+/pg_upgrade_output\.d/[^\s"]+\.(txt|log)`)
 )
 
-// runPgUpgrade runs pg_upgrade. Its error includes the output and the tail of the file that the output refers to,
-// because that file is deleted with the new data.
+// runPgUpgrade runs pg_upgrade. On failure, the error includes pg_upgrade's output and the end of the log file that the
+// output names, because that file is deleted together with the new data.
 func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgres.Installation, s *source,
 	more ...string,
 ) error {

@@ -38,8 +38,8 @@ func postgresCommand(argv ...string) modules.Command {
 	return modules.Command{Argv: argv, User: postgres.Superuser, Deadline: procedure.LongDeadline}
 }
 
-// clientCommand is like postgresCommand, for a program that connects to servers of the given major version or later.
-// Its sessions override settings from ALTER DATABASE, such as a role or read-only transactions.
+// clientCommand is like postgresCommand, but for a client program that connects to servers of the given major version
+// or later. It overrides session settings made with ALTER DATABASE, such as a default role or read-only transactions.
 func clientCommand(major int, argv ...string) modules.Command {
 	c := postgresCommand(argv...)
 	c.Env = []string{"PGOPTIONS=" + modules.SessionOptions(major, "lock_timeout=0")}

@@ -31,7 +31,8 @@ func (j *job) countFollowers() int {
 	return rest.Undelayed(j.View) - 1
 }
 
-// offerBundle offers the replicas the files that they cannot link, provided their own files still match the leader's.
+// offerBundle offers the replicas a bundle of the files that they cannot hard-link from their old data. It does so only
+// if their old files still match the leader's.
 func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdownState) error {
 	if j.countFollowers() == 0 {
 		return nil
@@ -114,10 +115,12 @@ func (j *job) checkMatchesLeader(ctx context.Context, r modules.Reader) error {
 	return nil
 }
 
-// pendingLinkFile exists while a replica has the whole bundle, and has not finished linking its files.
+// pendingLinkFile returns the path of a marker file, which exists while a replica has the whole bundle but has not
+// finished linking its files.
 func (j *job) pendingLinkFile() string { return j.workDir() + "/pending-link" }
 
-// prepareLink copies the bundle to a replica. That must precede the commit, since only this run can relay it.
+// prepareLink copies the bundle to a replica. This must happen before the upgrade is committed, because a later run
+// could not relay the bundle.
 func (j *job) prepareLink(ctx context.Context) error {
 	if j.isLeader() || j.isRollbackReplica() {
 		return nil
@@ -150,8 +153,8 @@ func (j *job) linkReplica(ctx context.Context) error {
 	})
 }
 
-// abandonLink cleans up on a replica that missed the end of the upgrade. Other runs were allowed since then, so
-// complete data may be a fresh clone or even the primary's, and is never deleted.
+// abandonLink cleans up on a replica that missed the end of the upgrade. It never deletes a complete data directory:
+// other runs have been allowed since the upgrade, so the directory may hold a fresh clone or even the primary's data.
 func (j *job) abandonLink(ctx context.Context, h modules.Host) error {
 	for _, file := range []string{controlFile, "/postgresql.conf"} {
 		info, err := modules.Lookup(ctx, h, j.new.Data+file)
@@ -174,7 +177,8 @@ func (j *job) fallBackToClone(ctx context.Context, h modules.Host, cause error) 
 	return j.clearPendingLink(ctx, h)
 }
 
-// clearPendingLink syncs the removal: if a crash brought the file back, the next run would delete data that is in use.
+// clearPendingLink removes the marker file and syncs its directory. If the file reappeared after a crash, the next run
+// would delete data that is in use.
 func (j *job) clearPendingLink(ctx context.Context, h modules.Host) error {
 	pending, err := modules.Lookup(ctx, h, j.pendingLinkFile())
 	if pending == nil {
@@ -216,7 +220,7 @@ func (j *job) unpackBundle(ctx context.Context, h modules.Host) error {
 	if err := j.checkMatchesLeader(ctx, h); err != nil {
 		return err
 	}
-	if err := discardData(ctx, h, j.new, j.old); err != nil { // what an interrupted attempt has left
+	if err := discardData(ctx, h, j.new, j.old); err != nil { // remove what an interrupted attempt left behind
 		return err
 	}
 	argv := program.ArgvNow(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir())

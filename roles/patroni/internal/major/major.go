@@ -1,8 +1,9 @@
 // Package major upgrades a cluster to another major version of PostgreSQL with pg_upgrade --link, and rolls it back.
 //
-// Until the leader records the commit in the procedure state, any member can make all of them roll back to the old
-// data, whose tables are still unchanged. On the leader, pg_upgrade renames the old pg_control, which a rollback
-// reverts, and the slots in patroni.lose_slots are removed permanently. See docs/major-upgrade.md.
+// Until the leader marks the upgrade as committed in the procedure state, any member can make the whole cluster roll
+// back to the old data, whose tables are still unchanged. Only two things in the leader's old data have changed by
+// then: pg_upgrade has renamed pg_control, which a rollback reverts, and the slots in patroni.lose_slots have been
+// removed, which is permanent. See docs/major-upgrade.md.
 package major
 
 import (
@@ -74,7 +75,7 @@ func (u Upgrade) Actions() []runner.Action {
 
 func validTrue(_ *runner.View, value string) error {
 	if value != "true" {
-		return fmt.Errorf("%q is not true: omit the variable if you do not want it", value)
+		return fmt.Errorf("%q is not true, the only accepted value: omit the variable to turn the option off", value)
 	}
 	return nil
 }
@@ -93,8 +94,9 @@ func (u Upgrade) newJob(t *runner.Target, plan *upgrading.Plan) *job {
 	return &job{Target: t, upgrade: u, plan: plan, old: postgres.Of(t.View, plan.From), new: postgres.Of(t.View, plan.To)}
 }
 
-// inPhases returns an action that runs a step only in the given phases. It does nothing in check mode, where the
-// rehearsal prints the plan, or in a rehearsal, which runs without consent.
+// inPhases returns an action that runs a step only in the given phases. The action does nothing in check mode, where
+// the rehearsal step prints the plan instead. It also does nothing in a rehearsal, for which the operator has not given
+// consent.
 func (u Upgrade) inPhases(do step, phases ...upgrading.Phase) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
 		if t.Check || isRehearsal(t) {

@@ -20,7 +20,8 @@ import (
 // An offline server is one that pg_upgrade or this package starts, without Patroni and without clients. Its WAL is not
 // replicated, so it must not write to any table.
 
-// offlineRules admits the bootstrap superuser under any name. Only the system user postgres can open the socket.
+// offlineRules is the pg_hba.conf of an offline server. It uses "trust" because the bootstrap superuser may have any
+// name. That is safe, since only the system user postgres can open the socket.
 const offlineRules = "local all all trust\n"
 
 func (j *job) offlineHBA() string { return j.workDir() + "/pg_hba.conf" }
@@ -100,8 +101,9 @@ func (j *job) readShutdown(ctx context.Context, r modules.Reader) (shutdownState
 	return shutdownState{nextXID: c.NextXID, time: file.ModTime}, nil
 }
 
-// checkNoTransaction fails if a transaction wrote to the old server while pg_upgrade ran it. That is worse than
-// diverged replicas: pg_upgrade reads the next transaction ID first, so the new data would reuse those IDs.
+// checkNoTransaction fails if a transaction wrote to the old server while pg_upgrade had it running. Such a write does
+// more harm than making the replicas diverge: pg_upgrade has already read the next transaction ID, so the new data
+// would reuse transaction IDs.
 func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped shutdownState) error {
 	content, err := h.ReadFile(ctx, j.old.Data+retiredControlFile, 0)
 	if err != nil {
@@ -119,14 +121,15 @@ func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped sh
 		return err
 	}
 	if c.NextXID != stopped.nextXID {
-		return fmt.Errorf("something has written to the old data after the shutdown checkpoint (the next transaction "+
-			"ID was %s, and is %s): look for what connects to the port %s, or runs in sessions of %s",
+		return fmt.Errorf("something has written to the old data after the shutdown checkpoint (the next transaction ID "+
+			"was %s, and is %s): look for a program that connects to port %s, or for code that runs in sessions of %s",
 			stopped.nextXID, c.NextXID, sparePort, j.upgrade.Run.rehearsed.Bootstrap.Name)
 	}
 	return nil
 }
 
-// readLastChange returns the latest write, by either version, to a file that pg_upgrade has linked.
+// readLastChange returns the most recently modified of the files that pg_upgrade has hard-linked. Either version may
+// have written to it.
 func (j *job) readLastChange(ctx context.Context, h modules.Host) (upgrade.Change, error) {
 	var last upgrade.Change
 	result, err := h.Exec(ctx, postgresCommand(program.ArgvNow(ctx, h, upgrade.LastChange(), j.old.Data)...))
@@ -137,8 +140,9 @@ func (j *job) readLastChange(ctx context.Context, h modules.Host) (upgrade.Chang
 	return last, err
 }
 
-// checkOldIntact refuses if the new version has written to the tables of the old data. The reference time is that of
-// the old pg_control, which the old server wrote last and pg_upgrade then renamed.
+// checkOldIntact refuses if the new version has written to the tables of the old data. It compares their modification
+// times with that of the old pg_control, which was the last file that the old server wrote before pg_upgrade renamed
+// it.
 func (j *job) checkOldIntact(ctx context.Context, h modules.Host) error {
 	control, err := modules.Lookup(ctx, h, j.old.Data+retiredControlFile)
 	if err != nil {

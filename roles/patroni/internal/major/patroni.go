@@ -40,8 +40,9 @@ func (j *job) setPause(wanted bool) modules.Module {
 	}}
 }
 
-// resetDCS sets the cluster's system identifier in etcd, and deletes the keys that describe other data: the leader, the
-// members, the WAL position and the timeline history. It keeps the configuration. Patroni must be stopped everywhere.
+// resetDCS sets the cluster's system identifier in etcd, and deletes the keys that describe the previous data: the
+// leader, the members, the WAL position and the timeline history. It keeps the configuration. Patroni must be stopped
+// on all members.
 func (j *job) resetDCS(system string) func(context.Context, modules.Host) error {
 	prefix := j.upgrade.Prefix(j.View)
 	return func(ctx context.Context, h modules.Host) error {
@@ -129,8 +130,8 @@ func (j *job) startPrimary(ctx context.Context, data string) error {
 	return j.Ensure(ctx, modules.Func{Name: "start PostgreSQL", Find: find}, j.setPause(false), j.untilPrimary())
 }
 
-// strictLine makes commits synchronous as soon as the server starts. Patroni sets this only in a later cycle of its
-// loop.
+// strictLine is a temporary line in postgresql.auto.conf that makes commits synchronous as soon as the server starts.
+// Patroni sets synchronous_standby_names only in a later HA loop.
 const strictLine = "synchronous_standby_names = '*' # of pgrun, until Patroni sets it\n"
 
 func setStrict(ctx context.Context, h modules.Host, data string, wanted bool) error {

@@ -44,7 +44,7 @@ func (u Upgrade) runRehearsal(ctx context.Context, t *runner.Target) error {
 		return err
 	case running.Major == 0:
 		return runner.Refusing("%s has no data to upgrade", t.Host.Name).
-			Next("run site.yml with the cluster.postgres_version that the cluster has, then raise it")
+			Next("run site.yml with cluster.postgres_version set to the cluster's current version, then raise it")
 	case running.Major == wanted.Major:
 		t.Warn("the cluster has PostgreSQL %d already: to upgrade it, raise cluster.postgres_version", wanted.Major)
 		return nil
@@ -81,12 +81,13 @@ func (u Upgrade) checkOpenProcedure(ctx context.Context, t *runner.Target, open 
 	return announceResume(ctx, t, plan)
 }
 
-// isUndoLost reports whether an undo has lost the rollback replica, and the inventory specifies the new version again.
+// isUndoLost reports whether an undo has to be abandoned: the rollback replica was removed from the inventory during
+// the undo, and the inventory specifies the new version again.
 func isUndoLost(t *runner.Target, plan *upgrading.Plan) bool {
 	return plan.Phase == upgrading.Undoing && !t.Has("postgres", plan.Kept) && plan.To == member.Major(t.View)
 }
 
-// refuseRehearsal explains how to complete the open upgrade, which a rehearsal does not touch.
+// refuseRehearsal refuses a rehearsal while an upgrade is open, and explains how to complete that upgrade first.
 func refuseRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journal) error {
 	refusal := runner.Refusing("cannot rehearse while an upgrade is open").Because("%s", open.What)
 	upgrade := "`pgrun major-upgrade.yml -e consent=" + t.Cluster + "`"
@@ -206,7 +207,8 @@ func (j *job) announcePlan() {
 	}
 }
 
-// checkCluster finds what clients would lose.
+// checkCluster runs on the leader, and finds cluster-wide problems: slots that would be lost, unarchived WAL, long
+// transactions, and too few synchronous replicas.
 func (j *job) checkCluster(s *source, found *problems) {
 	if !j.isLeader() {
 		return
@@ -277,7 +279,8 @@ func (j *job) checkToolVersions(ctx context.Context, found *problems) error {
 	return err
 }
 
-// checkDisk reports whether the new data directory is usable and has enough space. Tables need none: they are linked.
+// checkDisk reports whether the new data directory is usable and has enough space. Tables need no extra space, because
+// they are hard-linked.
 func (j *job) checkDisk(ctx context.Context, s *source, found *problems) (bool, error) {
 	before := len(*found)
 	for _, dir := range []string{j.new.Data, j.new.WAL} {

@@ -18,7 +18,7 @@ import (
 // maxErrorLines limits how many lines of a program's output a message includes.
 const maxErrorLines = 20
 
-// extractErrors returns the text after mark from the first lines of output that contain it.
+// extractErrors finds the first lines of output that contain mark, and returns the text that follows mark in each.
 func extractErrors(output, mark string) string {
 	var list []string
 	for line := range strings.Lines(output) {
@@ -35,11 +35,12 @@ func extractErrors(output, mark string) string {
 // minOutage is the time needed to stop the members, run pg_upgrade on an empty cluster, and start them.
 const minOutage = 12 * time.Second
 
-// predictRestart estimates what the rehearsal cannot measure: restarting Patroni and PostgreSQL, and the health checks
-// of the load balancers. That is mostly CPU time, so the duration of initdb serves as a benchmark.
+// predictRestart estimates the part of the outage that the rehearsal cannot measure: restarting Patroni and PostgreSQL,
+// and the load balancers' health checks. That part depends mostly on CPU speed, so the duration of initdb serves as a
+// benchmark.
 func predictRestart(initdb time.Duration) time.Duration { return 2*time.Second + 2*initdb }
 
-// scratchOld and scratchNew hold the schema without rows during the rehearsal.
+// scratchOld and scratchNew return the rehearsal's temporary clusters, which hold the schema but no rows.
 func (j *job) scratchOld() postgres.Installation { return placeAt(j.old, j.workDir()+"/copy") }
 
 func (j *job) scratchNew() postgres.Installation { return placeAt(j.new, j.workDir()+"/scratch") }
@@ -59,7 +60,8 @@ func (j *job) tryScratch(ctx context.Context, h modules.Host, s *source, found *
 		found.add("initdb fails with the locale and the checksums of the cluster: %v", err)
 		return nil
 	}
-	// The running server admits only postgres without a password. With a known blocker, pg_upgrade would only repeat it.
+	// Run pg_upgrade --check only if it can log in (only postgres needs no password) and no blocker is known, since it
+	// would just report that blocker again.
 	if s.Bootstrap.Name == postgres.Superuser && len(j.findBlockers(s)) == 0 {
 		found.addError(j.runPgUpgrade(ctx, h, j.old, j.scratchNew(), s, "--check", "--old-port="+strconv.Itoa(j.old.Port)))
 	}
@@ -111,7 +113,8 @@ func (j *job) upgradeCopy(ctx context.Context, h modules.Host, s *source) error 
 	return err
 }
 
-// predictLinking times writing the bundle. The replicas unpack it outside the outage.
+// predictLinking measures how long it takes to write the bundle. Unpacking it on the replicas does not add to the
+// outage.
 func (j *job) predictLinking(ctx context.Context, h modules.Host) (time.Duration, error) {
 	if j.countFollowers() == 0 {
 		return 0, nil
@@ -127,8 +130,8 @@ func (j *job) predictLinking(ctx context.Context, h modules.Host) (time.Duration
 	return time.Since(began), nil
 }
 
-// compareCopy finds, before the outage, differences that would fail the upgrade's census. It ignores objects that
-// clients create or drop meanwhile, as well as passwords, rows and settings, which the copy lacks.
+// compareCopy finds, before the outage, differences that would make the real upgrade fail its census check. It ignores
+// objects that clients create or drop meanwhile. It also ignores passwords, rows and settings, which the copy lacks.
 func (j *job) compareCopy(ctx context.Context, r modules.Reader, live *census.Census) error {
 	upgraded, err := census.Take(ctx, r, j.scratchNew().Server())
 	if err != nil {
@@ -176,11 +179,11 @@ func (j *job) compareCollations(ctx context.Context, r modules.Reader, scratch p
 // version and its script does not run.
 func (j *job) copySchema(ctx context.Context, h modules.Host, s *source, scratch postgres.Installation) error {
 	if !s.Bootstrap.Usable {
-		return nil // the dump would lock its own session out; findBlockers has reported the role
+		return nil // restoring the dump would lock this role out; findBlockers has already reported it
 	}
 	dump := j.workDir() + "/schema.sql"
-	// The dump creates every role except the one that runs it. It includes the properties of the databases postgres and
-	// template1 only with --clean.
+	// The dump creates every role except the one that pg_dumpall runs as. --clean is needed for the dump to include the
+	// properties of the databases postgres and template1.
 	_, err := h.Exec(ctx, clientCommand(j.old.Major, scratch.Bin+"/pg_dumpall", "--schema-only", "--binary-upgrade",
 		"--clean", "--if-exists", "--no-tablespaces", "--no-subscriptions", "--no-role-passwords",
 		"--lock-wait-timeout=30000", "--role="+s.Bootstrap.Name, "--host="+j.old.Socket,

@@ -64,7 +64,8 @@ const readSource = `SELECT pg_catalog.json_build_object('template', pg_catalog.t
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) 'template0';
 `
 
-// neededSettings matches the settings of extensions, and those that the control file records or that limit the schema.
+// neededSettings matches the settings that an offline server needs: those of extensions, those recorded in pg_control,
+// and those that limit what the schema may contain.
 const neededSettings = `[.]|^((shared_preload|output_plugin)_libraries|dynamic_library_path|` +
 	`wal_level|wal_log_hints|track_commit_timestamp|max_active_replication_origins|` +
 	`max_(connections|worker_processes|wal_senders|replication_slots|prepared_transactions|locks_per_transaction))$`
@@ -85,8 +86,8 @@ func (j *job) readSource(ctx context.Context) (*source, error) {
 	return s, err
 }
 
-// neededMiB returns the disk space for the new catalogs and the rehearsal's two copies of them. The copies also have
-// one page per index.
+// neededMiB returns the disk space needed for the new catalogs and for the rehearsal's two copies of them. Each copy
+// also needs one page per index.
 func (s *source) neededMiB() int {
 	relations := 0
 	for _, schema := range s.schemas {
@@ -145,8 +146,9 @@ func (s *source) runInitdb(ctx context.Context, h modules.Host, i postgres.Insta
 	return writePrivate(ctx, h, i.Data+"/postgresql.auto.conf", []byte(text.String()))
 }
 
-// settingsFor returns the settings of an offline server. It omits libraries that are not installed for that version:
-// either the inventory has dropped them too, or the rehearsal reports them and must continue to find other problems.
+// settingsFor returns the settings of an offline server. It omits preloaded libraries that are not installed for the
+// given version, so that the server can start and the rehearsal can find other problems. If the inventory still lists
+// such a library, the rehearsal reports it separately.
 func (s *source) settingsFor(ctx context.Context, r modules.Reader, major int) (map[string]string, error) {
 	const preloaded = "shared_preload_libraries"
 	settings := map[string]string{}

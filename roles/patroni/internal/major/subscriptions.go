@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// subscription is the state of a subscription that pg_upgrade drops before PostgreSQL 17. Without its tables a
-// subscription discards all changes, and without its position it applies some twice.
+// subscription holds the subscription state that pg_upgrade does not preserve before PostgreSQL 17. Without its list of
+// tables, a subscription discards all changes. Without its position, it applies some changes twice.
 type subscription struct {
 	Database string
 	Name     string
@@ -82,7 +82,8 @@ SELECT pg_catalog.pg_replication_origin_advance(:'name', :'position')
   WHERE :'position'::pg_catalog.pg_lsn OPERATOR(pg_catalog.>) '0/0';
 `
 
-// readReplication is exact only on an offline server, where no apply worker runs.
+// readReplication reads the state of the subscriptions and replication origins. The result is exact only on an offline
+// server, where no apply worker runs.
 func readReplication(ctx context.Context, r modules.Reader, server postgres.Server, c *census.Census,
 ) (replication, error) {
 	var state replication
@@ -140,8 +141,7 @@ func findSyncing(c *census.Census) (found problems) {
 				next = "run ALTER SUBSCRIPTION with ENABLE, and wait"
 			}
 			found.add("the subscription %s in %s has not finished its initial copy of %s, which cannot resume after an "+
-				"upgrade: "+
-				"%s until srsubstate is r in every row of pg_subscription_rel; PostgreSQL's log shows why a copy fails",
+				"upgrade: %s until srsubstate is 'r' in every row of pg_subscription_rel; PostgreSQL's log shows why a copy fails",
 				s.Name, database.Name, census.List(s.Syncing), next)
 		}
 	}

@@ -100,7 +100,7 @@ func (j *job) measureOutage(ctx context.Context, h modules.Host) error {
 	}
 	if err != nil && j.upgrade.Strict > 0 {
 		err = fmt.Errorf("commits wait for a synchronous replica (synchronous_mode_strict): bring a replica back, and run "+
-			"major-upgrade.yml again; with -e finish=true the rollback replica becomes one: %w", err)
+			"major-upgrade.yml again; with -e finish=true the rollback replica is upgraded too and can be synchronous: %w", err)
 	}
 	if err != nil {
 		j.Warn("PostgreSQL %d is running as the primary, but %v", j.plan.To, err)
@@ -146,8 +146,9 @@ func (j *job) startNewReplica(ctx context.Context) error {
 	return j.Ensure(ctx, j.setPause(false), modules.Until{Name: "this host is a member", Met: streams})
 }
 
-// retireOldData prevents a replica's old data from being started again. A replica that will be reinitialized deletes
-// it: the clone needs the space, and pg_basebackup requires empty tablespace directories.
+// retireOldData prevents a server from being started on a replica's old data again. If the replica will be
+// reinitialized, the old data is deleted, because the clone needs the space and pg_basebackup requires empty tablespace
+// directories.
 func (j *job) retireOldData(ctx context.Context) error {
 	retire := procedure.Always("disable the old data directory", func(ctx context.Context, h modules.Host) error {
 		return j.renameOldFile(ctx, h, controlFile, retiredControlFile)

@@ -44,7 +44,7 @@ func (m Member) Inspect(ctx context.Context, reader modules.Reader, v *runner.Vi
 	now, check := modules.Now(reader)
 	g.ModeOff = modeIsOff(ctx, now, v.Host)
 	if g.ModeOff && check && !modeIsOff(ctx, reader, v.Host) {
-		g.Synchronous = false // a real run would have turned the mode on by now, and so have a synchronous replica
+		g.Synchronous = false // a real run would have turned the mode on by now, and would have a synchronous replica
 	}
 	return g, snapshot
 }
@@ -74,8 +74,8 @@ func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (health.
 	}
 }
 
-// Healthy is the gate for every action that temporarily takes a member out of service. It also runs as its own action
-// before work on all members at once.
+// Healthy is the gate for every action that temporarily takes a member out of service. It also runs as a separate
+// action before steps that change all members at once.
 func (m Member) Healthy(ctx context.Context, o *runner.Observer) error {
 	g, snapshot := m.InspectForGate(ctx, o)
 	return g.Refuse(snapshot)
@@ -153,8 +153,8 @@ func ReadReplay(ctx context.Context, reader modules.Reader, v *runner.View) (Rep
 	return is, nil
 }
 
-// whyNotStreaming returns the problem with this host, a replica that is not streaming, or "" if that is expected for a
-// delayed replica.
+// whyNotStreaming returns the message for this host, a replica that is not streaming. It returns "" for a delayed
+// replica that still has WAL to replay, since that is expected.
 func whyNotStreaming(ctx context.Context, reader modules.Reader, v *runner.View) (string, error) {
 	if rest.Delay(v.Host) > 0 {
 		if is, err := ReadReplay(ctx, reader, v); err != nil || !is.Starved {

@@ -80,8 +80,8 @@ func ProbePassword(superuser config.Secret, v *runner.View) config.Secret {
 	return probe.Password(superuser, min(v.Cluster, cmp.Or(v.Partner().Name, v.Cluster)))
 }
 
-// Packages returns Patroni's packages, with an apt hold. Patroni's dependency is satisfied by any DCS client, so etcd's
-// is listed explicitly.
+// Packages returns Patroni's packages, with an apt hold. The etcd client is listed explicitly, because apt could
+// satisfy Patroni's dependency with the client of any other DCS.
 func Packages() apt.Packages {
 	return apt.Packages{Names: []string{"patroni", "python3-etcd"}, Hold: true,
 		Services: []string{"patroni", "postgresql"}}
@@ -96,7 +96,7 @@ func Names(v *runner.View) []string {
 	return names
 }
 
-// InService returns the names of the members that are not parked.
+// InService returns the names of the members that are not parked, that is, kept stopped by an open procedure.
 func InService(v *runner.View) []string {
 	var names []string
 	for p := range v.Each("postgres") {
@@ -164,7 +164,7 @@ func (m Member) Keys(ctx context.Context, send api.Sender, v *runner.View) (map[
 // Prefix returns the prefix of the cluster's keys in etcd.
 func (m Member) Prefix(v *runner.View) string { return m.Namespace + "/" + v.Cluster + "/" }
 
-// Named resolves the name or handle that the operator gave to a member's name.
+// Named returns the name of the member that the operator specified, either by name or by handle (see naming.Handle).
 func Named(given string, names []string) string {
 	for _, name := range names {
 		if naming.Handle(name) == given {

@@ -45,14 +45,15 @@ func ShutDown(ctx context.Context, h modules.Host, i postgres.Installation) erro
 	return err
 }
 
-// Stopped returns Patroni's unit as stopped and disabled, so that a reboot does not start it before a later step does.
+// Stopped returns a module that stops and disables Patroni's unit. Disabling it keeps a reboot from starting Patroni
+// too early.
 func Stopped() modules.Service {
 	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
 }
 
 // StopBoth stops Patroni and then PostgreSQL, which a paused Patroni leaves running. Call it within a single change,
-// which a worker finishes even if it loses its controller: a primary left without Patroni would keep running alongside
-// the next leader.
+// because a worker finishes a change even if it loses its controller. If only Patroni were stopped, the primary would
+// keep running alongside the next leader.
 func StopBoth(ctx context.Context, h modules.Host, i postgres.Installation) error {
 	change, err := Stopped().Check(ctx, h)
 	if change != nil {

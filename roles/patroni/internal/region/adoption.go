@@ -55,8 +55,8 @@ const readForeign = `SELECT pg_catalog.json_build_object(
   WHERE datallowconn));
 `
 
-// readLibcLocales returns the versions of the libc locales that a database sorts by, or "" if the library has no
-// versions. It skips C, POSIX and C.UTF-8, which sort by code point everywhere.
+// readLibcLocales returns the version of each libc locale that a database uses for sorting; the version is "" if the C
+// library reports none. It skips C, POSIX and C.UTF-8, which sort by code point everywhere.
 const readLibcLocales = `SELECT coalesce(pg_catalog.json_object_agg(locale, coalesce(version, '')), '{}') FROM (
   SELECT datcollate::pg_catalog.text AS locale, pg_catalog.pg_database_collation_actual_version(oid) AS version
   FROM pg_catalog.pg_database
@@ -67,7 +67,7 @@ const readLibcLocales = `SELECT coalesce(pg_catalog.json_object_agg(locale, coal
 WHERE locale OPERATOR(pg_catalog.!~*) '^(C|POSIX|C[.].*)$';
 `
 
-// adoption is one inspection of the source.
+// adoption holds the state of one inspection of the source server.
 type adoption struct {
 	*runner.Target
 	host  modules.Host
@@ -104,8 +104,8 @@ func (g Region) inspectSource(ctx context.Context, t *runner.Target, name string
 		modules.Change{Summary: "query the source", Waits: true, Deadline: 10 * time.Minute, Apply: apply}))
 }
 
-// takeCensus skips the contents of databases that the replication role cannot connect to. Their unlogged tables are
-// then assumed to have rows.
+// takeCensus takes the source's census. It skips the contents of databases that the replication role cannot connect to;
+// their unlogged tables are then assumed to have rows.
 func (a *adoption) takeCensus(ctx context.Context) (*census.Census, error) {
 	return census.TakeUnprivileged(ctx, func(ctx context.Context, database, text string) ([]byte, error) {
 		output, err := a.querySource(ctx, "target_session_attrs=primary", modules.Script{Database: database, Text: text})
@@ -119,7 +119,8 @@ func (a *adoption) takeCensus(ctx context.Context) (*census.Census, error) {
 	})
 }
 
-// compareFiles adds the extensions, libraries and dictionary files that the source needs and this host lacks.
+// compareFiles records a problem for each extension, library or dictionary file that the source needs and this host
+// lacks.
 func (a *adoption) compareFiles(ctx context.Context) error {
 	needs, err := a.takeCensus(ctx)
 	if err != nil {
@@ -132,8 +133,8 @@ func (a *adoption) compareFiles(ctx context.Context) error {
 	return err
 }
 
-// querySource logs in the same way as the standby will, which may be with MD5. It overrides the session's settings,
-// because a database owner may be hostile.
+// querySource runs a script on the source. It logs in the same way as the standby will, possibly with MD5. It overrides
+// the session's settings, because a hostile database owner could have changed their defaults.
 func (a *adoption) querySource(ctx context.Context, options string, script modules.Script) ([]byte, error) {
 	s := sourceServers(a.View)
 	script.Bin = member.Server(a.View).Bin + "/psql"
@@ -201,9 +202,9 @@ func (a *adoption) refuseLogin(cause error) error {
 		refusal = refusal.Next("add to the top of its pg_hba.conf: host replication,all %s %s scram-sha-256",
 			postgres.Replicator, postgres.Single(p))
 	}
-	return refusal.Next("do that on every member; where Patroni has postgresql.pg_hba, add the lines there, " +
-		"because Patroni rewrites the file").
-		Next("reload it, make sure that listen_addresses and its firewall allow these hosts, and run this again")
+	return refusal.Next("do that on every member of the source; if its Patroni configuration sets postgresql.pg_hba, " +
+		"add the lines to that key, because Patroni rewrites the file").
+		Next("reload the source, make sure that listen_addresses and its firewall allow these hosts, and run this again")
 }
 
 func (a *adoption) slotAdvice() string {
@@ -229,8 +230,8 @@ func (a *adoption) compareServer(s foreignServer) {
 	}
 	for _, name := range s.Senders {
 		if member.OwnsSlot(a.View, member.SlotOf(name)) {
-			a.addProblem("rename the host %s: a replica of the source has that name, and one could confirm synchronous commits "+
-				"for the other", name)
+			a.addProblem("rename the host %s: a replica of the source has the same name, so one could confirm synchronous "+
+				"commits for the other", name)
 		}
 	}
 	for _, location := range s.Tablespaces {
@@ -297,7 +298,7 @@ func (a *adoption) compareSorting(ctx context.Context, database, libc string) {
 			library = "a C library without versions, such as musl"
 		}
 		if versions[locale] != libc && !mayReindex(a.View) {
-			a.addProblem("the database %s sorts %s by %s, and %s has glibc %s: %s", database, locale, library, a.Host.Name, libc,
+			a.addProblem("the database %s sorts %s by %s, but %s has glibc %s: %s", database, locale, library, a.Host.Name, libc,
 				sortingAdvice)
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // maxCensusAge is how long the source's census is trusted to show that nothing would be lost.
 const maxCensusAge = time.Hour
 
-// sourceCensusFile is where each member stores the facts that only the running source can report.
+// sourceCensusFile returns the file in which each member saves the source's census, which can be taken only while the
+// source is running.
 func sourceCensusFile(v *runner.View) string { return census.File(v, "adoption") }
 
 // unreplicatedPart returns the part of a census that the WAL does not carry to a standby.

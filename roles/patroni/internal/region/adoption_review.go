@@ -42,8 +42,9 @@ func (r *adoptionReview) addBlocker(format string, args ...any) {
 	r.blockers = append(r.blockers, fmt.Sprintf(format, args...))
 }
 
-// CheckAdoption runs in site.yml on the standby of a server that pgrun does not manage. It saves the source's census,
-// refuses a host that could not serve the databases, and warns about what will block the switchover or be lost in it.
+// CheckAdoption runs in site.yml if the cluster is the standby of a server that pgrun does not manage. It saves the
+// source's census and refuses a host that could not serve the databases. It also warns about anything that will block
+// the switchover, and about data that the switchover will lose.
 func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 	if _, is := Foreign(t.View); !is {
 		return nil
@@ -198,8 +199,8 @@ func (r *adoptionReview) reviewSlots() (carried []census.Slot) {
 				slot.Name, slot.Database, slot.Plugin, giveUp)
 		case !slot.Active:
 			r.addBlocker("no client is connected to the logical slot %s, so its client would miss unread changes: connect "+
-				"the client, and "+
-				"run this again while the source runs. Or stop all writes, let it read everything, and %s", slot.Name, giveUp)
+				"the client, and run this again while the source runs. Or stop all writes, let the client read everything, and "+
+				"%s", slot.Name, giveUp)
 		default:
 			r.announceChange("the logical slot %s is recreated before clients can write: keep its client connected until the "+
 				"source has stopped, and then point it at %s", slot.Name, r.Cluster)
@@ -214,7 +215,8 @@ func (r *adoptionReview) reviewSlots() (carried []census.Slot) {
 	return carried
 }
 
-// unprovenSlots returns the value of lose_slots with which no slot blocks the switchover.
+// unprovenSlots returns the list to suggest for lose_slots: the slots already listed, plus every slot that blocks the
+// switchover.
 func (r *adoptionReview) unprovenSlots() string {
 	names := slices.Clone(r.region.LoseSlots)
 	for _, slot := range r.source.Slots {
@@ -252,7 +254,8 @@ func (r *adoptionReview) reviewUnlogged() {
 	}
 }
 
-// reviewPasswords skips the roles whose password comes from the inventory.
+// reviewPasswords announces that roles with MD5 passwords will be locked out. It skips the roles whose password comes
+// from the inventory.
 func (r *adoptionReview) reviewPasswords() {
 	managed := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser}
 	for _, login := range runner.Section[*postgres.Role](r.View).Logins() {
@@ -331,9 +334,8 @@ func (r *adoptionReview) reviewCron(ctx context.Context) error {
 	case launches && r.rebuilds:
 		r.addBlocker("jobs of pg_cron would use indexes before they are rebuilt: %s", advice)
 	case launches && len(r.own.Slots) > 0:
-		r.announceChange("a job of pg_cron may write in the seconds before the logical slots exist. If their clients need "+
-			"its "+
-			"rows, %s", advice)
+		r.announceChange("a job of pg_cron may write in the seconds before the logical slots exist. If the slots' clients "+
+			"need the rows that it writes, %s", advice)
 	}
 	return nil
 }

@@ -50,12 +50,14 @@ const readSorting = withStale + `SELECT pg_catalog.json_build_object(
   WHERE subenabled));
 `
 
-// reindexScript records the versions last, so that an interrupted run finds the same indexes again.
+// reindexScript rebuilds the affected indexes. It records the new collation versions last, so that after an
+// interruption the next run finds the same indexes again.
 const reindexScript = withStale + `SELECT pg_catalog.format('REINDEX INDEX %s', indexrelid::pg_catalog.regclass)
 FROM affected ORDER BY indexrelid \gexec
 ` + recordVersions
 
-// recordVersions updates the catalogs as pg_upgrade does: REFRESH VERSION fails where no version was recorded.
+// recordVersions updates the collation versions directly in the catalogs, as pg_upgrade does, because REFRESH VERSION
+// fails if no version was recorded.
 const recordVersions = `BEGIN;
 UPDATE pg_catalog.pg_collation
   SET collversion = pg_catalog.pg_collation_actual_version(oid)
@@ -83,7 +85,8 @@ func sortingOf(ctx context.Context, r modules.Reader, v *runner.View, database s
 	return s, err
 }
 
-// reviewSorting adds the consequences of collations that sort differently here than where the indexes were built.
+// reviewSorting checks for collations that sort differently on this host than on the host that built the indexes, and
+// records the consequences.
 func (r *adoptionReview) reviewSorting(ctx context.Context, database string) error {
 	s, err := sortingOf(ctx, r, r.View, database)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Replication gives the standby the catalogs of its source. So a census of the source shows what the WAL does not
-// carry, and a census of each standby member shows which files it lacks outside its data directory.
+// Replication gives the standby the same catalogs as its source. A census of the source therefore shows which data is
+// not replicated, and a census of a standby member shows which files that member needs outside its data directory.
 
 func (j *job) takeCensus(ctx context.Context, r modules.Reader) (*census.Census, error) {
 	return census.Take(ctx, r, member.Server(j.View))
@@ -191,8 +191,8 @@ func (j *job) announceFailover(ctx context.Context, isLeader bool) {
 	}
 }
 
-// planFailover has only the standby's information. It does not know which unlogged tables had rows, or the source's
-// other slots.
+// planFailover lists what a failover loses, using only the standby's information. The standby does not know which
+// unlogged tables had rows, or which non-permanent slots the source had.
 func (j *job) planFailover(own *census.Census) (plan census.Plan) {
 	add := func(names []string, text string) {
 		if len(names) > 0 {
@@ -214,7 +214,7 @@ func (j *job) planFailover(own *census.Census) (plan census.Plan) {
 	add(unlogged, "these unlogged tables are empty afterwards, because the WAL does not contain their rows")
 	add(slots, "these logical slots are recreated, so their clients miss unread changes")
 	add(published, "subscribers of these publications lose their slots, and may have rows that "+j.Cluster+" lacks")
-	add(enabledSubscriptions(own), "these subscriptions do not receive again the rows that only "+partnerName(j.View)+
+	add(enabledSubscriptions(own), "these subscriptions will miss the rows that only "+partnerName(j.View)+
 		" had applied, so compare their tables with the publisher's")
 	return plan
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A logical slot starts at the position where it is created, and it can only be created after the promotion. So the
-// member to be promoted blocks clients in pg_hba.conf until the slots exist. Patroni rewrites that file when it starts
-// the server, and so does site.yml.
+// A logical slot captures only changes made after its creation, and it can be created only after the promotion. The
+// member to be promoted therefore blocks clients in pg_hba.conf until the slots exist. Both Patroni, when it starts the
+// server, and site.yml rewrite that file, which removes the block.
 
 // suspendedPrefix comments out a line of pg_hba.conf while clients are blocked.
 const suspendedPrefix = "#pgrun: suspended for a promotion# "
@@ -27,8 +27,8 @@ func hbaPath(v *runner.View) string { return member.Paths(v).Data + "/pg_hba.con
 
 func (j *job) mustBlockClients() bool { return len(j.region.LogicalSlots) > 0 || mayReindex(j.View) }
 
-// blockClients usually only warns on failure: the source is stopping or lost, and clients are waiting for the
-// promotion.
+// blockClients keeps clients out of the server. Unless indexes have to be rebuilt, a failure is only a warning, because
+// the source is stopping or lost and clients are waiting for the promotion.
 func (j *job) blockClients(ctx context.Context) error {
 	if !j.mustBlockClients() {
 		return nil
@@ -69,7 +69,7 @@ SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity
 	return loadRules(ctx, h, v, rules.String(), endSessions)
 }
 
-// unblockClients undoes blockClients, even if an earlier run called it.
+// unblockClients undoes blockClients, even if the clients were blocked by an earlier run.
 func unblockClients(ctx context.Context, t *runner.Target) error {
 	text, err := t.ReadFile(ctx, hbaPath(t.View), 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -105,8 +105,9 @@ func loadRules(ctx context.Context, h modules.Host, v *runner.View, rules, then 
 	return err
 }
 
-// finishPromotion creates what clients need on the new primary, and then unblocks them. It does so even after a
-// failure, because the promotion cannot be rolled back and no other server accepts writes.
+// finishPromotion creates the objects that clients need on the new primary, and then unblocks the clients. It unblocks
+// them even if creating the objects fails, because the promotion cannot be rolled back and no other server accepts
+// writes.
 func (j *job) finishPromotion(ctx context.Context) error {
 	if err := j.reindexAll(ctx); err != nil {
 		return err // clients stay blocked, or they would write to wrongly sorted indexes
@@ -156,7 +157,7 @@ func (j *job) createSlots(ctx context.Context) error {
 	}
 	for _, slot := range j.region.LogicalSlots {
 		if len(missingSlots(live, []string{slot.Name})) > 0 {
-			j.Warn("the slot %s does not exist on %s yet, so its client misses what is written until it does: "+
+			j.Warn("the slot %s does not exist on %s yet, so its client misses what is written until the slot is created: "+
 				"site.yml creates it or reports why it cannot", slot.Name, j.Host.Name)
 		}
 	}

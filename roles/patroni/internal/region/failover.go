@@ -34,8 +34,8 @@ func (g Region) checkFailover(ctx context.Context, t *runner.Target) error {
 	if !writes {
 		return nil
 	}
-	// The controller may reach a primary that this cluster cannot. If two primaries have the same epoch, the operator
-	// chooses.
+	// Also use the controller's view, because it may reach a primary that this cluster cannot reach. If both primaries
+	// have the same epoch, the operator's choice wins.
 	isSuperseded := t.PartnerSide.Primary != "" && t.PartnerSide.Epoch >= own.Epoch()
 	if !isSuperseded && rest.OtherSide(ctx, t, t.View).Epoch() <= own.Epoch() {
 		return refuseWriter(t.Cluster, writer.Name, to)
@@ -74,7 +74,7 @@ func (j *job) checkSourceLost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if replay.Streams && replay.Heard { // its REST API may be out of reach
+	if replay.Streams && replay.Heard { // the source may be alive even though its REST API is unreachable
 		return refuseWriter(partnerName(j.View), "its WAL is still arriving", j.Cluster)
 	}
 	j.Plan(0, "is promoted: %s", replay.describeLoss(partnerName(j.View)))
@@ -92,7 +92,8 @@ func (j *job) checkAlreadyPromoted(ctx context.Context) error {
 	return wouldChange(ctx, j.Target)
 }
 
-// refuseLeaderless runs before the source is fenced. It does not refuse a cluster that a switchover has stopped.
+// refuseLeaderless refuses, before the source is fenced, to fail over to a cluster that has no standby leader. A
+// cluster that was stopped by a switchover is an exception.
 func (j *job) refuseLeaderless(ctx context.Context) error {
 	_, hasLeader := rest.OwnSide(ctx, j, j.View).Find(func(t rest.Told) bool { return t.Node.HoldsLock() && t.Node.Up() })
 	switch {
@@ -180,8 +181,9 @@ func (g Region) forceFailover(ctx context.Context, t *runner.Target) error {
 	return g.writeAction((*job).forcePromotion)(ctx, t)
 }
 
-// forcePromotion can run on any member; the standby leader reports the loss. The procedure state is opened only
-// together with the promotion, because until then the source may come back and there is nothing to abort.
+// forcePromotion promotes the standby cluster. It can run on any member; the standby leader reports the data loss. The
+// procedure state is opened at the moment of promotion and no earlier, so that nothing has to be aborted if the source
+// comes back before then.
 func (j *job) forcePromotion(ctx context.Context) error {
 	if !j.side.Standby() && !j.isOpen(regions.Failover) {
 		return nil
@@ -236,7 +238,8 @@ func awaitWriter(ctx context.Context, t *runner.Target, source string) error {
 	return nil
 }
 
-// finishFailover creates the objects that a standby cannot have on the new primary, and waits for the load balancers.
+// finishFailover runs on the new primary. It creates the objects that a standby cannot have, and waits for the load
+// balancers.
 func (g Region) finishFailover(ctx context.Context, t *runner.Target) error {
 	if t.Check || regions.SiteTakesOver(t.View) || t.Given["to"] != t.Cluster {
 		return nil

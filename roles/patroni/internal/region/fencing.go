@@ -17,7 +17,7 @@ import (
 
 const (
 	fencingPath = "/etc/patroni/fencing.json"
-	// markPath exists while the member is fenced. postgres must be able to see it.
+	// markPath is a file that exists while the member is fenced. It must be visible to the user postgres.
 	markPath  = "/etc/patroni/fenced"
 	fenceUnit = "pgrun-fence"
 	units     = "/etc/systemd/system/"
@@ -49,8 +49,8 @@ SyslogLevel=warning
 `
 }
 
-// MayLead adds the fencing check to Patroni's pre_promote, which is sh -c with a quoted script. Only the exit status
-// ExitSuperseded blocks a promotion, so that a missing or broken pgrun binary cannot block one.
+// MayLead appends the fencing check to Patroni's pre_promote command, which must have the form sh -c '...'. Only the
+// exit status ExitSuperseded blocks a promotion, so that a missing or broken pgrun binary does not prevent a failover.
 func MayLead(v *runner.View, prePromote string) string {
 	if v.Partner().Name == "" {
 		return prePromote

@@ -65,8 +65,8 @@ func validName(v *runner.View, name string) error {
 
 func validSide(v *runner.View, name string) error {
 	if !cluster.Replicates(v) {
-		return fmt.Errorf("%s neither has nor is a standby cluster (cluster.standby_of); within a cluster, "+
-			"switchover.yml moves the leader", v.Cluster)
+		return fmt.Errorf("%s neither has nor is a standby cluster (cluster.standby_of); to move the leader within a "+
+			"cluster, use switchover.yml", v.Cluster)
 	}
 	return validName(v, name)
 }
@@ -84,7 +84,7 @@ func validSurvivor(v *runner.View, name string) error {
 
 func needsPartner(v *runner.View) {
 	if v.Partner().Name == "" {
-		v.Problem("", "region-rejoin.yml is for two clusters of which one has cluster.standby_of: NAME, and %s is "+
+		v.Problem("", "region-rejoin.yml is for a cluster and its standby cluster (cluster.standby_of: NAME), and %s is "+
 			"neither; exclude other clusters with --limit", v.Cluster)
 	}
 }
@@ -167,7 +167,7 @@ func (j *job) beginProcedure(name, step, what string) modules.Module {
 	})
 }
 
-// openJournal opens the procedure state. It replaces that of another region procedure, if one is open.
+// openJournal opens the procedure state. If another region procedure is open, its state is replaced.
 func (j *job) openJournal(ctx context.Context, h modules.Host, name, step, what string) error {
 	fresh := &runner.Journal{Procedure: name, Step: step, What: what, Owner: j.Operator, Given: j.Given}
 	if j.open != nil {
@@ -206,8 +206,9 @@ func wouldChange(ctx context.Context, t *runner.Target) error {
 	return procedure.WouldChange(ctx, t, "the region change")
 }
 
-// finishProcedure closes the procedure. The cluster that the consent does not name may have lost its etcd, so it takes
-// part only if it is running as the standby: a failover to its source ends its part in a switchover.
+// finishProcedure closes the procedure. Outside a switchover, the cluster that the consent does not name is skipped,
+// because it may have lost its etcd. The exception is a cluster that is running as the standby: it may still have a
+// switchover open, which a failover back to its source ends.
 func (g Region) finishProcedure(ctx context.Context, t *runner.Target) error {
 	if t.Check || regions.SiteTakesOver(t.View) {
 		return nil
@@ -222,7 +223,7 @@ func (g Region) finishProcedure(ctx context.Context, t *runner.Target) error {
 }
 
 func (j *job) closeProcedure(ctx context.Context) error {
-	// a stopped cluster may have WAL that the other lacks
+	// Keep the procedure open in a stopped cluster, which may have WAL that the other cluster lacks.
 	if j.open == nil || !j.isJournalWriter() || j.side.Own.Stopped != "" {
 		return nil
 	}

@@ -2,7 +2,7 @@
 // which of the two accepts writes. See docs/regions.md.
 //
 // Each cluster records in Patroni's dynamic configuration whether it is the standby (rest.Side). A cluster changes only
-// its own record, and reads the other's through that cluster's REST API.
+// its own record, and reads its partner's record through the partner's REST API.
 package region
 
 import (
@@ -46,14 +46,15 @@ type Region struct {
 // Run is the state that a host keeps between plays.
 type Run struct {
 	releasePoolers func(context.Context) error
-	isSwitchover   bool           // in a switchover, the consent does not imply that a cluster is lost
+	isSwitchover   bool           // true in a switchover, where the consent does not mean that a cluster is lost
 	announced      *census.Census // the census of the source on which the plan is based
 	promoted       bool           // this host has become the primary in a switchover
 	source         rest.Region    // the source's record at its shutdown
 }
 
 const (
-	// unmanaged is the recorded partner of a cluster that began as the standby of a server outside the inventory.
+	// unmanaged is the partner name that is recorded if the cluster began as the standby of a server outside the
+	// inventory.
 	unmanaged = "(unmanaged)"
 	// CopyMethod is how Patroni creates the members of a standby cluster.
 	CopyMethod = "from_source"
@@ -152,8 +153,8 @@ func (g Region) readSide(ctx context.Context, send api.Sender, v *runner.View) (
 	return side, true, nil
 }
 
-// patchConfig patches the dynamic configuration, through another member if this one is down, and makes all members read
-// it immediately.
+// patchConfig patches the dynamic configuration, and makes all members read it immediately. If this member is down, the
+// request goes to another member.
 func (g Region) patchConfig(ctx context.Context, h modules.Host, v *runner.View, patch settings.Map) error {
 	through := v.Host
 	if _, err := rest.Of(through).Node(ctx, h); err != nil {

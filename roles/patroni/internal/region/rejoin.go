@@ -17,8 +17,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// isRejoining reports whether this is the cluster that discards its data. Without consent, as in check mode, that is
-// the cluster whose partner accepts writes, unless it has superseded that partner.
+// isRejoining reports whether this is the cluster that discards its data. Normally the consent names that cluster.
+// Without consent, as in check mode, a cluster rejoins if its partner accepts writes and the partner's epoch is at
+// least as high as its own.
 func (j *job) isRejoining(ctx context.Context) bool {
 	if consent := j.Given["consent"]; consent != "" {
 		return consent == j.Cluster
@@ -53,8 +54,8 @@ func (j *job) checkRejoin(ctx context.Context) error {
 	return wouldChange(ctx, j.Target)
 }
 
-// beginRejoin opens the procedure state, unless the cluster is already streaming. The other cluster drops a slot that
-// has lost its WAL, and Patroni recreates it.
+// beginRejoin opens the procedure state in the rejoining cluster, unless that cluster is already streaming. In the
+// other cluster, it recreates the standby's slot if the slot has lost its WAL.
 func (j *job) beginRejoin(ctx context.Context) error {
 	if !j.isRejoining(ctx) {
 		return j.renewSlot(ctx)
@@ -83,8 +84,8 @@ SELECT pg_catalog.pg_create_physical_replication_slot(:'slot', true);
 	}))
 }
 
-// findInstallation returns the installation that has the data. After a major upgrade of the other cluster, that is an
-// older version.
+// findInstallation returns the PostgreSQL installation that holds the data. If the other cluster has had a major
+// upgrade, this is an older version than the inventory specifies.
 func (j *job) findInstallation(ctx context.Context) (postgres.Installation, error) {
 	i, err := postgres.Running(ctx, j.Observer)
 	if i.Major == 0 {
@@ -103,7 +104,8 @@ func (j *job) stopMember(ctx context.Context) error {
 	}))
 }
 
-// setAside renames the data directory, with its WAL and tablespaces, so that a server can still be started on it.
+// setAside renames the data directory together with its WAL and tablespace directories, so that a server can still be
+// started on the old data.
 func (j *job) setAside(ctx context.Context) error {
 	i, err := j.findInstallation(ctx)
 	if err != nil {
@@ -160,7 +162,7 @@ func asPostgres(ctx context.Context, h modules.Host, argv ...string) error {
 }
 
 // reseedDCS replaces the cluster's keys in etcd with the configuration of a new standby cluster. site.yml then starts
-// it.
+// that cluster.
 func (j *job) reseedDCS(ctx context.Context) error {
 	if !j.isJournalWriter() {
 		return nil

@@ -41,8 +41,8 @@ func (j *job) refuseRunningSource(ctx context.Context, r modules.Reader) error {
 	}
 	return runner.Refusing("the source %s is still running, so %s is not promoted as a second primary", host, j.Cluster).
 		Next("check in `pgrun status` that %s is streaming and has no lag", j.Cluster).
-		Next("stop the source cleanly and permanently: `systemctl stop postgresql`, and set manual in its start.conf; "+
-			"under Patroni, `patronictl pause --wait`, and `%s/pg_ctl stop -D DATA` on the leader and then on the "+
+		Next("stop the source cleanly and permanently: `systemctl stop postgresql`, and put \"manual\" in its start.conf; "+
+			"under Patroni, run `patronictl pause --wait`, then `%s/pg_ctl stop -D DATA` on the leader and then on the "+
 			"replicas", postgres.Wanted(j.View).Bin).
 		Next("%s", j.checkpointAdvice())
 }
@@ -62,8 +62,9 @@ func validCheckpoint(v *runner.View, value string) error {
 	return nil
 }
 
-// refuseUnproven requires the final checkpoint location as read on the source itself. A shutdown checkpoint in the
-// local WAL may come from an earlier restart, after which the standby failed to reconnect.
+// refuseUnproven refuses unless the standby's WAL ends at the source's final checkpoint, which the operator must read
+// on the source itself. A shutdown checkpoint in the standby's WAL is not proof: it may come from an earlier restart of
+// the source, after which the standby failed to reconnect.
 func (j *job) refuseUnproven(ctx context.Context) error {
 	if err := j.refuseRunningSource(ctx, j); err != nil {
 		return err
@@ -103,8 +104,9 @@ func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 		if strings.Contains(last, "desc: CHECKPOINT_SHUTDOWN") {
 			return "", nil
 		}
-		return fmt.Sprintf("the WAL here ends at %s without a shutdown checkpoint, so the source may have more: start "+
-			"it, and stop it cleanly when %s streams; if it is lost, see region-failover.yml", formatLSN(replay.Replayed),
+		return fmt.Sprintf("the WAL here ends at %s without a shutdown checkpoint, so the source may have more: start the "+
+			"source, and stop it cleanly when %s streams; if the source is lost, see region-failover.yml",
+			formatLSN(replay.Replayed),
 			j.Cluster), nil
 	}
 	err := modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + partnerName(j.View), Met: met,
@@ -116,16 +118,16 @@ func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 	return j.refuseUnproven(ctx)
 }
 
-// lastRecord returns pg_waldump's line for the record that ends at the position, or "" if that record is longer than a
-// checkpoint.
+// lastRecord returns pg_waldump's line for the WAL record that ends at the given position, or "" if that record is too
+// long to be a checkpoint.
 func (j *job) lastRecord(ctx context.Context, h modules.Host, end int64) (string, error) {
 	node, err := rest.Of(j.Host).Node(ctx, h)
 	if err != nil {
 		return "", err
 	}
 	pg := postgres.Wanted(j.View)
-	// With archiving on, the shutdown checkpoint starts a new segment, and the rest of the previous segment has no valid
-	// pages.
+	// Try two start positions: with archiving on, the shutdown checkpoint begins a new segment, and the rest of the
+	// previous segment has no valid pages.
 	const page = 8192
 	for _, start := range []int64{end - maxCheckpointBytes, (end - 1) / page * page} {
 		result, err := h.Exec(ctx, modules.Command{User: postgres.Superuser, Argv: []string{

@@ -48,9 +48,9 @@ func queryWithoutSection(ctx context.Context, o *runner.Observer, text string) (
 	return result.Stdout, nil
 }
 
-// readSettings returns the server settings that both clusters could share. It omits those specific to a host's files,
-// role or cluster, and those that may hold a secret. Settings that this session overrides are read from the
-// configuration files.
+// readSettings returns the server settings that could be the same in both clusters. It omits settings that are specific
+// to a host's files, role or cluster, and settings that may hold a secret. Settings that this session overrides are
+// read from the configuration files.
 func readSettings(ctx context.Context, o *runner.Observer) (values map[string]string, err error) {
 	const read = `SELECT pg_catalog.json_object_agg(name,
   CASE WHEN source OPERATOR(pg_catalog.=) ANY ('{client, session, user, database, database user,

@@ -30,7 +30,7 @@ func (g Region) Refuse(ctx context.Context, t *runner.Target) error {
 	}
 	switch recorded := live.Own.Partner; {
 	case live.Standby() && recorded != "" && recorded != partnerID(t.View):
-		return runner.Refusing("%s is a standby cluster of %s, but the inventory no longer declares that", t.Cluster,
+		return runner.Refusing("%s is a standby cluster of %s, but the inventory no longer declares it as one", t.Cluster,
 			recorded).
 			Because("it would stop replicating, and still accept no writes").
 			Next("restore cluster.standby_of, in either cluster").
@@ -58,8 +58,8 @@ func (g Region) Adopting(ctx context.Context, t *runner.Target) (bool, error) {
 	return side.Standby() || !exists, err
 }
 
-// Seed runs before Patroni starts without data. It makes a new cluster start as a standby if the inventory declares
-// that, or if its partner accepts writes, in which case the new cluster replaces a lost source.
+// Seed runs before Patroni starts without data. It makes a new cluster start as a standby in two cases: the inventory
+// declares it a standby, or its partner accepts writes. In the second case the new cluster is replacing a lost source.
 func (g Region) Seed(ctx context.Context, t *runner.Target) error {
 	if !cluster.Replicates(t.View) {
 		return nil
@@ -109,7 +109,8 @@ func (g Region) seedWithoutData(ctx context.Context, t *runner.Target) error {
 		func(ctx context.Context, h modules.Host) error { return g.writeSeedConfig(ctx, h, t.Observer) }))
 }
 
-// refuseBootstrap refuses to bootstrap an empty primary while the partner has the data of the former one.
+// refuseBootstrap refuses to bootstrap an empty primary cluster while its partner still holds the data of the previous
+// one.
 func refuseBootstrap(v *runner.View, others rest.Answers) error {
 	if _, has := others.Find(func(t rest.Told) bool { return t.Side.Own.Partner == v.Cluster }); !has {
 		return nil
@@ -183,8 +184,8 @@ func AwaitCopy(ctx context.Context, t *runner.Target) error {
 		Every: time.Second})
 }
 
-// copyFailure returns pg_basebackup's last error, but only after three failures: the source may have been busy with its
-// own part of the run.
+// copyFailure returns pg_basebackup's last error, but only after three failures. Earlier failures may just mean that
+// the same run is still configuring the source.
 func copyFailure(ctx context.Context, r modules.Reader, since time.Time) string {
 	logged, err := r.Query(ctx, modules.Command{Argv: []string{
 		"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + conf.Unit,

@@ -100,7 +100,7 @@ func TestSiteNeverChangesThePrimaryCluster(t *testing.T) {
 
 func TestSiteIsRefused(t *testing.T) {
 	for want, arrange := range map[string]func(w *world){
-		"the inventory no longer declares that": func(w *world) { w.milan.sections["cluster"] = "{name: milan}" },
+		"the inventory no longer declares it as one": func(w *world) { w.milan.sections["cluster"] = "{name: milan}" },
 		"has data of its own": func(w *world) {
 			w.milan.patchConfig(
 				`{"standby_cluster": null, "pgrun": null}`)

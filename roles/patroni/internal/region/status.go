@@ -17,7 +17,8 @@ const maxLag = 64 << 20
 // replayStatus is this server's progress in the WAL of its source.
 type replayStatus struct {
 	Streams bool `json:"streams"`
-	// a message arrived in the last seconds; a stream stays up for a minute after the link fails
+	// Heard is true if a message arrived in the last few seconds. Streams alone stays true for a minute after the link
+	// fails.
 	Heard    bool    `json:"heard"`
 	Received int64   `json:"received"`
 	Replayed int64   `json:"replayed"`
@@ -54,7 +55,8 @@ func (s replayStatus) refuseLagging(v *runner.View, source rest.Answers) error {
 		if _, s := Foreign(v); s {
 			return refusal
 		}
-		return refusal.Next("if it no longer has the WAL, reinitialize the standby: `pgrun region-rejoin.yml -e consent=%s`",
+		return refusal.Next("if the source no longer has the WAL, reinitialize the standby: `pgrun region-rejoin.yml -e "+
+			"consent=%s`",
 			v.Cluster)
 	}
 	if lag := s.lagBytes(source); lag > maxLag {

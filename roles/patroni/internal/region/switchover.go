@@ -21,7 +21,7 @@ import (
 // usualOutage is the typical write outage of a switchover, as shown in the plan.
 const usualOutage = 10 * time.Second
 
-// needsSwitch reports whether this cluster does not yet have its role after the switchover.
+// needsSwitch reports whether this cluster still has to change its role (primary or standby) for the switchover.
 func (j *job) needsSwitch() bool { return j.isTakingOver() == j.side.Standby() }
 
 // checkSwitchover refuses a switchover unless both clusters are healthy.
@@ -124,7 +124,8 @@ func (j *job) refuseCollations(ctx context.Context) error {
 	return runner.Refusing("%s has a different version of the collation library than the databases %s were built with",
 		j.Host.Name, strings.Join(names, ", ")).Because("their indexes on text could give wrong results").
 		Next("give both clusters the same release of the operating system").
-		Next("if they have it, run REINDEX and ALTER DATABASE with REFRESH COLLATION VERSION on the source")
+		Next("if they already run the same release, run REINDEX and ALTER DATABASE with REFRESH COLLATION VERSION on the " +
+			"source")
 }
 
 // prepareSwitchover opens the procedure state in both clusters, and does all the work that needs no outage. It pauses
@@ -162,8 +163,8 @@ func (j *job) patchStep(name string, patch settings.Map) modules.Module {
 	})
 }
 
-// demoteSource stops the source's leader, and records that the cluster is a standby from its shutdown checkpoint on.
-// Left to itself, Patroni 4.0 would stop the leader immediately, without sending the last WAL.
+// demoteSource stops the source's leader, and then records that the cluster is a standby as of its shutdown checkpoint.
+// pgrun stops the server itself because Patroni 4.0 would do an immediate shutdown, without sending the last WAL.
 func (j *job) demoteSource(ctx context.Context) error {
 	if !j.needsSwitch() || j.plan.Leader != j.Host.Name {
 		return nil
@@ -208,11 +209,11 @@ func (j *job) disconnectClients(ctx context.Context) error {
 func (j *job) stopPrimary(ctx context.Context, h modules.Host) (checkpoint string, err error) {
 	writer, writes := rest.OwnSide(ctx, h, j.View).Writer()
 	if !j.side.Pause || writes && writer.Name != j.Host.Name {
-		return "", errors.New("Patroni was resumed meanwhile, or another member is the leader")
+		return "", errors.New("someone has resumed Patroni meanwhile, or another member is the leader")
 	}
 	// Use --no-wait: the server exits only after archiving its last WAL, and clients need not wait for that.
 	pg := postgres.Wanted(j.View)
-	// it may already be down
+	// Ignore the error: the server may already be down.
 	_ = asPostgres(ctx, h, pg.Bin+"/pg_ctl", "stop", "--mode=fast", "--no-wait", "--pgdata="+pg.Data)
 	written := func(ctx context.Context, r modules.Reader) (string, error) {
 		port, _ := member.ListensOn(ctx, r, pg.Data)
@@ -259,8 +260,7 @@ func (j *job) resumeSource(ctx context.Context) error {
 			return "", nil
 		}
 		return "it has neither been promoted nor declined, so no cluster accepts writes: run this again, or, if one " +
-			"cluster is " +
-			"lost, region-failover.yml to the other", nil
+			"cluster is lost, run region-failover.yml to promote the other", nil
 	}
 	if j.side.Own.Stopped != "" {
 		if err := j.Ensure(ctx, modules.Until{Name: partnerName(j.View) + " has decided", Met: decided,

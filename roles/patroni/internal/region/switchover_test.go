@@ -71,7 +71,7 @@ func TestSwitchoverIsAborted(t *testing.T) {
 	}{
 		"the last WAL does not arrive": {func(w *world) { w.milan.isStalled = true }, "but replay is at"},
 		"the server crashes":           {func(w *world) { w.member("db1").state = "in production" }, "should be shut down"},
-		"somebody resumes Patroni":     {func(w *world) { w.paris.patchConfig(`{"pause": null}`) }, "Patroni was resumed"},
+		"somebody resumes Patroni":     {func(w *world) { w.paris.patchConfig(`{"pause": null}`) }, "has resumed Patroni"},
 		"an unlogged table gets rows":  {(*world).fillUnlogged, "public.carts in app would be lost"},
 		"a slot is created":            {(*world).createSlot, "slot cdc would be lost"},
 		"a dictionary is created":      {(*world).createDictionary, "shop.stop"},

@@ -11,7 +11,7 @@ import (
 // servers of this cluster have certificates from its CA.
 func Validate(v *runner.View, certified func(*runner.View) bool) {
 	if source, is := Foreign(v); is && source.SSLMode != "prefer" && !certified(v) {
-		v.Problem("", "cluster.standby_of has sslmode=%s, with which the members then connect to each other too: give "+
+		v.Problem("", "cluster.standby_of has sslmode=%s, which the members then also use to connect to each other: give "+
 			"the cluster the section pki", source.SSLMode)
 	}
 	side := v.Partner()

@@ -15,9 +15,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// runForget implements the action forget: once the departing host is stopped or lost, the leader deletes its key from
-// etcd. Patroni drops the slot itself: Patroni 3 immediately, Patroni 4 after member_slots_ttl (30 minutes). Until then
-// Patroni 4 would recreate a dropped slot.
+// runForget implements the "forget" action. Once the departing host is stopped or lost, the leader deletes that host's
+// member key from etcd. The host's slot is left for Patroni to drop: Patroni 3 does so immediately, and Patroni 4 after
+// member_slots_ttl (30 minutes). Patroni 4 would recreate a slot that was dropped earlier.
 func (r Removal) runForget(ctx context.Context, t *runner.Target) error {
 	if !isRemaining(t.Observer) {
 		return nil
@@ -57,8 +57,8 @@ func warnOfInventory(t *runner.Target, departing string) {
 			next = fmt.Sprintf("site.yml refuses, since its etcd data belongs to a removed member. To add the host again, "+
 				"move %s on it away and run site.yml", known.DataDir)
 		}
-		t.Warn("%s has left the cluster but is still in the inventory: remove it from the groups etcd and postgres there. "+
-			"Until then %s", departing, next)
+		t.Warn("%s has left the cluster but is still in the inventory: remove it from the groups etcd and postgres. Until "+
+			"then %s", departing, next)
 	}
 }
 
@@ -84,9 +84,9 @@ func (r Removal) awaitOtherLeader(ctx context.Context, t *runner.Target, departi
 	return leader, err
 }
 
-// waitForExpiry waits until the departing member's key has expired. It refuses if a host still renews the key, since
-// Patroni is then still running there. If the key is renewed but belongs to no responding host, noHost describes the
-// evidence.
+// waitForExpiry waits until the departing member's key has expired. It refuses if the host keeps renewing the key,
+// since Patroni is then still running on it. If the key is being renewed but no matching host responds, noHost
+// describes what was found instead.
 func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing string) (noHost string, err error) {
 	lives := time.Duration(r.Timing.TTL)*time.Second + 10*time.Second
 	for end := time.Now().Add(lives); ; {
@@ -118,7 +118,7 @@ func stillRuns(departing string, key member.Key) error {
 		naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State)).
 		Next("if the host can be reached, add it back to the inventory and run this again, or run `systemctl disable " +
 			"--now patroni etcd` on it").
-		Next("or, if it cannot, switch it off")
+		Next("or, if it cannot be reached, switch it off")
 }
 
 // dropKey deletes the key of a member whose Patroni was stopped, or a key without a lease.
@@ -138,8 +138,9 @@ func (r Removal) dropKey(t *runner.Target, name, why string) modules.Module {
 		}}
 }
 
-// noHostBehind returns evidence that a renewed member key belongs to no real host, or "" if that host responds. Anyone
-// who can reach etcd can write such a key, with any name and address, and it would block every run.
+// noHostBehind checks whether a member key that keeps being renewed is bogus. It returns the evidence that no such host
+// exists, or "" if the host responds. Anyone who can reach etcd can write a member key with any name and address, and
+// such a key would block every run.
 func (r Removal) noHostBehind(ctx context.Context, t *runner.Target, departing string, key member.Key) string {
 	ip, why := hostOf(t.View, departing, key.API)
 	if why != "" {
@@ -178,8 +179,8 @@ func hostOf(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 	return ip, ""
 }
 
-// dropBogusKey deletes the key of a member that belongs to no responding host, and checks that it does not come back: a
-// Patroni that pgrun cannot reach would write it again in its next HA loop.
+// dropBogusKey deletes a member key for which no host responds, and then checks that the key does not reappear. If a
+// real Patroni that pgrun cannot reach wrote the key, it would write it again in its next HA loop.
 func (r Removal) dropBogusKey(ctx context.Context, t *runner.Target, departing, noHost string) error {
 	if err := t.Ensure(ctx, r.dropKey(t, departing, noHost)); err != nil || t.Check {
 		return err

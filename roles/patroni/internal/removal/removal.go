@@ -54,8 +54,9 @@ func (r Removal) observeCluster(ctx context.Context, o *runner.Observer) health.
 	return d
 }
 
-// queryDeparting queries the departing member for its replicas, if it is the leader: before Patroni 3.0.4 only the
-// leader knows which of them stream. The member may no longer be in the inventory, so its registered address is used.
+// queryDeparting queries the departing member for its replicas, if it is the leader. Before Patroni 3.0.4, only the
+// leader knows which replicas are streaming. The member may no longer be in the inventory, so the address it registered
+// in etcd is used.
 func (r Removal) queryDeparting(ctx context.Context, o *runner.Observer, d health.Removal) {
 	if d.Leader() != d.Departing {
 		return
@@ -76,7 +77,7 @@ func isRemaining(o *runner.Observer) bool {
 	return o.Host.In("postgres") && o.Host.Name != o.Given[naming.Departing]
 }
 
-// checkRemovable implements the action removable, which refuses a removal before anything is changed.
+// checkRemovable implements the "removable" action, which refuses an unsafe removal before anything is changed.
 func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 	if !isRemaining(t.Observer) {
 		return r.refuseIfInUse(ctx, t.Observer)
@@ -93,7 +94,7 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 }
 
 // refuseIfInUse refuses if the removal would abort a long transaction on the departing host. An unhealthy host is not
-// checked, since that is why it is being removed.
+// checked, since being unhealthy is presumably the reason for its removal.
 func (r Removal) refuseIfInUse(ctx context.Context, o *runner.Observer) error {
 	unit, err := o.Unit(ctx, conf.Unit)
 	if err != nil || !conf.Runs(unit) {
@@ -149,7 +150,7 @@ func (r Removal) yieldDue(ctx context.Context, o *runner.Observer) (string, erro
 	return naming.Shown(d.Departing) + " is the leader", nil
 }
 
-// runYield implements the action yield: a switchover from the departing host to a replica. Any member can request it.
+// runYield implements the "yield" action: a switchover from the departing host to a replica. Any member can request it.
 func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	departing, newLeader := r.observeCluster(ctx, t.Observer).Departing, ""
 	shown := naming.Shown(departing)
@@ -207,8 +208,8 @@ func stoppedService() modules.Service {
 	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
 }
 
-// runLeave implements the action leave, which permanently stops Patroni and PostgreSQL on the departing host. It first
-// ensures that the host cannot become the leader and that no commit waits for it.
+// runLeave implements the "leave" action, which permanently stops Patroni and PostgreSQL on the departing host. It
+// first ensures that the host cannot become the leader and that no commit waits for it.
 func (r Removal) runLeave(ctx context.Context, t *runner.Target) error {
 	is, mine, err := readDeparting(ctx, t.Observer)
 	if err != nil || !mine {
@@ -227,7 +228,7 @@ func (r Removal) runLeave(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if t.Check {
-		// otherwise it is unhealthy, which is why it is being removed
+		// An error only means that the host is unhealthy, which is why it is being removed.
 		if ended, err := outage.SessionsEnded(ctx, t.Observer); err == nil {
 			t.Plan(0, "Patroni and PostgreSQL are stopped permanently; %s", ended)
 		}
@@ -238,8 +239,8 @@ func (r Removal) runLeave(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// retireMember tags the member so that the cluster no longer depends on it. It refuses a leader, and leaves its tags
-// unchanged.
+// retireMember tags the member so that the cluster no longer depends on it. If the member is the leader, it refuses
+// without changing any tags.
 func (r Removal) retireMember(ctx context.Context, t *runner.Target) error {
 	yields := wouldYield(t)
 	if r.observeCluster(ctx, t.Observer).Leader() == t.Host.Name && !yields {

@@ -79,7 +79,7 @@ func (m Memory) RefuseMixed() error {
 	return runner.Refusing("%s would be raised and %s lowered at the same time", strings.Join(m.Higher, ", "),
 		strings.Join(m.Lower, ", ")).
 		Because("PostgreSQL needs the replicas to restart first to raise a value, and the leader first to lower one").
-		Next("raise first, run site.yml, then lower")
+		Next("raise the values first and run site.yml, then lower the others in a second run")
 }
 
 // memoryFor compares this host's server with a dynamic configuration.
@@ -111,7 +111,8 @@ func compareMemory(running map[string]int, live map[string]any) (lower, higher [
 	return lower, higher
 }
 
-// StillHigher describes a lowered setting for which pg_control still has the running value, or returns "".
+// StillHigher describes a setting that is being lowered but still has its old, higher value in pg_control. It returns
+// "" if there is none.
 func (m Memory) StillHigher(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
 	paths := member.Paths(v)
 	control, err := controldata.Read(ctx, r, paths.Bin, paths.Data)

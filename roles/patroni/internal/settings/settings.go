@@ -155,7 +155,8 @@ func (s Map) withRemovals(live map[string]any) Map {
 }
 
 // legacyParameters returns the parameters that earlier versions of pgrun set cluster-wide without recording them. They
-// are now derived from each host's disk. One with a different value was set by someone else, and is not returned.
+// are now derived from each host's disk size. A parameter whose value differs from pgrun's former value was set by
+// someone else, and is not returned.
 func legacyParameters(live map[string]any) []string {
 	var names []string
 	parameters := rest.Parameters(live)
@@ -180,8 +181,8 @@ func withoutKey[M ~map[string]any](m M, key string) M {
 	return m
 }
 
-// unmanagedKeys returns the sorted paths of the keys in etcd that the inventory does not describe. It skips pause,
-// which is not a setting.
+// unmanagedKeys returns the sorted paths of the keys in etcd that the inventory does not describe. It skips the key
+// "pause", which is not a setting.
 func (s Map) unmanagedKeys(live map[string]any) [][]string {
 	var paths [][]string
 	for _, key := range member.SortedNames(live) {
@@ -232,12 +233,12 @@ func (w Wanted) warnOfUnmanagedKeys(t *runner.Target, wanted Map, live map[strin
 			return
 		}
 		name, advice := strings.Join(path, "."),
-			"pgrun has no key for that, and leaves it; `patronictl edit-config` removes it"
+			"pgrun has no key for that setting, and leaves it unchanged; `patronictl edit-config` removes it"
 		if strings.HasPrefix(name, "postgresql.parameters.") {
-			advice = "write it to postgres.parameters, or remove it with `patronictl edit-config`"
+			advice = "add it to postgres.parameters, or remove it with `patronictl edit-config`"
 		}
 		if path[0] == member.SlotsKey {
-			advice = "write it to patroni.slots, or drop it there with state: absent"
+			advice = "add it to patroni.slots; to drop the slot, add it with \"state: absent\""
 		}
 		t.Warn("the settings in etcd have %s, which the inventory does not describe: %s (patroni.unmanaged)", name, advice)
 	}

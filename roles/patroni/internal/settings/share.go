@@ -60,7 +60,7 @@ func (w Wanted) Share(ctx context.Context, t *runner.Target) error {
 	return waitForPropagation(ctx, t, before, sent, loop)
 }
 
-// Update returns the change that gives live the wanted keys, or nil if it has them.
+// Update returns the change that patches the live configuration with the wanted values, or nil if it already has them.
 func Update(api rest.API, wanted Map, live map[string]any) (*modules.Change, error) {
 	differ := makePatch(wanted, live)
 	if len(differ) == 0 {
@@ -77,7 +77,7 @@ func Update(api rest.API, wanted Map, live map[string]any) (*modules.Change, err
 	return change, err
 }
 
-// Foresee makes the later steps of check mode see live as Share would have changed it.
+// Foresee simulates Share in check mode, so that later steps see the live configuration with the changes applied.
 func (w Wanted) Foresee(t *runner.Target, live map[string]any) {
 	if differ := makePatch(w.targetSettings(live), live); len(differ) > 0 {
 		if f, err := w.API.ForeseeConfig(applyPatch(live, differ)); err == nil {
@@ -153,7 +153,7 @@ type propagation struct {
 	before  rest.Snapshot
 	loop    time.Duration
 	round   time.Time            // when every member will have run one HA loop
-	later   map[string]time.Time // the later deadlines of members that were unreachable before round
+	later   map[string]time.Time // extended deadlines for members that were unreachable during the first HA loop
 	silent  []string             // members that never responded
 }
 

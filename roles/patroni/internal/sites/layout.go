@@ -16,8 +16,8 @@ type hostCounts struct {
 	etcd, balancers int
 	leaders         int // members that may become the leader
 	standbys        int // members that may be synchronous
-	both            int // members that are both
-	successors      int // members in both that do not cascade, so that commits really wait for them
+	both            int // members counted in both leaders and standbys
+	successors      int // members counted in both that stream directly from the leader, so commits can wait for them
 }
 
 func (t hostCounts) withHost(p runner.Peer) hostCounts {
@@ -34,8 +34,8 @@ func (t hostCounts) withHost(p runner.Peer) hostCounts {
 	return t
 }
 
-// crossSiteCount returns how many replicas must confirm a commit of a leader at this site for one of them to be at
-// another site: one more than the leader can have here.
+// crossSiteCount returns how many replicas must confirm a commit to guarantee that one of them is at another site, when
+// the leader is at this site. That is one more than the number of synchronous replicas that this site can provide.
 func (t hostCounts) crossSiteCount() int {
 	switch {
 	case t.leaders == 0:
@@ -84,8 +84,8 @@ func Of(v *runner.View) Layout {
 func (l Layout) Several() bool { return len(l.sites) > 0 }
 
 // Crossing returns the minimum synchronous_node_count with which every commit reaches a site other than the leader's,
-// whichever member is the leader. Patroni needs the same minimum to promote a member there. It returns 0 if there is no
-// such count, because some leader would have no possible successor at another site.
+// whichever member is the leader. Patroni promotes a member at another site only with at least this count. Crossing
+// returns 0 if no count suffices, because some leader would have no possible successor at another site.
 func (l Layout) Crossing() int {
 	count := 0
 	for _, s := range l.sites {
