@@ -18,7 +18,7 @@ import (
 // settings holds the values from ansible.cfg and the ANSIBLE_* variables, and the vault passwords.
 type settings struct {
 	ansiblecfg.Config
-	given, configured vault.Keyring // given by flags; configured in a variable or in ansible.cfg
+	given, configured vault.Keyring // vault passwords from flags, and those from the environment or ansible.cfg
 }
 
 type settingsKey struct{}
@@ -52,8 +52,8 @@ func warnf(c *cli.Context, format string, args ...any) {
 	fmt.Fprintf(c.App.ErrWriter, "warning: %s\n", config.Printable(fmt.Sprintf(format, args...)))
 }
 
-// useSettings reads Ansible's settings and uses them as defaults for unset flags. An invalid setting only causes a
-// warning, because the command may not need it.
+// useSettings reads Ansible's settings and uses them as defaults for unset flags. An invalid setting causes only a
+// warning, because the command may not need that setting.
 func useSettings(c *cli.Context) error {
 	cfg := ansiblecfg.Load()
 	for _, warning := range cfg.Warnings {

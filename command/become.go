@@ -67,11 +67,11 @@ func (p *program) sudoPassword(c *cli.Context) (config.Secret, error) {
 	ask, path := c.Bool("ask-become-pass"), c.String("become-password-file")
 	switch {
 	case ask && path != "":
-		return config.Secret{}, usagef("-K and --become-password-file both give the password for sudo: leave one out")
+		return config.Secret{}, usagef("-K and --become-password-file both supply the sudo password: use only one of them")
 	case !ask && path == "", isListOnly(c):
 		return config.Secret{}, nil
 	case c.Bool("local"):
-		return config.Secret{}, usagef("--local does not call sudo, so it takes no password: write sudo pgrun ...")
+		return config.Secret{}, usagef("--local does not call sudo, so it needs no password: run `sudo pgrun ...` instead")
 	case ask:
 		password, err := p.askSudoPassword()
 		if err != nil {
@@ -152,7 +152,7 @@ func (p *program) askSudoPassword() (string, error) {
 	defer close(signals)
 	defer signal.Stop(signals)
 	go func() {
-		if _, interrupted := <-signals; interrupted { // otherwise echo would stay off
+		if _, interrupted := <-signals; interrupted { // restore the terminal on a signal, or echo would stay off
 			_ = term.Restore(int(tty.Fd()), before)
 			fmt.Fprintln(tty)
 			os.Exit(report.ExitInterrupted)

@@ -19,15 +19,16 @@ const (
 	buildUnit    = "pgrun-build.service"
 	convergeUnit = "pgrun-converge.timer"
 
-	// A waiting run does not see changes in EC2, so these timeouts are short: the next run gets a fresh list.
+	// A run does not see changes in EC2 while it waits. These timeouts are short, so that the next run soon starts with a
+	// fresh list of instances.
 	bootTimeout, convergeTimeout = 10 * time.Minute, 3 * time.Minute
 	pollInterval                 = 5 * time.Second
 )
 
-const bootHelp = `The systemd units from pgrun user-data run this as root. boot waits until EC2
-lists the expected instances, and runs site.yml --local. converge runs it again
-if the instances or the inventory have changed, the last run failed, or an hour
-has passed.
+const bootHelp = `The systemd units from pgrun user-data run this as root. "boot" waits until EC2
+lists the expected instances, and runs site.yml --local. "converge" runs the
+playbook again if the instances or the inventory have changed, the last run
+failed, or an hour has passed.
 
       --updates URL        s3://BUCKET/KEY of a newer inventory
       --root DIR           find /etc/pgrun, /run and /var/log below DIR`
@@ -62,7 +63,7 @@ func (p *program) runLogged(c *cli.Context, event string, attempt func(*cli.Cont
 	err = attempt(c, i)
 	failed := root + preflight.FailedAttempt
 	if errors.Is(err, errNothingDue) {
-		if _, err := os.Stat(failed); err != nil { // after a failed attempt, log the recovery
+		if _, err := os.Stat(failed); err != nil { // if the last attempt failed, continue and log the recovery
 			return log.Close()
 		}
 		err = nil
@@ -78,7 +79,8 @@ func (p *program) runLogged(c *cli.Context, event string, attempt func(*cli.Cont
 	return errors.Join(err, log.Close())
 }
 
-// bootInstance requires the latest inventory, because the one in the user data may be years old.
+// bootInstance configures the instance at boot. It fails if the latest inventory cannot be fetched, because the
+// inventory in the user data may be years old.
 func bootInstance(c *cli.Context, i *instance) error {
 	for end := time.Now().Add(bootTimeout); ; time.Sleep(pollInterval) {
 		if err := i.fetchUpdate(c.Context, func(*archive.Archive) error { return nil }); err != nil {
@@ -115,8 +117,8 @@ func switchToTimer() error {
 	return nil
 }
 
-// convergeInstance uses the current inventory if S3 is unreachable or holds an invalid one, because a new peer may be
-// waiting for this run.
+// convergeInstance runs site.yml if a run is due. If S3 is unreachable or holds an invalid inventory, it keeps using
+// the current inventory, because a new peer may be waiting for this run.
 func convergeInstance(c *cli.Context, i *instance) error {
 	i.stale = i.fetchUpdate(c.Context, func(a *archive.Archive) error { return i.validateArchive(c.Context, a) })
 	snap, err := i.takeSnapshot(c.Context)

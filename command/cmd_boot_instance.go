@@ -26,9 +26,9 @@ import (
 // rerunInterval is the longest time between runs when nothing changes. Runs renew certificates and correct drift.
 const rerunInterval = time.Hour
 
-// settleDuration is how long runs keep repeating after a run that applied a new inventory or changed something.
-// Instances run in any order, but a replica can restart only after the leader has written the setting, and the leader
-// only after the replicas.
+// settleDuration is how long site.yml keeps being rerun after a run applied a new inventory or changed something. A
+// restart needs several runs, because instances run in any order: a replica can restart only after the leader has
+// written the setting, and the leader can restart only after the replicas have restarted.
 const settleDuration = 5 * time.Minute
 
 // instance is the machine that configures itself.
@@ -99,7 +99,7 @@ func (i *instance) fetchUpdate(ctx context.Context, validate func(*archive.Archi
 	return nil
 }
 
-// validateArchive rejects an archive if a run could not start with it now.
+// validateArchive returns an error if site.yml could not start now with the archive's inventory.
 func (i *instance) validateArchive(ctx context.Context, a *archive.Archive) error {
 	snap, err := i.loadSnapshot(ctx, a)
 	if err != nil {
@@ -223,7 +223,7 @@ func (i *instance) isApplied(snap snapshot) bool {
 	return string(last) == snap.digest
 }
 
-// writeMarker writes a marker file in /run. Its modification time is used too.
+// writeMarker writes a marker file in /run. Callers use its modification time as well as its content.
 func writeMarker(path, text string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -231,8 +231,8 @@ func writeMarker(path, text string) error {
 	return os.WriteFile(path, []byte(text), 0o600)
 }
 
-// markChanged is the suffix of a marker file next to the record. It is written when a run applies a new inventory or
-// changes something.
+// markChanged is appended to instance.record to form the path of a marker file. The marker is written when a run
+// applies a new inventory or changes something.
 const markChanged = ".changed"
 
 func (i *instance) isSettling() bool {
@@ -293,7 +293,8 @@ func (l runLog) Event(e runner.Event) {
 
 func (runLog) Close() error { return nil }
 
-// failureReason explains why an attempt failed. The error of a run holds only its exit code.
+// failureReason explains why an attempt failed. A failed run returns only an exit code, so the run's first recorded
+// failure is used instead.
 func (i *instance) failureReason(err error) string {
 	if _, ran := errors.AsType[exitCode](err); ran && i.failure != "" {
 		err = errors.Join(i.stale, errors.New(i.failure))

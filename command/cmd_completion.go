@@ -38,7 +38,7 @@ func (p *program) completionCommand() *cli.Command {
 		Action: func(c *cli.Context) error {
 			script, ok := shell.Script(c.Args().First(), p.name)
 			if !ok || c.NArg() != 1 {
-				return usagef("completion takes one shell: bash, zsh or fish (pgrun completion --help)")
+				return usagef("completion needs the name of one shell: bash, zsh or fish (pgrun completion --help)")
 			}
 			_, err := p.stdout.Write(script)
 			return err
@@ -56,7 +56,7 @@ func (p *program) completeCommand() *cli.Command {
 	}
 }
 
-// cursor marks the word to complete. No argument can contain it.
+// cursor is appended to the word being completed, to mark it. No real argument can contain a NUL byte.
 const cursor = "\x00"
 
 // completer completes a partly typed command line.
@@ -66,7 +66,8 @@ type completer struct {
 	command *cli.Command // has no name if the line runs a playbook
 }
 
-// completeLine parses the line as a real run would, and offers choices according to where the cursor's word belongs.
+// completeLine parses the line as a real run would. The choices depend on whether the word at the cursor is an
+// argument, a flag or a flag's value.
 func (p *program) completeLine(line shell.Line) []shell.Choice {
 	app, args := p.newApp(), slices.Concat(line.Before, []string{line.Word + cursor}, line.After)
 	t := completer{program: p, command: findSubcommand(app, args)}
@@ -205,7 +206,7 @@ func (t completer) completeVariable(word string) []shell.Choice {
 	return matchingChoices(value, "", fixedValues(name)...)
 }
 
-// fixedValues returns the allowed values of a flag or variable that has a fixed set of them.
+// fixedValues returns the allowed values of a flag or variable, or nil if they are not a fixed set.
 func fixedValues(name string) []string {
 	switch name {
 	case "output":
@@ -260,7 +261,8 @@ func anyFile(string) bool { return true }
 
 func isYAML(path string) bool { return filepath.Ext(path) == ".yml" || filepath.Ext(path) == ".yaml" }
 
-// isStream reports whether reading a path could block, or take input from another program.
+// isStream reports whether a path is a pipe, device or socket. Reading one could block, or consume another program's
+// input.
 func isStream(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && !info.IsDir() && !info.Mode().IsRegular()

@@ -24,8 +24,9 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-const connectHelp = `Clients connect to the address that the balancers share. Without one they
-connect to the balancers, and without balancers to the database hosts.
+const connectHelp = `Clients connect to the address that the balancers share. If there is no shared
+address, they connect to the balancers. If there are no balancers, they connect
+to the database hosts.
 
   -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
@@ -35,7 +36,7 @@ connect to the balancers, and without balancers to the database hosts.
                            postgres.roles that owns a database)
       --database NAME      (default: the database that the role owns)
       --replica            read from a replica
-      --exec               start psql there, with the inventory's password;
+      --exec               start psql with the inventory's password;
                            arguments after -- are passed to psql`
 
 func (p *program) connectCommand() *cli.Command {
@@ -52,7 +53,7 @@ func (p *program) connectCommand() *cli.Command {
 
 func (p *program) runConnect(c *cli.Context) error {
 	if c.NArg() > 0 && !c.Bool("exec") {
-		return usagef("connect takes arguments for psql only with --exec (pgrun connect --help)")
+		return usagef("connect accepts arguments for psql only with --exec (pgrun connect --help)")
 	}
 	paths, err := inventorySources(c)
 	if err != nil {
@@ -89,7 +90,8 @@ func (p *program) runConnect(c *cli.Context) error {
 	return p.showOrConnect(c, info, access)
 }
 
-// addPartner adds the endpoints of the partner cluster. Readers need them when their own cluster is down or fenced.
+// addPartner adds the endpoints of the partner cluster (the standby cluster or its source). Read-only clients need them
+// when their own cluster is down or fenced.
 func (w *connInfo) addPartner(inv *inventory.Inventory, clusters []control.Access, access *control.Access) {
 	if access.Partner == "" {
 		return
@@ -107,8 +109,8 @@ func (w *connInfo) addPartner(inv *inventory.Inventory, clusters []control.Acces
 }
 
 const noRouteNote = `
-The servers listen only on their address, which is not in cluster.networks. Clients need a route
-to it, or a host in the group balancers, which listens in both networks.
+The servers listen only on their address, which is not in cluster.networks. Clients need either a
+route to that address, or a balancer (a host in the group balancers) that listens in both networks.
 `
 
 // showOrConnect prints the connection strings, or starts psql if --exec is set.
@@ -215,7 +217,8 @@ func (p *program) runPsql(c *cli.Context, w connInfo, caCert string) error {
 	}
 	command := exec.CommandContext(c.Context, "psql", append([]string{w.libpqURI()}, c.Args().Slice()...)...)
 	command.Stdin, command.Stdout, command.Stderr = os.Stdin, p.stdout, p.stderr
-	// A rogue server could request the password in clear text. With this setting, libpq 16 and later refuses.
+	// A rogue server could request the password in clear text. This setting makes libpq 16 and later refuse such a
+	// request.
 	command.Env = append(os.Environ(), "PGREQUIREAUTH=scram-sha-256")
 	if w.login.Password.IsSet() {
 		command.Env = append(command.Env, "PGPASSWORD="+w.login.Password.Reveal())
@@ -229,7 +232,7 @@ func (p *program) runPsql(c *cli.Context, w connInfo, caCert string) error {
 	case errors.As(err, &exit):
 		return exitCode(exit.ExitCode())
 	case errors.Is(err, exec.ErrNotFound):
-		return usagef("psql is not installed here: install postgresql-client, or connect without --exec")
+		return usagef("psql is not installed here: install postgresql-client, or run pgrun connect without --exec")
 	}
 	return err
 }
@@ -242,7 +245,7 @@ type connInfo struct {
 	bothClusters bool // the endpoints cover a cluster and its standby cluster
 	// caPath is the CA certificate file, or "" without TLS.
 	caPath string
-	// bundled lists the two clusters' CA files that make up caPath, if the inventory names them.
+	// bundled lists the CA files of both clusters, if the inventory names them. The user concatenates them into caPath.
 	bundled []string
 }
 
@@ -268,7 +271,8 @@ func (w connInfo) describe(cluster, execLine string) string {
 		text += fmt.Sprintf("  %-21s%s\n", line[0], replaceUnprintable(line[1]))
 	}
 	if w.bothClusters {
-		text += "\nEither cluster may be the one that accepts writes. Put pki.ca_certificate of both into " + w.caPath +
+		text += "\nEither cluster may be the one that accepts writes. Put both clusters' pki.ca_certificate into " +
+			w.caPath +
 			w.bundleCommand() + "\n"
 	} else if w.caPath != "" {
 		text += "\n" + w.caPath + " is the CA certificate, pki.ca_certificate in the inventory.\n"
@@ -279,7 +283,8 @@ func (w connInfo) describe(cluster, execLine string) string {
 	return text + "\nThe inventory has no password for this role.\n"
 }
 
-// bundleCommand returns the end of the sentence about caPath: the command that creates the file, or a full stop.
+// bundleCommand returns the text that ends the hint about caPath: the shell command that creates the file, or just "."
+// if the CA files are unknown.
 func (w connInfo) bundleCommand() string {
 	if len(w.bundled) == 0 {
 		return "."
@@ -334,8 +339,9 @@ func dotnetValue(value string) string {
 	return `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
 }
 
-// targetOptions returns the options that let a client find the leader or a replica, which are not needed behind a
-// balancer. It also sets the option named by timeout, because a connection attempt during a failover may hang.
+// targetOptions returns the connection options for finding the leader or a replica; a client behind a balancer needs
+// neither. It always adds a connect timeout, using the option named by timeout, because a connection attempt during a
+// failover may hang.
 func (w connInfo) targetOptions(leader, replica, timeout string) []string {
 	var options []string
 	switch {

@@ -25,7 +25,8 @@ pgrun shows what it would kill, and asks for the name of the cluster.
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
   -v, --verbose            show unchanged steps too
-      --output text|json   json: one event per line; report events have figures
+      --output text|json   json: one event per line; report events hold the
+                           measurements
       --log-file FILE      append all events as JSON lines to a file
 
 Exit codes: 0 the target was met, 2 it was missed, 4 invalid input, 6 the
@@ -46,7 +47,7 @@ func (p *program) drillCommand() *cli.Command {
 func (p *program) runDrill(c *cli.Context) error {
 	switch {
 	case c.NArg() > 0:
-		return usagef("drill takes no argument: --kill names what to kill, and --yes the cluster")
+		return usagef("drill takes no argument: name the service with --kill, and the cluster with --yes")
 	case c.String("kill") == "":
 		return usagef("what to kill? --kill takes leader, replica, balancer or etcd")
 	}

@@ -19,7 +19,7 @@ const execHelp = `Hosts with the same output are shown together, and failures la
   -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
-` + trustHelp + `  -l, --limit PATTERN      only hosts of this pattern too
+` + trustHelp + `  -l, --limit PATTERN      only hosts that also match this pattern
   -C, --check              change nothing; exit 7: something would change
       --local              run on this machine, which is one of the hosts
       --as HOST            with --local: which host this machine is
@@ -58,7 +58,7 @@ func (p *program) runExec(c *cli.Context) error {
 	case c.NArg() > 1:
 		return usagef("exec takes one pattern, and the command in quotes after -a: pgrun exec all -a 'df -h'")
 	case !c.IsSet("module-name") && !c.IsSet("args") && !isListOnly(c):
-		return usagef("what to run? -a takes a command, -m a module: pgrun exec all -a uptime")
+		return usagef("what to run? Give a command with -a or a module with -m: pgrun exec all -a uptime")
 	}
 	if err := checkFlags(c); err != nil {
 		return err

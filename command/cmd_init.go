@@ -27,24 +27,26 @@ var starter []byte
 const initHelp = `FILE is inventory.yml by default. The CA certificate is written to ca.crt beside
 it, and the CA key and the passwords to secrets/. Existing files are never
 overwritten. On a terminal, and without flags, init asks for what it needs.
-For the topology aws, init writes inventory/ and the rest into the directory DIR.
+For the topology aws, init writes inventory/ and the other files into DIR.
 
       --topology NAME      bare-minimum, simple, reference, production,
                            nine-node or aws
       --regions REGIONS    for aws: one to three, the leader's first
-      --standby NAME       for aws with two regions: the second gets a standby
-                           cluster of this name, not a part of one cluster
-      --hosts HOSTS        their addresses, in the topology's order and with
-                           commas; NAME=ADDRESS names a host too
+      --standby NAME       for aws with two regions: create a standby cluster
+                           of this name in the second region, instead of one
+                           cluster that spans both
+      --hosts HOSTS        comma-separated host addresses, in the topology's
+                           order; NAME=ADDRESS also sets a host's name
   -u, --user USER          log in as this user (default: admin)
       --address ADDRESS    a free address for the balancers to share
-      --networks NETWORKS  from where clients may connect (default: the hosts'
-                           own networks, a /24 or /64 each)
+      --networks NETWORKS  networks that clients may connect from (default: the
+                           hosts' own networks, a /24 or /64 each)
       --name NAME          the cluster's name (default: main)
       --from URI           fill the inventory from a running server, for a
                            standby cluster that takes over from it. init only
-                           reads, as a superuser: postgresql://USER@HOST:PORT,
-                           with the password there, in PGPASSWORD or ~/.pgpass
+                           reads the server. URI is postgresql://USER@HOST:PORT,
+                           where USER is a superuser. The password comes from
+                           the URI, PGPASSWORD or ~/.pgpass
       --next               only create a new CA to replace the one beside
                            FILE, for rotate-ca.yml`
 
@@ -102,7 +104,7 @@ func (p *program) initFile(c *cli.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	if !bytes.Equal(text, starter) { // the starter has no user input to validate
+	if !bytes.Equal(text, starter) { // the unchanged starter inventory contains no user input to validate
 		if err := p.validateInventory(c.Context, path, text); err != nil {
 			return err
 		}
@@ -143,7 +145,8 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 	return nil
 }
 
-// buildInventory returns the text of the new inventory. Without flags and without a terminal, it returns the starter.
+// buildInventory returns the text of the new inventory. If there are no flags and no terminal to prompt on, it returns
+// starter.yml unchanged.
 func (p *program) buildInventory(c *cli.Context, path string) ([]byte, error) {
 	wanted := scaffold.Cluster{
 		Topology: c.String("topology"), Hosts: c.String("hosts"), User: c.String("user"),

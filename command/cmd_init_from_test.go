@@ -105,7 +105,7 @@ func TestInitFromDescribesTheSource(t *testing.T) {
 		}
 	}
 	for _, want := range []string{
-		"region-switchover.yml -i inventory.yml -e to=orders", "scram-sha-256: old.", "the source has replicator.",
+		"region-switchover.yml -i inventory.yml -e to=orders", "scram-sha-256: old.", "reserves for itself: replicator.",
 		": app.key, archive_command, dynamic_library_path, port, shared_buffers.", "uses homemade, for",
 		"locales de_DE.utf8, which", "get them: shop.public.carts.", "REPLICATION: dba.", "cannot log in: dba.",
 		"subscriptions prices will continue", "cluster.standby_reindex: true",
@@ -170,7 +170,7 @@ func TestInitFromWritesNothingForAnUnsuitableSource(t *testing.T) {
 		{"host=db password=s3cr", "write postgresql://", report.ExitInvalid},
 		{"postgresql://postgres:" + sourcePassword + "@" + good, "write @ as %40", report.ExitInvalid},
 		{"postgresql://postgres:s3cr%t@" + good, "write it as %25", report.ExitInvalid},
-		{sourceLogin + good + "?s3cr=1", "is not known", report.ExitInvalid},
+		{sourceLogin + good + "?s3cr=1", "has an unknown option", report.ExitInvalid},
 		{sourceLogin + good + "?sslmode=yes", "sslmode must be", report.ExitInvalid},
 		{sourceLogin + good + ",127.0.0.1:1", "the same port", report.ExitInvalid},
 		{sourceLogin + good + "?sslmode=require", "does not support TLS", report.ExitUnreachable},

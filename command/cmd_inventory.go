@@ -18,14 +18,14 @@ import (
 const inventoryHelp = `One of:
   --graph [GROUP]  all groups and their hosts, or only one group
   --host HOST      the effective variables of a host, all levels merged
-  --explain HOST   the same, with the line that set each value, and those that
-                   it replaced
-  --list           as JSON, like ansible-inventory --list: the values as
-                   Ansible merges them, where a mapping replaces the one before;
-                   in pgrun mappings merge, as --host and --explain show
+  --explain HOST   the same, with the line that set each value, and the values
+                   that it overrides
+  --list           JSON, like ansible-inventory --list. As in Ansible, a later
+                   mapping replaces an earlier one here. pgrun itself merges
+                   mappings, as --host and --explain show
   --ports          the ports that services listen on, and which groups of the
-                   cluster and which networks have to reach them: what a firewall
-                   lets through, besides SSH from where pgrun runs
+                   cluster and which networks have to reach them. A firewall
+                   must allow these, and SSH from the machine that runs pgrun
 
   -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
@@ -70,7 +70,7 @@ func (p *program) runInventory(c *cli.Context) error {
 	return p.showView(c, inv)
 }
 
-// listHosts loads the inventory and prints warnings only if it is dynamic, for example that the instance list is stale
+// listHosts loads the inventory. It prints warnings only for a dynamic inventory, whose list of instances may be stale
 // or incomplete.
 func (p *program) listHosts(c *cli.Context, paths []string, problems *config.Problems) *inventory.Inventory {
 	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}

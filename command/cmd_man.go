@@ -21,7 +21,7 @@ func (p *program) manCommand() *cli.Command {
 	}
 }
 
-// commitDate returns the date of the commit, so that every build of it writes the same man page.
+// commitDate returns the date of the commit, so that all builds of one commit write the same man page.
 func commitDate() string {
 	date, _, _ := strings.Cut(buildSetting(buildInfo(), "vcs.time"), "T")
 	return date

@@ -139,7 +139,7 @@ func checkFlags(c *cli.Context) error {
 	return nil
 }
 
-// checkLocalOS rejects --local on an operating system that can only be a controller.
+// checkLocalOS rejects --local on any operating system but Linux. The others can only run the controller.
 func checkLocalOS(goos string) error {
 	if goos == "linux" {
 		return nil
@@ -214,8 +214,8 @@ func (p *program) executePlan(ctx context.Context, o control.Options, plan *cont
 	return nil
 }
 
-// processorCount returns how many cores a run uses. With few hosts, extra cores would mostly be idle, and waking them
-// for each packet costs more than the work itself.
+// processorCount returns how many cores a run uses. With few hosts, extra cores would mostly be idle, and waking one
+// for each packet would cost more than processing the packet.
 func processorCount(hosts, available int) int {
 	const each = 16 // hosts per additional core
 	return min(available, 1+hosts/each)
@@ -284,7 +284,7 @@ func handleSignals(
 	signal.Ignore(syscall.SIGPIPE)
 	signals := make(chan os.Signal, 2)
 	handled := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+	if !signal.Ignored(syscall.SIGHUP) { // under nohup, SIGHUP must stay ignored
 		handled = append(handled, syscall.SIGHUP)
 	}
 	signal.Notify(signals, handled...)

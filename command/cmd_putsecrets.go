@@ -91,7 +91,8 @@ func openPutSession(c *cli.Context, inv *inventory.Inventory) (*aws.Session, []s
 	return session, regions, err
 }
 
-// applyPuts executes the plan, unless any part of it is refused.
+// applyPuts executes the plan. It writes nothing if any parameter differs from its file and is not named by
+// --overwrite.
 func (p *program) applyPuts(c *cli.Context, session *aws.Session, plan []putAction) error {
 	if p.refusePuts(plan) {
 		return exitCode(report.ExitRefused)
@@ -129,8 +130,8 @@ func (p *program) refusePuts(plan []putAction) bool {
 		}
 	}
 	if refused {
-		fmt.Fprintln(p.stderr, "pgrun: nothing was written, since a cluster may use those values: "+
-			"--overwrite NAME replaces a parameter")
+		fmt.Fprintln(p.stderr, "pgrun: nothing was written, since a cluster may be using the stored values: --overwrite "+
+			"NAME replaces a parameter")
 	}
 	return refused
 }
@@ -194,7 +195,8 @@ func (a *parameter) readValue(others []parameter) (err error) {
 		return nil // the parameter may already exist
 	}
 	if at := slices.IndexFunc(others, func(b parameter) bool { return b.file == a.file }); at >= 0 {
-		return fmt.Errorf("%s is also the file of %s: make the last parts of the names differ", a.file, others[at].name)
+		return fmt.Errorf("%s is also the file of %s: give the two parameters different last path components", a.file,
+			others[at].name)
 	}
 	if a.value, err = config.ReadSecret(a.file); err != nil {
 		return err
@@ -229,7 +231,8 @@ func (a *parameter) compareStored(ctx context.Context, session *aws.Session, reg
 	case absent && a.value.IsSet():
 		return putCreated, nil
 	case absent:
-		return "", usagef("%s is not in %s, and there is no file %s (--from names the directory)", a.name, region, a.file)
+		return "", usagef("%s is not in %s, and there is no file %s to upload (--from sets the directory of the files)",
+			a.name, region, a.file)
 	case err != nil:
 		return "", err
 	case !a.value.IsSet():

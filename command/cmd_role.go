@@ -16,7 +16,7 @@ import (
 
 func (p *program) roleCommand() *cli.Command {
 	return &cli.Command{
-		Name: "role", Usage: "Prints the keys of a role, their defaults and reasons",
+		Name: "role", Usage: "Prints a role's keys, with defaults and explanations",
 		UsageText: "pgrun role [NAME]", Description: "Without a name: the roles and their actions.",
 		Action: p.runRole,
 	}
@@ -46,7 +46,7 @@ func (p *program) runRole(c *cli.Context) error {
 
 // printDefaults prints the defaults of a custom role, whose documentation is not in the binary.
 func printDefaults(out io.Writer, entry runner.Entry) error {
-	fmt.Fprintln(out, "# The keys of this program's own role, with their defaults.")
+	fmt.Fprintln(out, "# The keys of this custom role, with their defaults.")
 	encoder := yaml.NewEncoder(out)
 	encoder.SetIndent(2)
 	if err := encoder.Encode(map[string]runner.Role{entry.Name: entry.New()}); err != nil {

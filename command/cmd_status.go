@@ -26,8 +26,8 @@ const statusHelp = `Faults come first, each with what to do. The command changes
   -l, --limit PATTERN      only hosts of this pattern
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
-      --output text|json   json: for each cluster a line with ok, then a line
-                           for each fault (state: failed) and for each fact
+      --output text|json   json: one line per cluster with the field "ok", then
+                           one line per fault (state: failed) and per fact
       --drift              also show the hosts that site.yml would change; this
                            takes as long as site.yml --check, and also needs
                            the passwords and the hosts' locks
@@ -92,7 +92,7 @@ func (p *program) runStatus(c *cli.Context) error {
 func checkStatusFlags(c *cli.Context) error {
 	switch err := checkOutput(c); {
 	case c.NArg() > 0:
-		return usagef("status takes no argument: -i names the inventory, -l the hosts")
+		return usagef("status takes no argument: -i names the inventory, and -l selects hosts")
 	case err != nil:
 		return err
 	case c.Bool("watch") && c.Bool("drift"):

@@ -30,12 +30,12 @@ EC2, or with --updates, a timer keeps them up to date. AWS is not contacted.
   -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
       --binary URL         where instances load this pgrun from: https://... or
-                           s3://BUCKET/KEY; {arch} in it is amd64 or arm64
-      --arch ARCH          without {arch}: amd64 or arm64 (default: amd64)
+                           s3://BUCKET/KEY; {arch} stands for amd64 or arm64
+      --arch ARCH          amd64 (default) or arm64, if the URL has no {arch}
       --updates URL        s3://BUCKET/KEY, where instances look for a newer
                            inventory
-      --archive FILE       also write the inventory to this file, as instances
-                           expect it at --updates`
+      --archive FILE       also write the inventory to this file, for you to
+                           upload to the --updates URL`
 
 //go:embed user-data.tmpl
 var userDataText string
@@ -44,8 +44,8 @@ var userDataText string
 type userData struct {
 	Binaries []binary
 	Bucket   string // S3 bucket with the binaries; "" if they are downloaded over HTTP
-	// Inventory is set for a single file of static hosts, and Archive for any other inventory. Both are base64. If both
-	// are empty, the inventory is only available at Updates.
+	// Inventory is set if the inventory is a single file of static hosts; otherwise Archive is set. Both are base64. If
+	// both are empty, instances must download the inventory from Updates.
 	Inventory, Archive string
 	Updates            string
 	Timer              bool
@@ -108,8 +108,8 @@ func (p *program) renderUserData(data userData) ([]byte, error) {
 	switch {
 	case out.Len() <= maxUserData:
 	case data.Archive != "" && data.Updates != "":
-		fmt.Fprintf(p.stderr, "note: the inventory does not fit into the %d bytes that EC2 allows: "+
-			"instances boot only once --archive is at %s\n", maxUserData, data.Updates)
+		fmt.Fprintf(p.stderr, "note: the inventory does not fit into the %d bytes that EC2 allows: instances boot only "+
+			"after you upload the --archive file to %s\n", maxUserData, data.Updates)
 		data.Archive = ""
 		return p.renderUserData(data)
 	case data.Archive != "":
@@ -117,8 +117,8 @@ func (p *program) renderUserData(data userData) ([]byte, error) {
 			"leave comments and other clusters out, or have instances load it from S3 with --updates",
 			out.Len(), len(data.Archive), maxUserData)
 	default: // other clouds allow more
-		fmt.Fprintf(p.stderr, "warning: this has %d bytes, but EC2 allows %d: "+
-			"compress it (gzip), which cloud-init understands\n", out.Len(), maxUserData)
+		fmt.Fprintf(p.stderr, "warning: the user data has %d bytes, but EC2 allows %d: compress it (gzip), which "+
+			"cloud-init understands\n", out.Len(), maxUserData)
 	}
 	return out.Bytes(), nil
 }
@@ -194,7 +194,8 @@ func bucketOf(text string) (string, error) {
 	}
 	switch {
 	case address.User != nil:
-		return "", usagef("--binary URL: every process of an instance can read its user data, so no password may be in it")
+		return "", usagef("--binary URL: every process of an instance can read its user data, so the URL must not contain " +
+			"a password")
 	case address.Scheme == "s3":
 		object, err := aws.ParseObject(text)
 		if err != nil {

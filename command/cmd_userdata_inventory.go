@@ -78,8 +78,8 @@ func (p *program) collectFiles(inv *inventory.Inventory, updated bool) (inventor
 }
 
 func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
-	const refusal = "every process of an instance can read its user data, so no secret may be in it: see %s; !ssm " +
-		"NAME, !secretsmanager NAME or !command [...] makes instances fetch it"
+	const refusal = "every process of an instance can read its user data, so no secret may be in it: see %s. Use !ssm " +
+		"NAME, !secretsmanager NAME or !command [...], so that instances fetch the secret themselves"
 	for _, path := range inv.Files.Opened() {
 		text, err := os.ReadFile(filepath.Clean(path))
 		if err != nil {
@@ -99,7 +99,8 @@ func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
 	return nil
 }
 
-// refuseVault rejects anything that an instance would have to decrypt. Other !vault values are shipped encrypted.
+// refuseVault rejects encrypted files and !vault values in role sections, because an instance would have to decrypt
+// them. Other !vault values are shipped encrypted.
 func (p *program) refuseVault(inv *inventory.Inventory) error {
 	const refusal = "%s is encrypted by ansible-vault, and an instance has no vault password: " +
 		"write its secrets as !ssm NAME, !secretsmanager NAME or !command [...], which instances fetch"
@@ -116,7 +117,8 @@ func (p *program) refuseVault(inv *inventory.Inventory) error {
 		}
 	}
 	if len(inv.Files.Named("!vault")) > 0 {
-		fmt.Fprintln(p.stderr, "note: the !vault values stay encrypted, and instances cannot use them: they have no password")
+		fmt.Fprintln(p.stderr, "note: the !vault values stay encrypted, and instances cannot use them: instances have no "+
+			"vault password")
 	}
 	return nil
 }
@@ -136,17 +138,17 @@ func firstVault(n *yaml.Node) *yaml.Node {
 // refuseUnsafe rejects settings that would make every instance fail at boot or expose its secrets.
 func refuseUnsafe(inv *inventory.Inventory) error {
 	if profile := inv.Login().Profile; profile != "" {
-		return usagef("an instance uses its IAM role and has no profile %s: remove profile from the aws_ec2 file, "+
+		return usagef("an instance uses its IAM role and has no profile %s: remove the key profile from the aws_ec2 file, "+
 			"and set AWS_PROFILE for your own commands", profile)
 	}
 	if inv.Dynamic() && !isSetAnywhere(inv, "cluster", "expected") {
-		return usagef("EC2 may list only some instances, which would bootstrap a cluster of their own: " +
-			"write how many each group has, such as cluster: {expected: {etcd: 3, postgres: 3, balancers: 2}}")
+		return usagef("EC2 may list only some of the instances at first, and those would bootstrap a cluster of their " +
+			"own: write how many instances each group has, such as cluster: {expected: {etcd: 3, postgres: 3, balancers: 2}}")
 	}
 	if len(inv.Files.Named("!ssm"))+len(inv.Files.Named("!secretsmanager")) > 0 &&
 		!isSetAnywhere(inv, "imds", "root_only") {
-		return usagef("every user of an instance can use its role, so a superuser of the database could read all secrets: " +
-			"write imds: {root_only: true}, or false if you accept that (pgrun role imds)")
+		return usagef("every user of an instance can use the instance's IAM role, so a superuser of the database could " +
+			"read all secrets: write imds: {root_only: true}, or false if you accept that (pgrun role imds)")
 	}
 	return nil
 }

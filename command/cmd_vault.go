@@ -20,20 +20,20 @@ import (
 )
 
 const vaultHelp = `The format is the same as ansible-vault's. ACTION is one of:
-  encrypt [FILE...]        encrypt files in place; - or none is stdin
-  decrypt [FILE...]        decrypt files in place; - or none is stdin
+  encrypt [FILE...]        encrypt files in place; "-" or no FILE reads stdin
+  decrypt [FILE...]        decrypt files in place; "-" or no FILE reads stdin
   view FILE...             print the decrypted text
   edit FILE                change an encrypted file with $EDITOR
   create FILE              write a new one with $EDITOR
   rekey FILE...            encrypt files with another password
   encrypt_string [TEXT...]
-                           print !vault values; - or none is stdin
+                           print !vault values; "-" or no TEXT reads stdin
 
 ` + vaultFlagsHelp + `      --encrypt-vault-id ID
-                           which of several passwords encrypts
-      --output FILE        write the result there; - is stdout
-  -n, --name NAME          encrypt_string: the variable of a TEXT; repeatable
-      --stdin-name NAME    encrypt_string: the variable of stdin
+                           which password to encrypt with, if there are several
+      --output FILE        write the result to this file; "-" is stdout
+  -n, --name NAME          encrypt_string: variable name for a TEXT; repeatable
+      --stdin-name NAME    encrypt_string: variable name for the text on stdin
       --new-vault-password-file FILE
                            rekey: the new password
       --new-vault-id ID@SOURCE
@@ -95,7 +95,8 @@ func vaultArgument(place int, word string) []shell.Choice {
 	return fileNames(word, anyFile)
 }
 
-// isEncryptOnly reports whether the command only encrypts, so that no decryption would reveal a mistyped password.
+// isEncryptOnly reports whether the command encrypts without decrypting anything. A mistyped password would then go
+// unnoticed.
 func isEncryptOnly(c *cli.Context) bool {
 	return c.Command.Name == "vault" && slices.Contains([]string{"encrypt", "encrypt_string", "create"}, c.Args().First())
 }
@@ -145,7 +146,8 @@ func (v vaultCall) encryptionKey() (*vault.Key, error) {
 		}
 		labels = append(labels, key.Label)
 	}
-	return nil, fmt.Errorf("which password encrypts? Name one of the vault ids %s with --encrypt-vault-id",
+	return nil, fmt.Errorf("which password should be used to encrypt? Name one of the vault ids %s with "+
+		"--encrypt-vault-id",
 		strings.Join(labels, ", "))
 }
 
@@ -244,7 +246,7 @@ type namedValue struct {
 	text []byte
 }
 
-// namedValues returns the value from stdin, if there is one, and then those of the arguments.
+// namedValues returns the values to encrypt: first the one from stdin, if any, and then the arguments.
 func (v vaultCall) namedValues(args []string) ([]namedValue, error) {
 	var values []namedValue
 	names := v.c.StringSlice("name")
@@ -280,7 +282,7 @@ func (v vaultCall) convertFiles(paths []string, output string, change func([]byt
 		paths = []string{stream}
 	}
 	if len(paths) > 1 && output != "" && output != stream {
-		return errors.New("--output takes the result of one file: name only one, or leave it out")
+		return errors.New("--output works with only one input file: name one file, or leave --output out")
 	}
 	results := make([][]byte, len(paths))
 	for i, path := range paths {

@@ -17,7 +17,7 @@ import (
 
 var errOneFile = errors.New("name one file: pgrun vault edit FILE, or pgrun vault create FILE")
 
-// editFile keeps the file's password and vault id, unless --encrypt-vault-id selects others.
+// editFile edits an encrypted file. It keeps the file's password and vault id, unless --encrypt-vault-id is given.
 func (v vaultCall) editFile(paths []string) error {
 	if len(paths) != 1 || paths[0] == stream {
 		return errOneFile
@@ -80,7 +80,7 @@ func (v vaultCall) editAndEncrypt(path string, plain []byte, key *vault.Key, alw
 	return nil
 }
 
-// rescueEdits saves changes that could not be written to their file in a temporary file.
+// rescueEdits saves the encrypted edits to a temporary file, after they could not be written to the original file.
 func rescueEdits(encrypted []byte, failure error) error {
 	file, err := os.CreateTemp("", "pgrun-vault-rescued-")
 	if err != nil {

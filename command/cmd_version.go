@@ -12,7 +12,7 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// releaseNumber is in the source, since a clone may have no tags. It ends in -dev between releases.
+// releaseNumber is hard-coded, because a clone may have no tags. Between releases it ends in -dev.
 const releaseNumber = "0.4.0-dev"
 
 func (p *program) versionCommand() *cli.Command {
@@ -34,8 +34,8 @@ func formatVersion() string {
 		runtime.GOOS, runtime.GOARCH)
 }
 
-// describeCommit names the commit of the build. A build in a clone records it, and go install has it in the module's
-// pseudo-version.
+// describeCommit returns the commit that the binary was built from. A build in a git clone records it in vcs.revision;
+// after go install, it is part of the module's pseudo-version.
 func describeCommit(info *debug.BuildInfo) string {
 	if revision := buildSetting(info, "vcs.revision"); revision != "" {
 		if buildSetting(info, "vcs.modified") == "true" {

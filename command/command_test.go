@@ -124,15 +124,15 @@ func TestNormalizeArgs(t *testing.T) {
 			"is written --log-file=--check)",
 		"site.yml -u -C":                 "-u needs a value; -C is a flag (a value that begins with a dash is written -u=-C)",
 		"site.yml --limit=":              "--limit needs a value; this one is empty",
-		"site.yml -l a -l b":             "--limit is given twice, but takes only one value: combine them",
-		"site.yml -l a --limit=a":        "--limit is given twice, but takes only one value: combine them",
+		"site.yml -l a -l b":             "--limit is given twice, but takes only one value: combine the values",
+		"site.yml -l a --limit=a":        "--limit is given twice, but takes only one value: combine the values",
 		"site.yml -t ,":                  "--tags needs a value; this one is empty",
 		"site.yml -T 5":                  "-T: write ansible_timeout, in seconds, into the inventory",
 		"site.yml --subset db1":          "--subset: write --limit",
 		"site.yml --list-tags":           "--list-tags: --list-tasks shows the tags of each role",
 		"inventory --limit db1":          "--limit: pgrun inventory shows all hosts; --host HOST and --explain HOST show one",
 		"site.yml --vault-password-file": "--vault-password-file needs a value",
-		"inventory --become":             "--become: only playbooks and pgrun exec have tasks that it could apply to",
+		"inventory --become":             "--become: this flag applies to tasks, which only playbooks and pgrun exec run",
 		"inventory --check":              "unknown flag --check (pgrun --help lists them)",
 	} {
 		if _, err := normalizeArgs(app, append([]string{"pgrun"}, strings.Fields(args)...)); err == nil ||

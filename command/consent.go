@@ -24,8 +24,8 @@ func (p *program) askConsent(c *cli.Context, plan *control.Plan, name string) er
 		if c.Command.Name == "drill" {
 			how = "--yes NAME"
 		}
-		return usagef("%s needs your consent: --check shows what it would do, and %s does it, "+
-			"where NAME is the name of the cluster", name, how)
+		return usagef("%s needs your consent: --check shows what it would do, and %s gives consent, where NAME is the "+
+			"name of the cluster", name, how)
 	}
 	shown, err := p.newReporter(c, "")
 	if err != nil {

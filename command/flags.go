@@ -10,7 +10,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// flagsOf returns a subcommand's flags: the playbook flags named in shared, followed by own.
+// flagsOf returns a subcommand's flags: first the playbook flags whose names are listed in shared, then the flags in
+// own.
 func flagsOf(shared string, own ...cli.Flag) []cli.Flag {
 	var flags []cli.Flag
 	all := runFlags()
@@ -61,12 +62,12 @@ func runFlags() []cli.Flag {
 	)
 }
 
-// refusedFlag explains why a flag of ansible-playbook, ansible-inventory or another subcommand is not supported, and
-// what to use instead. It returns "" for any other flag.
+// refusedFlag explains why a flag is not supported here, and what to use instead. It knows flags of ansible-playbook,
+// of ansible-inventory and of other pgrun subcommands, and returns "" for any other flag.
 func refusedFlag(name string) string {
 	for _, refused := range []struct{ names, why string }{
 		{"k ask-pass connection-password-file conn-pass-file", "pgrun asks for no password: write ansible_password: !env NAME into the inventory, or use a key or an agent"},
-		{"b become become-user become-method", "only playbooks and pgrun exec have tasks that it could apply to"},
+		{"b become become-user become-method", "this flag applies to tasks, which only playbooks and pgrun exec run"},
 		{"c connection", "use --local on the host itself"},
 		{"ssh-common-args ssh-extra-args scp-extra-args sftp-extra-args", "write ansible_ssh_common_args into the inventory, or use ~/.ssh/config"},
 		{"m module-name a args", "write pgrun exec PATTERN -m MODULE -a ARGS"},
@@ -75,7 +76,7 @@ func refusedFlag(name string) string {
 		{"flush-cache M module-path", "pgrun has nothing like it: leave it out"},
 		{"T timeout", "write ansible_timeout, in seconds, into the inventory"},
 		{"list-tags", "--list-tasks shows the tags of each role"},
-		{"yes", "only pgrun drill has it; for a playbook such as restore.yml, write -e consent=NAME"},
+		{"yes", "only pgrun drill has this flag; for a playbook such as restore.yml, write -e consent=NAME"},
 		{"inventory-file", "write --inventory"},
 		{"subset", "write --limit"},
 		{"limit l", "pgrun inventory shows all hosts; --host HOST and --explain HOST show one"},
@@ -238,7 +239,7 @@ func (a *argParser) addFlag(f flag, value string, has bool) error {
 		case strings.Trim(value, " \t\n,") == "" && f.name != "extra-vars":
 			return a.usageErrorf("%s needs a value; this one is empty", text)
 		case !f.many && slices.ContainsFunc(a.flags, given):
-			return a.usageErrorf("%s is given twice, but takes only one value: combine them", text)
+			return a.usageErrorf("%s is given twice, but takes only one value: combine the values", text)
 		}
 	}
 	if has {

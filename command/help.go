@@ -29,7 +29,7 @@ Commands (pgrun COMMAND --help)
   vault ACTION             encrypt and decrypt files and values, like Ansible
   put-secrets              upload the secret files to AWS Parameter Store
   user-data                print cloud-init user data that builds the cluster
-  role [NAME]              print the keys of a role, their defaults and reasons
+  role [NAME]              print a role's keys, with defaults and explanations
   completion SHELL         print the completion script for bash, zsh or fish
   man                      print the man page
   version                  print the version, as --version does
@@ -46,7 +46,7 @@ What to run on
 How to run
   -C, --check              change nothing; exit 7: something would change
       --no-restart         change and reload, but postpone restarts
-      --max-outage TIME    refuse (6) before any change, if writes would be
+      --max-outage TIME    exit 6 before any change, if writes would be
                            unavailable for longer than TIME, such as 0 or 5s
       --local              run on this machine, which is one of the hosts
       --as HOST            with --local: which host this machine is

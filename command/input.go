@@ -37,8 +37,9 @@ func inventorySources(c *cli.Context) ([]string, error) {
 	return paths, nil
 }
 
-// defaultSources returns inventory.yml if it exists, and otherwise the inventories from Ansible's settings. That way a
-// setting cannot redirect a command to other hosts. If such a setting is overridden, ignored names it.
+// defaultSources returns inventory.yml if it exists, and otherwise the inventories from Ansible's settings.
+// inventory.yml wins so that a setting cannot redirect a command to other hosts. If it overrides a setting, ignored
+// names that setting.
 func defaultSources(cfg ansiblecfg.Config) (paths []string, ignored string) {
 	setting := cfg.Get("defaults", "inventory", "ANSIBLE_INVENTORY")
 	paths = setting.Paths(",")
@@ -104,8 +105,8 @@ func (p *program) validateSite(
 	return err
 }
 
-// The flag and the variable allow files that other users could change. They are needed on mounts that ignore chmod, and
-// for root in another user's checkout.
+// The flag and the environment variable let pgrun use files that other users could change. One of them is needed on
+// mounts that ignore chmod, and when root runs pgrun in another user's checkout.
 const (
 	trustFlag     = "trust-files"
 	trustVariable = "PGRUN_TRUST_FILES"
@@ -157,7 +158,8 @@ func trustOf(c *cli.Context, playbook string) (trust config.Trust, chosen func(p
 	return trust, func(path string) bool { return all || os.Geteuid() != 0 && isNamedFile(c, playbook, path) }
 }
 
-// isNamedFile reports whether the command line names the file, or an inventory whose directory contains it.
+// isNamedFile reports whether the command line names the file itself, or names an inventory whose directory contains
+// the file.
 func isNamedFile(c *cli.Context, playbook, path string) bool {
 	if path == playbook && !slices.Contains(playbooks.BuiltIns(), playbook) {
 		return true

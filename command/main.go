@@ -1,7 +1,7 @@
 // Package command implements pgrun's command line. Each subcommand is in a file cmd_NAME.go.
 //
 //	pgrun PLAYBOOK [flags]     run a playbook, a file or a built-in one
-//	pgrun init                 write an inventory, with what it needs
+//	pgrun init                 write an inventory, its passwords and its CA
 //	pgrun inventory            show the inventory
 //	pgrun version
 //
@@ -46,7 +46,7 @@ type program struct {
 	stdout, stderr *os.File
 }
 
-// exitCode is an error that was already reported, so only its exit code remains.
+// exitCode is an error that carries only an exit code, because its cause was already reported.
 type exitCode int
 
 func (c exitCode) Error() string { return fmt.Sprintf("exit %d", int(c)) }

@@ -60,7 +60,8 @@ func shouldColor(f *os.File) bool {
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
-// isInteractive reports whether a user can answer a prompt. A setting must not make cron or CI wait for input.
+// isInteractive reports whether a user can answer a prompt. Without a terminal, as in cron or CI, a prompt requested by
+// an Ansible setting is skipped.
 func isInteractive() bool { return isTerminal(os.Stdin) }
 
 func terminalSize(f *os.File) (columns, rows int) {

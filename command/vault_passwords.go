@@ -17,7 +17,7 @@ const vaultFlagsHelp = `  -J, --ask-vault-pass     ask for the vault password (-
       --vault-password-file FILE
                            read it from a file or a script (--vault-pass-file)
       --vault-id ID@SOURCE
-                           one of several: from a file, a script or "prompt"
+                           a labelled password, from a file, script or "prompt"
 `
 
 // prompt is the password source that means asking on the terminal.
@@ -103,7 +103,8 @@ func fileKey(c *cli.Context, label string, file ansiblecfg.Setting) *vault.Key {
 	})
 }
 
-// promptKey prompts for a password. It asks twice for a new one, because data encrypted with a typo is lost.
+// promptKey prompts for a password. It asks twice for a new password, because data encrypted with a mistyped one could
+// not be decrypted.
 func promptKey(label string, isNew bool) *vault.Key {
 	which := ""
 	if label != "" {
@@ -124,7 +125,8 @@ func promptKey(label string, isNew bool) *vault.Key {
 	})
 }
 
-// checkScript rejects a password script named in ansible.cfg if other users could change the script or that file.
+// checkScript rejects a password script named in ansible.cfg if other users could change either the script or
+// ansible.cfg.
 func checkScript(c *cli.Context, file ansiblecfg.Setting) error {
 	if file.File == "" || trustsAll(c) || !vault.IsScript(file.Path()) {
 		return nil

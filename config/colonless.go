@@ -15,7 +15,7 @@ import (
 
 // colonless describes a key in a flow mapping that has no colon.
 type colonless struct {
-	key, cut *yaml.Node // the preceding entry, whose value a comma cut short; nil if there is none
+	key, cut *yaml.Node // key and value of the preceding entry, if a comma cut that value short; otherwise nil
 }
 
 // findColonless records all keys without a colon below a node.
@@ -96,7 +96,7 @@ func (f *Files) CheckComma(key *yaml.Node, path string, p *Problems) bool {
 	}
 	// The message quotes neither part, because the value may be a secret.
 	p.Add(f.Pos(found.cut), JoinPath(path, found.key.Value),
-		`in braces a comma ends this value, and what follows is a name without a colon: quote the value, "a,b", `+
+		`in braces a comma ends this value, so the rest is read as a key without a colon: quote the value ("a,b"), `+
 			`or write "name: value" after the comma`)
 	return true
 }

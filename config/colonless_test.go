@@ -16,7 +16,7 @@ type settings struct {
 }
 
 func TestACommaDoesNotCutAValue(t *testing.T) {
-	const cut = ": in braces a comma ends this value, and what follows is a name without a colon: quote the value"
+	const cut = ": in braces a comma ends this value, so the rest is read as a key without a colon: quote the value"
 	for text, want := range map[string]string{
 		"parameters: {search_path: a,b}":                   "f.yml:1:27: role.parameters.search_path" + cut,
 		"parameters: {search_path: a, b , c, jit: off}":    "f.yml:1:27: role.parameters.search_path" + cut,

@@ -84,7 +84,7 @@ func runCommand(ctx context.Context, dir string, argv []string, input []byte, li
 	case ctx.Err() != nil:
 		return "", ctx.Err()
 	case errors.Is(err, exec.ErrWaitDelay):
-		return "", errors.New("left a process behind that may still print: send its output elsewhere (>/dev/null 2>&1)")
+		return "", errors.New("left a process behind that may still print: redirect that process's output (>/dev/null 2>&1)")
 	case errors.As(err, &exit):
 		return "", fmt.Errorf("%w%s", exit, stderrTail(stderr.String()))
 	case errors.As(err, &start): // the caller adds the program's name

@@ -17,8 +17,9 @@ func TestCommand(t *testing.T) {
 		"a line":               {`step ca sign`, "", "a list is expected, not the string"},
 		"a secret in its list": {`[step, !env TOKEN]`, "", "run[1]: !env is for secrets"},
 		"open to others":       {`[open/sign]`, "", "the program open/sign is not run: its directory "},
-		"a script of others":   {`[sh, open/sign]`, "", "the program sh is not given open/sign: its directory "},
-		"a device":             {`[cat, /dev/null, -]`, "written", ""},
+		"a script of others": {`[sh, open/sign]`, "", "the program sh is not run with the argument open/sign: its " +
+			"directory "},
+		"a device": {`[cat, /dev/null, -]`, "written", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := writeFiles(t, map[string]string{"i.yml": "run: " + c.written + "\nkey: !file word\n", "word": "read and ",

@@ -24,10 +24,10 @@ import (
 // time.Duration ("30s"), Secret, Text, Command, any, yaml.Node, and types with UnmarshalText (netip.Addr,
 // netip.Prefix). A struct with both fields and UnmarshalText may be written as a mapping or as a string.
 //
-// As in Ansible, yes, no, on and off are also booleans, and a number may be quoted. A duration may use PostgreSQL's
-// units. Struct tags normalize string fields: config:"onoff" turns any boolean word into "on" or "off", config:"folder"
-// strips trailing slashes, and config:"lower" converts to lower case. The tag elsewhere:"a b" lists what other tools
-// call the key. Those names are rejected with a message that gives the right one.
+// As in Ansible, "yes", "no", "on" and "off" are also booleans, and a number may be quoted. A duration may use
+// PostgreSQL's units. Struct tags normalize string fields: config:"onoff" turns any boolean word into "on" or "off",
+// config:"folder" strips trailing slashes, and config:"lower" converts to lower case. The tag elsewhere:"a b" lists the
+// names that other tools use for the key. Decode rejects those names, and its message suggests pgrun's name.
 func Decode(f *Files, n *yaml.Node, into any, path string, p *Problems) {
 	out := reflect.ValueOf(into)
 	if out.Kind() != reflect.Pointer || out.IsNil() {
@@ -37,7 +37,7 @@ func Decode(f *Files, n *yaml.Node, into any, path string, p *Problems) {
 	d.decodeValue(n, out.Elem(), path)
 }
 
-// DecodeText decodes a section that Encode wrote, on the host.
+// DecodeText runs on the host. It decodes a section that Encode wrote.
 func DecodeText(text string, into any) error {
 	var files Files
 	var problems Problems
@@ -128,7 +128,8 @@ func isTextUnmarshaler(v reflect.Value) bool {
 	return reflect.PointerTo(v.Type()).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// hasKeys reports whether a value may also be written as a mapping, with the string as its short form.
+// hasKeys reports whether v is a struct with YAML keys. If it also has UnmarshalText, it may be written either as a
+// mapping or as a string.
 func (d *decoder) hasKeys(v reflect.Value) bool {
 	return v.Kind() == reflect.Struct && len(d.fieldsOf(v.Type()).names) > 0
 }
@@ -224,9 +225,9 @@ func (d *decoder) checkTag(n *yaml.Node, path string) bool {
 	case isPlainTag(n):
 		return true
 	case n.Tag == tagDerived:
-		d.addProblem(n, path, "the template uses a secret, and this value is not one: write the value itself")
+		d.addProblem(n, path, "the template uses a secret, but this key does not accept secrets: write the value itself")
 	case isSource(n):
-		d.addProblem(n, path, "%s is for secrets, and this value is not one: write the value itself", n.ShortTag())
+		d.addProblem(n, path, "%s is for secrets, but this key does not accept secrets: write the value itself", n.ShortTag())
 	default:
 		d.addProblem(n, path, syntax.UnknownTag)
 	}

@@ -15,7 +15,7 @@ type Pos struct {
 	Line, Column int
 
 	source *source
-	secret bool // the value there must not be shown
+	secret bool // the value at this position must not be shown
 }
 
 // String returns file:line:column, omitting the unknown parts.

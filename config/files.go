@@ -59,7 +59,7 @@ func (f *Files) Load(path string, p *Problems) *yaml.Node {
 	return f.LoadWith(path, "write what it should contain", p)
 }
 
-// LoadWith is like Load. holds is the hint to show if the file is empty.
+// LoadWith is like Load. The holds argument is the hint to show if the file is empty.
 func (f *Files) LoadWith(path, holds string, p *Problems) *yaml.Node {
 	text, ok := f.readInput(path, p)
 	if !ok {

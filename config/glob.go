@@ -5,7 +5,8 @@ import "strings"
 // Glob reports whether a name matches a pattern with *, ?, [abc], [a-c] and [!abc]. It backtracks only to the last *,
 // so no pattern takes exponential time.
 func Glob(pattern, name string) bool {
-	star, from := -1, 0 // index in pattern after the last *, and the index in name where that match started
+	// star is the index in pattern after the last *; from is the index in name where matching resumed after it
+	star, from := -1, 0
 	p, n := 0, 0
 	for n < len(name) {
 		size, same := globOne(pattern[p:], name[n])
@@ -48,8 +49,7 @@ func globOne(pattern string, c byte) (size int, same bool) {
 	return size, inClass(class[:end], c) != not
 }
 
-// inClass reports whether a character is one of [abc] or in one of the ranges
-// of [a-cx-z].
+// inClass reports whether a character is in a character class, such as [abc] or [a-cx-z].
 func inClass(class string, c byte) bool {
 	for class != "" {
 		first, last, rest := class[0], class[0], class[1:]

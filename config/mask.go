@@ -97,7 +97,7 @@ func maskedForms(value string) []string {
 	return list
 }
 
-// isLineBreak reports whether any program treats r as a line break.
+// isLineBreak reports whether r is a character that some programs treat as a line break.
 func isLineBreak(r rune) bool {
 	return r == '\n' || r == '\r' || r == 0x85 || r == 0x2028 || r == 0x2029
 }

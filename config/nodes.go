@@ -95,7 +95,7 @@ func stepIndex(n *yaml.Node, path string) (next *yaml.Node, rest string) {
 	return n.Content[i], rest
 }
 
-// Merge merges over into under, like Merger.Merge.
+// Merge merges two nodes, like Merger.Merge.
 //
 // Deprecated: Use a Merger, which merges the same two nodes only once.
 func Merge(under, over *yaml.Node) *yaml.Node { return Merger{}.Merge(under, over) }
@@ -104,8 +104,9 @@ func Merge(under, over *yaml.Node) *yaml.Node { return Merger{}.Merge(under, ove
 // same inputs share their values.
 type Merger map[[2]*yaml.Node]*yaml.Node
 
-// Merge returns under overridden by over. Mappings merge recursively; lists, scalars and null replace. Neither input is
-// modified. The result shares their values, so each value keeps its position.
+// Merge returns the result of merging the node over into the node under. Mappings merge recursively; a list, scalar or
+// null in over replaces the value in under. Neither input is modified. The result shares their values, so each value
+// keeps its position.
 func (m Merger) Merge(under, over *yaml.Node) *yaml.Node {
 	switch {
 	case over == nil:

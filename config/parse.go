@@ -215,7 +215,7 @@ func (w *walk) measureNode(n *yaml.Node) extent {
 	}
 	for _, child := range n.Content {
 		below := w.measureNode(child)
-		// The cap prevents an overflow after many doublings.
+		// The cap prevents an integer overflow when nested aliases double the size many times.
 		e.nodes = min(e.nodes+below.nodes, 1<<40)
 		e.levels = max(e.levels, below.levels+1)
 	}

@@ -10,7 +10,7 @@ import (
 
 // An unknown tag is an error anywhere. That includes the tag for resolved secrets, which no file may contain.
 func TestUnknownTagsAreNeverValues(t *testing.T) {
-	const known = "an unknown tag: known are !env NAME, !file path, !command [argv], " +
+	const known = "an unknown tag: the known tags are !env NAME, !file path, !command [argv], " +
 		"!ssm NAME and !secretsmanager NAME, which fetch secrets, and !unsafe; quote a value that begins with !"
 	for text, place := range map[string]string{
 		"password: !secret superuser":            "1:11",

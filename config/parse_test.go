@@ -75,7 +75,8 @@ func TestParseReportsPositionAndFix(t *testing.T) {
 		{"a:\n  b:!file c d\n  f: 1\n", "f.yml:2:4: a space is missing after this colon"},
 		{"a:\n  b:/c\n  f: 1\n", "f.yml:2:4: a space is missing after this colon"},
 		{"a:\n- http://b\n  c: 1\n", "f.yml:3:4: a second \": \""},
-		{"a:\n   b: 1\n    c:\n      d: 1\n", "f.yml:3:5: this line is indented deeper than the one above it, which has a value: begin both in the same column"},
+		{"a:\n   b: 1\n    c:\n      d: 1\n", "f.yml:3:5: this line is indented deeper than the one above it, which " +
+			"already has a value: begin both in the same column"},
 		{"a:\n   b:\n     c: 1\n  d: 1\n", "f.yml:4:3: this line begins in column 3, and line 2 in column 4: begin both in the same column"},
 		{"a:\n  b:\n      c:\n        d: 1\n   e: 1\n", "f.yml:5:4: this line begins in column 4, and line 2 in column 3"},
 		{"a:\n  - b: 1\n     c: 1\n", "f.yml:3:6: this line is indented deeper"},

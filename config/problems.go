@@ -17,7 +17,7 @@ type Problem struct {
 	Warning bool
 
 	decoding bool // the value could not be decoded
-	missing  bool // reports something missing, which may be caused by another problem
+	missing  bool // the problem is that something is missing, which another problem may explain
 }
 
 // String returns one line: file:line:col: path: message.
@@ -206,8 +206,8 @@ func (p *Problems) Explain(path string) {
 	}
 }
 
-// rootCauses returns the errors or the warnings, omitting missing values that another problem explains. If that leaves
-// nothing, it returns the missing values.
+// rootCauses returns either the errors or the warnings. It omits reports of missing values that another problem
+// explains, unless those reports are the only ones.
 func (p *Problems) rootCauses(warnings bool) []Problem {
 	var list, follow []Problem
 	for _, problem := range p.list {

@@ -105,8 +105,8 @@ func secretEnd(text string) int {
 	return strings.LastIndexByte(quoted.FindString(text), text[0]) + 1
 }
 
-// continuesSecret reports whether a line continues the value of a key that looks secret, either as a multi-line string
-// or through wrong indentation.
+// continuesSecret reports whether a line continues the value of a secret-looking key on an earlier line. This happens
+// in a multi-line string, or if the indentation is wrong.
 func (s *source) continuesSecret(number int) bool {
 	const limit = 100
 	line, _ := s.lineText(number)
@@ -130,8 +130,8 @@ var keyAndValue = regexp.MustCompile(`([\w.-]+)["']?(?:\s*[:=]\s*|\s+)`)
 var userInfo = regexp.MustCompile(`([A-Za-z][\w+.-]*://)[^\s"'<>]*@`)
 
 // HideByKey hides the values of keys that look secret. It is for text from other programs, whose secrets pgrun does not
-// know. It replaces the rest of the line, any following lines that are indented further, and the user info in URLs with
-// the string instead. Lines for which known returns true are left unchanged.
+// know. It hides the rest of the key's line, any following lines that are indented further, and the user info in URLs.
+// The parameter instead is the replacement text. Lines for which known returns true are left unchanged.
 func HideByKey(text, instead string, known func(line string) bool) string {
 	lines := strings.Split(text, "\n")
 	below := -1 // indentation of the current secret key; lines indented further belong to it

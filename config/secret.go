@@ -17,8 +17,8 @@ const hidden = "***"
 // occurs in other words.
 const Shortest = 8
 
-// Short returns an error message with a fix if the secret is too short. It returns "" if the secret is long enough, not
-// set, or not resolved.
+// Short returns an error message, including how to fix it, if the secret is too short. It returns "" if the secret is
+// long enough, not set, or not resolved.
 func (s Secret) Short() string {
 	if n := len(s.Reveal()); n > 0 && n < Shortest {
 		return fmt.Sprintf("has %d bytes and needs at least %d: a shorter one is easily guessed, and cannot be kept out of logs; make one with `openssl rand -base64 24`", n, Shortest)
@@ -86,8 +86,8 @@ func IsSource(n *yaml.Node) bool {
 	return isSource(n) && sourceFault(n) == ""
 }
 
-// decodeSecret decodes a Secret. One with a source counts as set, but has no value until Resolve. A malformed one also
-// counts as set, so that it is not reported as missing too.
+// decodeSecret decodes a Secret. A secret with a source counts as set, but has no value until Resolve is called. A
+// malformed secret also counts as set, so that it is not reported a second time as missing.
 func (d *decoder) decodeSecret(n *yaml.Node, out reflect.Value, path string) {
 	if n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode {
 		out.Set(reflect.ValueOf(NewSecret(n.Value)))
@@ -118,8 +118,8 @@ func (d *decoder) secretFault(n *yaml.Node) string {
 	case !isPlainTag(n):
 		return "an unknown tag: write quotes around a secret that begins with !, or take it from " + sourceSyntax
 	case n.Kind != yaml.ScalarNode:
-		return "a secret is expected, not " + kindOf(n) + ": write quotes around one that begins with a bracket, or take " +
-			"it from " + sourceSyntax
+		return "a secret is expected, not " + kindOf(n) + ": write quotes around a secret that begins with a bracket, or " +
+			"take it from " + sourceSyntax
 	case d.isTemplate(n):
 		return notTemplate
 	}
@@ -147,7 +147,7 @@ func sourceFault(n *yaml.Node) string {
 
 func commandFault(n *yaml.Node) string {
 	if n.Kind != yaml.SequenceNode || len(n.Content) == 0 {
-		return "!command takes a list of arguments, not a line: !command [pass, show, db/replication]"
+		return "!command takes a list of arguments, not a single string: !command [pass, show, db/replication]"
 	}
 	for _, argument := range n.Content {
 		if argument.Kind != yaml.ScalarNode || IsNull(argument) || !isPlainTag(argument) {
@@ -178,9 +178,9 @@ func cleanSecret(pos Pos, what, value string) (string, error) {
 	return value, nil
 }
 
-// trimSecret strips a byte order mark and trailing empty lines. It returns a remark for any invisible characters,
-// because other programs may read the same file differently. Spaces are kept, because a cluster's password may include
-// them.
+// trimSecret strips a byte order mark and trailing empty lines. It returns a warning for each kind of invisible
+// character that it finds, because other programs may read the same file differently. Spaces are kept, because a
+// cluster's password may include them.
 func trimSecret(value string) (secret string, remarks []string) {
 	value, marked := strings.CutPrefix(value, bom)
 	if marked {
@@ -195,8 +195,8 @@ func trimSecret(value string) (secret string, remarks []string) {
 		remarks = append(remarks, "ends with empty lines, which pgrun leaves out: delete them")
 	}
 	if strings.TrimSpace(value) != value {
-		remarks = append(remarks, "has a space at its beginning or end, which is a part of the secret: delete it, unless "+
-			"the clients' password includes it too")
+		remarks = append(remarks, "has a space at its beginning or end, which counts as part of the secret: delete the "+
+			"space, unless the password that clients use includes it too")
 	}
 	return value, remarks
 }

@@ -51,7 +51,8 @@ func (f *Files) wasFetched(n *yaml.Node) bool {
 	return f.secrets[id] != nil
 }
 
-// cacheKey returns a key that is equal for sources with the same value.
+// cacheKey returns the key under which a source's value is cached. Sources that refer to the same value get the same
+// key.
 func (f *Files) cacheKey(n *yaml.Node) string {
 	if isStored(n) {
 		return n.ShortTag() + "\x00" + n.Value
@@ -134,8 +135,8 @@ func storedFault(n *yaml.Node) string {
 	case n.ShortTag() == TagSSM && !parameterName.MatchString(n.Value):
 		return "!ssm takes the name or the ARN of a parameter in Parameter Store: !ssm /pgrun/orders/replication"
 	case n.ShortTag() == TagSecretsManager && !secretName.MatchString(n.Value):
-		return "!secretsmanager takes the name or the ARN of a secret, and #key for a value in its JSON: " +
-			"!secretsmanager orders/app#password"
+		return "!secretsmanager takes the name or the ARN of a secret, optionally followed by #key to select a value in " +
+			"its JSON: !secretsmanager orders/app#password"
 	}
 	return ""
 }

@@ -22,7 +22,7 @@ func secretIn(t *testing.T, content string) (secret string, warnings []config.Pr
 }
 
 func TestSecretFilesAsEditorsSaveThem(t *testing.T) {
-	const space = "/pw has a space at its beginning or end, which is a part of the secret"
+	const space = "/pw has a space at its beginning or end, which counts as part of the secret"
 	for _, c := range []struct{ content, secret, warning string }{
 		{"hunter two\r\n", "hunter two", ""},
 		{"hunter2 \n", "hunter2 ", space},

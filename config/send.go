@@ -15,8 +15,8 @@ func (f *Files) Resolve(ctx context.Context, n *yaml.Node, path string) (*yaml.N
 	return f.resolveAll(ctx, n, path, func(*yaml.Node) bool { return true })
 }
 
-// ResolveTexts is like Resolve but fetches no secrets, so a host only learns that they are set. Text values are
-// included, because Decode has already read them.
+// ResolveTexts is like Resolve but fetches no secrets, so the host learns only which secrets are set. Values of type
+// Text are included, because Decode has already read them.
 func (f *Files) ResolveTexts(ctx context.Context, n *yaml.Node, path string) (*yaml.Node, error) {
 	return f.resolveAll(ctx, n, path, f.wasFetched)
 }

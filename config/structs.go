@@ -45,8 +45,8 @@ func (d *decoder) decodeStruct(n *yaml.Node, out reflect.Value, path string) {
 	}
 }
 
-// reportUnknownKey reports a key that a struct does not have. It hides a key that follows an unquoted secret, because
-// it may be the rest of that secret.
+// reportUnknownKey reports a key that a struct does not have. If the key directly follows an unquoted secret, its name
+// is hidden, because it may be the rest of that secret.
 func (d *decoder) reportUnknownKey(n *yaml.Node, at int, out reflect.Value, path string) {
 	name, known := n.Content[at], d.fieldsOf(out.Type())
 	if d.isRestOfSecret(n, at, out) {

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// Nearest returns the known name that a mistyped one probably means, or "" when
-// none is near.
+// Nearest returns the known name that is most similar to a mistyped name, or "" if none is similar enough.
 func Nearest(name string, known []string) string {
 	best, least := "", min(len([]rune(name))/3+1, 3)
 	for _, candidate := range slices.Sorted(slices.Values(known)) {
@@ -23,7 +22,7 @@ func Nearest(name string, known []string) string {
 }
 
 // differsByWord reports whether two names differ by a whole word rather than by a typo, like wal_dir and data_dir.
-// Words that they share do not make them more similar.
+// Leading and trailing words that both names share are ignored.
 func differsByWord(name, candidate string, distance int) bool {
 	a, b := strings.Split(name, "_"), strings.Split(candidate, "_")
 	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
@@ -36,8 +35,8 @@ func differsByWord(name, candidate string, distance int) bool {
 	return len(a) > 0 && len(b) > 0 && distance > max(1, len(strings.Join(a, "_"))/2, len(strings.Join(b, "_"))/2)
 }
 
-// expandAbbreviation returns the only known name that name abbreviates word by word, such as statistics_password for
-// stats_password.
+// expandAbbreviation returns the known name that name abbreviates word by word: stats_password gives
+// statistics_password. It returns "" unless exactly one known name fits.
 func expandAbbreviation(name string, known []string) string {
 	found := ""
 	words := strings.Split(name, "_")
@@ -83,8 +82,7 @@ func Suggest(name string, known []string) string {
 	return ""
 }
 
-// DidYouMean returns Suggest's text, or ` (known: a, b)` where no name is near
-// and the list is short.
+// DidYouMean is like Suggest. If no known name is similar and the list is short, it returns ` (known: a, b)` instead.
 func DidYouMean(name string, known []string) string {
 	if near := Suggest(name, known); near != "" {
 		return near

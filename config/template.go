@@ -36,11 +36,12 @@ func Unrendered(n *yaml.Node) string {
 	return ""
 }
 
-// MarkRendered records the template that a value was rendered from. Decode restores the template for fields that take
-// raw nodes.
+// MarkRendered records the template that a value was rendered from. For fields of type yaml.Node, Decode restores the
+// template in place of the value.
 func MarkRendered(made, template *yaml.Node) { made.Alias = template }
 
-// restoreTemplates modifies the nodes in place, because those nodes are sent to the host.
+// restoreTemplates replaces rendered values with their templates. It modifies the nodes in place, because the same
+// nodes are later sent to the host.
 func (f *Files) restoreTemplates(n *yaml.Node) {
 	if template := n.Alias; template != nil && n.Kind != yaml.AliasNode {
 		*n = *template

@@ -72,7 +72,7 @@ func (t Trust) CheckProgram(path string) error {
 	return nil
 }
 
-// CheckScript rejects a script if others could change it or the file that names it.
+// CheckScript rejects a script if other users could change either the script or the file namedIn, which refers to it.
 func (t Trust) CheckScript(script, namedIn string) error {
 	if fault := t.Fault(namedIn); fault != "" {
 		return fmt.Errorf("a program that %s names is not run: %s", namedIn, fault)
@@ -123,14 +123,14 @@ func (t Trust) faultOfCommand(argv []string, dir string) string {
 			continue
 		}
 		if fault := t.Fault(path); fault != "" {
-			return "the program " + argv[0] + " is not given " + argument + ": " + fault
+			return "the program " + argv[0] + " is not run with the argument " + argument + ": " + fault
 		}
 	}
 	return ""
 }
 
-// faultOfProgram returns why a program run in dir is untrusted, or "". For a program found in PATH it checks only the
-// file, because the user chose the PATH directories.
+// faultOfProgram returns why a program run in dir is untrusted, or "". For a program found in PATH, it checks the file
+// but not its parent directories, because the user chose the PATH directories.
 func (t Trust) faultOfProgram(name, dir string) string {
 	fault := ""
 	if strings.ContainsRune(name, filepath.Separator) {

@@ -49,8 +49,9 @@ func describeKind(kind reflect.Kind) string {
 	return "a whole number"
 }
 
-// decodeString decodes a string. It accepts a plain integer, because 17 and "17" can only mean the same. Other numbers
-// (1.10, 0755, 1e3) and booleans need quotes, because other programs that read the file would get a different value.
+// decodeString decodes a string. It accepts a plain integer, because 17 and "17" are unambiguously the same. Other
+// numbers (1.10, 0755, 1e3) and booleans need quotes, because other programs that read the file would get a different
+// value.
 func (d *decoder) decodeString(n *yaml.Node, path string) (string, bool) {
 	switch n.ShortTag() {
 	case "!!int":
@@ -153,8 +154,8 @@ func (d *decoder) decodeInt(n *yaml.Node, out reflect.Value, path string) {
 
 var sized = regexp.MustCompile(`^(\d+) ?([kKMGT])i?[bB]?$`)
 
-// unitHint converts a size such as 2GB for a key whose name ends in _mb, and returns that as a hint. For other keys it
-// returns docsHint.
+// unitHint returns a hint for a value that is not a whole number. If the key ends in _mb and the value is a size such
+// as 2GB, the hint gives that size in MB. Otherwise it returns docsHint.
 func unitHint(path, text string) string {
 	size := sized.FindStringSubmatch(text)
 	if size == nil || !strings.HasSuffix(path, "_mb") {
@@ -238,7 +239,7 @@ func (d *decoder) decodeUnmarshaler(n *yaml.Node, out reflect.Value, path string
 	}
 	err := unmarshalText(out, n.Value)
 	if err == nil {
-		if why := Unrendered(n); why != "" { // only a warning: these types have always accepted braces
+		if why := Unrendered(n); why != "" { // only a warning, because earlier releases accepted braces in these types
 			d.problems.Warn(d.files.Pos(n), path, "is used literally: %s", why)
 		}
 		return

@@ -18,7 +18,7 @@ import (
 
 const (
 	maxPlain = 512 << 20
-	// locked starts each message about data that cannot be decrypted. The reason follows it.
+	// locked is the prefix of each message about data that cannot be decrypted. The reason is appended to it.
 	locked = "is encrypted by ansible-vault, but "
 )
 
@@ -88,7 +88,7 @@ func (f *Files) decryptSource(s *source, p *Problems) bool {
 	return true
 }
 
-// fetchVault returns a !vault value exactly as it was encrypted, as Ansible does.
+// fetchVault decrypts a !vault value. Like Ansible, it does not trim the result.
 func (f *Files) fetchVault(n *yaml.Node) (string, error) {
 	plain, err := f.decryptData([]byte(strings.TrimSpace(n.Value)))
 	if err != nil {
@@ -156,8 +156,8 @@ type privateText struct {
 
 var quotedText = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
 
-// findPrivate records the values below a node. It includes keys that may really be values with a missing colon or
-// missing quotes.
+// findPrivate records the values below a node, so that messages can hide them. It also records any key that may really
+// be a value, misread because a colon or quotes are missing.
 func (s *source) findPrivate(n *yaml.Node) {
 	if n.Kind == yaml.ScalarNode && n.Value != "" {
 		s.private = append(s.private, privateText{n.Line, n.Value})
@@ -176,8 +176,8 @@ func (s *source) findPrivate(n *yaml.Node) {
 	}
 }
 
-// hideVaultValues hides the values of an encrypted file in a message about a position in it. Short values are hidden
-// only if they are on that line, because they may also be ordinary words.
+// hideVaultValues hides the values of an encrypted file in a message about position p in that file. A short value is
+// hidden only if it is on p's line, because it may also be an ordinary word of the message.
 func (p Pos) hideVaultValues(message string) string {
 	if !p.isVaulted() {
 		return message

@@ -12,7 +12,7 @@ func Words(line string) ([]string, error) { return splitWords(line, false, "") }
 func WordsBeforeComment(line string) ([]string, error) { return splitWords(line, true, "") }
 
 // Assignments is like Words, for name=value pairs. A backslash is literal unless it escapes whitespace, a quote or a
-// backslash, so DOMAIN\user and passwords keep theirs.
+// backslash, so that the backslashes in DOMAIN\user and in passwords are kept.
 func Assignments(line string) ([]string, error) { return splitWords(line, false, blanks+`'"\`) }
 
 // splitWords splits a line. Outside quotes, a backslash escapes the characters in escaped, or any character if escaped

@@ -15,9 +15,10 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 )
 
-// ClusterAddress returns the address that other cluster members use for the host: address, or else ansible_host, or
-// else the host's name. A DNS name is resolved once, here, so that the cluster does not depend on a resolver. Lookups
-// need Options.Resolver, and are only done for the hosts passed to Involve.
+// ClusterAddress returns the address that other cluster members use for the host: the variable "address" if it is set,
+// otherwise ansible_host, otherwise the host's name. A DNS name is resolved once, on the controller, so that the
+// cluster does not depend on a resolver. Lookups need Options.Resolver, and are only done for the hosts passed to
+// Involve.
 func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 	if value := h.lookupVar("address"); value != nil {
 		var address netip.Addr
@@ -43,8 +44,8 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 		p.Add(i.Files.Pos(n), "ansible_host", "%s", config.Unrendered(n))
 		return netip.Addr{}
 	}
-	p.Missing(h.pos, "address", "the host %s has no address at which the cluster's other hosts reach it: "+
-		"%swrite address: and its IP", h.Name, why)
+	p.Missing(h.pos, "address", "the host %s has no address at which the cluster's other hosts reach it: %sset "+
+		"`address: IP` for it", h.Name, why)
 	return netip.Addr{}
 }
 
@@ -84,7 +85,7 @@ func (i *Inventory) CheckAddresses(hosts []*Host, p *config.Problems) {
 		}
 		if address.IsLoopback() && len(hosts) > 1 {
 			p.Add(i.varPos(h, vars...), "address", "%s is a loopback address, at which the cluster's other hosts cannot "+
-				"reach %s: write address: and its IP", address, h.Name)
+				"reach %s: set `address: IP` for it", address, h.Name)
 			continue
 		}
 		if other, ok := owners[address]; ok {

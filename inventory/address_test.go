@@ -43,10 +43,10 @@ func TestAddressesFromDNS(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"one": "10.0.0.1 <nil>", "alias": "10.0.0.1 <nil>", "set": "10.0.0.9 <nil>", "ip": "10.0.0.8 <nil>",
-		"two":   "two has several addresses [10.0.0.2 10.0.0.3]; write address:",
+		"two":   "two has several addresses [10.0.0.2 10.0.0.3]; set `address: IP`",
 		"self":  "self has only loopback",
-		"none":  "none cannot be resolved (no such host); write address:",
-		"other": "reach it: write address:",
+		"none":  "none cannot be resolved (no such host); set `address: IP`",
+		"other": "reach it: set `address: IP`",
 	} {
 		var p config.Problems
 		if got := fmt.Sprint(inv.ClusterAddress(inv.Host(name), &p), p.Err()); !strings.Contains(got, want) {

@@ -119,7 +119,8 @@ func (r connReader) readScalar(names ...string) (name string, n *yaml.Node) {
 		r.addProblem(n, name, "one value is expected, not a list or mapping")
 		return name, nil
 	case isUnrendered(n):
-		r.addProblem(n, name, "%s", cmp.Or(config.Unrendered(n), "{{ is not closed: write }}, or !unsafe before the value"))
+		r.addProblem(n, name, "%s", cmp.Or(config.Unrendered(n), "{{ is not closed: add }}, or write !unsafe before the "+
+			"value"))
 		return name, nil
 	}
 	return name, n
@@ -145,7 +146,8 @@ const (
 	inNoUser    = "'`\";&<>|(){}"
 )
 
-// readString returns a value that must not contain certain characters.
+// readString returns a variable's value. It rejects a value that contains any of the characters in the argument
+// "without".
 func (r connReader) readString(kind, without string, names ...string) string {
 	name, n := r.readNonSecret(names...)
 	if n == nil {
@@ -232,7 +234,8 @@ func (r connReader) readSecret(names ...string) config.Secret {
 	return secret
 }
 
-// oneOf reads a variable for which pgrun supports only a few values. It reports whether the value is in yes.
+// oneOf reads a variable for which pgrun supports only the values in the lists yes and no. It reports whether the value
+// is in the first list.
 func (r connReader) oneOf(why string, yes, no []string, names ...string) bool {
 	name, n := r.readNonSecret(names...)
 	switch {
@@ -246,8 +249,8 @@ func (r connReader) oneOf(why string, yes, no []string, names ...string) bool {
 	return false
 }
 
-// checkProgram accepts only the standard program for a purpose. pgrun would ignore any other, and so connect
-// differently from what the inventory specifies.
+// checkProgram rejects a variable that names any program but the usual one (sudo or ssh). pgrun would ignore such a
+// program, and so would not connect the way the inventory specifies.
 func (r connReader) checkProgram(why, usual string, names ...string) {
 	name, n := r.readNonSecret(names...)
 	if n != nil && n.Value != "" && path.Base(n.Value) != usual {

@@ -117,7 +117,7 @@ func TestClusterAddress(t *testing.T) {
 		"{address: 'fd00::1'}":                              "fd00::1",
 		"{address: null, ansible_host: 10.0.0.3}":           "10.0.0.3",
 		"{}":                             "i.yml:1:15: address: the host db1 has no address",
-		"{ansible_host: db.example.org}": "write address: and its IP",
+		"{ansible_host: db.example.org}": "set `address: IP` for it",
 		"{ansible_connection: local}":    "has no address",
 		"{address: db1}":                 `i.yml:1:30: address: an IP address is expected, not the string "db1"`,
 		"{address: 0.0.0.0}":             "cannot be reached",
@@ -163,7 +163,7 @@ func TestLoopbackAddressIsRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"all: {hosts: {db1: {address: 127.0.0.1}, db2: {address: 10.0.0.2}}}": "i.yml:1:30: address: " +
 			"127.0.0.1 is a loopback address, at which the cluster's other hosts cannot reach db1: " +
-			"write address: and its IP",
+			"set `address: IP` for it",
 		"all: {hosts: {db1: {ansible_host: 127.0.1.1}, db2: {address: 10.0.0.2}}}":                                 "i.yml:1:35: address: 127.0.1.1 is a loopback address",
 		"all: {hosts: {db1: {address: '::1'}, db2: {address: 10.0.0.2}}}":                                          "::1 is a loopback address",
 		"all: {hosts: {db1: {address: 127.0.0.1}}}":                                                                "",

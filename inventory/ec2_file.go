@@ -137,7 +137,7 @@ func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
 				f.addProblem(value, name, "only false is supported")
 			}
 		case ec2Elsewhere.MatchString(name):
-			f.addProblem(key, name, "is not supported here: write profile, or set AWS's variables in the environment")
+			f.addProblem(key, name, "is not supported here: use the key profile, or set AWS's variables in the environment")
 		case other != nil:
 			f.addProblem(key, key.Value, "%s is set twice, under two names: keep one of them", name)
 		default:
@@ -147,8 +147,8 @@ func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
 	return own
 }
 
-// isEC2List reports whether a key is decoded as a raw node. A null value must be dropped for such a key, or it would
-// count as set.
+// isEC2List reports whether a key is decoded as a raw node. If such a key has a null value, it must be dropped, or it
+// would count as set.
 func isEC2List(name string) bool {
 	return slices.Contains([]string{"regions", "filters", "hostnames", "compose", "groups"}, name)
 }

@@ -27,7 +27,8 @@ func nestedMapping(value *yaml.Node, keys ...string) *yaml.Node {
 	return value
 }
 
-// withPos gives a generated node, and its descendants without a position, the position of the node by.
+// withPos copies the position of the second node to the generated node n, and to those descendants of n that have no
+// position.
 func (f *ec2File) withPos(n, by *yaml.Node) *yaml.Node {
 	if n.Line == 0 {
 		f.files.Adopt(n, by)
@@ -175,9 +176,9 @@ func (k keyedGroup) groupNames(value *yaml.Node) (names []string, err error) {
 		return k.pairNames(value, standIn), nil
 	case value.Kind == yaml.SequenceNode:
 	case pythonString(value) == "" && k.Default == nil:
-		return nil, errors.New("the value is empty: write default_value")
+		return nil, errors.New("the value is empty: set default_value")
 	case !config.IsNull(value) && value.Tag != "!!str" && value.Tag != "!unsafe":
-		return nil, fmt.Errorf("the value %s is not a string, list or mapping: add | string", value.Value)
+		return nil, fmt.Errorf("the value %s is not a string, list or mapping: add the filter `| string`", value.Value)
 	}
 	for _, item := range listItems(value) {
 		names = append(names, cmp.Or(pythonString(item), standIn))

@@ -173,7 +173,7 @@ type ec2Host struct {
 }
 
 // selectHosts returns the instances that become hosts. They are sorted by name, so that a replacement instance takes
-// its predecessor's place in every list. For Current they are sorted by ID, as in Ansible.
+// its predecessor's place in every list. If listing is Current, they are sorted by ID, as in Ansible.
 func (f *ec2File) selectHosts(regions []ec2Region, listing Listing) []ec2Host {
 	var all, hosts []ec2Host
 	for _, region := range regions {
@@ -204,7 +204,7 @@ func (f *ec2File) selectHosts(regions []ec2Region, listing Listing) []ec2Host {
 func (f *ec2File) hasValidName(h ec2Host) bool {
 	switch {
 	case h.name == "":
-		f.addWarning(f.Hostnames, "", "the instance %s in %s is left out: it has none of the names in hostnames",
+		f.addWarning(f.Hostnames, "", "the instance %s in %s is left out: no entry of hostnames gives it a name",
 			h.record.ID, h.instance.Region)
 		return false
 	case !isValidHostName(h.name):
@@ -213,12 +213,12 @@ func (f *ec2File) hasValidName(h ec2Host) bool {
 		return false
 	case h.instance.Absent:
 		f.addWarning(f.Filters, "", "%s (instance %s) is no longer listed: %s; it stays in the inventory, since it may "+
-			"still run; to drop it, terminate it, or %s", h.name, h.record.ID, h.record.Absent, excludeHint(h.record.ID))
+			"still be running. To drop it, terminate it, or %s", h.name, h.record.ID, h.record.Absent, excludeHint(h.record.ID))
 	}
 	return true
 }
 
-// isUniqueName reports whether h is the only instance with its name that may be running.
+// isUniqueName reports whether no other instance that may be running has the same name as h.
 func (f *ec2File) isUniqueName(h ec2Host, sameName []ec2Host, listing Listing) bool {
 	for _, other := range sameName {
 		switch {
@@ -237,7 +237,8 @@ func (f *ec2File) isUniqueName(h ec2Host, sameName []ec2Host, listing Listing) b
 	return true
 }
 
-// formerAddresses returns the addresses of terminated instances with this name that no other instance uses now.
+// formerAddresses returns the addresses that terminated instances of this name had, except addresses that another
+// instance now uses.
 func formerAddresses(name string, regions []ec2Region, taken map[netip.Addr]bool) []netip.Addr {
 	var addresses []netip.Addr
 	for _, region := range regions {

@@ -63,10 +63,10 @@ func TestEC2KeepsAFewTombstones(t *testing.T) {
 func TestEC2AbsenceIsNoRemoval(t *testing.T) {
 	untag := func(c cloud) { c.Change("i-3", func(i *awstest.Instance) { i.Tags = nil }) }
 	for why, vanish := range map[string]func(cloud){
-		"it is stopped":            func(c cloud) { c.SetState("i-3", "stopped") },
-		"filters do not choose it": untag,
-		"lost its name":            func(c cloud) { c.Change("i-3", func(i *awstest.Instance) { delete(i.Tags, "Name") }) },
-		"does not know its ID":     func(c cloud) { c.Purge("i-3") },
+		"it is stopped":           func(c cloud) { c.SetState("i-3", "stopped") },
+		"filters do not match it": untag,
+		"lost its name":           func(c cloud) { c.Change("i-3", func(i *awstest.Instance) { delete(i.Tags, "Name") }) },
+		"does not know its ID":    func(c cloud) { c.Purge("i-3") },
 		"its state is unknown": func(c cloud) {
 			c.Purge("i-3")
 			c.Fail(awstest.Fault{ByID: true, Status: 403, Code: "UnauthorizedOperation"})

@@ -162,7 +162,7 @@ func (l lister) queryRegion(ctx context.Context, name string, last roster.Answer
 		return ec2Region{name: name, err: l.unlessSkipped(err, last)}
 	}
 	if err := l.cache.Write(name, answer); err != nil {
-		l.addWarning(nil, "", "EC2's answer cannot be cached, which is needed during outages and to notice missing "+
+		l.addWarning(nil, "", "EC2's answer cannot be cached; pgrun needs the cache during outages and to notice missing "+
 			"instances (set XDG_CACHE_HOME): %v", err)
 	}
 	return ec2Region{name: name, Answer: answer}

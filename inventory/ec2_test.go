@@ -294,7 +294,8 @@ func TestEC2TagsThatFail(t *testing.T) {
 func TestEC2LateAndOddNames(t *testing.T) {
 	c := newCloud(t)
 	c.Put(taggedInstance("i-4", "", "10.0.0.4", "etcd"), taggedInstance("i-5", "db [12]", "10.0.0.5", "etcd"))
-	c.expect(Ask, allThree, "warning: ...i-4...none of the names", `warning: ...i-5..."db [12]" cannot name a host`)
+	c.expect(Ask, allThree, "warning: ...i-4...no entry of hostnames gives it a name",
+		`warning: ...i-5..."db [12]" cannot name a host`)
 	c.Put(taggedInstance("i-4", "db4", "10.0.0.4", "etcd"))
 	c.Purge("i-5")
 	c.expect(Ask, "db1=i-3 db2=i-2 db4=i-4 lb1=i-1")

@@ -74,8 +74,9 @@ func (l *loader) reportNonAssignment(at int, word string) {
 	l.problems.Add(pos, "", "%q is not a variable: write name=value, {name: value} or @file", word)
 }
 
-// TakeExtra removes a -e variable from the hosts and returns its value. Such a variable is a parameter of an action,
-// not a role's section. given reports whether it was set. If it was set several times, the last value wins.
+// TakeExtra removes a -e variable from the hosts and returns its value. It is for variables that are parameters of an
+// action rather than role sections. The result "given" reports whether the variable was set. If it was set several
+// times, the last value wins.
 func (i *Inventory) TakeExtra(name string, p *config.Problems) (value string, given bool) {
 	for _, l := range i.extra {
 		var kept []*yaml.Node

@@ -37,11 +37,11 @@ func (l *loader) ensureGroup(name string, pos config.Pos) *group {
 func (l *loader) readGroup(key, body *yaml.Node, above string) *group {
 	path := config.JoinPath(above, key.Value)
 	if !groupName.MatchString(key.Value) {
-		l.addFatal(key, above, "%q cannot name a group: letters, digits, _ . and -", key.Value)
+		l.addFatal(key, above, "%q cannot name a group: use only letters, digits, _ . and -", key.Value)
 		return nil
 	}
 	if !config.IsNull(body) && body.Kind != yaml.MappingNode {
-		l.addFatal(body, path, "a group contains hosts, children and vars")
+		l.addFatal(body, path, "a group must be a mapping with the keys hosts, children and vars")
 		return nil
 	}
 	g := l.ensureGroup(key.Value, l.inv.Files.Pos(key))
@@ -66,8 +66,8 @@ func (l *loader) readGroupKey(g *group, key, body *yaml.Node, path string) {
 		// As in Ansible, a single name counts as a mapping with one key.
 		body = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{body, {Kind: yaml.ScalarNode, Tag: "!!null"}}}
 	case body.Kind != yaml.MappingNode:
-		l.addFatal(body, path, "a mapping is expected: write each as a key, \"db1:\" and not \"- db1\", with its settings "+
-			"below it")
+		l.addFatal(body, path, "a mapping is expected: write each name as a key (\"db1:\", not \"- db1\"), with its "+
+			"settings below it")
 		return
 	}
 	switch key.Value {
@@ -103,7 +103,8 @@ func (l *loader) readPriority(g *group, vars *yaml.Node) {
 
 func (l *loader) addChild(parent, child *group, pos config.Pos) {
 	switch {
-	case l.exceeded, slices.Contains(child.parents, parent): // search the parents, which are few; "all" has many children
+	// search child.parents, not parent.children, which is long for "all"
+	case l.exceeded, slices.Contains(child.parents, parent):
 		return
 	case child.name == "all" || parent == child || child.hasDescendant(parent):
 		l.problems.Add(pos, parent.name+".children", "the group %s would contain itself", child.name)
@@ -151,11 +152,12 @@ func (l *loader) readHosts(g *group, key, vars *yaml.Node, path string) {
 	}
 	for _, name := range names {
 		if name == "all" {
-			l.addFatal(key, path, "\"all\" is the group of all hosts and cannot name one")
+			l.addFatal(key, path, "\"all\" is the group of all hosts and cannot be the name of a host")
 			return
 		}
 		if !hostName.MatchString(name) {
-			l.addFatal(key, path, "%q cannot name a host: letters, digits, . _ and -, beginning with a letter or digit", name)
+			l.addFatal(key, path, "%q cannot name a host: use only letters, digits, . _ and -, beginning with a letter or digit",
+				name)
 			return
 		}
 		h := l.ensureHost(name, key)
@@ -189,7 +191,8 @@ func (l *loader) expandHostEntry(key *yaml.Node, path string) (names []string, p
 		l.reportLimit(l.inv.Files.Pos(key), path, "%q: %v: correct the range, or split the inventory", key.Value, errHosts)
 	case l.listings > maxListings:
 		l.reportLimit(l.inv.Files.Pos(key), path,
-			"the groups list more than %d hosts together: list the hosts once, and their group below children", maxListings)
+			"the groups list more than %d hosts in total: list the hosts in one group, and add that group to the children of "+
+				"the others", maxListings)
 	case err != nil:
 		l.addFatal(key, path, "%v", err)
 	default:
@@ -222,17 +225,18 @@ func unknownPart(g *group, key, body *yaml.Node, known []string) string {
 	if body.Kind == yaml.MappingNode {
 		for _, part := range known {
 			if k, _ := config.Get(body, part); k != nil && config.Nearest(key.Value, known) == "" {
-				return " (a group?): groups belong below children"
+				return " (a group?): groups belong below \"children\""
 			}
 		}
 	}
 	if strings.HasPrefix(key.Value, "ansible_") || key.Value == "address" {
-		return ": " + g.name + " is a group here: write a host below hosts, and the variables of a group below vars"
+		return ": " + g.name + " is a group here: write a host below \"hosts\", and the variables of a group below \"vars\""
 	}
-	return config.DidYouMean(key.Value, known) + ": variables belong below vars"
+	return config.DidYouMean(key.Value, known) + ": variables belong below \"vars\""
 }
 
-// finishGroups attaches top-level groups to all, updates ungrouped, computes the depths, and adds localhost.
+// finishGroups makes the top-level groups children of "all", updates the group "ungrouped", computes the depths, and
+// adds localhost.
 func (l *loader) finishGroups() {
 	l.dropIfExceeded()
 	all, ungrouped := l.inv.byName["all"], l.inv.byName["ungrouped"]
@@ -257,8 +261,8 @@ func (l *loader) finishGroups() {
 	l.addImplicitHosts()
 }
 
-// computeDepths sets each group's depth, which is the length of the longest path from all. Each group is processed
-// after all its parents.
+// computeDepths sets each group's depth, which is the length of the longest path from the group "all". Each group is
+// processed after all its parents.
 func computeDepths(all *group) {
 	waiting := map[*group]int{}
 	ready := []*group{all}
@@ -274,7 +278,7 @@ func computeDepths(all *group) {
 	}
 }
 
-// groupsByPrecedence returns a host's groups, including all, from lowest to highest Ansible precedence.
+// groupsByPrecedence returns a host's groups, including "all", from lowest to highest Ansible precedence.
 func (h *Host) groupsByPrecedence() []*group {
 	var groups []*group
 	seen := map[*group]bool{}
@@ -298,8 +302,8 @@ func (h *Host) groupsByPrecedence() []*group {
 	return groups
 }
 
-// addImplicitHosts adds localhost and 127.0.0.1, unless a host or group has that name. They get the variables of all,
-// but no group lists them.
+// addImplicitHosts adds localhost and 127.0.0.1, unless a host or group has that name. They get the variables of the
+// group "all", but no group lists them.
 func (l *loader) addImplicitHosts() {
 	for _, name := range []string{"localhost", "127.0.0.1"} {
 		if l.inv.hosts[name] != nil || l.inv.byName[name] != nil {

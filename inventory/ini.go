@@ -36,8 +36,9 @@ type iniReader struct {
 
 	root    *yaml.Node
 	defined map[string]bool
-	needed  []*yaml.Node            // groups that are referenced before their section
-	waiting map[string][]*yaml.Node // entries for root, keyed by the child group whose section has not appeared yet
+	needed  []*yaml.Node // groups that are referenced before their section
+	// children entries to add to root once the child group's section appears, by child group
+	waiting map[string][]*yaml.Node
 
 	number      int
 	line        string
@@ -81,7 +82,7 @@ func placeAll(n *yaml.Node, place config.Placer, line, column int) *yaml.Node {
 	return n
 }
 
-// placeAt positions a node at the given number of bytes before the end of the current line.
+// placeAt gives a node a position in the current line. last is the distance from the end of the line, in bytes.
 func (r *iniReader) placeAt(n *yaml.Node, last int) *yaml.Node {
 	return placeAll(n, r.place, max(r.number, 1), utf8.RuneCountInString(r.line[:max(len(r.line)-last, 0)])+1)
 }

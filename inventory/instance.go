@@ -23,8 +23,8 @@ type Instance struct {
 
 // duplicateNameMessage describes two instances that have the same host name.
 func duplicateNameMessage(name string, a, b Instance) string {
-	return fmt.Sprintf("two instances are named %s: %s (%s, %s) and %s (%s, %s); both may run, and a host is one "+
-		"machine: terminate one and wait until it is terminated, or %s",
+	return fmt.Sprintf("two instances are named %s: %s (%s, %s) and %s (%s, %s); both may be running, but a host must "+
+		"be a single machine: terminate one and wait until it is terminated, or %s",
 		name, a.ID, a.State, a.Region, b.ID, b.State, b.Region, excludeHint("ID"))
 }
 
@@ -57,7 +57,8 @@ func (h *Host) withFacts() *Host {
 	return &shown
 }
 
-// warnMisnamed warns if an instance is in a group whose name is probably a mistake for a group that the roles use.
+// warnMisnamed warns if an instance is in a group whose name is probably a typo or an alias of a group that the roles
+// use.
 func (i *Inventory) warnMisnamed(g *group, p *config.Problems) {
 	right := i.nearestRoleGroup(g.name) + i.roleGroupForAlias(g.name)
 	if right == "" {
@@ -84,6 +85,6 @@ func (i *Inventory) warnRoleless(p *config.Problems) {
 	if more := len(hosts) - limit; more > 0 {
 		names = append(names, fmt.Sprintf("and %d more", more))
 	}
-	p.Warn(hosts[0].pos, "", "the tags name no group of the roles (%s) for %s: correct the tags, or groups and "+
-		"keyed_groups", strings.Join(i.KnownGroups(), ", "), strings.Join(names, ", "))
+	p.Warn(hosts[0].pos, "", "the tags name no group that the roles use (%s); this affects %s: correct the instance "+
+		"tags, or the keys groups and keyed_groups", strings.Join(i.KnownGroups(), ", "), strings.Join(names, ", "))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 )
 
-// Conventional returns the groups that the roles of the first release knew.
+// Conventional returns the groups that the roles used in the first release.
 //
 // Deprecated: Use Inventory.KnownGroups, which follows the program's registry.
 func Conventional() []string { return []string{"etcd", "postgres", "balancers", "backup", "monitor"} }
@@ -61,11 +61,11 @@ type Inventory struct {
 	// Groups maps each group that roles use to the names that other tools use for it. It must be set before the first
 	// pattern is matched.
 	Groups map[string][]string
-	// Sections lists the role names. Templates and tasks see these variables merged key by key. Set it before the first
-	// template is rendered; otherwise CheckKeys sets it.
+	// Sections lists the role names. Templates and tasks see the variables with these names merged key by key. Set it
+	// before the first template is rendered; otherwise CheckKeys sets it.
 	Sections []string
 
-	groups []*group // in the inventory's order; all and ungrouped first
+	groups []*group // in the inventory's order; "all" and "ungrouped" first
 	byName map[string]*group
 	hosts  map[string]*Host
 	extra  []layer
@@ -81,7 +81,7 @@ type Inventory struct {
 	login          Login
 	unlisted       bool // a cloud source exists but was not queried
 	regions        []string
-	spare          []layer // if unlisted: variables of groups and hosts that the cloud may have
+	spare          []layer // if the cloud was not queried: variables of groups and hosts that may exist there
 
 	broken    bool     // parts could not be read
 	varsRoots []string // directories that may contain group_vars and host_vars
@@ -91,7 +91,7 @@ type Inventory struct {
 
 	tasked    map[*Host]bool   // nil: the run has no tasks
 	taskNames []string         // variables that the tasks refer to
-	setAside  []config.Problem // deferred problems of files that tasks do not need but roles may
+	setAside  []config.Problem // problems in files that no task needs; reported later if a role needs the file
 }
 
 // Host returns the named host, or nil. localhost and 127.0.0.1 always exist. Unless the inventory defines them, they

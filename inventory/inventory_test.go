@@ -179,7 +179,7 @@ func TestBadInventories(t *testing.T) {
 		{"hunter2\n", "i.yml:1:1: is plain text, not a YAML inventory"},
 		{"- db1\n", "i.yml:1:1: an inventory is a mapping of groups"},
 		{"", "i.yml: is empty"},
-		{"all: [db1]", "i.yml:1:6: all: a group contains hosts, children and vars"},
+		{"all: [db1]", "i.yml:1:6: all: a group must be a mapping with the keys hosts, children and vars"},
 		{"all: {host: {db1: {}}}", `i.yml:1:7: all: unknown key "host" (did you mean "hosts"?)`},
 		{"all: {hosts: [db1]}", "i.yml:1:14: all.hosts: a mapping is expected"},
 		{"all: {hosts: {db1: 3}}", "i.yml:1:20: all.hosts.db1: the variables of a host are a mapping"},

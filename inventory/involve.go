@@ -14,7 +14,7 @@ type varsFile struct {
 }
 
 // Involve sets the hosts that take part in a run. Problems with the variables of other hosts are no longer reported,
-// because those may belong to another tool and be encrypted for it.
+// because those variables may be meant for another tool, and encrypted with its password.
 func (i *Inventory) Involve(hosts []*Host, p *config.Problems) {
 	i.involved = setOf(hosts)
 	p.Absorb(&config.Error{Problems: i.setAside})
@@ -42,7 +42,7 @@ func (i *Inventory) forgetOthers(chosen func(*Host) bool, p *config.Problems) ma
 func (i *Inventory) Involved(h *Host) bool { return i.involved == nil || i.involved[h] }
 
 // Unread returns an unreadable variable file that applies to hosts in pgrun's groups, or "". A run that does not
-// involve those hosts continues without it.
+// involve those hosts ignores the file.
 func (i *Inventory) Unread() string {
 	for _, file := range i.files {
 		if !file.read && slices.ContainsFunc(file.hosts(), i.InKnownGroup) {

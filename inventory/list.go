@@ -51,7 +51,7 @@ func listGroup(g *group, all map[string]any, seen map[*group]bool) {
 	}
 }
 
-// ansibleVars merges a host's variables as Ansible does: the last layer that has a variable replaces all of it.
+// ansibleVars merges a host's variables as Ansible does: the last layer that sets a variable replaces its whole value.
 func (h *Host) ansibleVars(files *config.Files) map[string]any {
 	vars := map[string]any{}
 	for _, layer := range h.layers {
@@ -139,5 +139,5 @@ func pythonKey(n *yaml.Node) string {
 	return n.Value
 }
 
-// hiddenSource is written in place of a secret that Ansible could not read.
+// hiddenSource is written in place of a secret source, such as !env, whose tag Ansible does not understand.
 const hiddenSource = "***"

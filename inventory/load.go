@@ -110,7 +110,7 @@ func (l *loader) readRoot(root *yaml.Node) {
 	}
 	if key, _ := config.Get(root, "plugin"); key != nil {
 		l.addFatal(key, "", "inventory plugins are not run, except amazon.aws.aws_ec2 in a file whose name ends in "+
-			"aws_ec2.yml: write that, or the hosts")
+			"aws_ec2.yml: use such a file, or list the hosts")
 		return
 	}
 	for i := 0; i+1 < len(root.Content); i += 2 {
@@ -133,8 +133,8 @@ func (l *loader) markBroken() {
 	l.problems.Explain("")
 }
 
-// These match lines of an INI inventory: [group], a host with variables, and a host without. The last may also match
-// lines in unrelated files.
+// These match lines of an INI inventory: a [group] header, a host with variables, and a bare host name. iniName may
+// also match lines in unrelated files.
 var (
 	iniGroup = regexp.MustCompile(`^\[[\w.:-]+\]\s*([;#].*)?$`)
 	iniHost  = regexp.MustCompile(`^[\w.:\[\]-]*[\w\]]\s+\w+=`)
@@ -179,8 +179,8 @@ func isBinary(head []byte) bool {
 	return slices.Contains([]string{"\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe"}, string(head))
 }
 
-// isINI reports whether a text is an INI inventory, which may be just a list of host names. A single word could be a
-// password, so it only counts if the file name makes INI likely.
+// isINI reports whether a text is an INI inventory, which may be just a list of host names. A text of one word could be
+// a password, so it counts as INI only if likely is true, meaning that the file's name suggests INI.
 func isINI(text string, likely bool) bool {
 	names := 0
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
@@ -197,7 +197,7 @@ func isINI(text string, likely bool) bool {
 	return names > 1 || names == 1 && likely
 }
 
-// hostList is the source of -i db1,db2,
+// hostList is an inventory source given as a comma-separated list, as in "-i db1,db2,".
 type hostList string
 
 func isHostList(path string) bool {
@@ -223,7 +223,7 @@ func (list hostList) Read(_ context.Context, listing Listing, files *config.File
 const (
 	maxHosts    = 100_000
 	maxListings = 1_000_000 // hosts, counted each time that a group lists them
-	maxLevels   = 100       // nesting depth of groups, not counting all
+	maxLevels   = 100       // nesting depth of groups, not counting "all"
 	maxGraph    = 32 << 20  // bytes
 )
 

@@ -81,10 +81,10 @@ func TestBadScripts(t *testing.T) {
 		listing inventory.Listing
 		want    string
 	}{
-		{"echo no token >&2; exit 3", 0o700, inventory.Ask, "the script fails with --list: exit status 3: no token"},
+		{"echo no token >&2; exit 3", 0o700, inventory.Ask, "the script fails when run with --list: exit status 3: no token"},
 		{"echo hunter2", 0o700, inventory.Ask, "the script prints no JSON for --list"},
 		{"echo []", 0o700, inventory.Ask, "no JSON object"},
-		{`[ $1 = --list ] && echo '{"a": ["b"]}'`, 0o700, inventory.Ask, "fails with --host b"},
+		{`[ $1 = --list ] && echo '{"a": ["b"]}'`, 0o700, inventory.Ask, "fails when run with --host b"},
 		{`echo '{"a": 1, "_meta": {"hostvars": {}}}'; exit 1`, 0o600, inventory.Ask, "chmod +x"},
 		{"exit 1", 0o707, inventory.Ask, "is not run: it is writable by everybody"},
 		{"exit 1", 0o700, inventory.Unlisted, "which instances do not run"},

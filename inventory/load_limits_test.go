@@ -33,7 +33,7 @@ func TestPastALimitNothingMoreIsRead(t *testing.T) {
 		{strings.Join(groupChain(30_000), ""), deep},
 		{strings.Join(backward, ""), deep},
 		{`all: {hosts: {"a[1:60000]": , "b[1:60000]": , c: }}`, `"b[1:60000]": the inventory has more than 100000 hosts`},
-		{ranges.String(), "i.yml:11:15: g10.hosts: the groups list more than 1000000 hosts together"},
+		{ranges.String(), "i.yml:11:15: g10.hosts: the groups list more than 1000000 hosts in total"},
 	} {
 		var problems config.Problems
 		begin := spentCPU(t)

@@ -83,8 +83,8 @@ func (i *Inventory) matchName(expression string) ([]*Host, error) {
 	return hosts, nil
 }
 
-// mayLack reports whether a name may match nothing without being an error: it is a group that the roles use, or a cloud
-// source failed.
+// mayLack reports whether a name is allowed to match no host. That is the case for a group that the roles use, and for
+// any name after a cloud source failed.
 func (i *Inventory) mayLack(name string) bool {
 	return i.dynamic && i.broken || slices.Contains(i.roleGroups(), name)
 }
@@ -240,7 +240,7 @@ func splitTerms(pattern string) []string {
 	return list
 }
 
-// orderTerms puts plain terms first, then &, then !. If there are no plain terms, it starts with all.
+// orderTerms puts plain terms first, then &terms, then !terms. If there are no plain terms, it prepends "all".
 func orderTerms(list []string) []string {
 	rank := func(term string) int { return strings.IndexByte("&!", term[0]) }
 	slices.SortStableFunc(list, func(a, b string) int { return rank(a) - rank(b) })

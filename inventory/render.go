@@ -117,9 +117,9 @@ func (r *renderer) renderTemplate(n *yaml.Node) *yaml.Node {
 	return r.internNode(&marked, n, place)
 }
 
-// templateValue returns the result of a template, and the node whose position it gets. A plain reference keeps the
-// position of its target where that matters: a secret's source is relative to its file, and a value from an encrypted
-// file must not count as plain text.
+// templateValue returns the result of a template, and the node whose position the result should get. For a plain
+// reference, that is the referenced node wherever its position matters: the path of a secret source is relative to its
+// file, and a value from an encrypted file must not count as plain text.
 func (r *renderer) templateValue(n *yaml.Node) (made, place *yaml.Node, err error) {
 	named := r.resolveReference(n, 0)
 	switch {
@@ -135,7 +135,7 @@ func (r *renderer) templateValue(n *yaml.Node) (made, place *yaml.Node, err erro
 	r.open = append(r.open, n)
 	made = r.renderNode(named)
 	r.open = r.open[:len(r.open)-1]
-	if r.Files.Pos(named).File == "" { // generated, like the variable groups
+	if r.Files.Pos(named).File == "" { // the referenced node is generated, like the magic variable "groups"
 		return r.copyResult(made, n, n), n, nil
 	}
 	return made, named, nil
@@ -192,7 +192,8 @@ func (r *renderer) computeValue(n *yaml.Node) (made, place *yaml.Node, err error
 	return r.copyResult(r.deriveDifferences(n, first.node, second.node, nil), n, place), place, nil
 }
 
-// namesSecret reports whether one of a template's variables is itself a secret, rather than only containing one.
+// namesSecret reports whether a template uses a variable that is itself a secret, as opposed to a list or mapping that
+// contains a secret.
 func (r *renderer) namesSecret(n *yaml.Node) bool {
 	names, _ := r.templates.usedVariables(n)
 	return slices.ContainsFunc(names, func(name string) bool {
@@ -201,7 +202,8 @@ func (r *renderer) namesSecret(n *yaml.Node) bool {
 	})
 }
 
-// deriveDifferences returns one result of template n, with a derived secret wherever the other result differs.
+// deriveDifferences compares two results of template n. It returns a copy of the first, with a derived secret wherever
+// the two differ.
 func (r *renderer) deriveDifferences(n, one, other *yaml.Node, path []int) *yaml.Node {
 	if other == nil || one.Value != other.Value || len(one.Content) != len(other.Content) {
 		return r.derivedSecret(n, slices.Clone(path))
@@ -226,7 +228,8 @@ func (r *renderer) derivedSecret(n *yaml.Node, path []int) *yaml.Node {
 		at := full.node
 		for _, step := range path {
 			if step >= len(at.Content) {
-				return "", errors.New("the length of this list or mapping depends on a secret: write it out")
+				return "", errors.New("the length of this list or mapping depends on a secret: write out its items instead of " +
+					"using a template")
 			}
 			at = at.Content[step]
 		}
@@ -234,7 +237,8 @@ func (r *renderer) derivedSecret(n *yaml.Node, path []int) *yaml.Node {
 	})
 }
 
-// copyResult returns a copy of a result that has a position and is never rendered again.
+// copyResult copies the result of a template. The copy gets a position, and its strings are marked so that they are
+// never rendered again.
 func (r *renderer) copyResult(n, of, place *yaml.Node) *yaml.Node {
 	made := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Style: n.Style}
 	if value.IsText(n) {
@@ -268,7 +272,7 @@ type outcome struct {
 	err       error
 	secret    bool       // it used a secret source
 	decrypted bool       // it looked up an encrypted file
-	vaulted   *yaml.Node // a value from an encrypted file that it used
+	vaulted   *yaml.Node // a value that it used from an encrypted file
 }
 
 func (o *outcome) mergeInputs(part *outcome) {

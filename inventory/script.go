@@ -55,8 +55,8 @@ func (s script) readGroups(ctx context.Context, listing Listing) (*yaml.Node, er
 	return root, s.addVars(ctx, hosts, value.Get(value.Get(list, "_meta"), "hostvars"))
 }
 
-// scriptGroup reads a group that is a list of hosts, or a mapping with hosts, vars and children. As in Ansible, any
-// other mapping is the variables of a host with the group's name.
+// scriptGroup reads a group, which is either a list of hosts or a mapping with the keys hosts, vars and children. As in
+// Ansible, any other mapping defines one host, named after the group, and gives its variables.
 func scriptGroup(name, body *yaml.Node) *yaml.Node {
 	hosts, vars, children := value.Get(body, "hosts"), value.Get(body, "vars"), value.Get(body, "children")
 	switch {
@@ -81,8 +81,8 @@ func keysOf(list *yaml.Node) *yaml.Node {
 	return keys
 }
 
-// addVars sets each host's variables where the host is first listed. Without _meta, it runs the script with --host for
-// each host.
+// addVars attaches each host's variables to the first entry that lists the host. If the script's output has no _meta,
+// it runs the script with --host for each host.
 func (s script) addVars(ctx context.Context, lists []*yaml.Node, meta *yaml.Node) (err error) {
 	known, seen := map[string]*yaml.Node{}, map[string]bool{}
 	for name, vars := range value.Pairs(meta) {
@@ -111,7 +111,7 @@ func (s script) runScript(ctx context.Context, arguments ...string) (*yaml.Node,
 	asked := strings.Join(arguments, " ")
 	text, err := config.Listing(ctx, s.path, arguments...)
 	if err != nil {
-		return nil, fmt.Errorf("the script fails with %s: %w", asked, err)
+		return nil, fmt.Errorf("the script fails when run with %s: %w", asked, err)
 	}
 	if len(arguments) > 1 && strings.TrimSpace(text) == "" {
 		return newMapping(), nil

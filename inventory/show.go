@@ -26,8 +26,8 @@ func (i *Inventory) WriteHost(w io.Writer, h *Host) error {
 	return err
 }
 
-// Explain writes each value of a host, the line that set it, and the values
-// that it replaced, the highest level first.
+// Explain writes each value of a host, the line that set it, and the values that it overrides, from highest to lowest
+// precedence.
 func (i *Inventory) Explain(w io.Writer, h *Host) error {
 	h = h.withFacts()
 	var text strings.Builder

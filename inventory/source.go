@@ -162,7 +162,7 @@ func (i *Inventory) useStores() {
 		}
 	}}
 	i.Files.UseStores(func(ctx context.Context, tag, name string) (string, error) {
-		if i.unlisted { // only a certificate is fetched in this mode, and its value is unused
+		if i.unlisted { // in this mode only certificates are fetched, and their values are not used
 			return name, nil
 		}
 		if tag == config.TagSSM {

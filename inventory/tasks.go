@@ -36,7 +36,7 @@ func (i *Inventory) taskVars(h *Host) TaskVars {
 	return TaskVars{Own: i.flattenLayers(h, own), Extra: i.flattenLayers(h, i.extra), Magic: i.magicVars(h)}
 }
 
-// flattenLayers combines layers so that the last layer with a variable replaces all of it.
+// flattenLayers combines layers so that the last layer that sets a variable replaces its whole value.
 func (i *Inventory) flattenLayers(h *Host, layers []layer) *yaml.Node {
 	vars, places := value.Map(), map[string]int{}
 	for _, layer := range layers {
@@ -92,7 +92,7 @@ func (i *Inventory) absPath(path string) string {
 	return filepath.Clean(config.Absolute(i.working, path))
 }
 
-// hostsByGroup returns the value of the magic variable groups.
+// hostsByGroup returns the value of the magic variable "groups".
 func (i *Inventory) hostsByGroup() *yaml.Node {
 	if i.templates.groups != nil {
 		return i.templates.groups
@@ -110,8 +110,8 @@ func (i *Inventory) hostsByGroup() *yaml.Node {
 }
 
 // InvolveTasks sets the hosts on which a run has tasks, and the variables that those tasks refer to. It reports
-// unreadable variable files of those hosts. Call it before Involve and CheckKeys, which then treat the named variables
-// as known, and only warn about an unknown -e variable.
+// unreadable variable files of those hosts. Call it before Involve and CheckKeys. The variables in named then count as
+// known, and an unknown -e variable is only a warning.
 func (i *Inventory) InvolveTasks(hosts []*Host, named []string, p *config.Problems) {
 	if len(hosts)+len(named) == 0 {
 		return

@@ -56,7 +56,8 @@ func holdsTemplate(n *yaml.Node) (holds bool) {
 	return holds
 }
 
-// recordTemplates records which variables in the layers contain templates, so that the others can skip rendering.
+// recordTemplates records which variables in the layers contain templates, so that rendering can be skipped for all
+// other variables.
 func (t *templates) recordTemplates(layers []layer, seen map[*yaml.Node]bool) {
 	for _, layer := range layers {
 		if seen[layer.node] {

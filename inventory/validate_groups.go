@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// checkGroups reports a group whose name is close to that of a group the roles use, if it has hosts that the correct
-// group lacks. No role would configure those hosts.
+// checkGroups reports a group whose name resembles that of a role group, if some of its hosts are not in that role
+// group. No role would configure those hosts.
 func (i *Inventory) checkGroups(p *config.Problems) {
 	for _, g := range i.groups {
 		right, other := i.nearestRoleGroup(g.name), i.roleGroupForAlias(g.name)
@@ -32,8 +32,8 @@ func (i *Inventory) checkGroups(p *config.Problems) {
 	}
 }
 
-// roleGroups returns the groups that the roles use, plus backup and monitor, which inventories may have even without
-// those roles. A pattern may name these groups even if the inventory lacks them.
+// roleGroups returns the groups that the roles use, plus "backup" and "monitor", which an inventory may have even if no
+// role uses them. A pattern may name any of these groups even if the inventory lacks it.
 func (i *Inventory) roleGroups() []string {
 	return append(slices.Sorted(maps.Keys(i.Groups)), "backup", "monitor")
 }
@@ -70,7 +70,7 @@ func (i *Inventory) nearestRoleGroup(name string) string {
 	return ""
 }
 
-// roleGroupForAlias returns the role group that other tools call by this name, or "". A group with such a name may
+// roleGroupForAlias returns the role group for which name is another tool's alias, or "". A group with such a name may
 // contain hosts of other clusters.
 func (i *Inventory) roleGroupForAlias(name string) string {
 	for _, group := range slices.Sorted(maps.Keys(i.Groups)) {
@@ -91,7 +91,7 @@ func (i *Inventory) assumeGroup(g *group, right string) {
 	}
 }
 
-// firstMissingHost returns the first host of g that is not in the group named right, or nil.
+// firstMissingHost returns the first host of g that is missing from the group with the given name, or nil.
 func (i *Inventory) firstMissingHost(g *group, right string) *Host {
 	var there map[*Host]bool
 	if other := i.byName[right]; other != nil {
@@ -122,7 +122,7 @@ func (l *loader) findStrays(dir varsDir, kind string, known func(name string) bo
 	}
 }
 
-// readSpare reads the variables of a group or host that the cloud may have. It only does so if the cloud was not
+// readSpare reads the variables of a group or host that may exist in the cloud. It does nothing if the cloud was
 // queried.
 func (l *loader) readSpare(dir varsDir, kind, name string) {
 	if !l.inv.unlisted {
@@ -152,8 +152,8 @@ func (i *Inventory) WarnStrays(p *config.Problems) {
 	}
 }
 
-// checkStrays reports the stray files. With refuse, which a run sets, a file named almost like a role group is an
-// error, because its settings would be lost.
+// checkStrays reports variable files that match no group or host. If refuse is true, as it is for a run, a file whose
+// name is a likely typo of a role group is an error, because its settings would be ignored.
 func (i *Inventory) checkStrays(p *config.Problems, refuse bool) {
 	names := map[string][]string{
 		"group": slices.AppendSeq(i.roleGroups(), maps.Keys(i.byName)), "host": slices.Collect(maps.Keys(i.hosts)),
@@ -166,14 +166,14 @@ func (i *Inventory) checkStrays(p *config.Problems, refuse bool) {
 		if refuse && s.kind == "group" && i.Groups[i.nearestRoleGroup(s.name)] != nil {
 			report = p.Add
 		} else if i.unlisted || i.dynamic && i.broken {
-			continue // the cloud may have it
+			continue // the group or host may exist in the cloud
 		}
 		report(config.Pos{File: s.path}, "", "no %s is called %q%s", s.kind, s.name, config.DidYouMean(s.name, names[s.kind]))
 	}
 }
 
-// WarnUnread warns about group_vars and host_vars in the working directory if they are next to neither the inventory
-// nor the playbook. Ansible does not read them either.
+// WarnUnread warns about group_vars and host_vars in the working directory if that is neither the inventory's nor the
+// playbook's directory. Like Ansible, pgrun does not read them.
 func (i *Inventory) WarnUnread(p *config.Problems) {
 	if slices.ContainsFunc(i.varsRoots, func(read string) bool { return sameFile(read, ".") }) {
 		return

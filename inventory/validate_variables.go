@@ -83,7 +83,8 @@ func (c checker) checkKey(key *yaml.Node) {
 	case findTypoTarget(name, connectionVars()) != "":
 		c.problems.Add(pos, "", "unknown connection variable %q (did you mean %q?)", name,
 			findTypoTarget(name, connectionVars()))
-	case pos.File == "-e" && c.inv.tasked == nil: // given for this run, which would silently ignore it
+	// an error, because the user passed it for this run and it would have no effect
+	case pos.File == "-e" && c.inv.tasked == nil:
 		c.problems.Add(pos, "", "unknown variable %q%s: no role reads it", name, config.Suggest(name, c.known))
 	default:
 		c.unknown[name] = true
@@ -118,14 +119,15 @@ func joinNames(names map[string]bool) string {
 	return strings.Join(list, ", ")
 }
 
-// CheckMisplaced reports hosts that are listed as groups. It also records which section each mistyped variable was
-// meant for, because that explains missing values there. known lists the role names.
+// CheckMisplaced reports hosts that are listed as groups. For each mistyped variable, it also records which section was
+// probably meant, so that values are not reported as missing from that section. known lists the role names.
 func (i *Inventory) CheckMisplaced(known []string, p *config.Problems) {
 	for _, g := range i.groups {
 		switch h := i.hosts[g.name]; {
 		case h == nil:
 		case len(g.hosts) == 0 && len(g.children) == 0 && len(g.own) == 0 && len(g.parents) > 0:
-			p.Add(g.pos, "", "%s is a host (%s), and here an empty group: write it below hosts, not below children",
+			p.Add(g.pos, "", "%s is a host (%s), but is listed here as an empty group: write it below \"hosts\", not below "+
+				"\"children\"",
 				g.name, h.pos)
 			i.broken = true
 			p.Explain("")
@@ -144,7 +146,7 @@ func (i *Inventory) CheckMisplaced(known []string, p *config.Problems) {
 }
 
 func warnNameClash(h *Host, p *config.Problems) {
-	p.Warn(h.pos, "", "%s is a host and a group: a pattern of this name means the host", h.Name)
+	p.Warn(h.pos, "", "%s is a host and a group: in a pattern, this name means the host", h.Name)
 }
 
 // explainTypo records which section an unknown variable was probably meant to be.
@@ -239,9 +241,9 @@ func unsupportedVars() []string {
 
 var interpreter = regexp.MustCompile(`^ansible_\w+_interpreter$`)
 
-// findTypoTarget returns the known name that name is almost certainly a typo of, or "". It is stricter than a
-// suggestion, because a match is an error. It allows one edit, two in a long name, and none in a name of up to three
-// letters, which is close to too many words.
+// findTypoTarget returns the known name that was almost certainly meant by name, or "". It is stricter than
+// config.Nearest, because a match causes an error. It allows one edit, or two in a long name. It allows none in a name
+// of up to three letters, because too many words are one edit away from such a name.
 func findTypoTarget(name string, known []string) string {
 	written := normalizeName(name)
 	best, lowest := "", 3

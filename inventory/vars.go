@@ -13,8 +13,9 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// varsRoots returns the directories that may contain group_vars and host_vars, lowest precedence first: that of each
-// source, then the playbook's. A repeated directory keeps only its last position, because Ansible reads it again there.
+// varsRoots returns the directories that may contain group_vars and host_vars, lowest precedence first: the directory
+// of each source, then that of the playbook. A directory that occurs twice keeps only its last position, because
+// Ansible would read it again at that position.
 func (l *loader) varsRoots(paths []string, playbook string) []string {
 	var dirs []string
 	for _, path := range paths {
@@ -75,7 +76,7 @@ func (l *loader) groupVars(dirs []string) {
 			for _, n := range l.varsFiles(dir, g.name, func() []*Host { return l.inv.inheritingHosts(g) }) {
 				layers = append(layers, layer{"group_vars of " + g.name, n})
 				if key, _ := config.Get(n, "ansible_group_priority"); key != nil {
-					l.addProblem(key, "", "ansible_group_priority has an effect only below vars in the inventory file")
+					l.addProblem(key, "", "ansible_group_priority has an effect only below \"vars\" in the inventory file")
 				}
 			}
 			g.files = append(g.files, layers)
@@ -174,7 +175,7 @@ func (i *Inventory) inheritingHosts(g *group) []*Host {
 	return i.hostsOf(g)
 }
 
-// finishAll finishes all hosts with their host_vars, and records which variables contain templates.
+// finishAll calls finishHost for each host with its host_vars, and records which variables contain templates.
 func (l *loader) finishAll(files map[string][]layer) {
 	seen := map[*yaml.Node]bool{}
 	l.inv.templates.recordTemplates(slices.Concat(l.inv.allLayers()...), seen)

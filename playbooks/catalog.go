@@ -14,7 +14,7 @@ type CatalogRole struct {
 	Name    string
 	Group   string // group of hosts that the role runs on; "" means every host
 	Actions []CatalogAction
-	// Unasked marks a role that the phases of built-in plays skip.
+	// Unasked marks a role that is left out when the phases of built-in plays are expanded.
 	Unasked bool
 }
 
@@ -37,8 +37,8 @@ func (c Catalog) Action(e RoleEntry) (CatalogAction, bool) {
 	return CatalogAction{}, false
 }
 
-// Validate reports roles and actions that are not in the catalog. It also reports plays whose serial or other entries
-// conflict with an action that runs one host at a time.
+// Validate reports roles and actions that are not in the catalog. For an action that runs one host at a time, it also
+// reports a conflicting "serial" value, or other entries in the same play.
 func (b *Playbook) Validate(catalog Catalog, p *config.Problems) {
 	for _, play := range b.Plays {
 		for _, entry := range play.Roles {
@@ -83,7 +83,8 @@ func (c Catalog) validateEntry(play Play, entry RoleEntry, p *config.Problems) {
 // validateWith reports variables that the action does not accept. A role without an action accepts none.
 func (c Catalog) validateWith(entry RoleEntry, p *config.Problems) {
 	if entry.Action == "" && len(entry.With) > 0 {
-		p.Add(entry.WithPos, "with", "only an action takes variables; write those of role %s into its section of the inventory", entry.Role)
+		p.Add(entry.WithPos, "with", "only an action takes variables; write the settings of role %s into its section of "+
+			"the inventory", entry.Role)
 		return
 	}
 	a, found := c.Action(entry)

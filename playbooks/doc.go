@@ -17,8 +17,9 @@
 // An entry without a role, such as {action: ready}, is a phase. It runs that action for every role that has it, in role
 // order and on each role's hosts. {action: apply} applies all roles. A phase must be the only entry in its play.
 //
-// An action that runs one host at a time must also be the only entry in its play, because the hosts are surveyed and
-// ordered for that one action. Anything before or after it needs its own play. The play's serial, if set, must be 1.
+// An action that runs one host at a time must also be the only entry in its play, because pgrun inspects the hosts and
+// chooses their order for that one action. Anything before or after the action needs its own play. The play's serial,
+// if set, must be 1.
 //
 // A play may also have Ansible tasks, handlers and role directories; see docs/ansible.md.
 //

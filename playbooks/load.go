@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 )
 
-// Limits, because nested imports can grow exponentially.
+// Limits on plays and imports, because nested imports can grow exponentially.
 const (
 	maxPlays   = 1000
 	maxImports = 5 * maxPlays
@@ -61,8 +61,8 @@ type loader struct {
 	imports  int
 }
 
-// loadSource reads one source, and reports whether it is a built-in playbook. from is where the source is named, and
-// inherited holds the tags of its import.
+// loadSource reads one source, and reports whether it is a built-in playbook. The position "from" is where the source
+// is named, and inherited holds the tags of its import.
 func (l *loader) loadSource(s source, from config.Pos, inherited []string) (builtIn bool) {
 	root, s, ok := l.readSource(s, from)
 	if !ok {
@@ -98,7 +98,7 @@ func (l *loader) readSource(s source, from config.Pos) (*yaml.Node, source, bool
 
 // reportMissing reports a playbook that is neither a file nor built in.
 func (l *loader) reportMissing(s source, from config.Pos) {
-	base, hint := filepath.Base(s.written), "; built in are "+strings.Join(BuiltIns(), ", ")
+	base, hint := filepath.Base(s.written), "; the built-in playbooks are "+strings.Join(BuiltIns(), ", ")
 	near := config.Nearest(base, BuiltIns())
 	switch {
 	case near == base:
@@ -138,7 +138,7 @@ func (l *loader) parseImport(n *yaml.Node, s source, inherited []string) {
 	tags := slices.Clone(inherited)
 	for _, p := range l.knownPairs(n, "", importKeys(), func(key string) string {
 		if slices.Contains(playKeys(), key) {
-			return "not beside import_playbook, which stands for whole plays"
+			return "is not allowed beside import_playbook, which imports whole plays"
 		}
 		return refusedPlayKey(key)
 	}) {

@@ -100,10 +100,10 @@ func TestProblems(t *testing.T) {
 			`p.yml:1:29: unknown key "frobnicate"`}},
 		{"Ansible's", "- {hosts: all, roles: [os], become: true, gather_facts: no, vars: {a: 1}, " +
 			"handlers: [], strategy: free, port: 2222}", []string{
-			"p.yml:1:105: port: say how to reach hosts in the inventory (ansible_user, ansible_port, ...) " +
+			"p.yml:1:105: port: set connection options in the inventory (ansible_user, ansible_port, ...) " +
 				"or with -u and --private-key"}},
 		{"a keyword of tasks", "- {hosts: all, roles: [os], check_mode: true}", []string{
-			"p.yml:1:29: check_mode: the role os does not support it: set it on the tasks, or on a block"}},
+			"p.yml:1:29: check_mode: the role os does not support this keyword: set it on the tasks, or on a block"}},
 		{"wrong types", "- hosts: {a: b}\n  name: [x]\n  any_errors_fatal: 3\n  tags: {a: b}\n  roles: etcd\n", []string{
 			"p.yml:1:10: hosts: must be a pattern of hosts and groups, or a list of them", "p.yml:2:9: name: must be a string",
 			"p.yml:3:21: any_errors_fatal: must be true or false", "p.yml:4:9: tags: must be a tag, or a list of them",
@@ -120,15 +120,16 @@ func TestProblems(t *testing.T) {
 			`p.yml:1:60: serial: must be a number of hosts or a percentage like "30%"`}},
 		{"role entries", "- hosts: all\n  roles: [{tags:   x}, {role: os, when: y}, [a], {role: os, actoin: z}, {role: {}}]", []string{
 			"p.yml:2:11: roles[0]: the entry names neither a role nor an action; write {role: patroni, action: restart}",
-			"p.yml:2:35: roles[1].when: a role decides by itself what is due; choose hosts with a pattern and roles with tags",
+			"p.yml:2:35: roles[1].when: a role decides by itself what to change; choose hosts with a pattern and roles with " +
+				"tags",
 			"p.yml:2:45: roles[2]: must be the name of a role, or {role: patroni, action: restart}",
 			`p.yml:2:61: roles[3]: unknown key "actoin" (did you mean "action"?)`,
 			"p.yml:2:80: roles[4].role: must be the name of a role"}},
 		{"import with more", "- {import_playbook: site.yml, hosts: all, become: true}", []string{
-			"p.yml:1:31: hosts: not beside import_playbook, which stands for whole plays",
-			"p.yml:1:43: become: not beside import_playbook, which stands for whole plays"}},
+			"p.yml:1:31: hosts: is not allowed beside import_playbook, which imports whole plays",
+			"p.yml:1:43: become: is not allowed beside import_playbook, which imports whole plays"}},
 		{"import of nothing", "- import_playbook: nowhere.yml\n- import_playbook:\n- import_playbook: sub/site.yml", []string{
-			`p.yml:1:20: there is no playbook "nowhere.yml"; built in are ` + strings.Join(BuiltIns(), ", "),
+			`p.yml:1:20: there is no playbook "nowhere.yml"; the built-in playbooks are ` + strings.Join(BuiltIns(), ", "),
 			"p.yml:2:19: import_playbook: must be the name of a playbook",
 			`p.yml:3:20: there is no playbook "sub/site.yml"; the built-in one is named without a directory: site.yml`}},
 		{"imports itself", "- import_playbook: ./p.yml", []string{"p.yml:1:20: import_playbook: the playbook imports itself: p.yml imports p.yml"}},
@@ -208,8 +209,9 @@ func TestFileBeforeBuiltIn(t *testing.T) {
 func TestNoSuchPlaybook(t *testing.T) {
 	t.Chdir(writeFiles(t, map[string]string{"folder/x": ""}))
 	for name, want := range map[string]string{
-		"sitee.yml":     `sitee.yml: there is no playbook "sitee.yml" (did you mean the built-in site.yml?)`,
-		"elsewhere.yml": `elsewhere.yml: there is no playbook "elsewhere.yml"; built in are ` + strings.Join(BuiltIns(), ", "),
+		"sitee.yml": `sitee.yml: there is no playbook "sitee.yml" (did you mean the built-in site.yml?)`,
+		"elsewhere.yml": `elsewhere.yml: there is no playbook "elsewhere.yml"; the built-in playbooks are ` +
+			strings.Join(BuiltIns(), ", "),
 		"./site.yml": `./site.yml: there is no playbook "./site.yml"; ` +
 			`the built-in one is named without a directory: site.yml`,
 		"folder": "folder: is a directory, not a file",

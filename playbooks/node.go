@@ -15,8 +15,8 @@ type pair struct {
 	key, value *yaml.Node
 }
 
-// knownPairs returns the entries of a mapping whose keys are in known, and reports the others. refused explains why a
-// key is not supported, or returns "" for an unknown key.
+// knownPairs returns the entries of a mapping whose keys are in known, and reports all other keys as problems. The
+// function "refused" explains why a key is not supported, or returns "" for an unknown key.
 func (l *loader) knownPairs(n *yaml.Node, path string, known []string, refused func(string) string) []pair {
 	var pairs []pair
 	for i := 0; i+1 < len(n.Content); i += 2 {

@@ -57,7 +57,8 @@ func (l *loader) parsePlay(n *yaml.Node, s source, inherited []string) {
 	tasks := l.library.Begin(n, s.path)
 	roles := l.applyKeys(&play, l.renderKeys(known, tasks))
 	tasks.Root.Tags = play.Tags
-	// An invalid key was already reported, and may explain a missing one.
+	// Report a missing key only if all keys are valid: an invalid key was already reported, and may be a typo of the
+	// missing one.
 	valid := 2*len(known) == len(n.Content)
 	if !hasKey(known, "hosts") && valid {
 		l.addProblem(n, "", "the play has no hosts; write \"hosts: all\" or another pattern")
@@ -83,7 +84,8 @@ func (l *loader) checkForRoles(play Play, known []pair) {
 	for _, p := range known {
 		forTasks := slices.Contains([]string{"check_mode", "connection", "ignore_errors", "run_once", "timeout"}, p.name)
 		if forTasks && len(play.Roles) > 0 && p.value.Value != "ssh" {
-			l.addProblem(p.key, p.name, "the role %s does not support it: set it on the tasks, or on a block", play.Roles[0])
+			l.addProblem(p.key, p.name, "the role %s does not support this keyword: set it on the tasks, or on a block",
+				play.Roles[0])
 		}
 	}
 }
@@ -210,14 +212,15 @@ func roleKeys() []string { return []string{"role", "action", "with", "tags", "be
 func refusedPlayKey(key string) string {
 	key = strings.TrimPrefix(key, "ansible.builtin.")
 	for _, refused := range []struct{ keys, why string }{
-		{"include_tasks import_tasks include_role import_role block", "is a task: write it below tasks"},
+		{"include_tasks import_tasks include_role import_role block", "is a task: write it below \"tasks\""},
 		{"include import include_playbook", "write import_playbook: FILE, as an entry of its own"},
 		{"vars_prompt", "give the variables with -e, or from a vault"},
-		{"remote_user port", "say how to reach hosts in the inventory (ansible_user, ansible_port, ...) " +
-			"or with -u and --private-key"},
-		{"when", "a play has no condition: choose hosts with a pattern, or set it on a block"},
-		{"module_defaults", "set the parameters on each task; args takes a variable that has them"},
-		{"max_fail_percentage", "write any_errors_fatal, or serial: the run ends if a whole batch fails"},
+		{"remote_user port", "set connection options in the inventory (ansible_user, ansible_port, ...) or with -u and " +
+			"--private-key"},
+		{"when", "a play has no condition: choose hosts with a pattern, or set \"when\" on a block"},
+		{"module_defaults", "set the parameters on each task; to share them, put them in a variable and pass it with " +
+			"\"args\""},
+		{"max_fail_percentage", "use \"any_errors_fatal\", or use \"serial\", which ends the run if a whole batch fails"},
 		{"become_exe become_flags debugger fact_path gather_timeout ignore_unreachable order throttle " +
 			"validate_argspec", "pgrun has nothing like it: leave it out"},
 	} {
@@ -234,11 +237,11 @@ func refusedRoleKey(key string) string {
 	case "delegate_to", "delegate_facts":
 		return "a role touches only its own host"
 	case "when", "run_once":
-		return "a role decides by itself what is due; choose hosts with a pattern and roles with tags"
+		return "a role decides by itself what to change; choose hosts with a pattern and roles with tags"
 	case "vars":
 		return "write the variables of pgrun's own roles into their sections of the inventory"
 	case "name":
-		return `write "role: NAME": a role is named by role`
+		return `write "role: NAME": the key for a role's name is "role"`
 	}
 	return refusedPlayKey(key)
 }
@@ -273,8 +276,8 @@ func (l *loader) isRoleDir(n *yaml.Node, tasks *taskload.Play) bool {
 	case l.library.Own == nil || tasks.Folder(name.Value) == "":
 		return false
 	case slices.Contains(l.library.Own, name.Value):
-		l.problems.Warn(l.files.Pos(name), "roles", "%s is pgrun's own role; for the directory of that name write its path, "+
-			"such as roles/%[1]s", name.Value)
+		l.problems.Warn(l.files.Pos(name), "roles", "%s is pgrun's own role; to use the directory of that name, write its "+
+			"path, such as roles/%[1]s", name.Value)
 		return false
 	}
 	return true

@@ -110,8 +110,7 @@ func (r CatalogRole) narrowPattern(pattern string) string {
 	return pattern + ",&" + r.Group
 }
 
-// validatePhase reports a phase that no role has, and one that is not alone in
-// its play.
+// validatePhase reports a phase whose action no role has, and a phase that is not the only entry in its play.
 func (c Catalog) validatePhase(play Play, phase RoleEntry, p *config.Problems) {
 	actions, takes, known := []string{applyPhase}, []string(nil), phase.Action == applyPhase
 	for _, role := range c {

@@ -128,9 +128,9 @@ func (s Serial) isOneByOne() bool {
 
 const tagAlways = tasks.TagAlways
 
-// Selected reports whether an entry runs with the given --tags (only) and --skip-tags (skip). An empty only means
-// "all". The rules are Ansible's: "always" runs unless skipped, "never" runs only if one of the entry's tags is
-// requested, and "tagged" and "untagged" select the entries with and without tags.
+// Selected reports whether an entry runs with the given --tags (only) and --skip-tags (skip). If no --tags are given,
+// "all" is assumed. The rules are Ansible's: "always" runs unless skipped, "never" runs only if one of the entry's tags
+// is requested, and "tagged" and "untagged" select the entries with and without tags.
 func (e RoleEntry) Selected(only, skip []string) bool {
 	return tasks.Selection{Only: only, Skip: skip}.Selects(e.Tags)
 }

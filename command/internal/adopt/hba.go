@@ -27,7 +27,7 @@ const (
 	methodReject = "reject"
 )
 
-// addressRanges returns the rule's networks, or nil for a host name, samehost and samenet.
+// addressRanges returns the rule's networks, or nil if its address is a host name, "samehost" or "samenet".
 func (r rule) addressRanges() []netip.Prefix {
 	if r.Address == all {
 		return []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
@@ -53,12 +53,13 @@ func (r rule) isGeneral() bool {
 	return slices.Contains(r.Databases, all) && slices.Contains(r.Users, all)
 }
 
-// isLikeOurs reports whether pgrun's own rule for cluster.networks replaces this rule.
+// isLikeOurs reports whether this rule is covered by the rule that pgrun writes for cluster.networks.
 func (r rule) isLikeOurs() bool {
 	return r.isGeneral() && !r.ClientCert && slices.Contains([]string{"scram-sha-256", "md5", "password"}, r.Method)
 }
 
-// hasPattern reports whether a name is a regular expression, which Go might read differently.
+// hasPattern reports whether one of the rule's database or user names is a regular expression, which Go might interpret
+// differently from PostgreSQL.
 func (r rule) hasPattern() bool {
 	isPattern := func(name string) bool { return strings.HasPrefix(name, "/") }
 	return slices.ContainsFunc(r.Databases, isPattern) || slices.ContainsFunc(r.Users, isPattern)
@@ -151,19 +152,21 @@ func (s *Source) hbaRejects() (carried []reject) {
 		}
 	}
 	if len(left) > 0 {
-		s.warnings = append(s.warnings, "pgrun lets every role with a password into every database from "+
-			"cluster.networks, unless postgres.hba rejects it. These lines of the source's pg_hba.conf are not carried "+
-			"over, or only for today's roles; write in postgres.hba what you need of them:\n  "+strings.Join(left, "\n  "))
+		s.warnings = append(s.warnings, "pgrun lets any role that has a password connect to every database from "+
+			"cluster.networks, unless postgres.hba rejects it. These lines of the source's pg_hba.conf are not carried over, "+
+			"or are carried over only for the existing roles; add the ones you need to postgres.hba:\n  "+strings.Join(left,
+			"\n  "))
 	}
-	s.addWarning(s.newlyAdmitted(admitting), "no line of the source's pg_hba.conf lets these roles into these databases "+
-		"from another machine, and the new cluster will: %s. To keep them out, write method: reject in postgres.hba")
+	s.addWarning(s.newlyAdmitted(admitting), "no line of the source's pg_hba.conf lets these roles into these "+
+		"databases from another machine, but the new cluster will let them in: %s. To keep them out, add rules with "+
+		"`method: reject` to postgres.hba")
 	return carried
 }
 
-// carryReject converts a reject rule, and reports whether the result is equivalent. If earlier rules admit some of the
-// logins that r matches, the result lists only the remaining logins.
+// carryReject converts the reject rule r to postgres.hba rules, and reports whether they are equivalent to r. If
+// earlier rules admit some of the logins that r matches, the returned rules reject only the remaining logins.
 func (s *Source) carryReject(r rule, earlier []rule) (rules []reject, same bool) {
-	if r.isGeneral() || r.hasPattern() { // a general rule would also reject the balancers
+	if r.isGeneral() || r.hasPattern() { // a rule for all databases and users would also reject the balancers
 		return nil, false
 	}
 	exceptions := slices.DeleteFunc(slices.Clone(earlier), func(e rule) bool { return !e.mayOverlap(r) })

@@ -38,7 +38,7 @@ func (s *Source) Fill(example []byte) ([]byte, error) {
 	text := string(example)
 	versions, objects := versionLine.FindAllStringSubmatch(text, -1), exampleObjects.FindAllStringSubmatchIndex(text, -1)
 	if len(versions) != 1 || len(objects) != 1 || strings.Contains(text, "standby_of:") {
-		return nil, errors.New("this topology is not one cluster: choose another, such as reference")
+		return nil, errors.New("this topology does not describe a single cluster: choose another, such as reference")
 	}
 	lines, err := s.postgresSection()
 	if err != nil {
@@ -122,15 +122,15 @@ The new cluster will be a standby of %[1]s. After that check:
 
 1. pgrun site.yml -i %[2]s
    It prints the SQL and the line of pg_hba.conf that the source needs. Add them, and run it again.
-2. See that cluster.networks has all clients, and that they can use TLS.
+2. Check that cluster.networks covers all clients, and that they can use TLS.
 3. When pgrun status -i %[2]s is healthy, run this while the source still runs. It promotes nothing yet, and
    names what the switchover would lose:
    pgrun region-switchover.yml -i %[2]s -e to=%[3]s
-4. Stop the source, and run, with the latest checkpoint location that pg_controldata prints there:
+4. Stop the source. Get its latest checkpoint location from pg_controldata, and run:
    pgrun region-switchover.yml -i %[2]s -e to=%[3]s -e checkpoint=LOCATION
 
-Applications keep their passwords. The role postgres gets that of secrets/superuser, and logs in only on the database
-hosts, over the socket. docs/adoption.md has each step.
+Applications keep their passwords. The role postgres gets the password in secrets/superuser, and can log in only on
+the database hosts, over the socket. docs/adoption.md describes each step.
 `
 
 // warnOfData warns about what a physical standby does not replicate.
@@ -140,8 +140,8 @@ func (s *Source) warnOfData() {
 		slots = append(slots, one.Name)
 	}
 	s.addWarning(slots, "the logical slots %s are in patroni.slots, and are recreated at the switchover. Their clients "+
-		"lose "+
-		"no row if they are connected when the source stops, and are pointed at the new cluster afterwards")
+		"lose no rows, provided that they are connected when the source stops and that you then point them at the new "+
+		"cluster")
 	s.addWarning(s.unlogged, "THE ROWS OF THESE UNLOGGED TABLES WILL BE LOST, since a standby does not get them: %s. "+
 		"To keep them, run ALTER TABLE ... SET LOGGED on the source. Otherwise the switchover needs -e consent=NAME")
 	s.addWarning(s.Subscriptions, "the subscriptions %s will continue on the new cluster: allow all its database hosts "+
@@ -163,8 +163,7 @@ func (s *Source) Tell(out, warnings io.Writer, path, cluster string) {
 	}), "the new hosts cannot reach the source at %s: write its address in cluster.standby_of")
 	if s.address.login.SSLMode == "verify-ca" {
 		s.addWarning([]string{"verify-ca"}, "cluster.standby_of does not support %s, so the standby does not verify the "+
-			"source: "+
-			"write sslmode=verify-full there, and cluster.standby_ca_certificate")
+			"source: write sslmode=verify-full in that URI, and set cluster.standby_ca_certificate")
 	}
 	for _, warning := range s.warnings {
 		fmt.Fprintf(warnings, "\nwarning: %s\n", warning)

@@ -10,7 +10,8 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// role omits password, valid_until and settings, so that site.yml leaves them unchanged.
+// role is a role of the source, as written to the inventory. It omits password, valid_until and settings, so that
+// site.yml leaves them unchanged.
 type role struct {
 	Name        string
 	NoLogin     bool     `yaml:",omitempty"`
@@ -91,11 +92,12 @@ func (s *Source) copiedRoles() (described []role) {
 	s.addWarning(md5, "THESE ROLES WILL BE LOCKED OUT, since their passwords are stored as md5 and pgrun accepts only "+
 		"scram-sha-256: %s. Before the switchover, set the same passwords again on the source, in psql: "+
 		`SET password_encryption = 'scram-sha-256'; and then \password ROLE`)
-	s.addWarning(taken, "the source has %s. pgrun uses such roles itself, and gives them its own attributes and the "+
-		"passwords in secrets/. To keep a password, write it there before site.yml; replicator's is secrets/replication")
+	s.addWarning(taken, "the source has roles that pgrun reserves for itself: %s. pgrun will overwrite their "+
+		"attributes, and set their passwords from the files in secrets/. To keep a password, write it to its file before "+
+		"you run site.yml; the file for replicator is secrets/replication")
 	if !slices.ContainsFunc(s.Roles, func(r role) bool { return r.Name == superuser && r.Superuser && !r.NoLogin }) {
 		s.addWarning([]string{superuser}, "the source has no superuser %[1]s that can log in, and Patroni needs it: "+
-			"before site.yml, run CREATE ROLE %[1]s SUPERUSER LOGIN there, or ALTER ROLE")
+			"before site.yml, run CREATE ROLE %[1]s SUPERUSER LOGIN on the source (ALTER ROLE if the role exists)")
 	}
 	return described
 }
@@ -123,8 +125,8 @@ func (s *Source) copiedDatabases() (described []database) {
 		}
 		described, generated = append(described, d), append(generated, normalizeLocale(d.Locale))
 	}
-	s.addWarning(closed, "these databases allow no connections, so their extensions are not known: %s. "+
-		"They are copied all the same")
+	s.addWarning(closed, "these databases allow no connections, so their extensions are not known: %s. The databases "+
+		"are still replicated")
 	s.addWarning(slices.DeleteFunc(needed, func(name string) bool {
 		return slices.Contains(generated,
 			normalizeLocale(name))

@@ -20,13 +20,14 @@ var (
 	// portable matches the categories that affect database behaviour and are independent of the machine.
 	portable = regexp.MustCompile(`^(Autovacuum|Vacuuming|Client Connection|Customized|Lock|Query|Resource|` +
 		`Statistics|Version|Reporting and Logging / Wh(at|en)|Write-Ahead Log / Checkpoints|$)`)
-	// local matches the settings in those categories that depend on the machine, or that pgrun's tools rely on.
+	// local matches the settings in the portable categories that are not copied, because they depend on the machine or
+	// pgrun's tools rely on them.
 	local = regexp.MustCompile(`^(shared_buffers|effective_cache_size|(maintenance_)?work_mem|huge_page.*|` +
 		`autovacuum_max_workers|max_parallel_workers|m(ax|in)_wal_size|.*shared_memory_type|max_stack_depth|` +
 		`io_method|(dynamic_library|extension_control)_path|log_line_prefix|log_timezone|` +
 		`default_transaction_read_only)$`)
-	// alwaysCopied matches settings that are copied despite their category, or despite being string settings of an
-	// extension.
+	// alwaysCopied matches settings that are copied even though their category is not portable, or even though they are
+	// string settings of an extension.
 	alwaysCopied = regexp.MustCompile(`^(track_commit_timestamp|(superuser_)?reserved_connections|hot_standby_feedback|` +
 		`max_(standby_.*_delay|logical_replication_workers|active_replication_origins)|output_plugin_libraries|` +
 		`max_(sync|parallel_apply)_workers_per_subscription|commit_(delay|siblings)|scram_iterations|` +
@@ -41,8 +42,8 @@ var (
 		`locks_per_transaction|replication_slots)$`)
 )
 
-// shouldCopy reports whether to copy the setting. Strings that may be secrets or paths are left out, as they are in
-// messages.
+// shouldCopy reports whether to copy the setting. String values that may be secrets or paths are not copied; pgrun's
+// messages hide the same values.
 func (s setting) shouldCopy() bool {
 	public := postgres.Shown(s.Name, s.Type) || booleans.MatchString(s.Value)
 	return alwaysCopied.MatchString(s.Name) || portable.MatchString(s.Category) && !local.MatchString(s.Name) && public
@@ -73,8 +74,8 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 			left = append(left, one.Name)
 		}
 	}
-	s.addWarning(left, "these settings of the source are not carried over, since they belong to its machine or to pgrun, "+
-		"or may be secret: %s. Write those that you need in postgres.parameters")
+	s.addWarning(left, "these settings of the source are not carried over, since they depend on its machine, are "+
+		"managed by pgrun, or may be secret: %s. Write those that you need in postgres.parameters")
 	if slices.Contains(libraries, "pg_cron") {
 		runCronInWorkers(carried)
 	}
@@ -86,7 +87,7 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 func runCronInWorkers(parameters map[string]string) {
 	const key = "cron.use_background_workers"
 	if !slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(parameters[key])) {
-		// pgrun's max_worker_processes already covers the default
+		// if cron.max_running_jobs is unset, pgrun's max_worker_processes is already high enough
 		jobs, _ := strconv.Atoi(parameters["cron.max_running_jobs"])
 		workers, _ := strconv.Atoi(parameters["max_worker_processes"])
 		parameters["max_worker_processes"] = strconv.Itoa(workers + jobs)
@@ -153,7 +154,8 @@ func (s *Source) requiredPackages(libraries []string) []string {
 			unknown = append(unknown, name)
 		}
 	}
-	s.addWarning(unknown, "the source uses %s, for which pgrun knows no package: add one to postgres.packages")
+	s.addWarning(unknown, "the source uses %s, for which pgrun knows no package: add the right package to "+
+		"postgres.packages")
 	return sortedUnique(packages)
 }
 

@@ -33,8 +33,8 @@ const readServer = `SELECT pg_catalog.json_build_object(
 'Version', pg_catalog.current_setting('server_version_num')::pg_catalog.int4,
 'Superuser', pg_catalog.current_setting('is_superuser')::pg_catalog.bool)`
 
-// readDatabase uses the size of an unlogged table to see whether it has rows, because reading it could run its owner's
-// code.
+// readDatabase queries one database. It infers from the size of an unlogged table whether the table has rows, because
+// selecting from the table could run code written by its owner.
 const readDatabase = `SELECT pg_catalog.json_build_object(
 'Unlogged', ARRAY(SELECT pg_catalog.concat_ws('.', pg_catalog.current_database(), oid::pg_catalog.regclass)
   FROM pg_catalog.pg_class WHERE relpersistence OPERATOR(pg_catalog.=) 'u' AND relkind OPERATOR(pg_catalog.=) 'r'
@@ -144,9 +144,9 @@ func (a Address) explainError(l pgclient.Login, err error) string {
 		"let this machine into all databases"
 	switch {
 	case errors.Is(err, pgclient.ErrNoPassword):
-		next = "write it in ~/.pgpass, PGPASSWORD or the URI"
+		next = "put the password in ~/.pgpass, PGPASSWORD or the URI"
 	case errors.Is(err, pgclient.ErrNoTLS):
-		next = "set ssl = on there, or write sslmode=prefer"
+		next = "set `ssl = on` on the source, or write sslmode=prefer in the URI"
 	case errors.Is(err, pgclient.ErrNoCA):
 		next = "put the source's CA certificate in " + a.caPath + ", or name its file with sslrootcert"
 	}

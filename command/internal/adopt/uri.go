@@ -67,8 +67,8 @@ func optionsOf(parts []string) (map[string]string, error) {
 	for _, option := range append(options, strings.FieldsFunc(parts[5], func(r rune) bool { return r == '&' })...) {
 		name, escaped, _ := strings.Cut(option, "=")
 		if _, known := given[name]; !known {
-			return nil, errors.New("an option after ? is not known: init takes sslmode, sslrootcert, user, password " +
-				"and dbname")
+			return nil, errors.New("the URI has an unknown option after \"?\": init accepts sslmode, sslrootcert, user, " +
+				"password and dbname")
 		}
 		value, err := url.PathUnescape(escaped)
 		if err != nil {

@@ -38,7 +38,8 @@ func Load() Config {
 			continue
 		}
 		if i == 1 && isWorldWritable(".") {
-			c.addWarning("%s is ignored, because this directory is world-writable: chmod o-w . or set ANSIBLE_CONFIG", path)
+			c.addWarning("%s is ignored, because this directory is world-writable: run `chmod o-w .` or set ANSIBLE_CONFIG",
+				path)
 			continue
 		}
 		text, err := config.ReadFile(path)
@@ -99,7 +100,7 @@ type Setting struct {
 	File  string // the file that sets it; "" for an environment variable
 }
 
-// Get returns the value of a variable, or else that of a key in the file.
+// Get returns the value of the environment variable if it is set, and otherwise the value of the key in ansible.cfg.
 func (c Config) Get(section, key, variable string) Setting {
 	if value := os.Getenv(variable); value != "" {
 		return Setting{Value: value, From: variable}

@@ -119,7 +119,8 @@ func Read(packed []byte) (*Archive, error) {
 		return nil, fmt.Errorf("not an archive of `pgrun user-data --archive`: it has no valid %s", manifestName)
 	}
 	if a.Format != format {
-		return nil, fmt.Errorf("the archive has format %d, and this pgrun reads %d: make it with the instances' version",
+		return nil, fmt.Errorf("the archive has format %d, but this pgrun reads format %d: create it with the pgrun "+
+			"version that the instances run",
 			a.Format, format)
 	}
 	delete(files, manifestName)

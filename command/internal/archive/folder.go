@@ -22,15 +22,15 @@ type Folder string
 
 func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
 
-// Offer replaces the current archive, unless validate rejects the new one. The new one is unpacked in place before
-// validation, because it may need files from the machine image and the EC2 cache in that directory.
+// Offer replaces the current archive, unless validate rejects the new one. The new archive is unpacked into f before it
+// is validated, because its inventory may need other files in f: those from the machine image, and the EC2 cache.
 func (f Folder) Offer(packed []byte, validate func(*Archive) error) error {
 	next, err := Read(packed)
 	if err != nil {
 		return err
 	}
 	present, err := f.Open()
-	if errors.Is(err, fs.ErrNotExist) { // the archive did not fit into the user data
+	if errors.Is(err, fs.ErrNotExist) { // there is no archive yet, because it did not fit into the user data
 		return writeFile(f.path(Name), packed)
 	}
 	if err != nil {
@@ -93,7 +93,8 @@ func (f Folder) readArchive(name string) (*Archive, error) {
 	return Read(packed)
 }
 
-// removeFile also removes directories that become empty, because group_vars/all/ would hide a new all.yml.
+// removeFile removes a file and any parent directories that become empty, because an empty group_vars/all/ would hide a
+// new all.yml.
 func (f Folder) removeFile(name string) error {
 	// After a crash, a parent directory in the path may be a regular file.
 	if err := os.RemoveAll(f.path(name)); err != nil && !errors.Is(err, syscall.ENOTDIR) {

@@ -1,5 +1,5 @@
-// Package manual writes the man page. cli's ToMan is not used because it only knows the flag names; their descriptions
-// are in the --help texts.
+// Package manual writes the man page. It does not use ToMan from package cli, which knows only the names of pgrun's
+// flags: their descriptions are in the hand-written --help texts.
 package manual
 
 import (
@@ -41,7 +41,8 @@ func Write(w io.Writer, app *cli.App, date string) error {
 		return err
 	}
 	p := page{App: app, Date: date}
-	for _, part := range strings.Split(app.CustomAppHelpTemplate, "\n\n")[1:] { // the first is the app's Usage
+	// the first paragraph repeats the app's Usage
+	for _, part := range strings.Split(app.CustomAppHelpTemplate, "\n\n")[1:] {
 		p.addPart(helptext.Parse(part))
 	}
 	return t.Execute(w, p)
@@ -58,7 +59,8 @@ func (p *page) addPart(part []helptext.Block) {
 		p.Description = append(p.Description, first)
 	case first.Text() == "Exit codes":
 		p.Exits = part[1:]
-	case strings.HasPrefix(part[1].Term, "-"): // skips the list of subcommands, which have their own help
+	// only lists of flags; the list of subcommands is skipped, since each has its own help
+	case strings.HasPrefix(part[1].Term, "-"):
 		p.Options = append(p.Options, section{first.Text(), part[1:]})
 	}
 }

@@ -23,8 +23,8 @@ func ensureCA(out io.Writer, dir, name string) error {
 	_, noKey := os.Lstat(key)
 	switch {
 	case noCertificate == nil && noKey == nil:
-		_, err := fmt.Fprintf(out, "%s already exists. Use it for this cluster only: hosts of one cluster could get into "+
-			"the etcd of another\n", certificate)
+		_, err := fmt.Fprintf(out, "%s already exists. Use it for this cluster only: with a shared CA, hosts of one "+
+			"cluster could access the etcd of another\n", certificate)
 		return err
 	case noCertificate == nil || noKey == nil:
 		return usagef("%s and %s belong together, and one of them is missing: restore it, or move the other one away",
@@ -46,7 +46,7 @@ func NextAuthority(out io.Writer, dir string) error {
 	}
 	_, err := fmt.Fprintf(out, `wrote %s and its key, %s. Next:
 
-1. Give clients that verify the server a file with both certificates: this one and that of
+1. Clients that verify the server need a file with both certificates: this one and the one in
    pki.ca_certificate. Clients that have only the old one cannot connect after step 3.
 2. Write into the section pki of the inventory:
 
@@ -91,8 +91,8 @@ func makeSecrets(dir string, password *regexp.Regexp, text []byte) error {
 
 // ExistsAlready returns the error for a file that init refuses to overwrite.
 func ExistsAlready(path string) error {
-	return usagef("%s exists already and is left as it is; name another file: pgrun init FILE. "+
-		"That also makes ca.crt and the passwords in secrets/ beside it, where they are missing", path)
+	return usagef("%s exists already and is left as it is; name another file: pgrun init FILE. That command also "+
+		"creates ca.crt and the passwords in secrets/ next to FILE, if they are missing", path)
 }
 
 // createFile writes a new file. O_EXCL ensures that it never writes to an existing file or through a link.

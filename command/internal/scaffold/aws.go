@@ -36,7 +36,8 @@ type awsInstance struct {
 	Groups []string
 }
 
-// awsName repeats the rule for cluster.name. The cluster role cannot check it here, because there are no hosts yet.
+// awsName duplicates the validation of cluster.name. The cluster role cannot validate the name at this point, because
+// there are no hosts yet.
 var awsName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$`)
 
 // awsLayouts returns the instances in each region, for one, two and three regions.

@@ -109,9 +109,9 @@ func Write(out io.Writer, path string, text []byte) error {
 		fmt.Fprintf(out, "This inventory has no fencing: if a balancer hangs, "+
 			"two balancers may hold the shared address at once. To prevent that, set pacemaker.fencing in %s.\n\n", path)
 	}
-	_, err := fmt.Fprintf(out, "wrote %s, and what it needs: passwords in secrets/, and a CA for TLS, "+
-		"whose certificate is ca.crt.\n"+
-		"Make sure that it has your hosts, then see what would happen:\n\n  pgrun site.yml -i %s --check\n", path, path)
+	_, err := fmt.Fprintf(out, "wrote %s, and what it needs: passwords in secrets/, and a CA for TLS, whose "+
+		"certificate is ca.crt.\nMake sure that the inventory lists your hosts, then see what would happen:\n\n  pgrun "+
+		"site.yml -i %s --check\n", path, path)
 	return err
 }
 

@@ -80,7 +80,8 @@ func (t *topology) checkShared(address string) error {
 	case t.shared == "" && address != "":
 		return usagef("--address: no hosts of the topology %s share an address: leave the flag out", t.name)
 	case t.shared != "" && address == "":
-		return usagef("--address is missing: the balancers of the topology %s share one, so name a free address of their network", t.name)
+		return usagef("--address is missing: the balancers of the topology %s share an address, so name a free one in "+
+			"their network", t.name)
 	}
 	return nil
 }

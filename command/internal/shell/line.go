@@ -63,7 +63,7 @@ func unquoteWord(raw string) string {
 	})
 }
 
-// unquoteDouble returns what a match of inQuotes stands for.
+// unquoteDouble expands one match of inQuotes: a variable, an escaped character or a double quote.
 func unquoteDouble(text string) string {
 	if text[0] == '$' {
 		return os.ExpandEnv(text)

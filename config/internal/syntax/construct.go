@@ -111,8 +111,8 @@ func (c *scanner) scanClosingBracket(begin int) bool {
 	if at := missing.FindIndex(c.lines[begin:c.at]); at != nil {
 		return c.setError(begin+at[1]-1, noColon)
 	}
-	return c.setError(c.at, "a "+string(c.lines[c.at])+" without the "+string(opening)+" that it closes: "+
-		"write the one or delete the other")
+	return c.setError(c.at, "a "+string(c.lines[c.at])+" without the "+string(opening)+
+		" that it closes: add the opening bracket, or delete this one")
 }
 
 // notClosed reports the innermost bracket that is open.
@@ -127,8 +127,9 @@ func (c *scanner) notClosed() bool {
 	return c.setError(at, "the mapping that begins here is not closed: write } after its last value")
 }
 
-// endsAbove is called at the start of a line. It reports whether the innermost bracket should already have been closed,
-// because this line is indented no deeper than the bracket's line. A bracket at the end of its line is exempt.
+// endsAbove is called at the start of a line. It reports whether the innermost open bracket should already have been
+// closed, which is the case if this line is indented no deeper than the bracket's line. It returns false if the bracket
+// is the last thing on its line.
 func (c *scanner) endsAbove() bool {
 	at := c.open[len(c.open)-1]
 	if strings.TrimSpace(comment.ReplaceAllString(c.lineFrom(at+1), "")) == "" {
@@ -206,8 +207,8 @@ func (c *scanner) quoteOpen(from int) bool {
 	return c.setError(from, "the quote that begins here is not closed: write "+string(c.lines[from])+" after the value")
 }
 
-// afterQuote checks what follows a closing quote. If that quote is on a later line than the opening one, it is more
-// likely the start of another string.
+// afterQuote checks what follows a closing quote. If unexpected text follows and the quote is on a later line than the
+// opening one, the quote probably starts another string, so the first string is reported as unclosed.
 func (c *scanner) afterQuote(from int) bool {
 	rest := strings.TrimLeft(comment.ReplaceAllString(c.lineFrom(c.at), ""), " \t")
 	lines := strings.Contains(string(c.lines[from:c.at]), "\n")
@@ -289,7 +290,7 @@ func (c *scanner) checkSecondColon(from int) bool {
 	}
 	before := strings.TrimRight(string(c.lines[c.open[len(c.open)-1]+1:from]), " \n")
 	if strings.HasSuffix(before, ":") {
-		return c.setError(c.at, `a second ": " in a value: a comma is missing before the key, or quotes around the value`)
+		return c.setError(c.at, `a second ": " in a value: a comma is missing before the key, or the value needs quotes`)
 	}
 	return false
 }

@@ -105,11 +105,11 @@ func (m *mistake) tooDeep() (at int, what string) {
 		Indent(line) <= len(listItem.FindString(m.lineFrom(above))) {
 		return 0, ""
 	}
-	return from + Indent(line), "this line is indented deeper than the one above it, which has a value: " +
-		"begin both in the same column"
+	return from + Indent(line), "this line is indented deeper than the one above it, which already has a value: begin " +
+		"both in the same column"
 }
 
-// findMisaligned finds a line that is indented one column more or less than an earlier line that it should align with.
+// findMisaligned finds a line whose indentation is off by one column from that of an earlier line.
 func (m *mistake) findMisaligned() (at int, what string) {
 	from := m.nextNonBlank(m.from)
 	column := Indent(m.lineFrom(from))

@@ -22,7 +22,7 @@ const MaxDepth = 100
 const (
 	TooDeep      = "is nested more than %d levels deep"
 	BareTemplate = `a value that begins with {{ needs quotes: "{{ name }}"`
-	UnknownTag   = "an unknown tag: known are !env NAME, !file path, !command [argv], !ssm NAME and " +
+	UnknownTag   = "an unknown tag: the known tags are !env NAME, !file path, !command [argv], !ssm NAME and " +
 		"!secretsmanager NAME, which fetch secrets, and !unsafe; quote a value that begins with !"
 )
 
@@ -96,8 +96,8 @@ func Explain(text []byte, err error, secret bool) (at int, advice string) {
 
 var errorLine = regexp.MustCompile(`^line (\d+): `)
 
-// mistake is a syntax error between the offsets from and to. Everything before from parses, and the parser never read
-// past to.
+// mistake is a syntax error that lies between two byte offsets. The text before m.from parses, and the parser never
+// read past m.to.
 type mistake struct {
 	lines
 	from, to int
@@ -164,8 +164,8 @@ func (m *mistake) diagnose() (at int, what string) {
 	return m.findRejectedToken(from, from+len(line)), adviceFor(m.message)
 }
 
-// findRejectedToken returns the start of the token in a line that the parser rejected. It looks for the shortest prefix
-// of the line that fails along with all longer prefixes.
+// findRejectedToken returns the start of the token that the parser rejected in a line. It shortens the line from its
+// end for as long as parsing still fails.
 func (m *mistake) findRejectedToken(from, end int) int {
 	budget := 2 << 20 // budget of bytes to parse; each attempt parses everything before the line too
 	for ; end > from && !m.parsesUpTo(end-1); end-- {
@@ -183,7 +183,7 @@ func (m *mistake) findRejectedToken(from, end int) int {
 	return at
 }
 
-const missingColon = "a key without a colon: write \"name: value\", or \"name:\" above what is indented below it"
+const missingColon = "a key without a colon: write \"name: value\", or \"name:\" followed by indented lines"
 
 // adviceFor translates a yaml.v3 error into plain advice.
 func adviceFor(message string) string {
@@ -193,17 +193,19 @@ func adviceFor(message string) string {
 		{"mapping keys are not allowed", "a value cannot begin with \"? \": quote the value"},
 		{"block sequence entries are not allowed", "a list item is not allowed here: write each \"- item\" on a line of " +
 			"its own, below the list's key"},
-		{"did not find expected key", "this line fits neither the mapping above nor the one around it: check its indentation and quotes"},
+		{"did not find expected key", "this line fits neither the mapping above it nor the enclosing mapping: check its " +
+			"indentation and quotes"},
 		{"expected '-' indicator", "a list ends here: check the indentation, or begin the line with \"- \""},
 		{"expected ',' or ']'", "the list is not closed, or lacks a comma"},
 		{"expected ',' or '}'", "the mapping is not closed, or lacks a comma"},
-		{"expected node content", "a value is missing here, or begins with a character that means something else: quote it"},
+		{"expected node content", "a value is missing here, or begins with a character that is special in YAML: quote the " +
+			"value"},
 		{"expected whitespace or line break", "a space is missing here: write \"!env NAME\", and quote a value that begins with !, & or *"},
 		{"expected comment or line break", "nothing may follow | or > on its line: write the text on the lines below, or quote the value"},
 		{"expected alphabetic or numeric character", "quote a value that begins with & or *"},
-		{"expected <document start>", "this line belongs to nothing above it: a file is one mapping or list"},
+		{"expected <document start>", "this line belongs to nothing above it: a file must contain a single mapping or list"},
 		{"unexpected document indicator", "a line of --- or ... within a quoted string: close the quote before it"},
-		{"unexpected end of stream", "a quote is not closed: write it after the value"},
+		{"unexpected end of stream", "a quote is not closed: write the closing quote after the value"},
 		{"tab character", "a tab: indent with spaces"},
 		{"control characters", "a control character: delete it, or write it as \"\\e\" in double quotes"},
 		{"unknown escape character", "an unknown escape in double quotes: use single quotes, or write \\\\"},

@@ -18,8 +18,9 @@ import (
 
 // Policy defines whose files may be used.
 type Policy struct {
-	Users   []int  // root, the user, and the user who called sudo
-	Groups  []int  // private groups of those users; with umask 002, their files are writable by that group
+	Users []int // root, the user, and the user who called sudo
+	// private groups of those users; with umask 002, a user's files are writable by the user's private group
+	Groups  []int
 	Consent string // appended to each rejection
 }
 
@@ -148,8 +149,8 @@ func ReadableByAll(path string) bool {
 	}
 }
 
-// isPrivateGroup reports whether a user is the only member of the group with the same name. It reads both files,
-// because users can be listed in /etc/group or have the group as their primary group in /etc/passwd.
+// isPrivateGroup reports whether the group gid has the user's name and no other members. It reads both /etc/group and
+// /etc/passwd, because a user can be listed as a member in the first, or have the group as primary group in the second.
 func isPrivateGroup(groups, users, name, gid string) bool {
 	found := false
 	for _, fields := range readEntries(groups, 4) {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// purgedAfter is how old an instance must be to count as terminated when EC2 does not know its ID. New instances can
-	// appear late, and EC2 lists terminated ones for about this long.
+	// purgedAfter is the age from which an instance counts as terminated if EC2 does not know its ID. A younger instance
+	// may simply not be visible yet. EC2 lists terminated instances for about this long.
 	purgedAfter = time.Hour
 	// tombstonesPerName is how many terminated instances are remembered per name and region.
 	tombstonesPerName = 5
@@ -79,7 +79,7 @@ func (r Roster) Next(ctx context.Context, region string, last Answer) (Answer, e
 	return r.newAnswer(records, r.buryTerminated(records, gone)), nil
 }
 
-// dropsOut reports whether an instance was a host, but would not be one according to the new answer.
+// dropsOut reports whether an instance was a host in the last answer, but would not be one in the new answer.
 func (r Roster) dropsOut(old, now Record) bool {
 	return old.Listed && r.Name(old.Instance) != "" && (!now.Listed || r.Name(now.Instance) == "")
 }
@@ -95,7 +95,7 @@ func (r Roster) refreshRecord(ctx context.Context, region string, old, now Recor
 	}
 	switch found, err := r.Session.Instance(ctx, region, old.ID); {
 	case err == nil:
-		old.State, old.Absent = found.State, "it is "+found.State+", and the filters do not choose it"
+		old.State, old.Absent = found.State, "it is "+found.State+", and the filters do not match it"
 		old.Seen = time.Now()
 	case errors.Is(err, aws.ErrEmpty) && time.Since(old.Seen) > purgedAfter:
 		old.State = aws.Terminated
@@ -115,7 +115,8 @@ func (r Roster) buryTerminated(records map[string]Record, gone []Tombstone) []To
 		record := records[id]
 		at := slices.IndexFunc(gone, func(t Tombstone) bool { return t.ID == id })
 		switch {
-		case record.State != aws.Terminated && at >= 0: // it only seemed gone because another account's credentials were used
+		// not terminated after all: an earlier query used another account's credentials
+		case record.State != aws.Terminated && at >= 0:
 			gone = slices.Delete(gone, at, at+1)
 		case record.State == aws.Terminated && at < 0 && record.Address.IsValid():
 			gone = append(gone, Tombstone{Name: r.Name(record.Instance), ID: id, Address: record.Address})
