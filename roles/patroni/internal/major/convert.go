@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
@@ -163,13 +165,14 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	if err := j.runPgUpgrade(ctx, h, j.old, j.new, j.upgrade.Run.rehearsed); err != nil {
 		return err
 	}
-	if err := j.checkNoTransaction(ctx, h, stopped); err != nil {
+	// After a crash, checkOldIntact relies on the renamed control file.
+	if err := runAsPostgres(ctx, h, "sync", j.old.Data+"/global"); err != nil {
 		return err
 	}
-	if err := j.completeNew(ctx, h, before); err != nil {
-		return err
-	}
-	if err := j.offerBundle(ctx, h, stopped); err != nil {
+	var both errgroup.Group // clients wait, so the disk works while the CPU does
+	both.Go(func() error { return j.syncNewData(ctx, h) })
+	both.Go(func() error { return j.verifyAndOffer(ctx, h, stopped, before) })
+	if err := both.Wait(); err != nil {
 		return err
 	}
 	if err := j.copyLocalConfig(ctx, h); err != nil {
@@ -181,6 +184,26 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	}
 	j.plan.NewSystem, j.plan.Converted = c.System, c.Checkpoint.String()
 	return j.plan.Write(ctx, h, j.Observer)
+}
+
+// syncNewData flushes what pg_upgrade wrote. An offline server flushes its own writes when it stops.
+func (j *job) syncNewData(ctx context.Context, h modules.Host) error {
+	argv := []string{j.new.Bin + "/initdb", "--sync-only", "--pgdata=" + j.new.Data}
+	if j.new.Major >= 17 {
+		argv = append(argv, "--sync-method=syncfs") // otherwise it opens and syncs the file of every table
+	}
+	return runAsPostgres(ctx, h, argv...)
+}
+
+// verifyAndOffer completes and verifies the new data, and then offers its catalogs to the replicas.
+func (j *job) verifyAndOffer(ctx context.Context, h modules.Host, stopped shutdownState, before oldState) error {
+	if err := j.checkNoTransaction(ctx, h, stopped); err != nil {
+		return err
+	}
+	if err := j.completeNew(ctx, h, before); err != nil {
+		return err
+	}
+	return j.offerBundle(ctx, h, stopped)
 }
 
 // dropSlots removes the logical slots in lose_slots: pg_upgrade would reject a slot whose client has not caught up.
@@ -200,21 +223,18 @@ var (
 	detailsFile   = regexp.MustCompile(`/\S+/pg_upgrade_output\.d/[^\s"]+\.(txt|log)`)
 )
 
-// runPgUpgrade runs pg_upgrade. On failure, the error includes pg_upgrade's output and the end of the log file that the
-// output names, because that file is deleted together with the new data.
+// runPgUpgrade runs pg_upgrade without its final sync. On failure, the error includes pg_upgrade's output and the end
+// of the log file that the output names, because that file is deleted together with the new data.
 func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgres.Installation, s *source,
 	more ...string,
 ) error {
 	c := clientCommand(from.Major, append([]string{
-		to.Bin + "/pg_upgrade", "--link", "--username=" + s.Bootstrap.Name, "--socketdir=" + to.Socket,
+		to.Bin + "/pg_upgrade", "--link", "--no-sync", "--username=" + s.Bootstrap.Name, "--socketdir=" + to.Socket,
 		"--old-bindir=" + from.Bin, "--old-datadir=" + from.Data, "--old-port=" + sparePort,
 		"--old-options=" + j.offlineOptions(from),
 		"--new-datadir=" + to.Data, "--new-port=" + sparePort, "--new-options=" + j.offlineOptions(to),
 		"--jobs=" + strconv.Itoa(min(max(j.Facts.CPUs, 1), 8)),
 	}, more...)...)
-	if to.Major >= 17 {
-		c.Argv = append(c.Argv, "--sync-method=syncfs") // otherwise it opens and syncs the file of every table
-	}
 	c.Dir = j.workDir()
 	result, err := h.Exec(ctx, c)
 	if _, failed := errors.AsType[*modules.ExitError](err); !failed || result == nil {
