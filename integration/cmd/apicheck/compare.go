@@ -26,6 +26,8 @@ var (
 	tableRow = regexp.MustCompile("(?m)^\\| `([a-z0-9/]+)` \\|")
 	// roleAPIChange matches apidiff's messages about Name, New and Role, and about Role's fields and methods.
 	roleAPIChange = regexp.MustCompile(`^(\(\*)?(Name|New|Role)\b|method set of \*?Role\b`)
+	typeChange    = regexp.MustCompile(`: changed from (.+) to (.+)$`)
+	internalPath  = regexp.MustCompile(`/internal/(\w+/)*`)
 )
 
 // readPublicPackages returns the packages listed in the table of a page.
@@ -64,10 +66,22 @@ func compareTrees(released, working string, p stableAPI) ([]string, error) {
 	var breaks []string
 	for _, dir := range dirs {
 		for _, change := range apidiff.Changes(then[dir], now[dir]).Changes {
-			if !change.Compatible && (slices.Contains(p.public, dir) || roleAPIChange.MatchString(change.Message)) {
+			if change.Compatible || isInternalMove(change.Message) {
+				continue
+			}
+			if slices.Contains(p.public, dir) || roleAPIChange.MatchString(change.Message) {
 				breaks = append(breaks, dir+": "+change.Message)
 			}
 		}
 	}
 	return breaks, nil
+}
+
+// isInternalMove reports whether a type differs only in the path of an internal package, which no program can import.
+func isInternalMove(message string) bool {
+	types := typeChange.FindStringSubmatch(message)
+	if types == nil || types[1] == types[2] {
+		return false
+	}
+	return internalPath.ReplaceAllString(types[1], "/internal/") == internalPath.ReplaceAllString(types[2], "/internal/")
 }

@@ -75,6 +75,20 @@ func TestWhatBreaksAProgram(t *testing.T) {
 	}
 }
 
+func TestOnlyAnInternalTypeMayMove(t *testing.T) {
+	for message, want := range map[string]bool{
+		"P.T: changed from *m/internal/tasks.Play to *m/internal/ansible/tasks.Play": true,
+		"P.T: changed from *m/internal/tasks.Play to m/internal/ansible/tasks.Play":  false,
+		"P.T: changed from *m/internal/tasks.Play to *m/internal/tasks.Book":         false,
+		"P.T: changed from *m/tasks.Play to *m/ansible/tasks.Play":                   false,
+		"P.T: removed": false,
+	} {
+		if got := isInternalMove(message); got != want {
+			t.Errorf("%s: %v", message, got)
+		}
+	}
+}
+
 func TestItDoesNotPassWithoutComparing(t *testing.T) {
 	for name, c := range map[string]struct {
 		changes      files
