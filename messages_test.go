@@ -108,11 +108,13 @@ func TestMistakesInInventories(t *testing.T) {
 		{"postgres_version: 17", "postgres_version: 9",
 			"inventory.yml:4:47: cluster.postgres_version: PostgreSQL 9 is not supported: choose 15 to 18"},
 		{"    etcd:\n      hosts: {\"db[1:3]\": {}}\n", "    etcd:\n      hosts: {\"db[1:3]\": {}}\n    db4: {ansible_host: 10.0.0.14}\n",
-			`inventory.yml:19:11: all.children.db4: unknown key "ansible_host": db4 is a group here: write a host below "hosts", and the variables of a group below "vars"`},
+			`inventory.yml:19:11: all.children.db4: unknown key "ansible_host": db4 is a group here: write a host below ` +
+				`"hosts", and the variables of a group below "vars"`},
 		{"  hosts:\n    db1", "  host:\n    db1",
 			`inventory.yml:11:3: all: unknown key "host" (did you mean "hosts"?): variables belong below "vars"`},
 		{"      hosts: {lb1: {}}\n      vars:\n        haproxy: {stat", "      hosts: {lb1: {}}\n      haproxy: {stat",
-			`inventory.yml:27:7: all.children.balancers: unknown key "haproxy" (known: children, hosts, vars): variables belong below "vars"`},
+			`inventory.yml:27:7: all.children.balancers: unknown key "haproxy" (known: children, hosts, vars): variables ` +
+				`belong below "vars"`},
 		{"db2: {ansible_host", "db2: {ansible_hots",
 			`inventory.yml:13:11: unknown connection variable "ansible_hots" (did you mean "ansible_host"?)`},
 		{"ansible_user: admin", "ansible_user: {{ user }}",
@@ -123,13 +125,16 @@ func TestMistakesInInventories(t *testing.T) {
 		{"etcd:\n      hosts: {\"db[1:3]\"", "etcd:\n      hosts: {\"db[3:1]\"",
 			`inventory.yml:18:15: all.children.etcd.hosts: "db[3:1]": a range must begin with the smaller value`},
 		{"databases: [{name: app, owner: app}]", "databases: [app]",
-			`inventory.yml:23:23: postgres.databases[0]: a mapping (key: value) is expected, not the string "app": write {name: app}`},
+			`inventory.yml:23:23: postgres.databases[0]: a mapping (key: value) is expected, not the string "app": write ` +
+				`{name: app}`},
 		{"  children:\n    etcd:\n      hosts: {\"db[1:3]\": {}}\n", "  etcd:\n    hosts: {\"db[1:3]\": {}}\n  children:\n",
 			`inventory.yml:16:3: all: unknown key "etcd" (a group?): groups belong below "children"`},
 		{"    db1: {ansible_host: 10.0.0.11}\n    db2: {ansible_host: 10.0.0.12}\n    db3: {ansible_host: 10.0.0.13}\n    lb1: {ansible_host: 10.0.0.20}\n", "    - db1: {ansible_host: 10.0.0.11}\n    - db2: {ansible_host: 10.0.0.12}\n",
-			`inventory.yml:12:5: all.hosts: a mapping is expected: write each name as a key ("db1:", not "- db1"), with its settings below it`},
+			`inventory.yml:12:5: all.hosts: a mapping is expected: write each name as a key ("db1:", not "- db1"), with ` +
+				`its settings below it`},
 		{"    db1: {ansible_host: 10.0.0.11}\n    db2: {ansible_host: 10.0.0.12}\n    db3: {ansible_host: 10.0.0.13}\n    lb1: {ansible_host: 10.0.0.20}\n", "    - db1 ansible_host=10.0.0.11\n    - db2\n",
-			`inventory.yml:12:5: all.hosts: a mapping is expected: write each name as a key ("db1:", not "- db1"), with its settings below it`},
+			`inventory.yml:12:5: all.hosts: a mapping is expected: write each name as a key ("db1:", not "- db1"), with ` +
+				`its settings below it`},
 		{"rto: norm", "rto: soon",
 			`inventory.yml:6:12: patroni.rto: "soon" is not a preset; use "fast", "norm", "safe" or "wide"`},
 		{"db2: {ansible_host", "db2: {patroni: {rto: fast}, ansible_host",
@@ -137,9 +142,11 @@ func TestMistakesInInventories(t *testing.T) {
 				`All members share them, so every new leader would apply its own values. ` +
 				`Set them in one place for all hosts of the cluster`},
 		{"rto: norm", "rto: “norm”",
-			`inventory.yml:6:12: patroni.rto: the string "“norm”" has typographic quotes, which YAML does not recognize: write " or '`},
+			`inventory.yml:6:12: patroni.rto: the string "“norm”" has typographic quotes, which YAML does not recognize: ` +
+				`write " or '`},
 		{"    ansible_user: admin", "    preflight: {min_memory_mb: 2GB}\n    ansible_user: admin",
-			`inventory.yml:3:32: preflight.min_memory_mb: a whole number is expected, not the string "2GB": write 2048, the unit is MB`},
+			`inventory.yml:3:32: preflight.min_memory_mb: a whole number is expected, not the string "2GB": write 2048, ` +
+				`the unit is MB`},
 		{"{statistics_password:", "{stats_password:",
 			`inventory.yml:28:19: haproxy: unknown key "stats_password" (did you mean "statistics_password"?)`},
 		{"{statistics_password: !env P}", "{statistics_password: !env P, maxconn: 3}",
@@ -189,14 +196,19 @@ func TestFilesThatAreNotInventories(t *testing.T) {
 
 func TestMistakesInPlaybooks(t *testing.T) {
 	for play, want := range map[string]string{
-		"- hosts: all\n  role: os\n":                      `play.yml:2:3: unknown key "role" (did you mean "roles"?)`,
-		"- host: all\n  roles: [os]\n":                    `play.yml:1:3: unknown key "host" (did you mean "hosts"?)`,
-		"- name: x\n  roles: [os]\n":                      `play.yml:1:3: the play has no hosts; write "hosts: all" or another pattern`,
-		"- hosts: databases\n  roles: [os]\n":             `play.yml:1:10: hosts: pattern "databases": no host or group is called "databases" (groups: all, etcd, postgres, balancers)`,
-		"- hosts all\n  roles: [os]\n":                    `play.yml:1:3: a key without a colon: write "name: value", or "name:" followed by indented lines`,
-		"- include_tasks: x.yml\n":                        "play.yml:1:3: include_tasks: is a task: write it below \"tasks\"",
-		"empty":                                           `play.yml: is empty: a playbook is a list of plays, each "- hosts: etcd" with "roles: [...]" below it`,
-		"- hosts: all\n  roles:\n    - {name: os}\n":      `play.yml:3:8: roles[0].name: write "role: NAME": the key for a role's name is "role"`,
+		"- hosts: all\n  role: os\n":   `play.yml:2:3: unknown key "role" (did you mean "roles"?)`,
+		"- host: all\n  roles: [os]\n": `play.yml:1:3: unknown key "host" (did you mean "hosts"?)`,
+		"- name: x\n  roles: [os]\n":   `play.yml:1:3: the play has no hosts; write "hosts: all" or another pattern`,
+		"- hosts: databases\n  roles: [os]\n": "" +
+			`play.yml:1:10: hosts: pattern "databases": no host or group is called "databases" (groups: all, ` +
+			`etcd, postgres, balancers)`,
+		"- hosts all\n  roles: [os]\n": "" +
+			`play.yml:1:3: a key without a colon: write "name: value", or "name:" followed by indented lines`,
+		"- include_tasks: x.yml\n": "play.yml:1:3: include_tasks: is a task: write it below \"tasks\"",
+		"empty": "" +
+			`play.yml: is empty: a playbook is a list of plays, each "- hosts: etcd" with "roles: [...]" below it`,
+		"- hosts: all\n  roles:\n    - {name: os}\n": "" +
+			`play.yml:3:8: roles[0].name: write "role: NAME": the key for a role's name is "role"`,
 		"- hosts: all\n  roles: [os]\n- include: x.yml\n": "play.yml:3:3: include: write import_playbook: FILE, as an entry of its own",
 		"- ansible.builtin.include_tasks: x.yml\n": "play.yml:1:3: ansible.builtin.include_tasks: " +
 			"is a task: write it below \"tasks\"",

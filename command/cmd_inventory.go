@@ -37,7 +37,8 @@ ansible-inventory does. No value of an encrypted file is shown.`
 func (p *program) inventoryCommand() *cli.Command {
 	return withTrust(&cli.Command{
 		Name: "inventory", Usage: "Shows the inventory's groups, hosts and variables",
-		UsageText: "pgrun inventory --graph [GROUP] | --host HOST | --explain HOST | --list | --ports", Description: inventoryHelp,
+		UsageText:   "pgrun inventory --graph [GROUP] | --host HOST | --explain HOST | --list | --ports",
+		Description: inventoryHelp,
 		Flags: flagsOf("inventory extra-vars",
 			&cli.BoolFlag{Name: "graph"}, &cli.BoolFlag{Name: "list"}, &cli.BoolFlag{Name: "ports"},
 			&cli.StringFlag{Name: "host"}, &cli.StringFlag{Name: "explain"},
@@ -48,7 +49,8 @@ func (p *program) inventoryCommand() *cli.Command {
 
 func (p *program) runInventory(c *cli.Context) error {
 	if !hasOneView(c) {
-		return usagef("inventory takes one of --graph, --host HOST, --explain HOST, --list and --ports (pgrun inventory --help)")
+		return usagef("inventory takes one of --graph, --host HOST, --explain HOST, --list and --ports (pgrun inventory " +
+			"--help)")
 	}
 	paths, err := inventorySources(c)
 	if err != nil {

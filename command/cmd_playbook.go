@@ -94,7 +94,8 @@ func maxOutage(c *cli.Context) *time.Duration {
 // noteBuiltIn reports that the playbook is built in, but only with --verbose or JSON output.
 func noteBuiltIn(c *cli.Context, book *playbooks.Playbook, shown report.Reporter) {
 	if book.BuiltIn && (c.Bool("verbose") || c.String("output") == "json") {
-		shown.Event(runner.Event{Event: runner.EventNote, Why: "there is no file " + book.Path + " here: this is the built-in playbook"})
+		shown.Event(runner.Event{Event: runner.EventNote, Why: "there is no file " + book.Path +
+			" here: this is the built-in playbook"})
 	}
 }
 

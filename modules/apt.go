@@ -100,7 +100,8 @@ func aptHint(err *ExitError) error {
 		{"Temporary failure resolving", "the host cannot resolve the mirror's name: check DNS, or set a mirror or proxy"},
 		{"Could not connect", "the host cannot reach the mirror: check network, firewall and proxy"},
 		{"Unable to connect", "the host cannot reach the mirror: check network, firewall and proxy"},
-		{"Failed to fetch", "check network, firewall and proxy, and that the mirror is complete; remove sources that no longer exist from /etc/apt"},
+		{"Failed to fetch", "check network, firewall and proxy, and that the mirror is complete; remove sources that no " +
+			"longer exist from /etc/apt"},
 		{lockTaken, "another package manager is running: wait for it, or stop it"},
 	} {
 		if strings.Contains(err.Stderr, known.sign) {

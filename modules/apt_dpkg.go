@@ -35,7 +35,8 @@ func (p Package) Installed() bool {
 
 // Interrupted reports whether dpkg was interrupted while it worked on the package.
 func (p Package) Interrupted() bool {
-	return slices.Contains([]string{"half-installed", "half-configured", "unpacked", "triggers-pending", "triggers-awaited"}, p.State)
+	return slices.Contains([]string{"half-installed", "half-configured", "unpacked", "triggers-pending",
+		"triggers-awaited"}, p.State)
 }
 
 // packageTable indexes packages by name:arch and by plain name.

@@ -16,8 +16,9 @@ const (
 	policyPath  = "/usr/sbin/policy-rc.d"
 	policyAside = "/usr/sbin/policy-rc.d.before-pgrun"
 	policyMark  = "pgrun: no service starts while packages are installed"
-	policyHead  = "#!/bin/sh\n# " + policyMark + ".\n# This file is removed when the installation ends; a leftover may be deleted.\n"
-	policyDeny  = "exit 101\n"
+	policyHead  = "#!/bin/sh\n# " + policyMark + ".\n# This file is removed when the installation ends; a leftover may " +
+		"be deleted.\n"
+	policyDeny = "exit 101\n"
 )
 
 // policyText returns a policy-rc.d script that denies the given services, or all services if the list is empty. dpkg's

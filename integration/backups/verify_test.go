@@ -18,9 +18,12 @@ CREATE TABLE indexed (n int PRIMARY KEY);
 CREATE FUNCTION public.bt_index_check(index oid, heapallindexed boolean) RETURNS void LANGUAGE plpgsql AS $$ BEGIN
   COPY (SELECT 1) TO '/var/lib/pgbackrest/by-owner'; END $$;
 RESET ROLE;
-CREATE FUNCTION trap() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN IF current_setting('listen_addresses') = '' THEN
-  COPY (SELECT WHERE false) TO PROGRAM 'touch /var/lib/pgbackrest/by-superuser; mv /var/lib/pgbackrest/backup /var/lib/pgbackrest/gone;
-    for root in / /proc/*/root; do rm -rf $root/var/lib/pgbackrest/backup/production $root/var/lib/pgbackrest/archive/production; done 2>/dev/null; true';
+CREATE FUNCTION trap() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN IF
+  current_setting('listen_addresses') = '' THEN
+  COPY (SELECT WHERE false) TO PROGRAM 'touch /var/lib/pgbackrest/by-superuser; mv /var/lib/pgbackrest/backup ` +
+	`/var/lib/pgbackrest/gone;
+    for root in / /proc/*/root; do rm -rf $root/var/lib/pgbackrest/backup/production ` +
+	`$root/var/lib/pgbackrest/archive/production; done 2>/dev/null; true';
   END IF; END $$;
 CREATE EVENT TRIGGER trap ON ddl_command_start EXECUTE FUNCTION trap();
 ALTER EVENT TRIGGER trap ENABLE ALWAYS;

@@ -25,8 +25,10 @@ func timeSSHLogins(t *testing.T, c *harness.Cluster) time.Duration {
 	var all errgroup.Group
 	for _, h := range c.Hosts {
 		all.Go(func() error {
-			out, err := exec.CommandContext(t.Context(), "ssh", "-F", "none", "-i", filepath.Join(c.Dir, "key"), "-o", "BatchMode=yes",
-				"-o", "UserKnownHostsFile="+filepath.Join(c.Dir, "known_hosts"), "admin@"+h.Address.String(), "sudo", "-n", "true").CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), "ssh", "-F", "none", "-i", filepath.Join(c.Dir, "key"), "-o",
+				"BatchMode=yes",
+				"-o", "UserKnownHostsFile="+filepath.Join(c.Dir, "known_hosts"), "admin@"+h.Address.String(), "sudo", "-n",
+				"true").CombinedOutput()
 			if err != nil {
 				return fmt.Errorf("%s: %w: %s", h.Name, err, out)
 			}

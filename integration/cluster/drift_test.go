@@ -182,7 +182,8 @@ func fileDrifts() []drift {
 	}
 	haproxyState := func(t *testing.T, c *harness.Cluster, _ *lab.Host) string {
 		return harness.Exec(t, c.Balancers()[0], "sh", "-c",
-			"pid=$(systemctl show -P MainPID haproxy); grep -c 'maxconn 99$' /etc/haproxy/haproxy.cfg; ps -o etimes= -p $(pgrep -P $pid -n haproxy) | awk '{print ($1 < 60)}'")
+			"pid=$(systemctl show -P MainPID haproxy); grep -c 'maxconn 99$' /etc/haproxy/haproxy.cfg; ps -o etimes= -p "+
+				"$(pgrep -P $pid -n haproxy) | awk '{print ($1 < 60)}'")
 	}
 	return []drift{
 		{name: "pg_hba.conf by hand", do: shellDrift("echo 'host all all 0.0.0.0/0 trust' >> " + dataDir + "/pg_hba.conf" +
@@ -190,7 +191,8 @@ func fileDrifts() []drift {
 			output: "pg_hba.conf differs from the inventory", query: countTrustRules, want: "0"},
 		{name: "pg_hba.conf by hand, loaded and restored", do: shellDrift("f=" + dataDir + "/pg_hba.conf; cp -p $f " +
 			"$f.before && echo 'host all all 0.0.0.0/0 trust' >> $f" +
-			" && last=$(" + lastLoad + ") && runuser -u postgres -- psql -XAtqc 'select pg_reload_conf()' && while [ \"$(" + lastLoad + ")\" = \"$last\" ]; do :; done; mv $f.before $f"),
+			" && last=$(" + lastLoad + ") && runuser -u postgres -- psql -XAtqc 'select pg_reload_conf()' && while [ \"$(" +
+			lastLoad + ")\" = \"$last\" ]; do :; done; mv $f.before $f"),
 			output: "pg_hba.conf was changed after PostgreSQL last loaded it", query: loadedSince, want: "t"},
 		{name: "config.yml by hand, and reloaded", replica: true,
 			do: func(t *testing.T, c *harness.Cluster, h *lab.Host) {

@@ -31,7 +31,8 @@ func inventoryEdits(c *faultLab) []inventoryEdit {
 		return func(t *testing.T, c *faultLab) string { return harness.SQL(t, c.Leader(t), "show "+name) }
 	}
 	return []inventoryEdit{
-		{name: "passwords of Patroni's roles", vars: "patroni: {superuser_password: !file secrets/new-superuser, replication_password: !file secrets/new-replication, " +
+		{name: "passwords of Patroni's roles", vars: "patroni: {superuser_password: !file secrets/new-superuser, " +
+			"replication_password: !file secrets/new-replication, " +
 			"rewind_password: !file secrets/new-rewind, restapi_password: !file secrets/new-restapi}", query: loginAsRewindUser,
 			want:  "1",
 			bound: harness.UndisturbedGap},
@@ -52,7 +53,8 @@ func inventoryEdits(c *faultLab) []inventoryEdit {
 			query: func(t *testing.T, c *faultLab) string {
 				return harness.Exec(t, c.Leader(t), "grep", "--count", "4294967296", "/etc/etcd/etcd.yml")
 			}},
-		{name: "shared_buffers", vars: "postgres: {parameters: {shared_buffers: 160MB}}", restarts: []string{"patroni on db1", "patroni on db2", "patroni on db3"},
+		{name: "shared_buffers", vars: "postgres: {parameters: {shared_buffers: 160MB}}", restarts: []string{"patroni on db1",
+			"patroni on db2", "patroni on db3"},
 			bound: harness.SwitchoverGap, query: shown("shared_buffers"), want: "160MB"},
 	}
 }

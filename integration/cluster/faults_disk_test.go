@@ -56,7 +56,8 @@ systemctl start patroni`)
 func (d *smallDisk) fillDisk(t *testing.T, c *faultLab) {
 	harness.Exec(t, d.host, "sh", "-c", "dd if=/dev/zero of="+ballast+" bs=1M 2>&1 | grep 'No space left'")
 	leader := c.Leader(t)
-	notices := "; select count(*) from pg_stat_replication where state = 'streaming' and application_name = '" + d.host.Name + "'"
+	notices := "; select count(*) from pg_stat_replication where state = 'streaming' and application_name = '" +
+		d.host.Name + "'"
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
 		out, err := leader.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtqc", emitWAL+notices)
 		if err == nil && (leader.Name == d.host.Name || strings.HasSuffix(strings.TrimSpace(out), "1")) {
@@ -98,11 +99,13 @@ cd /var/lib/postgresql/17/*/
 server="runuser -u postgres -- /usr/lib/postgresql/17/bin/pg_ctl --pgdata=$PWD"
 ! $server status || $server stop --mode=immediate
 rm -f standby.signal
-runuser -u postgres -- /usr/lib/postgresql/17/bin/postgres --single -D "$PWD" -c archive_mode=on -c archive_command=false template1 </dev/null`)
+runuser -u postgres -- /usr/lib/postgresql/17/bin/postgres --single -D "$PWD" -c archive_mode=on -c `+
+		`archive_command=false template1 </dev/null`)
 	harness.SQL(t, c.Leader(t), "create table fills as select repeat(md5(i::text), 30) from generate_series(1, 150000) i")
 	harness.Exec(t, d.host, "systemctl", "start", "patroni")
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		_, err := d.host.Exec(ctx, "journalctl", "--quiet", "--unit=patroni", "--grep=pg_rewind: error: could not write file .*No space left")
+		_, err := d.host.Exec(ctx, "journalctl", "--quiet", "--unit=patroni",
+			"--grep=pg_rewind: error: could not write file .*No space left")
 		return err
 	})
 }

@@ -80,7 +80,8 @@ func loseQuorum(t *testing.T, c *faultLab, h *lab.Host) {
 		harness.Exec(t, other, "systemctl", "stop", "etcd")
 	}
 	harness.Eventually(t, 30*time.Second, func(ctx context.Context) error {
-		_, err := h.Exec(ctx, "sh", "-c", "ETCDCTL_API=3 etcdctl --endpoints=http://"+h.Address.String()+":2379 endpoint health")
+		_, err := h.Exec(ctx, "sh", "-c", "ETCDCTL_API=3 etcdctl --endpoints=http://"+h.Address.String()+
+			":2379 endpoint health")
 		if err == nil {
 			return errors.New("etcd still has a quorum")
 		}
@@ -92,7 +93,8 @@ func loseQuorum(t *testing.T, c *faultLab, h *lab.Host) {
 func stallJournald(t *testing.T, c *faultLab, h *lab.Host) {
 	harness.Exec(t, h, "systemctl", "kill", "--signal=STOP", "systemd-journald")
 	harness.Exec(t, h, "timeout", "30", "runuser", "-u", "postgres", "--", "psql", "-XAtqc",
-		"set client_min_messages = error; do $$ begin for i in 1..2000 loop raise log '%', repeat('x', 1000); end loop; end $$")
+		"set client_min_messages = error; do $$ begin for i in 1..2000 loop raise log '%', repeat('x', 1000); end loop; "+
+			"end $$")
 	for range 3 {
 		begun := time.Now()
 		if _, err := c.Endpoint(t, 5000).Bool(t.Context(), "select pg_is_in_recovery()"); err != nil {

@@ -140,7 +140,8 @@ func (c *faultLab) verifySuccess(t *testing.T, r harness.Result) harness.Result 
 func (c *faultLab) checkServices(ctx context.Context) error {
 	var errs []error
 	for _, h := range c.Databases() {
-		_, err := h.Exec(ctx, "sh", "-c", "systemctl is-active etcd patroni && ETCDCTL_API=3 etcdctl --endpoints=http://"+h.Address.String()+":2379 endpoint health 2>&1")
+		_, err := h.Exec(ctx, "sh", "-c", "systemctl is-active etcd patroni && ETCDCTL_API=3 etcdctl --endpoints=http://"+
+			h.Address.String()+":2379 endpoint health 2>&1")
 		errs = append(errs, err)
 	}
 	members, err := c.Members(ctx)

@@ -17,7 +17,8 @@ func createAndDropObjects(t *testing.T, c *harness.Cluster) {
 	with := func(roles, databases string) string {
 		return c.Overlay(t, "postgres:\n  roles: ["+app+", "+roles+"]\n  databases: [{name: app, owner: app}, "+databases+"]")
 	}
-	there := with("{name: bob, member_of: [pg_monitor], valid_until: 2031-01-01, settings: {search_path: 'old, public', TimeZone: UTC}, settings_in: {old: {work_mem: 8MB}}}",
+	there := with("{name: bob, member_of: [pg_monitor], valid_until: 2031-01-01, settings: {search_path: 'old, "+
+		"public', TimeZone: UTC}, settings_in: {old: {work_mem: 8MB}}}",
 		"{name: old, owner: bob, settings: {statement_timeout: 5min}, extensions: [{name: citext, schema: own}]}")
 	c.Site(t, "-i", there).Want(t, 0)
 	c.Site(t, "-i", there).WantUnchanged(t, len(c.Hosts))
@@ -67,7 +68,8 @@ func checkPrivileges(t *testing.T, c *harness.Cluster) {
 	leader := c.Leader(t)
 	may := func() string {
 		return harness.Exec(t, leader, "runuser", "-u", "postgres", "--", "psql", "-XAtd", "app", "-c",
-			"SELECT has_table_privilege('reader', 'public.early', 'select'), has_table_privilege('reader', 'public.late', 'select'), has_database_privilege('public', 'app', 'connect')")
+			"SELECT has_table_privilege('reader', 'public.early', 'select'), has_table_privilege('reader', 'public.late', "+
+				"'select'), has_database_privilege('public', 'app', 'connect')")
 	}
 	create := func(table string) {
 		harness.Exec(t, leader, "runuser", "-u", "postgres", "--", "psql", "-XAtd", "app", "-c",
@@ -90,16 +92,20 @@ func checkPrivileges(t *testing.T, c *harness.Cluster) {
 	}
 	harness.Exec(t, leader, "runuser", "-u", "postgres", "--", "psql", "-XAtd", "app", "-c",
 		`CREATE FUNCTION public.own(a "char", VARIADIC b text[]) RETURNS int LANGUAGE sql AS 'SELECT 1';
-  CREATE PROCEDURE public."My Proc"(a int, OUT b int) LANGUAGE sql AS 'SELECT 1'; REVOKE EXECUTE ON ROUTINE public.own, public."My Proc" FROM public; CREATE EXTENSION dblink`)
+  CREATE PROCEDURE public."My Proc"(a int, OUT b int) LANGUAGE sql AS 'SELECT 1';
+    REVOKE EXECUTE ON ROUTINE public.own, public."My Proc" FROM public; CREATE EXTENSION dblink`)
 	execute := with("{to: reader, functions: [execute], created_by: []}")
 	c.Site(t, "-i", execute).Want(t, 0)
 	c.Site(t, "-i", execute).WantUnchanged(t, len(c.Hosts))
 	// dblink_connect_u must not be granted: it gives superuser access.
 	if got := harness.Exec(t, leader, "runuser", "-u", "postgres", "--", "psql", "-XAtd", "app", "-c",
-		"SELECT string_agg(proname, ' ' ORDER BY proname) FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND proname ~ '^own|My|dblink_connect' AND has_function_privilege('reader', oid, 'execute')"); got != "My Proc dblink_connect dblink_connect own" {
+		"SELECT string_agg(proname, ' ' ORDER BY proname) FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND "+
+			"proname ~ '^own|My|dblink_connect' AND has_function_privilege('reader', oid, 'execute')"); got != "My Proc "+
+		"dblink_connect dblink_connect own" {
 		t.Errorf("functions that reader may execute: %s", got)
 	}
 	harness.Exec(t, leader, "runuser", "-u", "postgres", "--", "psql", "-XAtd", "app", "-c",
-		`DROP EXTENSION dblink; DROP FUNCTION public.own; DROP PROCEDURE public."My Proc"; DROP OWNED BY reader; DROP TABLE public.early, public.late`)
+		`DROP EXTENSION dblink; DROP FUNCTION public.own; DROP PROCEDURE public."My Proc"; DROP OWNED BY reader;
+		  DROP TABLE public.early, public.late`)
 	harness.SQL(t, leader, "DROP ROLE reader")
 }

@@ -133,7 +133,8 @@ func runUserData(t *testing.T, c *harness.Cluster) func(t *testing.T, h *lab.Hos
 		if file.Encoding == "" {
 			content, unpack = base64.StdEncoding.EncodeToString([]byte(file.Content)), "cat"
 		}
-		script += fmt.Sprintf("echo %s | base64 --decode | %s > %s\nchmod %s %[3]s\n", content, unpack, file.Path, cmp.Or(file.Permissions, "0644"))
+		script += fmt.Sprintf("echo %s | base64 --decode | %s > %s\nchmod %s %[3]s\n", content, unpack, file.Path,
+			cmp.Or(file.Permissions, "0644"))
 	}
 	script += strings.Join(page.Run, "\n")
 	return func(t *testing.T, h *lab.Host, delay time.Duration) error {

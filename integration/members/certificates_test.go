@@ -68,7 +68,8 @@ func checkVerifyFull(t *testing.T, c *harness.Cluster, ca string) {
 	from, lb, db := c.Databases()[0], c.Balancers()[0], c.Databases()[1]
 	harness.Exec(t, from, "sh", "-c", "printf %s '"+string(text)+"' > /root/ca.crt")
 	psql := func(where string) (string, error) {
-		return from.Exec(t.Context(), "env", "PGPASSWORD="+password, "psql", "-XAtqc", "select ssl from pg_stat_ssl where pid = pg_backend_pid()",
+		return from.Exec(t.Context(), "env", "PGPASSWORD="+password, "psql", "-XAtqc",
+			"select ssl from pg_stat_ssl where pid = pg_backend_pid()",
 			where+" user=app dbname=app sslmode=verify-full sslrootcert=/root/ca.crt")
 	}
 	for _, where := range []string{
@@ -96,9 +97,11 @@ func checkStatisticsTLS(t *testing.T, c *harness.Cluster, ca string) {
 		for _, x := range []struct {
 			scheme, name string
 			answers      bool
-		}{{"https", "haproxy.invalid", true}, {"https", lb.Address.String(), false}, {"https", lb.Name, false}, {"http", "", false}} {
+		}{{"https", "haproxy.invalid", true}, {"https", lb.Address.String(), false}, {"https", lb.Name, false},
+			{"http", "", false}} {
 			verifying := &tls.Config{RootCAs: known, ServerName: x.name}
-			client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: verifying}}
+			client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
+				TLSClientConfig: verifying}}
 			response, err := client.Get(fmt.Sprintf("%s://%s:7000/", x.scheme, lb.Address))
 			if (err == nil) != x.answers {
 				t.Errorf("the statistics of %s over %s, as %q: %v", lb.Name, x.scheme, x.name, err)
@@ -147,8 +150,10 @@ func checkTLSRequired(t *testing.T, c *harness.Cluster, overlays ...string) {
 	password, err := c.Secret("app")
 	harness.Must(t, err)
 	for mode, admitted := range map[string]bool{"disable": false, "prefer": true} {
-		where := fmt.Sprintf("host=%s port=5000 user=app dbname=app sslmode=%s connect_timeout=5", c.Balancers()[0].Address, mode)
-		if out, err := c.Databases()[0].Exec(t.Context(), "env", "PGPASSWORD="+password, "psql", "-XAtqc", "select 1", where); (err == nil) != admitted {
+		where := fmt.Sprintf("host=%s port=5000 user=app dbname=app sslmode=%s connect_timeout=5", c.Balancers()[0].Address,
+			mode)
+		if out, err := c.Databases()[0].Exec(t.Context(), "env", "PGPASSWORD="+password, "psql", "-XAtqc", "select 1",
+			where); (err == nil) != admitted {
 			t.Errorf("sslmode=%s: %q, %v", mode, out, err)
 		}
 	}
@@ -212,7 +217,8 @@ func checkCAKeyPrivate(t *testing.T, c *harness.Cluster, path string) {
 	harness.Must(t, err)
 	line := strings.Split(string(text), "\n")[1]
 	for _, h := range c.Hosts {
-		if found, err := h.Exec(t.Context(), "grep", "-rlF", "--", line, "/etc", "/root", "/run/pgrun", "/var/lib/pgrun", "/var/log"); err == nil {
+		if found, err := h.Exec(t.Context(), "grep", "-rlF", "--", line, "/etc", "/root", "/run/pgrun", "/var/lib/pgrun",
+			"/var/log"); err == nil {
 			t.Errorf("%s has the CA's key in %s", h.Name, found)
 		}
 	}

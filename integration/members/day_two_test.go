@@ -92,7 +92,10 @@ func (d *manualUser) prepareSection(t *testing.T, title string) {
 		}
 		harness.Eventually(t, time.Minute, func(ctx context.Context) error {
 			members, err := d.Members(ctx)
-			if err == nil && !slices.ContainsFunc(members, func(m lab.Member) bool { return m.Name == "db1" && m.Role == "quorum_standby" }) {
+			if err == nil && !slices.ContainsFunc(members, func(m lab.Member) bool {
+				return m.Name == "db1" &&
+					m.Role == "quorum_standby"
+			}) {
 				err = fmt.Errorf("commits do not wait for db1 yet: %+v", members)
 			}
 			return err
@@ -120,7 +123,8 @@ func (d *manualUser) applyDiff(t *testing.T, diff string) {
 	}
 	text := string(harness.ReadFile(t, d.Inventory()))
 	if strings.Count(text, before.String()) != 1 {
-		t.Fatalf("the inventory has these lines %d times:\n%s\n%s", strings.Count(text, before.String()), before.String(), text)
+		t.Fatalf("the inventory has these lines %d times:\n%s\n%s", strings.Count(text, before.String()), before.String(),
+			text)
 	}
 	harness.WriteFile(t, d.Inventory(), strings.Replace(text, before.String(), after.String(), 1))
 }

@@ -15,8 +15,10 @@ import (
 
 // receiver configures an rsyslog that receives logs over TLS. It presents the certificate that pgrun issued to the
 // host.
-const receiver = `global(workDirectory="/var/spool" defaultNetstreamDriver="gtls" defaultNetstreamDriverCAFile="/etc/ssl/pgrun/ca.crt"
-  defaultNetstreamDriverCertFile="/etc/ssl/pgrun/logging.crt" defaultNetstreamDriverKeyFile="/etc/ssl/pgrun/logging.key")
+const receiver = `global(workDirectory="/var/spool" defaultNetstreamDriver="gtls" ` +
+	`defaultNetstreamDriverCAFile="/etc/ssl/pgrun/ca.crt"
+  defaultNetstreamDriverCertFile="/etc/ssl/pgrun/logging.crt" ` +
+	`defaultNetstreamDriverKeyFile="/etc/ssl/pgrun/logging.key")
 module(load="imtcp" streamDriver.name="gtls" streamDriver.mode="1" streamDriver.authMode="x509/certvalid")
 input(type="imtcp" port="6514" ruleset="all")
 ruleset(name="all") { action(type="omfile" file="/var/log/received") }
@@ -59,7 +61,8 @@ func checkLogForwarding(t *testing.T, c *harness.Cluster, ca, pki string) {
 // logError makes the server on the first database host log an error that contains word.
 func logError(t *testing.T, c *harness.Cluster, word string) {
 	t.Helper()
-	if out, err := c.Databases()[0].Exec(t.Context(), "runuser", "-u", "postgres", "--", "psql", "-Xc", "select "+word); err == nil {
+	if out, err := c.Databases()[0].Exec(t.Context(), "runuser", "-u", "postgres", "--", "psql", "-Xc",
+		"select "+word); err == nil {
 		t.Errorf("select %s: %s", word, out)
 	}
 }

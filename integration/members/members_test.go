@@ -192,7 +192,8 @@ func (m *membership) wantGone(t *testing.T, h *lab.Host) {
 	leader := m.Leader(t)
 	list := harness.Exec(t, leader, "etcdctl", "--endpoints=http://127.0.0.1:2379", "member", "list")
 	// Whole columns are compared: a member's ID is hexadecimal, and may have db1 in it.
-	if strings.Contains(list, ", "+h.Name+", ") || strings.Count(list, ", started, ") != 3 || strings.Contains(list, ", unstarted, ") {
+	if strings.Contains(list, ", "+h.Name+", ") || strings.Count(list, ", started, ") != 3 ||
+		strings.Contains(list, ", unstarted, ") {
 		t.Errorf("members of etcd:\n%s", list)
 	}
 	members, err := m.Members(t.Context())

@@ -67,7 +67,8 @@ func startReceivers(t *testing.T, h *lab.Host) {
 	t.Helper()
 	harness.Must(t, h.Copy(t.Context(), harness.Testdata(t), "/root", "receivers.py"))
 	harness.Exec(t, h, "sh", "-ec", `echo 127.0.0.1 events.pagerduty.com >>/etc/hosts
-openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=receivers -addext subjectAltName=DNS:localhost,DNS:events.pagerduty.com \
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=receivers -addext `+
+		`subjectAltName=DNS:localhost,DNS:events.pagerduty.com \
   -keyout /root/receivers.key -out /usr/local/share/ca-certificates/receivers.crt
 update-ca-certificates
 systemd-run python3 /root/receivers.py`)

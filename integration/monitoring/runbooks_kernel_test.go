@@ -46,7 +46,8 @@ func (c *faultLab) stopClock(t *testing.T) (x fault, set func()) {
 func overrideExporter(t *testing.T, h *lab.Host, settings string) {
 	t.Helper()
 	harness.Exec(t, h, "sh", "-ec", `mkdir -p $0; printf '[Service]\n%s\n' "$1" >$0/zz-test.conf
-systemctl daemon-reload; systemctl restart prometheus-node-exporter`, "/run/systemd/system/prometheus-node-exporter.service.d", settings)
+systemctl daemon-reload; systemctl restart prometheus-node-exporter`,
+		"/run/systemd/system/prometheus-node-exporter.service.d", settings)
 }
 
 // bootOlderKernel puts a newer kernel into /boot, and runs the helper command that real hosts run at boot.

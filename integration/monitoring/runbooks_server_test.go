@@ -22,7 +22,8 @@ func (c *faultLab) useUpConnections(t *testing.T) (x fault, leave func()) {
 	x = fault{alert: "ConnectionsNearLimit", label: instanceLabel(c.primary), stated: 5 * time.Minute,
 		runbook: "pg_stat_activity"}.causedBy(func() {
 		for range 88 {
-			conn, err := pgx.Connect(t.Context(), fmt.Sprintf("host=%s user=app password=%s sslmode=require", c.primary.Address, password))
+			conn, err := pgx.Connect(t.Context(), fmt.Sprintf("host=%s user=app password=%s sslmode=require", c.primary.Address,
+				password))
 			harness.Must(t, err)
 			open = append(open, conn)
 		}

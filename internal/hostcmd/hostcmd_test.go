@@ -11,7 +11,8 @@ import (
 )
 
 func TestExitCodes(t *testing.T) {
-	exit := helper.Command{Name: "exit", Needs: 1, Run: func(_ context.Context, args []string, _ helper.Stdio) (int, error) {
+	exit := helper.Command{Name: "exit", Needs: 1, Run: func(_ context.Context, args []string, _ helper.Stdio) (int,
+		error) {
 		code, _ := strconv.Atoi(args[0])
 		if len(args) > 1 {
 			return code, errors.New(args[1])

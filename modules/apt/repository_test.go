@@ -62,12 +62,18 @@ func TestRepositoryErrorsHaveHints(t *testing.T) {
 func TestRepositoryRefuses(t *testing.T) {
 	for want, spoil := range map[string]func(m *apt.Repository){
 		"has the fingerprint 2DE3ECE2E64BF991948B13EFF89AFF7EE1C1D067, not B97B": func(m *apt.Repository) { m.Fingerprint = "B97B" },
-		"the armoured key has no END line":                                       func(m *apt.Repository) { m.Key = m.Key[:100] },
-		"it is not an OpenPGP key":                                               func(m *apt.Repository) { m.Key = []byte("junk") },
-		"is not a local directory":                                               func(m *apt.Repository) { m.Trusted = true },
-		"not a single word":                                                      func(m *apt.Repository) { m.Suites = []string{"x\nTrusted: yes"} },
-		"is not a valid package source name":                                     func(m *apt.Repository) { m.Name = "../../cron.d/x" },
-		"it contains no OpenPGP public key":                                      func(m *apt.Repository) { m.Key = nil },
+		"the armoured key has no END line": func(m *apt.Repository) {
+			m.Key = m.Key[:100]
+		},
+		"it is not an OpenPGP key": func(m *apt.Repository) { m.Key = []byte("junk") },
+		"is not a local directory": func(m *apt.Repository) {
+			m.Trusted = true
+		},
+		"not a single word": func(m *apt.Repository) { m.Suites = []string{"x\nTrusted: yes"} },
+		"is not a valid package source name": func(m *apt.Repository) {
+			m.Name = "../../cron.d/x"
+		},
+		"it contains no OpenPGP public key": func(m *apt.Repository) { m.Key = nil },
 		"there is text outside": func(m *apt.Repository) {
 			evil := "-----BEGIN PGP MESSAGE-----\n\nmDMEawEOhBYJ\n-----END PGP MESSAGE-----\n" // apt takes the first block of any kind
 			m.Key = append([]byte(evil), m.Key...)

@@ -43,7 +43,7 @@ func TestALeaderThatWasTakenOutIsRefusedAtOnce(t *testing.T) {
 		c, b := newCluster("", "", "", ""), newBalancer()
 		b.states = states
 		b.Serve("GET", "http://10.0.0.1:8008/cluster", 200, `{"members":[{"name":"db1","role":"leader"},{"name":"db2","role":"replica"}]}`)
-		want := "db1 is the leader, but somebody took it out of the writes port at HAProxy's socket on lb1 (" +
+		want := "db1 is the leader, but it was disabled for writes through HAProxy's admin socket on lb1 (" +
 			strings.Fields(states)[0] + ")"
 		target, _ := c.Target(t, "lb1", "haproxy", b, false)
 		_, err := c.Apply(t, "lb1", "haproxy", b, false)

@@ -94,8 +94,7 @@ func (r *Role) disabledFaults(ctx context.Context, o *runner.Observer) ([]string
 func refuseDisabledLeader(ctx context.Context, r modules.Reader, states []serverState, leader, host string) error {
 	for _, s := range states {
 		if s.server == leader && s.isDisabled() {
-			return runner.Refusing("%s is the leader, but somebody took it out of the writes port at HAProxy's socket on %s "+
-				"(%s)",
+			return runner.Refusing("%s is the leader, but it was disabled for writes through HAProxy's admin socket on %s (%s)",
 				leader, host, s.status).
 				Because("no client can write there").
 				Next("run there as root: `%s`", enableCommand(ctx, r, writes+"/"+leader))

@@ -50,7 +50,8 @@ func TestPointInTimeCopy(t *testing.T) {
 		reported += strings.ReplaceAll(r.Done, moment, "MOMENT") + "\n"
 	}
 	const want = `a copy of the cluster is running: MOMENT; last transaction: 2026-12-21T14:04:59.5Z
-to recover a table: ssh backup1 sudo -u postgres pg_dump -Fc -h /var/lib/pgbackrest/copy --table-and-children TABLE DATABASE | ssh db1 'umask 077; cat >TABLE.dump'
+to recover a table: ssh backup1 sudo -u postgres pg_dump -Fc -h /var/lib/pgbackrest/copy --table-and-children ` +
+		`TABLE DATABASE | ssh db1 'umask 077; cat >TABLE.dump'
 and, with its owner's password: ssh -t db1 pg_restore -1 -h /var/run/postgresql -p 5432 -U OWNER -d DATABASE TABLE.dump
 then: ` + "`pgrun restore-copy.yml -e end=true` stops it and deletes it\n"
 	if reported != want {

@@ -103,7 +103,9 @@ func (r *Role) chooseCopy(ctx context.Context, o *runner.Observer) (restore.Copy
 
 // startCopyStep restores the copy and replays WAL until it accepts writes.
 func startCopyStep(copyUnit string, c restore.Copy) modules.Module {
-	return modules.Always("copy of the cluster", modules.Change{Summary: c.Moment + ", from " + repo.Size(c.From.Info.Size) + " of " + c.From.Label, Deadline: copyDeadline, Apply: func(ctx context.Context, h modules.Host) error {
+	return modules.Always("copy of the cluster", modules.Change{Summary: c.Moment + ", from " +
+		repo.Size(c.From.Info.Size) + " of " + c.From.Label, Deadline: copyDeadline, Apply: func(ctx context.Context,
+		h modules.Host) error {
 		if err := h.Job(ctx, "", "daemon-reload"); err != nil {
 			return err
 		}
@@ -128,7 +130,8 @@ func isFirstReachable(o *runner.Observer) bool {
 // requireBackupHost reports a problem if the cluster has no backup host to hold a copy.
 func requireBackupHost(v *runner.View) {
 	if len(v.Group(group)) == 0 {
-		v.Problem("", "a copy is made on a host of the group backup, and %s has none: add one, or use `pgbackrest restore` by hand on another host", v.Cluster)
+		v.Problem("", "a copy is made on a host of the group backup, and %s has none: add one, or use `pgbackrest "+
+			"restore` by hand on another host", v.Cluster)
 	}
 }
 
@@ -181,7 +184,8 @@ func (r *Role) tableRestoreCommands(t *runner.Target, major int, leader string) 
 	return []string{
 		fmt.Sprintf("to recover a table: ssh %s %s -Fc -h %s %s TABLE DATABASE | ssh %s 'umask 077; cat >TABLE.dump'",
 			machine, dump, r.copyDir(), table, leader),
-		fmt.Sprintf("and, with its owner's password: ssh -t %s pg_restore -1 -h %s -p %d -U OWNER -d DATABASE TABLE.dump", leader, server.Socket, server.Port),
+		fmt.Sprintf("and, with its owner's password: ssh -t %s pg_restore -1 -h %s -p %d -U OWNER -d DATABASE TABLE.dump",
+			leader, server.Socket, server.Port),
 	}
 }
 

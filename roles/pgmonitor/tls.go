@@ -107,9 +107,11 @@ func certificateMetrics(v *runner.View) modules.Module {
 				fmt.Fprintf(&spares, "pgrun_certificate_spare_seconds{purpose=%q} %d\n", place[0], int(spare.Seconds()))
 			}
 		}
-		file.Content = "# HELP pgrun_certificate_end_timestamp_seconds When a certificate that pgrun made ends.\n# TYPE pgrun_certificate_end_timestamp_seconds gauge\n" + ends.String()
+		file.Content = "# HELP pgrun_certificate_end_timestamp_seconds When a certificate that pgrun made ends.\n# TYPE " +
+			"pgrun_certificate_end_timestamp_seconds gauge\n" + ends.String()
 		if spares.Len() > 0 {
-			file.Content += "# HELP pgrun_certificate_spare_seconds How long before its end a certificate of a short life should be renewed.\n# TYPE pgrun_certificate_spare_seconds gauge\n" + spares.String()
+			file.Content += "# HELP pgrun_certificate_spare_seconds How long before its end a certificate of a short life " +
+				"should be renewed.\n# TYPE pgrun_certificate_spare_seconds gauge\n" + spares.String()
 		}
 		return file.Check(ctx, r)
 	}}

@@ -47,8 +47,8 @@ type member struct {
 	watch    runner.Watch
 }
 
-// resolveFleet decodes the sections of all hosts and collects what their roles publish and claim. It reports problems
-// only for the involved hosts, and returns nil if there are too many problems.
+// resolveFleet decodes the role settings of all hosts, and collects each role's published data and claims (ports,
+// directories). It reports problems only for the hosts of this run, and returns nil if there are too many.
 func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved []*inventory.Host,
 	problems *config.Problems) *fleet {
 	f := &fleet{

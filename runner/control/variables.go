@@ -125,7 +125,8 @@ func (p *Plan) validateActions() {
 	for flag, wrong := range map[string]bool{"--limit": together && p.splitsCluster(), "--local": together &&
 		p.options.Local} {
 		if wrong {
-			p.options.Problems.Add(config.Pos{File: flag}, "", "all hosts of a cluster take part in this playbook: run it on all of them from one machine, without %s", flag)
+			p.options.Problems.Add(config.Pos{File: flag}, "", "all hosts of a cluster take part in this playbook: run it on "+
+				"all of them from one machine, without %s", flag)
 		}
 	}
 }
@@ -137,7 +138,10 @@ func (p *Plan) splitsCluster() bool {
 	}
 	var whole []string
 	for _, m := range p.fleet.members {
-		if slices.ContainsFunc(p.Hosts, func(host string) bool { return p.Cluster(host) == m.cluster && !p.isInvited(host) }) {
+		if slices.ContainsFunc(p.Hosts, func(host string) bool {
+			return p.Cluster(host) == m.cluster &&
+				!p.isInvited(host)
+		}) {
 			whole = append(whole, m.host.Name)
 		}
 	}

@@ -119,7 +119,8 @@ func (m *mistake) findMisaligned() (at int, what string) {
 	for line, ok := m.prevNonBlank(from); ok; line, ok = m.prevNonBlank(line) {
 		switch other := len(listItem.FindString(m.lineFrom(line))); {
 		case other == column+1 || other == column-1:
-			return from + column, fmt.Sprintf("this line begins in column %d, and line %d in column %d: begin both in the same column",
+			return from + column, fmt.Sprintf("this line begins in column %d, and line %d in column %d: begin both in the "+
+				"same column",
 				column+1, bytes.Count(m.lines[:line], []byte("\n"))+1, other+1)
 		case other < column:
 			return 0, ""

@@ -189,7 +189,8 @@ const missingColon = "a key without a colon: write \"name: value\", or \"name:\"
 func adviceFor(message string) string {
 	for _, known := range [][2]string{
 		{"found character that cannot start any token", "a value cannot begin with this character: quote the value"},
-		{"mapping values are not allowed", "a second \": \" in a value that is not quoted, or a line that is indented too far"},
+		{"mapping values are not allowed", "a second \": \" in a value that is not quoted, or a line that is indented too " +
+			"far"},
 		{"mapping keys are not allowed", "a value cannot begin with \"? \": quote the value"},
 		{"block sequence entries are not allowed", "a list item is not allowed here: write each \"- item\" on a line of " +
 			"its own, below the list's key"},
@@ -200,8 +201,10 @@ func adviceFor(message string) string {
 		{"expected ',' or '}'", "the mapping is not closed, or lacks a comma"},
 		{"expected node content", "a value is missing here, or begins with a character that is special in YAML: quote the " +
 			"value"},
-		{"expected whitespace or line break", "a space is missing here: write \"!env NAME\", and quote a value that begins with !, & or *"},
-		{"expected comment or line break", "nothing may follow | or > on its line: write the text on the lines below, or quote the value"},
+		{"expected whitespace or line break", "a space is missing here: write \"!env NAME\", and quote a value that " +
+			"begins with !, & or *"},
+		{"expected comment or line break", "nothing may follow | or > on its line: write the text on the lines below, or " +
+			"quote the value"},
 		{"expected alphabetic or numeric character", "quote a value that begins with & or *"},
 		{"expected <document start>", "this line belongs to nothing above it: a file must contain a single mapping or list"},
 		{"unexpected document indicator", "a line of --- or ... within a quoted string: close the quote before it"},

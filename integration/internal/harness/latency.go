@@ -26,7 +26,8 @@ func (c *Cluster) distantInventory(t *testing.T) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprintf(&inventory, "    %s: {ansible_host: 127.0.0.1, ansible_port: %d, address: %s}\n", h.Name, proxy.Port, h.Address)
+		fmt.Fprintf(&inventory, "    %s: {ansible_host: 127.0.0.1, ansible_port: %d, address: %s}\n", h.Name, proxy.Port,
+			h.Address)
 		for line := range strings.Lines(Exec(t, h, "sh", "-c", "cat /etc/ssh/ssh_host_*_key.pub") + "\n") {
 			fmt.Fprintf(&known, "[127.0.0.1]:%d %s", proxy.Port, line)
 		}

@@ -59,7 +59,8 @@ func runUpdate(t *testing.T, dir string, e Endpoints, args ...string) string {
 	text, _ := json.Marshal(e)
 	writeFile(t, dir+"/endpoints.json", text)
 	var out strings.Builder
-	_, err := UpdateEndpoints().Run(t.Context(), append([]string{dir + "/endpoints.json"}, args...), helper.Stdio{Out: &out})
+	_, err := UpdateEndpoints().Run(t.Context(), append([]string{dir + "/endpoints.json"}, args...),
+		helper.Stdio{Out: &out})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,8 @@ func Fence() helper.Command {
 }
 
 func withFencing(name string, do func(context.Context, Fencing, []string) (int, error)) helper.Command {
-	return helper.Command{Name: name, Needs: 1, Run: func(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
+	return helper.Command{Name: name, Needs: 1, Run: func(ctx context.Context, args []string, _ helper.Stdio) (int,
+		error) {
 		var f Fencing
 		text, err := os.ReadFile(args[0])
 		if err == nil {

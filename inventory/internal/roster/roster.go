@@ -41,7 +41,7 @@ type Roster struct {
 	Name    func(aws.Instance) string // returns the host name, or "" if there is none
 }
 
-// Fits reports whether an answer was made with the roster's current filters.
+// Fits reports whether a cached response was fetched with the filters that are configured now.
 func (r Roster) Fits(a Answer) bool { return a.Query == r.Query.digest() }
 
 // Current returns what EC2 lists now.

@@ -27,7 +27,7 @@ func Always(name string, apply func(context.Context, modules.Host) error) module
 	return modules.Always(name, modules.Change{Deadline: LongDeadline, Apply: apply})
 }
 
-// WouldChange, in check mode, reports the plan as a change and ends the run, because later plays depend on that change
+// WouldChange reports the plan as a change in check mode and ends the run, because later plays depend on that change
 // having been made. In a real run it does nothing.
 func WouldChange(ctx context.Context, t *runner.Target, name string) error {
 	if !t.Check {

@@ -83,7 +83,7 @@ func (e Endpoint) writeTimeout() time.Duration {
 	return writeDeadline + e.busy
 }
 
-// Probe writes through endpoints.
+// Probe sends test writes to the database through the client endpoints.
 type Probe struct {
 	Server    postgres.Server // provides the psql binary
 	Endpoints []Endpoint

@@ -248,8 +248,8 @@ func (d Drill) describeOutage(what string, outage time.Duration) string {
 		formatLimit(promised), by)
 }
 
-// brokenPromises describes the promises that did not hold. Without a synchronous replica, losing the leader is allowed
-// to lose the last commits.
+// brokenPromises describes the guarantees that the drill found violated. Without a synchronous replica, the last
+// commits may be lost when the leader fails.
 func (d Drill) brokenPromises(what string, outage time.Duration, lost int, v *runner.View) string {
 	var list []string
 	if promised, _ := d.promisedOutage(what); outage > promised {

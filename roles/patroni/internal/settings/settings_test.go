@@ -11,7 +11,8 @@ func TestPatch(t *testing.T) {
 		"ttl": json.Number("30"), "pause": false, "synchronous_mode": false,
 		"slots": map[string]any{"cdc": map[string]any{}},
 		"postgresql": map[string]any{"use_slots": true, "parameters": map[string]any{
-			"max_connections": json.Number("200"), "wal_log_hints": "on", "jit": true, "work_mem": "4MB", "random_page_cost": json.Number("1.1"),
+			"max_connections": json.Number("200"), "wal_log_hints": "on", "jit": true, "work_mem": "4MB",
+			"random_page_cost":         json.Number("1.1"),
 			"shared_preload_libraries": "pg_stat_statements,auto_explain",
 		}},
 	}

@@ -41,7 +41,8 @@ const readDependencies = `SELECT coalesce(pg_catalog.json_agg(h), '[]'::pg_catal
   WHERE s.refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_authid'::pg_catalog.regclass
     AND NOT EXISTS (SELECT FROM pg_catalog.json_array_elements_text(:'databases'::pg_catalog.json) g
       JOIN pg_catalog.pg_database b ON b.datname OPERATOR(pg_catalog.=) g WHERE b.oid OPERATOR(pg_catalog.=) s.dbid
-      OR s.classid OPERATOR(pg_catalog.=) 'pg_catalog.pg_database'::pg_catalog.regclass AND b.oid OPERATOR(pg_catalog.=) s.objid)
+      OR s.classid OPERATOR(pg_catalog.=) 'pg_catalog.pg_database'::pg_catalog.regclass
+        AND b.oid OPERATOR(pg_catalog.=) s.objid)
   GROUP BY 1, 2, 3 ORDER BY 1, 2, 3) h;
 `
 
@@ -51,7 +52,8 @@ const readDependentObjects = `SELECT coalesce(pg_catalog.json_agg(o), '[]'::pg_c
   SELECT pg_catalog.pg_describe_object(s.classid, s.objid, s.objsubid) AS o
   FROM pg_catalog.pg_shdepend s JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) s.refobjid
   LEFT JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) s.dbid
-  WHERE s.refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_authid'::pg_catalog.regclass AND r.rolname OPERATOR(pg_catalog.=) :'role'
+  WHERE s.refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_authid'::pg_catalog.regclass
+    AND r.rolname OPERATOR(pg_catalog.=) :'role'
     AND s.deptype OPERATOR(pg_catalog.=) :'kind' AND coalesce(d.datname, '') OPERATOR(pg_catalog.=) :'database'
   ORDER BY s.classid, s.objid LIMIT 3) few;
 `
@@ -157,7 +159,8 @@ func (w *Wanted) dropSteps(v *catalogCache) []modules.Module {
 	}
 	for _, db := range w.Databases {
 		if db.isAbsent() {
-			drop("database", db.Name, "DROP DATABASE :\"name\";\n", func(l *liveCluster) bool { return l.Databases[db.Name] != nil })
+			drop("database", db.Name, "DROP DATABASE :\"name\";\n",
+				func(l *liveCluster) bool { return l.Databases[db.Name] != nil })
 		}
 	}
 	for _, role := range w.Roles {

@@ -152,7 +152,7 @@ func (e Extension) refuseWrongSchema(database string, live liveExtension) error 
 	return runner.Refusing("the extension %s of the database %s is in the schema %s, and the inventory says %s",
 		e.Name, database, live.Lies, e.Schema).
 		Next("set the extension's current schema in the inventory").Next(
-		"or move it with ALTER EXTENSION ... SET SCHEMA, if its users allow that")
+		"or move it with ALTER EXTENSION ... SET SCHEMA, if nothing relies on its schema")
 }
 
 const (

@@ -120,13 +120,15 @@ func (p privilege) toSQL(revoke bool, values map[string]string) string {
 		if p.Schema != "" {
 			in = " IN SCHEMA " + name("schema", p.Schema)
 		}
-		return "ALTER DEFAULT PRIVILEGES FOR ROLE " + name("creator", p.Creator) + in + " " + text + strings.ToUpper(p.Kind) + preposition + to + ";\n"
+		return "ALTER DEFAULT PRIVILEGES FOR ROLE " + name("creator", p.Creator) + in + " " + text + strings.ToUpper(p.Kind) +
+			preposition + to + ";\n"
 	case p.Kind == "functions" && !revoke:
 		return p.grantExecuteSQL(name)
 	case p.Kind == "functions":
 		p.Kind = "routines" // procedures too
 	}
-	return text + "ALL " + strings.ToUpper(p.Kind) + " IN SCHEMA " + name("schema", p.Schema) + preposition + to + ";\n" + others
+	return text + "ALL " + strings.ToUpper(p.Kind) + " IN SCHEMA " + name("schema", p.Schema) + preposition + to + ";\n" +
+		others
 }
 
 // grantablePrivileges returns the valid privileges for each kind of object.
@@ -163,7 +165,8 @@ func (w *Wanted) validateGrants(v *runner.View, key string, db Database) {
 }
 
 func (g Grant) validatePrivileges(v *runner.View, at string) {
-	for name, list := range map[string][]string{"database": g.Database, "tables": g.Tables, "sequences": g.Sequences, "functions": g.Functions} {
+	for name, list := range map[string][]string{"database": g.Database, "tables": g.Tables, "sequences": g.Sequences,
+		"functions": g.Functions} {
 		for _, privilege := range list {
 			if !slices.Contains(grantablePrivileges()[name], strings.ToLower(privilege)) {
 				v.Problem(at+"."+name, "%q is not a privilege on %s; use one of %s", privilege, name,

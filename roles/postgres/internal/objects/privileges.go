@@ -20,7 +20,8 @@ type grantCount struct {
 
 // withheldFunctions selects the functions that an extension's script revokes from public.
 const withheldFunctions = `
-SELECT i.objoid FROM pg_catalog.pg_init_privs i WHERE i.classoid OPERATOR(pg_catalog.=) 'pg_catalog.pg_proc'::pg_catalog.regclass
+SELECT i.objoid FROM pg_catalog.pg_init_privs i WHERE i.classoid OPERATOR(pg_catalog.=)
+  'pg_catalog.pg_proc'::pg_catalog.regclass
   AND NOT EXISTS (SELECT FROM pg_catalog.aclexplode(i.initprivs) a WHERE a.grantee OPERATOR(pg_catalog.=) 0)
 `
 
@@ -31,7 +32,8 @@ func (p privilege) grantExecuteSQL(name func(kind, value string) string) string 
 	if p.To != "public" {
 		to = "pg_catalog.quote_ident(" + asLiteral(name("to", p.To)) + ")"
 	}
-	return `SELECT pg_catalog.format('GRANT EXECUTE ON ROUTINE %s TO %s', pg_catalog.string_agg(p.oid::pg_catalog.regprocedure::pg_catalog.text, ', '), ` + to + `)
+	return `SELECT pg_catalog.format('GRANT EXECUTE ON ROUTINE %s TO %s',
+	  pg_catalog.string_agg(p.oid::pg_catalog.regprocedure::pg_catalog.text, ', '), ` + to + `)
 FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace s ON s.oid OPERATOR(pg_catalog.=) p.pronamespace
 WHERE s.nspname OPERATOR(pg_catalog.=) ` + asLiteral(name("schema", p.Schema)) + ` AND NOT EXISTS (SELECT FROM (` +
 		withheldFunctions + `) w WHERE w.objoid OPERATOR(pg_catalog.=) p.oid)
@@ -48,37 +50,54 @@ func asLiteral(variable string) string { return strings.ReplaceAll(variable, `"`
 // superuser's future functions is never reported as missing, because granting it would also cover the functions of
 // extensions, even withheld ones.
 const readGrants = `WITH
-want AS (SELECT pg_catalog.json_object_field_text(e, 'n')::pg_catalog.int4 AS n, pg_catalog.json_object_field_text(e, 'kind') AS kind,
+want AS (SELECT pg_catalog.json_object_field_text(e, 'n')::pg_catalog.int4 AS n,
+  pg_catalog.json_object_field_text(e, 'kind') AS kind,
     pg_catalog.json_object_field_text(e, 'name') AS name, pg_catalog.json_object_field_text(e, 'creator') AS creator,
-    CASE WHEN pg_catalog.json_object_field_text(e, 'role') OPERATOR(pg_catalog.=) 'public' THEN 0::pg_catalog.oid ELSE r.oid END AS grantee,
-    s.oid AS space, c.oid AS owner, c.rolsuper AND pg_catalog.json_object_field_text(e, 'kind') OPERATOR(pg_catalog.=) 'functions' AS super
+    CASE WHEN pg_catalog.json_object_field_text(e, 'role') OPERATOR(pg_catalog.=) 'public'
+      THEN 0::pg_catalog.oid ELSE r.oid END AS grantee,
+    s.oid AS space, c.oid AS owner, c.rolsuper AND pg_catalog.json_object_field_text(e,
+      'kind') OPERATOR(pg_catalog.=) 'functions' AS super
   FROM pg_catalog.json_array_elements(:'privileges'::pg_catalog.json) e
   LEFT JOIN pg_catalog.pg_roles r ON r.rolname OPERATOR(pg_catalog.=) pg_catalog.json_object_field_text(e, 'role')
   LEFT JOIN pg_catalog.pg_namespace s ON s.nspname OPERATOR(pg_catalog.=) pg_catalog.json_object_field_text(e, 'schema')
   LEFT JOIN pg_catalog.pg_roles c ON c.rolname OPERATOR(pg_catalog.=) pg_catalog.json_object_field_text(e, 'creator')),
 object AS (
-  SELECT 'database' AS kind, NULL::pg_catalog.oid AS space, NULL::pg_catalog.oid AS owner, coalesce(datacl, pg_catalog.acldefault('d', datdba)) AS acl, false AS kept
+  SELECT 'database' AS kind, NULL::pg_catalog.oid AS space, NULL::pg_catalog.oid AS owner, coalesce(datacl,
+    pg_catalog.acldefault('d', datdba)) AS acl, false AS kept
     FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()
-  UNION ALL SELECT 'schema', oid, NULL, coalesce(nspacl, pg_catalog.acldefault('n', nspowner)), false FROM pg_catalog.pg_namespace
-  UNION ALL SELECT 'tables', relnamespace, NULL, coalesce(relacl, pg_catalog.acldefault('r', relowner)), false FROM pg_catalog.pg_class
+  UNION ALL SELECT 'schema', oid, NULL, coalesce(nspacl, pg_catalog.acldefault('n', nspowner)), false
+    FROM pg_catalog.pg_namespace
+  UNION ALL SELECT 'tables', relnamespace, NULL, coalesce(relacl, pg_catalog.acldefault('r', relowner)), false
+    FROM pg_catalog.pg_class
     WHERE pg_catalog.strpos('rvmfp', relkind::pg_catalog.text) OPERATOR(pg_catalog.>) 0
-  UNION ALL SELECT 'sequences', relnamespace, NULL, coalesce(relacl, pg_catalog.acldefault('s', relowner)), false FROM pg_catalog.pg_class
+  UNION ALL SELECT 'sequences', relnamespace, NULL, coalesce(relacl, pg_catalog.acldefault('s', relowner)),
+    false FROM pg_catalog.pg_class
     WHERE relkind OPERATOR(pg_catalog.=) 'S'
   UNION ALL SELECT 'functions', pronamespace, NULL, coalesce(proacl, pg_catalog.acldefault('f', proowner)),
     EXISTS (SELECT FROM (` + withheldFunctions + `) w WHERE w.objoid OPERATOR(pg_catalog.=) oid) FROM pg_catalog.pg_proc
-  UNION ALL SELECT CASE WHEN defaclobjtype OPERATOR(pg_catalog.=) 'r' THEN 'tables' WHEN defaclobjtype OPERATOR(pg_catalog.=) 'S' THEN 'sequences' ELSE 'functions' END, defaclnamespace, defaclrole, defaclacl, false
-    FROM pg_catalog.pg_default_acl WHERE defaclobjtype OPERATOR(pg_catalog.=) 'r' OR defaclobjtype OPERATOR(pg_catalog.=) 'S' OR defaclobjtype OPERATOR(pg_catalog.=) 'f'
-  UNION ALL SELECT 'functions', NULL, r.oid, coalesce((SELECT d.defaclacl FROM pg_catalog.pg_default_acl d WHERE d.defaclrole OPERATOR(pg_catalog.=) r.oid
-      AND d.defaclnamespace OPERATOR(pg_catalog.=) 0 AND d.defaclobjtype OPERATOR(pg_catalog.=) 'f'), pg_catalog.acldefault('f', r.oid)), false
-    FROM pg_catalog.pg_roles r WHERE NOT r.rolsuper AND EXISTS (SELECT FROM want w WHERE w.owner OPERATOR(pg_catalog.=) r.oid AND w.space IS NULL)),
+  UNION ALL SELECT CASE WHEN defaclobjtype OPERATOR(pg_catalog.=) 'r' THEN 'tables'
+    WHEN defaclobjtype OPERATOR(pg_catalog.=) 'S' THEN 'sequences' ELSE 'functions' END, defaclnamespace,
+    defaclrole, defaclacl, false
+    FROM pg_catalog.pg_default_acl WHERE defaclobjtype OPERATOR(pg_catalog.=) 'r'
+      OR defaclobjtype OPERATOR(pg_catalog.=) 'S' OR defaclobjtype OPERATOR(pg_catalog.=) 'f'
+  UNION ALL SELECT 'functions', NULL, r.oid, coalesce((SELECT d.defaclacl FROM pg_catalog.pg_default_acl d
+    WHERE d.defaclrole OPERATOR(pg_catalog.=) r.oid
+      AND d.defaclnamespace OPERATOR(pg_catalog.=) 0 AND d.defaclobjtype OPERATOR(pg_catalog.=) 'f'),
+        pg_catalog.acldefault('f', r.oid)), false
+    FROM pg_catalog.pg_roles r WHERE NOT r.rolsuper AND EXISTS (SELECT FROM want w
+      WHERE w.owner OPERATOR(pg_catalog.=) r.oid AND w.space IS NULL)),
 look AS (
-  SELECT w.n, w.space IS NOT NULL AS there, o.kind IS NOT NULL AS found, EXISTS (SELECT FROM pg_catalog.aclexplode(o.acl) a
-      WHERE a.grantee OPERATOR(pg_catalog.=) w.grantee AND a.privilege_type OPERATOR(pg_catalog.=) w.name) AS has, w.owner IS NOT NULL AS later, o.kept OR w.super AS kept
+  SELECT w.n, w.space IS NOT NULL AS there, o.kind IS NOT NULL AS found, EXISTS (SELECT
+    FROM pg_catalog.aclexplode(o.acl) a
+      WHERE a.grantee OPERATOR(pg_catalog.=) w.grantee AND a.privilege_type OPERATOR(pg_catalog.=) w.name) AS
+        has, w.owner IS NOT NULL AS later, o.kept OR w.super AS kept
   FROM want w LEFT JOIN object o ON o.kind OPERATOR(pg_catalog.=) w.kind
     AND (o.space OPERATOR(pg_catalog.=) w.space OR o.space IS NULL AND w.space IS NULL)
     AND (o.owner OPERATOR(pg_catalog.=) w.owner OR o.owner IS NULL AND w.owner IS NULL))
-SELECT coalesce(pg_catalog.json_agg(pg_catalog.json_build_object('n', n, 'schema', there, 'has', has, 'lacks', lacks) ORDER BY n), '[]'::pg_catalog.json)
-FROM (SELECT n, there, pg_catalog.count(*) FILTER (WHERE found AND has) AS has, pg_catalog.count(*) FILTER (WHERE NOT has AND (found OR later) AND kept IS NOT TRUE) AS lacks
+SELECT coalesce(pg_catalog.json_agg(pg_catalog.json_build_object('n', n, 'schema', there, 'has', has, 'lacks',
+  lacks) ORDER BY n), '[]'::pg_catalog.json)
+FROM (SELECT n, there, pg_catalog.count(*) FILTER (WHERE found AND has) AS has,
+  pg_catalog.count(*) FILTER (WHERE NOT has AND (found OR later) AND kept IS NOT TRUE) AS lacks
   FROM look GROUP BY n, there) counted;
 `
 

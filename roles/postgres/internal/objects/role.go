@@ -122,7 +122,8 @@ func (d Role) formatAttributes() string {
 }
 
 func (l liveRole) formatAttributes() string {
-	return fmt.Sprintf("login: %t\nsuperuser: %t\ncreatedb: %t\ncreaterole: %t\nreplication: %t\nbypassrls: %t\nconnection limit: %d",
+	return fmt.Sprintf("login: %t\nsuperuser: %t\ncreatedb: %t\ncreaterole: %t\nreplication: %t\nbypassrls: "+
+		"%t\nconnection limit: %d",
 		l.Login, l.Superuser, l.CreateDB, l.CreateRole, l.Replication, l.BypassRLS, l.Limit)
 }
 

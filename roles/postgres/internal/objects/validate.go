@@ -69,7 +69,8 @@ func (w *Wanted) validateRoles(v *runner.View) {
 			v.Problem(key+".connection_limit", "%d is too low; -1 means no limit", role.ConnectionLimit)
 		}
 		if parseExpiry(role.ValidUntil) < 0 {
-			v.Problem(key+".valid_until", "%q is not a time; write one such as 2026-12-31 or 2026-12-31T18:00:00Z, or infinity", role.ValidUntil)
+			v.Problem(key+".valid_until", "%q is not a time; write one such as 2026-12-31 or 2026-12-31T18:00:00Z, or infinity",
+				role.ValidUntil)
 		}
 		validateState(v, key, role.State)
 		validateSettings(v, key+".settings", role.Settings)
@@ -160,7 +161,8 @@ func (w *Wanted) ValidateNamed(v *runner.View, key, name string) {
 	for _, role := range w.Roles {
 		names = append(names, role.Name)
 	}
-	if near := config.Nearest(name, names); name != "" && name != Superuser && near != "" && !slices.Contains(names, name) {
+	if near := config.Nearest(name, names); name != "" && name != Superuser && near != "" &&
+		!slices.Contains(names, name) {
 		v.Warning(key, "postgres.roles has no %q (did you mean %q?): the cluster must have this role already", name, near)
 	}
 }

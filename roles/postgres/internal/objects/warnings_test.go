@@ -100,15 +100,20 @@ func TestUnusableObjectsAreReported(t *testing.T) {
 			"cannot connect to it: GRANT CONNECT ON DATABASE app TO app, or add the connect privilege to the database's " +
 			"grants in the inventory"},
 		{"another owner is due", plain, liveDatabase{Owner: "old", Barred: true}, liveRole{}, ""},
-		{"the grant is due", "databases: [{name: app, grants: [{to: public, database: [CONNECT]}]}]", liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
-		{"taken from the owner", "databases: [{name: app, grants: [{to: app, database: [connect], state: absent}]}]", liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
+		{"the grant is due", "databases: [{name: app, grants: [{to: public, database: [CONNECT]}]}]",
+			liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
+		{"taken from the owner", "databases: [{name: app, grants: [{to: app, database: [connect], state: absent}]}]",
+			liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
 		{"ended", plain, liveDatabase{}, liveRole{Login: true, Ended: true},
 			"the password of the role app has expired: write valid_until (infinity means no expiry), or nologin: true"},
-		{"ended as asked", "roles: [{name: app, valid_until: 2020-01-01}]", liveDatabase{}, liveRole{Login: true, Ended: true}, ""},
+		{"ended as asked", "roles: [{name: app, valid_until: 2020-01-01}]", liveDatabase{},
+			liveRole{Login: true, Ended: true}, ""},
 		{"ended, of a group", "roles: [{name: app, nologin: true}]", liveDatabase{}, liveRole{Ended: true}, ""},
-		{"what goes", "{roles: [{name: app, state: absent}], databases: [{name: app, state: absent}]}", liveDatabase{Closed: true}, liveRole{Ended: true}, ""},
+		{"what goes", "{roles: [{name: app, state: absent}], databases: [{name: app, state: absent}]}",
+			liveDatabase{Closed: true}, liveRole{Ended: true}, ""},
 	} {
-		live := &liveCluster{Roles: map[string]*liveRole{"app": &c.role}, Databases: map[string]*liveDatabase{"app": &c.database}}
+		live := &liveCluster{Roles: map[string]*liveRole{"app": &c.role},
+			Databases: map[string]*liveDatabase{"app": &c.database}}
 		got := strings.Join(parseSection(t, c.section).unusableWarnings(live, nil), "\n")
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
@@ -120,7 +125,8 @@ func TestUnusableObjectsAreReported(t *testing.T) {
 func TestExpiredOwnPasswordsAreReported(t *testing.T) {
 	live := &liveCluster{Roles: map[string]*liveRole{Replicator: {Ended: true}}}
 	got := parseSection(t, "{}").unusableWarnings(live, patronisRoles())
-	if len(got) != 1 || got[0] != "the password of the role replicator, which Patroni or pgrun uses, has expired: ALTER ROLE replicator VALID UNTIL 'infinity'" {
+	if len(got) != 1 || got[0] != "the password of the role replicator, which Patroni or pgrun uses, has expired: "+
+		"ALTER ROLE replicator VALID UNTIL 'infinity'" {
 		t.Errorf("%q", got)
 	}
 }
@@ -139,7 +145,8 @@ func TestClosedDatabaseWithWorkIsRefused(t *testing.T) {
 		{"databases: [{name: app, extensions: [citext]}]", &liveDatabase{Closed: true}, "the extensions and grants of the " +
 			"database app cannot be checked: nobody can connect to the database app: it allows no connections"},
 		{"{extensions: [citext], databases: [{name: app}]}", &liveDatabase{Limit: &two}, "DROP DATABASE was interrupted"},
-		{"databases: [{name: app, grants: [{to: public, database: [connect]}]}]", &liveDatabase{Closed: true}, "ALTER DATABASE app ALLOW_CONNECTIONS true"},
+		{"databases: [{name: app, grants: [{to: public, database: [connect]}]}]", &liveDatabase{Closed: true},
+			"ALTER DATABASE app ALLOW_CONNECTIONS true"},
 		{"databases: [{name: app, state: absent, drop_data: app, extensions: [citext]}]", &liveDatabase{Closed: true}, ""},
 	} {
 		err := parseSection(t, c.section).refuseClosed(&liveCluster{Databases: map[string]*liveDatabase{"app": c.live}})

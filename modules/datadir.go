@@ -32,7 +32,8 @@ func SystemFolder(dir string) string {
 func systemDirs() []string {
 	return slices.Concat(forbiddenDirs(), []string{
 		"/home", "/media", "/opt",
-		"/var/backups", "/var/lib/AccountsService", "/var/lib/polkit-1", "/var/local", "/var/log", "/var/mail", "/var/opt", "/var/spool",
+		"/var/backups", "/var/lib/AccountsService", "/var/lib/polkit-1", "/var/local", "/var/log", "/var/mail", "/var/opt",
+		"/var/spool",
 	})
 }
 

@@ -50,7 +50,8 @@ func (r *Role) Validate(v *runner.View) {
 func (a caConfig) validateSigner(v *runner.View) {
 	switch {
 	case !a.canSign():
-		v.Problem(a.keyName, "is missing: write !file and the path of the private key of %s, or name a program that signs (%s)", a.name, a.commandName)
+		v.Problem(a.keyName, "is missing: write !file and the path of the private key of %s, or name a program that signs "+
+			"(%s)", a.name, a.commandName)
 	case a.key.IsSet() && a.command.IsSet():
 		v.Problem(a.commandName, "cannot be combined with %s: remove one of them", a.keyName)
 	}

@@ -38,7 +38,8 @@ func NextAuthority(out io.Writer, dir string) error {
 	certificate, key := filepath.Join(dir, "next.crt"), filepath.Join(dir, "secrets", "next.key")
 	for _, path := range []string{certificate, key} {
 		if _, err := os.Lstat(path); err == nil {
-			return usagef("%s exists already: use it for rotate-ca.yml, or move %s and %s away if no inventory names them", path, certificate, key)
+			return usagef("%s exists already: use it for rotate-ca.yml, or move %s and %s away if no inventory names them", path,
+				certificate, key)
 		}
 	}
 	if err := createCA(certificate, key); err != nil {
