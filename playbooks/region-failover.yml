@@ -25,3 +25,6 @@
 - name: resume backups
   hosts: all
   roles: [{role: pgbackrest, action: region-archive}]
+- name: verify the promotion
+  hosts: postgres
+  roles: [{role: patroni, action: region-verify}]

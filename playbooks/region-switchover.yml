@@ -30,3 +30,6 @@
     - {role: patroni, action: region-close}
 # pgrun's own roles, slots, and a backup of the promoted cluster.
 - import_playbook: site.yml
+- name: verify the promotion
+  hosts: postgres
+  roles: [{role: patroni, action: region-verify}]

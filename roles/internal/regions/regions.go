@@ -39,6 +39,8 @@ const (
 	// Close is a step of all three procedures, which allows each to start while another is open. For example, a stuck
 	// switchover may have to end in a failover. Each procedure's first step refuses the combinations that make no sense.
 	Close = "region-close"
+	// Verify is the last action of a switchover or a failover, after the procedure is closed.
+	Verify = "region-verify"
 )
 
 // Procedures returns the three procedures.

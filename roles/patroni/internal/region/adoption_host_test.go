@@ -79,6 +79,7 @@ func newAdopter(t *testing.T) *adopter {
 		replay: replayStatus{Received: 0x30000A0, Replayed: 0x30000A0}, locales: map[string]string{"en_US.UTF-8": "2.41"},
 		region: Region{Member: member.Member{Namespace: "/service"}, ReplicationPassword: config.NewSecret(`a:b\c`)},
 	}
+	a.region.Run = &Run{}
 	const server = `{"major": 17, "build": "PostgreSQL 17.2 on x86_64-pc-linux-gnu", "superuser": true, "slot": "reserved",
 "settings": {"max_connections": "100"}, "databases": [{"name": "app", "locales": ["en_US.UTF-8"]}]}`
 	if err := json.Unmarshal([]byte(server), &a.server); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/runner"
 )
 
 const withReindex = "standby_reindex: true"
@@ -260,5 +261,22 @@ func TestClientsStayOutIfAnIndexCannotBeBuilt(t *testing.T) {
 	}
 	if a.Content(file) != rule {
 		t.Errorf("pg_hba.conf has %s", a.Content(file))
+	}
+}
+
+func TestThePoolersRoleIsCreatedBeforeClientsAreAdmitted(t *testing.T) {
+	const file, rule = "/var/lib/postgresql/17/shop/pg_hba.conf", "local all all scram-sha-256\n"
+	a := newAdopter(t)
+	a.Put(file, suspendedPrefix+rule)
+	var rulesAtCreation string
+	a.region.OwnObjects = func(context.Context, *runner.Target) error {
+		rulesAtCreation = a.Content(file)
+		return nil
+	}
+	if _, err := a.runStep(t, (*job).finishPromotion); err != nil {
+		t.Fatal(err)
+	}
+	if rulesAtCreation != suspendedPrefix+rule || a.Content(file) != rule {
+		t.Errorf("pg_hba.conf had %q when the role was created, and now has %q", rulesAtCreation, a.Content(file))
 	}
 }

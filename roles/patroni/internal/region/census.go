@@ -179,6 +179,7 @@ func (j *job) announceFailover(ctx context.Context, isLeader bool) {
 		j.Warn("%s could not be checked for what the databases need: %v", j.Host.Name, err)
 		return
 	}
+	j.region.Run.outcome.before = *own
 	missing, err := j.findMissingFiles(ctx, own)
 	if err != nil {
 		missing = []string{err.Error()}

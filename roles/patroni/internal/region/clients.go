@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
@@ -120,6 +121,8 @@ func (j *job) prepareForClients(ctx context.Context) error {
 	if err := j.createSlots(ctx); err != nil {
 		return err
 	}
+	j.region.Run.outcome.isCompared = true
+	j.region.Run.outcome.failure = j.compareOutcome(ctx)
 	if _, is := Foreign(j.View); !is {
 		return nil // the source created these objects, and they were replicated
 	}
@@ -142,6 +145,8 @@ func (j *job) createSlots(ctx context.Context) error {
 	for _, slot := range j.region.LogicalSlots {
 		if live.Logical && slices.Contains(live.Databases, slot.Database) { // otherwise Patroni would retry forever
 			declared[slot.Name] = settings.Map{"type": slot.Type, "database": slot.Database, "plugin": slot.Plugin}
+			j.region.Run.outcome.slots = append(j.region.Run.outcome.slots,
+				census.Slot{Name: slot.Name, Database: slot.Database, Plugin: slot.Plugin})
 		}
 	}
 	met := func(ctx context.Context, r modules.Reader) (missing string, err error) {

@@ -50,6 +50,7 @@ func (g Region) Actions() []runner.Action {
 		{Name: regions.Reseed, Do: g.duringProcedure(regions.Rejoin, (*job).reseedDCS)},
 
 		{Name: regions.Close, Do: g.finishProcedure},
+		{Name: regions.Verify, Do: g.reportOutcome},
 	}
 }
 

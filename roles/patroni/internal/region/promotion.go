@@ -33,8 +33,11 @@ func (j *job) promoteStandby(ctx context.Context) error {
 	}
 	var source rest.Region
 	decide := func(ctx context.Context, h modules.Host) error {
-		var missing error
-		if source, missing = j.awaitLastWAL(ctx, h); missing == nil {
+		var failure error
+		if source, failure = j.awaitLastWAL(ctx, h); failure == nil {
+			failure = j.recordFinalState(ctx, h)
+		}
+		if failure == nil {
 			return j.commitPromotion(ctx, h, source.Epoch)
 		}
 		if source.Stopped != "" {
@@ -43,7 +46,7 @@ func (j *job) promoteStandby(ctx context.Context) error {
 				return err
 			}
 		}
-		return j.recordFailure(ctx, h, missing)
+		return j.recordFailure(ctx, h, failure)
 	}
 	if j.needsSwitch() {
 		if err := j.Ensure(ctx, procedure.Always("promotion, after the last WAL of "+partnerName(j.View),

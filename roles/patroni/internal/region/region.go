@@ -50,6 +50,7 @@ type Run struct {
 	announced      *census.Census // the census of the source on which the plan is based
 	promoted       bool           // this host has become the primary in a switchover
 	source         rest.Region    // the source's record at its shutdown
+	outcome        promotionOutcome
 }
 
 const (

@@ -278,7 +278,7 @@ func (w *world) runPlaybook(playbook string, args ...string) outcome {
 	}
 	w.reportSides(hosts)
 	result := outcome{t: w.t}
-	for i, action := range regionActions(playbook) {
+	for i, action := range append(regionActions(playbook), regions.Verify) {
 		if isCheck && i > 0 || w.before != nil && !w.before(action) {
 			break
 		}
