@@ -170,7 +170,7 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	var both errgroup.Group // clients wait, so the disk works while the CPU does
-	both.Go(func() error { return j.syncNewData(ctx, h) })
+	both.Go(func() error { return syncData(ctx, h, j.new) })
 	both.Go(func() error { return j.verifyAndOffer(ctx, h, stopped, before) })
 	if err := both.Wait(); err != nil {
 		return err
@@ -186,10 +186,10 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	return j.plan.Write(ctx, h, j.Observer)
 }
 
-// syncNewData flushes what pg_upgrade wrote. An offline server flushes its own writes when it stops.
-func (j *job) syncNewData(ctx context.Context, h modules.Host) error {
-	argv := []string{j.new.Bin + "/initdb", "--sync-only", "--pgdata=" + j.new.Data}
-	if j.new.Major >= 17 {
+// syncData flushes what pg_upgrade wrote. An offline server flushes its own writes when it stops.
+func syncData(ctx context.Context, h modules.Host, i postgres.Installation) error {
+	argv := []string{i.Bin + "/initdb", "--sync-only", "--pgdata=" + i.Data}
+	if i.Major >= 17 {
 		argv = append(argv, "--sync-method=syncfs") // otherwise it opens and syncs the file of every table
 	}
 	return runAsPostgres(ctx, h, argv...)

@@ -122,15 +122,15 @@ const controlFile, retiredControlFile = "/global/pg_control", "/global/pg_contro
 
 // copyLocalConfig copies this member's own configuration files to the new data directory. Patroni writes the rest.
 func (j *job) copyLocalConfig(ctx context.Context, h modules.Host) error {
-	for from, to := range map[string]string{
-		"postgresql.base.conf": "postgresql.conf", "postgresql.auto.conf": "postgresql.auto.conf",
-		"pg_ident.conf": "pg_ident.conf",
+	for _, file := range []struct{ from, to string }{
+		{"postgresql.auto.conf", "postgresql.auto.conf"}, {"pg_ident.conf", "pg_ident.conf"},
+		{"postgresql.base.conf", "postgresql.conf"}, // last: abandonLink takes it as proof of complete data
 	} {
-		text, err := h.ReadFile(ctx, j.old.Data+"/"+from, 0)
+		text, err := h.ReadFile(ctx, j.old.Data+"/"+file.from, 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if err := writePrivate(ctx, h, j.new.Data+"/"+to, text); err != nil {
+		if err := writePrivate(ctx, h, j.new.Data+"/"+file.to, text); err != nil {
 			return err
 		}
 	}

@@ -142,7 +142,7 @@ func (j *job) linkReplica(ctx context.Context) error {
 	if pending == nil {
 		return err
 	}
-	if j.plan.Phase == upgrading.Upgraded || j.plan.Phase == upgrading.Finishing {
+	if j.plan.Phase == upgrading.Upgraded || j.plan.Phase == upgrading.Finishing || j.hasNewServerRun(ctx) {
 		return j.applyChange(ctx, "abandon the interrupted link", j.abandonLink)
 	}
 	return j.applyChange(ctx, "build the new data with hard links", func(ctx context.Context, h modules.Host) error {
@@ -151,6 +151,16 @@ func (j *job) linkReplica(ctx context.Context) error {
 		}
 		return j.clearPendingLink(ctx, h)
 	})
+}
+
+// hasNewServerRun reports whether a server has run on this host's new data directory. The phase alone does not show
+// that, because an aborted rollback returns to an earlier phase.
+func (j *job) hasNewServerRun(ctx context.Context) bool {
+	c, err := readControl(ctx, j, j.new)
+	if err != nil {
+		return false
+	}
+	return !isAt(c, j.plan.NewSystem, controldata.ShutDown, j.plan.Converted)
 }
 
 // abandonLink cleans up on a replica that missed the end of the upgrade. It never deletes a complete data directory:

@@ -7,7 +7,10 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 )
 
-const partialFile = newData + "/partial"
+const (
+	partialFile = newData + "/partial"
+	afterLead   = 11 // the number of the action after major-lead
+)
 
 // interruptLink makes db2 leave the run with the bundle and incomplete new data.
 func (w *world) interruptLink() {
@@ -21,7 +24,6 @@ func (w *world) interruptLink() {
 func TestAReplicaFinishesAnInterruptedLink(t *testing.T) {
 	w := newWorld(t, 2)
 	w.interruptLink()
-	const afterLead = 11
 	w.runPlaybook("major-upgrade.yml", &run{stopAt: afterLead}).expectOutput("db2 fails at major-lead")
 	if phase := w.readPlan().Phase; phase != upgrading.Committed {
 		t.Fatalf("the run was killed in the phase %s", phase)
@@ -57,6 +59,20 @@ func TestDataClonedAfterAnInterruptedLinkStays(t *testing.T) {
 	clone.Put(newData+table, "cloned rows")
 	w.runUpgrade("finish").expectSuccess()
 	if got := clone.Content(newData + table); got != "cloned rows" {
+		t.Errorf("db2 has %q", got)
+	}
+}
+
+func TestDataThatAServerHasUsedIsNotLinkedAgain(t *testing.T) {
+	w := newWorld(t, 2)
+	w.interruptLink()
+	w.runPlaybook("major-upgrade.yml", &run{stopAt: afterLead}).expectOutput("db2 fails at major-lead")
+	replica := w.member("db2")
+	replica.cloneFrom(w.member("db1"), newData)
+	replica.Put(newData+"/postgresql.conf", "")
+	replica.Put(newData+table, "newer rows")
+	w.runUpgrade().expectSuccess()
+	if got := replica.Content(newData + table); got != "newer rows" {
 		t.Errorf("db2 has %q", got)
 	}
 }

@@ -103,18 +103,25 @@ func (j *job) upgradeCopy(ctx context.Context, h modules.Host, s *source) error 
 		return err
 	}
 	upgraded := time.Now()
+	if err := syncData(ctx, h, to); err != nil {
+		return err
+	}
+	flushed := time.Now()
 	if err := j.withOffline(ctx, h, to, func() error { return j.compareCopy(ctx, h, s.census) }); err != nil {
 		return err
 	}
-	// The census counts twice, because the real upgrade also takes one of the old data.
-	outage := restart + upgraded.Sub(began) + 2*time.Since(upgraded)
-	linking, err := j.predictLinking(ctx, h)
-	j.upgrade.Run.predicted = (outage + linking).Round(time.Second)
+	censusTime := time.Since(flushed)
+	bundleTime, err := j.predictLinking(ctx, h)
+	// The real upgrade also takes a census of the old data, and flushes the new data in the background.
+	outage := restart + censusTime + upgraded.Sub(began) + max(flushed.Sub(upgraded), censusTime+bundleTime)
+	if j.upgrade.Strict > 0 { // commits wait until a replica has unpacked the bundle
+		outage += bundleTime
+	}
+	j.upgrade.Run.predicted = outage.Round(time.Second)
 	return err
 }
 
-// predictLinking measures how long it takes to write the bundle. Unpacking it on the replicas does not add to the
-// outage.
+// predictLinking measures how long it takes to pack the new catalogs for the replicas.
 func (j *job) predictLinking(ctx context.Context, h modules.Host) (time.Duration, error) {
 	if j.countFollowers() == 0 {
 		return 0, nil

@@ -118,7 +118,7 @@ func TestAFailureBeforeTheCommitRollsBack(t *testing.T) {
 		{"db1", "pg_ctl start", "--pgdata=" + newData + " "}, {"db1", "INSERT INTO"}, {"db1", "origin_create"},
 		{"db1", "pg_ctl stop", "--pgdata=" + newData + " "}, {"db1", "upgrade-last-change"},
 		{"db1", "upgrade-bundle " + oldData}, {"db1", "pg_controldata " + newData + " "},
-		{"db1", "initdb --sync-only"}, {"db3", "pg_ctl stop"}, {"db1", "POST restart"},
+		{"db1", "initdb --sync-only", "--pgdata=" + newData + " "}, {"db3", "pg_ctl stop"}, {"db1", "POST restart"},
 	} {
 		t.Run(strings.Join(x, " "), func(t *testing.T) {
 			w := newWorld(t, 3)
