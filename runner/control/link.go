@@ -114,7 +114,10 @@ func (l *link) receiveLoop() {
 
 // handleReply validates a reply and, if it is a request from the worker, starts answering it.
 func (l *link) handleReply(reply *wire.Reply, received *replyValidator) error {
-	if err := errors.Join(received.validate(l.play.Load(), reply), l.progress.update(reply.Step, reply.Left)); err != nil {
+	if err := received.validate(l.play.Load(), reply); err != nil {
+		return err
+	}
+	if err := l.progress.update(reply.Step, reply.Left); err != nil {
 		return err
 	}
 	if reply.Ask == "" {
