@@ -116,13 +116,13 @@ test-all: bin/pgrun $(GOTESTSUM) docker
 	    -run '^($(call tests-of,$(group)))$$' $(call directory-of,$(group)) || failed="$$failed $(group)";) \
 	[ -z "$$failed" ] || { echo "groups that failed:$$failed" >&2; exit 1; }
 
-# Times, on a machine that does nothing else: the table of speeds, then the gate's tests with their budgets enforced.
-# With GROUP, the budgets of those groups instead.
+# Times, on a machine that does nothing else: the table of speeds, then the tests of the gate and of the upgrade's gap,
+# with their budgets enforced. With GROUP, the budgets of those groups instead.
 bench: bin/pgrun docker
 ifeq ($(origin GROUP),file)
 	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./runner/report
 	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration/bench
-	@$(MAKE) --no-print-directory bench GROUP=gate
+	@$(MAKE) --no-print-directory bench GROUP="gate subscribers"
 else
 	@PGRUN_BENCH=1 $(MAKE) --no-print-directory test-all LABS=1 TIMEOUT=3h
 endif

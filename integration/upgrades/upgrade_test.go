@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/integration/internal/fixturelab"
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/internal/scenario"
 	"github.com/pgrun/pgrun/integration/internal/upgradelab"
@@ -51,7 +52,13 @@ func TestMajorUpgradeNewest(t *testing.T) {
 	u := deployFormerMajor(t, lab.Config{Name: "major-newest", Release: "forky",
 		Hosts: strings.Fields("db1 db2 db3 lb1 lb2")},
 		"reference")
+	// From PostgreSQL 17 on, pg_upgrade itself keeps part of a subscription's state.
+	harness.Exec(t, u.Host("db3"), "sh", "-c", "DEBIAN_FRONTEND=noninteractive apt-get install -y postgresql-"+u.To)
+	publisher := fixturelab.StartExternalServer(t, u.Host("db3"))
+	u.AppSQL(t, u.Leader(t), "CREATE SCHEMA live; CREATE TABLE live.feed (id bigint PRIMARY KEY, payload text)")
+	publisher.StartFeed(t, u.Leader(t))
 	runSteps(t, u, upgradeStep{"all at once", upgradeAtOnce}, upgradeStep{"finished", checkFinished})
+	publisher.AwaitFeed(t, u.Databases()...)
 }
 
 // upgradeSchema includes three extensions that the upgrade must update: a trusted one, one that must move to another
