@@ -49,7 +49,7 @@ func (c Copy) Find(ctx context.Context, r modules.Reader) (*Copied, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := &Copied{moment: "unknown target", since: dir.ModTime, running: unit.Running()}
+	found := &Copied{moment: "of an unknown moment", since: dir.ModTime, running: unit.Running()}
 	if match := copyMoment.FindSubmatch(text); match != nil {
 		found.moment = string(match[1])
 	}
