@@ -49,7 +49,8 @@ func planWithLimit(t *testing.T, text, playbook, limit string, skipped ...string
 
 // Mistakes that would leave a cluster unmonitored are found before any host is contacted.
 func TestMistakesOfWatchedClusters(t *testing.T) {
-	const other, differs = "pgmonitor: {password: !file secrets/statistics}", "differs between stock and mon1"
+	const other = "pgmonitor: {password: !file secrets/statistics}"
+	const differs = "differs between stock and its monitor host mon1"
 	for _, c := range []struct{ from, to, playbook, limit, want string }{
 		{"", "", "site.yml", "", ""},
 		{"10.0.0.11}", "10.0.0.11, cluster: {name: third}}", "site.yml", "", ""}, // the monitor host is alone in its cluster
