@@ -27,8 +27,8 @@ const (
 	updateDeadline = 5 * time.Minute
 )
 
-// aptRun runs apt or dpkg in a transient unit, so that dpkg keeps running if the worker or its session ends. The next
-// run waits for it. The output goes to a file, and an error includes its last lines.
+// aptRun runs apt or dpkg in a transient unit, so that dpkg keeps running if pgrun or its SSH session ends. The next
+// run waits for that unit. The output goes to a file, and an error includes its last lines.
 func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) error {
 	if err := MakeMissingDir(ctx, h, path.Dir(aptLog)); err != nil {
 		return err
@@ -74,21 +74,22 @@ func aptHint(err *ExitError) error {
 			"remove them yourself if that is intended"},
 		{"enough free space", "free up space in /var/cache/apt/archives (apt-get clean) and on /"},
 		{"No space left on device", "free up disk space, then run again; pgrun repairs dpkg first"},
-		{"Unable to locate package", "is the package source right for this release? see role apt_repo"},
-		{"is a virtual package", "name one of the packages that provide it"},
-		{"no installation candidate", "is the package source right for this release? see role apt_repo"},
-		{"as a downgrade", "a newer version is installed, and packages are never downgraded: request that version, or " +
-			"downgrade by hand"},
+		{"Unable to locate package", "check that the package source matches this OS release; see role apt_repo"},
+		{"is a virtual package", "name one of the packages that provide this virtual package"},
+		{"no installation candidate", "check that the package source matches this OS release; see role apt_repo"},
+		{"as a downgrade", "a newer version is installed, and packages are never downgraded: " +
+			"request the installed version, or downgrade by hand"},
 		{"was not found", "list the versions with apt-cache madison <package>"},
 		{"unmet dependencies", "apt-get -s install shows which package conflicts; apt-mark showhold lists held packages"},
 		{"held packages", "see apt-mark showhold"},
 		{"Held packages", "the package is on hold: see apt-mark showhold, and release the hold if that is safe"},
-		{"were downgraded", "a newer version is installed, and packages are never downgraded: request that version, or " +
-			"downgrade by hand"},
+		{"were downgraded", "a newer version is installed, and packages are never downgraded: " +
+			"request the installed version, or downgrade by hand"},
 		{"NO_PUBKEY", "the package source is signed with a key that this host does not have: see role apt_repo"},
 		{"Missing key", "the package source is signed with a key that this host does not have: see role apt_repo"},
 		{"EXPKEYSIG", "the key of the package source has expired: get the renewed key from its owner; see role apt_repo"},
-		{"BADSIG", "the lists do not match their signature: a proxy or mirror modifies them, or the mirror is being updated"},
+		{"BADSIG", "the package lists do not match their signature: a proxy or mirror modifies them, " +
+			"or the mirror is being updated"},
 		{"is not valid yet", "the host's clock is behind: synchronise it"},
 		{"is expired (invalid since", "the mirror has not been updated for a long time, or the host's clock is ahead"},
 		{"Conflicting values set for option", "two files in /etc/apt/sources.list.d list the same repository with " +
@@ -174,8 +175,8 @@ type PackageLists struct {
 
 func (m PackageLists) String() string { return "package lists" }
 
-// Check uses the time of pgrun's last successful update. The modification times of the lists do not show whether all of
-// them were fetched.
+// Check judges the age of the package lists by pgrun's last successful apt-get update. The lists' own modification
+// times do not show whether every list was fetched.
 func (m PackageLists) Check(ctx context.Context, r Reader) (*Change, error) {
 	age := cmp.Or(m.MaxAge, listsMaxAge)
 	fresh, err := hasFreshLists(ctx, r, age, aptStamp)
@@ -247,12 +248,13 @@ func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, er
 	return string(printed), err
 }
 
-// fullEnvironment puts pgrun's variables last, so the caller cannot override them: apt's output must be in English.
+// fullEnvironment returns the caller's environment variables followed by pgrun's. pgrun's take precedence, because
+// apt's output must be in English.
 func (s AptSession) fullEnvironment() []string {
 	return slices.Concat(s.Env, aptEnvironment(), []string{"LC_ALL=C.UTF-8", "DEBIAN_PRIORITY=critical"})
 }
 
-// writeEnvironment writes the variables to a file, to keep a proxy password out of systemd-run's arguments.
+// writeEnvironment writes the environment variables to a file, to keep a proxy password out of systemd-run's arguments.
 func (s AptSession) writeEnvironment(ctx context.Context, h Host) error {
 	quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 	var text []byte

@@ -48,8 +48,8 @@ func (t packageTable) add(p Package) {
 	}
 }
 
-// addPlainNames adds keys without an architecture. As in apt, a plain name means the package for the native
-// architecture (that of dpkg itself) or for "all".
+// addPlainNames also indexes the packages by plain name, without ":arch". As in apt, a plain name means the package for
+// the native architecture (that of dpkg itself) or for "all".
 func (t packageTable) addPlainNames() packageTable {
 	native := ""
 	for _, p := range t {
@@ -69,9 +69,8 @@ func (t packageTable) addPlainNames() packageTable {
 	return t
 }
 
-// InstalledPackages reads dpkg's status file, and the journal that an interrupted
-// dpkg leaves. The keys are name and name:arch. Packages that are not fully
-// installed are included.
+// InstalledPackages reads dpkg's status file, and the journal that an interrupted dpkg leaves. The map is keyed by both
+// "name" and "name:arch". Packages that are not fully installed are included.
 //
 // Deprecated: Use apt.InstalledPackages.
 func InstalledPackages(ctx context.Context, r Reader) (map[string]Package, error) {
@@ -127,8 +126,8 @@ func dpkgJournal(ctx context.Context, r Reader) ([]string, error) {
 	}), nil
 }
 
-// parseStatus parses only the four fields that pgrun needs, because the file is several megabytes and every run reads
-// it.
+// parseStatus parses dpkg's status file. It reads only the four fields that pgrun needs, because the file is several
+// megabytes and every run reads it.
 func parseStatus(text []byte, into packageTable) {
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	lines.Buffer(nil, len(text)+1)
@@ -227,7 +226,7 @@ func repairDpkg(ctx context.Context, h Host) error {
 		return aptRun(ctx, h, []string{"dpkg", "--force-confdef", "--force-confold", "--configure", "-a"})
 	})
 	if err != nil {
-		return fmt.Errorf("finishing an interrupted dpkg: %w", err)
+		return fmt.Errorf("cannot finish an interrupted dpkg run: %w", err)
 	}
 	return nil
 }

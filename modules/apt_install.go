@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// applyChanges recomputes the plan after every wait, because another package manager, a repair or newer lists may have
-// changed the state.
+// applyChanges brings the packages to the wanted state. It recomputes the plan after every wait, because another
+// package manager, a repair or newer lists may have changed the state.
 func (m Packages) applyChanges(ctx context.Context, h Host) error {
 	if err := prepareApt(ctx, h, m.lockWait()); err != nil {
 		return err
@@ -31,7 +31,7 @@ func (m Packages) applyChanges(ctx context.Context, h Host) error {
 	}
 	if len(p.hold) > 0 {
 		if _, err := h.Exec(ctx, Command{Argv: append([]string{"apt-mark", "hold"}, p.hold...)}); err != nil {
-			return fmt.Errorf("holding packages: %w", err)
+			return fmt.Errorf("cannot put packages on hold: %w", err)
 		}
 	}
 	if m.Fetch {
@@ -40,8 +40,8 @@ func (m Packages) applyChanges(ctx context.Context, h Host) error {
 	return m.verifyInstalled(ctx, h)
 }
 
-// verifyInstalled checks that the packages are installed. apt also reports success if it installed a different package
-// that provides the requested name.
+// verifyInstalled checks that the packages are installed. apt's exit code is not enough: apt also succeeds if it
+// installed a different package that provides the requested name.
 func (m Packages) verifyInstalled(ctx context.Context, r Reader) error {
 	p, err := m.buildPlan(ctx, r)
 	if err != nil || len(p.diffs) == 0 {
@@ -69,7 +69,7 @@ func (m Packages) writePreseedFiles(ctx context.Context, h Host) error {
 }
 
 // installPlanned installs the packages, refreshing the package lists first if needed. If apt then fails because the
-// lists are stale, it refreshes them and retries once.
+// lists are stale, installPlanned refreshes them and retries once.
 func (m Packages) installPlanned(ctx context.Context, h Host, p *packagePlan) error {
 	updated, err := m.refreshLists(ctx, h, p)
 	if err != nil {
@@ -141,7 +141,8 @@ func (m Packages) installArgv(p *packagePlan) []string {
 	return append(append(argv, "--"), p.installArgs()...)
 }
 
-// aptInstall returns the common prefix of all install commands. With it, apt neither prompts nor removes packages.
+// aptInstall returns the common prefix of all install commands. Its options keep apt from prompting and from removing
+// packages.
 func aptInstall(wait time.Duration) []string {
 	return []string{
 		"apt-get", "install", "-y", "-q", "--no-install-recommends", "--no-remove",

@@ -83,7 +83,7 @@ func (p *packagePlan) listReasons() []string {
 	return p.collectField(func(l packageDiff) string { return l.reason })
 }
 
-// Check reads dpkg's status file without starting a process. Only Latest and Fetch query apt.
+// Check reads dpkg's status file without starting a process. It queries apt only if m.Latest or m.Fetch is set.
 func (m Packages) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := m.checkValues(); err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func (m Packages) checkValues() error {
 	}
 	for name, version := range m.Versions {
 		if !slices.Contains(m.Names, name) {
-			return fmt.Errorf("a version is given for %s, which is not one of the packages", name)
+			return fmt.Errorf("a version is given for %s, which is not one of the packages to install", name)
 		}
 		if version != "" && !packageVersion.MatchString(version) {
 			return fmt.Errorf("%q is not a valid Debian package version (%s)", version, name)

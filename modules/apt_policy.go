@@ -36,8 +36,8 @@ func policyText(services []string) string {
 		"[ ! -x " + policyAside + " ] || exec " + policyAside + " \"$@\"\n"
 }
 
-// withPolicy runs apt or dpkg under a policy. If apt is still running afterwards (after a timeout or an interruption),
-// the policy stays in place for it, and the next run removes it.
+// withPolicy calls run with the given policy-rc.d script installed. If apt is still running after a timeout or an
+// interruption, the script stays in place until the next pgrun run removes it.
 func withPolicy(ctx context.Context, h Host, policy string, run func() error) error {
 	err := installPolicy(ctx, h, policy)
 	if err == nil {
@@ -50,13 +50,13 @@ func withPolicy(ctx context.Context, h Host, policy string, run func() error) er
 		return errors.Join(err, unitErr)
 	}
 	if dropErr := dropPolicy(last, h); dropErr != nil && err == nil {
-		err = fmt.Errorf("allowing services to start again: %w", dropErr)
+		err = fmt.Errorf("cannot remove the policy-rc.d that keeps services from starting: %w", dropErr)
 	}
 	return err
 }
 
-// hasLeftoverPolicy reports whether an interrupted run left pgrun's policy in place or the administrator's policy moved
-// aside.
+// hasLeftoverPolicy reports whether an interrupted run failed to remove pgrun's policy-rc.d or to restore the
+// administrator's.
 func hasLeftoverPolicy(ctx context.Context, r Reader) (bool, error) {
 	ours, err := isOwnPolicy(ctx, r)
 	if err != nil || ours {
@@ -97,7 +97,7 @@ func movePolicyAside(ctx context.Context, h Host) error {
 	return h.WriteFile(ctx, Content{Path: policyAside, Data: theirs, Attributes: attributes})
 }
 
-// dropPolicy removes pgrun's policy and restores the administrator's, no matter where a run was interrupted. The
+// dropPolicy removes pgrun's policy-rc.d and restores the administrator's, no matter where a run was interrupted. The
 // replacement is atomic, so a policy is always in place. If the administrator has since installed a newer policy, that
 // policy is kept and the saved copy is discarded.
 func dropPolicy(ctx context.Context, h Host) error {

@@ -94,9 +94,9 @@ func (m AptRepository) applyChanges(ctx context.Context, h Host) error {
 	return writeRoot(ctx, h, m.stampPath(), []byte(m.digestFiles()), 0o644)
 }
 
-// fetchLists fetches this source's lists. Afterwards all lists look fresh, so it also fetches the other sources' lists
-// if they were stale. It skips that step if this source is a local directory, which is meant for hosts that cannot
-// reach the other sources.
+// fetchLists fetches this source's package lists. That makes the other sources' lists look fresh too, so fetchLists
+// also fetches those if they were stale. The exception is a source in a local directory: a host that uses one may be
+// unable to reach the other sources.
 func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
 	fresh, err := hasFreshLists(ctx, h, listsMaxAge, aptLists, aptStamp)
 	if err != nil {
@@ -105,7 +105,7 @@ func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
 	err = aptUpdate(ctx, h, nil, "-o", "Dir::Etc::sourcelist="+m.sourcesPath(), "-o", "Dir::Etc::sourceparts=-",
 		"-o", "APT::Get::List-Cleanup=0")
 	if err != nil {
-		return fmt.Errorf("fetching the lists of %s: %w", m.Name, err)
+		return fmt.Errorf("cannot fetch the package lists of source %s: %w", m.Name, err)
 	}
 	if !fresh && !m.Trusted {
 		_ = updateLists(ctx, h) // ignore errors: an installation that needs a broken source fetches the lists again
@@ -157,7 +157,7 @@ func (m AptRepository) renderSources() string {
 	return text.String()
 }
 
-// renderPins pins by origin, which is the host name in each URI.
+// renderPins returns the apt preferences file. Each pin selects an origin: the host name of one URI.
 func (m AptRepository) renderPins() string {
 	var stanzas []string
 	for _, uri := range m.URIs {

@@ -108,7 +108,7 @@ func FromTo(before, after string) string {
 	return before + " -> " + after
 }
 
-// VersionMatches reports whether a version is the wanted one. A trailing * in wanted is a wildcard.
+// VersionMatches reports whether a version matches the wanted pattern. A trailing * in the pattern is a wildcard.
 //
 // Deprecated: Use apt.VersionMatches.
 func VersionMatches(wanted, version string) bool {

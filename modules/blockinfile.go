@@ -30,7 +30,7 @@ type BlockInFile struct {
 
 func (m BlockInFile) String() string { return cmp.Or(m.Name, "block in "+m.Path) }
 
-// Check compares the block, and owner, group and mode of the file.
+// Check compares the block as well as the file's owner, group and mode.
 func (m BlockInFile) Check(ctx context.Context, r Reader) (*Change, error) {
 	file := File{Path: m.Path, Attributes: m.Attributes, Validate: m.Validate, ValidateUser: m.ValidateUser}
 	return file.editLines(ctx, r, "the block differs", m.placeBlock)
@@ -58,7 +58,7 @@ func (m BlockInFile) placeBlock(lines []string) ([]string, error) {
 	return slices.Replace(lines, start, end, block...), nil
 }
 
-// blockLines returns the block with its markers, or nil if it must be absent.
+// blockLines returns the block with its markers, or nil if the block must be absent.
 func (m BlockInFile) blockLines() ([]string, error) {
 	first := m.Begin
 	if m.Note != "" {

@@ -58,7 +58,7 @@ func isBelow(dir, root string) bool {
 }
 
 // SomebodyElses returns the owner of a directory that holds another user's data. It returns "" if the directory is
-// missing, is owned by the user service, or contains only lost+found and the names listed in own.
+// missing, belongs to the service's user, or contains nothing but lost+found and the entries in the "own" argument.
 func SomebodyElses(ctx context.Context, r Reader, dir, service string, own ...string) (owner string, err error) {
 	stat, err := r.Lstat(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -92,7 +92,7 @@ func (m File) checkReplaceable(stat *Stat) error {
 
 func (m File) removalChange(ctx context.Context, r Reader, stat *Stat) (*Change, error) {
 	if stat.Mode.IsDir() {
-		return nil, Hint(fmt.Errorf("%s is a directory, not a file: not removed", m.Path), "remove it by hand")
+		return nil, Hint(fmt.Errorf("%s is a directory, not a file: refusing to remove it", m.Path), "remove it by hand")
 	}
 	change := &Change{
 		Summary:  "present",
@@ -151,12 +151,13 @@ func (a Attributes) listDrift(stat *Stat) []string {
 	return list
 }
 
-// matchesAccount reports whether wanted is empty, or is the account's name or ID.
+// matchesAccount reports whether the wanted owner or group equals the given name or ID. An empty one always matches.
 func matchesAccount(wanted, name string, id int) bool {
 	return wanted == "" || wanted == name || wanted == strconv.Itoa(id)
 }
 
-// Change returns the change that applies these attributes to the file described by stat, or nil if it has them.
+// Change returns the change that applies these attributes to the file described by stat, or nil if the file already has
+// them.
 func (a Attributes) Change(path string, stat *Stat) *Change {
 	drift := a.listDrift(stat)
 	if len(drift) == 0 {

@@ -32,7 +32,7 @@ func (m LineInFile) String() string {
 	return fmt.Sprintf("line %q in %s", m.Line, m.Path)
 }
 
-// Check compares the line, and owner, group and mode of the file.
+// Check compares the line as well as the file's owner, group and mode.
 func (m LineInFile) Check(ctx context.Context, r Reader) (*Change, error) {
 	file := File{Path: m.Path, Attributes: m.Attributes, Validate: m.Validate, ValidateUser: m.ValidateUser}
 	if m.Absent {
@@ -77,7 +77,8 @@ func (m LineInFile) placeLine(lines []string) ([]string, error) {
 	return slices.Insert(lines, i, m.Line), nil
 }
 
-// editLines returns the change that rewrites the file's lines with the function edited. A missing file counts as empty.
+// editLines returns the change that rewrites the file's lines by passing them through a callback. A missing file counts
+// as empty.
 func (m File) editLines(
 	ctx context.Context, r Reader, why string, edited func(lines []string) ([]string, error),
 ) (*Change, error) {
@@ -128,8 +129,8 @@ func joinLines(lines []string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// insertAt returns the index for new lines: after or before the last line that matches a regular expression, or the
-// end.
+// insertAt returns the index at which to insert new lines. The "after" and "before" arguments are regular expressions,
+// and the last matching line counts. Without a match, new lines go at the end.
 func insertAt(lines []string, after, before string) (int, error) {
 	if after != "" && before != "" {
 		return 0, errors.New("lines can be inserted after or before another line, not both")

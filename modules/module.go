@@ -86,7 +86,7 @@ func (e *LeftError) Error() string { return e.Why }
 
 type statusKey struct{}
 
-// WithStatus returns a context that makes Status call the function tell with each status text.
+// WithStatus returns a context in which [Status] passes each status text to the given callback.
 func WithStatus(ctx context.Context, tell func(status string)) context.Context {
 	return context.WithValue(ctx, statusKey{}, tell)
 }

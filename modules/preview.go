@@ -37,7 +37,7 @@ type Preview struct {
 	timeouts  timeoutCache
 }
 
-// NewPreview returns a preview without any change.
+// NewPreview returns a Preview of r with no predicted changes yet.
 func NewPreview(r Reader) *Preview {
 	return &Preview{Reader: r, files: map[string]Content{}, gone: map[string]bool{}, times: map[string]time.Time{},
 		responses: map[string][]byte{}}
@@ -69,7 +69,7 @@ func (p *Preview) predictedFile(name string) (content Content, written time.Time
 	return content, p.times[name], foreseen, nil
 }
 
-// Lstat describes a file that would be written as if it had just been written.
+// Lstat describes a file as it would be right after the predicted changes.
 func (p *Preview) Lstat(ctx context.Context, name string) (*Stat, error) {
 	content, written, foreseen, err := p.predictedFile(name)
 	switch {
@@ -96,7 +96,7 @@ func (p *Preview) ReadFile(ctx context.Context, name string, limit int64) ([]byt
 	return p.Reader.ReadFile(ctx, name, limit)
 }
 
-// ReadDir also lists files that would be written.
+// ReadDir lists a directory, including the files that the predicted changes would write.
 func (p *Preview) ReadDir(ctx context.Context, dir string) ([]string, error) {
 	names, err := p.Reader.ReadDir(ctx, dir)
 	p.mu.Lock()

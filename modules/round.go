@@ -40,9 +40,9 @@ func EndRound(ctx context.Context) {
 	}
 }
 
-// Keep returns the value cached under key in the current round. The first call creates the value with open; the end
-// function that open returns runs when the round is over. Outside a round, kept is false. The key should have a type
-// private to the caller.
+// Keep returns the value cached under key in the current round (see [WithRound]). The first call runs open, which
+// returns the value and a cleanup function for the end of the round. Outside a round, the boolean result is false. The
+// key should have a type private to the caller.
 func Keep[K comparable, T any](ctx context.Context, key K, open func() (value T, end func())) (value T, kept bool) {
 	r, _ := ctx.Value(roundKey{}).(*round)
 	if r == nil {
@@ -70,9 +70,9 @@ type cachedResult[T any] struct {
 	at    time.Time
 }
 
-// Recall calls ask and caches its result under key for one second within the round. Errors are not cached. Callers
-// share the result and must not modify it. Only Reader implementations may call Recall: code that merely uses a Reader
-// would mix the cached results of a Preview with those of the real machine.
+// Recall calls ask and caches its result under key for one second within the current round (see [WithRound]). Errors
+// are not cached. Callers share the result and must not modify it. Only Reader implementations may call Recall. Other
+// code may hold either a Preview or the real machine, and would cache the results of both under one key.
 func Recall[K comparable, T any](ctx context.Context, key K, ask func() (T, error)) (T, error) {
 	last, kept := Keep(ctx, key, func() (*cachedResult[T], func()) { return &cachedResult[T]{}, func() {} })
 	if !kept || ctx.Err() != nil {

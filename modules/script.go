@@ -30,9 +30,9 @@ type Script struct {
 	Values   map[string]string // may be secret: they are passed on stdin
 }
 
-// Command returns the psql command that runs the script. Query runs a psql script only if this method built the
-// command, and makes the session read-only. The first failing statement ends the script (exit code 3). The output has
-// one line per row, with | between columns.
+// Command returns the psql command that runs the script. Reader.Query accepts only psql scripts built this way, and
+// runs them in a read-only session. The first failing statement ends the script (exit code 3). The output has one line
+// per row, with | between columns.
 func (s Script) Command() Command {
 	user := cmp.Or(s.User, "postgres")
 	argv := []string{cmp.Or(s.Bin, "psql"), "-X", "-q", "-A", "-t", "-w", "-v", "ON_ERROR_STOP=1"}
@@ -59,7 +59,8 @@ func (s Script) Command() Command {
 }
 
 // pinnedSettings returns the settings of a script's session. They override any that the database owner set with ALTER
-// DATABASE or ALTER ROLE. They depend on the version, because a server rejects a session with an unknown setting.
+// DATABASE or ALTER ROLE. The list depends on the major version, because a server rejects a session with an unknown
+// setting.
 func pinnedSettings(major int) []string {
 	list := []string{
 		SafeSearchPath,                   // otherwise the owner's functions and operators could be called
@@ -90,8 +91,7 @@ const (
 )
 
 // SessionOptions returns the value of PGOPTIONS for a session in a database whose owner may be hostile. major is the
-// server's version, or 0 if unknown. Each setting in others, such as "lock_timeout=2s", is added and replaces any
-// setting of the same name.
+// server's version, or 0 if unknown. Further arguments, such as "lock_timeout=2s", add or override settings.
 func SessionOptions(major int, others ...string) string {
 	list := pinnedSettings(major)
 	for _, other := range others {

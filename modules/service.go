@@ -39,8 +39,8 @@ type unitJob struct {
 	verb, why string
 }
 
-// Check compares the unit's state with the wanted state, and checks by digest whether its files have changed since it
-// started.
+// Check compares the unit's state with the wanted state. It also uses digests to detect files that have changed since
+// the unit started.
 func (m Service) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := checkUnitName(m.Name); err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func loadJobs(unit *Unit) []unitJob {
 }
 
 // bootJobs returns the job that enables or disables the unit. A unit without an [Install] section (static, generated,
-// indirect) supports neither. For a masked unit, systemd does not report whether it is enabled.
+// indirect) cannot be enabled or disabled. For a masked unit, systemd does not report whether it is enabled.
 func (m Service) bootJobs(unit *Unit) []unitJob {
 	switch state := unit.UnitFileState; {
 	case m.Disabled && (state == "enabled" || state == "enabled-runtime" || state == "masked"):
@@ -228,7 +228,7 @@ func (m Service) verifyStarted(ctx context.Context, h Host, before *Unit, files 
 	}
 	if unit.ActiveState == "inactive" || unit.ActiveState == "failed" {
 		return Hint(fmt.Errorf("%s is %s after its start", unit.Name, unit.ActiveState),
-			"it exited immediately, or one of its conditions is not met: systemctl status %s", unit.Name)
+			"the unit exited immediately, or one of its conditions is not met: see systemctl status %s", unit.Name)
 	}
 	if unit.InvocationID == before.InvocationID {
 		return nil
@@ -244,7 +244,7 @@ func awaitInvocation(ctx context.Context, h Host, name, old string) error {
 			return nil
 		}
 		if err := Pause(ctx, 100*time.Millisecond); err != nil {
-			return fmt.Errorf("%s did not begin to start: %w", name, err)
+			return fmt.Errorf("systemd did not begin to start %s: %w", name, err)
 		}
 	}
 }

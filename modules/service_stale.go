@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// Stale returns the files whose current version the running unit has not read: Restart files that changed since its
-// start, and Reload files that changed or were rewritten since its last reload. If there is no record for this
-// invocation, any file newer than the start is stale.
+// Stale returns the files whose current version the running unit has not read. A file in m.Restart is stale if it
+// changed since the unit started. A file in m.Reload is stale if it changed or was rewritten since the last reload. If
+// pgrun recorded no digests for this invocation, any file newer than the start is stale.
 func (m Service) Stale(ctx context.Context, r Reader) (reload, restart []string, err error) {
 	unit, err := r.Unit(ctx, m.Name)
 	if err != nil {
@@ -170,8 +170,8 @@ type unitRecord struct {
 
 func (m Service) recordPath() string { return "/run/pgrun/units/" + UnitName(m.Name) + ".json" }
 
-// readRecord returns the unit's record. If the record is missing or damaged, it returns an empty one, and staleness is
-// then judged by file timestamps.
+// readRecord returns the record of the files that the unit has read. If the record is missing or damaged, readRecord
+// returns an empty one, and staleness is then judged by file timestamps.
 func (m Service) readRecord(ctx context.Context, r Reader) (unitRecord, error) {
 	var known unitRecord
 	text, err := readOptional(ctx, r, m.recordPath(), 0)
@@ -207,8 +207,8 @@ func (m Service) snapshotFiles(ctx context.Context, r Reader) (unitRecord, error
 	return now, nil
 }
 
-// recordReload updates the record after a reload. It keeps the old digests of the Restart files, because a reload does
-// not apply changes to those files.
+// recordReload records the files that the unit read during a reload. It keeps the old digests for m.Restart, because a
+// reload does not apply changes to those files.
 func (m Service) recordReload(ctx context.Context, h Host, now unitRecord) error {
 	unit, err := h.Unit(ctx, m.Name)
 	if err != nil {

@@ -75,7 +75,7 @@ func (m Sysctl) applyValues(ctx context.Context, h Host, write func(context.Cont
 	}
 	if len(drift) > 0 && (runErr != nil || !m.Optional) {
 		return Hint(errors.Join(fmt.Errorf("the kernel did not accept %s", joinKeys(drift)), runErr),
-			"check the value; in a container, set it on the host")
+			"check the value; in a container, set it on the host machine instead")
 	}
 	return m.saveRefusals(ctx, h, drift)
 }
@@ -88,7 +88,8 @@ func (m Sysctl) configFile() File {
 	return File{Path: "/etc/sysctl.d/" + m.Name + ".conf", Content: text.String(), Attributes: Root(0o644)}
 }
 
-// liveDrift returns the live values that differ, by key; "" stands for a missing or unreadable value.
+// liveDrift returns the kernel's current values that differ from the wanted ones, by key; "" stands for a missing or
+// unreadable value.
 func (m Sysctl) liveDrift(ctx context.Context, r Reader) (map[string]string, error) {
 	drift := map[string]string{}
 	for key, wanted := range m.Values {
@@ -120,7 +121,7 @@ func SysctlPath(key string) string {
 }
 
 // refusalsPath returns the file that lists the keys this kernel refused, so that they are not retried in every run. A
-// reboot removes it.
+// reboot removes the file.
 func (m Sysctl) refusalsPath() string { return "/run/pgrun/sysctl/" + m.Name + ".json" }
 
 // sysctlRefusal holds the wanted value and the value that the kernel kept.

@@ -37,9 +37,8 @@ func (m Template) Check(ctx context.Context, r Reader) (*Change, error) {
 	return File{Path: m.Path, Content: content, Attributes: m.Attributes, Validate: m.Validate}.Check(ctx, r)
 }
 
-// Render renders a text/template with Functions; errors mention name. It is an error
-// to use a name that data does not have, to print null without a default, and to
-// print a secret without `reveal`.
+// Render executes a text/template with [Functions]. The name identifies the template in errors. Render fails if the
+// template uses a key that data lacks, prints null without a default, or prints a secret without `reveal`.
 func Render(name, text string, data any) (string, error) {
 	t, err := template.New(name).Option("missingkey=error").Funcs(Functions()).Parse(text)
 	if err != nil {
@@ -61,8 +60,8 @@ func Render(name, text string, data any) (string, error) {
 	return out.String(), nil
 }
 
-// Functions returns the template functions: `reveal`, and the sprig functions that depend only on their arguments and
-// so give the same result on every machine and in every run.
+// Functions returns the template functions: `reveal` and sprig's pure functions, which give the same result on every
+// machine and in every run.
 func Functions() template.FuncMap {
 	funcs := sprig.HermeticTxtFuncMap()
 	for _, name := range []string{

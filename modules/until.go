@@ -51,7 +51,7 @@ func (m Until) Check(ctx context.Context, r Reader) (*Change, error) {
 	}, nil
 }
 
-// Wait waits for a condition within a change.
+// Wait blocks until m's condition holds. It is for use inside a Change's Apply function.
 func Wait(ctx context.Context, h Host, m Until) error {
 	change, err := m.Check(ctx, h)
 	if err != nil || change == nil {
@@ -71,7 +71,8 @@ func (m Until) checkCondition(ctx context.Context, r Reader) (string, error) {
 	return missing, nil
 }
 
-// stillMissing is like checkCondition, but appends any error from Failed.
+// stillMissing describes what the wait still lacks, followed by any error from m.Failed. It returns "" once the
+// condition holds.
 func (m Until) stillMissing(ctx context.Context, r Reader) (string, error) {
 	missing, err := m.checkCondition(ctx, r)
 	if err != nil || missing == "" || m.Failed == nil {

@@ -58,7 +58,7 @@ func parseVersion(version string) []int {
 // FromTo describes an upgrade by the versions before and after it.
 func FromTo(before, after string) string { return modules.FromTo(before, after) }
 
-// VersionMatches reports whether a version is the wanted one. A trailing * in wanted is a wildcard.
+// VersionMatches reports whether a version matches the wanted pattern. A trailing * in the pattern is a wildcard.
 func VersionMatches(wanted, version string) bool {
 	return modules.VersionMatches(wanted, version)
 }

@@ -23,9 +23,8 @@ func (p Package) Installed() bool { return modules.Package(p).Installed() }
 // Interrupted reports whether dpkg was interrupted while it worked on the package.
 func (p Package) Interrupted() bool { return modules.Package(p).Interrupted() }
 
-// InstalledPackages reads dpkg's status file, and the journal that an interrupted
-// dpkg leaves. The keys are name and name:arch. Packages that are not fully
-// installed are included.
+// InstalledPackages reads dpkg's status file, and the journal that an interrupted dpkg leaves. The map is keyed by both
+// "name" and "name:arch". Packages that are not fully installed are included.
 func InstalledPackages(ctx context.Context, r modules.Reader) (map[string]Package, error) {
 	found, err := modules.InstalledPackages(ctx, r)
 	return convertValues(found, func(p modules.Package) Package { return Package(p) }), err

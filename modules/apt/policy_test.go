@@ -114,7 +114,8 @@ func TestPolicyIsRemovedWhenARepairFails(t *testing.T) {
 	h := fake.New()
 	h.Install(fake.Package{Name: "jq", Version: "1.7", Status: "install ok half-configured"})
 	h.Fail(1, "dpkg: error processing package jq", "dpkg", "--force-confdef")
-	if err := moduletest.Apply(t, h, apt.Packages{Names: []string{"jq"}}); err == nil || !strings.Contains(err.Error(), "finishing an interrupted dpkg") {
+	if err := moduletest.Apply(t, h, apt.Packages{Names: []string{"jq"}}); err == nil ||
+		!strings.Contains(err.Error(), "cannot finish an interrupted dpkg run") {
 		t.Error(err)
 	}
 	if h.Content(policy) != "" {

@@ -38,8 +38,8 @@ type Lists struct {
 
 func (m Lists) String() string { return modules.PackageLists(m).String() }
 
-// Check uses the time of pgrun's last successful update. The modification times of the lists do not show whether all of
-// them were fetched.
+// Check judges the age of the package lists by pgrun's last successful apt-get update. The lists' own modification
+// times do not show whether every list was fetched.
 func (m Lists) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	return modules.PackageLists(m).Check(ctx, r)
 }
@@ -50,9 +50,9 @@ type SigningKey struct {
 	key         openpgp.Key
 }
 
-// ParseSigningKey parses an OpenPGP key file, armoured or binary, that contains exactly one public key. apt trusts
-// every key in a file, and its parser may be more lenient than this one, so always give apt the result of Text rather
-// than the original file.
+// ParseSigningKey parses an OpenPGP key file, armoured or binary, that contains exactly one public key. Always give apt
+// the result of Text rather than the original file. apt trusts every key in a file, and might find a key that pgrun's
+// parser does not see.
 func ParseSigningKey(file []byte) (SigningKey, error) {
 	key, err := openpgp.Parse(file)
 	return SigningKey{Fingerprint: key.Fingerprint, key: key}, err

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 )
 
-// fakeAptGet supports update, install and the options that modules use.
+// fakeAptGet simulates `apt-get update` and `apt-get install`, with the options that modules use.
 func (h *Host) fakeAptGet(c modules.Command) (string, error) {
 	verb, names := parseAptArgs(c.Argv[1:])
 	switch verb {
@@ -118,7 +118,7 @@ func (h *Host) fakeAptMark(c modules.Command) (string, error) {
 	return "", nil
 }
 
-// fakeAptCache supports policy.
+// fakeAptCache simulates `apt-cache policy`.
 func (h *Host) fakeAptCache(c modules.Command) (string, error) {
 	verb, names := parseAptArgs(c.Argv[1:])
 	if verb != "policy" {
@@ -138,7 +138,8 @@ func (h *Host) fakeAptCache(c modules.Command) (string, error) {
 	return text.String(), nil
 }
 
-// fakeDpkg supports --configure -a, and --set-selections with empty input. Both merge the journal first.
+// fakeDpkg simulates `dpkg --configure -a`, and `dpkg --set-selections` with empty input. Both commands first merge
+// dpkg's journal into the status file.
 func (h *Host) fakeDpkg(c modules.Command) (string, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -139,7 +139,7 @@ func (h *Host) builtinStub(c modules.Command) Answer {
 	return tools[strings.TrimPrefix(c.Argv[0], "/usr/bin/")]
 }
 
-// fakeCmp supports --silent FILE FILE.
+// fakeCmp simulates `cmp --silent FILE FILE`.
 func (h *Host) fakeCmp(c modules.Command) (string, error) {
 	if len(c.Argv) != 4 || h.Content(c.Argv[2]) != h.Content(c.Argv[3]) {
 		return "", Exit(1, "")
@@ -147,7 +147,7 @@ func (h *Host) fakeCmp(c modules.Command) (string, error) {
 	return "", nil
 }
 
-// fakeHead supports -c NUMBER FILE.
+// fakeHead simulates `head -c NUMBER FILE`.
 func (h *Host) fakeHead(c modules.Command) (string, error) {
 	if len(c.Argv) != 4 || c.Argv[1] != "-c" {
 		return "", Exit(1, "head: the fake host does not know this")
@@ -163,7 +163,7 @@ func (h *Host) fakeHead(c modules.Command) (string, error) {
 	return text[:min(limit, len(text))], nil
 }
 
-// fakeTail supports -c NUMBER FILE.
+// fakeTail simulates `tail -c NUMBER FILE`.
 func (h *Host) fakeTail(c modules.Command) (string, error) {
 	limit, err := strconv.Atoi(c.Argv[2])
 	if err != nil {

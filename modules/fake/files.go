@@ -23,7 +23,7 @@ type file struct {
 	changed      time.Time // ctime, if it differs from modified
 }
 
-// Put creates a file and its parent directories without logging a change. Only the first element of a is used.
+// Put creates a file and its parent directories without logging a change. Only the first Attributes argument is used.
 func (h *Host) Put(name, content string, a ...modules.Attributes) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -138,7 +138,7 @@ func (h *Host) recordCommand(c modules.Command) {
 	h.recordBody(c.Stdin)
 }
 
-// Announced returns what the machine announces on an address and path, or "".
+// Announced returns the HTTP response body that Announce serves at an address and path, or "".
 func (h *Host) Announced(addr, path string) string {
 	h.mu.Lock()
 	body := h.announced[addr+path]

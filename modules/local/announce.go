@@ -23,12 +23,12 @@ func (h *Host) Announce(ctx context.Context, addr, path string, t modules.TLS, b
 	}
 	secure, err := loadTLSConfig(t)
 	if err != nil {
-		return nil, fmt.Errorf("announcing on %s: %w", addr, err)
+		return nil, fmt.Errorf("cannot serve HTTP on %s: %w", addr, err)
 	}
 	var config net.ListenConfig
 	listener, err := config.Listen(ctx, "tcp", addr)
 	if err != nil {
-		return nil, fmt.Errorf("announcing on %s: %w", addr, err)
+		return nil, fmt.Errorf("cannot serve HTTP on %s: %w", addr, err)
 	}
 	if secure != nil {
 		listener = tls.NewListener(listener, secure)

@@ -21,7 +21,7 @@ func commandKey(c modules.Command) string {
 	return fmt.Sprintf("%q %q %q %q %q", c.Argv, c.Env, c.Stdin, c.User, c.Dir)
 }
 
-// get returns the cached result or nil, and the generation to pass to put.
+// get returns the cached result, or nil. It also returns the cache's generation counter, which put() needs.
 func (a *queryCache) get(c modules.Command) (known *modules.Result, generation int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -31,7 +31,7 @@ func (a *queryCache) get(c modules.Command) (known *modules.Result, generation i
 	return known, a.generation
 }
 
-// put caches a result, unless the host may have changed since the call to get.
+// put caches a result, unless the host may have changed since get() returned that generation.
 func (a *queryCache) put(c modules.Command, r *modules.Result, generation int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -25,8 +25,8 @@ type identity struct {
 
 // As returns a host that runs tasks as a user, given by name or ID; "" is the user of this process. Files are accessed
 // with that user's permissions, new files get their mode from the umask, and commands run as that user. The host
-// accepts relative paths and follows symbolic links, but root follows another user's link only if that user also owns
-// the target.
+// accepts relative paths and follows symbolic links. As root, it follows another user's link only if the link and its
+// target have the same owner.
 func (h *Host) As(ctx context.Context, user string) (modules.Host, modules.Account, error) {
 	if err := checkContext(ctx); err != nil {
 		return nil, modules.Account{}, err
@@ -89,7 +89,7 @@ func (who *identity) runAs(act func() error) error {
 	return <-done
 }
 
-// setThreadCredentials affects only the calling thread, unlike the functions in package syscall.
+// setThreadCredentials sets the credentials of the calling thread only. Package syscall would change all threads.
 func setThreadCredentials(uid, gid int, groups []int) error {
 	if err := errors.Join(unix.Setgroups(groups), unix.Setfsgid(gid), unix.Setfsuid(uid)); err != nil {
 		return fmt.Errorf("switching to user %d: %w", uid, err)

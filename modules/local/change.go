@@ -103,7 +103,7 @@ func (h *Host) SetAttributes(ctx context.Context, name string, a modules.Attribu
 	}
 	switch kind := stat.Mode & unix.S_IFMT; {
 	case kind == unix.S_IFLNK && h.task == nil:
-		return newPathError("chmod", name, errors.New("is a symbolic link: not followed"))
+		return newPathError("chmod", name, errors.New("is a symbolic link: refusing to follow it"))
 	case kind == unix.S_IFREG && stat.Nlink > 1 && !d.safe && h.task == nil:
 		// Another user may have created it as a hard link to a system file.
 		return newPathError("chmod", name, fmt.Errorf("has %d hard links and is in a directory that other users can write to",

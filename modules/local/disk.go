@@ -134,7 +134,7 @@ func (h *Host) HardLink(ctx context.Context, name, target string) error {
 	})
 }
 
-// Chmod sets permission bits, 0 included. It does not follow a link.
+// Chmod sets the permission bits, even if they are 0. It does not follow a link.
 func (h *Host) Chmod(ctx context.Context, name string, bits uint32) error {
 	return h.withParentDir(ctx, "chmod", name, false, func(d dirHandle, base string) error {
 		fd, err := unix.Openat(d.fd, base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
@@ -162,7 +162,7 @@ func (h *Host) SetTimes(ctx context.Context, name string, accessed, modified tim
 func (h *Host) RemoveTree(ctx context.Context, name string) error {
 	return h.withParentDir(ctx, "remove", name, false, func(d dirHandle, base string) error {
 		if base == "." || base == ".." {
-			return errors.New("the root directory, . and .. are never removed")
+			return errors.New("refusing to remove \"/\", \".\" or \"..\"")
 		}
 		return os.RemoveAll(fmt.Sprintf("/proc/self/fd/%d/%s", d.fd, base))
 	})

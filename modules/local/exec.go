@@ -48,7 +48,8 @@ func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 	return result, err
 }
 
-// queryProgram runs a program and caches its result within a round, if the command allows it.
+// queryProgram runs a program. If the command is cacheable, the result is cached for the round (see
+// [modules.WithRound]).
 func (h *Host) queryProgram(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	type asked string
 	if !c.Recall {
@@ -132,7 +133,7 @@ func (h *Host) buildCmd(c modules.Command) (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// findProgram looks for a program in a fixed list of directories, or in the PATH of a verbatim command.
+// findProgram looks for a program in a fixed list of directories, or in the command's own PATH if c.Verbatim is set.
 func findProgram(c modules.Command) (string, error) {
 	name, dirs := c.Argv[0], searchPath
 	for _, variable := range c.Env {
@@ -192,7 +193,7 @@ func watchProcess(ctx context.Context, pid int, files *streams, ended <-chan str
 		case <-tick.C:
 			if files.outputSize() > maxOutput {
 				terminateGroup(pid, ended)
-				return fmt.Errorf("it was stopped after printing more than %d bytes", maxOutput)
+				return fmt.Errorf("the command was stopped after printing more than %d bytes", maxOutput)
 			}
 		}
 	}

@@ -64,7 +64,7 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, err)
 }
 
-// roundTrip sends a request. It uses a new connection unless the current round has one to reuse.
+// roundTrip sends a request. It uses a new connection unless one is cached in ctx (see [modules.WithRound]).
 func (h *Host) roundTrip(ctx context.Context, r modules.Request) (*modules.Response, error) {
 	if address, only := strings.CutPrefix(r.URL, "tcp://"); only {
 		return probeTCP(ctx, address)
@@ -134,7 +134,7 @@ type transportKey struct {
 	idleTimeout                  time.Duration
 }
 
-// sharedTransport returns the round's transport for a read-only request, and a new one for any other.
+// sharedTransport returns the transport cached in ctx for a read-only request. Any other request gets a new transport.
 func (h *Host) sharedTransport(ctx context.Context, r modules.Request) (*http.Transport, error) {
 	transport, err := h.newTransport(ctx, r)
 	if err != nil {

@@ -67,7 +67,7 @@ func (h *Host) runJob(ctx context.Context, conn *dbus.Conn, unit, verb string) e
 		"restart": conn.RestartUnitContext, "reload": conn.ReloadUnitContext,
 	}[name]
 	if begin == nil {
-		return fmt.Errorf("systemd has no job %q", verb)
+		return fmt.Errorf("unknown systemd job type %q", verb)
 	}
 	if name == "start" || name == "restart" {
 		// Reset the start rate limit, or systemd may refuse to start a unit that failed repeatedly. The error for a unit that

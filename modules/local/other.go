@@ -25,7 +25,7 @@ func New(Options) *Host { return &Host{} }
 func (h *Host) Close() error { return nil }
 
 func unsupportedError() error {
-	return errors.New("pgrun configures machines that run Linux; this one can only be a controller")
+	return errors.New("pgrun configures only Linux machines; this machine can only be a controller")
 }
 
 // Lstat returns an error.

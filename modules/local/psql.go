@@ -43,8 +43,8 @@ type psqlSession struct {
 	wait    func() error
 }
 
-// queryScript runs a read-only script. It reuses the round's psql if possible, because starting psql costs more than
-// most queries.
+// queryScript runs a read-only script. It reuses the psql session cached in ctx if possible, because starting psql
+// costs more than most queries.
 func (h *Host) queryScript(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	type key struct{}
 	k, kept := modules.Keep(ctx, key{}, func() (*sharedPsql, func()) {

@@ -51,7 +51,7 @@ func (b *systemdBus) open() (*dbus.Conn, error) {
 	return conn, nil
 }
 
-// dialWithTimeout adds a timeout to dial, which has none. A connection that arrives too late is closed when its context
+// dialWithTimeout calls the dial function with a timeout. A connection that arrives too late is closed when its context
 // ends.
 func dialWithTimeout(ctx context.Context, limit time.Duration, dial func(context.Context) (*dbus.Conn,
 	error)) (*dbus.Conn, error) {

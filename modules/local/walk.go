@@ -95,7 +95,7 @@ func (d dirHandle) safeLinkTarget(part string) (string, error) {
 	}
 	if !d.safe {
 		return "", newPathError("open", name, fmt.Errorf("is a symbolic link to %s in a directory that other users can "+
-			"write to: not followed", target))
+			"write to: refusing to follow it", target))
 	}
 	if !path.IsAbs(target) {
 		target = path.Join(d.path, target)

@@ -104,7 +104,8 @@ func (h *Host) defaultOwnership() ownership {
 	return ownership{uid: -1, gid: -1, mode: 0o644}
 }
 
-// temporaryPrefix shortens long names, so that the temporary name is not too long.
+// temporaryPrefix returns the prefix of a temporary file's name. It truncates base to stay within the name length
+// limit.
 func temporaryPrefix(base string) string { return "." + base[:min(len(base), 200)] + temporaryMark }
 
 func temporaryName(base string) string {
@@ -189,7 +190,7 @@ func (h *Host) validateFile(ctx context.Context, c modules.Content, temporary st
 	return nil
 }
 
-// writeError adds the file name to an error and, if the disk is full, the free space.
+// writeError adds the file name to an error. If the disk is full, it also reports the free space.
 func (d dirHandle) writeError(name string, need int, err error) error {
 	if !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
 		return newPathError("write", name, err)

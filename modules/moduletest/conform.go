@@ -9,8 +9,8 @@ import (
 )
 
 // Conform checks a module on a machine that is not in the wanted state, applies the change, and checks again. The
-// change must have a reason, Check must not modify the machine, and no change may remain after Apply. The function
-// state returns a snapshot of the machine, which Conform uses to detect modifications.
+// change must have a reason, Check must not modify the machine, and no change may remain after Apply. The state
+// callback returns a snapshot of the machine, which Conform uses to detect modifications.
 func Conform(t *testing.T, h modules.Host, m modules.Module, state func() string) {
 	t.Helper()
 	ctx := context.Background()
@@ -59,8 +59,8 @@ func Check(t *testing.T, r modules.Reader, m modules.Module) *modules.Change {
 	return change
 }
 
-// Apply applies the module's change, which must exist, and returns its error. Afterwards the log contains only this
-// change.
+// Apply applies the module's change and returns the resulting error. The test fails if there is no change. Afterwards
+// the log contains only this change.
 func Apply(t *testing.T, h Machine, m modules.Module) error {
 	t.Helper()
 	h.ClearLog()

@@ -61,9 +61,11 @@ func TestValuesThatTheServerCannotRunWith(t *testing.T) {
 			`archive_mode = maybe: invalid value for parameter "archive_mode": "maybe". Available values: always, on, off;`,
 			`no_such: unrecognized configuration parameter "no_such"; nor_this: unrec`, `timezone = Nowhere: invalid value for parameter "TimeZone": "Nowhere"`,
 		}},
-		{"more than the memory", "{shared_buffers: 100GB}", map[string]string{"shared_buffers": "13107200"}, []string{"shared_buffers = 100GB: db1 has 4096 MB of memory"}},
+		{"more than the memory", "{shared_buffers: 100GB}", map[string]string{"shared_buffers": "13107200"},
+			[]string{"shared_buffers = 100GB: db1 has only 4096 MB of memory"}},
 		{"most of the memory", "{shared_buffers: 3GB}", map[string]string{"shared_buffers": "393216"}, nil},
-		{"more than the disk", "{max_wal_size: 1TB}", map[string]string{"max_wal_size": "1048576"}, []string{"max_wal_size = 1TB: db1 has 95367 MB on the disk of /var/lib/postgresql"}},
+		{"more than the disk", "{max_wal_size: 1TB}", map[string]string{"max_wal_size": "1048576"},
+			[]string{"max_wal_size = 1TB: db1 has only 95367 MB on the disk of /var/lib/postgresql"}},
 		{"no limit", "{max_slot_wal_keep_size: -1}", map[string]string{"max_slot_wal_keep_size": "-1"}, nil},
 	} {
 		err := checkParameters(t, c.parameters, fakePostgres(c.printed))

@@ -82,7 +82,7 @@ func hbaMethods() []string {
 
 func (r Rule) validate(v *runner.View, key string) {
 	if !slices.Contains(hbaTypes(), r.connectionType()) {
-		v.Problem(key+".type", "%q is not a type; write one of %s", r.Type, strings.Join(hbaTypes(), ", "))
+		v.Problem(key+".type", "%q is not a connection type; use one of %s", r.Type, strings.Join(hbaTypes(), ", "))
 	}
 	r.validateMethod(v, key)
 	for name, value := range map[string]string{"database": r.Database, "user": r.User} {
@@ -100,32 +100,32 @@ func (r Rule) validate(v *runner.View, key string) {
 func (r Rule) validateMethod(v *runner.View, key string) {
 	switch {
 	case r.Method == "trust":
-		v.Problem(key+".method", "trust lets in anyone who can reach the port; use \"scram-sha-256\", or \"peer\" with "+
-			"type \"local\"")
+		v.Problem(key+".method", "the method \"trust\" lets in anyone who can reach the port; use \"scram-sha-256\", "+
+			"or \"peer\" with type \"local\"")
 	case !slices.Contains(hbaMethods(), r.authMethod()):
-		v.Problem(key+".method", "%q cannot be used; write one of %s", r.Method, strings.Join(hbaMethods(), ", "))
+		v.Problem(key+".method", "%q is not a supported method; use one of %s", r.Method, strings.Join(hbaMethods(), ", "))
 	case r.typeMismatch() != "":
 		v.Problem(key+".method", "%s", r.typeMismatch())
 	case r.cleartextProblem() != "":
 		v.Problem(key+".method", "%s", r.cleartextProblem())
 	case r.Method == "md5":
-		v.Problem(key+".method", "with md5, anybody who has read a stored password hash can log in, and PostgreSQL will "+
-			"remove this method: write scram-sha-256. That method already works for the roles that pgrun created. Before "+
-			"switching, set a new password for every other role whose rolpassword in pg_authid begins with md5")
+		v.Problem(key+".method", "with md5, anybody who has read a stored password hash can log in, "+
+			"and PostgreSQL will remove this method: use scram-sha-256. That method already works for the roles that pgrun "+
+			"created. Before switching, set a new password for every other role whose rolpassword in pg_authid begins with md5")
 	}
 }
 
 func (r Rule) validateAddress(v *runner.View, key string) {
 	if r.connectionType() == "local" {
 		if r.Address != "" {
-			v.Problem(key+".address", "type local has no address")
+			v.Problem(key+".address", "a rule of type \"local\" cannot have an address")
 		}
 		return
 	}
 	network, err := parseNetwork(r.Address)
 	switch {
 	case err != nil:
-		v.Problem(key+".address", "%q is not a network; write one such as 10.0.0.0/8", r.Address)
+		v.Problem(key+".address", "%q is not a network; use CIDR notation, such as 10.0.0.0/8", r.Address)
 	case r.authMethod() != "reject" && r.authMethod() != "cert":
 		runner.Section[*cluster.Role](v).RefuseOpen(v, key+".address", network)
 	}
@@ -172,8 +172,8 @@ func (r Rule) Line() string {
 	return strings.Join(words, " ")
 }
 
-// Unnamed returns the roles that the rule may admit without naming them: through all, a group or a regular expression.
-// PostgreSQL recognizes a regular expression even inside quotes.
+// Unnamed returns those of the given roles that the rule may admit implicitly, through "all", a group or a regular
+// expression. PostgreSQL recognizes a regular expression even inside quotes.
 func (r Rule) Unnamed(roles ...string) []string {
 	named, open := map[string]bool{}, r.User == ""
 	for word := range strings.SplitSeq(r.User, ",") {
@@ -245,7 +245,8 @@ func (r Rule) validateOptions(v *runner.View, key string) {
 		case methods == nil:
 			v.Problem(key+".options", "%q is not an option of pg_hba.conf", name)
 		case !slices.Contains(methods, r.authMethod()):
-			v.Problem(key+".options", "%s is an option of %s, not of %s", name, strings.Join(methods, ", "), r.authMethod())
+			v.Problem(key+".options", "the option %s applies to %s, not to the method %s",
+				name, strings.Join(methods, ", "), r.authMethod())
 		}
 	}
 	if missing := r.missingOption(); missing != "" {
@@ -278,8 +279,8 @@ func (r Rule) cleartextProblem() string {
 	network, err := parseNetwork(r.Address)
 	here := r.connectionType() == "local" || err == nil && network.Addr().IsLoopback()
 	if !here && !slices.Contains([]string{"hostssl", "hostgssenc"}, r.connectionType()) {
-		return fmt.Sprintf("%s makes clients send their passwords in clear text, "+
-			"and type %s does not encrypt the connection: write type hostssl", r.authMethod(), r.connectionType())
+		return fmt.Sprintf("%s makes clients send their passwords in clear text, and type %s does not encrypt the "+
+			"connection: use type hostssl", r.authMethod(), r.connectionType())
 	}
 	o := r.Options.Others
 	server := o["ldapserver"]

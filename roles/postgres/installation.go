@@ -97,10 +97,11 @@ func (r *Role) RefuseOtherMajor(ctx context.Context, o modules.Reader, version i
 		version, running.Data, running.Major)
 	if version > running.Major {
 		refusal = refusal.Because("only major-upgrade.yml changes the major version").
-			Next("to upgrade, run `pgrun major-upgrade.yml -e rehearse=true`, and then with -e consent=%s", name).
-			Next("or write postgres_version: %d", running.Major)
+			Next("to upgrade, run `pgrun major-upgrade.yml -e rehearse=true`, and then run the playbook with -e consent=%s",
+				name).
+			Next("or set postgres_version: %d", running.Major)
 	} else {
-		refusal = refusal.Because("PostgreSQL cannot be downgraded").Next("write postgres_version: %d", running.Major)
+		refusal = refusal.Because("PostgreSQL cannot be downgraded").Next("set postgres_version: %d", running.Major)
 	}
 	return refusal.Next("or, if that data is not needed, move it away and run again")
 }

@@ -23,7 +23,7 @@ type NamedLocale struct {
 	Database *Database
 }
 
-// Locales returns the locales of the databases, and those in the lc_* settings of the server, databases and roles.
+// Locales returns the locales of the databases, plus those in lc_* settings at the server, database or role level.
 func (r *Role) Locales() []NamedLocale {
 	var list []NamedLocale
 	for _, db := range r.Databases {
@@ -72,7 +72,8 @@ SELECT pg_catalog.json_build_object(
 // localeDeadline is short, so that a hanging server does not block the run that would fix it.
 const localeDeadline = 10 * time.Second
 
-// LocaleUse queries the server. known is false if it is not running or does not respond.
+// LocaleUse queries the server for the locales in use. The boolean is false if the server is not running or does not
+// respond.
 func (s Server) LocaleUse(ctx context.Context, r modules.Reader) (use LocaleUse, known bool) {
 	if _, err := r.Lstat(ctx, s.Data+"/postmaster.pid"); err != nil {
 		return use, false
@@ -109,13 +110,12 @@ func (l NamedLocale) Misfit(charmap string) string {
 		return ""
 	}
 	if !inUTF8 {
-		return fmt.Sprintf("%s is for UTF-8, and the encoding is %s: leave the encoding out, or choose a locale that "+
-			"matches it",
+		return fmt.Sprintf("%s is for UTF-8, but the encoding is %s: leave the encoding out, or choose a matching locale",
 			l.Name, l.Database.Encoding)
 	}
-	advice := "write a locale for UTF-8, such as de_DE.UTF-8"
+	advice := "use a locale for UTF-8, such as de_DE.UTF-8"
 	if l.Database.Name != "" {
 		advice += ", or give the database that encoding"
 	}
-	return fmt.Sprintf("%s is for the character set %s, and the encoding would be UTF8: %s", l.Name, charmap, advice)
+	return fmt.Sprintf("%s is for the character set %s, but the encoding would be UTF8: %s", l.Name, charmap, advice)
 }

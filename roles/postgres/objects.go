@@ -147,7 +147,7 @@ func (e *Extension) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// wantedObjects returns the database objects that the section describes.
+// wantedObjects returns the database objects that the inventory describes.
 func (r *Role) wantedObjects() *objects.Wanted {
 	return &objects.Wanted{
 		Roles: mapSlice(r.Roles, DatabaseRole.toObject), Databases: mapSlice(r.Databases, Database.toObject),
@@ -173,10 +173,11 @@ func (d Database) toObject() objects.Database {
 // Admission reports whether a cluster may get its first roles and databases for applications.
 type Admission func(context.Context, *runner.Target) bool
 
-// Objects converges roles, databases and extensions to the state that the section describes. It runs only on the
-// leader, and refuses impossible changes before making any. The argument own lists the roles that Patroni and pgrun
-// use. If report is set, Objects warns about settings that the inventory does not describe. The admits callback is
-// called only while no application can use the cluster yet.
+// Objects converges roles, databases and extensions to the state that the inventory describes. It runs only on the
+// leader, and refuses impossible changes before changing anything. The "own" argument lists the roles that Patroni and
+// pgrun use. If report is true, Objects warns about settings that the inventory does not describe. Before it creates
+// the first application role or database, Objects calls admits, and skips the inventory's objects if the result is
+// false.
 func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole, report bool,
 	admits Admission,
 ) error {
@@ -195,19 +196,19 @@ func (r *Role) RefuseUncreatable(ctx context.Context, reader modules.Reader, lea
 }
 
 // UpdateExtensions updates a database's outdated extensions. It skips an extension if the update script could call code
-// written by a non-superuser, and returns an error with the reason and what to do. The updates commit without waiting
-// for a synchronous replica.
+// written by a non-superuser. For each skipped extension, it returns an error with the reason and the remedy. The
+// updates commit without waiting for a synchronous replica.
 func (s Server) UpdateExtensions(ctx context.Context, h modules.Host, database string) (left []error) {
 	return objects.UpdateExtensions(ctx, h, s, database)
 }
 
-// Admitted returns the steps that set the passwords of Patroni's roles. They are for an isolated server that runs on
-// restored data.
+// Admitted returns the steps that set the passwords of Patroni's roles. The steps are for an isolated server that runs
+// on restored data.
 func Admitted(t *runner.Target, s Server, own []DatabaseRole) []modules.Module {
 	return objects.Admitted(t, s, mapSlice(own, DatabaseRole.toObject))
 }
 
-// Claimed returns the database roles and objects that are claimed by the pgrun roles running on the cluster's hosts.
+// Claimed returns the database roles and objects that pgrun's components on the cluster's hosts need.
 func Claimed(v *runner.View) ([]DatabaseRole, []runner.Object) {
 	roles, claimed := objects.Claimed(v)
 	return mapSlice(roles, func(role objects.Role) DatabaseRole { return DatabaseRole(role) }), claimed
@@ -219,8 +220,8 @@ func Encodable(password string) bool { return objects.Encodable(password) }
 // Verifies reports whether a stored verifier matches the password.
 func Verifies(stored, password string) bool { return objects.Verifies(stored, password) }
 
-// Own returns the roles that Patroni creates at bootstrap, with the same attributes. They may be missing in a cluster
-// that Patroni took over.
+// Own returns the roles that Patroni creates at bootstrap, with the attributes that Patroni gives them. The roles may
+// be missing in a cluster that Patroni took over.
 func Own(superuser, replication, rewind config.Secret) []DatabaseRole {
 	return []DatabaseRole{
 		{Name: Superuser, Password: superuser, Superuser: true,
@@ -249,7 +250,7 @@ func (r *Role) Logins() []runner.Login {
 	return append(owners, others...)
 }
 
-// DatabaseNames returns the section's databases, except those with state: absent.
+// DatabaseNames returns the names in postgres.databases, except those with `state: absent`.
 func (r *Role) DatabaseNames() []string {
 	var names []string
 	for _, db := range r.Databases {

@@ -26,8 +26,8 @@ func (r *Role) tuningServer(i Installation) tuning.Server {
 	return tuning.Server{Major: i.Major, Bin: i.Bin, Data: i.Data, WAL: r.walPath(i.Data), Query: i.Server().Query}
 }
 
-// Settings returns the cluster-wide settings, which are pgrun's defaults overridden by the section, and the names that
-// the section removes. Local returns the settings that depend on a host's size.
+// Settings returns the cluster-wide settings: pgrun's defaults, overridden by postgres.parameters. It also returns the
+// names of the settings that postgres.parameters removes. Local returns the settings that depend on a host's size.
 func (r *Role) Settings() (set map[string]string, removed []string) {
 	return r.tuningParameters().Settings()
 }
@@ -41,8 +41,8 @@ type Default struct {
 	Settings []string // max_connections = 200
 }
 
-// Defaults returns the settings that all members share unless the section overrides them. The configuration reference
-// lists them.
+// Defaults returns the settings that all members share unless postgres.parameters overrides them. The configuration
+// reference lists them.
 func (*Role) Defaults() []Default {
 	return mapSlice(tuning.Defaults(), func(d tuning.Default) Default { return Default(d) })
 }
@@ -53,13 +53,13 @@ type Machine struct {
 	Memory, Disk int64 // bytes; Disk is the file system that holds the WAL
 }
 
-// Machine measures the host. A container is treated as a small host.
+// Machine returns the host's size, from which settings are derived. A container is treated as a small host.
 func (r *Role) Machine(ctx context.Context, o *runner.Observer, data string) (Machine, error) {
 	m, err := tuning.Measure(ctx, o, r.walPath(data))
 	return Machine(m), err
 }
 
-// Local returns the settings derived from a host's size, except those that the section sets.
+// Local returns the settings derived from a host's size, except those set in postgres.parameters.
 func (r *Role) Local(m Machine) map[string]string {
 	return r.tuningParameters().Local(tuning.Machine(m))
 }
@@ -68,8 +68,8 @@ func (r *Role) Local(m Machine) map[string]string {
 // for a setting that the server does not know.
 func Shown(name, vartype string) bool { return tuning.Shown(name, vartype) }
 
-// PluginLacks returns instructions for the changes that the postgres section needs before a logical decoding output
-// plugin can be used. The host's server must be running.
+// PluginLacks lists what the operator must change in the inventory before a logical decoding output plugin can be used.
+// The host's server must be running.
 func (r *Role) PluginLacks(ctx context.Context, reader modules.Reader, s Server, plugin string) ([]string, error) {
 	var lacks []string
 	missing, err := r.isLibraryMissing(ctx, reader, s.Major, plugin)
@@ -77,7 +77,7 @@ func (r *Role) PluginLacks(ctx context.Context, reader modules.Reader, s Server,
 		return nil, err
 	}
 	if missing {
-		lacks = append(lacks, "name its package in postgres.packages, such as postgresql-"+strconv.Itoa(s.Major)+"-"+plugin)
+		lacks = append(lacks, "add its package to postgres.packages, such as postgresql-"+strconv.Itoa(s.Major)+"-"+plugin)
 	}
 	var now *string // nil if the server has no such setting
 	const read = "SELECT coalesce(pg_catalog.to_json(pg_catalog.current_setting('" + tuning.ApprovedPlugins +

@@ -35,8 +35,8 @@ func (s Server) currentPort(ctx context.Context, r modules.Reader) int {
 	return port
 }
 
-// Read runs a script in a read-only session and returns its output. Event triggers are disabled, because a trigger that
-// records logins could not write, and its failure would abort the connection.
+// Read runs a script in a read-only session and returns its output. Event triggers are disabled, because a login
+// trigger that writes would fail in such a session and abort the connection.
 func (s Server) Read(ctx context.Context, r modules.Reader, database, text string, values map[string]string,
 ) ([]byte, error) {
 	command := s.Script(ctx, r, database, text, values).Command()

@@ -71,7 +71,7 @@ type Role struct {
 	HBA []Rule `yaml:"hba"`
 }
 
-// New returns the section with its defaults.
+// New returns the inventory's postgres section with its defaults.
 func New() runner.Role { return &Role{DataDir: storage.PackagedRoot, Port: 5432} }
 
 // Told is the information that database hosts publish for the poolers, which divide the connections among themselves.
@@ -83,7 +83,7 @@ type Told struct {
 // Publish returns the connection limit and the database names for the cluster's other hosts.
 func (r *Role) Publish(*runner.View) any { return Told{r.MaxConnections(), r.DatabaseNames()} }
 
-// Claims returns the host resources that the server uses. Patroni runs the server.
+// Claims returns the host resources that the server uses. The server process itself is run by Patroni.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	c, wanted := runner.Section[*cluster.Role](v), r.wantedInstallation(v)
 	return runner.Claims{
@@ -129,7 +129,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 
 var packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
 
-// Validate reports what is wrong with the section.
+// Validate reports what is wrong with the inventory's postgres section.
 func (r *Role) Validate(v *runner.View) {
 	if !v.Host.In("postgres") {
 		return
@@ -176,7 +176,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	}
 }
 
-// Actions returns only check, which validates the server settings before anything is changed.
+// Actions returns the role's only action, "check", which validates the server settings before anything is changed.
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{{Name: "check", Unanimous: true, Do: r.runPreflight}}
 }

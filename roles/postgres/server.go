@@ -111,14 +111,14 @@ func ByName(rows []Setting) map[string]Setting {
 	return all
 }
 
-// OfSession reports whether the value is specific to pgrun's own session, because it comes from its role, database or
-// options. Other sessions may have a different value.
+// OfSession reports whether the value is specific to pgrun's own session, because it comes from that session's role,
+// database or options. Other sessions may have a different value.
 func (s Setting) OfSession() bool {
 	return slices.Contains([]string{"database", "user", "database user", "client", "session"}, s.Source)
 }
 
-// Runs reports whether the server is using the value in text, spelled exactly that way. This is true if the server
-// shows that spelling, or has loaded it from the effective configuration line. Use [Server.Value] to compare other
+// Runs reports whether the server is using the given value for setting s. The value must be spelled exactly as the
+// server shows it, or as in the configuration line that the server loaded. Use [Server.Value] to compare other
 // spellings.
 func (l Live) Runs(s Setting, text string) bool {
 	if text == s.Reset || text == s.Shown {
@@ -133,7 +133,7 @@ func (l Live) Runs(s Setting, text string) bool {
 	return ok && read && line.Text == text
 }
 
-// Entry returns the effective configuration line for a setting, which is the last one.
+// Entry returns the last configuration line for a setting, which is the line that takes effect.
 func (l Live) Entry(name string) (Entry, bool) {
 	for _, e := range slices.Backward(l.Entries) {
 		if strings.EqualFold(e.Name, name) {
@@ -143,8 +143,8 @@ func (l Live) Entry(name string) (Entry, bool) {
 	return Entry{}, false
 }
 
-// Value converts a setting's value to the format of Reset: 24576 for 24MB. The postgres binary does the conversion. A
-// value that it rejects is returned unchanged.
+// Value converts a setting's value to the format of pg_settings.reset_val: 24576 for 24MB. The postgres binary does the
+// conversion. A value that it rejects is returned unchanged.
 func (s Server) Value(ctx context.Context, r modules.Reader, name, text string) (string, error) {
 	return tuning.Normal(ctx, r, s.Bin+"/postgres", name, text)
 }

@@ -32,16 +32,16 @@ func TestSettingsWithWhichNoServerStarts(t *testing.T) {
 		want             string // "" means none
 	}{
 		{"a segment of WAL", "{min_wal_size: 16MB}", map[string]string{"min_wal_size": "16"}, nil,
-			"min_wal_size = 16MB: PostgreSQL needs at least 32 MB, two WAL segments"},
+			"min_wal_size = 16MB: PostgreSQL needs at least 32 MB (two WAL segments)"},
 		{"two segments", "{max_wal_size: 32MB}", map[string]string{"max_wal_size": "32"}, nil, ""},
 		{"TLS", tls, nil, certificate("postgres", 0o600), ""},
 		{"a key of root and its group", tls, nil, certificate("root", 0o640), ""},
 		{"TLS without files", tls, nil, nil, "ssl = on: postgres cannot read /etc/ssl/db.crt (file does not exist); ssl = on: postgres cannot read /etc/ssl/db.key (file does not exist)"},
 		{"TLS with the files of its data folder", "{ssl: yes}", map[string]string{"ssl": "on"}, nil, "postgres cannot read /var/lib/postgresql/17/orders/server.crt"},
 		{"a key that others can read", tls, nil, certificate("postgres", 0o640), "ssl_key_file = /etc/ssl/db.key: " +
-			"PostgreSQL requires a key owned by postgres with mode 0600, or by root with at most 0640, but this one is owned " +
-			"by postgres with 0640"},
-		{"a key of somebody else", tls, nil, certificate("app", 0o600), "this one is owned by app with 0600"},
+			"PostgreSQL requires a key owned by postgres with mode 0600, or by root with at most 0640, but this key is owned " +
+			"by postgres with mode 0640"},
+		{"a key of somebody else", tls, nil, certificate("app", 0o600), "this key is owned by app with mode 0600"},
 		{"no TLS", "{ssl: off, ssl_cert_file: /etc/ssl/db.crt}", nil, nil, ""},
 		{"a folder for logs", "{log_directory: /srv/log}", nil, func(h *fake.Host) { h.PutDir("/srv/log", modules.Attributes{Owner: "postgres"}) }, ""},
 		{"a folder of a group", "{log_directory: /srv/log}", nil, func(h *fake.Host) { h.PutDir("/srv/log", modules.Attributes{Mode: 0o775}) }, ""},
@@ -52,7 +52,7 @@ func TestSettingsWithWhichNoServerStarts(t *testing.T) {
 		{"a folder in none", "{log_directory: /srv/pg/log}", nil, nil, "log_directory = /srv/pg/log: there is no /srv/pg"},
 		{"a log that goes elsewhere", "{logging_collector: off, log_directory: /srv/pg/log}", nil, nil, ""},
 		{"huge pages that the kernel does not have", "{huge_pages: on}", pages, running,
-			"huge_pages = on: the kernel has reserved 0 MB, and shared_buffers need 1024 MB"},
+			"huge_pages = on: the kernel has reserved 0 MB, but shared_buffers needs 1024 MB"},
 		{"huge pages", "{huge_pages: on}", pages, func(h *fake.Host) {
 			running(h)
 			h.Put("/proc/meminfo", "HugePages_Total:     600\nHugepagesize:       2048 kB\n")

@@ -32,13 +32,13 @@ func (d *Volume) validate(v *runner.View) {
 	}
 	switch {
 	case !deviceName.MatchString(d.Device) || path.Clean(d.Device) != d.Device:
-		v.Problem("volume.device", "%q is not a disk: write its path, as in /dev/disk/by-id/NAME", d.Device)
+		v.Problem("volume.device", "%q is not a disk: use a device path, such as /dev/disk/by-id/NAME", d.Device)
 	case !strings.HasPrefix(d.Device, "/dev/disk/by-") && !strings.HasPrefix(d.Device, "/dev/mapper/"):
 		v.Warning("volume.device",
-			"%s can be another disk after a boot: use its link under /dev/disk/by-id", d.Device)
+			"%s may refer to a different disk after a reboot: use its link under /dev/disk/by-id", d.Device)
 	}
 	if storage.ToolsOf(d.Filesystem) == "" {
-		v.Problem("volume.filesystem", "%q is not supported: write ext4 or xfs", d.Filesystem)
+		v.Problem("volume.filesystem", "%q is not supported: use ext4 or xfs", d.Filesystem)
 	}
 }
 
@@ -50,7 +50,7 @@ func (r *Role) walPath(data string) string {
 	return path.Join(r.WALDir, path.Base(path.Dir(data)), path.Base(data))
 }
 
-// Locations returns the directories of the section's tablespaces.
+// Locations returns the directories of postgres.tablespaces.
 func (r *Role) Locations() []string {
 	var list []string
 	for _, s := range r.Tablespaces {
@@ -66,13 +66,13 @@ func (r *Role) validateStorage(v *runner.View) {
 	case storage.Unfit(r.WALDir) != "":
 		v.Problem("wal_dir", "%s", storage.Unfit(r.WALDir))
 	case storage.Overlap(path.Dir(paths.WAL), path.Dir(paths.Data)):
-		v.Problem("wal_dir", "the WAL would be in %s and the data in %s: name a directory on the WAL's own disk, or leave "+
-			"wal_dir out to keep the WAL with the data", paths.WAL, paths.Data)
+		v.Problem("wal_dir", "the WAL would be in %s and the data in %s: set wal_dir to a directory on a separate disk, "+
+			"or omit wal_dir to keep the WAL with the data", paths.WAL, paths.Data)
 	}
 	r.validateTablespaces(v, paths)
 }
 
-// storageLayout returns the section's disk and directories on a host.
+// storageLayout returns the configured disk and directories on a host.
 func (r *Role) storageLayout(paths Paths) storage.Layout {
 	l := storage.Layout{Root: r.DataDir, Data: paths.Data, WAL: paths.WAL, Locations: r.Locations()}
 	if r.Volume != nil {
@@ -161,7 +161,7 @@ func (r *Role) validateTablespaces(v *runner.View, paths Paths) {
 		case slices.ContainsFunc(r.Roles, func(role DatabaseRole) bool {
 			return role.Name == s.Owner && role.State == objects.Absent
 		}):
-			v.Problem(key+".owner", "%s has state: absent", s.Owner)
+			v.Problem(key+".owner", "the role %s has state: absent", s.Owner)
 		default:
 			r.wantedObjects().ValidateNamed(v, key+".owner", s.Owner)
 		}
@@ -187,7 +187,7 @@ func (s Tablespace) locationProblem(taken []string) string {
 		return why
 	}
 	if path.Dir(s.Location) == "/" || s.Location == storage.PackagedRoot {
-		return fmt.Sprintf("%s cannot be dedicated to one tablespace: name a directory below it, as in %s",
+		return fmt.Sprintf("%s cannot be dedicated to one tablespace: use a subdirectory, such as %s",
 			s.Location, path.Join(s.Location, s.Name))
 	}
 	if strings.Contains(s.Location, ".restored") || strings.Contains(s.Location, ".before-") {
@@ -195,14 +195,14 @@ func (s Tablespace) locationProblem(taken []string) string {
 	}
 	for _, other := range taken {
 		if storage.Overlap(s.Location, other) {
-			return fmt.Sprintf("%s overlaps %s, which has other data: name a directory outside it", s.Location, other)
+			return fmt.Sprintf("%s overlaps %s, which has other data: choose a directory outside it", s.Location, other)
 		}
 	}
 	return ""
 }
 
-// refuseUnprepared refuses a new tablespace if an unreachable member may lack its directory. It runs on the leader,
-// before anything is changed.
+// refuseUnprepared refuses a new tablespace if an unreachable member may lack the tablespace's directory. It runs on
+// the leader, before anything is changed.
 func (r *Role) refuseUnprepared(ctx context.Context, o *runner.Observer, data string) error {
 	if len(r.Tablespaces) == 0 || len(o.Unreached(o.Group("postgres"))) == 0 {
 		return nil

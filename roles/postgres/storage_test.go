@@ -32,7 +32,7 @@ func TestStorageIsValidated(t *testing.T) {
 		"tablespaces: [{name: ../a, location: /srv/a}]": "is not a valid tablespace name",
 		"tablespaces: [{name: a, location: /srv/a}, {name: a, location: /srv/b}]":   "[1].name: \"a\" is listed twice",
 		"tablespaces: [{name: a, location: /srv/a}, {name: b, location: /srv/a/b}]": "[1].location: /srv/a/b overlaps /srv/a",
-		"{roles: [{name: o, state: absent}], " + at("/srv/a, owner: o") + "}":       "owner: o has state: absent",
+		"{roles: [{name: o, state: absent}], " + at("/srv/a, owner: o") + "}":       "owner: the role o has state: absent",
 	} {
 		got := strings.Join(oneHostCluster(section).Validate(t, "db1", "postgres").Lines(), "\n")
 		if !strings.Contains(got, want) || want == "" && got != "" {

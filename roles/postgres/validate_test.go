@@ -25,11 +25,13 @@ func TestValidate(t *testing.T) {
 		{"state", "roles: [{name: a, state: gone}]", "problem: roles[0].state: \"gone\" is not a state"},
 		{"a database that goes", "databases: [{name: a, state: absent, drop_data: a}]", ""},
 		{"another database's name", "databases: [{name: a, state: absent, drop_data: b}]", "problem: databases[0].drop_data: \"b\" is not the name"},
-		{"nothing to drop", "databases: [{name: a, drop_data: a}]", "problem: databases[0].drop_data: has no meaning"},
+		{"nothing to drop", "databases: [{name: a, drop_data: a}]", "problem: databases[0].drop_data: has no effect"},
 		{"the database postgres goes", "databases: [{name: postgres, state: absent}]",
 			"problem: databases[0]: the database postgres cannot be dropped"},
-		{"an owner that goes", "{roles: [{name: a, state: absent}], databases: [{name: d, owner: a}]}", "problem: databases[0].owner: a has state: absent"},
-		{"a group that goes", "roles: [{name: a, state: absent}, {name: b, member_of: [a]}]", "problem: roles[1].member_of: a has state: absent"},
+		{"an owner that goes", "{roles: [{name: a, state: absent}], databases: [{name: d, owner: a}]}",
+			"problem: databases[0].owner: the role a has state: absent"},
+		{"a group that goes", "roles: [{name: a, state: absent}, {name: b, member_of: [a]}]",
+			"problem: roles[1].member_of: the role a has state: absent"},
 		{"end of a password", "roles: [{name: a, valid_until: 2026-12-31}, {name: b, valid_until: '2026-12-31T18:00:00+01:00'}, {name: c, valid_until: infinity}]", ""},
 		{"no end of a password", "roles: [{name: a, valid_until: tomorrow}]", "problem: roles[0].valid_until: \"tomorrow\" is not a time"},
 		{"settings", "{roles: [{name: a, settings: {work_mem: 64MB, jit: off}, settings_in: {d: {app.tenant: x}}}], databases: [{name: d, settings: {}}]}", ""},
@@ -43,12 +45,14 @@ func TestValidate(t *testing.T) {
 		{"a grant in a schema of PostgreSQL's", "databases: [{name: a, grants: [{to: r, schema: pg_catalog, tables: " +
 			"[select]}]}]", "problem: databases[0].grants[0].schema: \"pg_catalog\" is not a valid name"},
 		{"a grant to a role that goes", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: r, " +
-			"create: true}]}]}", "problem: databases[0].grants[0]: r has state: absent: first run with `state: absent` on " +
+			"create: true}]}]}", "problem: databases[0].grants[0]: the role r has state: absent: " +
+			"first run with `state: absent` on " +
 			"this " +
 			"grant only; then remove the grant and set `state: absent` on the role"},
 		{"a grant beside one to a role that goes", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: public, create: true}, {to: r, create: true}]}]}", "problem: databases[0].grants[1]: r has"},
 		{"a grant that goes with its role", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: r, create: true, state: absent}]}]}",
-			"problem: databases[0].grants[0]: r has state: absent: first run with `state: absent` on this grant only; then " +
+			"problem: databases[0].grants[0]: the role r has state: absent: " +
+				"first run with `state: absent` on this grant only; then " +
 				"remove the grant and set `state: absent` on the role"},
 		{"folder", "data_dir: /srv/pg_data-1.2", ""},
 		{"relative folder", "data_dir: data", "problem: data_dir:"},
@@ -69,7 +73,7 @@ func TestValidate(t *testing.T) {
 		{"logical", "parameters: {wal_level: logical, max_connections: '300', wal_keep_size: null}", ""},
 		{"all connections kept for some", "parameters: {superuser_reserved_connections: 100, reserved_connections: '100'}",
 			"problem: parameters.superuser_reserved_connections: 200 of 200 connections (max_connections) would be reserved, " +
-				"and PostgreSQL does not start unless some are left for other roles"},
+				"but PostgreSQL does not start unless some are left for other roles"},
 		{"some connections kept", "parameters: {superuser_reserved_connections: 10, max_connections: 25, reserved_connections: 14}", ""},
 		{"include", "parameters: {include: /etc/passwd}", "problem: parameters.include: "},
 		{"recovery", "parameters: {recovery_target_time: '2026-01-01'}", "problem: parameters.recovery_target_time: "},

@@ -64,12 +64,12 @@ func TestADiskWithDataIsOnlyMounted(t *testing.T) {
 func TestOtherDisksAreRefused(t *testing.T) {
 	zeros := strings.Repeat("\x00", 2<<20)
 	for want, arrange := range map[string]func(h *fake.Host){
-		"there is no " + disk:            func(h *fake.Host) { h.Delete(disk) },
-		"there is data at its beginning": func(h *fake.Host) { h.Put(disk, "x"+zeros) },
-		"there is data at its end":       func(h *fake.Host) { h.Put(disk, zeros+"x") },
-		"blkid finds PTTYPE=gpt":         func(h *fake.Host) { h.Say("PTTYPE=gpt\n", "blkid") },
-		"blkid finds TYPE=LVM2_member":   func(h *fake.Host) { h.Say("TYPE=LVM2_member\nUSAGE=raid\n", "blkid") },
-		"has xfs, and not ext4":          func(h *fake.Host) { h.Say("UUID=1\nTYPE=xfs\nUSAGE=filesystem\n", "blkid") },
+		"there is no " + disk:               func(h *fake.Host) { h.Delete(disk) },
+		"there is data at its beginning":    func(h *fake.Host) { h.Put(disk, "x"+zeros) },
+		"there is data at its end":          func(h *fake.Host) { h.Put(disk, zeros+"x") },
+		"blkid finds PTTYPE=gpt":            func(h *fake.Host) { h.Say("PTTYPE=gpt\n", "blkid") },
+		"blkid finds TYPE=LVM2_member":      func(h *fake.Host) { h.Say("TYPE=LVM2_member\nUSAGE=raid\n", "blkid") },
+		"has the file system xfs, not ext4": func(h *fake.Host) { h.Say("UUID=1\nTYPE=xfs\nUSAGE=filesystem\n", "blkid") },
 		"it has partitions": func(h *fake.Host) {
 			h.Say(`{"blockdevices": [{"maj:min": "8:16", "mountpoints": [null], "children": [{}]}]}`, "lsblk")
 		},
@@ -86,7 +86,7 @@ func TestOtherDisksAreRefused(t *testing.T) {
 		"/var/lib (owner postgres, mode 0755)": func(h *fake.Host) {
 			h.PutDir("/var/lib", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o755})
 		},
-		"has xfs, and not ext4: pgrun": func(h *fake.Host) { // and is mounted already
+		"has the file system xfs, not ext4: pgrun": func(h *fake.Host) { // and is mounted already
 			h.Say("UUID=1\nTYPE=xfs\nUSAGE=filesystem\n", "blkid")
 			h.Put("/proc/self/mountinfo", mounts+"30 22 8:16 / /var/lib/postgresql rw - xfs /dev/sdb rw\n")
 		},
@@ -128,11 +128,11 @@ func TestLinesOfFstab(t *testing.T) {
 func TestVolumeIsValidated(t *testing.T) {
 	for section, want := range map[string]string{
 		volume: "",
-		"volume: {device: /dev/sdb, filesystem: xfs}":    "warning: volume.device: /dev/sdb can be another disk",
+		"volume: {device: /dev/sdb, filesystem: xfs}":    "warning: volume.device: /dev/sdb may refer to a different disk",
 		"volume: {device: sdb, filesystem: xfs}":         `problem: volume.device: "sdb" is not a disk`,
 		"volume: {device: /dev/../etc, filesystem: xfs}": `problem: volume.device: "/dev/../etc" is not a disk`,
 		"volume: {device: " + disk +
-			", filesystem: btrfs}": `problem: volume.filesystem: "btrfs" is not supported: write ext4 or xfs`,
+			", filesystem: btrfs}": `problem: volume.filesystem: "btrfs" is not supported: use ext4 or xfs`,
 	} {
 		got := strings.Join(oneHostCluster(section).Validate(t, "db1", "postgres").Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {

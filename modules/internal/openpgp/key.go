@@ -45,9 +45,9 @@ type Key struct {
 	packets     []byte
 }
 
-// Parse parses an OpenPGP key file, armoured or binary, that contains exactly one public key. apt trusts every key in a
-// file, and its parser may be more lenient than this one, so always give apt the result of Text rather than the
-// original file.
+// Parse parses an OpenPGP key file, armoured or binary, that contains exactly one public key. Always give apt the
+// result of Text rather than the original file. apt trusts every key in a file, and might find a key that pgrun's
+// parser does not see.
 func Parse(file []byte) (Key, error) {
 	key := Key{packets: file}
 	if isArmoured(file) {
@@ -124,7 +124,7 @@ func armorChecksum(data []byte) uint32 {
 func isArmoured(key []byte) bool { return bytes.Contains(key, []byte(armorBegin)) }
 
 // decodeKeyFile decodes a file that consists of exactly one armoured block. It rejects a file that other parsers would
-// read differently, because it may have been tampered with.
+// read differently: such a file may have been tampered with.
 func decodeKeyFile(text string) ([]byte, error) {
 	block, err := onlyBlock(strings.ReplaceAll(text, "\r\n", "\n"))
 	if err != nil {
@@ -172,7 +172,7 @@ func decodeArmor(body string) ([]byte, error) {
 	}
 	data, err := base64.StdEncoding.Strict().DecodeString(digits.String())
 	if err != nil {
-		return nil, fmt.Errorf("the armoured key: %w", err)
+		return nil, fmt.Errorf("cannot decode the armoured key: %w", err)
 	}
 	return data, nil
 }

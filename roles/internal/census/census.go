@@ -131,13 +131,13 @@ type Tablespace struct {
 // maxFileBytes limits the size of a stored census.
 const maxFileBytes = 64 << 20
 
-// File returns the path where a host stores a procedure's census, so that a later run can resume. A census is too large
-// for etcd.
+// File returns the path where a host stores a procedure's census (a snapshot of the catalogs), so that a later run can
+// resume. A census is too large for etcd.
 func File(v *runner.View, procedure string) string {
 	return "/var/lib/pgrun/" + v.Cluster + "." + procedure + ".census.json"
 }
 
-// Save writes the census to a file that only root can read.
+// Save writes the catalog snapshot to a file that only root can read.
 func (c *Census) Save(ctx context.Context, h modules.Host, file string) error {
 	text, err := json.Marshal(c)
 	if err != nil {
@@ -149,8 +149,8 @@ func (c *Census) Save(ctx context.Context, h modules.Host, file string) error {
 	return h.WriteFile(ctx, modules.Content{Path: file, Data: text, Attributes: modules.Root(0o600)})
 }
 
-// Load returns a saved census, or nil if there is none. It may be missing if an earlier pgrun release began the
-// procedure.
+// Load returns a saved catalog snapshot, or nil if there is none. The file may be missing if an earlier pgrun release
+// began the procedure.
 func Load(ctx context.Context, r modules.Reader, file string) (*Census, error) {
 	text, err := r.ReadFile(ctx, file, maxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -161,7 +161,7 @@ func Load(ctx context.Context, r modules.Reader, file string) (*Census, error) {
 	}
 	c := &Census{}
 	if err := json.Unmarshal(text, c); err != nil {
-		return nil, fmt.Errorf("parse the census in %s: %w", file, err)
+		return nil, fmt.Errorf("cannot parse the catalog snapshot in %s: %w", file, err)
 	}
 	return c, nil
 }

@@ -85,7 +85,8 @@ type properties map[Property][]string
 
 const hasData = "present"
 
-// Compare returns all differences, sorted. A database's content is compared only if both censuses could read it.
+// Compare returns all differences between two catalog snapshots, sorted. A database's content is compared only if both
+// snapshots include it.
 func Compare(before, after *Census) []Difference {
 	old, now := before.listObjects(), after.listObjects()
 	all := maps.Clone(old)
@@ -136,8 +137,8 @@ func List(names []string) string {
 	return cmp.Or(strings.Join(names, ", "), "none")
 }
 
-// describeEntries formats entries for a message. Entries that are missing from other come first, so that a truncated
-// list still shows the difference.
+// describeEntries formats entries for a message. Entries that are missing from the other list come first, so that a
+// truncated list still shows the difference.
 func describeEntries(entries, other []string) string {
 	var own, shared []string
 	for _, entry := range entries {

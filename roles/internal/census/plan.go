@@ -26,7 +26,8 @@ func (c Change) covers(d Difference) bool {
 // Plan lists everything that a procedure expects to change.
 type Plan []Change
 
-// Announce reports the changes. With --check they appear in the printed plan; otherwise they are warnings.
+// Announce reports the planned changes to the operator. With --check they appear in the printed plan; otherwise they
+// are warnings.
 func (p Plan) Announce(t *runner.Target) {
 	for _, change := range p {
 		switch {
@@ -51,11 +52,11 @@ func (p Plan) RequireConsent(given bool, name string) error {
 		return nil
 	}
 	return runner.Refusing("data would be lost, which needs your consent").Because("%s", strings.Join(losses, "; ")).
-		Next("save any of it that you need, and run this again with -e consent=%s", name)
+		Next("save any data that you need, and run this again with -e consent=%s", name)
 }
 
-// Unannounced returns the differences that the plan does not cover. It ignores additions: clients are still writing
-// when the first census is taken, and no procedure creates objects by accident.
+// Unannounced returns the differences that the plan does not cover. It ignores new objects: clients may have created
+// them after the first snapshot, and no procedure creates objects by accident.
 func (p Plan) Unannounced(before, after *Census) []Difference {
 	return slices.DeleteFunc(Compare(before, after), func(d Difference) bool {
 		return d.IsAddition() || slices.ContainsFunc(p, func(c Change) bool { return c.covers(d) })
@@ -65,7 +66,8 @@ func (p Plan) Unannounced(before, after *Census) []Difference {
 // ErrUnannounced is the cause of Verify's error.
 var ErrUnannounced = errors.New("the result differs from the plan")
 
-// Verify returns an error that lists the unannounced differences. The caller adds advice that fits its state.
+// Verify returns an error that lists the differences that the plan does not cover. The caller adds advice on how to
+// proceed.
 func (p Plan) Verify(before, after *Census) error {
 	var lines []string
 	for _, d := range p.Unannounced(before, after) {

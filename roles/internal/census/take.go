@@ -17,14 +17,14 @@ type Query func(ctx context.Context, database, script string) ([]byte, error)
 // maxSessions is how many databases are read at once.
 const maxSessions = 4
 
-// Take returns the census of a server on this host, which may be a replica.
+// Take returns a snapshot of the catalogs of a server on this host. The server may be a replica.
 func Take(ctx context.Context, r modules.Reader, server postgres.Server) (*Census, error) {
 	return TakeAsSuperuser(ctx, func(ctx context.Context, database, script string) ([]byte, error) {
 		return server.Read(ctx, r, database, script, nil)
 	})
 }
 
-// TakeAsSuperuser is like Take, but reaches the server through query.
+// TakeAsSuperuser is like Take, but runs its SQL through the given query function.
 func TakeAsSuperuser(ctx context.Context, query Query) (*Census, error) {
 	c, err := TakeUnprivileged(ctx, query)
 	if err != nil {
@@ -38,8 +38,8 @@ func TakeAsSuperuser(ctx context.Context, query Query) (*Census, error) {
 	return c, nil
 }
 
-// TakeUnprivileged returns the part of the census that any role may read. The result omits password types, subscription
-// positions, and settings that the role cannot see or that its session overrides.
+// TakeUnprivileged returns a snapshot of the catalog data that any role may read. It omits password types and
+// subscription positions. It also omits settings that the role cannot see or that its session overrides.
 func TakeUnprivileged(ctx context.Context, query Query) (*Census, error) {
 	c := &Census{}
 	if err := queryJSON(ctx, query, "postgres", readCluster, c); err != nil {
@@ -63,10 +63,10 @@ func queryJSON[Part Census | Content | restrictedData](ctx context.Context, quer
 ) error {
 	output, err := query(ctx, database, script)
 	if err != nil {
-		return fmt.Errorf("the census of the database %s: %w", database, err)
+		return fmt.Errorf("cannot read the catalogs of the database %s: %w", database, err)
 	}
 	if err := json.Unmarshal(output, into); err != nil {
-		return fmt.Errorf("the census of the database %s: psql printed no JSON: %w", database, err)
+		return fmt.Errorf("cannot read the catalogs of the database %s: psql printed no JSON: %w", database, err)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ SyslogLevel=warning
 `
 }
 
-// Install sets up a timer that keeps the ports up to date.
+// Install sets up a systemd timer that opens or closes the client ports as the cluster's state changes.
 func Install(ctx context.Context, t *runner.Target, e hostcmd.Endpoints) error {
 	settings, err := jsonFile(SettingsPath, e)
 	if err != nil {
@@ -70,7 +70,7 @@ func Install(ctx context.Context, t *runner.Target, e hostcmd.Endpoints) error {
 	)
 }
 
-// DescribePooler writes the file from which the timer's command reads the details of this host's PgBouncer.
+// DescribePooler writes the details of this host's PgBouncer to a file, for the timer that [Install] sets up.
 func DescribePooler(ctx context.Context, t *runner.Target, p hostcmd.Pooler) error {
 	file, err := jsonFile(PoolerPath, p)
 	if err != nil {
@@ -85,7 +85,7 @@ func jsonFile[T hostcmd.Endpoints | hostcmd.Pooler](path string, content T) (mod
 	return modules.File{Path: path, Content: string(text) + "\n", Attributes: modules.Root(0o600)}, err
 }
 
-// Remove uninstalls the timer and opens all ports, if the timer is installed.
+// Remove undoes [Install] and opens all client ports. It does nothing if the timer is not installed.
 func Remove(ctx context.Context, t *runner.Target) error {
 	installed, err := modules.Lookup(ctx, t, SettingsPath)
 	if err != nil {
@@ -122,16 +122,16 @@ func stopService(ctx context.Context, r modules.Reader) (*modules.Change, error)
 	return &modules.Change{Summary: "it could close the ports again", Apply: stop}, nil
 }
 
-// Update runs the timer's command immediately, and returns the closed ports.
+// Update opens or closes the client ports now, without waiting for the systemd timer. It returns the closed ports.
 func Update(ctx context.Context, h modules.Host) (closed []int, err error) {
 	argv := program.ArgvNow(ctx, h, hostcmd.UpdateEndpoints(), SettingsPath, "now")
 	result, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: 2 * time.Minute})
 	if err != nil {
-		return nil, modules.Hint(err, "closing the ports of a standby cluster needs nftables, and in a container the "+
-			"capability NET_ADMIN")
+		return nil, modules.Hint(err, "closing the ports of a standby cluster needs nftables; "+
+			"a container also needs the capability NET_ADMIN")
 	}
 	if err := json.Unmarshal(result.Stdout, &closed); err != nil {
-		return nil, fmt.Errorf("read the closed ports: %w", err)
+		return nil, fmt.Errorf("cannot read the list of closed ports: %w", err)
 	}
 	return closed, nil
 }
@@ -156,7 +156,7 @@ func Settle(ctx context.Context, h modules.Host, port int, open bool) error {
 	}
 }
 
-// Faults returns a fault if the timer is not running or its service has failed.
+// Faults returns a fault if the timer that [Install] sets up is not running, or if its service has failed.
 func Faults(ctx context.Context, o *runner.Observer) ([]string, error) {
 	timer, err := o.Unit(ctx, unit+".timer")
 	if err != nil {

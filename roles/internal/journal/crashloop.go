@@ -13,9 +13,9 @@ import (
 // maxQuotedLines is how many log lines of a unit's last run an error includes.
 const maxQuotedLines = 5
 
-// CrashLoop returns a Failed function for modules.Until, which ends the wait when one of the units has failed twice
-// since the first check. One failure is not enough, because the failed process may have read its files before this run
-// repaired them.
+// CrashLoop returns a Failed function for modules.Until. The function ends the wait when one of the units has failed
+// twice since the first check. One failure is not enough, because the failed process may have read its files before
+// this run repaired them.
 func CrashLoop(units ...string) func(context.Context, modules.Reader) error {
 	var first time.Time
 	return func(ctx context.Context, r modules.Reader) error {

@@ -20,7 +20,8 @@ const (
 // Choice holds the values of the keys locale_provider, icu_locale, icu_rules and builtin_locale.
 type Choice struct{ Provider, ICU, Rules, Builtin string }
 
-// Implied returns the provider that is set or implied by the other keys, or "" if no key is set.
+// Implied returns the locale provider: the explicit one, or else the one that c's other fields imply. It returns "" if
+// no field is set.
 func (c Choice) Implied() string {
 	switch {
 	case c.Provider != "":
@@ -148,7 +149,7 @@ func Needed(names ...string) []string {
 	return slices.CompactFunc(list, Same)
 }
 
-// Without returns the names that match none of others.
+// Without returns the names that match no locale in the second list.
 func Without(names, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(text string) bool { return containsLocale(others, text) })
 }

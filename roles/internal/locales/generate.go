@@ -27,7 +27,7 @@ type Wanted struct {
 }
 
 // Ensure generates the locales that the host lacks. If a locale cannot be generated, Ensure only warns, so that the
-// member or the backup can still run. Other checks refuse such a locale where a refusal is useful.
+// member or the backup can still run. Refusing such a locale is left to other checks.
 func (w Wanted) Ensure(ctx context.Context, t *runner.Target) error {
 	for _, locale := range Needed(append(Without(w.Used, w.Named), w.Named...)...) {
 		if err := ensureLocale(ctx, t, generatedLocale{locale: locale, unseen: containsLocale(w.Unseen,

@@ -21,7 +21,7 @@ const (
 )
 
 // ErrNoSources means that a locale is missing and cannot be generated, because the "locales" package is not installed.
-var ErrNoSources = errors.New("the package locales is not installed")
+var ErrNoSources = errors.New("the \"locales\" package is not installed")
 
 // UnknownError reports a locale that a host neither has nor can generate.
 type UnknownError struct{ Name, Near string }

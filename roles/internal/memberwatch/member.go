@@ -79,10 +79,10 @@ func (m Member) checkRecovery(ctx context.Context, r modules.Reader, since time.
 // walGone matches the message of a replica that needs WAL which the leader no longer has.
 var walGone = regexp.MustCompile(`requested WAL segment [0-9A-F]+ has already been removed`)
 
-// walGoneError returns the error for a line that walGone matches.
+// walGoneError returns the error for a log line that reports a removed WAL segment.
 func (m Member) walGoneError(line string) error {
 	return modules.Hint(
-		fmt.Errorf("it was offline for too long, and no member still has the WAL that it needs: %s",
+		fmt.Errorf("the replica was offline for too long, and no member still has the WAL that it needs: %s",
 			walGone.FindString(line)),
 		"reinitialize it from the leader: pgrun reinit.yml -e host=%s", m.View.Host.Name)
 }

@@ -41,8 +41,8 @@ const (
 	walRetry = 6 * time.Second
 )
 
-// Failed is the Failed function of a modules.Until. Its error is marked as modules.Hopeless if waiting longer would not
-// help.
+// Failed reports why the member is failing, for use as modules.Until.Failed. The error is marked as modules.Hopeless if
+// waiting longer would not help.
 func (w *Watch) Failed(ctx context.Context, r modules.Reader) error {
 	if err := w.Hopeless(ctx, r); err != nil {
 		return err
@@ -133,7 +133,8 @@ type failedStart struct {
 	again bool      // Patroni has tried again since
 }
 
-// hasFailedTwice reports whether a failed start was followed by a second one. n is zero if Patroni does not respond.
+// hasFailedTwice reports whether PostgreSQL has failed to start twice, or has stayed failed for a whole Patroni loop. n
+// is zero if Patroni does not respond.
 func (s *failedStart) hasFailedTwice(n rest.Node, loop time.Duration) bool {
 	switch {
 	case n.State == "" || n.Up() || n.Copies():
@@ -163,8 +164,8 @@ func (f *failedCopies) updateFrom(now copyAttempts) {
 	f.copyAttempts = now
 }
 
-// isPersistent reports whether at least two copies have failed. Refused connections count only if they span the grace
-// period.
+// isPersistent reports whether at least two attempts to clone the leader have failed. Refused connections count only if
+// the failures have gone on for the whole grace period.
 func (f *failedCopies) isPersistent(grace time.Duration) bool {
 	return f.broken >= 2 || f.refused >= 2 && f.last.Sub(f.first) >= grace
 }

@@ -73,14 +73,14 @@ func UntilPaused(v *runner.View) modules.Until {
 	return modules.Until{Name: "every member has paused", Met: paused, Every: FastPoll}
 }
 
-// Decode returns the state of the named procedure, or nil if that procedure is not open.
+// Decode returns the state of the named procedure, or nil if that procedure is not in progress.
 func Decode[State any](j *runner.Journal, name string) (*State, error) {
 	if j == nil || j.Procedure != name {
 		return nil, nil
 	}
 	state := new(State)
 	if err := json.Unmarshal(j.Data, state); err != nil {
-		return nil, fmt.Errorf("the procedure state of %s in etcd: %w", name, err)
+		return nil, fmt.Errorf("cannot decode the procedure state of %s in etcd: %w", name, err)
 	}
 	return state, nil
 }

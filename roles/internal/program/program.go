@@ -27,7 +27,7 @@ const (
 	maxBinaryBytes = 256 << 20
 )
 
-// Argv returns the command line that runs a helper command.
+// Argv returns the command line for a helper command, which is a subcommand of the pgrun binary installed on a host.
 func Argv(v helper.Command, args ...string) []string {
 	return append([]string{Path, helper.Prefix, v.Name}, args...)
 }
@@ -38,22 +38,22 @@ func Line(v helper.Command, args ...string) string {
 	return strings.Join(Argv(v, args...), " ")
 }
 
-// Script returns a shell script that only runs a helper command. It is for callers that accept only a path, or that
-// need a restart to change their command. args are shell words.
+// Script returns a shell script that only runs a helper command. It is for services that accept only a path, or that
+// would need a restart to change their command. args are shell words.
 func Script(v helper.Command, args ...string) string {
 	return "#!/bin/sh\n# Written by pgrun: a change made here is lost at its next run.\nexec " + Line(v, args...) + "\n"
 }
 
-// Unless returns a script line that exits with the given code if the binary is not executable. Without that line the
-// shell would exit with 126 or 127, which disrupts services: PostgreSQL aborts recovery on those codes, and keepalived
-// releases its address on any nonzero code.
+// Unless returns a script line that exits with the given code if the pgrun binary is not executable. Without that line
+// the shell would exit with 126 or 127, which disrupts services: PostgreSQL aborts recovery on those codes, and
+// keepalived releases its address on any nonzero code.
 func Unless(code int) string {
 	return fmt.Sprintf("[ -x %s ] || { echo '%s' >&2; exit %d; }\n", Path, cannotRun, code)
 }
 
 const cannotRun = Path + " cannot be run: site.yml of pgrun installs it again"
 
-// Faults reports a fault if the binary was installed but services can no longer run it.
+// Faults reports a fault if the pgrun binary was installed but services can no longer run it.
 func Faults(ctx context.Context, r modules.Reader) ([]string, error) {
 	dirInfo, err := modules.Lookup(ctx, r, installDir)
 	if dirInfo == nil {
@@ -69,8 +69,8 @@ func Faults(ctx context.Context, r modules.Reader) ([]string, error) {
 	return []string{Path + " cannot be run, and archiving, backups and the balancers' checks need it: run site.yml"}, nil
 }
 
-// ArgvNow is like Argv, for a command that runs immediately. If this release is not installed yet, it uses the binary
-// that is running the role.
+// ArgvNow is like Argv, for a command that runs immediately. If this pgrun release is not installed on the host yet,
+// ArgvNow uses the running binary.
 func ArgvNow(ctx context.Context, r modules.Reader, v helper.Command, args ...string) []string {
 	argv := Argv(v, args...)
 	if source, installed, _ := checkInstalled(ctx, r); source != "" && !installed {
@@ -99,8 +99,8 @@ func findChange(ctx context.Context, r modules.Reader) (*modules.Change, error) 
 	}}, nil
 }
 
-// checkInstalled returns the binary that is running the role, and whether Path is a copy of it that only root can
-// change.
+// checkInstalled returns the path of the running pgrun binary. It also reports whether Path is an identical copy that
+// only root can change.
 func checkInstalled(ctx context.Context, r modules.Reader) (source string, installed bool, err error) {
 	self, err := r.Lstat(ctx, "/proc/self/exe")
 	if err != nil {
@@ -123,8 +123,8 @@ func checkInstalled(ctx context.Context, r modules.Reader) (source string, insta
 	return source, installed, err
 }
 
-// isUnchanged reports whether the copy was made from source, and neither has changed since. On a read error it returns
-// false, and the caller compares the files.
+// isUnchanged reports whether the installed binary was copied from the source path, and neither file has changed since.
+// On a read error it returns false, and the caller compares the files.
 func isUnchanged(ctx context.Context, r modules.Reader, source string, copied *modules.Stat) bool {
 	origin, err := r.Lstat(ctx, originPath)
 	if err != nil {

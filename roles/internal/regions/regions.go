@@ -43,7 +43,7 @@ const (
 	Verify = "region-verify"
 )
 
-// Procedures returns the three procedures.
+// Procedures returns the procedures that act across regions, such as switchover and failover.
 func Procedures() []runner.Procedure {
 	of := func(name string, first runner.Scope, actions ...string) runner.Procedure {
 		p := runner.Procedure{

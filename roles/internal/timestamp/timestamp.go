@@ -18,6 +18,6 @@ func Parse(value string) (time.Time, error) {
 			}
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is not a time with a zone (UTC or an offset): write it as 2026-11-21T14:05Z or "+
-		"2026-11-21T15:05+01:00", value)
+	return time.Time{}, fmt.Errorf("%q is not a time with a zone (UTC or an offset): use a form such as "+
+		"2026-11-21T14:05Z or 2026-11-21T15:05+01:00", value)
 }

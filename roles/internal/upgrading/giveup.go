@@ -8,9 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// OrReturn records a step's failure in the procedure state, which starts a rollback. It does not return the failure,
-// because a failed host leaves the run and so could not roll back. It returns the failure only if a rollback is no
-// longer possible.
+// OrReturn records a step's failure in the procedure state, which starts a rollback. It returns the failure only if a
+// rollback is no longer possible, because a host that returns an error leaves the run and cannot roll back.
 func (p *Plan) OrReturn(ctx context.Context, t *runner.Target, failure error) error {
 	if failure == nil || ctx.Err() != nil || !p.Returns() {
 		return failure

@@ -84,7 +84,7 @@ func adviseStuck(_ *runner.View, j runner.Journal) *runner.Refusal {
 	case undoingStep:
 		return open.Next("run major-upgrade-undo.yml again")
 	case Lead:
-		return open.Next("run major-upgrade.yml again, which resumes it").
+		return open.Next("run major-upgrade.yml again, which resumes the upgrade").
 			Next("or, if there is a rollback replica, run major-upgrade-undo.yml, which loses what the new version has written")
 	}
 	return nil
@@ -144,8 +144,8 @@ func (p Plan) Switches(host string) bool {
 	return p.Phase == Begun && p.Converted != "" && host != p.Kept
 }
 
-// Serves reports whether the version that the cluster keeps (the new one, or the old one after an undo) may accept
-// writes.
+// Serves reports whether the cluster may accept writes on its final version. That is the new version, or the old
+// version after an undo.
 func (p Plan) Serves() bool { return !p.Returns() && p.Phase != Undoing }
 
 // Left returns the system identifier of the version that the cluster abandons: the old one, or the new one after an
@@ -157,11 +157,11 @@ func (p Plan) Left() string {
 	return p.OldSystem
 }
 
-// Read returns the plan in etcd; nil if there is none, or if another procedure is open.
+// Read returns the plan in etcd; nil if there is none, or if another procedure is in progress.
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	j, err := journal.Read(ctx, api.Of(v, send), v)
 	if err != nil {
-		return nil, fmt.Errorf("read the procedure state in etcd: %w", err)
+		return nil, fmt.Errorf("cannot read the procedure state in etcd: %w", err)
 	}
 	p, err := procedure.Decode[Plan](j, Name)
 	if err != nil {
@@ -173,8 +173,8 @@ func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	return p, nil
 }
 
-// Unfinished returns the refusal that blocks other runs while an upgrade is open. It works without an etcd quorum, and
-// returns nil if etcd does not respond.
+// Unfinished returns the refusal that blocks other runs while an upgrade is unfinished. It works without an etcd
+// quorum, and returns nil if etcd does not respond.
 func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *runner.Refusal {
 	j, _ := journal.Glance(ctx, api.Of(v, send), v)
 	if j == nil || j.Procedure != Name {

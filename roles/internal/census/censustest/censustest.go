@@ -10,7 +10,8 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/census"
 )
 
-// Answer returns psql's output on a server with that census, and whether the command is a census query.
+// Answer returns what psql would print on a server whose catalogs match c. The boolean reports whether the command is
+// one of package census's queries.
 func Answer(c *census.Census, psql modules.Command) (stdout string, isCensus bool) {
 	var output []byte
 	switch script := string(psql.Stdin); {

@@ -92,8 +92,9 @@ func (d Database) refuseImmutableChange(live *liveDatabase) error {
 	}
 	if d.Tablespace != "" && d.Tablespace != live.Tablespace {
 		return modules.Hint(
-			fmt.Errorf("database %s: its tablespace is %s and the inventory says %s", d.Name, live.Tablespace, d.Tablespace),
-			"pgrun does not move databases: write %s, or run ALTER DATABASE ... SET TABLESPACE while nobody uses it",
+			fmt.Errorf("database %s: its tablespace is %s, but the inventory says %s", d.Name, live.Tablespace, d.Tablespace),
+			"pgrun does not move databases: set %s in the inventory, or run ALTER DATABASE ... SET TABLESPACE while the "+
+				"database is not in use",
 			live.Tablespace)
 	}
 	return nil
@@ -143,9 +144,9 @@ func (d Database) createSQL() string {
 }
 
 func (d Database) immutableError(what, live, wanted string) error {
-	return modules.Hint(fmt.Errorf("database %s: its %s is %s and the inventory says %s", d.Name, what, live, wanted),
-		"a database cannot change its %s: write %s, or dump the database, drop it, and restore the dump into a new "+
-			"database", what, live)
+	return modules.Hint(fmt.Errorf("database %s: its %s is %s, but the inventory says %s", d.Name, what, live, wanted),
+		"a database cannot change its %s: set %s in the inventory, or dump the database, drop it, "+
+			"and restore the dump into a new database", what, live)
 }
 
 // serverInventory lists what a running server can provide for new databases.
@@ -191,9 +192,9 @@ func (has serverInventory) refuseUncreatable(d Database) error {
 	}
 	language, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(d.ICULocale, "_", "-")), "-")
 	if language != "" && language != "root" && !slices.Contains(has.Languages, language) {
-		return runner.Refusing("the database %s has the icu_locale %s, and ICU has no language %s",
+		return runner.Refusing("the database %s has the icu_locale %s, but ICU has no language %s",
 			d.Name, d.ICULocale, language).
-			Next("write the language code, not the country code, as in cs-CZ or ja-JP")
+			Next("use the language code, not the country code, as in cs-CZ or ja-JP")
 	}
 	return nil
 }

@@ -28,10 +28,10 @@ func TestExistingDatabaseKeepsItsLocaleAndTablespace(t *testing.T) {
 	}{
 		{Database{Locale: "sv_SE.UTF-8"}, "<nil>"},
 		{Database{ICULocale: "sv_SE", Tablespace: "pg_default"}, "<nil>"},
-		{Database{ICULocale: "de"}, "its icu_locale is sv-SE and the inventory says de"},
+		{Database{ICULocale: "de"}, "its icu_locale is sv-SE, but the inventory says de"},
 		{Database{ICULocale: "sv-SE", ICURules: "&a < b"}, `its icu_rules is ""`},
-		{Database{BuiltinLocale: "C"}, "its locale_provider is icu and the inventory says builtin"},
-		{Database{Tablespace: "fast"}, "its tablespace is pg_default and the inventory says fast"},
+		{Database{BuiltinLocale: "C"}, "its locale_provider is icu, but the inventory says builtin"},
+		{Database{Tablespace: "fast"}, "its tablespace is pg_default, but the inventory says fast"},
 	} {
 		if text, _, err := c.d.planSQL(live); text != "" || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %q, %v", c.d, text, err)

@@ -79,7 +79,7 @@ func (h roleDependency) describeObjects(names []string) string {
 }
 
 // refuseUnsafeDrops refuses impossible or unsafe drops before anything is changed. A role's objects are never dropped
-// with it, since they are data.
+// with the role, since they may hold data.
 func (w *Wanted) refuseUnsafeDrops(ctx context.Context, reader modules.Reader, v *catalogCache,
 	live *liveCluster) error {
 	databases := []string{}
@@ -96,7 +96,8 @@ func (w *Wanted) refuseUnsafeDrops(ctx context.Context, reader modules.Reader, v
 		if there := live.Roles[role.Name]; role.isAbsent() && there != nil {
 			if there.Sessions > 0 {
 				return runner.Refusing("the role %s has %d open sessions and cannot be dropped", role.Name, there.Sessions).
-					Next("write nologin: true first, which blocks new sessions").Next("end the sessions with pg_terminate_backend")
+					Next("first set `nologin: true` on the role to block new sessions").
+					Next("end the sessions with pg_terminate_backend")
 			}
 			roles = append(roles, role.Name)
 		}
@@ -127,20 +128,22 @@ func refuseDependencies(ctx context.Context, reader modules.Reader, v *catalogCa
 	if len(list) == 0 {
 		return nil
 	}
-	return runner.Refusing("roles with state: absent cannot be dropped").Because("%s", strings.Join(list, "; ")).
+	return runner.Refusing("roles with state: absent cannot be dropped while objects depend on them").
+		Because("%s", strings.Join(list, "; ")).
 		Next("in each of these databases, run `REASSIGN OWNED BY role TO other_role` and then `DROP OWNED BY role`, which " +
 			"at that point only revokes privileges").
-		Next("or write nologin: true instead of state: absent")
+		Next("or set `nologin: true` instead of `state: absent`")
 }
 
-// checkDrop requires the name to be repeated in drop_data, so that one wrong line in the inventory cannot delete data.
+// checkDrop refuses to drop a database unless its drop_data key repeats its name, so that one wrong line in the
+// inventory cannot delete data.
 func (d Database) checkDrop(live *liveDatabase) error {
 	switch {
 	case d.DropData != d.Name:
 		return runner.Refusing("the database %s has state: absent, and dropping it deletes its data", d.Name).
-			Next("write drop_data: %s too, if that is intended", d.Name)
+			Next("to confirm, also set drop_data: %s", d.Name)
 	case live.Sessions > 0:
-		return runner.Refusing("the database %s has %d open sessions and is not dropped", d.Name, live.Sessions).
+		return runner.Refusing("the database %s has %d open sessions and cannot be dropped", d.Name, live.Sessions).
 			Next("stop its clients first")
 	}
 	return nil

@@ -124,7 +124,8 @@ func (e Extension) dropChange(s Server, database string, live liveExtension, val
 	return sqlChange(s, "exists", e.Name+"\n", "", database, "DROP EXTENSION :\"name\";\n", values)
 }
 
-// createExtension reads the state again first, since the database may have just been created.
+// createExtension creates the extension. It first queries the database again, since the database may have just been
+// created.
 func (e Extension) createExtension(ctx context.Context, h modules.Host, s Server, database string,
 	values map[string]string,
 ) error {
@@ -149,7 +150,7 @@ func (e Extension) refuseWrongSchema(database string, live liveExtension) error 
 	if e.Schema == "" || e.Schema == live.Lies {
 		return nil
 	}
-	return runner.Refusing("the extension %s of the database %s is in the schema %s, and the inventory says %s",
+	return runner.Refusing("the extension %s of the database %s is in the schema %s, but the inventory says %s",
 		e.Name, database, live.Lies, e.Schema).
 		Next("set the extension's current schema in the inventory").Next(
 		"or move it with ALTER EXTENSION ... SET SCHEMA, if nothing relies on its schema")
@@ -180,17 +181,17 @@ func (e Extension) createSQL(database string, live liveExtension) (string, error
 			Next("first move that extension to a schema owned by postgres, such as extensions").Next("or create %s by hand",
 			e.Name)
 	case live.Fixed != "" && live.FixedOpen:
-		return "", e.refuseCreation(database, live.Fixed, "which it requires")
+		return "", e.refuseCreation(database, live.Fixed, "which the extension requires")
 	case live.Fixed != "" || !live.Open:
 		return e.createInPlaceSQL(live), nil
 	case live.Relocatable && !live.Requires:
 		return moved, nil
 	}
-	return "", e.refuseCreation(database, e.targetSchema(), "which it would be created in")
+	return "", e.refuseCreation(database, e.targetSchema(), "where the extension would be created")
 }
 
 // createAsOwnerSQL creates the extension as the database owner. If the schema must be created, postgres becomes its
-// owner, because untrusted extensions may be added to it later and need such a schema.
+// owner, because untrusted extensions that are added later need a schema that only superusers can write to.
 func (e Extension) createAsOwnerSQL(live liveExtension) string {
 	if live.Fixed == "" && e.Schema != "" && !live.Schema {
 		return "BEGIN;\n" + newSchema + "SET LOCAL ROLE :\"owner\";\n" + createInSchema + "COMMIT;\n"
@@ -214,22 +215,23 @@ func (e Extension) createInPlaceSQL(live liveExtension) string {
 	return createInSchema
 }
 
-// refuseOpenSchema refuses because a superuser would run code written by other roles.
+// refuseOpenSchema returns the refusal for a schema in which non-superusers can create functions. The extension's
+// script could call those functions as a superuser.
 func (e Extension) refuseOpenSchema(database, schema, which string) *runner.Refusal {
-	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
-		"others may create functions in the schema %s, %s", e.Name, database, schema, which)
+	return runner.Refusing("the script of the extension %s runs as a superuser, but in the database %s other roles may "+
+		"create functions in the schema %s, %s", e.Name, database, schema, which)
 }
 
 // refuseOpenDependency is like refuseOpenSchema, for the schema of a required extension.
 func (e Extension) refuseOpenDependency(database string, live liveExtension) *runner.Refusal {
 	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
 		"it would look for functions in the schema %s", e.Name, database, live.Beside).
-		Because("an extension that it requires is installed there, and others may create functions there")
+		Because("that schema holds a required extension, and other roles may create functions in it")
 }
 
 func (e Extension) refuseCreation(database, schema, which string) error {
 	return e.refuseOpenSchema(database, schema, which).
-		Next("write extensions: [{name: %s, schema: extensions}], and pgrun creates that schema, writable only by postgres",
+		Next("set `extensions: [{name: %s, schema: extensions}]`; pgrun then creates that schema, writable only by postgres",
 			e.Name).
 		Next("or create the extension by hand")
 }
@@ -239,7 +241,7 @@ func (e Extension) addPackageHint(err error) error {
 		return nil
 	}
 	return modules.Hint(err,
-		"if the server does not have it, add its package to postgres.packages, for instance postgresql-17-%s",
+		"if the server does not have the extension, add its package to postgres.packages, for instance postgresql-17-%s",
 		strings.ReplaceAll(e.Name, "_", "-"))
 }
 

@@ -29,7 +29,7 @@ func (g Grant) hasSchemaPrivileges() bool {
 	return g.Create || len(g.Tables)+len(g.Sequences)+len(g.Functions) > 0
 }
 
-// creatorRoles returns the roles whose future objects get the privileges.
+// creatorRoles returns the roles to name in ALTER DEFAULT PRIVILEGES FOR ROLE.
 func (g Grant) creatorRoles(db Database) []string {
 	if g.CreatedBy != nil {
 		return *g.CreatedBy
@@ -156,8 +156,8 @@ func (w *Wanted) validateGrants(v *runner.View, key string, db Database) {
 		g.validatePrivileges(v, at)
 		for _, role := range w.Roles {
 			if role.isAbsent() && slices.Contains(g.referencedRoles(db), role.Name) {
-				v.Problem(at, "%s has state: absent: first run with `state: absent` on this grant only; then remove the grant "+
-					"and set `state: absent` on the role", role.Name)
+				v.Problem(at, "the role %s has state: absent: first run with `state: absent` on this grant only; "+
+					"then remove the grant and set `state: absent` on the role", role.Name)
 			}
 		}
 		validateState(v, at, g.State)

@@ -139,8 +139,8 @@ func (w *Wanted) allSteps(t *runner.Target, v *catalogCache, own []Role) []modul
 	return append(steps, w.dropSteps(v)...)
 }
 
-// Claimed returns the database roles and objects that are claimed by the pgrun roles running on the cluster's hosts,
-// without duplicates.
+// Claimed returns the database roles and objects that pgrun's components on the cluster's hosts need, without
+// duplicates.
 func Claimed(v *runner.View) (roles []Role, objects []runner.Object) {
 	for _, p := range append(v.Peers(), v.Partner().Hosts...) { // include the partner: a standby cluster is read-only
 		for _, c := range p.Claims {
@@ -201,8 +201,8 @@ func (w *Wanted) refuseMissing(live *liveCluster, own []Role) error {
 }
 
 func noSuchRole(use, name string) error {
-	return runner.Refusing("%s %s, and neither the inventory nor the cluster has such a role", use, name).
-		Next("write it in postgres.roles").Next("or correct the name")
+	return runner.Refusing("%s %s, but neither the inventory nor the cluster has such a role", use, name).
+		Next("add the role to postgres.roles").Next("or correct the name")
 }
 
 // extensionsOf merges the extensions for all databases with this database's own, which take precedence.
@@ -260,7 +260,7 @@ func rolesNeedingConnect(own []Role) []string {
 	return names
 }
 
-// connectGrantStep lets roles connect to the postgres database even if public may not. Otherwise Patroni could not
+// connectGrantStep lets roles connect to the postgres database even if PUBLIC may not. Otherwise Patroni could not
 // rewind a former leader, pgrun could not check whether clients can write, and poolers could not look up passwords.
 func connectGrantStep(s Server, roles []string) modules.Module {
 	const read = `SELECT pg_catalog.to_json(NOT EXISTS (SELECT
@@ -280,7 +280,7 @@ func connectGrantStep(s Server, roles []string) modules.Module {
 		sqlChange(s, "CONNECT is not granted to them directly", "", joinLines(roles...), "postgres", grant, values))
 }
 
-// addsFirstAppObjects reports whether the section has roles or databases for applications, and the cluster has none
+// addsFirstAppObjects reports whether the inventory has roles or databases for applications, but the cluster has none
 // yet.
 func (w *Wanted) addsFirstAppObjects(live *liveCluster) bool {
 	roles := withoutAbsent(w.Roles)

@@ -23,7 +23,7 @@ func TestUnsafeDropsAreRefused(t *testing.T) {
 		{"has privileges", role, `[{"role":"bob","database":"app","kind":"a","count":2}]`,
 			"bob has privileges on 2 objects in the database app (table a, table b)"},
 		{"nothing held", role, `[]`, ""},
-		{"the data was not named", database, "[]", "write drop_data: old too"},
+		{"the data was not named", database, "[]", "also set drop_data: old"},
 		{"the data was named", "databases: [{name: old, state: absent, drop_data: old}]", "[]", ""},
 	} {
 		live := &liveCluster{Roles: map[string]*liveRole{"bob": {Name: "bob"}},

@@ -25,8 +25,8 @@ SELECT i.objoid FROM pg_catalog.pg_init_privs i WHERE i.classoid OPERATOR(pg_cat
   AND NOT EXISTS (SELECT FROM pg_catalog.aclexplode(i.initprivs) a WHERE a.grantee OPERATOR(pg_catalog.=) 0)
 `
 
-// grantExecuteSQL grants EXECUTE on the functions of a schema. GRANT ... ON ALL ROUTINES would include the withheld
-// functions.
+// grantExecuteSQL grants EXECUTE on the functions of a schema. It avoids GRANT ... ON ALL ROUTINES, which would also
+// cover the functions that pgrun deliberately excludes.
 func (p privilege) grantExecuteSQL(name func(kind, value string) string) string {
 	to := "'PUBLIC'"
 	if p.To != "public" {
@@ -101,7 +101,7 @@ FROM (SELECT n, there, pg_catalog.count(*) FILTER (WHERE found AND has) AS has,
   FROM look GROUP BY n, there) counted;
 `
 
-// ensureStep grants missing privileges or, with state: absent, revokes existing ones.
+// ensureStep grants missing privileges or, with `state: absent`, revokes existing ones.
 func (g Grant) ensureStep(t *runner.Target, v *catalogCache, db Database) modules.Module {
 	name := fmt.Sprintf("privileges of %s in %s", g.To, db.Name)
 	if g.hasSchemaPrivileges() {
@@ -146,7 +146,7 @@ func (g Grant) diffPrivileges(list []privilege, live []grantCount) (differ []pri
 	return differ, waits
 }
 
-// countGrants queries the server. The results are in the order of the list.
+// countGrants queries the server for the existing grants of each privilege. The results are in the order of the list.
 func (v *catalogCache) countGrants(ctx context.Context, r modules.Reader, db Database, list []privilege) ([]grantCount,
 	error) {
 	var live []grantCount
@@ -154,7 +154,8 @@ func (v *catalogCache) countGrants(ctx context.Context, r modules.Reader, db Dat
 		return nil, err
 	}
 	if len(live) != len(list) {
-		return nil, fmt.Errorf("asked for %d privileges in %s, the server returned %d", len(list), db.Name, len(live))
+		return nil, fmt.Errorf("queried %d privileges in the database %s, but the server returned %d",
+			len(list), db.Name, len(live))
 	}
 	return live, nil
 }

@@ -61,7 +61,7 @@ func (d Role) ensureStep(t *runner.Target, v *catalogCache) modules.Module {
 		if plan.password {
 			stored, err := newVerifier(d.Password.Reveal())
 			if err != nil {
-				return nil, modules.Hint(err, "write another password for the role %s", d.Name)
+				return nil, modules.Hint(err, "choose another password for the role %s", d.Name)
 			}
 			t.Hide(stored)
 			values["verifier"] = stored

@@ -25,7 +25,8 @@ type scope struct {
 	wanted         map[string]any
 }
 
-// managedScopes returns the scopes that the inventory has settings for. Any other setting in these scopes is reset.
+// managedScopes returns the scopes (a role, a database, or a role in a database) that have settings in the inventory.
+// In these scopes, pgrun resets every setting that the inventory does not list.
 func (w *Wanted) managedScopes() []scope {
 	var list []scope
 	for _, db := range w.Databases {

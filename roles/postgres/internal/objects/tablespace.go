@@ -31,7 +31,7 @@ const readTablespaces = `SELECT pg_catalog.json_build_object(
   'owner_known', EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname OPERATOR(pg_catalog.=) :'owner'));
 `
 
-// tablespaceSteps must run after the roles and before the databases.
+// tablespaceSteps returns the steps for tablespaces. They must run after the role steps and before the database steps.
 func (w *Wanted) tablespaceSteps(t *runner.Target, server Server) []modules.Module {
 	var steps []modules.Module
 	for _, s := range w.Tablespaces {
@@ -64,7 +64,7 @@ func (w *Wanted) findTablespace(ctx context.Context, reader modules.Reader, t *r
 	}
 	switch existing := live.Spaces[i]; {
 	case existing.Name != s.Name || existing.Location != s.Location:
-		return nil, runner.Refusing("postgres.tablespaces has %s in %s, and the cluster has %s in %s",
+		return nil, runner.Refusing("postgres.tablespaces has %s in %s, but the cluster has %s in %s",
 			s.Name, s.Location, existing.Name, existing.Location).Because("pgrun neither moves nor renames a tablespace").
 			Next("change the inventory to match the cluster").Next("or add a tablespace with another name and directory")
 	case existing.Owner != s.Owner:
@@ -123,7 +123,7 @@ func membersLackingDir(ctx context.Context, r modules.Reader, o *runner.Observer
 	return names
 }
 
-// RefuseUnreached refuses a new tablespace while members outside this run may lack its directory.
+// RefuseUnreached refuses a new tablespace while members outside this run may lack the tablespace's directory.
 func RefuseUnreached(ctx context.Context, r modules.Reader, o *runner.Observer, location string) error {
 	absent := o.Unreached(o.Group("postgres"))
 	if len(absent) == 0 {
@@ -134,7 +134,8 @@ func RefuseUnreached(ctx context.Context, r modules.Reader, o *runner.Observer, 
 	if len(names) == 0 {
 		return nil
 	}
-	return runner.Refusing("no tablespace is created in %s", location).
-		Because("%s may lack that directory, and a replica without it stops", strings.Join(names, ", ")).
+	return runner.Refusing("refusing to create a tablespace in %s", location).
+		Because("%s may lack that directory, and a replica without it stops when it replays CREATE TABLESPACE",
+			strings.Join(names, ", ")).
 		Next("run site.yml when all database hosts can be reached, without --limit")
 }

@@ -57,7 +57,8 @@ func (e Extension) updateSQL(database string, live liveExtension) (string, error
 		inPlace = "ALTER EXTENSION :\"name\" UPDATE;\n"
 		moved   = "BEGIN;\nCREATE SCHEMA :\"clean\";\nALTER EXTENSION :\"name\" SET SCHEMA :\"clean\";\n" + inPlace +
 			"ALTER EXTENSION :\"name\" SET SCHEMA :\"schema\";\nDROP SCHEMA :\"clean\";\nCOMMIT;\n"
-		byHand = "make sure that nobody has planted a function or an operator there, and run ALTER EXTENSION with UPDATE"
+		byHand = "make sure that nobody has planted a function or an operator in that schema, " +
+			"then run ALTER EXTENSION with UPDATE"
 	)
 	switch {
 	case live.Trusted && live.Elevated:
@@ -69,5 +70,5 @@ func (e Extension) updateSQL(database string, live liveExtension) (string, error
 	case live.Relocatable && !live.Requires && live.Elevated:
 		return moved, nil
 	}
-	return "", e.refuseOpenSchema(database, live.Lies, "which it is installed in").Next(byHand)
+	return "", e.refuseOpenSchema(database, live.Lies, "where the extension is installed").Next(byHand)
 }

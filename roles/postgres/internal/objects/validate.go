@@ -69,7 +69,8 @@ func (w *Wanted) validateRoles(v *runner.View) {
 			v.Problem(key+".connection_limit", "%d is too low; -1 means no limit", role.ConnectionLimit)
 		}
 		if parseExpiry(role.ValidUntil) < 0 {
-			v.Problem(key+".valid_until", "%q is not a time; write one such as 2026-12-31 or 2026-12-31T18:00:00Z, or infinity",
+			v.Problem(key+".valid_until", "%q is not a time; use a value such as 2026-12-31 or "+
+				"2026-12-31T18:00:00Z, or infinity",
 				role.ValidUntil)
 		}
 		validateState(v, key, role.State)
@@ -89,7 +90,7 @@ func validateState(v *runner.View, key, state string) {
 	}
 }
 
-// validateDrops reports references to objects with state: absent.
+// validateDrops reports references to objects that have `state: absent`.
 func (w *Wanted) validateDrops(v *runner.View) {
 	dropped := map[string]bool{}
 	for _, role := range w.Roles {
@@ -98,14 +99,14 @@ func (w *Wanted) validateDrops(v *runner.View) {
 	for i, db := range w.Databases {
 		key := fmt.Sprintf("databases[%d]", i)
 		if dropped[db.Owner] && !db.isAbsent() {
-			v.Problem(key+".owner", "%s has state: absent", db.Owner)
+			v.Problem(key+".owner", "the role %s has state: absent", db.Owner)
 		}
 		db.validateDrop(v, key)
 	}
 	for i, role := range w.Roles {
 		for _, group := range role.MemberOf {
 			if dropped[group] {
-				v.Problem(fmt.Sprintf("roles[%d].member_of", i), "%s has state: absent", group)
+				v.Problem(fmt.Sprintf("roles[%d].member_of", i), "the role %s has state: absent", group)
 			}
 		}
 	}
@@ -116,9 +117,9 @@ func (d Database) validateDrop(v *runner.View, key string) {
 	case d.Name == Superuser && (d.isAbsent() || d.Settings != nil):
 		v.Problem(key, "the database postgres cannot be dropped or have settings: Patroni and pgrun use it")
 	case d.DropData != "" && d.DropData != d.Name:
-		v.Problem(key+".drop_data", "%q is not the name of this database, %s", d.DropData, d.Name)
+		v.Problem(key+".drop_data", "%q is not the name of this database (%s)", d.DropData, d.Name)
 	case d.DropData != "" && !d.isAbsent():
-		v.Problem(key+".drop_data", "has no meaning without state: absent")
+		v.Problem(key+".drop_data", "has no effect without `state: absent`")
 	}
 }
 
@@ -154,8 +155,9 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 	validateExtensions(v, "extensions", w.Extensions)
 }
 
-// ValidateNamed warns about a role name that looks like a misspelling of a role in the section. This is only a warning,
-// because the role may exist in the cluster. If it does not, Objects refuses the name.
+// ValidateNamed warns about a role name that looks like a misspelling of a role in postgres.roles. This is only a
+// warning, because the role may exist in the cluster. If the role does not exist there, postgres.Role.Objects later
+// refuses the name.
 func (w *Wanted) ValidateNamed(v *runner.View, key, name string) {
 	var names []string
 	for _, role := range w.Roles {
@@ -180,7 +182,7 @@ func validateExtensions(v *runner.View, key string, list []Extension) {
 	}
 }
 
-// ValidName reports whether PostgreSQL stores a name unchanged. It truncates longer names.
+// ValidName reports whether PostgreSQL stores a name unchanged. PostgreSQL truncates names longer than 63 bytes.
 func ValidName(name string) bool {
 	return name != "" && len(name) <= 63 && !strings.ContainsFunc(name, func(c rune) bool { return c < ' ' || c == 127 })
 }

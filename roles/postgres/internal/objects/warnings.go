@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// unmanagedRolesWarning lists the roles that are not in the inventory, since nothing else shows which of them can still
-// log in.
+// unmanagedRolesWarning lists the roles that are not in the inventory. Otherwise the operator might not notice that
+// they can still log in.
 func unmanagedRolesWarning(live *liveCluster) string {
 	var list []string
 	for _, other := range live.Others {
@@ -28,7 +28,7 @@ func unmanagedRolesWarning(live *liveCluster) string {
 		list = append(list, fmt.Sprintf("and %d more", n))
 	}
 	return "roles that the inventory does not have: " + strings.Join(list, ", ") +
-		"; write them in postgres.roles, with state: absent where a role should be dropped"
+		"; add them to postgres.roles, and set `state: absent` on those that should be dropped"
 }
 
 // unmanagedSetting is a setting of a role or database that the inventory does not describe.
@@ -67,11 +67,11 @@ func (w *Wanted) unmanagedSettingsWarning(live *liveCluster, own []Role) string 
 	}
 	return "settings that the inventory does not describe: " + strings.Join(texts, "; ") +
 		"; add them to the `settings` of the database or role (`settings: {}` resets all), or reset them with ALTER ROLE " +
-		"or ALTER DATABASE ... RESET (patroni.unmanaged)" + risk
+		"or ALTER DATABASE ... RESET (the patroni.unmanaged option controls this warning)" + risk
 }
 
-// unmanagedSettings returns the settings that the inventory does not describe. Those that can break a guarantee come
-// first, so that truncating the list does not hide them.
+// unmanagedSettings returns the settings that the inventory does not describe. Those that can lose commits or block
+// writes come first, so that truncating the list does not hide them.
 func (w *Wanted) unmanagedSettings(live *liveCluster, own []Role) []unmanagedSetting {
 	described := w.scopeClassifier(own)
 	var risky, others []unmanagedSetting
@@ -124,13 +124,13 @@ func (w *Wanted) unusableWarnings(live *liveCluster, own []Role) []string {
 	for _, role := range own {
 		if there := live.Roles[role.Name]; there != nil && there.Ended {
 			list = append(list, fmt.Sprintf("the password of the role %s, which Patroni or pgrun uses, has expired: "+
-				"ALTER ROLE %s VALID UNTIL 'infinity'", role.Name, quoteIdent(role.Name)))
+				"run ALTER ROLE %s VALID UNTIL 'infinity'", role.Name, quoteIdent(role.Name)))
 		}
 	}
 	for _, role := range withoutAbsent(w.Roles) {
 		if there := live.Roles[role.Name]; there != nil && there.Ended && !role.NoLogin && role.ValidUntil == "" {
-			list = append(list, fmt.Sprintf("the password of the role %s has expired: write valid_until (infinity means no "+
-				"expiry), or nologin: true", role.Name))
+			list = append(list, fmt.Sprintf("the password of the role %s has expired: set its valid_until (\"infinity\" means "+
+				"no expiry), or set `nologin: true`", role.Name))
 		}
 	}
 	for _, db := range w.Databases {
@@ -151,8 +151,8 @@ func (d Database) unusableWarnings(live *liveDatabase) []string {
 			"DATABASE %s CONNECTION LIMIT -1 removes the limit", d.Name, quoteIdent(d.Name)))
 	}
 	if live.Barred && (d.Owner == "" || d.Owner == live.Owner) && !d.managesConnect(live.Owner) {
-		list = append(list, fmt.Sprintf("%s owns the database %s and cannot connect to it: GRANT CONNECT ON DATABASE %s "+
-			"TO %s, or add the connect privilege to the database's grants in the inventory", live.Owner, d.Name,
+		list = append(list, fmt.Sprintf("%s owns the database %s but cannot connect to it: run GRANT CONNECT ON DATABASE "+
+			"%s TO %s, or add the connect privilege to the database's grants in the inventory", live.Owner, d.Name,
 			quoteIdent(d.Name), quoteIdent(live.Owner)))
 	}
 	return list
@@ -170,8 +170,8 @@ func (d Database) managesConnect(owner string) bool {
 func (l *liveDatabase) whyClosed(name string) string {
 	switch {
 	case l.Limit != nil && *l.Limit == -2: // PostgreSQL's marker for an invalid database
-		return fmt.Sprintf("nobody can connect to the database %s: DROP DATABASE was interrupted; drop it, and site.yml "+
-			"creates an empty one", name)
+		return fmt.Sprintf("nobody can connect to the database %s: DROP DATABASE was interrupted; drop it again, "+
+			"then run site.yml to create an empty one", name)
 	case l.Closed:
 		return fmt.Sprintf("nobody can connect to the database %s: it allows no connections; ALTER DATABASE %s "+
 			"ALLOW_CONNECTIONS true allows them again", name, quoteIdent(name))
@@ -189,7 +189,7 @@ func quoteIdent(name string) string {
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
 
-// refuseClosed refuses databases that have extensions or grants in the section but accept no connections.
+// refuseClosed refuses databases that have extensions or grants in the inventory but accept no connections.
 func (w *Wanted) refuseClosed(live *liveCluster) error {
 	for _, db := range w.Databases {
 		there := live.Databases[db.Name]

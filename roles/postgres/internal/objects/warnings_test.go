@@ -53,7 +53,7 @@ func TestSettingsThatTheInventoryDoesNotDescribe(t *testing.T) {
 		if c.want != "" {
 			want = "settings that the inventory does not describe: " + c.want +
 				"; add them to the `settings` of the database or role (`settings: {}` resets all), " +
-				"or reset them with ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)"
+				"or reset them with ALTER ROLE or ALTER DATABASE ... RESET (the patroni.unmanaged option controls this warning)"
 			if strings.Contains(c.want, "synchronous_commit") {
 				want += ". Without synchronous_commit, a failover can lose commits that were acknowledged"
 			}
@@ -93,11 +93,11 @@ func TestUnusableObjectsAreReported(t *testing.T) {
 		{"limit 0", plain, liveDatabase{Owner: "app", Limit: limit(0)}, liveRole{}, "only superusers can connect to the " +
 			"database app: its connection limit is 0; ALTER DATABASE app CONNECTION LIMIT -1 removes the limit"},
 		{"half dropped", plain, liveDatabase{Owner: "app", Limit: limit(-2)}, liveRole{}, "nobody can connect to the " +
-			"database app: DROP DATABASE was interrupted; drop it, and site.yml creates an empty one"},
+			"database app: DROP DATABASE was interrupted; drop it again, then run site.yml to create an empty one"},
 		{"closed", plain, liveDatabase{Owner: "app", Closed: true}, liveRole{}, "nobody can connect to the database app: " +
 			"it allows no connections; ALTER DATABASE app ALLOW_CONNECTIONS true allows them again"},
-		{"without its owner", plain, liveDatabase{Owner: "app", Barred: true}, liveRole{}, "app owns the database app and " +
-			"cannot connect to it: GRANT CONNECT ON DATABASE app TO app, or add the connect privilege to the database's " +
+		{"without its owner", plain, liveDatabase{Owner: "app", Barred: true}, liveRole{}, "app owns the database app but " +
+			"cannot connect to it: run GRANT CONNECT ON DATABASE app TO app, or add the connect privilege to the database's " +
 			"grants in the inventory"},
 		{"another owner is due", plain, liveDatabase{Owner: "old", Barred: true}, liveRole{}, ""},
 		{"the grant is due", "databases: [{name: app, grants: [{to: public, database: [CONNECT]}]}]",
@@ -105,7 +105,8 @@ func TestUnusableObjectsAreReported(t *testing.T) {
 		{"taken from the owner", "databases: [{name: app, grants: [{to: app, database: [connect], state: absent}]}]",
 			liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
 		{"ended", plain, liveDatabase{}, liveRole{Login: true, Ended: true},
-			"the password of the role app has expired: write valid_until (infinity means no expiry), or nologin: true"},
+			"the password of the role app has expired: set its valid_until (\"infinity\" means no expiry), " +
+				"or set `nologin: true`"},
 		{"ended as asked", "roles: [{name: app, valid_until: 2020-01-01}]", liveDatabase{},
 			liveRole{Login: true, Ended: true}, ""},
 		{"ended, of a group", "roles: [{name: app, nologin: true}]", liveDatabase{}, liveRole{Ended: true}, ""},
@@ -126,7 +127,7 @@ func TestExpiredOwnPasswordsAreReported(t *testing.T) {
 	live := &liveCluster{Roles: map[string]*liveRole{Replicator: {Ended: true}}}
 	got := parseSection(t, "{}").unusableWarnings(live, patronisRoles())
 	if len(got) != 1 || got[0] != "the password of the role replicator, which Patroni or pgrun uses, has expired: "+
-		"ALTER ROLE replicator VALID UNTIL 'infinity'" {
+		"run ALTER ROLE replicator VALID UNTIL 'infinity'" {
 		t.Errorf("%q", got)
 	}
 }

@@ -33,8 +33,8 @@ type debianCluster struct {
 	boot          bool // starts at boot
 }
 
-// RefuseDebianCluster refuses if a cluster managed by Debian's tools uses pgrun's data directory or port. It may hold
-// someone's data, so pgrun neither takes it over nor stops it.
+// RefuseDebianCluster refuses if a cluster managed by Debian's tools uses pgrun's data directory or port. That cluster
+// may hold someone's data, so pgrun neither takes it over nor stops it.
 func RefuseDebianCluster(ctx context.Context, r modules.Reader, port int, data string) error {
 	versions, err := clusterNames(ctx, r, "/etc/postgresql")
 	if err != nil {
@@ -106,7 +106,7 @@ func (f *debianCluster) refuseConflict(port int, data string) error {
 	case at == data:
 		return runner.Refusing("the Debian-managed cluster %s/%s has the data directory %s, which pgrun would use",
 			f.version, f.name, data).
-			Next("give pgrun another postgres.data_dir or cluster.name").
+			Next("set a different postgres.data_dir or cluster.name").
 			Next("or, if its data is not needed, remove it with pg_dropcluster --stop %s %s", f.version, f.name)
 	case (f.running || f.boot) && theirs == port:
 		when := "it starts at the next boot"
@@ -115,14 +115,14 @@ func (f *debianCluster) refuseConflict(port int, data string) error {
 		}
 		return runner.Refusing("the Debian-managed cluster %s/%s has port %d, which pgrun would use, and %s",
 			f.version, f.name, port, when).
-			Next("give pgrun another postgres.port").
+			Next("set a different postgres.port").
 			Next("or stop it for good: `systemctl stop postgresql@%[1]s-%[2]s`, and write \"manual\" in "+
 				"/etc/postgresql/%[1]s/%[2]s/start.conf", f.version, f.name)
 	}
 	return nil
 }
 
-// lastValue returns a setting's effective value, which is the last one.
+// lastValue returns the last value of a setting in conf, which is the value that takes effect.
 func lastValue(setting *regexp.Regexp, conf string) string {
 	found := setting.FindAllStringSubmatch(conf, -1)
 	if len(found) == 0 {

@@ -101,7 +101,7 @@ func refuseForeignDir(o *runner.Observer, dir, owner string) *runner.Refusal {
 }
 
 // dataDirSteps repairs the owner and mode of an existing data directory, and returns nil if there is no data.
-// PostgreSQL does not start if another user owns it or others can read it.
+// PostgreSQL does not start if the directory has the wrong owner or is world-readable.
 func dataDirSteps(ctx context.Context, r modules.Reader, data string) ([]modules.Module, error) {
 	version, err := modules.Lookup(ctx, r, data+"/PG_VERSION")
 	if version == nil {
@@ -110,7 +110,7 @@ func dataDirSteps(ctx context.Context, r modules.Reader, data string) ([]modules
 	if version.Owner != Account {
 		return nil, runner.Refusing("postgres: %s/PG_VERSION belongs to %s, and the rest of the data may too", data,
 			version.Owner).
-			Because("PostgreSQL would not start with it").
+			Because("PostgreSQL would not start on files owned by another user").
 			Next("if it is this cluster's data, run `chown -R postgres:postgres %s`", data)
 	}
 	stat, err := modules.Lookup(ctx, r, data)

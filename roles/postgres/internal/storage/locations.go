@@ -70,7 +70,8 @@ func Overlap(a, b string) bool {
 // Unfit returns why a directory cannot be used for data, or "" if it can.
 func Unfit(dir string) string {
 	if !FolderName.MatchString(dir) || path.Clean(dir) != dir {
-		return strconv.Quote(dir) + " must be an absolute path of letters, digits, . _ and -, without . or .. in it"
+		return strconv.Quote(dir) + " must be an absolute path of letters, digits and the characters \"._-\", " +
+			"with no \".\" or \"..\" component"
 	}
 	return modules.SystemFolder(dir)
 }
@@ -114,7 +115,7 @@ func (l Layout) checkWAL(ctx context.Context, o *runner.Observer) error {
 	if actual == l.WAL {
 		return nil
 	}
-	return runner.Refusing("postgres.wal_dir puts the WAL in %s, and %s has it in %s", l.WAL, o.Host.Name, actual).
+	return runner.Refusing("postgres.wal_dir puts the WAL in %s, but %s has it in %s", l.WAL, o.Host.Name, actual).
 		Because("pgrun does not move WAL").
 		Next("revert the change").
 		Next("or move the WAL with this command, one host at a time (on the leader, run switchover.yml first), and then "+
@@ -149,7 +150,7 @@ func (l Layout) walDirSteps(ctx context.Context, o *runner.Observer) ([]modules.
 }
 
 // RefuseLocations refuses directories that cannot hold tablespaces for a data directory. If a directory already holds
-// one of its tablespaces, the only check is that the disk is mounted.
+// one of that data directory's tablespaces, the only check is that the disk is mounted.
 func RefuseLocations(ctx context.Context, o *runner.Observer, data string, locations []string) error {
 	if len(locations) == 0 {
 		return nil
@@ -181,8 +182,8 @@ func refuseUnmounted(ctx context.Context, o *runner.Observer, dir string) error 
 	return runner.Refuse("%s", why)
 }
 
-// refuseUnusable refuses a directory that postgres cannot access, or that cannot be moved aside and recreated, as a
-// restore or a reinitialization does.
+// refuseUnusable refuses a directory that postgres cannot access. It also refuses one that a restore or a
+// reinitialization could not move aside and recreate.
 func refuseUnusable(ctx context.Context, o *runner.Observer, what, dir string) error {
 	if err := refuseUnmounted(ctx, o, dir); err != nil {
 		return err
@@ -211,7 +212,7 @@ func Immovable(ctx context.Context, r modules.Reader, dir string) (string, error
 		return "", err
 	}
 	if stat.Target != "" {
-		return "it is a link to " + stat.Target + ": name that directory", nil
+		return "it is a link to " + stat.Target + ": use that directory instead", nil
 	}
 	if !stat.Mode.IsDir() {
 		return "it is not a directory: move it away", nil
@@ -238,8 +239,8 @@ func findAncestor(ctx context.Context, r modules.Reader, dir string, match func(
 	return "", nil
 }
 
-// refuseOccupied refuses a non-empty directory that the data does not use yet. Cloning the leader would fail on its
-// files, and Patroni would later delete them. A clone in progress is not refused.
+// refuseOccupied refuses a non-empty directory that the data directory does not link to yet. The files in it would make
+// a clone of the leader fail, and Patroni would later delete them. A clone in progress is not refused.
 func refuseOccupied(ctx context.Context, o *runner.Observer, data, dir string) error {
 	names, err := listDir(ctx, o, dir)
 	if err != nil || len(names) == 0 {
@@ -255,7 +256,7 @@ func refuseOccupied(ctx context.Context, o *runner.Observer, data, dir string) e
 	return runner.Refusing("%s on %s is not empty (it has %q), and the data in %s does not use it",
 		dir, o.Host.Name, names[0], data).
 		Because("only this cluster may use the directory, since reinitializing a replica deletes everything in it").
-		Next("name another directory").Next("or move it away (`mv %[1]s %[1]s.old`), and run again", dir)
+		Next("choose another directory").Next("or move it away (`mv %[1]s %[1]s.old`), and run again", dir)
 }
 
 // EnsureLocations creates the tablespace directories. Call [RefuseLocations] first.

@@ -37,7 +37,7 @@ func ToolsOf(filesystem string) string {
 	return map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs"}[filesystem]
 }
 
-// findChange compares what is mounted with the section. A disk without a file system is formatted only if it is
+// findChange compares what is mounted with postgres.volume. A disk without a file system is formatted only if it is
 // completely empty.
 func (v *Volume) findChange(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 	disk, err := probeDevice(ctx, reader, v.Device)
@@ -56,8 +56,8 @@ func (v *Volume) findChange(ctx context.Context, reader modules.Reader) (*module
 		return v.fstabChange(ctx, reader, disk.UUID)
 	case "":
 	default:
-		return nil, runner.Refusing("postgres.volume.device is %s, and another disk is mounted at %s", v.Device, v.At).
-			Next("name the mounted disk (findmnt %s)", v.At).Next("or move the data first")
+		return nil, runner.Refusing("postgres.volume.device is %s, but another disk is mounted at %s", v.Device, v.At).
+			Next("set postgres.volume.device to the mounted disk (see `findmnt %s`)", v.At).Next("or move the data first")
 	}
 	if err := v.checkMountable(ctx, reader, disk); err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (v *Volume) checkMountable(ctx context.Context, reader modules.Reader, disk
 	case len(disk.mountPoints()) > 0:
 		return runner.Refusing("postgres.volume.device: %s is mounted at %s", v.Device, strings.Join(disk.mountPoints(),
 			", ")).
-			Because("pgrun mounts it at %s only if it is free", v.At)
+			Because("pgrun mounts the disk at %s only if it is not mounted elsewhere", v.At)
 	case disk.Filesystem != v.Filesystem:
 		return v.refuseOtherFilesystem(disk)
 	}
@@ -96,16 +96,16 @@ func (v *Volume) checkMountable(ctx context.Context, reader modules.Reader, disk
 	}
 	hidden, err := findAnyFile(ctx, reader, v.At)
 	if err == nil && hidden != "" {
-		return runner.Refusing("postgres.volume: %s already exists, and the disk would hide it", hidden).
+		return runner.Refusing("postgres.volume: %s already exists, and mounting the disk would hide it", hidden).
 			Next("move it away, or onto the disk, and run again")
 	}
 	return err
 }
 
 func (v *Volume) refuseOtherFilesystem(disk device) error {
-	return runner.Refusing("postgres.volume: %s has %s, and not %s", v.Device, disk.Filesystem, v.Filesystem).
+	return runner.Refusing("postgres.volume: %s has the file system %s, not %s", v.Device, disk.Filesystem, v.Filesystem).
 		Because("pgrun creates a file system only on an empty disk").
-		Next("name another disk").Next("or correct volume.filesystem")
+		Next("choose another disk").Next("or correct volume.filesystem")
 }
 
 // refuseUnsafeParents refuses a mount point that a non-root user could replace with a link. The disk would then be
@@ -117,9 +117,9 @@ func refuseUnsafeParents(ctx context.Context, reader modules.Reader, dir string)
 			return err
 		}
 		if stat != nil && (stat.UID != 0 || stat.Mode.IsDir() && stat.Mode.Perm()&0o022 != 0) {
-			return runner.Refusing("postgres.volume: users other than root can change %s (owner %s, mode %#o), and thus "+
-				"where the disk is mounted", parent, stat.Owner, stat.Mode.Perm()).
-				Next("write a data_dir under a directory owned by root")
+			return runner.Refusing("postgres.volume: users other than root can change %s (owner %s, mode %#o), "+
+				"so they could redirect the mount", parent, stat.Owner, stat.Mode.Perm()).
+				Next("set data_dir to a path under a directory owned by root")
 		}
 	}
 	return nil
@@ -232,10 +232,9 @@ func (d device) refuseNonEmpty(ctx context.Context, r modules.Reader, name strin
 	if why == "" {
 		return nil
 	}
-	return runner.Refusing("postgres.volume: %s has no file system and is not empty: %s", name, why).
-		Because("pgrun overwrites nothing").Next("name another disk").
-		Next("or, if nothing on this one is needed, clear it yourself " +
-			"(`wipefs --all`, and zeros over its first and last MiB)")
+	return runner.Refusing("postgres.volume: %s has no file system but is not empty: %s", name, why).
+		Because("pgrun overwrites nothing").Next("choose another disk").
+		Next("or, if nothing on this disk is needed, clear it yourself: run `wipefs --all`, then zero its first and last MiB")
 }
 
 // MountedAt returns the number of the device that is mounted at a directory, or "".
@@ -253,8 +252,8 @@ func MountedAt(ctx context.Context, r modules.Reader, dir string) (string, error
 	return number, nil
 }
 
-// mountAndPersist mounts the disk and then adds it to fstab. In the opposite order, an interrupted run could leave an
-// unmounted disk in fstab, which the next run refuses.
+// mountAndPersist mounts the disk and then adds it to fstab. In the opposite order, an interrupted run could leave the
+// disk in fstab but unmounted, and the next run would refuse to continue.
 func (v *Volume) mountAndPersist(ctx context.Context, h modules.Host) error {
 	if err := modules.MakeMissingDir(ctx, h, v.At); err != nil {
 		return err

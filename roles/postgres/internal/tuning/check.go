@@ -57,7 +57,8 @@ func (p Parameters) Check(ctx context.Context, t *runner.Target, server Server) 
 	return nil
 }
 
-// checkSizes compares the configured sizes with the host's memory and disk, and with the minimum of two WAL segments.
+// checkSizes checks that the configured sizes fit the host's memory and disk. WAL sizes must also be at least two
+// segments.
 func (s *checker) checkSizes(ctx context.Context) error {
 	limits := []struct {
 		name    string
@@ -78,7 +79,7 @@ func (s *checker) checkSizes(ctx context.Context) error {
 			return err
 		}
 		if number < limit.minimum {
-			s.addProblem("%s = %s: PostgreSQL needs at least %d MB, two WAL segments",
+			s.addProblem("%s = %s: PostgreSQL needs at least %d MB (two WAL segments)",
 				limit.name, s.values[limit.name], limit.minimum)
 		}
 		have, what := s.Facts.Memory, "of memory"
@@ -89,7 +90,7 @@ func (s *checker) checkSizes(ctx context.Context) error {
 			what = "on the disk of " + s.server.WAL
 		}
 		if number*limit.unit > have/10*9 {
-			s.addProblem("%s = %s: %s has %d MB %s", limit.name, s.values[limit.name], s.Host.Name, have/megabyte, what)
+			s.addProblem("%s = %s: %s has only %d MB %s", limit.name, s.values[limit.name], s.Host.Name, have/megabyte, what)
 		}
 	}
 	return nil
@@ -239,8 +240,8 @@ func (c settingError) settingName(values map[string]string) string {
 	return ""
 }
 
-// formatMessage renders the error for the operator. If the value may be secret, it omits the value and the details,
-// since PostgreSQL quotes it in both.
+// formatMessage renders the error for the operator. It omits a value that may be secret. It then omits PostgreSQL's
+// details too, since they quote the value.
 func (c settingError) formatMessage(name, value, vartype string) string {
 	if !Shown(name, vartype) {
 		message, _, _ := strings.Cut(c.message, `": `)

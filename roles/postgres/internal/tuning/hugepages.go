@@ -118,8 +118,8 @@ func (s *checker) checkHugePages(ctx context.Context) error {
 	buffers := cmp.Or(s.parameters.explicitValues()[name], s.parameters.Local(machineFromFacts(s.Facts, 0))[name])
 	blocks, err := queryNumber(ctx, s, s.program, name, map[string]string{name: buffers})
 	if need := blocks * 8 << 10; err == nil && reserved < need {
-		s.addProblem("huge_pages = on: the kernel has reserved %d MB, and shared_buffers need %d MB; use \"try\", or "+
-			"reserve more (vm.nr_hugepages) and run again", reserved/megabyte, need/megabyte)
+		s.addProblem("huge_pages = on: the kernel has reserved %d MB, but shared_buffers needs %d MB; use \"try\", "+
+			"or reserve more (vm.nr_hugepages) and run again", reserved/megabyte, need/megabyte)
 	}
 	return err
 }
@@ -127,9 +127,8 @@ func (s *checker) checkHugePages(ctx context.Context) error {
 // neededPages returns how many huge pages to reserve for the server's shared memory. It returns 0 if they are not
 // worthwhile, or would leave too little other memory.
 //
-// A running server reports how many pages it needs. For a stopped server, the number written by an earlier run is used,
-// since it may come from such a report. The result is never below the estimate, so a new server's first report changes
-// it only if the server needs more.
+// A running server reports how many pages it needs. For a stopped server, neededPages uses the number that an earlier
+// run saved. The result is never below estimatedPages, so it does not drop when a new server first reports its need.
 func (p Parameters) neededPages(ctx context.Context, t *runner.Target, server Server, running bool, size int64,
 ) (int64, error) {
 	pages := p.estimatedPages(t.Facts.Memory, size)
@@ -181,8 +180,8 @@ const readNeededPages = `SELECT pg_catalog.json_build_object(
     WHERE name OPERATOR(pg_catalog.=) 'huge_page_size'));
 `
 
-// neededPages returns how many huge pages of the kernel's size the server needs, or 0 if it does not respond. It may be
-// starting or out of connections, and neither should fail the run.
+// neededPages returns how many huge pages of the kernel's size the server needs, or 0 if the server does not respond.
+// The server may be starting or out of connections, and neither should fail the run.
 func (s Server) neededPages(ctx context.Context, r modules.Reader, size int64) int64 {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

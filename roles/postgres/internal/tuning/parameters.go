@@ -18,8 +18,9 @@ import (
 // Parameters holds postgres.parameters: YAML values keyed by setting name.
 type Parameters map[string]any
 
-// Settings returns the cluster-wide settings, which are pgrun's defaults overridden by the section, and the names that
-// the section removes. Settings derived from a host's size (see Local) are included only if the section sets them.
+// Settings returns the cluster-wide settings: pgrun's defaults, overridden by postgres.parameters. It also returns the
+// names of the settings that postgres.parameters removes. Settings derived from a host's size (see Local) are included
+// only if postgres.parameters sets them.
 func (p Parameters) Settings() (set map[string]string, removed []string) {
 	set = map[string]string{}
 	for _, d := range Defaults() {
@@ -71,7 +72,7 @@ type Default struct {
 	Settings []string // max_connections = 200
 }
 
-// Defaults returns the settings that all members share unless the section overrides them.
+// Defaults returns the settings that all members share unless postgres.parameters overrides them.
 func Defaults() []Default {
 	return append([]Default{
 		{"room for pools on several hosts; for more clients, use a pooler", []string{"max_connections = 200"}},
@@ -134,9 +135,9 @@ func logDefaults() []Default {
 	}
 }
 
-// Logs returns the glob of the server's log files if they are in JSON format, which has exactly one message per line.
-// It returns nil if the log directory is inside the data directory, where only postgres can read it. It also returns
-// nil if the path contains characters that are special to the log collector.
+// Logs returns the glob of the server's log files, but only for JSON logs, which have exactly one message per line. It
+// returns nil if the log directory is inside the data directory, where only postgres can read it. It also returns nil
+// if the path contains characters that are special to the log collector.
 func (p Parameters) Logs() []string {
 	set, _ := p.Settings()
 	collects := slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(set["logging_collector"]))
@@ -224,7 +225,7 @@ func Elements(name, value string) []string {
 	return list
 }
 
-// explicitValues returns the section's own parameters, formatted for PostgreSQL.
+// explicitValues returns the values in postgres.parameters, formatted for PostgreSQL.
 func (p Parameters) explicitValues() map[string]string {
 	set := map[string]string{}
 	for name, value := range p {

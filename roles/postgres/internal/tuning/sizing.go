@@ -23,7 +23,7 @@ type Machine struct {
 	Memory, Disk int64 // bytes; Disk is the file system that holds the WAL
 }
 
-// Measure returns the size of the host. wal is its current or future WAL directory.
+// Measure returns the size of the host. wal is the current or future WAL directory.
 func Measure(ctx context.Context, o *runner.Observer, wal string) (Machine, error) {
 	disk, err := diskOf(ctx, o, wal)
 	if err != nil {
@@ -32,8 +32,8 @@ func Measure(ctx context.Context, o *runner.Observer, wal string) (Machine, erro
 	return machineFromFacts(o.Facts, disk), nil
 }
 
-// machineFromFacts treats a container as a small host, because its facts describe the underlying machine, which it
-// shares with others.
+// machineFromFacts treats a container as a small host, because the gathered facts describe the whole underlying
+// machine, which other containers share.
 func machineFromFacts(facts runner.Facts, disk int64) Machine {
 	m := Machine{CPUs: facts.CPUs, Memory: facts.Memory, Disk: disk}
 	if facts.Container {
@@ -57,7 +57,7 @@ func diskOf(ctx context.Context, o *runner.Observer, dir string) (int64, error) 
 	}
 	fields := strings.Fields(string(result.Stdout))
 	if len(fields) == 0 {
-		return 0, fmt.Errorf("df printed no size of %s", dir)
+		return 0, fmt.Errorf("df printed no size for %s", dir)
 	}
 	size, err := strconv.ParseInt(fields[len(fields)-1], 10, 64)
 	if err != nil {
@@ -66,7 +66,7 @@ func diskOf(ctx context.Context, o *runner.Observer, dir string) (int64, error) 
 	return size, nil
 }
 
-// Local returns the settings derived from a host's size, except those that the section sets.
+// Local returns the settings derived from a host's size, except those set in postgres.parameters.
 func (p Parameters) Local(m Machine) map[string]string {
 	set := memorySettings(m.Memory, int64(p.MaxConnections()))
 	maps.Copy(set, walSettings(m.Disk))
@@ -103,9 +103,9 @@ func memorySettings(memory, connections int64) map[string]string {
 	}
 }
 
-// walSettings limits the WAL to a fraction of the disk: 5 % between two checkpoints, and 10 % for replicas that are
-// down for long. Such a replica loses its slot, and is reinitialized, before the disk is full. Each value is a power of
-// two, so a small change in the file system's size does not affect it.
+// walSettings limits the WAL to a fraction of the disk: 5 % between two checkpoints, and 10 % for replication slots. A
+// replica that stays down therefore loses its slot before the disk fills up, and is then reinitialized. Each value is a
+// power of two, so a small change in the file system's size does not affect it.
 func walSettings(disk int64) map[string]string {
 	between := powerOfTwo(disk/20, 128*megabyte, 8*gigabyte)
 	return map[string]string{

@@ -90,8 +90,8 @@ func (s *checker) checkKeyMode(ctx context.Context, place string) error {
 	}
 	maximum := map[string]fs.FileMode{storage.Account: 0o700, "root": 0o740}[stat.Owner]
 	if mode := stat.Mode.Perm(); mode&^maximum != 0 {
-		s.addProblem("ssl_key_file = %s: PostgreSQL requires a key owned by postgres with mode 0600, or by root with at "+
-			"most 0640, but this one is owned by %s with %04o", place, stat.Owner, mode)
+		s.addProblem("ssl_key_file = %s: PostgreSQL requires a key owned by postgres with mode 0600, "+
+			"or by root with at most 0640, but this key is owned by %s with mode %04o", place, stat.Owner, mode)
 	}
 	return nil
 }
@@ -141,10 +141,10 @@ func (p Parameters) RefuseMissingLibraries(ctx context.Context, t *runner.Target
 		if len(missing) == 0 {
 			return nil
 		}
-		return runner.Refusing("postgres.parameters.shared_preload_libraries has %s, and there is no %s.so in %s",
+		return runner.Refusing("postgres.parameters.shared_preload_libraries has %s, but there is no %s.so in %s",
 			strings.Join(missing, " and "), strings.Join(missing, ".so or "), libraryDir(major)).
 			Because("PostgreSQL would not start again").
-			Next("name its package in postgres.packages").Next("or remove it from the list")
+			Next("add its package to postgres.packages").Next("or remove it from the list")
 	})
 	return err
 }

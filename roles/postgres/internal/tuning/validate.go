@@ -13,23 +13,23 @@ import (
 // managedSettings returns the settings that Patroni or other inventory keys control, each with advice.
 func managedSettings() map[string]string {
 	return map[string]string{
-		"port":                      "write postgres.port",
+		"port":                      "use postgres.port",
 		"listen_addresses":          "Patroni sets it from the host's address",
-		"data_directory":            "write postgres.data_dir",
-		"hba_file":                  "write postgres.hba",
+		"data_directory":            "use postgres.data_dir",
+		"hba_file":                  "use postgres.hba",
 		"ident_file":                "Patroni keeps it beside the data",
 		"config_file":               "Patroni keeps it beside the data",
 		"primary_conninfo":          "Patroni sets it",
 		"primary_slot_name":         "Patroni sets it",
 		"hot_standby":               "Patroni sets it",
 		"cluster_name":              "Patroni sets it from cluster.name",
-		"synchronous_standby_names": "write patroni.synchronous_mode",
-		"unix_socket_directories":   "it stays where Debian's clients look",
-		"wal_log_hints":             "it stays on: pg_rewind needs it",
+		"synchronous_standby_names": "use patroni.synchronous_mode",
+		"unix_socket_directories":   "the socket must stay where Debian's clients look for it",
+		"wal_log_hints":             "it must stay on, because pg_rewind needs it",
 		"include":                   "it is not a setting",
 		"include_dir":               "it is not a setting",
 		"include_if_exists":         "it is not a setting",
-		"password_encryption":       "it stays scram-sha-256: the stored passwords use it",
+		"password_encryption":       "it must stay scram-sha-256, because the stored passwords use that method",
 	}
 }
 
@@ -72,7 +72,7 @@ func (p Parameters) validateCron(v *runner.View) {
 	loaded := slices.Contains(Elements(key, written[key]), "pg_cron")
 	if loaded && written["cron.use_background_workers"] == "" && written["cron.host"] == "" {
 		v.Warning("parameters."+key, "pg_cron connects to localhost without a password, so its jobs would fail: "+
-			"add cron.use_background_workers: on")
+			"add `cron.use_background_workers: on`")
 	}
 }
 
@@ -88,20 +88,21 @@ func (p Parameters) validateReserved(v *runner.View) {
 		}
 	}
 	if maximum := p.MaxConnections(); kept >= maximum {
-		v.Problem(key, "%d of %d connections (max_connections) would be reserved, and PostgreSQL does not start unless "+
+		v.Problem(key, "%d of %d connections (max_connections) would be reserved, but PostgreSQL does not start unless "+
 			"some are left for other roles", kept, maximum)
 	}
 }
 
-// dataLossWarning describes what a setting can lose in a cluster with this many hosts, or returns "".
+// dataLossWarning describes the data loss that a setting risks in a cluster with the given number of hosts, or returns
+// "".
 func dataLossWarning(name, text string, hosts int) string {
 	off := slices.Contains([]string{"off", "false", "no", "0"}, text)
 	switch {
 	case (name == "fsync" || name == "full_page_writes") && off:
 		return "a crash of the host can then corrupt the data beyond repair"
 	case name == "synchronous_commit" && (off || text == "local") && hosts > 1:
-		return "a failover can then lose commits that were acknowledged, whatever patroni.synchronous_mode says: set it " +
-			"to \"on\", and override it per role or database for sessions that can tolerate the loss"
+		return "a failover can then lose commits that were acknowledged, whatever patroni.synchronous_mode says: " +
+			"set this parameter to \"on\", and override it per role or database for sessions that can tolerate the loss"
 	}
 	return ""
 }
@@ -119,7 +120,7 @@ func patroniProblem(name string, set bool, text string) string {
 	case !is:
 		return ""
 	case !set:
-		return "cannot be removed: write the number that you want"
+		return "cannot be removed: set it to the number that you want"
 	}
 	if n, err := strconv.Atoi(text); err != nil || n < minimum {
 		return fmt.Sprintf("Patroni requires a number of at least %d, without a unit", minimum)
