@@ -108,7 +108,7 @@ func (s *Session) describeInstances(ctx context.Context, region string, form url
 		}
 		form.Set("NextToken", page.Next)
 	}
-	return nil, &Unanswered{Call: call, Err: fmt.Errorf("the list does not end after %d pages", maxPages)}
+	return nil, &Unanswered{Call: call, Err: fmt.Errorf("the list of instances does not end after %d pages", maxPages)}
 }
 
 // Regions returns the regions that the account has enabled. It queries the given region, or else the configured one.

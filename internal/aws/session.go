@@ -39,7 +39,7 @@ type Session struct {
 func Open(ctx context.Context, o Options) (*Session, error) {
 	c, err := config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(o.Profile), config.WithLogger(logging.Nop{}))
 	if err != nil {
-		return nil, fmt.Errorf("read the AWS configuration: %w", err)
+		return nil, fmt.Errorf("cannot read the AWS configuration: %w", err)
 	}
 	if o.RoleARN != "" {
 		client := sts.NewFromConfig(c, func(s *sts.Options) { s.Region = cmp.Or(s.Region, o.Region, "us-east-1") })
@@ -106,8 +106,8 @@ type Temporary struct {
 	Expiration      time.Time
 }
 
-// AssumeHere assumes a role through STS in this instance's region and returns its credentials. role is an ARN, or a
-// role name in the instance's account. The credentials last one hour, the maximum for role chaining.
+// AssumeHere assumes an IAM role through STS in this instance's region, and returns the role's credentials. role is an
+// ARN, or a role name in the instance's account. The credentials last one hour, the maximum for role chaining.
 func (s *Session) AssumeHere(ctx context.Context, role string) (Temporary, error) {
 	me, err := s.Identity(ctx)
 	if err != nil {
@@ -122,7 +122,7 @@ func (s *Session) AssumeHere(ctx context.Context, role string) (Temporary, error
 	}).Retrieve(ctx)
 	if err != nil {
 		return Temporary{}, fmt.Errorf("sts:AssumeRole on %s failed (the instance's role needs this permission, and the "+
-			"target role's trust policy must allow it): %w", role, err)
+			"target role's trust policy must allow the instance's role): %w", role, err)
 	}
 	return Temporary{got.AccessKeyID, got.SecretAccessKey, got.SessionToken, got.Expires.UTC().Truncate(time.Second)}, nil
 }

@@ -35,7 +35,7 @@ func (s *Stores) Parameter(ctx context.Context, name string) (string, error) {
 	return s.read(ctx, name, (*Session).Parameter)
 }
 
-// Secret returns a value of Secrets Manager, by name or ARN, with or without #key.
+// Secret returns a secret from Secrets Manager, by name or ARN. The suffix #key selects one value of a JSON secret.
 func (s *Stores) Secret(ctx context.Context, name string) (string, error) {
 	return s.read(ctx, name, (*Session).Secret)
 }
@@ -67,8 +67,8 @@ func (s *Stores) read(ctx context.Context, name string, read readFunc) (string, 
 	return value, err
 }
 
-// defaultRegion returns the region for secret names that do not include one. Secrets are stored in the inventory's
-// regions, so the operator's default region is used only if the inventory lists it.
+// defaultRegion returns the region for a secret whose name has no region. Secrets are stored in the inventory's
+// regions. If the operator's default region is not among them, the inventory's first region is used.
 func (s *Session) defaultRegion(ctx context.Context, d Defaults) (string, error) {
 	if d.OnInstance && len(d.Regions) > 0 {
 		me, err := s.Identity(ctx)
@@ -99,7 +99,7 @@ var objectURL = regexp.MustCompile(`^s3://([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])/([A
 func ParseObject(url string) (Object, error) {
 	parts := objectURL.FindStringSubmatch(url)
 	if parts == nil {
-		return Object{}, fmt.Errorf("%q is not s3://BUCKET/KEY, with letters, digits and . _ - / in the key", url)
+		return Object{}, fmt.Errorf("%q is not s3://BUCKET/KEY (KEY may contain only letters, digits and \"._-/\")", url)
 	}
 	return Object{Bucket: parts[1], Key: parts[2]}, nil
 }

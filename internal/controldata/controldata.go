@@ -34,7 +34,7 @@ type Control struct {
 	Settings map[string]int
 }
 
-// Read runs pg_controldata from the directory bin on a data directory.
+// Read runs pg_controldata on a data directory. bin is the directory of the PostgreSQL binaries.
 func Read(ctx context.Context, r modules.Reader, bin, data string) (Control, error) {
 	result, err := r.Query(ctx, modules.Command{
 		Argv: []string{bin + "/pg_controldata", data}, Env: []string{"LC_ALL=C"}, User: "postgres",

@@ -39,7 +39,7 @@ func Main(ctx context.Context, args []string, std helper.Stdio) int {
 func runCommand(ctx context.Context, commands []helper.Command, args []string, std helper.Stdio) int {
 	at := slices.IndexFunc(commands, func(v helper.Command) bool { return len(args) > 0 && v.Name == args[0] })
 	if at < 0 {
-		fmt.Fprintf(std.Err, "pgrun %s: no helper command %q: the caller was set up by another release of pgrun: "+
+		fmt.Fprintf(std.Err, "pgrun %s: no helper command %q: this host was configured by another release of pgrun; "+
 			"run site.yml with the newest release\n", helper.Prefix, args[:min(1, len(args))])
 		return exitUnknown
 	}

@@ -114,7 +114,7 @@ func describeError(err error) error {
 		return errors.New(text)
 	}
 	if _, is := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); is {
-		return errors.New("the server is not PostgreSQL, or sends a row of more than 16 MiB")
+		return errors.New("either the server is not PostgreSQL, or it sent a row of more than 16 MiB")
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errors.New("the server closed the connection")

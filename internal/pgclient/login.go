@@ -72,9 +72,8 @@ func (l *Login) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	return nil, fmt.Errorf("%w; without TLS: %w", err, plain)
 }
 
-// authenticate logs in. It uses the SASLprep-normalized password for SCRAM and the raw password for other methods. This
-// may take two attempts, because pgconn accepts only one password for all methods and normalizes it differently from
-// PostgreSQL.
+// authenticate logs in, which may take two attempts. SCRAM needs the SASLprep-normalized password, and other methods
+// need the raw one. pgconn accepts only one password per attempt, and its own normalization differs from PostgreSQL's.
 func (l *Login) authenticate(ctx context.Context, base *pgconn.Config, encrypted *tls.Config) (*pgconn.PgConn, error) {
 	attempt := func(password, methods string) (*pgconn.PgConn, error) {
 		config := base.Copy()
@@ -111,14 +110,15 @@ func saslPrep(password string) string {
 }
 
 var errOtherMethod = errors.New(
-	"pg_hba.conf requires a method other than peer, trust, password, md5 and scram-sha-256")
+	"pg_hba.conf requires a method other than peer, trust, password, md5 or scram-sha-256")
 
 // dialError is a failure to open the connection.
 type dialError struct{ error }
 
 func (e dialError) Unwrap() error { return e.error }
 
-// describeLoginError classifies a login error. It matches the message where pgconn exports no error type.
+// describeLoginError classifies a login error. If pgconn exports no type for an error, the error's text is matched
+// instead.
 func describeLoginError(err error) error {
 	if failed, is := errors.AsType[dialError](err); is {
 		return failed
@@ -159,7 +159,8 @@ const neutralDSN = `host=localhost port=5432 user=none password=none connect_tim
 sslcert='' sslkey='' sslcertmode=disable sslnegotiation=postgres target_session_attrs=any channel_binding=prefer
 require_auth='' min_protocol_version=3.0 max_protocol_version=3.0`
 
-// neutralConfig returns a configuration that ignores the environment. pgconn requires it to come from ParseConfig.
+// neutralConfig returns a configuration that ignores the environment. It must call ParseConfig, because pgconn rejects
+// a Config created in any other way.
 func neutralConfig() (*pgconn.Config, error) {
 	if os.Getenv("PGSERVICE") == "" {
 		return pgconn.ParseConfig(neutralDSN)
@@ -167,12 +168,12 @@ func neutralConfig() (*pgconn.Config, error) {
 	// PGSERVICE can be overridden only by naming another service.
 	file, err := os.CreateTemp("", "pgrun-service")
 	if err != nil {
-		return nil, fmt.Errorf("override PGSERVICE: %w", err)
+		return nil, fmt.Errorf("cannot override PGSERVICE: %w", err)
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()
 	if _, err := file.WriteString("[empty]\n"); err != nil {
-		return nil, fmt.Errorf("override PGSERVICE: %w", err)
+		return nil, fmt.Errorf("cannot override PGSERVICE: %w", err)
 	}
 	quoted := strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(file.Name())
 	return pgconn.ParseConfig(neutralDSN + " service=empty servicefile='" + quoted + "'")

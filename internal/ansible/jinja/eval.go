@@ -216,7 +216,7 @@ func rangeFunction(c *call) *yaml.Node {
 	if c.args[1] == nil {
 		start, stop = 0, start
 	}
-	failUnless(step != 0, "the step of range cannot be 0")
+	failUnless(step != 0, "the step argument of range() cannot be 0")
 	count := max(0, (float64(stop)-float64(start))/float64(step))
 	c.chargeBytes(int(min(count, maxBytes)) * itemBytes)
 	result := value.List()

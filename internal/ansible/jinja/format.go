@@ -48,7 +48,7 @@ func (r *run) percentFormat(format string, values *yaml.Node) string {
 		part := percentField.FindStringSubmatch(field)
 		v, flags := getItem(values, stringNode(part[1])), part[2]
 		if part[1] == "" {
-			failUnless(len(rest) > 0, "the format has more fields than values")
+			failUnless(len(rest) > 0, "the format string has more fields than values")
 			v, rest = rest[0], rest[1:]
 		}
 		zeros := strings.Contains(flags, "0") && !strings.Contains(flags, "-") && part[5] != "s"
@@ -59,7 +59,7 @@ func (r *run) percentFormat(format string, values *yaml.Node) string {
 		checkSize(size)
 		return s
 	})
-	failUnless(len(rest) == 0 || value.IsMap(values), "the format has fewer fields than values")
+	failUnless(len(rest) == 0 || value.IsMap(values), "the format string has fewer fields than values")
 	return result
 }
 

@@ -62,7 +62,7 @@ func (e *Expression) True(scopes ...*yaml.Node) (bool, error) {
 // Text returns a string node that is never interpreted as a number or a template.
 func Text(text string) *yaml.Node { return value.Text(text) }
 
-var errNoFiles = errors.New("an inventory's expression cannot include a file or use a lookup")
+var errNoFiles = errors.New("an expression in the inventory cannot include a file or use a lookup")
 
 // mappings is a Scope over raw YAML nodes, which need not be typed.
 type mappings []*yaml.Node
@@ -82,7 +82,7 @@ func (mappings) Lookup(string, []*yaml.Node, *yaml.Node) ([]*yaml.Node, error) {
 
 func (mappings) Include(string) (string, error) { return "", errNoFiles }
 
-// toTyped converts a parsed YAML node to a typed node, and resolves aliases and merge keys.
+// toTyped returns a parsed YAML node with explicit type tags and canonical values. It resolves aliases and merge keys.
 func toTyped(n *yaml.Node, isText func(*yaml.Node) bool) *yaml.Node {
 	switch {
 	case n.Alias != nil:
@@ -132,7 +132,7 @@ func panicToError(cause any) error {
 	if err, ok := cause.(error); ok {
 		return err
 	}
-	return fmt.Errorf("cannot be evaluated: %v", cause)
+	return fmt.Errorf("the template cannot be evaluated: %v", cause)
 }
 
 // ifElse is Python's "a if cond else b", except that both a and b are evaluated.

@@ -153,7 +153,7 @@ func uniqueBy(all []*yaml.Node, key keyFunc) *yaml.Node {
 	})...)
 }
 
-// setOperation preserves the order of the lists, unlike Python's sets.
+// setOperation implements filters such as union and difference. Unlike Python's sets, it preserves the order of items.
 func setOperation(c *call) *yaml.Node {
 	const left, right, both = 1, 2, 3
 	where := map[string]int{}
@@ -241,7 +241,7 @@ func zipFilter(c *call) *yaml.Node {
 }
 
 func productFilter(c *call) *yaml.Node {
-	failUnless(len(value.Join(c.options).Content) == 0, "pgrun supports no keyword arguments for product: pass only lists")
+	failUnless(len(value.Join(c.options).Content) == 0, "pgrun's product filter takes lists, but no keyword arguments")
 	rows := []*yaml.Node{tupleNode()}
 	for at, list := range append([]*yaml.Node{c.in}, c.args...) {
 		var longer []*yaml.Node

@@ -114,7 +114,7 @@ func (c *call) indexOfArg() int {
 func mutatingMethods() table {
 	onList := func(parameters string, change func(*call, []*yaml.Node) []*yaml.Node) builtin {
 		return builtin{parameters, func(c *call) *yaml.Node {
-			failUnless(isList(c.in), "%s is a method of lists", c.name)
+			failUnless(isList(c.in), "the method %s can be called only on a list", c.name)
 			c.in.Content = change(c, c.in.Content)
 			checkSize(len(c.in.Content) * itemBytes)
 			return value.Null()

@@ -186,12 +186,12 @@ func randomFilter(c *call) *yaml.Node {
 	}
 	if !isInteger(c.in) {
 		all := itemsOf(c.in)
-		failUnless(len(all) > 0, "random cannot choose from an empty list")
+		failUnless(len(all) > 0, "the random filter cannot choose from an empty list")
 		return all[below(len(all))]
 	}
 	start, step := c.intArg(0, 0), max(1, c.intArg(1, 1))
 	count := (intOf(c.in) - start + step - 1) / step
-	failUnless(count > 0 && count < math.MaxUint32, "random needs a range of 1 to 2**32 numbers")
+	failUnless(count > 0 && count < math.MaxUint32, "the random filter needs a range of 1 to 2**32 numbers")
 	return value.Int(start + step*below(count))
 }
 

@@ -342,7 +342,7 @@ func isLookup(n *node) bool {
 	return n.kind == kindCall && (n.name == "lookup" || n.name == "query" || n.name == "q")
 }
 
-// checkLookup requires a literal plugin name, so that Uses can list every plugin.
+// checkLookup requires a lookup's plugin name to be a literal, so that [Template.Uses] can list every plugin.
 func (p *parser) checkLookup(n *node) {
 	if isLookup(n) {
 		failUnless(len(n.args)-len(n.keys) > 1 && n.args[1].kind == kindLiteral, "%s requires the plugin's name in quotes",

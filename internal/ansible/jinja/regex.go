@@ -65,7 +65,7 @@ func (p pattern) allMatches(s string) iter.Seq[*regexp2.Match] {
 // groupValue returns the group that \1 or \g<name> refers to, or None if the group did not match.
 func (p pattern) groupValue(m *regexp2.Match, written string) *yaml.Node {
 	part := reference.FindStringSubmatch(written)
-	failUnless(part != nil, `%q is not a group reference: write \1 or \g<name>`, written)
+	failUnless(part != nil, `%q is not a group reference: use \1 or \g<name>`, written)
 	at, err := strconv.Atoi(part[1] + part[2])
 	if err != nil {
 		at = ifElse(p.names[part[2]] > 0, p.names[part[2]], -1)

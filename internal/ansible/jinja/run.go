@@ -84,7 +84,8 @@ func (r *run) initState(t *Template) {
 	r.macros, r.included = map[*yaml.Node]macro{}, map[string]*Template{}
 }
 
-// chargeBytes enforces the memory and time limits. Call it before allocating a value of that size, and in slow loops.
+// chargeBytes counts size bytes against the template's memory limit, and checks the time limit. Call it before
+// allocating a value, and in slow loops.
 func (r *run) chargeBytes(size int) {
 	r.totalBytes += size
 	checkSize(size)
@@ -94,7 +95,7 @@ func (r *run) chargeBytes(size int) {
 
 func checkSize(size int) {
 	if size < 0 || size > maxBytes {
-		failWith("a value of the template is too large: the limit is %d MB, or %d items", maxBytes>>20, maxItems)
+		failWith("a value in the template is too large: the limit is %d MB, or %d items", maxBytes>>20, maxItems)
 	}
 }
 
@@ -207,7 +208,7 @@ func (r *run) assignTarget(target *node, v *yaml.Node, f *frame) {
 		f.set(target.name, v)
 	case kindItem:
 		object := r.requireDefined(r.evalNode(target.args[0], f))
-		failUnless(object.Anchor == markNamespace, "the set tag can assign to an attribute only if the object is a "+
+		failUnless(object.Anchor == markNamespace, "{%% set %%} can assign to an attribute only if the object is a "+
 			"namespace()")
 		setItem(object, target.args[1].literal, v)
 	default:
@@ -287,8 +288,8 @@ func (r *run) execInclude(n *node, f *frame) {
 	}
 }
 
-// captureIncluded renders an included file. A failure is reported at the include tag, and its message adds the position
-// in the innermost file.
+// captureIncluded renders an included file. An error is reported at the position of the include tag. The message also
+// gives the position in the innermost included file.
 func (r *run) captureIncluded(tag *node, name string, f *frame) *yaml.Node {
 	var written *yaml.Node
 	err := catchFailure(func() { written = r.captureOutput(r.included[name].body, f) })

@@ -14,7 +14,7 @@ func (p *parser) parseTemplate() *node {
 	return n
 }
 
-// parseBody parses statements up to and including the name of one of the end tags.
+// parseBody parses statements until it reaches one of the given end tags, and consumes that tag's name.
 func (p *parser) parseBody(ends ...string) *node {
 	defer p.enterNesting()()
 	n, opened := p.newNode(kindBody, ""), p.at

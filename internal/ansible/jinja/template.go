@@ -42,8 +42,8 @@ type Partial interface {
 	Cause(item *yaml.Node) error
 }
 
-// Undefined returns a new undefined item, which a Partial scope may put into a variable. The result of a template never
-// contains such an item.
+// Undefined returns a new placeholder for an undefined item of a list or mapping. A [Partial] scope may put such
+// placeholders into its variables. The result of a template never contains one.
 func Undefined() *yaml.Node { return undefinedNode("an item") }
 
 // Deriver is a Scope that is notified when a filter or method turns one string into another, so that it can mask

@@ -103,7 +103,7 @@ func versionTest(c *call) bool {
 		failUnless(Str(v) != "", "the version test cannot compare an empty string")
 		all := mapNodes(value.Texts(versionPart.FindAllString(Str(v), -1)).Content, func(part *yaml.Node) *yaml.Node {
 			number, err := strconv.Atoi(part.Value)
-			failUnless(err == nil || how == "loose", "in a %s version, pgrun supports only numbers separated by dots", how)
+			failUnless(err == nil || how == "loose", "with version_type %s, pgrun supports only numbers separated by dots", how)
 			return ifElse(err == nil, value.Int(number), part)
 		})
 		for how != "loose" && len(all.Content) < 4 {

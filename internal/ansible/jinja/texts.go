@@ -132,7 +132,7 @@ func replaceFilter(c *call) string {
 func splitFilter(c *call) *yaml.Node {
 	s, separator, limit := c.input(), spaces, c.intArg(1, -1)
 	if c.hasArg(0) {
-		failUnless(c.stringArg(0, "") != "", "the separator of split cannot be empty")
+		failUnless(c.stringArg(0, "") != "", "the separator of split() cannot be empty")
 		separator = must(regexp.Compile(regexp.QuoteMeta(c.stringArg(0, ""))))
 	} else if s = strings.Trim(s, blanks); s == "" {
 		return value.List()

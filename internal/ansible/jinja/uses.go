@@ -23,8 +23,8 @@ func usesOf(n *node) Uses {
 	return f.Uses
 }
 
-// visitScoped visits nodes and then forgets the names that they assign. Use it for nodes that have their own scope or
-// may not be executed.
+// visitScoped visits nodes and then forgets the variables that they assign. Use it for nodes that have their own scope
+// or that might not run.
 func (f *usesCollector) visitScoped(names []string, nodes ...*node) {
 	before := len(f.locals)
 	f.locals = append(f.locals, names...)
@@ -139,7 +139,8 @@ func variableKey(n *node) *node {
 	return nil
 }
 
-// pathOf returns the path of a variable with constant keys, and nil for any other node.
+// pathOf returns the name and keys of a variable reference whose keys are constant, such as a.b['c']. It returns nil
+// for any other node.
 func pathOf(n *node) value.Path {
 	if n.kind == kindName {
 		return value.Path{n.name}

@@ -151,7 +151,7 @@ func keyIndex(mapping, key *yaml.Node) int {
 }
 
 func setItem(mapping, key, v *yaml.Node) {
-	failUnless(key.Kind == yaml.ScalarNode, "a %s cannot be a key", typeName(key))
+	failUnless(key.Kind == yaml.ScalarNode, "a value of type %s cannot be a key", typeName(key))
 	if at := keyIndex(mapping, key); at >= 0 {
 		mapping.Content[at+1] = v
 		return
@@ -234,7 +234,7 @@ func sliceValue(c *call) *yaml.Node {
 	return toSameType(c.in, part)
 }
 
-// toSameType joins the items into a string if from is a string, and returns them as a list otherwise.
+// toSameType returns the items as a list, or joins them into a string if the argument "from" is a string.
 func toSameType(from *yaml.Node, all []*yaml.Node) *yaml.Node {
 	if value.IsText(from) {
 		return stringNode(strings.Join(toStrings(all), ""))
@@ -283,7 +283,7 @@ func applyComparison(operator string, a, b *yaml.Node) bool {
 
 func containsValue(all, v *yaml.Node) bool {
 	if value.IsText(all) {
-		failUnless(value.IsText(v), "only a string can be searched for in a string, not %s: use | string", typeName(v))
+		failUnless(value.IsText(v), "a substring test requires a string, not %s: use | string", typeName(v))
 		return strings.Contains(all.Value, v.Value)
 	}
 	return slices.ContainsFunc(itemsOf(all), func(other *yaml.Node) bool { return isEqual(v, other) })

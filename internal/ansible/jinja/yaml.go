@@ -102,7 +102,7 @@ func (w *yamlWriter) writeEntry(of, entry *yaml.Node, indent int, inFlow bool) {
 	w.writeNode(entry, indent, inFlow, value.IsMap(of))
 }
 
-// writeScalar folds long lines unless indent is -1, which is used for keys.
+// writeScalar writes a scalar and folds long lines. An indent of -1, used for mapping keys, disables folding.
 func (w *yamlWriter) writeScalar(v *yaml.Node, indent int, inFlow bool) {
 	s := yamlScalar(v, inFlow, indent < 0)
 	w.writeWord("", true)

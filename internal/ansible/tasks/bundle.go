@@ -65,15 +65,17 @@ type File struct {
 	Fetch   bool // the host may request the content
 }
 
-// TasksKey returns the key of a task file. It includes the role, because the file's imports depend on the role.
+// TasksKey returns the key of a task file in Supplies.Bodies. The key includes the role, because the file's imports
+// depend on the role.
 func TasksKey(f Frame, path string) string { return f.Role().Path + "\x00" + path }
 
-// RoleKey returns the key of the tasks that an include_role includes.
+// RoleKey returns the key in Supplies.Bodies for the tasks of an include_role.
 func RoleKey(t *Task, a *RoleArgs) string {
 	return strings.Join([]string{t.At, a.Name, a.TasksFrom, a.VarsFrom, a.DefaultsFrom, a.HandlersFrom}, "\x00")
 }
 
-// VarsKey returns the key of a variable file. name is the variable under which it is loaded, or "".
+// VarsKey returns the key of a variable file in Supplies.VarFiles. name is the variable that receives the file's
+// contents, or "".
 func VarsKey(path, name string) string { return name + "\x00" + path }
 
 // Delegated is a task that another host has delegated to this one. It carries the delegating host's variables.
@@ -143,8 +145,8 @@ type Ending struct {
 	Outcome        *Outcome `json:"outcome,omitempty"` // of a delegated task
 }
 
-// Encode serializes a message from the controller. It uses gob, which unlike JSON cheaply preserves the tags and
-// positions of nodes. Hosts reply in JSON, whose strings are never treated as templates.
+// Encode serializes a message from the controller to a host. It uses gob, which preserves the tags and positions of
+// YAML nodes cheaply. Hosts reply in JSON instead, and strings in a reply are never treated as templates.
 func Encode[T Bundle | Met](message *T) ([]byte, error) {
 	var body bytes.Buffer
 	err := gob.NewEncoder(&body).Encode(message)

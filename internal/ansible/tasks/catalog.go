@@ -41,7 +41,7 @@ const (
 type controlAction struct{}
 
 func (controlAction) Run(context.Context, *module.Call) (module.Outcome, error) {
-	return nil, errors.New("this control action cannot run as a module on a host")
+	return nil, errors.New("this action only controls the play, and cannot run as a module on a host")
 }
 
 // DebugArgs are the parameters of debug.
@@ -149,7 +149,8 @@ func (c Catalog) Names() []string {
 	return names
 }
 
-// Steers reports whether a task is a control action. Those do nothing on a host, so delegate_to does not apply.
+// Steers reports whether a task is a control action, such as assert or debug. A control action does nothing on a host,
+// so delegate_to does not apply to it.
 func (t *Task) Steers() bool {
 	return slices.Contains([]string{Assert, Debug, Fail, IncludeRole, IncludeTasks, IncludeVars, Meta, SetFact}, t.Module)
 }

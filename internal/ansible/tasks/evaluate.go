@@ -30,7 +30,7 @@ func (t *Task) Arguments(s *variables.Scope) (*yaml.Node, error) {
 	return value.Join(more, args), nil
 }
 
-// Decode renders the parameters of a control action and decodes them into its module type.
+// Decode renders the parameters of a control action, such as assert or debug, and decodes them into an M.
 func Decode[M module.Module](c Catalog, t *Task, s *variables.Scope) (M, error) {
 	var none M
 	args, err := t.Arguments(s)

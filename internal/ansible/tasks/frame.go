@@ -46,7 +46,7 @@ func appendNonZero[T comparable](list []T, item T) []T {
 	return append(slices.Clip(list), item)
 }
 
-// Enter returns the frame for a task or block nested in f.
+// Enter returns the context (keywords, roles and variables) for a task or block nested in f.
 func (f Frame) Enter(t *Task) Frame {
 	f.Keywords, f.Dir = f.mergeInner(t.Keywords), cmp.Or(t.Dir, f.Dir)
 	f.Roles, f.Vars, f.Params = appendNonZero(f.Roles, t.Role), appendNonZero(f.Vars, t.Vars),
@@ -54,13 +54,13 @@ func (f Frame) Enter(t *Task) Frame {
 	return f
 }
 
-// Include returns the frame for the tasks that t includes. They inherit only the keywords under t's apply.
+// Include returns the context for the tasks that t includes. Of t's keywords, they inherit only those under "apply".
 func (f Frame) Include(t *Task) Frame {
 	f.Keywords, f.Params = f.mergeInner(t.Apply), appendNonZero(f.Params, t.Params)
 	return f
 }
 
-// Item returns the frame for an item of a loop; vars may be nil.
+// Item returns f with the variables of one loop item added; vars may be nil.
 func (f Frame) Item(vars *yaml.Node) Frame {
 	f.Items = appendNonZero(f.Items, vars)
 	return f
@@ -129,7 +129,8 @@ func (f Frame) roleVariables() *yaml.Node {
 	return value.Set(value.Set(vars, "role_name", name), "ansible_role_name", name)
 }
 
-// Each visits all tasks in definition order, descending into blocks. It passes each task's enclosing frame.
+// Each visits all tasks in definition order, descending into blocks. visit also receives the context that the task
+// inherits.
 func Each(list []*Task, f Frame, visit func(*Task, Frame)) {
 	for _, t := range list {
 		if t.Module == "" {

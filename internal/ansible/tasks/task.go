@@ -103,5 +103,5 @@ func (t *Task) IsExpression(parameter string, n *yaml.Node) bool {
 // Children returns the tasks of a block.
 func (t *Task) Children() []*Task { return slices.Concat(t.Block, t.Rescue, t.Always) }
 
-// Yes reports whether a literal (non-template) keyword is true.
+// Yes reports whether a keyword is set to the literal true. It does not render templates.
 func Yes(keyword *yaml.Node) bool { return keyword != nil && keyword.Value == "true" }

@@ -92,7 +92,7 @@ func (f Files) ReadNamed(dir, name string) ([]byte, error) {
 	return f.Read(path)
 }
 
-// Shown formats a path for a message: relative to the playbook directory, if it is inside it.
+// Shown formats a path for a message. A path inside the playbook directory is made relative to that directory.
 func (f Files) Shown(path string) string {
 	if len(f.Search) == 0 {
 		return path

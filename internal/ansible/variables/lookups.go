@@ -179,7 +179,7 @@ func (c call) lookupFileglob() ([]*yaml.Node, error) {
 	return value.Texts(found).Content, nil
 }
 
-// firstFound searches Files.Folder, the subdirectory for the task's module.
+// firstFound implements the first_found lookup. It searches the subdirectory for the task's module, such as templates/.
 func (c call) firstFound() ([]*yaml.Node, error) {
 	var names []string
 	skip := boolOption(c.options, "skip", false)
@@ -199,7 +199,7 @@ func (c call) firstFound() ([]*yaml.Node, error) {
 	if skip {
 		return nil, nil
 	}
-	return nil, fmt.Errorf("first_found found none of %s", strings.Join(names, ", "))
+	return nil, fmt.Errorf("first_found found none of these files: %s", strings.Join(names, ", "))
 }
 
 // joinPaths joins each directory with each file name. Without directories it returns the file names.
@@ -242,7 +242,7 @@ func (c call) lookupNested() ([]*yaml.Node, error) {
 				longer = append(longer, value.List(flattenOnce([]*yaml.Node{row, item})...))
 			}
 			if len(longer) > maxItems {
-				return nil, fmt.Errorf("nested yields more than %d items", maxItems)
+				return nil, fmt.Errorf("the \"nested\" lookup yields more than %d items", maxItems)
 			}
 		}
 		rows = longer

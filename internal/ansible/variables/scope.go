@@ -74,7 +74,7 @@ func IsSource(n *yaml.Node) bool {
 	return n.Tag == TagSource || !strings.HasPrefix(n.Tag, "!!") && config.IsSource(n)
 }
 
-// With returns a scope with more layers on top.
+// With returns a scope with additional variables, which override the existing ones.
 func (s *Scope) With(layers ...*yaml.Node) *Scope {
 	inner := *s
 	inner.Layers, inner.rendered = slices.Concat(s.Layers, layers), nil
@@ -82,7 +82,8 @@ func (s *Scope) With(layers ...*yaml.Node) *Scope {
 	return &inner
 }
 
-// Defined returns the unrendered value of a variable and its layer, or nil if no layer defines it.
+// Defined returns the unrendered value of a variable and the mapping that defines it, or nil if the variable is
+// undefined.
 func (s *Scope) Defined(name string) (n, layer *yaml.Node) {
 	for _, layer := range slices.Backward(s.Layers) {
 		if n := value.Get(layer, name); n != nil {
@@ -92,8 +93,8 @@ func (s *Scope) Defined(name string) (n, layer *yaml.Node) {
 	return nil, nil
 }
 
-// Variable returns the value of a variable, or nil if it is undefined. If paths are given (relative to the variable),
-// other keys are omitted and not rendered.
+// Variable returns the value of a variable, or nil if it is undefined. If paths are given, only those keys within the
+// variable are rendered and returned.
 func (s *Scope) Variable(name string, paths ...value.Path) (*yaml.Node, error) {
 	return s.renderVariable(name, paths, nil)
 }
@@ -125,8 +126,8 @@ func (s *Scope) renderVariable(name string, paths []value.Path, missing causes) 
 	return s.renderNode(n, missing)
 }
 
-// Render returns a typed node with all templates rendered and all secrets resolved to strings. Values that render as
-// omit are dropped from mappings and lists.
+// Render returns n with all templates rendered and all secrets resolved to strings. Values that render as Ansible's
+// "omit" are dropped from mappings and lists.
 func (s *Scope) Render(n *yaml.Node) (*yaml.Node, error) { return s.renderNode(n, nil) }
 
 func (s *Scope) renderNode(n *yaml.Node, missing causes) (*yaml.Node, error) {
@@ -159,8 +160,8 @@ func (s *Scope) renderNode(n *yaml.Node, missing causes) (*yaml.Node, error) {
 	return made, nil
 }
 
-// renderItem tolerates undefined items, as Ansible does. For example, users | map(attribute='name') works even if
-// another key of a user is undefined.
+// renderItem renders an item of a list or mapping. As in Ansible, an undefined item is an error only when it is used.
+// For example, "users | map(attribute='name')" works even if another attribute of a user is undefined.
 func (s *Scope) renderItem(n *yaml.Node, missing causes) (*yaml.Node, error) {
 	made, err := s.renderNode(n, missing)
 	if missing == nil || !IsUndefined(err) {
@@ -183,8 +184,8 @@ func (s *Scope) Text(n *yaml.Node) (string, error) {
 	return jinja.Str(made), nil
 }
 
-// Expression evaluates a bare expression, such as a when condition. A string with braces is rendered as a template. Its
-// result is not evaluated again, because a host may have supplied it.
+// Expression evaluates a bare expression, such as a "when" condition. A string with braces is rendered as a template
+// instead. The rendered text is never evaluated as an expression, because it may contain data from a host.
 func (s *Scope) Expression(n *yaml.Node) (*yaml.Node, error) {
 	if !value.IsText(n) {
 		return s.Render(n)
@@ -192,7 +193,7 @@ func (s *Scope) Expression(n *yaml.Node) (*yaml.Node, error) {
 	return s.evalTemplate(n, ExpressionForm(n))
 }
 
-// ExpressionForm returns the form in which Expression parses a string.
+// ExpressionForm returns how [Scope.Expression] parses n: as a bare expression or as a template.
 func ExpressionForm(n *yaml.Node) jinja.Form {
 	if text := strings.TrimSpace(n.Value); strings.HasPrefix(text, "{{") || strings.HasPrefix(text, "{%") {
 		return jinja.InValue
@@ -295,8 +296,8 @@ func (s *Scope) withFilePosition(path string, err error) error {
 	return &PlacedError{Place: place, Err: err}
 }
 
-// withPosition adds a source position to an error, but only for two of the nested templates: the innermost one, which
-// contains the mistake, and the outermost one.
+// withPosition adds a template's source position to an error. If templates are nested, only the innermost and outermost
+// positions are added.
 func (s *Scope) withPosition(n *yaml.Node, err error) error {
 	if _, has := errors.AsType[*PlacedError](err); has && len(s.rendering) > 0 {
 		return err
@@ -327,7 +328,8 @@ func (n templateScope) Include(name string) (string, error) {
 	return string(text), err
 }
 
-// Below returns the paths that a template uses within a variable, relative to that variable.
+// Below returns the key paths that a template reads within the named variable. For a.b.c and the name "a", the path is
+// b.c.
 func Below(uses jinja.Uses, name string) []value.Path {
 	var paths []value.Path
 	for _, path := range uses.Variables {

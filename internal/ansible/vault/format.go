@@ -28,7 +28,7 @@ const (
 )
 
 var (
-	errDamaged       = errors.New("it is damaged: lines are missing or changed; restore it, or encrypt it again")
+	errDamaged       = errors.New("the vault is damaged: lines are missing or changed; restore it, or encrypt it again")
 	errWrongPassword = errors.New("wrong password")
 )
 
@@ -49,7 +49,8 @@ func parseEnvelope(text []byte) (envelope, error) {
 	header, body, _ := strings.Cut(strings.TrimPrefix(string(text), bom), "\n")
 	fields := strings.Split(strings.TrimSpace(header), ";")
 	if len(fields) < 3 || fields[1] != "1.1" && fields[1] != "1.2" || fields[2] != "AES256" {
-		return envelope{}, errors.New("its first line is not a header of format 1.1 or 1.2, such as " + magic + "1.1;AES256")
+		return envelope{}, errors.New("the first line is not a vault header of format 1.1 or 1.2, such as " +
+			magic + "1.1;AES256")
 	}
 	inner, err := hex.DecodeString(strings.Join(strings.Fields(body), ""))
 	if err != nil {

@@ -52,8 +52,9 @@ func (r Keyring) Decrypt(text []byte) ([]byte, error) {
 	return plain, err
 }
 
-// Open decrypts a vault and returns the matching key. As in Ansible, the vault id is only a hint: keys with that id are
-// tried first, then all others. Vaults that fail for the same reason return the same error message.
+// Open decrypts a vault and also returns the key that decrypted it. As in Ansible, the vault id is only a hint: keys
+// with that id are tried first, then all others. The error message is identical for all vaults that fail for the same
+// reason.
 func (r Keyring) Open(text []byte) ([]byte, *Key, error) {
 	if len(r) == 0 {
 		return nil, nil, ErrNoPassword
@@ -86,9 +87,9 @@ func (r Keyring) withLabelFirst(label string) Keyring {
 }
 
 func wrongPasswordMessage(label string, tried []string) string {
-	advice := "give the right one with --ask-vault-pass or --vault-password-file FILE"
+	advice := "give the right password with --ask-vault-pass or --vault-password-file FILE"
 	if label != DefaultLabel {
-		advice = fmt.Sprintf("give the password for its vault id with --vault-id %s@FILE or %s@prompt", label, label)
+		advice = fmt.Sprintf("give the password for this vault id with --vault-id %s@FILE or %s@prompt", label, label)
 	}
 	return "the vault password from " + strings.Join(tried, " and from ") + " is wrong: " + advice
 }

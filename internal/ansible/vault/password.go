@@ -64,7 +64,7 @@ func runScript(ctx context.Context, path, label string) (string, error) {
 	case errors.As(err, &exit):
 		return "", fmt.Errorf("the script failed: %w", err)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // an agent started by the script may keep stdout open
-		return "", fmt.Errorf("the file is executable, so it was run as a script (if it is not one, use chmod -x): %w", err)
+		return "", fmt.Errorf("the file is executable, so it was run as a script (for a plain file, run chmod -x): %w", err)
 	}
 	return strings.Trim(string(out), "\r\n"), nil
 }

@@ -75,25 +75,27 @@ func Verbs() []helper.Command {
 	return []helper.Command{WAL(), PushAll(), Inherited(), Vacant(), CopyReplica(), GetWAL(), SwitchWAL()}
 }
 
-// WAL is archive_command with `push FILE`, and restore_command with `get NAME FILE`.
+// WAL returns the command that serves as archive_command (`wal push FILE`) and restore_command (`wal get NAME FILE`).
 func WAL() helper.Command { return withSettings("wal", (*archiver).runWAL) }
 
-// PushAll archives FILE to several repositories. The [WAL] command now does this too. PushAll remains because the
-// archive_command of an earlier release may be running while the binary is replaced.
+// PushAll returns the command that archives a WAL file to several repositories. [WAL] supersedes it. It is kept because
+// an archive_command from an earlier release may still call it while the pgrun binary is being replaced.
 func PushAll() helper.Command { return withSettings("push-all", (*archiver).pushAllFor) }
 
-// Inherited makes a new leader archive the WAL that the former one did not.
+// Inherited returns the command with which a new leader archives the WAL that the former leader left unarchived.
 func Inherited() helper.Command {
 	return withSettings("archive-inherited", (*archiver).archiveInherited)
 }
 
-// Vacant exits with 6 if a repository belongs to another cluster, and otherwise with 1 if one cannot be read.
+// Vacant returns the command that checks that no backup repository belongs to another cluster. The command exits with 6
+// if it finds such a repository. Otherwise it exits with 1 if a repository cannot be read.
 func Vacant() helper.Command { return withSettings("vacant", (*archiver).checkVacant) }
 
 // CopyReplica is Patroni's method to create a replica from a backup.
 func CopyReplica() helper.Command { return withSettings("copy-replica", (*archiver).copyReplica) }
 
-// GetWAL is the restore_command of a restored server: STANZA REPOSITORIES NAME FILE. Run it with [Crash].
+// GetWAL returns the restore_command of a restored server. Its arguments are STANZA REPOSITORIES NAME FILE. Run it with
+// [Crash] in its environment.
 func GetWAL() helper.Command {
 	return helper.Command{Name: "get-wal", Run: func(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 		prepareProcess()
@@ -113,7 +115,7 @@ func withSettings(name string, do func(*archiver, []string) error) helper.Comman
 		}
 		a, err := loadArchiver(args[0])
 		if err != nil {
-			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite it", args[0], err)
+			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite the file", args[0], err)
 		}
 		return exitCode(do(a, args[1:]))
 	}}
@@ -132,7 +134,7 @@ func loadArchiver(path string) (*archiver, error) {
 		return nil, err
 	}
 	if a.Stanza == "" || a.QueueMB <= 0 || len(a.Repositories) == 0 { // with such settings, WAL would be dropped
-		return nil, errors.New("the stanza, the archive queue limit or the repositories are missing")
+		return nil, errors.New("the settings lack the stanza, the archive queue limit or the repositories")
 	}
 	return a, nil
 }
@@ -149,7 +151,7 @@ func (a *archiver) runWAL(args []string) error {
 
 func (a *archiver) pushAllFor(args []string) error {
 	if len(args) != 1 || len(a.Repositories) < 2 {
-		return errors.New("usage: push-all FILE, where there are several repositories")
+		return errors.New("usage: push-all FILE (requires at least two repositories)")
 	}
 	return a.pushAll(args[0], os.Getenv("WAL_DISK_FULL") == "1")
 }

@@ -147,7 +147,7 @@ func TestIncompleteSettingsArchiveNothing(t *testing.T) {
 	} {
 		s.writeFile("archive.json", text)
 		code, err := WAL().Run(context.Background(), []string{s.dir + "/archive.json", "push", "pg_wal/x"}, helper.Stdio{})
-		if code != 1 || err == nil || !strings.Contains(err.Error(), "run site.yml to rewrite it") {
+		if code != 1 || err == nil || !strings.Contains(err.Error(), "run site.yml to rewrite the file") {
 			t.Errorf("%q: %d, %v", text, code, err)
 		}
 	}

@@ -87,8 +87,8 @@ func timelineOf(name string) string { return name[:min(8, len(name))] }
 
 var switchLine = regexp.MustCompile(`(?m)^(\d+)\t([0-9A-F]+)/([0-9A-F]+)`)
 
-// parseSwitches parses a history file. Each match holds a timeline and the two halves of the LSN at which that timeline
-// ends.
+// parseSwitches parses a timeline history file into one regexp match per line. The groups are a timeline and the two
+// halves of the LSN at which that timeline ends.
 func parseSwitches(history []byte) [][]string {
 	return switchLine.FindAllStringSubmatch(string(history), -1)
 }

@@ -24,7 +24,8 @@ func (r Repository) isReachable(timeout time.Duration) bool {
 	})
 }
 
-// resolveHost resolves a name as pgBackRest does. A static binary cannot use all the sources in nsswitch.conf itself.
+// resolveHost resolves a name with getent, to get the same addresses as pgBackRest. The resolver of a static Go binary
+// does not support all the sources in nsswitch.conf.
 func resolveHost(host string) (list []string) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return []string{host}
@@ -37,12 +38,13 @@ func resolveHost(host string) (list []string) {
 	return list
 }
 
-// unreachableMarker is a file whose modification time is when the repository last failed to respond.
+// unreachableMarker returns the path of a file whose mtime records when the repository last failed to respond.
 func (a *archiver) unreachableMarker(r Repository) string {
 	return fmt.Sprint(a.Locks, "-silent-", r.Number)
 }
 
-// listReachable returns the repositories that respond. With hurry, it skips any that failed in the last 10 seconds.
+// listReachable returns the repositories that respond. If hurry is set, it skips any that failed in the last 10
+// seconds.
 func (a *archiver) listReachable(hurry bool) (list []Repository) {
 	timeout := 2 * time.Second
 	if hurry {
@@ -60,14 +62,13 @@ func (a *archiver) listReachable(hurry bool) (list []Repository) {
 	return list
 }
 
-// fileAge returns the absolute difference in seconds between a file's time and now, because the clock may have been
-// changed.
+// fileAge returns a file's age in seconds. It returns the absolute value, in case the clock has been set back.
 func fileAge(path string) int64 {
 	d := time.Now().Unix() - modTime(path)
 	return max(d, -d)
 }
 
-// archiveGet fetches a file from one repository. With limit, a hanging pgBackRest is killed.
+// archiveGet fetches a file from one repository. If limit is set, pgBackRest is killed after a timeout.
 func (a *archiver) archiveGet(r Repository, limit bool, name, to string) int {
 	argv := slices.Concat([]string{"pgbackrest", "archive-get", "--stanza=" + a.Stanza, fmt.Sprint("--repo=", r.Number),
 		"--no-archive-async", "--io-timeout=5"}, a.options, []string{name, to})
@@ -77,9 +78,9 @@ func (a *archiver) archiveGet(r Repository, limit bool, name, to string) int {
 	return runCommand(argv...)
 }
 
-// getFile implements restore_command. It uses short timeouts, because a server in recovery calls it often, and no
-// client can write during a promotion. The exception is a call from pg_rewind, recognized by its absolute path, because
-// pg_rewind would fail permanently after a timeout.
+// getFile implements restore_command. It uses short timeouts, because a slow call delays a promotion, during which no
+// client can write. Calls from pg_rewind are exempt, because a timeout would make the rewind fail permanently. They are
+// recognized by an absolute destination path.
 func (a *archiver) getFile(name, to string) error {
 	// a standby cluster reads the source's archive: its own has no WAL since it last accepted writes
 	if a.Source != nil && region.IsStandby(a.Data) {
@@ -103,9 +104,9 @@ func (a *archiver) getFile(name, to string) error {
 	return exitStatus(exitMissing)
 }
 
-// getWAL is the restore_command of a restored server: STANZA REPOSITORIES NAME FILE.
+// getWAL is the restore_command of a restored server. Its arguments are STANZA REPOSITORIES NAME FILE.
 //
-// PostgreSQL treats any exit code up to 125 as the end of the archive, and would be promoted without the later WAL. So
+// PostgreSQL treats exit codes 1 to 125 as the end of the archive, and would then promote without the later WAL. So
 // getWAL returns 1 only if the segment is really missing. If a repository fails, getWAL retries and finally aborts the
 // recovery.
 func getWAL(args []string, pause time.Duration) int {

@@ -8,9 +8,9 @@ import (
 	"strconv"
 )
 
-// archiveInherited makes a new leader archive all the WAL that it still has from earlier timelines; pgBackRest skips
-// duplicates. PostgreSQL marks the WAL that a replica receives as archived. So if the old leader is lost before
-// archiving that WAL, no other server would archive it, and a restore could not get past the gap.
+// archiveInherited makes a new leader archive all the WAL that it still has from earlier timelines. The old leader may
+// have failed before archiving that WAL, leaving a gap that no restore could pass. PostgreSQL does not fill the gap,
+// because a replica marks all received WAL as archived. pgBackRest skips duplicates.
 func (a *archiver) archiveInherited([]string) error {
 	if err := os.Chdir(a.Data + "/pg_wal"); err != nil {
 		return err
@@ -23,7 +23,7 @@ func (a *archiver) archiveInherited([]string) error {
 	}
 	bytes := fileSize(segments[0])
 	if bytes == 0 {
-		return fmt.Errorf("%s is empty or gone, so the size of a segment is not known", segments[0])
+		return fmt.Errorf("%s is empty or missing, so the WAL segment size is unknown", segments[0])
 	}
 	history, err := os.ReadFile(slices.Max(histories))
 	if err != nil {
@@ -50,8 +50,8 @@ func (a *archiver) archiveInherited([]string) error {
 	return nil
 }
 
-// inheritedSegments returns the segments that lie before the end of their timeline and are not yet queued. The segment
-// in which a timeline ends is the first segment of the next one.
+// inheritedSegments returns the complete segments of earlier timelines that are not yet queued for archiving. A segment
+// that contains a timeline switch is excluded, because it belongs to the next timeline.
 func inheritedSegments(history []byte, segments []string, bytes int64) []string {
 	each := 1 << 32 / bytes // segments per 4 GB, which share their first 16 digits
 	ends := map[int64]int64{}

@@ -12,7 +12,7 @@ import (
 // asyncVariable is the environment variable that overrides pgBackRest's archive-async.
 const asyncVariable = "PGBACKREST_ARCHIVE_ASYNC"
 
-// pushFile is archive_command. Patroni also calls it for a former leader, with an absolute path.
+// pushFile implements archive_command. Patroni also calls it, with an absolute path, to archive a former leader's WAL.
 func (a *archiver) pushFile(file string) error {
 	var err error
 	if data, former := dataOf(file); former {
@@ -33,14 +33,14 @@ func (a *archiver) pushFile(file string) error {
 	return a.pushOne(file)
 }
 
-// failureMarker is a file whose modification time is when archiving last failed.
+// failureMarker returns the path of a file whose mtime records when archiving last failed.
 func (a *archiver) failureMarker() string { return a.Locks + "-failed" }
 
-// pushOne archives for a leader that has one repository.
+// pushOne archives a WAL file on a leader that has only one repository.
 func (a *archiver) pushOne(file string) error {
 	// Fail fast during a shutdown: PostgreSQL makes six attempts before it stops, and no client can write meanwhile.
 	if stops := stoppingSince(); stops != 0 && (modTime(a.failureMarker()) >= stops || len(a.listReachable(false)) == 0) {
-		return errors.New("the repository does not accept the WAL: it will be archived when there is a leader again")
+		return errors.New("the repository does not accept the WAL: the file will be archived when there is a leader again")
 	}
 	if !a.diskFull() {
 		return a.archivePush(append(a.longerQueue(), file)...)
@@ -96,10 +96,10 @@ func (a *archiver) diskFull() bool {
 	return known && free < all/20 && free < 10240
 }
 
-// longerQueue returns the option that doubles the queue limit, if that is safe. Above the limit pgBackRest drops the
-// whole queue, although a backup host would soon catch up after an outage. pgBackRest checks the limit only when it
-// starts to process the queue. The same amount of WAL may be written again before it finishes, so the disk needs that
-// much extra space.
+// longerQueue returns an option that doubles archive-push-queue-max, or nil if that is unnecessary or unsafe. Above the
+// limit, pgBackRest drops all queued WAL, even if the backup host is back after an outage and would soon catch up. The
+// disk must have room for the queue to keep growing, because pgBackRest checks the limit only when it starts to process
+// the queue.
 func (a *archiver) longerQueue() []string {
 	if a.Repositories[0].Host == "" {
 		return nil

@@ -84,11 +84,12 @@ func (a *archiver) newFanOut(file string) (*fanOut, error) {
 	return f, nil
 }
 
-// failingMarker is the file of a failing repository. Its mtime is the first failure, and its atime the last attempt.
+// failingMarker returns the path of the file that marks a repository as failing. The file's mtime records the first
+// failure, and its atime records the last attempt.
 func (f *fanOut) failingMarker(r Repository) string { return f.Locks + "/failing-" + r.Name }
 
-// failureTimes returns the times of the last attempt and of the first failure. It ignores a marker whose last attempt
-// is old, because this server may not have been the leader in the meantime.
+// failureTimes returns when a failing repository was last tried and when it first failed. If the last attempt was long
+// ago, it returns the current time for both: this server may have been a replica since then, so the record is stale.
 func (f *fanOut) failureTimes(r Repository) (tried, since int64) {
 	if s, found := statFile(f.failingMarker(r)); found && f.now-s.Atim.Sec < downAfter {
 		return s.Atim.Sec, s.Mtim.Sec
@@ -110,15 +111,16 @@ func (f *fanOut) recordResult(r Repository, has bool) {
 	}
 }
 
-// isDue reports whether to try a repository now. A repository that is down is tried only once per retryPause if the
-// queue exceeds its limit or this is a former leader.
+// isDue reports whether to try a repository now. Normally the answer is yes. On a former leader, or when the archive
+// queue exceeds its limit, a repository that is down is tried only once per retryPause.
 func (f *fanOut) isDue(r Repository) bool {
 	tried, _ := f.failureTimes(r)
 	return !f.former && f.queueRatio <= 1 || !f.isDown(r) || f.now-tried >= retryPause
 }
 
-// shouldTry reports whether to run pgBackRest for a repository. A futile attempt would delay PostgreSQL's shutdown or
-// the other repositories. During a shutdown PostgreSQL makes six attempts, but a failing repository is tried only once.
+// shouldTry reports whether to run pgBackRest for a repository. A futile attempt would delay the other repositories, or
+// PostgreSQL's shutdown. During a shutdown PostgreSQL calls archive_command six times, but only one of those calls
+// tries a failing repository.
 func (f *fanOut) shouldTry(r Repository) bool {
 	s, fails := statFile(f.failingMarker(r))
 	if f.stoppingSince == 0 {
@@ -127,8 +129,8 @@ func (f *fanOut) shouldTry(r Repository) bool {
 	return r.isReachable(2*time.Second) && (f.former || s.Atim.Sec < f.stoppingSince)
 }
 
-// spoolPath returns a repository's spool. It is inside a directory that a restore empties, because status files from
-// before the restore may describe a different WAL history.
+// spoolPath returns pgBackRest's spool directory for a repository. The path is chosen so that a restore empties the
+// spool: status files from before the restore may describe a different WAL history.
 func (f *fanOut) spoolPath(r Repository) string {
 	return f.Spool + "/archive/" + f.Stanza + "/" + r.Name + "/" + f.system
 }
@@ -154,8 +156,8 @@ func (f *fanOut) pushTo(file string, asked ...Repository) []Repository {
 	return filter(asked, func(r Repository) bool { return took[slices.Index(asked, r)] })
 }
 
-// pushNext keeps a working repository up to date while PostgreSQL keeps retrying the oldest segment. It pushes the
-// first segment that the repository lacks, which makes pgBackRest archive the whole queue.
+// pushNext keeps the healthy repository r up to date while a failing repository makes PostgreSQL retry the oldest
+// segment. It pushes the first segment that r lacks. pgBackRest then archives the rest of the queue to r as well.
 func (f *fanOut) pushNext(r Repository) {
 	for _, name := range f.segments {
 		if !fileExists(f.spoolPath(r) + "/archive/" + f.Stanza + "/out/" + name + ".ok") {
@@ -165,7 +167,8 @@ func (f *fanOut) pushNext(r Repository) {
 	}
 }
 
-// dropIfNeeded decides whether to drop the file for the repositories that lack it, and logs that as pgBackRest would.
+// dropIfNeeded decides whether to give up on archiving a WAL file to the repositories that still lack it. A dropped
+// file is logged in pgBackRest's format.
 func (f *fanOut) dropIfNeeded(file string, lack []Repository, archived bool) error {
 	var why string
 	switch {

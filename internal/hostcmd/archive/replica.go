@@ -15,7 +15,7 @@ func (a *archiver) copyReplica(args []string) error {
 	const option = "--connstring="
 	i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, option) && arg != option })
 	if i < 0 {
-		return errors.New("there is no leader to compare with")
+		return errors.New("there is no leader to compare the backup with")
 	}
 	leader, err := checkedOutput("psql", "-XAtw", "-d", args[i][len(option):]+" replication=yes", "-c", "IDENTIFY_SYSTEM")
 	if err != nil {
@@ -44,7 +44,8 @@ func (a *archiver) copyReplica(args []string) error {
 	return execProgram(argv...)
 }
 
-// refuseNewest compares the newest backup with the leader's response to IDENTIFY_SYSTEM.
+// refuseNewest returns an error if the newest backup is damaged, or if its system identifier or timeline differs from
+// the leader's. The argument is the leader's response to IDENTIFY_SYSTEM.
 func (has stanzaInfo) refuseNewest(leader string) error {
 	system, rest, _ := strings.Cut(leader, "|")
 	timeline, _, _ := strings.Cut(rest, "|")
@@ -63,7 +64,7 @@ func (has stanzaInfo) refuseNewest(leader string) error {
 	return nil
 }
 
-// checkedOutput returns a program's standard output if it succeeds. Its errors go to Patroni's log.
+// checkedOutput runs a program and returns its standard output on success. Its standard error goes to Patroni's log.
 func checkedOutput(argv ...string) ([]byte, error) {
 	c := newCommand(argv...)
 	c.Stdout = nil

@@ -10,12 +10,13 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// SwitchWAL takes ROLE PSQL SOCKET PORT, where ROLE is what Patroni passes to its callbacks. On a new leader it waits
-// up to an hour for the promotion to finish, and then switches to the next WAL segment. Otherwise it exits with 1.
+// SwitchWAL returns the command `switch-wal ROLE PSQL SOCKET PORT`. ROLE is the role that Patroni passes to its
+// callbacks. On a new leader, the command waits up to an hour for the promotion to finish, and then switches to the
+// next WAL segment. Otherwise it exits with 1.
 //
-// A leader whose disk is full crashes at the end of a segment, in the middle of a record. The other members then
-// request the following segment, and wait until the new leader starts writing it. On a quiet cluster this takes hours,
-// during which Patroni reports them as streaming.
+// The switch unblocks the replicas after the old leader ran out of disk space. Such a leader crashes at the end of a
+// segment, in the middle of a record. The replicas then wait until the new leader starts the next segment. On a quiet
+// cluster this takes hours, although Patroni reports them as streaming.
 func SwitchWAL() helper.Command { return helper.Command{Name: "switch-wal", Needs: 4, Run: switchWAL} }
 
 func switchWAL(ctx context.Context, args []string, _ helper.Stdio) (int, error) {

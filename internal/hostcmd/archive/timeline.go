@@ -16,7 +16,7 @@ import (
 // A server that was promoted while another member is the leader must not archive its timeline. Every server that starts
 // would follow that stray timeline, and eventually no server could become the leader. PostgreSQL archives a timeline's
 // history file before its WAL, so refusing that file keeps the whole timeline out of the archive.
-var errStray = errors.New("another member is the leader: the timeline of this server is not archived")
+var errStray = errors.New("another member is the leader: refused to archive the timeline of this server")
 
 // leadership is what Patroni reports about the leader.
 type leadership struct {
@@ -47,9 +47,9 @@ func (a *archiver) queryLeadership() (leadership, error) {
 	return leadership{answered: members != nil}, nil
 }
 
-// refuseStray refuses a history file while another member is the leader. If Patroni does not respond, the previous
-// decision stands. Otherwise, on a busy host, one of PostgreSQL's many retries would succeed just because the query
-// timed out.
+// refuseStray refuses to archive a timeline history file while another member is the leader. If Patroni does not
+// respond, an earlier refusal still applies. PostgreSQL retries many times, and a single timeout on a busy host must
+// not let the file through.
 func (a *archiver) refuseStray(history string) error {
 	refused := a.Locks + "-refused-" + path.Base(history)
 	l, err := a.queryLeadership()
@@ -67,8 +67,9 @@ func (a *archiver) refuseStray(history string) error {
 	return nil
 }
 
-// refuseDiverged checks a WAL file that Patroni archives for a former leader before it rejoins. Only the leader's
-// timeline and its ancestors may be archived, because the leader may have reused the number of any other timeline.
+// refuseDiverged refuses to archive a former leader's WAL file unless the file is on the current leader's timeline or
+// an ancestor of it. The current leader may have reused the number of any other timeline. Patroni archives such files
+// before the former leader rejoins.
 func (a *archiver) refuseDiverged(file string) error {
 	leaders, err := a.leadersLineage()
 	if err != nil {
@@ -88,8 +89,8 @@ func (a *archiver) refuseDiverged(file string) error {
 	return nil
 }
 
-// readLineage returns the lines of a history file (a timeline and its end LSN), followed by the number of the timeline
-// that the file describes.
+// readLineage returns a timeline's ancestry from its history file: each ancestor timeline with its end LSN, and then
+// the timeline's own number.
 func readLineage(history string, own int) string {
 	text, _ := os.ReadFile(history) // the first timeline has none
 	var lines strings.Builder
@@ -99,8 +100,8 @@ func readLineage(history string, own int) string {
 	return lines.String() + strconv.Itoa(own) + "\t"
 }
 
-// leadersLineage returns the result of readLineage for the leader, or "" if no other member is the leader. It is called
-// for each segment, so the result is cached for a minute.
+// leadersLineage returns the ancestry of the leader's timeline in readLineage's format, or "" if no other member is the
+// leader. It is called for each segment, so the result is cached for a minute.
 func (a *archiver) leadersLineage() (string, error) {
 	known := a.Locks + "-leads"
 	if fileAge(known) <= 60 {

@@ -81,7 +81,7 @@ func (a *archiver) checkVacant([]string) error {
 			return takenError(fmt.Sprintf("%[1]s has backups of another cluster under the name %[2]s "+
 				"(its system identifier is %[3]s, and this cluster's is %[4]s). "+
 				"To restore those backups into this cluster, run `pgrun restore.yml -e latest=true`; "+
-				"if nobody needs them, move the directories archive/%[2]s and backup/%[2]s of the repository away",
+				"if nobody needs them, move the directories archive/%[2]s and backup/%[2]s out of the repository",
 				name, a.Stanza, archived, system))
 		}
 	}
@@ -91,8 +91,8 @@ func (a *archiver) checkVacant([]string) error {
 	return nil
 }
 
-// readRepository returns a repository's contents and status. If it does not respond, the status is otherError with no
-// message.
+// readRepository returns a repository's contents and status. If the repository does not respond, code is otherError and
+// message is empty.
 func (a *archiver) readRepository(r Repository) (has stanzaInfo, code int, message string) {
 	if !r.isReachable(2 * time.Second) {
 		return stanzaInfo{}, otherError, ""
@@ -125,14 +125,14 @@ var (
 	firstLine    = regexp.MustCompile(`.+`)
 )
 
-// explainUnreadable explains pgBackRest's message, and reports whether it shows that the repository belongs to another
-// cluster.
+// explainUnreadable turns pgBackRest's error message into advice. foreign is true if the message shows that the
+// repository belongs to another cluster.
 func explainUnreadable(message string) (why string, foreign bool) {
 	if accessDenied.MatchString(message) {
 		return "serves other database hosts, and may have their backups: run site.yml on the backup host too", true
 	}
 	if wrongCipher.MatchString(message) && !aboutTLS.MatchString(message) {
-		return "cannot be read with pgbackrest.cipher_pass: set the password with which it was created", true
+		return "cannot be read with pgbackrest.cipher_pass: set that option to the repository's original password", true
 	}
 	if s3 := s3Message.FindStringSubmatch(message); s3 != nil { // S3's own message comes after the HTTP headers
 		message = s3[1]

@@ -62,7 +62,7 @@ func withSettings(name string, run func(host, context.Context, []string) (int, e
 		}
 		h := host{Stdio: std}
 		if err := loadJSON(args[0], &h.Settings); err != nil {
-			return exitBroken, fmt.Errorf("the settings in %s: %w: run site.yml", args[0], err)
+			return exitBroken, fmt.Errorf("cannot load the settings in %s: %w: run site.yml", args[0], err)
 		}
 		return run(h, ctx, args[1:])
 	}}

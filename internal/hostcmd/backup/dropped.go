@@ -22,12 +22,13 @@ const (
 	droppedWords  = "WARN: dropped WAL file '"
 )
 
-// Dropped is `tell-dropped FILE LOG...`. It writes the time at which WAL was last dropped because the archive queue was
-// too long. PostgreSQL treats such WAL as archived, so only these logs record the loss.
+// Dropped returns the command `tell-dropped FILE LOG...`. It searches the logs for the last time that WAL was dropped
+// from a full archive queue, and writes that time to FILE as a metric. PostgreSQL treats dropped WAL as archived, so
+// only the logs record the loss.
 func Dropped() helper.Command {
 	return helper.Command{Name: "tell-dropped", Run: func(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 		if len(args) == 0 {
-			return exitBroken, errors.New("tell-dropped needs a file and logs")
+			return exitBroken, errors.New("tell-dropped needs an output file and at least one log file")
 		}
 		last := readSamples(args[0])[DroppedMetric] // the line may have been rotated out of the log
 		for _, log := range args[1:] {
@@ -39,7 +40,8 @@ func Dropped() helper.Command {
 	}}
 }
 
-// lastDropped returns 0 for a log that has no such line, or cannot be read.
+// lastDropped returns the time of the last "dropped WAL file" warning in a log. It returns 0 if there is no such
+// warning or the log cannot be read.
 func lastDropped(log string) (last int64) {
 	if !isFile(log) {
 		return 0

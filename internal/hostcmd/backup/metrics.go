@@ -57,7 +57,8 @@ func (h host) formatLabels(more ...string) string {
 
 func (h host) newSample(value int64) samples { return samples{h.formatLabels(): value} }
 
-// Metrics is `tell-metrics SETTINGS backup|trial`, which root runs after each backup and each restore test.
+// Metrics returns the command `tell-metrics SETTINGS backup|trial`, which writes Prometheus metrics. It runs as root
+// after each backup ("backup") and each restore test ("trial").
 func Metrics() helper.Command { return withSettings("tell-metrics", host.writeMetrics) }
 
 func (h host) writeMetrics(ctx context.Context, args []string) (int, error) {

@@ -19,8 +19,9 @@ import (
 // backups would only slow down archiving.
 const catchUpPause = 6 * time.Hour
 
-// Missing is `tell-missing SETTINGS`, which root runs. It writes metrics that count the WAL segments missing from each
-// repository. A restore cannot get past a gap, so the command starts a backup if none was taken after the gap.
+// Missing returns the command `tell-missing SETTINGS`, which runs as root. It writes metrics that count the WAL
+// segments missing from each repository. A restore cannot get past a gap, so the command starts a backup if none was
+// taken after the gap.
 func Missing() helper.Command { return withSettings("tell-missing", host.reportMissing) }
 
 func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
@@ -64,8 +65,8 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 	return 0, errors.Join(failed, h.catchUp(ctx, since))
 }
 
-// findMissingWAL lists the whole archive, which has one directory per 256 segments: 100,000 segments take 400 requests
-// to S3.
+// findMissingWAL looks for gaps by listing the whole WAL archive. That takes one request per directory of 256 segments,
+// or about 400 S3 requests for 100,000 segments.
 func (h host) findMissingWAL(ctx context.Context, number int, began time.Time) (*repo.Missing, error) {
 	at, archive := "--repo="+strconv.Itoa(number), "archive/"+h.Stanza
 	// List the archive before the backups. Any WAL that expires in between is then older than the oldest backup.
@@ -85,7 +86,7 @@ func (h host) findMissingWAL(ctx context.Context, number int, began time.Time) (
 	})
 }
 
-// catchUp starts a backup if WAL is missing since the last one.
+// catchUp starts a backup if the WAL archive has a gap after the latest backup.
 func (h host) catchUp(ctx context.Context, since samples) error {
 	if h.CatchUp == "" || !slices.ContainsFunc(slices.Collect(maps.Values(since)), func(n int64) bool { return n > 0 }) {
 		return nil

@@ -205,7 +205,7 @@ func (t *restoreTest) restoreBackup(ctx context.Context) error {
 	))
 }
 
-// getWAL returns the environment variable and the command that read the archive.
+// getWAL returns the command that fetches WAL from the archive, preceded by its PGBACKREST_CONFIG assignment.
 func (t *restoreTest) getWAL() []string {
 	var archives []string
 	for _, repository := range t.stanza.Having(t.backup) {
@@ -214,7 +214,7 @@ func (t *restoreTest) getWAL() []string {
 	return []string{"PGBACKREST_CONFIG=" + t.Trial.Config, t.Trial.GetWAL, t.Stanza, strings.Join(archives, ",")}
 }
 
-// targetOption returns the value of one of pgBackRest's options for a copy, or "" if it is not given.
+// targetOption returns the value of a pgBackRest recovery target option, or "" if the option was not given.
 func (t *restoreTest) targetOption(name string) string {
 	for _, option := range t.target {
 		if value, found := strings.CutPrefix(option, "--"+name+"="); found {
@@ -224,14 +224,14 @@ func (t *restoreTest) targetOption(name string) string {
 	return ""
 }
 
-// findStop converts a target time to the WAL location at which the data has the state of that time.
+// findStop converts the recovery target time to the WAL location at which recovery must stop.
 func (t *restoreTest) findStop(ctx context.Context) error {
 	if t.targetOption("type") != "time" {
 		return nil
 	}
 	at, err := time.Parse(repo.TimeLayout, t.targetOption("target"))
 	if err != nil {
-		return fmt.Errorf("the target time: %w", err)
+		return fmt.Errorf("invalid target time: %w", err)
 	}
 	stop, err := walscan.Search{
 		Data: t.dataDir(), Waldump: t.Trial.Bin + "/pg_waldump", Get: append([]string{"env"}, t.getWAL()...),
@@ -294,7 +294,7 @@ func (t *restoreTest) cleanUp(ctx context.Context, failure error) {
 	if fileExists(t.dataDir() + "/postmaster.pid") {
 		_ = t.newCommand(ctx, t.pgCtl("stop", "--silent", "--mode=immediate")...).Run() // it may already have exited
 		if _, err := t.captureOutput(ctx, t.pgCtl("status")...); err == nil {
-			fmt.Fprintf(t.Err, "PostgreSQL did not stop, so %s is not deleted.\n", t.dir)
+			fmt.Fprintf(t.Err, "PostgreSQL did not stop, so the directory %s was not deleted.\n", t.dir)
 			return
 		}
 	}

@@ -18,8 +18,9 @@ const (
 	inRecovery = "SELECT pg_catalog.pg_is_in_recovery()"
 )
 
-// Take is `take-backup SETTINGS full|diff|incr`. It takes a backup for each repository that this host writes to, from a
-// replica if possible. `take-backup SETTINGS leads` succeeds only on the leader.
+// Take returns the command `take-backup SETTINGS full|diff|incr`. It takes a backup for each repository that this host
+// writes to, from a replica if possible. With the argument "leads" instead of a backup type, it only tests whether this
+// host is the leader.
 func Take() helper.Command { return withSettings("take-backup", host.takeBackups) }
 
 func (h host) takeBackups(ctx context.Context, args []string) (code int, _ error) {
@@ -46,7 +47,8 @@ func (h host) takeBackups(ctx context.Context, args []string) (code int, _ error
 	return code, nil
 }
 
-// isLeader queries the server on this host. before is an optional command prefix that switches the user.
+// isLeader reports whether PostgreSQL on this host is the leader. The argument "before" is an optional command prefix
+// that switches the user.
 func (h host) isLeader(ctx context.Context, before ...string) bool {
 	// a restore test's own options take precedence
 	h.env = append([]string{"PGOPTIONS=" + modules.SessionOptions(0)}, h.env...)

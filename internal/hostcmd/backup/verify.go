@@ -59,9 +59,8 @@ func (r rowCounts) sum() (sum int64) {
 	return sum
 }
 
-// sessionEnv returns the environment for psql. It contains pgrun's usual protections against a hostile database owner,
-// and a few more settings. Event triggers are disabled, because some, such as pgaudit's, need libraries that are not
-// installed here.
+// sessionEnv returns the environment for psql, including the settings that protect against a hostile database owner. It
+// disables event triggers, because they may need libraries that this host lacks, such as pgaudit.
 func sessionEnv(major int) []string {
 	options := modules.SessionOptions(major,
 		"session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
@@ -77,7 +76,8 @@ func (t *restoreTest) runPsql(ctx context.Context, database, option, query strin
 	return strings.TrimSuffix(answer, "\n"), err
 }
 
-// checkReplay records how far recovery got. PostgreSQL treats a missing segment as the end of the archive.
+// checkReplay records how far recovery got, and fails if the archive has later WAL. PostgreSQL itself reports no error
+// at a missing segment, but treats it as the end of the archive.
 func (t *restoreTest) checkReplay(ctx context.Context) error {
 	t.report.Seconds = time.Now().Unix() - t.began.Unix()
 	newest, err := t.runPsql(ctx, "postgres", "-c",
@@ -99,13 +99,13 @@ func (t *restoreTest) checkReplay(ctx context.Context) error {
 	for _, a := range t.stanza.Archive {
 		if a.Database == t.backup.Database && position(end) < position(a.Max) {
 			return fmt.Errorf("WAL is missing in the archive, before %s: "+
-				"the cluster cannot be restored past %s, until there is a new backup", a.Max, until)
+				"the cluster cannot be restored past %s; take a new backup", a.Max, until)
 		}
 	}
 	return nil
 }
 
-// checkData counts the rows, checks tables, B-tree indexes and pages, and writes the report.
+// checkData counts the restored rows and checks the tables, B-tree indexes and pages. It then writes the report.
 func (t *restoreTest) checkData(ctx context.Context) error {
 	// A limit of -2 marks a database whose DROP was interrupted. A name may contain newlines.
 	names, err := t.runPsql(ctx, "postgres", "-0c", "SELECT datname FROM pg_catalog.pg_database "+

@@ -77,8 +77,8 @@ func dialAndSend(network, address, message string, timeout time.Duration) (net.C
 	return c, nil
 }
 
-// SaveState takes SOCKET CONFIG FILE. It saves the server states for the process that a reload starts. Without them,
-// that process treats every server as up until its first health check, and routes writers to a replica.
+// SaveState takes the arguments SOCKET CONFIG FILE. It saves HAProxy's server states before a reload. Without them, the
+// new HAProxy process would treat every server as up until the first health check, and could route writes to a replica.
 func SaveState() helper.Command {
 	return helper.Command{Name: "haproxy-save-state", Needs: 3, Run: saveState}
 }
@@ -97,8 +97,8 @@ func saveState(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 	return 0, helper.Replace(file, file+".new", stillConfigured(state, string(config)))
 }
 
-// stillConfigured drops the servers whose address or ports have changed in the configuration, because saved values
-// override the configured ones.
+// stillConfigured filters HAProxy's saved server states. It drops each server whose address or ports have changed in
+// the configuration, because the saved values would override the new ones.
 func stillConfigured(state, config string) string {
 	const name, address, port, checkPort, agentPort, columns = 3, 4, 18, 21, 24, 25
 	configured := map[string]bool{}

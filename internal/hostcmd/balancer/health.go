@@ -9,9 +9,9 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Check takes SOCKET [ADDRESS:PORT...]. It fails silently if HAProxy on this host does not respond. The optional
-// addresses are the write ports of other load balancers. Check also fails if one of those load balancers reaches the
-// leader while this HAProxy does not. keepalived runs Check every second.
+// Check returns the health check that keepalived runs every second. Its arguments are SOCKET [ADDRESS:PORT...], where
+// the addresses are the write ports of the other load balancers. The check fails, without output, if the local HAProxy
+// does not respond. It also fails if another load balancer reaches the leader but the local HAProxy does not.
 func Check() helper.Command { return helper.Command{Name: "haproxy-check", Needs: 1, Run: runCheck} }
 
 func runCheck(_ context.Context, args []string, _ helper.Stdio) (int, error) {

@@ -22,10 +22,9 @@ const (
 //go:embed agent.xml
 var metaData string
 
-// Agent takes ACTION SOCKET [ADDRESS:PORT...], with the addresses as for Check. It is the OCF resource agent that
-// Pacemaker uses to monitor HAProxy. HAProxy itself is run by systemd on every load balancer, so starting the resource
-// only checks HAProxy, and stopping the resource leaves HAProxy running. The virtual addresses are colocated with the
-// resource.
+// Agent returns the OCF resource agent with which Pacemaker monitors HAProxy. Its arguments are ACTION followed by the
+// arguments of [Check]. systemd runs HAProxy on every load balancer, so the "start" action only checks HAProxy, and
+// "stop" leaves it running. The virtual IP addresses are colocated with this resource.
 func Agent() helper.Command { return helper.Command{Name: "haproxy-ocf", Needs: 2, Run: runAgent} }
 
 func runAgent(_ context.Context, args []string, std helper.Stdio) (int, error) {
@@ -79,7 +78,8 @@ func (a agent) checkAlive() error {
 	return errors.New("ocf-exit-reason:HAProxy does not respond")
 }
 
-// runMonitor retries, because load balancers do not all detect a new leader at the same moment.
+// runMonitor implements the OCF "monitor" action. It retries a failed check, because load balancers do not all detect a
+// new leader at the same moment.
 func (a agent) runMonitor() error {
 	for range 5 {
 		if isHealthy(a.socket, a.others) {

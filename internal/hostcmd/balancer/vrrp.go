@@ -15,7 +15,8 @@ import (
 // Silence is the exit code of Hear if no message arrived. An error exits with 2.
 const Silence = 1
 
-// Hear takes SECONDS 4|6 ADDRESS... It waits up to SECONDS for a VRRP message from one of the addresses. It needs root.
+// Hear returns the command `vrrp-hear SECONDS 4|6 ADDRESS...`, where 4 or 6 is the IP version. The command waits up to
+// SECONDS for a VRRP message from one of the addresses. It must run as root.
 func Hear() helper.Command { return helper.Command{Name: "vrrp-hear", Needs: 3, Run: listenForVRRP} }
 
 func listenForVRRP(_ context.Context, args []string, _ helper.Stdio) (int, error) {

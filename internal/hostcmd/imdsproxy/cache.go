@@ -63,6 +63,6 @@ func (p *Proxy) readCache() aws.Temporary {
 func (p *Proxy) writeCache(fresh aws.Temporary) {
 	text, _ := json.Marshal(cacheFile{p.Role, fresh}) // strings and a time always marshal
 	if err := os.WriteFile(p.Cache, text, 0o600); err != nil {
-		fmt.Fprintln(p.Log, "the credentials are not cached:", err)
+		fmt.Fprintln(p.Log, "cannot cache the credentials:", err)
 	}
 }

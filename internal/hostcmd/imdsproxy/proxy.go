@@ -88,7 +88,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case request == "GET "+rolesPath+"/"+name:
 		p.serveCredentials(w)
 	default:
-		http.Error(w, "only root may read the instance's metadata (pgrun's imds.root_only)", http.StatusNotFound)
+		http.Error(w, "only root may read the instance's metadata (pgrun's imds.root_only is set)", http.StatusNotFound)
 	}
 }
 

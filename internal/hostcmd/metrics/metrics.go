@@ -59,7 +59,7 @@ func writeKernelMetric(ctx context.Context, dir, running string, installed []str
 	sort.Stdin = strings.NewReader(strings.Join(append(installed, running), "\n"))
 	sorted, err := sort.Output()
 	if err != nil {
-		return fmt.Errorf("sort the kernels: %w", err)
+		return fmt.Errorf("cannot sort the kernel releases: %w", err)
 	}
 	newest, _, _ := strings.Cut(string(sorted), "\n")
 	older := 0

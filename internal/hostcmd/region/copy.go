@@ -11,9 +11,9 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// CopySource is Patroni's method to create a member of a standby cluster, with --datadir=, --connstring= and optionally
-// --waldir=. It discards any configuration files copied from the source, because they were written for another host.
-// The source may also keep them outside its data directory, so CopySource writes new ones.
+// CopySource returns the command with which Patroni clones a member of a standby cluster. It takes --datadir=,
+// --connstring= and optionally --waldir=. The command writes new configuration files, because those of the source
+// server are meant for another host and may be outside the copied data directory.
 func CopySource() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		options := map[string]string{}

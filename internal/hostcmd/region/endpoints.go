@@ -45,24 +45,24 @@ type Route struct {
 	Ports   []int  `json:"ports,omitempty"`
 }
 
-// UpdateEndpoints is `update-endpoints SETTINGS [now]`, which a timer runs as root. It makes the kernel reject
-// connections to ports that have no backend, and prints those ports. This is needed because libpq tries its next host
-// only if a connection is refused, not if a proxy accepts and then closes it. With the argument "now", the command
+// UpdateEndpoints returns the command `update-endpoints SETTINGS [now]`, which a timer runs as root. It makes the
+// kernel reject connections to ports that have no backend, and prints those ports. libpq tries its next host after a
+// refused connection, but not after a proxy accepts the connection and closes it. With the argument "now", the command
 // queries the members even if HAProxy still routes to a primary.
 func UpdateEndpoints() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		file, err := os.Open(args[0])
 		if err != nil {
-			return 1, fmt.Errorf("%w: run site.yml to rewrite it", err)
+			return 1, fmt.Errorf("%w: run site.yml to rewrite the file", err)
 		}
 		defer file.Close()
 		// A procedure may run this at the same time as the timer.
 		if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
-			return 1, fmt.Errorf("lock %s: %w", args[0], err)
+			return 1, fmt.Errorf("cannot lock %s: %w", args[0], err)
 		}
 		var e Endpoints
 		if err := json.NewDecoder(file).Decode(&e); err != nil {
-			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite it", args[0], err)
+			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite the file", args[0], err)
 		}
 		closed, err := e.updatePorts(ctx, len(args) > 1)
 		if err != nil {
@@ -127,7 +127,7 @@ func (e Endpoints) choosePorts(ctx context.Context, before []int, now bool) (clo
 }
 
 // shouldCloseWrites reports whether to close the write ports. They stay open during a failover within the cluster,
-// because reopening them would prolong the outage.
+// because closing and later reopening them would prolong the outage.
 func (e Endpoints) shouldCloseWrites(ctx context.Context, hasPrimary, isClosed, now bool) bool {
 	switch {
 	case isClosed && !hasPrimary: // PgBouncer would cache a failed login, and then reject its next client
@@ -157,8 +157,8 @@ func ClosedPorts(listed string) (ports []int) {
 	return ports
 }
 
-// buildRuleset returns rules that replace the table in one transaction. The chain runs after a firewall's, and existing
-// connections stay open.
+// buildRuleset returns nftables rules that reject new connections to the closed ports. The rules replace pgrun's table
+// in one transaction, and are evaluated after the firewall's rules. Existing connections stay open.
 func buildRuleset(closed []int) string {
 	text := fmt.Sprintf("table inet %s\ndelete table inet %[1]s\n", EndpointsTable)
 	if len(closed) == 0 {

@@ -26,7 +26,8 @@ type Fencing struct {
 // ExitSuperseded is the exit code of Superseded for a member that must not be promoted.
 const ExitSuperseded = 6
 
-// Superseded is `superseded SETTINGS`, which Patroni runs before it promotes its member.
+// Superseded returns the command `superseded SETTINGS`, which fails if the cluster in the other region has taken over.
+// Patroni runs it before a promotion.
 func Superseded() helper.Command {
 	return withFencing("superseded", func(ctx context.Context, f Fencing, _ []string) (int, error) {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout/2) // short, because this check delays every local failover
@@ -38,9 +39,9 @@ func Superseded() helper.Command {
 	})
 }
 
-// Fence is `fence SETTINGS [now]`, which a timer runs as root. It stops the member permanently if there has been a
-// failover to the other cluster. With the argument "now", it stops the member unconditionally, because such a failover
-// is about to happen.
+// Fence returns the command `fence SETTINGS [now]`, which a timer runs as root. It stops the local member permanently
+// after a failover to the cluster in the other region. The argument "now" stops the member unconditionally, in
+// preparation for such a failover.
 func Fence() helper.Command {
 	return withFencing("fence", func(ctx context.Context, f Fencing, args []string) (int, error) {
 		if f.isMarked() || IsStandby(f.Data) || len(args) == 0 && !f.isSuperseded(ctx) {
@@ -63,7 +64,7 @@ func withFencing(name string, do func(context.Context, Fencing, []string) (int, 
 			err = json.Unmarshal(text, &f)
 		}
 		if err != nil {
-			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite it", args[0], err)
+			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite the file", args[0], err)
 		}
 		return do(ctx, f, args[1:])
 	}}
@@ -74,8 +75,9 @@ func (f Fencing) isMarked() bool {
 	return err == nil
 }
 
-// isSuperseded reports whether this member belongs to a primary cluster, and the other cluster is a primary with a
-// higher epoch. A standby's epoch is ignored, because data restored from a backup has an old one.
+// isSuperseded reports whether the cluster in the other region has taken over: both clusters are primaries, but the
+// other has a higher epoch (the time of its latest failover). A standby cluster is never superseded, because its
+// epoch may be a stale value restored from a backup.
 func (f Fencing) isSuperseded(ctx context.Context) bool {
 	own, err := readSide(f.Data)
 	if err != nil {
@@ -87,8 +89,8 @@ func (f Fencing) isSuperseded(ctx context.Context) bool {
 	})
 }
 
-// stopMember stops PostgreSQL directly, because Patroni may be paused or hung. It returns the time at which the fast
-// shutdown was requested, since a fast shutdown begins by terminating all sessions.
+// stopMember stops PostgreSQL directly, because Patroni may be paused or hung. It returns the time at which it
+// requested the fast shutdown, which is when PostgreSQL terminates all sessions.
 func (f Fencing) stopMember(ctx context.Context) (time.Time, error) {
 	run := func(argv ...string) error {
 		if out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {

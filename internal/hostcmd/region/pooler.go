@@ -30,9 +30,9 @@ func (e Endpoints) holdsClients(ctx context.Context) bool {
 	return unit != "" && exec.CommandContext(ctx, "systemctl", "is-active", "--quiet", unit).Run() == nil
 }
 
-// resetPooler drops all of PgBouncer's pools. Otherwise their clients would wait for a server indefinitely, and a pool
-// whose last login failed would reject its first client after the ports reopen. Errors are ignored: a stopped PgBouncer
-// has no pools, and a paused PgBouncer rejects KILL but is reset when it is resumed.
+// resetPooler drops all of PgBouncer's pools, so that clients do not wait indefinitely for a server. This also clears
+// failed logins, which would make a pool reject its first client after the ports reopen. Errors are ignored: a stopped
+// PgBouncer has no pools, and a paused one is reset when it is resumed.
 func (e Endpoints) resetPooler(ctx context.Context) {
 	for _, console := range e.readPooler().Consoles {
 		listed, _ := runAtConsole(ctx, console, "SHOW DATABASES")

@@ -118,7 +118,8 @@ func (b bundler) addEntry(name string, info fs.FileInfo) error {
 	return err
 }
 
-// isUnlogged reports whether a file belongs to an unlogged relation, of which replicas have only the init fork.
+// isUnlogged reports whether a file belongs to an unlogged relation. Replicas have only the init fork of such a
+// relation.
 func (b bundler) isUnlogged(name string) bool {
 	found := relationFile.FindStringSubmatch(name)
 	if found == nil {

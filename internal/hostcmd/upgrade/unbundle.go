@@ -138,9 +138,9 @@ func (u *unbundler) makeDir(name string, mode fs.FileMode) (err error) {
 	return os.Symlink(target, path)
 }
 
-// linkFile hard-links a file from this member's old data into the new data. The contents cannot be compared with the
-// leader's, because hint bits differ even between healthy members. The matching shutdown checkpoint proves that the
-// data is the same; the size is only a sanity check.
+// linkFile hard-links a file from this member's old data directory into the new one. It compares only the file's size
+// with the leader's copy, because hint bits make the contents differ even between healthy members. The real proof of
+// identical data is that both members have the same shutdown checkpoint.
 func (u *unbundler) linkFile(header *tar.Header) error {
 	old, path := filepath.Join(u.old, header.Linkname), filepath.Join(u.data, header.Name)
 	minSize, _ := strconv.ParseInt(header.PAXRecords[minSizeKey], 10, 64)
@@ -156,7 +156,7 @@ func (u *unbundler) linkFile(header *tar.Header) error {
 	case err != nil:
 		return err
 	case !isMap && (info.Size() < minSize || info.Size() > maxSize):
-		return fmt.Errorf("%s has %d bytes, but %d on the leader", old, info.Size(), maxSize)
+		return fmt.Errorf("file %s has %d bytes, but %d on the leader", old, info.Size(), maxSize)
 	}
 	return os.Link(old, path)
 }

@@ -17,31 +17,34 @@ import (
 // Verbs lists the helper commands of this package.
 func Verbs() []helper.Command { return []helper.Command{Bundle(), Unbundle(), Discard(), LastChange()} }
 
-// Bundle takes OLD NEW DIRECTORY SIZE. It writes the files that a replica needs for the new data into parts of SIZE
-// bytes (see Part), and prints the number of parts.
+// Bundle takes the arguments OLD NEW DIRECTORY SIZE, where OLD and NEW are the data directories of pg_upgrade. It packs
+// the files that a replica needs to build NEW. It writes the archive to DIRECTORY in parts of SIZE bytes (see [Part]),
+// and prints the number of parts.
 func Bundle() helper.Command {
 	return helper.Command{Name: "upgrade-bundle", Needs: 4, Run: runBundle}
 }
 
-// Unbundle takes OLD NEW WAL DIRECTORY, where WAL is "" if the WAL is inside the data directory. It builds a replica's
-// new data from its old data and the parts in DIRECTORY, and modifies no old file.
+// Unbundle takes the arguments OLD NEW WAL DIRECTORY. It builds a replica's data directory NEW from OLD and from the
+// output of [Bundle] in DIRECTORY. It modifies no file in OLD. WAL is the separate WAL directory, or "" if there is
+// none.
 func Unbundle() helper.Command {
 	return helper.Command{Name: "upgrade-unbundle", Needs: 4, Run: runUnbundle}
 }
 
-// Discard takes MAJOR DATA WAL [OTHER...]. It deletes the data of version MAJOR, including that version's subdirectory
-// in each tablespace. OTHER is the data directory of another version. Its links locate the tablespaces if DATA no
-// longer links to them.
+// Discard takes the arguments MAJOR DATA WAL [OTHER...]. It deletes the data of PostgreSQL version MAJOR, including
+// that version's subdirectory in each tablespace. Each OTHER is the data directory of another version, and is used to
+// find tablespaces that DATA no longer links to.
 func Discard() helper.Command {
 	return helper.Command{Name: "upgrade-discard", Needs: 3, Run: runDiscard}
 }
 
-// LastChange takes OLD, the data directory that pg_upgrade has linked. It prints a Change as JSON.
+// LastChange takes the old data directory of a pg_upgrade --link. It finds the most recently modified file that the old
+// and new directories share, and prints it as a JSON [Change].
 func LastChange() helper.Command {
 	return helper.Command{Name: "upgrade-last-change", Needs: 1, Run: runLastChange}
 }
 
-// Part returns the path of a bundle part. Numbers start at 0.
+// Part returns the path of one part of the archive that [Bundle] writes. Numbers start at 0.
 func Part(dir string, number int) string { return fmt.Sprintf("%s/bundle.%05d", dir, number) }
 
 const (
@@ -100,7 +103,7 @@ func statEntry(data, name string) (fs.FileInfo, error) {
 func runDiscard(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 	major, data, wal := args[0], args[1], args[2]
 	if is, _ := majorOf(data); is != "" && is != major {
-		return 1, fmt.Errorf("%s has data of PostgreSQL %s, not %s, and is not deleted", data, is, major)
+		return 1, fmt.Errorf("refused to delete %s: it has data of PostgreSQL %s, not %s", data, is, major)
 	}
 	// Delete the control file first, so that leftovers from a crash are not mistaken for valid data.
 	targets := []string{filepath.Join(data, control)}

@@ -51,7 +51,7 @@ func openArchive(ctx context.Context, s Search, scratch string) (*archive, error
 		return nil, err
 	}
 	if len(first) == 0 {
-		return nil, fmt.Errorf("the archive lacks the segment %s, the first that the backup needs", s.FirstSegment)
+		return nil, fmt.Errorf("the archive lacks the segment %s, at which the backup starts", s.FirstSegment)
 	}
 	a.segmentBytes = uint64(len(first))
 	a.firstSegment = fields[1]<<32/a.segmentBytes + fields[2]
@@ -75,11 +75,11 @@ func (a *archive) followTimelines(ctx context.Context, timeline uint64) error {
 	for _, line := range historyLine.FindAllStringSubmatch(string(history), -1) {
 		parent, err := strconv.ParseUint(line[1], 10, 32)
 		if err != nil {
-			return fmt.Errorf("the history of timeline %d: %w", timeline, err)
+			return fmt.Errorf("cannot parse the history of timeline %d: %w", timeline, err)
 		}
 		a.path = append(a.path, branch{parent, begins})
 		if begins, err = controldata.ParseLSN(line[2]); err != nil {
-			return fmt.Errorf("the history of timeline %d: %w", timeline, err)
+			return fmt.Errorf("cannot parse the history of timeline %d: %w", timeline, err)
 		}
 	}
 	a.path = append(a.path, branch{timeline, begins})
@@ -120,7 +120,8 @@ func (a *archive) segmentFileName(timeline, segment uint64) string {
 	return fmt.Sprintf("%08X%08X%08X", timeline, segment/each, segment%each)
 }
 
-// archivedName returns a segment's name in the archive. The first segment of a timeline also contains the parent's WAL.
+// archivedName returns a segment's name in the archive. At a timeline switch it uses the new timeline, whose first
+// segment also contains the parent timeline's WAL.
 func (a *archive) archivedName(segment uint64) string {
 	on := a.path[0]
 	for _, b := range a.path {
@@ -131,7 +132,8 @@ func (a *archive) archivedName(segment uint64) string {
 	return a.segmentFileName(on.timeline, segment)
 }
 
-// scratchName uses timeline 1 for all segments, because pg_waldump cannot follow a timeline switch.
+// scratchName returns a segment's name in the scratch directory. All names use timeline 1, because pg_waldump cannot
+// follow a timeline switch.
 func (a *archive) scratchName(segment uint64) string {
 	return a.scratch + "/" + a.segmentFileName(1, segment)
 }

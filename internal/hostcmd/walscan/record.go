@@ -23,14 +23,15 @@ var (
 	timestamp  = regexp.MustCompile(`(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{6}) UTC`)
 )
 
-// parseRecord returns nil for a continuation line: a name in a record may contain newlines.
+// parseRecord parses a line of pg_waldump's output. It returns nil for a continuation line, which occurs when a name in
+// a record contains a newline.
 func parseRecord(line string) (*record, error) {
 	if !strings.HasPrefix(line, "rmgr: ") {
 		return nil, nil
 	}
 	fields := recordLine.FindStringSubmatch(line)
 	if fields == nil {
-		return nil, fmt.Errorf("pg_waldump printed %.200q", line)
+		return nil, fmt.Errorf("pg_waldump printed an unexpected line: %.200q", line)
 	}
 	lsn, err := controldata.ParseLSN(fields[3])
 	if err != nil {
@@ -43,17 +44,18 @@ func parseRecord(line string) (*record, error) {
 	if stamp := timestamp.FindStringSubmatch(line); stamp != nil { // a second timestamp belongs to a replication origin
 		r.time, err = time.Parse(time.DateTime, stamp[1])
 	} else if r.endsTransaction() {
-		err = fmt.Errorf("pg_waldump printed no time in %.200q", line)
+		err = fmt.Errorf("pg_waldump printed no timestamp in the line %.200q", line)
 	}
 	return r, err
 }
 
-// endsTransaction reports whether PostgreSQL compares the record with a target time.
+// endsTransaction reports whether the record is a commit or abort. PostgreSQL compares only those records with
+// recovery_target_time.
 func (r record) endsTransaction() bool {
 	return r.manager == "Transaction" && (strings.HasPrefix(r.kind, "COMMIT") || strings.HasPrefix(r.kind, "ABORT"))
 }
 
-// isHarmless reports whether the record is known to have no visible effect unless a later commit follows.
+// isHarmless reports whether the record is known to have no visible effect by itself, without a later commit.
 func (r record) isHarmless() bool {
 	switch r.manager {
 	case "XLOG", "Standby", "Heap2", "Btree":

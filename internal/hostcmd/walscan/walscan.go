@@ -35,7 +35,8 @@ type Search struct {
 // Verbs lists the helper commands of this package.
 func Verbs() []helper.Command { return []helper.Command{FindStop()} }
 
-// FindStop is `find-stop DATA PG_WALDUMP FIRST_SEGMENT BACKUP_END TIMELINE TIME GET...`. It prints what Run returns.
+// FindStop returns the command `find-stop DATA PG_WALDUMP FIRST_SEGMENT BACKUP_END TIMELINE TIME GET...`. It prints the
+// LSN at which a recovery to TIME must stop; see [Search.Run].
 func FindStop() helper.Command {
 	return helper.Command{Name: "find-stop", Needs: 7, Run: func(ctx context.Context, args []string, std helper.Stdio,
 	) (int, error) {
@@ -65,15 +66,15 @@ func parseArgs(args []string) (s Search, err error) {
 		return s, err
 	}
 	if s.Timeline, err = strconv.Atoi(args[4]); err != nil {
-		return s, fmt.Errorf("the timeline: %w", err)
+		return s, fmt.Errorf("invalid timeline: %w", err)
 	}
 	s.Time, err = time.Parse(time.RFC3339Nano, args[5])
 	return s, err
 }
 
-// StopBefore returns the postgres options that end a recovery before a record, overriding any target in the
-// configuration. The real target must come last; otherwise PostgreSQL counts even an empty target setting as a second
-// target.
+// StopBefore returns the postgres options that end a recovery just before the given LSN. They clear all other recovery
+// targets first, and set recovery_target_lsn last. In any other order, PostgreSQL would count an empty setting as a
+// second target.
 func StopBefore(stop controldata.LSN) (options []string) {
 	for _, setting := range []string{"=", "_name=", "_time=", "_xid=", "_inclusive=off", "_lsn=" + stop.String()} {
 		options = append(options, "-c", "recovery_target"+setting)
@@ -135,8 +136,8 @@ func (s Search) findStop(ctx context.Context, w walReader) (controldata.LSN, err
 	return stop, nil
 }
 
-// lastSegmentBefore returns the last segment from which the next commit in the WAL is at or before the target time. If
-// no segment qualifies, it returns the first one.
+// lastSegmentBefore returns the last segment whose first commit is at or before the target time. A segment without
+// commits is judged by the next commit in the WAL. If no segment qualifies, the first segment is returned.
 func (s Search) lastSegmentBefore(ctx context.Context, w walReader) uint64 {
 	isBefore := func(from, limit uint64) (before bool) {
 		// Unreadable WAL counts as after the target. If the recovery needs it, findStop reports the error.

@@ -60,7 +60,8 @@ func (o *output) setStreams(stdout, stderr, trim string) {
 	o.StdoutLines, o.StderrLines = splitLines(o.Stdout), splitLines(o.Stderr)
 }
 
-// runCommand runs a program. If it fails or cannot start, that is recorded as a result, so failed_when can evaluate it.
+// runCommand runs a program. If the program fails or cannot start, the failure is recorded in the task's result, where
+// failed_when can evaluate it.
 func (o *output) runCommand(ctx context.Context, c *module.Call, run modules.Command, trim string) error {
 	run.Env, run.Verbatim, run.Deadline = taskEnvironment(c).list(), true, maxDuration
 	result, err := c.Host.Exec(ctx, run)
@@ -154,7 +155,7 @@ func (m *command) buildArgv(ctx context.Context, c *module.Call, r *commandResul
 		return []string{cmp.Or(m.Executable, "/bin/sh"), "-c", m.Cmd}, nil
 	}
 	if m.Executable != "" {
-		c.Warn("the command module runs no shell, so executable has no effect: use the shell module")
+		c.Warn("the command module runs no shell, so \"executable\" has no effect: use the shell module")
 	}
 	if argv = m.Argv; len(argv) == 0 {
 		argv, err = module.Words(m.Cmd)

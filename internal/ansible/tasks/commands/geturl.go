@@ -83,7 +83,7 @@ type downloadResult struct {
 
 func (m *getURL) Validate() error {
 	if m.Checksum != "" && !checksumForm.MatchString(m.Checksum) {
-		return errors.New("checksum must be sha256:SUM or sha256:URL, or the same with md5, sha1, sha224, sha384 or sha512")
+		return errors.New("checksum must be sha256:SUM or sha256:URL (md5, sha1, sha224, sha384 and sha512 also work)")
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (m *getURL) saveResponse(ctx context.Context, c *module.Call, r *downloadRe
 		return nil
 	}
 	if _, err := c.Host.Lstat(ctx, path.Dir(r.Dest)); err != nil {
-		return fmt.Errorf("the directory of dest must exist: %w", err)
+		return fmt.Errorf("the parent directory of dest must exist: %w", err)
 	}
 	if c.Check { // a HEAD response has no body to compare
 		r.Changed = true

@@ -83,8 +83,8 @@ func (f facts) describeDevice(o object, device modules.Interface) {
 	}
 }
 
-// describeRoute adds the facts about a route's source address. That is the device's first address in the gateway's
-// network or, if there is none, the device's first address.
+// describeRoute adds the facts about a route's source address. It uses the device's first address in the gateway's
+// network, and falls back to the device's first address in any network.
 func (f facts) describeRoute(o object, devices []modules.Interface, r route) {
 	at := slices.IndexFunc(devices, func(d modules.Interface) bool { return d.Name == r.device })
 	if at < 0 {

@@ -48,7 +48,7 @@ func (l *login) withDefaults(ctx context.Context, c *module.Call) *pgclient.Logi
 	return whole
 }
 
-// withSession calls work with a connection. To known errors it adds advice, such as which parameter to set.
+// withSession calls work with a connection. It adds advice to known errors, such as which parameter to set.
 func (l *login) withSession(ctx context.Context, c *module.Call, work func(*pgclient.Conn) error) error {
 	err := l.withDefaults(ctx, c).Session(ctx, work)
 	switch {
@@ -57,7 +57,7 @@ func (l *login) withSession(ctx context.Context, c *module.Call, work func(*pgcl
 	case errors.Is(err, pgclient.ErrNoCA):
 		return fmt.Errorf("%w from %s: set ca_cert to the CA certificate", err, l.CA)
 	case errors.Is(err, pgclient.ErrNoTLS):
-		return fmt.Errorf("%w, and ssl_mode is %s", err, l.SSLMode)
+		return fmt.Errorf("%w, but ssl_mode is %s", err, l.SSLMode)
 	case errors.Is(err, pgclient.ErrCopy):
 		return fmt.Errorf("%w: run psql with the command module", err)
 	}

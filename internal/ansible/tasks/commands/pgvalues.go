@@ -19,7 +19,7 @@ var (
 		`^(?:(\S+) years? ?)?(?:(\S+) mons? ?)?(?:(\S+) days? ?)?(?:([-+]?\d+):(\d+):([\d.]+))?$`)
 )
 
-// decodeValue converts a value in PostgreSQL's text format as psycopg does. The numbers are pg_type OIDs.
+// decodeValue converts a value from PostgreSQL's text format, as psycopg does. kind is the OID of the value's type.
 func decodeValue(kind int, text string) *yaml.Node {
 	switch kind {
 	case 16:

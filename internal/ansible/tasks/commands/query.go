@@ -72,7 +72,7 @@ func (m *query) Validate() error {
 
 func (m *query) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	if c.Check && (m.Autocommit || m.hasStatement(rollsBack)) {
-		return nil, errors.New("check mode would commit changes made with autocommit or after a ROLLBACK: add \"when: not " +
+		return nil, errors.New("check mode cannot undo changes made with autocommit or after a ROLLBACK: add \"when: not " +
 			"ansible_check_mode\" to the task")
 	}
 	r := &queryResult{}
@@ -193,7 +193,7 @@ func (m *query) bindArgs(sql string) (bound string, err error) {
 		case place == "%s" && len(left) > 0:
 			n, left = left[0], left[1:]
 		case n == nil:
-			err = fmt.Errorf("there is no argument for %q; for a literal percent sign, write %%%%", place)
+			err = fmt.Errorf("there is no argument for the placeholder %q; for a literal percent sign, write %%%%", place)
 			return place
 		}
 		return sqlLiteral(n)

@@ -58,8 +58,8 @@ func taskEnvironment(c *module.Call) environ {
 	return env.add(c.Env)
 }
 
-// absolutePath resolves a path against the working directory of the task's programs. That is the login session's
-// directory if the task's user can read it, and otherwise the user's home.
+// absolutePath resolves a path against the task's working directory. That is the login session's directory, or the home
+// of the task's user if that user cannot read the session's directory.
 func absolutePath(ctx context.Context, c *module.Call, name module.Path) string {
 	if path.IsAbs(string(name)) {
 		return path.Clean(string(name))

@@ -17,8 +17,8 @@ var (
 	lineEnd      = regexp.MustCompile(`\r\n|[\n\r\v\f]`)
 )
 
-// expandArgs expands $NAME and ~ only if they are written in the task itself. If they come from a variable's value,
-// they stay literal.
+// expandArgs expands $NAME and ~ where the task's own text contains them. A $NAME or ~ that comes from the value of an
+// Ansible variable stays literal.
 func expandArgs(ctx context.Context, c *module.Call, argv []string) []string {
 	env := taskEnvironment(c)
 	names := variableName.FindAllString(c.Written, -1)

@@ -101,8 +101,8 @@ func (j job) forEachEntry(ctx context.Context, dir string, visit func(name strin
 	return nil
 }
 
-// expandHome expands ~ in the src parameter. Parameter decoding cannot do this, because src is a path on the host only
-// if remote_src is set.
+// expandHome expands ~ in the src parameter. Other paths are expanded when the parameters are decoded, but src is a
+// path on the host only if remote_src is set.
 func (j job) expandHome(ctx context.Context, name string) string {
 	return module.ExpandHome(name, func(user string) string {
 		if user == "" {

@@ -22,7 +22,7 @@ func downloadURL(ctx context.Context, c *module.Call, address string, verify boo
 	for range maxRedirects {
 		next, err := at.Parse(address)
 		if err != nil {
-			return nil, fmt.Errorf("src or its redirect is not a URL: %w", errors.Unwrap(err))
+			return nil, fmt.Errorf("invalid URL in src or in a redirect: %w", errors.Unwrap(err))
 		}
 		at = next
 		plain := *at

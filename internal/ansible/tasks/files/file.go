@@ -42,9 +42,9 @@ func (m *file) Validate() error {
 	switch {
 	case m.State == "": // defaults to the current state of the path
 	case m.Recurse && m.State != "directory":
-		return errors.New(`recurse needs state "directory"`)
+		return errors.New(`the "recurse" parameter needs state "directory"`)
 	case m.Src != "" && m.State != "link" && m.State != "hard":
-		return errors.New(`src needs state "link" or "hard"`)
+		return errors.New(`the "src" parameter needs state "link" or "hard"`)
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func (m *file) ensureHardLink(ctx context.Context, j job, name string, old *modu
 	case [2]uint64{old.Device, old.Number} == [2]uint64{target.Device, target.Number}:
 		return m.setAttributes(ctx, j, name)
 	case !m.Force:
-		return fmt.Errorf("cannot link, since %s is another file; set force: true to replace it", name)
+		return fmt.Errorf("cannot create the link: a different file exists at %s; set force: true to replace it", name)
 	}
 	if err := j.applyChange(ctx, name+": is not "+src,
 		func() error { return j.disk.HardLink(ctx, name, src) }); err != nil {

@@ -60,12 +60,12 @@ func (m *lineInFile) Validate() error {
 		return errors.New("give regexp or search_string, not both")
 	case m.State == "absent":
 		if cmp.Or(m.Regexp, m.Search, m.Line) == nil {
-			return errors.New(`state "absent" needs line, regexp or search_string`)
+			return errors.New(`state "absent" needs one of the parameters "line", "regexp" or "search_string"`)
 		}
 	case m.Line == nil:
-		return errors.New("lineinfile needs the parameter line, unless state is \"absent\"")
+		return errors.New(`lineinfile needs the "line" parameter, unless state is "absent"`)
 	case m.Backrefs && m.Regexp == nil:
-		return errors.New("backrefs needs regexp")
+		return errors.New(`"backrefs" needs the "regexp" parameter`)
 	}
 	_, anchorErr := m.anchorPattern()
 	_, err := m.searchPattern()
@@ -89,7 +89,7 @@ func (m *lineInFile) Run(ctx context.Context, c *module.Call) (module.Outcome, e
 		return nil, err
 	}
 	if re != nil && re.String() == "" {
-		c.Warn("an empty regexp or search_string matches every line; write ^ if that is intended")
+		c.Warn("an empty regexp or search_string matches every line; use \"^\" if that is intended")
 	}
 	out := &editResult{}
 	out.Backup = &out.BackupFile

@@ -52,7 +52,8 @@ func (j job) setOwnership(ctx context.Context, name string, o Ownership) error {
 	})
 }
 
-// unrecorded returns a job that does not record its changes. Use it for parts of a change that is already recorded.
+// unrecorded returns a copy of j that does not report changes in the task's result. Use it for the individual steps of
+// a change that has already been reported.
 func (j job) unrecorded() job {
 	j.result = &module.Result{}
 	return j

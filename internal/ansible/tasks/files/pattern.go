@@ -15,8 +15,8 @@ var (
 	escape      = regexp.MustCompile(`(?s)\\(?:g<[^>]*>|0[0-7]{0,2}|[0-3][0-7]{2}|\d\d?|.|$)`)
 )
 
-// compilePython compiles a Python regular expression. It replaces each $ with the pattern given in end, because
-// Python's $, unlike Go's, also matches before a trailing newline.
+// compilePython compiles a Python regular expression. Unlike Go's $, Python's $ also matches before a trailing newline,
+// so each $ is replaced with the pattern in the argument "end".
 func compilePython(pattern, end string) (*regexp.Regexp, error) {
 	var unsupported string
 	translated := patternPart.ReplaceAllStringFunc(pattern, func(part string) string {

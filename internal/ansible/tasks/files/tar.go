@@ -42,7 +42,7 @@ func (m *unarchive) listMembers(ctx context.Context, j job, archive, dest string
 	output, err := m.runTar(ctx, j, "--list", archive, dest)
 	if err != nil {
 		return nil, modules.Hint(fmt.Errorf("%s cannot be unpacked: %w", m.Src, err),
-			"src must be a zip or tar archive, and the host needs GNU tar and, depending on the compression, gzip, bzip2, xz "+
+			"src must be a zip or tar archive; for tar, the host needs GNU tar and the matching decompressor: gzip, bzip2, xz "+
 				"or zstd")
 	}
 	var names []string

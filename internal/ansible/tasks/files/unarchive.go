@@ -45,7 +45,7 @@ type unarchiveResult struct {
 
 func (m *unarchive) Validate() error {
 	if len(m.Include) > 0 && len(m.Exclude) > 0 {
-		return errors.New("give include or exclude, not both")
+		return errors.New(`set either "include" or "exclude", not both`)
 	}
 	_, err := applyMode(m.Mode, 0, false, 0)
 	return err
@@ -157,7 +157,7 @@ func (j job) memberPath(ctx context.Context, dest, name string) (string, error) 
 		return "", err
 	}
 	if slices.Contains(strings.Split(name, "/"), "..") || place != dest && !isWithin(dest, above) {
-		return "", fmt.Errorf("%q in the archive would be outside of %s, and is not unpacked", name, dest)
+		return "", fmt.Errorf("refused to unpack the archive entry %q: it would be outside of %s", name, dest)
 	}
 	return place, nil
 }

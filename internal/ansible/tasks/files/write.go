@@ -69,7 +69,7 @@ func bytesContent(data []byte) content {
 
 func bytesReader(data []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }
 
-// hostContent returns the content of a file on the host, without its checksum.
+// hostContent returns the content of a file on the host. It does not compute the checksum.
 func (j job) hostContent(ctx context.Context, name string, size int64) content {
 	return content{size: size, open: func() (io.ReadCloser, error) { return j.disk.Open(ctx, name) }}
 }
@@ -191,7 +191,7 @@ func (j job) removeTemp(ctx context.Context, name string) {
 	_ = j.disk.Remove(context.WithoutCancel(ctx), name)
 }
 
-// inheritOwnership sets the requested ownership on a new file. Attributes that are not requested come from the old
+// inheritOwnership sets the owner, group and mode of a new file. Any that o does not specify are copied from the old
 // file.
 func (j job) inheritOwnership(ctx context.Context, name string, old *modules.Inode, o Ownership) error {
 	umask := j.disk.Umask()
@@ -230,7 +230,7 @@ func (j job) runValidator(ctx context.Context, line, temporary string, out *Writ
 		return nil
 	}
 	if !strings.Contains(line, "%s") {
-		return fmt.Errorf("validate must contain %%s, which stands for the new file: %s", line)
+		return fmt.Errorf("validate must contain %%s as a placeholder for the new file, but is: %s", line)
 	}
 	argv, err := module.Words(line)
 	if err != nil {

@@ -67,10 +67,12 @@ func (s Spec) Check(args *yaml.Node, complete bool) []*Fault {
 	return faults
 }
 
-// Decode fills a new module struct with rendered parameters, converting them by Ansible's rules. Each field of the
-// struct has the tag `param:"name|alias,required"`, and may have `choices:"a,b"`. A field may be a string type, bool,
-// int or float64; a slice of these; a pointer to one of these (nil if the parameter is not given); map[string]string;
-// or *yaml.Node. Structs may be embedded. home returns a user's home directory, where "" means the task's user.
+// Decode fills a new module struct with rendered parameters, converting them by Ansible's rules. The function home must
+// return a user's home directory; the user "" stands for the task's user.
+//
+// Each struct field has the tag `param:"name|alias,required"`, and may have `choices:"a,b"`. A field is a scalar (a
+// string type, bool, int or float64), a slice of scalars, a pointer to a scalar, a map[string]string or a *yaml.Node. A
+// pointer stays nil if its parameter is not given. Structs may be embedded.
 func (s Spec) Decode(args *yaml.Node, home func(user string) string) (Module, error) {
 	m, faults := s.decodeArgs(args, decoder{home: home})
 	if len(faults) > 0 {

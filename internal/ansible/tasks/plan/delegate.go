@@ -45,9 +45,9 @@ func (r *taskScan) checkDelegate(f tasks.Frame, to *yaml.Node) {
 	}
 }
 
-// Delegate returns the bundle for the host that a task is delegated to, and the files that this host may request. The
-// delegating host only identifies the task; the target host renders it. A compromised host therefore cannot make
-// another host run arbitrary commands.
+// Delegate returns the encoded task and variables for the target host of delegate_to, and the files that the target may
+// request. The delegating host only identifies the task, and the target renders it. A compromised host therefore cannot
+// make another host run arbitrary commands.
 func (a *Assignment) Delegate(ctx context.Context, d *tasks.Delegation, part Part) ([]byte, Files, error) {
 	p := a.planner
 	p.mu.Lock()
@@ -74,7 +74,8 @@ func (a *Assignment) Delegate(ctx context.Context, d *tasks.Delegation, part Par
 	return body, w.fetchFile, err
 }
 
-// resolveChain follows the chain of a delegation, and returns the task, its location and its loop item.
+// resolveChain finds a delegated task by following d.Chain through the enclosing blocks and includes. It returns the
+// task, its location and its loop item.
 func (a *Assignment) resolveChain(w *walker, d *tasks.Delegation) (t *tasks.Task, at location, item *yaml.Node,
 	err error) {
 	t = &tasks.Task{}
@@ -94,7 +95,7 @@ func (a *Assignment) resolveChain(w *walker, d *tasks.Delegation) (t *tasks.Task
 	}
 	targets := a.walked.targets[t.ID]
 	if !targets[d.To] && (!targets[anyHost] || tasks.Local(d.To)) {
-		return nil, at, nil, fmt.Errorf("the delegate %q: %w", d.To, ErrNotNamed)
+		return nil, at, nil, fmt.Errorf("delegate_to host %q: %w", d.To, ErrNotNamed)
 	}
 	return t, at, item, nil
 }

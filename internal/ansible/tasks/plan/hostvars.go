@@ -134,7 +134,8 @@ func (p *Planner) recordVaulted(written *yaml.Node) {
 	}
 }
 
-// factsOf returns the names of all facts if the task may compute a fact name, as in 'ansible_' + interface.
+// factsOf returns the names of all facts if the task appears to build a fact name at run time, as in 'ansible_' +
+// interface. Otherwise it returns nil.
 func factsOf(state tasks.State, words nameSet) []string {
 	var facts []string
 	for key := range value.Pairs(state.Facts.Node) {
@@ -145,7 +146,7 @@ func factsOf(state tasks.State, words nameSet) []string {
 	return facts
 }
 
-// dropUnusedSecrets returns a copy of a mapping without the secrets that the task does not reference by key.
+// dropUnusedSecrets returns a copy of a mapping that keeps a secret only if the task mentions the secret's key.
 func (p *Planner) dropUnusedSecrets(n *yaml.Node, words nameSet) *yaml.Node {
 	if !value.IsMap(n) {
 		return n

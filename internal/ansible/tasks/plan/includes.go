@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// loadLeniently calls read to load a file. If exact is false, the file is only a possible match for a computed name,
-// and its errors become warnings. For example, a role may contain a file that is meant for another distribution.
+// loadLeniently calls read to load a file. If exact is false, the file name is a template and the task might never use
+// this file, so errors become warnings. For example, a role may contain a file for another distribution.
 func (r *taskScan) loadLeniently(exact bool, read func()) {
 	if exact {
 		read()
@@ -30,7 +30,7 @@ func (r *taskScan) loadLeniently(exact bool, read func()) {
 	// Files outside the module's own subdirectory are probably unrelated, so they get no warning.
 	first, dir := found.Problems[0], "/"+r.Library.Catalog.Folder(r.task)+"/"
 	if r.task.Module == tasks.IncludeRole || strings.Contains("/"+first.Pos.File, dir) {
-		problems.Warn(first.Pos, "", "a task will fail if its computed file name resolves to this file: %s", first.Message)
+		problems.Warn(first.Pos, "", "a task will fail if its templated file name resolves to this file: %s", first.Message)
 	}
 }
 
@@ -94,7 +94,7 @@ func (r *taskScan) includeRole(f tasks.Frame, inner location) {
 	}
 }
 
-// possibleRoles returns the roles and task files that an include_role with computed names may refer to.
+// possibleRoles returns the roles and task files that an include_role might load when its parameters are templates.
 func (r *taskScan) possibleRoles(f tasks.Frame) []*tasks.RoleArgs {
 	var all []*tasks.RoleArgs
 	pattern, _ := r.resolveArgument(f, "name", "role")

@@ -72,7 +72,8 @@ func (p *Planner) hostFor(h *inventory.Host) *host {
 	return p.hosts[h.Name]
 }
 
-// Assign plans a play for a host. Call it for the plays in order. Errors are added to the library's problems.
+// Assign determines what a host needs to run a play. Call it for the plays in order. Errors are added to
+// p.Library.Problems.
 func (p *Planner) Assign(ctx context.Context, play *taskload.Play, h *inventory.Host, local bool) *Assignment {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -101,7 +102,8 @@ func (a *Assignment) progressCount() int {
 	return extent
 }
 
-// Finish reports missing files, unless the run may create them. It returns the variables that tasks reference.
+// Finish ends planning, and returns the variables that tasks reference. It reports missing files as problems, unless a
+// task runs on the controller and could create them.
 func (p *Planner) Finish() []string {
 	for _, problem := range p.missing {
 		if !p.local {
@@ -119,7 +121,7 @@ func (p *Planner) Changed() {
 	clear(p.files)
 }
 
-// replanIfStale plans again if files may have changed, and reports whether it did.
+// replanIfStale plans the play again if files on the controller may have changed. It reports whether it replanned.
 func (a *Assignment) replanIfStale(ctx context.Context) bool {
 	stale := a.changes != a.planner.changes
 	if stale {
@@ -134,7 +136,7 @@ type Part struct {
 	Batch, Hosts, AllHosts []string
 }
 
-// Bundle returns the encoded bundle that the host receives for a part.
+// Bundle returns the encoded tasks, variables and files that the host needs to run the given part of the play.
 func (a *Assignment) Bundle(ctx context.Context, part Part) ([]byte, error) {
 	a.planner.mu.Lock()
 	defer a.planner.mu.Unlock()
@@ -145,8 +147,8 @@ func (a *Assignment) Bundle(ctx context.Context, part Part) ([]byte, error) {
 	return tasks.Encode(b)
 }
 
-// sharedVariables returns the variables that the host must report to the controller. It drops names that this host
-// never sets, because Planner.shares is only a guess: it also contains string literals that are not variable names.
+// sharedVariables returns the variables that the host must report to the controller. The candidates in Planner.shares
+// include string literals that may not be variable names, so names that this host never sets are dropped.
 func (a *Assignment) sharedVariables() []string {
 	all := a.planner.shares
 	switch {
@@ -173,8 +175,8 @@ func (a *Assignment) Told(state tasks.State) {
 	a.host.state, a.planner.views = a.host.sanitizeState(state), nil
 }
 
-// Met completes and encodes the reply to a host at a barrier. It adds the hostvars that the task needs, and new
-// supplies if files on the controller may have changed.
+// Met completes and encodes the reply to a host that is waiting for the other hosts. It adds the hostvars that the task
+// needs. If files on the controller may have changed, it also resends the host's variables and files.
 func (a *Assignment) Met(ctx context.Context, m *tasks.Meeting, met *tasks.Met) ([]byte, error) {
 	p := a.planner
 	p.mu.Lock()
@@ -194,7 +196,7 @@ func (a *Assignment) Met(ctx context.Context, m *tasks.Meeting, met *tasks.Met) 
 type Files func(path string) ([]byte, error)
 
 // ErrNotNamed is returned when a host requests something that none of its tasks references.
-var ErrNotNamed = errors.New("no task of the host names it")
+var ErrNotNamed = errors.New("not referenced by any task of the requesting host")
 
 // File returns a file that one of the host's tasks references.
 func (a *Assignment) File(path string) ([]byte, error) {

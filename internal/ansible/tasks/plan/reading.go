@@ -157,8 +157,8 @@ func (r *taskScan) scanParsed(t *jinja.Template, source string) {
 	}
 }
 
-// scanVariable records the definition of a variable that is in effect for this task. It also records the definitions in
-// include_vars files, which may override it.
+// scanVariable records the definition that a variable has for this task. It also records the variable's definitions in
+// include_vars files, because those may take precedence at run time.
 func (r *taskScan) scanVariable(path value.Path) {
 	id := strings.Join(path, "\x00")
 	if r.seen[id] {
@@ -180,8 +180,8 @@ func (r *taskScan) requireVariable(id tasks.Layer, path value.Path) {
 	}
 }
 
-// recordSharing records the variables that the task needs from other hosts, and those that a delegate needs from this
-// host.
+// recordSharing records which variables hosts must exchange for the task: those that it reads from other hosts, and
+// those that its delegate_to target needs from this host.
 func (r *taskScan) recordSharing() {
 	maps.Copy(r.referenced, r.uses)
 	if r.frame.DelegateTo != nil && !r.task.Steers() {

@@ -64,8 +64,8 @@ func (r *taskScan) resolvePaths(f tasks.Frame, name string, exact, uncertain boo
 	return []string{path}
 }
 
-// matchFiles returns the files that a pattern may match. A pattern that has only wildcards matches only in the
-// subdirectories for the module, such as templates. Otherwise a host could request private keys stored next to the
+// matchFiles returns the files that a pattern may match. A pattern made only of wildcards is confined to the module's
+// subdirectories, such as templates/. Without that limit, a host could request private keys stored next to the
 // playbook.
 func (w *walker) matchFiles(files variables.Files, dir, pattern string) []string {
 	var paths []string
@@ -88,7 +88,8 @@ func (w *walker) matchFiles(files variables.Files, dir, pattern string) []string
 	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool { return !w.Exists(path) })
 }
 
-// guessFiles records the files that first_found or fileglob may return when the host computes their names.
+// guessFiles records the files that a first_found or fileglob lookup might return when its arguments are known only at
+// run time.
 func (r *taskScan) guessFiles(f tasks.Frame, plugin string) {
 	var patterns []string
 	for _, text := range r.texts.sorted()[:min(len(r.texts), maxGuesses)] {
@@ -118,7 +119,7 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// scanTemplateFile adds a template file to the bundle, with everything that it references.
+// scanTemplateFile adds a template file, and everything that it references, to the data sent to the host.
 func (r *taskScan) scanTemplateFile(path string, exact bool) {
 	if r.seen[path] || isDir(path) {
 		return
@@ -143,17 +144,17 @@ func (r *taskScan) scanTemplateFile(path string, exact bool) {
 	r.templatePath = outer
 }
 
-// reportFileError reports an error in a file. If the file is only a possible match for a computed name, it reports a
-// warning instead, and the task fails later if it does use the file.
+// reportFileError reports an error in a file. If exact is false, the task might never use this file, so the error is
+// only a warning. The task then fails at run time if it does use the file.
 func (w *walker) reportFileError(pos config.Pos, exact bool, err error) {
 	if exact {
 		w.Library.Problems.Add(pos, "", "%v", err)
 	} else {
-		w.Library.Problems.Warn(pos, "", "a task will fail if its computed file name resolves to this file: %v", err)
+		w.Library.Problems.Warn(pos, "", "a task will fail if its templated file name resolves to this file: %v", err)
 	}
 }
 
-// scanLookups records what the lookups in the task's templates read.
+// scanLookups records the data that the task's lookups read.
 func (r *taskScan) scanLookups(f tasks.Frame, wanted bool) {
 	for at := 0; wanted && at < len(r.calls); at++ { // a looked-up template may add more calls
 		c, s := r.calls[at], r.newStaticScope(f)
@@ -230,8 +231,8 @@ func (r *taskScan) scanComputedTerm(s *staticScope, plugin, pattern string) {
 	}
 }
 
-// scanMatchingVars records the variables that match a pattern. A bare wildcard matches nothing, because it would expose
-// all secrets to the host.
+// scanMatchingVars records the variables whose names match a pattern. A bare wildcard is ignored, because matching
+// every variable would expose all secrets to the host.
 func (r *taskScan) scanMatchingVars(s *staticScope, pattern string) {
 	layers := slices.Clone(s.Layers)
 	for _, id := range r.host.included {

@@ -76,7 +76,8 @@ func (r *taskScan) isRuntimeVariable(s *variables.Scope, name string) bool {
 		name == tasks.VarHostVars || name == tasks.VarLeader || name == "play_hosts"
 }
 
-// ifKnown returns the result of an evaluation if the host is certain to get the same result, and nil otherwise.
+// ifKnown returns n, a value evaluated on the controller, if the host is certain to compute the same value. Otherwise
+// it returns nil.
 func (s *staticScope) ifKnown(n *yaml.Node, err error) *yaml.Node {
 	unknown := s.unknown
 	if s.unknown = false; err != nil {
@@ -89,7 +90,8 @@ func (s *staticScope) ifKnown(n *yaml.Node, err error) *yaml.Node {
 	return n
 }
 
-// evalConditions reports whether the when conditions may be true, and whether they are certain to be.
+// evalConditions evaluates the task's "when" conditions before the run. live means that they may be true, and sure
+// means that they are certainly true.
 func (r *taskScan) evalConditions(f tasks.Frame) (live, sure bool) {
 	sure = true
 	for _, condition := range f.When {
@@ -127,7 +129,8 @@ func (r *taskScan) knownItems() *yaml.Node {
 
 var expression = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
 
-// toGlob renders the known expressions in a string and replaces the others with *.
+// toGlob turns a template into a glob. It renders the expressions whose values are known before the run, and replaces
+// the others with *.
 func (r *taskScan) toGlob(f tasks.Frame, text string) string {
 	if strings.Contains(text, "{%") {
 		return "*"
@@ -145,8 +148,8 @@ func (r *taskScan) toGlob(f tasks.Frame, text string) string {
 	})
 }
 
-// resolveArgument returns a parameter of the task, or a glob for it if its value is unknown. It returns "" if the
-// parameter is not set.
+// resolveArgument returns the value of a task parameter, or "" if it is not set. If the value is not known before the
+// run, it returns a glob that matches the possible values.
 func (r *taskScan) resolveArgument(f tasks.Frame, names ...string) (text string, exact bool) {
 	s, args := r.newStaticScope(f), r.task.Args
 	if r.task.MoreArgs != nil {

@@ -52,7 +52,7 @@ func (p *Planner) loadFile(path string) *file {
 	return f
 }
 
-// Exists implements variables.Store. It records in the bundle that the file exists, but does not add its content.
+// Exists implements variables.Store. The host is told that the file exists, but is not sent its content.
 func (w *walker) Exists(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -64,7 +64,7 @@ func (w *walker) Exists(path string) bool {
 	return true
 }
 
-// Read implements variables.Store, and adds the file to the bundle.
+// Read implements variables.Store, and adds the file to the data sent to the host.
 func (w *walker) Read(path string) ([]byte, error) {
 	f := w.loadFile(path)
 	content, err := f.content, f.err
@@ -91,7 +91,7 @@ func (w *walker) Glob(pattern string) []string {
 	return paths
 }
 
-// Getenv implements variables.Store, and adds the environment variable to the bundle.
+// Getenv implements variables.Store, and adds the environment variable to the data sent to the host.
 func (w *walker) Getenv(name string) (string, bool) {
 	text, set := os.LookupEnv(name)
 	if set {
@@ -131,7 +131,7 @@ func (w *walker) allowPath(top string, exact bool) {
 
 func (w *walker) maskSecret(text string) { w.hidden[text], w.secrets[text] = true, true }
 
-// resolveSecret reads a secret and adds it to the bundle.
+// resolveSecret reads a secret and adds it to the data sent to the host.
 func (w *walker) resolveSecret(n *yaml.Node) (string, error) {
 	if w.NoSecrets {
 		return "", errUnknown
@@ -147,7 +147,7 @@ func (w *walker) resolveSecret(n *yaml.Node) (string, error) {
 	return resolved.Value, nil
 }
 
-// secretsIn returns the known secrets contained in data that may be passed between hosts.
+// secretsIn returns the known secrets that occur in data. It is used for values that may pass between hosts.
 func (p *Planner) secretsIn(data *yaml.Node) []string {
 	found := nameSet{}
 	value.Walk(data, func(n *yaml.Node) {
@@ -160,8 +160,9 @@ func (p *Planner) secretsIn(data *yaml.Node) []string {
 	return found.sorted()
 }
 
-// buildSupplies returns the supplies to send. For a variable that no task references, only the name is sent. If the
-// host later reaches that variable through a computed name, it gets an error instead of an undefined value.
+// buildSupplies returns the variables and files to send to the host. A variable that no task references is sent without
+// its value. If a template builds that variable's name at run time, the host can then report an error instead of
+// treating the variable as undefined.
 func (w *walker) buildSupplies() *tasks.Supplies {
 	s := w.supplies
 	s.Layers, s.Hidden = map[tasks.Layer]*yaml.Node{}, w.hidden.sorted()

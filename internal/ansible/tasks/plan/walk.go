@@ -86,7 +86,7 @@ func (w *walker) visitTask(t *tasks.Task, at location) {
 	}
 }
 
-// visitLeaf records everything that a task references, unless a condition is known to be false.
+// visitLeaf records the variables and files that a task references, unless a "when" condition is known to be false.
 func (w *walker) visitLeaf(t *tasks.Task, at location) *taskScan {
 	r := w.newTaskScan(t, at)
 	if t.Register != "" {
@@ -94,8 +94,8 @@ func (w *walker) visitLeaf(t *tasks.Task, at location) *taskScan {
 	}
 	r.scanConditions(r.frame.When)
 	if r.uses[tasks.VarLeader] && tasks.Yes(r.frame.RunOnce) {
-		w.Library.Problems.Add(w.Library.Pos(t), "", "run_once picks the first host, which may not be the leader: leave "+
-			"it out, since pgrun_leader is true on one host of a cluster")
+		w.Library.Problems.Add(w.Library.Pos(t), "", "run_once picks the first host, which may not be the leader: remove "+
+			"run_once, because pgrun_leader already selects one host per cluster")
 	}
 	r.scanNode(t.Name)
 	live, sure := r.evalConditions(r.frame)
@@ -149,7 +149,8 @@ func (r *taskScan) scanAction(f tasks.Frame, inner location) {
 	}
 }
 
-// visitBody walks the tasks of an include. A recursive include is walked once more, without evaluating anything.
+// visitBody walks the tasks of an include. If the include is recursive, visitBody walks it one extra time without
+// evaluating templates, and then stops.
 func (w *walker) visitBody(key string, body *tasks.Task, at location) {
 	w.supplies.Bodies[key] = body
 	if at.unevaluated = at.unevaluated || slices.Contains(w.visiting, body) || w.visits > maxVisits; at.unevaluated {

@@ -50,7 +50,7 @@ func (s *step) runWithBarriers(ctx context.Context) error {
 	return err
 }
 
-// waitBefore waits at the barrier before the step, if it needs one, and reports whether this host runs the step.
+// waitBefore waits for the other hosts before the step, if necessary. It reports whether this host should run the step.
 func (s *step) waitBefore(ctx context.Context, once bool) (bool, error) {
 	if !once && !s.isDelegated() && !s.Meets[s.task.ID] {
 		return true, nil
@@ -63,8 +63,8 @@ func (s *step) waitBefore(ctx context.Context, once bool) (bool, error) {
 	return met.First || !once, nil
 }
 
-// waitAfter reports the step's result at the barrier after it. For run_once, it adopts the result of the host that ran
-// the step.
+// waitAfter sends the step's result to the controller and waits for the other hosts. For run_once, it adopts the result
+// of the host that ran the step.
 func (s *step) waitAfter(ctx context.Context, ran bool, own error) error {
 	once, fatal := s.isRunOnce(), tasks.Yes(s.frame.AnyErrorsFatal)
 	meeting := tasks.Meeting{Position: s.at.withPosition(after).position, Fatal: fatal, Failed: isFailure(own) &&
@@ -166,7 +166,7 @@ func (p *play) runDelegated(ctx context.Context) *tasks.Outcome {
 	return &outcome
 }
 
-// registerResult stores the step's result, also in the register variable if there is one.
+// registerResult stores the step's result. If the task uses "register", it also sets that variable.
 func (s *step) registerResult(result *yaml.Node) {
 	if s.result = result; s.task.Register != "" {
 		value.Set(s.state.Set.Node, s.task.Register, result)

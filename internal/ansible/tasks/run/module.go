@@ -19,7 +19,8 @@ import (
 )
 
 // runModule runs the task's module on this machine. It returns an error if the task's templates or keywords are
-// invalid. A failure of the module itself is returned as a result, so that failed_when and until can evaluate it.
+// invalid. A failure of the module itself is returned as a result, for the "failed_when" and "until" conditions to
+// evaluate.
 func (s *step) runModule(ctx context.Context, scope *variables.Scope) (tasks.Outcome, error) {
 	args, err := s.task.Arguments(scope)
 	if err != nil {

@@ -26,7 +26,7 @@ func newResult(fails bool) *yaml.Node {
 
 func hasFlag(result *yaml.Node, what string) bool { return tasks.Yes(value.Get(result, what)) }
 
-// resultField returns a key of a result as a string, or "" if it is missing.
+// resultField returns the value of a key in a task result as a string, or "" if the key is missing.
 func resultField(result *yaml.Node, key string) string {
 	if n := value.Get(result, key); !value.IsNull(n) {
 		return formatValue(n)

@@ -65,7 +65,7 @@ type metaExit string
 
 func (e metaExit) Error() string { return "meta: " + string(e) }
 
-// Run executes a bundle, and returns a tasks.Ending as JSON.
+// Run decodes a tasks.Bundle from the controller and runs its tasks. It returns a tasks.Ending as JSON.
 func (r *Runner) Run(ctx context.Context, body []byte) ([]byte, *runner.Failure) {
 	bundle, err := tasks.Read[tasks.Bundle](body)
 	if err != nil {
@@ -183,8 +183,8 @@ type leaderFact struct {
 	err      error // reported when the fact is used
 }
 
-// gatherLeaderFact determines pgrun_leader. The value then stays fixed, so that a block that stops Patroni on the
-// leader still starts it again on the same host.
+// gatherLeaderFact sets the pgrun_leader fact. The fact is not refreshed afterwards, so a block can stop Patroni on the
+// leader and start it again on the same host.
 func (p *play) gatherLeaderFact(ctx context.Context) {
 	if p.Elects {
 		p.leaderFact.isLeader, p.leaderFact.err = p.Leads(ctx)

@@ -44,7 +44,7 @@ func (p *play) resolveSecret(n *yaml.Node) (string, error) {
 	}
 	text, sent := p.Secrets[n.Value]
 	if !sent {
-		return "", errors.New("a secret was not sent to this host, since no task names it")
+		return "", errors.New("a secret was not sent to this host, because no task refers to it by name")
 	}
 	return text, nil
 }
@@ -133,8 +133,8 @@ func evalString(scope *variables.Scope, keyword *yaml.Node) (string, error) {
 }
 
 // effectiveUser returns the user that the step runs as. As in Ansible, the variables ansible_become and
-// ansible_become_user override the keywords. For a delegated task the keywords take precedence, because the variables
-// describe the delegating host.
+// ansible_become_user override the keywords "become" and "become_user". For a delegated task the keywords win, because
+// the variables describe the delegating host, not the target.
 func (s *step) effectiveUser(scope *variables.Scope) (string, error) {
 	setting := func(name string, keyword *yaml.Node) *yaml.Node {
 		variable, _ := scope.Defined(name)

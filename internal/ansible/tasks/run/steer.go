@@ -19,8 +19,7 @@ import (
 // maxIncludeDepth limits recursive includes.
 const maxIncludeDepth = 1000
 
-// runIncludeOrMeta runs an include or a meta task. Such a task appears as a step in the output only if it fails, or if
-// it is an include that is skipped.
+// runIncludeOrMeta runs an include or a meta task. Only failures and skipped includes appear in the output.
 func (s *step) runIncludeOrMeta(ctx context.Context) error {
 	items, err := s.loopItems()
 	if err != nil {
@@ -77,7 +76,8 @@ func (s *step) runMeta(ctx context.Context) error {
 	return nil
 }
 
-// resolveBody returns the tasks to include (for meta, the task itself), or nil if the condition is false.
+// resolveBody returns the tasks to include, or nil if the "when" condition is false. For a meta task, it returns the
+// task itself.
 func (s *step) resolveBody(scope *variables.Scope) (*tasks.Task, error) {
 	unmet, err := tasks.Unmet(scope, s.frame.When)
 	switch {
@@ -184,7 +184,7 @@ func (s *step) runDebug(scope *variables.Scope) (tasks.Outcome, error) {
 		outcome.Output = formatValue(msg)
 		return outcome, nil
 	case value.IsTemplate(value.Get(s.task.Args, "var")) && !dottedName.MatchString(args.Var):
-		return tasks.Outcome{}, errors.New("var must be the name of a variable, without {{ }}; use msg to print a value")
+		return tasks.Outcome{}, errors.New(`"var" must be the name of a variable, without {{ }}; use "msg" to print a value`)
 	}
 	n, err := scope.Expression(value.Written(args.Var))
 	if variables.IsUndefined(err) {

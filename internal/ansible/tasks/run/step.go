@@ -68,14 +68,14 @@ func taskName(t *tasks.Task, scope *variables.Scope) string {
 	return cmp.Or(name, t.Name.Value, t.Module)
 }
 
-// applyNoLog evaluates no_log. If it is true or cannot be evaluated, the task's output is hidden from then on.
+// applyNoLog hides the task's further output if no_log is true or cannot be evaluated.
 func (s *step) applyNoLog(scope *variables.Scope) {
 	hides, err := evalBool(scope, s.frame.NoLog, false)
 	s.noLog = s.noLog || hides || err != nil
 }
 
-// loopItems returns the loop variables for each item, or a single nil if there is no loop. A loop that cannot be
-// evaluated is not an error if a when condition skips the task anyway.
+// loopItems returns the loop variables for each item, or a single nil if there is no loop. An error in the loop
+// expression is ignored if a "when" condition skips the task anyway.
 func (s *step) loopItems() ([]*yaml.Node, error) {
 	if s.task.Loop == nil {
 		return []*yaml.Node{nil}, nil
@@ -121,7 +121,7 @@ func (s *step) runLoop(ctx context.Context) (tasks.Outcome, error) {
 	return all.summarize(), nil
 }
 
-// runItem runs the task for one item, with retries if it has until.
+// runItem runs the task for one loop item, with retries if the task has an "until" condition.
 func (s *step) runItem(ctx context.Context, link tasks.Link) (tasks.Outcome, error) {
 	if ctx.Err() != nil {
 		return tasks.Outcome{}, context.Cause(ctx)

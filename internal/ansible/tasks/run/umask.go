@@ -16,7 +16,7 @@ var (
 )
 
 // sessionUmask returns the umask that PAM sets for a user's session, because Ansible runs its modules in such a
-// session. On Debian 13 it is 002 for a user whose group has the same name, such as postgres.
+// session. On Debian 13 the umask is 002 if the user and its group have the same name, as with postgres.
 func sessionUmask(ctx context.Context, r modules.Reader, user modules.Account) int {
 	mask := 0o022
 	pam, _ := r.ReadFile(ctx, "/etc/pam.d/common-session", 0) // a missing file sets nothing

@@ -63,7 +63,7 @@ func newApt() *aptTask {
 	}
 }
 
-// selectorCount counts how many of name, deb and upgrade are set.
+// selectorCount counts how many of the parameters "name", "deb" and "upgrade" are set.
 func (m *aptTask) selectorCount() int {
 	given := []bool{len(m.Names) > 0, m.Deb != "", m.Upgrade != "no"}
 	return len(slices.DeleteFunc(given, func(is bool) bool { return !is }))
@@ -72,11 +72,11 @@ func (m *aptTask) selectorCount() int {
 func (m *aptTask) Validate() error {
 	switch {
 	case m.selectorCount() > 1:
-		return errors.New("name, deb and upgrade exclude each other: use a separate task for each")
+		return errors.New(`the parameters "name", "deb" and "upgrade" are mutually exclusive: use a separate task for each`)
 	case m.Deb != "" && m.State != present:
-		return errors.New("deb works only with state: present; to remove the package, give its name")
+		return errors.New(`the "deb" parameter works only with state "present"; to remove the package, use "name"`)
 	case slices.Contains(m.Names, "*") && (m.State != latest || len(m.Names) > 1):
-		return errors.New(`the name "*" upgrades all packages: it must be the only name, with state: latest`)
+		return errors.New(`the name "*" upgrades all packages: it must be the only name, and state must be "latest"`)
 	}
 	_, err := parseSpecs(m.Names)
 	return err
@@ -122,7 +122,7 @@ func (m *aptTask) runMaintenance(ctx context.Context, c *module.Call, r *aptResu
 			recordChange(&r.Result, &modules.Change{Summary: "package lists fetched"})
 		}
 		if m.Autoclean || m.Autoremove {
-			c.Warn("autoremove and autoclean are ignored together with update_cache, as in Ansible: use a separate task for " +
+			c.Warn("autoremove and autoclean are ignored when update_cache is set, as in Ansible: use a separate task for " +
 				"each")
 		}
 	case m.Autoclean:

@@ -35,7 +35,7 @@ func (m *aptTask) installDeb(ctx context.Context, c *module.Call, r *aptResult) 
 		file = resolveAgainst(c.User.Home, file)
 		stdout, err := commandOutput(ctx, c, "dpkg-deb", "--show", "--showformat=${Package}:${Architecture} ${Version}", file)
 		if err != nil {
-			return fmt.Errorf("reading the package file: %w", err)
+			return fmt.Errorf("cannot read the package file: %w", err)
 		}
 		name, version, _ := strings.Cut(strings.TrimSpace(stdout), " ")
 		pending = appendIf(pending, !installed[name].Installed() || installed[name].Version != version, file)

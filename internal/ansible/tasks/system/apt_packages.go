@@ -26,7 +26,7 @@ func parseSpecs(names []string) ([]packageSpec, error) {
 	for _, name := range names {
 		parts := specPattern.FindStringSubmatch(strings.TrimSpace(name))
 		if parts == nil {
-			return nil, fmt.Errorf("%q is not a package: write NAME, NAME=VERSION or NAME>=VERSION", name)
+			return nil, fmt.Errorf("%q is not a package specification: use NAME, NAME=VERSION or NAME>=VERSION", name)
 		}
 		specs = append(specs, packageSpec{name: parts[1], relation: parts[2], version: parts[3]})
 	}

@@ -83,8 +83,8 @@ func (m *authorizedKey) Validate() error {
 	return nil
 }
 
-// Run does not follow symlinks in the user's home directory, because modules.Host rejects symlinks in directories that
-// other users can write to.
+// Run updates the authorized_keys file. It does not follow symlinks in the user's home directory: modules.Host rejects
+// a symlink if other users can write to its directory.
 func (m *authorizedKey) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	wanted, err := m.wantedKeys(ctx, c)
 	if err != nil {
@@ -96,7 +96,7 @@ func (m *authorizedKey) Run(ctx context.Context, c *module.Call) (module.Outcome
 	}
 	if owner == nil && (!c.Check || m.Path == "") {
 		return nil, modules.Hint(fmt.Errorf("there is no user %s", m.User),
-			"create it with the user module; with --check, the user must exist or the task must have a path")
+			"create the account with the user module; with --check, the user must already exist unless \"path\" is set")
 	}
 	owner = cmp.Or(owner, &accountResult{})
 	file := cmp.Or(string(m.Path), path.Join(owner.Home, ".ssh/authorized_keys"))

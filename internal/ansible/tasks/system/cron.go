@@ -64,7 +64,7 @@ func (m *cron) Validate() error {
 	case m.Special != "" && m.scheduleFields() != "* * * * *":
 		return errors.New("special_time cannot be combined with minute, hour, day, month or weekday")
 	case m.Name == "" || strings.Contains(m.Name, "\n") || m.Env && strings.Contains(m.Name, " "):
-		return fmt.Errorf("name: %q cannot name a job or a variable in a crontab", m.Name)
+		return fmt.Errorf("name: %q is not a valid name for a job or a variable in a crontab", m.Name)
 	case m.State == absent:
 		return nil
 	}
@@ -74,16 +74,16 @@ func (m *cron) Validate() error {
 func (m *cron) validateEntry() error {
 	switch {
 	case m.Job == nil:
-		return errors.New(`state "present" needs the parameter job`)
+		return errors.New(`state "present" needs the "job" parameter`)
 	case m.File != "" && m.User == "":
-		return errors.New("cron_file needs the parameter user")
+		return errors.New(`cron_file needs the "user" parameter`)
 	case m.InsertAfter != "" && m.InsertBefore != "":
-		return errors.New("insertafter and insertbefore exclude each other")
+		return errors.New("insertafter and insertbefore are mutually exclusive")
 	case m.InsertAfter+m.InsertBefore != "" && !m.Env:
 		return errors.New("insertafter and insertbefore work only with env: true")
 	case strings.ContainsAny(m.jobLine(), "\r\n"):
 		return errors.New("the job, its schedule or its user contains a line break, which a crontab cannot hold: " +
-			"put several commands in a script")
+			"to run several commands, put them in a script")
 	}
 	return nil
 }
@@ -140,7 +140,7 @@ func (m *cron) readCrontab(ctx context.Context, c *module.Call) (string, error) 
 			return "", nil
 		}
 	}
-	return table, modules.Hint(err, "the package cron must be installed, and the user allowed to have a crontab")
+	return table, modules.Hint(err, "the cron package must be installed, and the user must be allowed to have a crontab")
 }
 
 func (m *cron) writeCrontab(ctx context.Context, c *module.Call, r *cronResult, before, after string) error {
@@ -222,7 +222,8 @@ func (m *cron) editVariable(lines []string) ([]string, error) {
 	at := 0
 	if other := m.InsertAfter + m.InsertBefore; other != "" {
 		if at = slices.IndexFunc(lines, sets(other)); at < 0 {
-			return nil, fmt.Errorf("the crontab has no variable %s to insert %s next to: set that variable first", other, m.Name)
+			return nil, fmt.Errorf("the crontab has no variable %s, so %s cannot be inserted next to it: "+
+				"add the missing variable first", other, m.Name)
 		}
 	}
 	if m.InsertAfter != "" {

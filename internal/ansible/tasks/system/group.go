@@ -29,7 +29,7 @@ type groupResult struct {
 
 func (m *group) Validate() error {
 	if m.NonUnique && m.GID == nil {
-		return errors.New("non_unique needs the parameter gid")
+		return errors.New(`non_unique needs the "gid" parameter`)
 	}
 	return nil
 }

@@ -130,5 +130,5 @@ func fetchKey(ctx context.Context, r modules.Reader, address string) (string, er
 			return "", err
 		}
 	}
-	return "", fmt.Errorf("fetching the key: too many redirects, the last to %s", at.Redacted())
+	return "", fmt.Errorf("fetching the key: too many redirects (the last one was to %s)", at.Redacted())
 }

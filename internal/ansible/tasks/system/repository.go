@@ -71,7 +71,7 @@ func (m *repository) Validate() error {
 		return fmt.Errorf("mode: must be octal digits such as 0644, not %q", m.Mode)
 	}
 	if m.fileStem() == "" {
-		return fmt.Errorf("name: %q has no letter or digit to name the file after", m.Name)
+		return fmt.Errorf("name: %q must contain a letter or digit, because the file name is derived from it", m.Name)
 	}
 	return nil
 }

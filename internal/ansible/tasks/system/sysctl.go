@@ -34,7 +34,7 @@ func (m *sysctl) Validate() error {
 	case name == "" || strings.ContainsAny(name, "=\n") || strings.Contains(name, ".."):
 		return fmt.Errorf("name: %q is not a kernel parameter", m.Name)
 	case m.State == present && m.wantedValue() == "":
-		return errors.New(`state "present" needs the parameter value`)
+		return errors.New(`state "present" needs the "value" parameter`)
 	case strings.Contains(m.wantedValue(), "\n"):
 		return errors.New("value: must not contain more than one line")
 	}
@@ -86,11 +86,11 @@ func (m *sysctl) sysctlChange(c *module.Call, why string, args ...string) *modul
 	return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
 		result, err := h.Exec(ctx, program)
 		if err != nil {
-			return modules.Hint(err, "check the parameters name and value; sysctl is in the package procps")
+			return modules.Hint(err, `check the "name" and "value" parameters, and that the procps package is installed`)
 		}
 		if refusal := sysctlRefusal.Find(result.Stderr); refusal != nil {
 			return modules.Hint(errors.New(string(refusal)), "check the value; if this host is a container, set the value on "+
-				"the machine that runs it")
+				"the machine that runs the container")
 		}
 		return nil
 	}}

@@ -81,25 +81,25 @@ func assertContains(t *testing.T, text string, parts ...string) {
 
 func TestInvalidParameters(t *testing.T) {
 	for task, want := range map[string]string{
-		"apt: {name: jq, upgrade: dist}":                        "exclude each other",
+		"apt: {name: jq, upgrade: dist}":                        "are mutually exclusive",
 		"apt: {name: -oDebug}":                                  "is not a package",
 		"apt: {name: '*', state: absent}":                       "must be the only name",
 		"apt: {name: nosuch}":                                   "No package matching 'nosuch' is available",
-		"apt: {deb: /a.deb, state: absent}":                     "only with state: present",
+		"apt: {deb: /a.deb, state: absent}":                     `only with state "present"`,
 		"package: {name: jq, use: dnf}":                         "must be one of",
 		"deb822_repository: {name: a, types: rpm}":              "deb or deb-src",
 		"service: {name: nosuch, state: started}":               "Could not find the requested service nosuch: host",
-		"systemd: {state: started}":                             "need the parameter name",
+		"systemd: {state: started}":                             `the "name" parameter is required`,
 		"systemd: {name: a, scope: user}":                       "must be one of system",
 		"user: {name: a, password: \"x\\nroot:y\"}":             "not a hash",
 		"user: {name: root, groups: nosuch}":                    "Group nosuch does not exist",
-		"group: {name: a, non_unique: true}":                    "needs the parameter gid",
+		"group: {name: a, non_unique: true}":                    `needs the "gid" parameter`,
 		"authorized_key: {user: root, key: /root/id.pub}":       "invalid key specified",
 		"authorized_key: {user: nobody, key: ssh-rsa AAAA}":     "there is no user nobody",
-		"cron: {name: a, job: b, cron_file: c}":                 "needs the parameter user",
+		"cron: {name: a, job: b, cron_file: c}":                 `needs the "user" parameter`,
 		"cron: {name: a, job: b, hour: 1, special_time: daily}": "special_time cannot be combined",
 		"cron: {name: a, cron_file: /etc/crontab}":              "reserved for the system",
-		"sysctl: {name: vm.swappiness}":                         "needs the parameter value",
+		"sysctl: {name: vm.swappiness}":                         `needs the "value" parameter`,
 	} {
 		for _, check := range []bool{true, false} {
 			_, err := runTask(t, fake.New(), task, check)

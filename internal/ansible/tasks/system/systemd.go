@@ -58,7 +58,7 @@ type unitStatus struct {
 
 func (m *service) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	if m.Sleep+m.Pattern+m.Runlevel+m.Arguments != "" {
-		c.Warn("sleep, pattern, runlevel and arguments are ignored with systemd, as in Ansible: remove them")
+		c.Warn(`"sleep", "pattern", "runlevel" and "arguments" are ignored with systemd, as in Ansible: remove them`)
 	}
 	return m.systemd.Run(ctx, c)
 }
@@ -67,7 +67,7 @@ func (m *systemd) Validate() error {
 	aboutUnit := m.State != "" || m.Enabled != nil || m.Masked != nil
 	switch {
 	case aboutUnit && m.Name == "":
-		return errors.New("state, enabled and masked need the parameter name")
+		return errors.New(`the "name" parameter is required with "state", "enabled" or "masked"`)
 	case strings.ContainsAny(m.Name, "*?["):
 		return fmt.Errorf("name: %q is a pattern; specify one unit, or use a loop", m.Name)
 	}

@@ -76,11 +76,11 @@ func newUser() module.Module {
 func (m *user) Validate() error {
 	switch {
 	case m.Name == "" || strings.ContainsAny(m.Name, ":\n"):
-		return fmt.Errorf("name: %q is not a name that /etc/passwd can hold", m.Name)
+		return fmt.Errorf("name: %q is not a valid user name", m.Name)
 	case m.Password != nil && strings.ContainsAny(*m.Password, ":\n"):
 		return errors.New("password: contains a colon or a line break, so it is not a hash; use the password_hash filter")
 	case m.Append && m.Groups == nil:
-		return errors.New("append needs the parameter groups")
+		return errors.New(`"append" needs the "groups" parameter`)
 	}
 	return nil
 }

@@ -18,7 +18,8 @@ const (
 	shadowHash, shadowMin, shadowMax, shadowWarn, shadowExpiry, shadowFields = 1, 3, 4, 5, 7, 9
 )
 
-// ensureAccount creates the user, or updates the attributes that differ. have is nil for a new user.
+// ensureAccount creates the user, or updates the attributes that differ. The argument "have" is the current account, or
+// nil for a new user.
 func (m *user) ensureAccount(ctx context.Context, c *module.Call, r *userResult, have *accountResult) error {
 	groups, err := modules.AccountGroups(ctx, c.Host)
 	if err != nil {
@@ -60,7 +61,8 @@ func (m *user) resolveGroups(groups []modules.AccountGroup) (primary int, others
 		switch {
 		case name == "":
 		case at < 0:
-			return 0, nil, modules.Hint(fmt.Errorf("%s %s does not exist", "Group", name), "add it with a group task")
+			return 0, nil, modules.Hint(fmt.Errorf("%s %s does not exist", "Group", name),
+				"create the group first with the group module")
 		case i == 0:
 			primary = groups[at].GID
 		default:
@@ -84,7 +86,8 @@ func (m *user) useraddArgv(groups []modules.AccountGroup, others []string) []str
 	return append(appendIf(argv, m.Umask != "", "--key", "UMASK="+m.Umask), "--create-home")
 }
 
-// passwdOptions returns the options that set the /etc/passwd fields that differ. have is nil for a new user.
+// passwdOptions returns useradd or usermod options for the /etc/passwd fields that must change. The argument "have" is
+// the current account, or nil for a new user.
 func (m *user) passwdOptions(have *accountResult) []string {
 	exists := have != nil
 	if !exists {

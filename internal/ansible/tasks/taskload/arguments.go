@@ -12,7 +12,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// parseAction parses a task's module and parameters. more is the value of the args keyword, or nil.
+// parseAction parses a task's module and parameters. The argument "more" is the value of the task's "args" keyword, or
+// nil.
 func (p *Play) parseAction(t *tasks.Task, key, n, more *yaml.Node) {
 	spec, _ := p.Catalog.Find(key.Value)
 	t.Module, t.Args = spec.Names[0], value.Map()
@@ -35,7 +36,7 @@ func (p *Play) parseAction(t *tasks.Task, key, n, more *yaml.Node) {
 	p.checkArguments(t, spec, key)
 }
 
-// mergeArgs merges more into args. It reuses the key nodes, because they carry source positions.
+// mergeArgs merges the mapping "more" into args. It reuses the key nodes, because they carry source positions.
 func (p *Play) mergeArgs(args, more *yaml.Node) {
 	args.Content = value.Only(args, func(name string) bool { return value.Get(more, name) == nil }).Content
 	args.Content = append(args.Content, more.Content...)
@@ -71,11 +72,11 @@ func (p *Play) checkArguments(t *tasks.Task, spec module.Spec, key *yaml.Node) {
 	}
 }
 
-// extractApply moves the keywords under apply from the parameters to t.Apply.
+// extractApply moves the keywords in an include's "apply" parameter to t.Apply.
 func (p *Play) extractApply(t *tasks.Task) {
 	for key, n := range value.Pairs(value.Get(t.Args, "apply")) {
 		if !p.parseKeyword(&t.Apply, key.Value, n) {
-			p.reportUnknownKey(key, "apply does not accept the keyword", inheritedKeywords())
+			p.reportUnknownKey(key, `"apply" does not accept the keyword`, inheritedKeywords())
 		}
 	}
 	t.Args = value.Only(t.Args, func(name string) bool { return name != "apply" })

@@ -35,9 +35,9 @@ func (l *Library) parseConditions(n *yaml.Node) []*yaml.Node {
 	return list
 }
 
-// inlineTemplates rewrites a condition such as '{{ a }}' == b to use string concatenation. Ansible would render the
-// condition and then evaluate the result, which treats the value of a as code; the rewrite prevents that. It returns
-// false if a template is outside of quotes, unless that template is the whole condition.
+// inlineTemplates rewrites a condition such as '{{ a }}' == b to use string concatenation. Ansible renders such a
+// condition and evaluates the result, so a variable's value can run as code. The rewrite prevents that. ok is true if
+// every template is inside quotes, or if the whole condition is one template.
 func inlineTemplates(condition *yaml.Node) (ok bool) {
 	text := strings.TrimSpace(condition.Value)
 	if condition.Tag == value.TagUnsafe || strings.HasPrefix(text, "{%") || embedded.FindString(text) == text {

@@ -11,7 +11,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// expandInclude turns an import into a block, and preloads the tasks of an include with a literal name.
+// expandInclude turns an import into a block. For an include whose name is not a template, it preloads the tasks.
 func (p *Play) expandInclude(t *tasks.Task, n *yaml.Node, f tasks.Frame) {
 	imports := t.Module == tasks.ImportTasks || t.Module == tasks.ImportRole
 	if !imports && !t.Includes() {
@@ -26,7 +26,7 @@ func (p *Play) expandInclude(t *tasks.Task, n *yaml.Node, f tasks.Frame) {
 	}
 	args, err := p.renderEarly(t.Args, f.Enter(t))
 	if err != nil {
-		p.addProblem(n, "%s: %v; unlike an import, an include may use all variables", t.Module, err)
+		p.addProblem(n, "%s: %v; to use other variables, replace the import with an include", t.Module, err)
 		return
 	}
 	spec, _ := p.Catalog.Find(t.Module)
@@ -80,7 +80,7 @@ func (p *Play) expandTasks(t *tasks.Task, a *tasks.TasksArgs, f tasks.Frame, imp
 	case !imports:
 		p.TasksBody(path, f)
 	case slices.Contains(p.loading, path):
-		p.addProblemAt(p.Pos(t), "%s imports itself: write include_tasks with a condition", displayPath(path))
+		p.addProblemAt(p.Pos(t), "%s imports itself: use include_tasks with a condition", displayPath(path))
 	default:
 		t.Block = p.loadTaskFile(path, f.Enter(t))
 	}

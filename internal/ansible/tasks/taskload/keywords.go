@@ -22,7 +22,7 @@ func inheritedKeywords() []string {
 		delegate_to diff environment ignore_errors no_log notify run_once tags timeout when`)
 }
 
-// taskKeywords returns the remaining keywords of a task, which are not inherited.
+// taskKeywords returns the task keywords that are not inherited from a role or block.
 func taskKeywords() []string {
 	return strings.Fields(`action args changed_when delay failed_when listen local_action loop loop_control name
 		register retries until vars`)
@@ -32,14 +32,14 @@ func taskKeywords() []string {
 // keys.
 func unsupportedMessage(key string) string {
 	for _, refused := range []struct{ keys, why string }{
-		{"async poll", "start long-running work as a systemd unit, and wait for it with until"},
-		{"throttle", "move the task to a separate play, and set serial on that play"},
-		{"remote_user port", "write ansible_user and ansible_port into the inventory"},
-		{"delegate_facts", "gather facts in a play for that host, and read them from hostvars"},
-		{"module_defaults", "set the parameters on each task; args accepts a variable that holds them"},
+		{"async poll", "start long-running work as a systemd unit, and wait for it with an \"until\" loop"},
+		{"throttle", "move the task to a separate play, and set \"serial\" on that play"},
+		{"remote_user port", "set ansible_user and ansible_port in the inventory"},
+		{"delegate_facts", "gather facts in a play for the delegate_to host, and read them from hostvars"},
+		{"module_defaults", "set the parameters on each task, or pass them in a variable with the \"args\" keyword"},
 		{"become_exe become_flags debugger ignore_unreachable", "leave it out"},
-		{"include", "write include_tasks or import_tasks"},
-		{"sudo sudo_user", "write become and become_user"},
+		{"include", "use include_tasks or import_tasks"},
+		{"sudo sudo_user", "use become and become_user"},
 	} {
 		if slices.Contains(strings.Fields(refused.keys), key) {
 			return "pgrun does not have the keyword " + key + ": " + refused.why
@@ -48,7 +48,7 @@ func unsupportedMessage(key string) string {
 	return ""
 }
 
-// parseKeyword parses an inherited keyword. It returns false if name is not one.
+// parseKeyword parses a keyword that tasks inherit from roles and blocks. It returns false for any other name.
 func (p *Play) parseKeyword(k *tasks.Keywords, name string, n *yaml.Node) bool {
 	if !slices.Contains(inheritedKeywords(), name) {
 		return false

@@ -55,7 +55,7 @@ func (l *Library) Task(id int) *tasks.Task {
 // Pos returns the source position of a task.
 func (l *Library) Pos(t *tasks.Task) config.Pos { return l.positions[t.ID-1] }
 
-// Layer returns the variables of a playbook layer, or nil.
+// Layer returns the set of playbook variables with the given ID, or nil.
 func (l *Library) Layer(id tasks.Layer) *yaml.Node {
 	if id < 1 || int(id) > len(l.layers) {
 		return nil
@@ -71,7 +71,8 @@ func (l *Library) addLayer(vars *yaml.Node) tasks.Layer {
 	return tasks.Layer(len(l.layers))
 }
 
-// Source returns the key of a secret and the node of its original reference.
+// Source takes a secret reference or its placeholder. It returns the key that identifies the secret on hosts, and the
+// original reference.
 func (l *Library) Source(n *yaml.Node) (key string, source *yaml.Node) {
 	if n.Tag == variables.TagSource {
 		at, _ := strconv.Atoi(n.Value) // StandIn wrote this number
@@ -120,7 +121,8 @@ func (l *Library) replaceSecretRef(n *yaml.Node) *yaml.Node {
 	return made
 }
 
-// derivedString returns a string node for a part of another node, with that node's position.
+// derivedString returns a string node for text that was extracted from another node. It keeps that node's source
+// position.
 func (l *Library) derivedString(text string, from *yaml.Node) *yaml.Node {
 	n := value.Written(text)
 	n.Line, n.Column, n.LineComment = from.Line, from.Column, l.Files.Pos(from).String()
@@ -140,9 +142,9 @@ func (l *Library) addProblemAt(pos config.Pos, format string, args ...any) {
 	l.faults = append(l.faults, pos.String()+": "+fmt.Sprintf(format, args...))
 }
 
-// failIfFaulty replaces t with a fail task if loading it added faults; before is the earlier number of faults. A fault
-// normally prevents the whole run. The fail task matters only in a file that is a possible match for a computed name,
-// where faults are just warnings.
+// failIfFaulty replaces t with a call of the fail module if loading t caused errors. The argument "before" is the error
+// count before t was loaded. Load errors normally prevent the whole run. They are only warnings in a file that a
+// templated include might never select, so the task must fail if it is reached.
 func (l *Library) failIfFaulty(t *tasks.Task, before int) {
 	if len(l.faults) > before {
 		*t = tasks.Task{
@@ -170,7 +172,7 @@ func (l *Library) Parse(text string, form jinja.Form) (*jinja.Template, error) {
 	return t, nil
 }
 
-// checkTemplates reports the templates in a typed node that cannot be rendered, and returns the node.
+// checkTemplates reports a problem for each template in n that pgrun cannot render. It returns n.
 func (l *Library) checkTemplates(n *yaml.Node) *yaml.Node {
 	value.Walk(n, func(n *yaml.Node) {
 		if value.IsTemplate(n) {
@@ -186,8 +188,8 @@ func (l *Library) checkTemplate(n *yaml.Node, form jinja.Form) {
 	}
 }
 
-// Early renders a value at load time, before hosts are known. The argument "below" holds extra variable layers, which
-// -e overrides.
+// Early renders a value at load time, before hosts are known. The argument "below" holds additional variables, which
+// have lower precedence than those given with -e.
 func (l *Library) Early(n *yaml.Node, dir string, below ...*yaml.Node) (*yaml.Node, error) {
 	s := &variables.Scope{
 		Layers: slices.Concat(below, l.Given), Templates: &l.Templates,

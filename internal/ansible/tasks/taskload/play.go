@@ -96,8 +96,8 @@ func (p *Play) addFactGathering() {
 	p.addImplicitTask(p.node, "Gathering Facts", tasks.Setup, args)
 }
 
-// loadVarsFiles loads the vars_files entries with literal names. Starting at the first entry with a computed name, all
-// entries become include_vars steps instead, which preserves their order.
+// loadVarsFiles loads the vars_files entries until it reaches one whose name is a template. That entry and all later
+// ones become include_vars steps, so the files are still applied in order.
 func (p *Play) loadVarsFiles() {
 	later := false
 	for _, entry := range tasks.Listed(value.Get(p.node, "vars_files")) {
@@ -129,7 +129,7 @@ func (p *Play) fileFinder(f tasks.Frame, dir string) variables.Files {
 	return variables.Files{Store: variables.Disk{Files: p.Files}, Search: f.Search(dir, p.Dir)}
 }
 
-// addSection adds the tasks under a key, followed by a handler flush.
+// addSection adds the tasks under a play key such as pre_tasks, followed by a handler flush.
 func (p *Play) addSection(key string) {
 	n := value.Get(p.node, key)
 	if n == nil && key != "tasks" {
@@ -175,7 +175,7 @@ func (p *Play) renderEarly(n *yaml.Node, f tasks.Frame) (*yaml.Node, error) {
 	return p.Library.Early(n, p.Dir, f.Order(&p.Play, tasks.State{}, p.Layer)...)
 }
 
-// Sets returns the YAML key at which the play's own variables define name, or nil if they do not define it.
+// Sets looks up a variable among the play's own variables. It returns the YAML key node of the definition, or nil.
 func (p *Play) Sets(name string) *yaml.Node {
 	for _, id := range p.Vars {
 		if layer := p.Layer(id); layer != nil {
@@ -205,7 +205,7 @@ func (p *Play) Readable(path, name string) bool {
 	return known
 }
 
-// VarFile loads a variable file. If name is not empty, the variables are nested under it.
+// VarFile loads a variable file. If name is not empty, the file's variables are nested under that name.
 func (p *Play) VarFile(path, name string) tasks.Layer {
 	key := tasks.VarsKey(path, name)
 	if id, known := p.varFiles[key]; known {
@@ -223,13 +223,14 @@ func (p *Play) VarFile(path, name string) tasks.Layer {
 	return p.varFiles[key]
 }
 
-// displayPath returns a path relative to the working directory, if it is inside it.
+// displayPath makes a path relative to the working directory, if the path is inside that directory.
 func displayPath(path string) string {
 	here, _ := filepath.Abs(".") // on error the path stays absolute
 	return strings.TrimPrefix(path, here+"/")
 }
 
-// checkNotified reports notify names that match no handler, unless more handlers may be loaded at run time.
+// checkNotified reports each "notify" entry that matches no handler. It skips the check if more handlers may be loaded
+// at run time.
 func (p *Play) checkNotified() {
 	var names []string
 	open := slices.ContainsFunc(p.tasks[p.Root.ID:], func(t *tasks.Task) bool {

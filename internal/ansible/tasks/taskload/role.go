@@ -65,7 +65,8 @@ func (p *Play) AddRole(entry *yaml.Node) {
 	p.Root.Block = append(p.Root.Block, p.parseRoleEntry(p.toTyped(entry), p.rootFrame()))
 }
 
-// parseRoleEntry parses an entry of roles or dependencies. Keys that are not keywords are role parameters.
+// parseRoleEntry parses an entry of a "roles" or "dependencies" list. Any key that is not a keyword is a role
+// parameter.
 func (p *Play) parseRoleEntry(n *yaml.Node, f tasks.Frame) *tasks.Task {
 	t, params := p.newTask(n, f), value.Map()
 	for key, v := range value.Pairs(n) {
@@ -109,7 +110,7 @@ func (p *Play) loadRole(by *tasks.Task, a *tasks.RoleArgs, f tasks.Frame) *tasks
 	path := p.findRoleDir(a.Name, f)
 	switch opened := path + "\x00" + a.TasksFrom; {
 	case path == "" && slices.Contains(p.Own, a.Name):
-		p.addProblemAt(p.Pos(by), "%s is one of pgrun's own roles: list it under roles in a play", a.Name)
+		p.addProblemAt(p.Pos(by), "%s is one of pgrun's own roles: list it under \"roles\" in a play", a.Name)
 		return nil
 	case path == "" && strings.Count(a.Name, ".") == 2:
 		p.addProblemAt(p.Pos(by), "%s is a role in a collection, which pgrun does not load: give the path of its directory",
@@ -159,8 +160,8 @@ func (p *Play) addHandlers(by *tasks.Task, role *tasks.Role, handlers []*tasks.T
 	p.Handlers = append(p.Handlers, t)
 }
 
-// roleFile returns the file for a part of a role, such as tasks, or "" if it is missing. A missing file is an error
-// only if it was requested by name.
+// roleFile returns the path of a file in a role's subdirectory, such as tasks/, or "" if the file is missing. A missing
+// file is an error only if the playbook names it explicitly.
 func (p *Play) roleFile(by *tasks.Task, role, part, name string) string {
 	for _, end := range []string{".yml", ".yaml", ".json", ""} {
 		path := filepath.Join(role, part, cmp.Or(name, "main")+end)

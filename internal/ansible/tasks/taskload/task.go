@@ -75,7 +75,8 @@ func moduleAlternative(name string) string {
 		{"add_host group_by", "define groups in the inventory; the fact pgrun_leader is true on the leader"},
 		{"apt_key apt_repository", "use deb822_repository"},
 		{"postgresql_db postgresql_ext postgresql_pg_hba postgresql_privs postgresql_schema postgresql_set " +
-			"postgresql_user", "declare it in the postgres section of the inventory, or use postgresql_query"},
+			"postgresql_user",
+			"declare the object or setting in the postgres section of the inventory, or use postgresql_query"},
 		{"fetch find git hostname locale_gen mount package_facts pause pip raw reboot service_facts synchronize " +
 			"tempfile timezone", "use the command or shell module; docs/ansible.md lists what is supported"},
 	} {
@@ -127,7 +128,7 @@ func (p *Play) parseTask(n *yaml.Node, f tasks.Frame) *tasks.Task {
 	return t
 }
 
-// parseTaskKeys parses the keywords of a task, and returns the key and value of each module that it names.
+// parseTaskKeys parses the keywords of a task. It returns the YAML key and value of each module that the task names.
 func (p *Play) parseTaskKeys(t *tasks.Task, n *yaml.Node) (actions []*yaml.Node) {
 	for key, v := range value.Pairs(n) {
 		_, isModule := p.Catalog.Find(key.Value)
