@@ -44,7 +44,7 @@ func (r *Role) refuseSource(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// Validate reports keys that do not fit the source.
+// Validate reports options that are invalid for the chosen package source.
 func (r *Role) Validate(v *runner.View) {
 	switch r.Source {
 	case PGDG, Mirror:
@@ -61,11 +61,11 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("source", "%q is not a source: choose \"pgdg\", \"distribution\", \"mirror\" or \"folder\"", r.Source)
 	}
 	if r.Path != "" && r.Source != Folder {
-		v.Problem("path", "is only for source: folder")
+		v.Problem("path", "applies only to `source: folder`")
 	}
 }
 
-// validateUnused reports keys that the source does not use.
+// validateUnused reports options that the chosen package source does not use.
 func (r *Role) validateUnused(v *runner.View) {
 	for _, given := range []struct {
 		key   string
@@ -75,14 +75,14 @@ func (r *Role) validateUnused(v *runner.View) {
 		{"key", r.Key != ""}, {"fingerprint", r.Fingerprint != ""},
 	} {
 		if given.there {
-			v.Problem(given.key, "is only for the sources pgdg and mirror")
+			v.Problem(given.key, "applies only if the source is \"pgdg\" or \"mirror\"")
 		}
 	}
 }
 
 func (r *Role) validateRepository(v *runner.View) {
 	if r.Source == Mirror && len(r.URIs) == 0 {
-		v.Problem("uris", "is missing: name the mirror, as in [https://mirror.example.com/pgdg]")
+		v.Problem("uris", "is missing: set it to the mirror's URL, as in [https://mirror.example.com/pgdg]")
 	}
 	for _, uri := range r.URIs {
 		validateURI(v, uri)
@@ -94,10 +94,10 @@ func (r *Role) validateRepository(v *runner.View) {
 	case !slices.ContainsFunc(r.Suites, isFlatSuite):
 	case !slices.ContainsFunc(r.Suites, func(suite string) bool { return !isFlatSuite(suite) }):
 		if len(r.Components) > 0 {
-			v.Problem("components", "does not go with a flat repository, whose suite ends in a slash: leave it out")
+			v.Problem("components", "cannot be used with a flat repository, whose suite ends in a slash: leave it out")
 		}
 	default:
-		v.Problem("suites", "must either all end in a slash (flat repositories), or none of them may")
+		v.Problem("suites", "cannot mix flat repositories (suites that end in a slash) with ordinary suites")
 	}
 	r.validateKey(v)
 }
@@ -128,14 +128,14 @@ func validateURI(v *runner.View, uri string) {
 
 var wholeFingerprint = regexp.MustCompile(`^[0-9A-F]{40}$`)
 
-// validateKey checks the key against its fingerprint before any host is contacted.
+// validateKey checks the signing key against its fingerprint before any host is contacted.
 func (r *Role) validateKey(v *runner.View) {
 	want := normalizeFingerprint(r.Fingerprint)
 	switch {
 	case r.Key == "" && want == "":
 		return
 	case r.Key == "":
-		v.Problem("key", "is missing: a fingerprint needs the key itself")
+		v.Problem("key", "is missing: a fingerprint is set, so the signing key must be set too")
 		return
 	case !wholeFingerprint.MatchString(want):
 		v.Problem("fingerprint", "must be the key's whole fingerprint, 40 hexadecimal digits, as `gpg --show-keys` prints it")
@@ -145,8 +145,8 @@ func (r *Role) validateKey(v *runner.View) {
 	case err != nil:
 		v.Problem("key", "%v", err)
 	case have.Fingerprint != want:
-		v.Problem("fingerprint", "is %s, but the key's is %s: get the key from its owner again, and compare the "+
-			"fingerprint through another channel", want, have.Fingerprint)
+		v.Problem("fingerprint", "is %s, but the key's fingerprint is %s: get the key from its owner again, "+
+			"and compare the fingerprint through another channel", want, have.Fingerprint)
 	}
 }
 

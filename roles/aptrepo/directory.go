@@ -16,8 +16,8 @@ import (
 // maxEntries limits how many directory entries are checked. A full copy of PGDG has fewer.
 const maxEntries = 100_000
 
-// checkDirectory rejects a package directory that apt cannot read, or that users other than root can modify. The latter
-// is unsafe because root installs these packages without checking signatures.
+// checkDirectory rejects a package directory that apt cannot read, or that users other than root can modify. Root
+// installs these packages without checking signatures, so anyone who can modify them could become root.
 func (r *Role) checkDirectory(ctx context.Context, t *runner.Target) error {
 	w := permissionWalker{reader: t}
 	why, err := w.checkParents(ctx, r.Path)
@@ -28,7 +28,8 @@ func (r *Role) checkDirectory(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if why != "" {
-		return runner.Refuse("apt_repo: root installs the packages in %s on %s, and no signature is checked, but %s", r.Path,
+		return runner.Refuse("apt_repo: root installs the packages in %s on %s, and no signature is checked, "+
+			"so they must be writable only by root. However, %s", r.Path,
 			t.Host.Name, why)
 	}
 	for _, index := range []string{"Packages", "Packages.gz", "Packages.xz"} {
@@ -41,8 +42,8 @@ func (r *Role) checkDirectory(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	return runner.Refusing("apt_repo: %s has no index of its packages", r.Path).
-		Next("run `dpkg-scanpackages . > Packages` in it, where dpkg-dev is installed").
-		Next("copy it to the host with the packages")
+		Next("run `dpkg-scanpackages . > Packages` in the package directory, on a machine that has dpkg-dev").
+		Next("copy the Packages file to the host along with the packages")
 }
 
 // permissionWalker looks for paths that users other than root could change.
@@ -81,7 +82,8 @@ func (w *permissionWalker) checkContents(ctx context.Context, dir string) (strin
 	}
 	for _, name := range names {
 		if w.entries++; w.entries > maxEntries {
-			return fmt.Sprintf("it holds more than %d files, too many to check: name a directory that holds only the packages",
+			return fmt.Sprintf("the directory holds more than %d files, too many to check: "+
+				"name a directory that holds only the packages",
 				maxEntries), nil
 		}
 		place := path.Join(dir, name)
@@ -106,8 +108,8 @@ func (w *permissionWalker) checkContents(ctx context.Context, dir string) (strin
 // plainPath matches paths that need no shell quoting.
 var plainPath = regexp.MustCompile(`^/[A-Za-z0-9/._+~:=@%-]*$`)
 
-// whyInsecure returns how a user other than root could change a path, and how to fix that. Such a user may have chosen
-// the file name, and operators paste the suggested commands, so an unusual name is never put into a command.
+// whyInsecure returns how a user other than root could change a path, and how to fix that. The suggested command never
+// contains an unusual file name: an attacker could have chosen the name, and operators paste the command into a shell.
 func whyInsecure(place string, stat *modules.Stat) string {
 	own, shut := "chown root:root "+place, "chmod go-w "+place
 	if !plainPath.MatchString(place) {
@@ -115,7 +117,8 @@ func whyInsecure(place string, stat *modules.Stat) string {
 	}
 	switch {
 	case stat.Mode&fs.ModeSymlink != 0:
-		return fmt.Sprintf("%s is a symbolic link to %s: name the directory itself, and put files instead of links into it",
+		return fmt.Sprintf("%s is a symbolic link to %s: use the real path of the package directory, "+
+			"and replace any links in it with files",
 			place, stat.Target)
 	case !stat.Mode.IsDir() && !stat.Mode.IsRegular():
 		return fmt.Sprintf("%s is neither a directory nor a file (%s): remove it", place, stat.Mode)

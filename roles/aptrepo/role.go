@@ -69,13 +69,13 @@ type Role struct {
 	Path string `yaml:"path"`
 }
 
-// New returns the section with its defaults.
+// New returns the role with its default settings.
 func New() runner.Role { return &Role{Source: PGDG} }
 
-// BaseRole makes the built-in playbooks run the role even if it has no section.
+// BaseRole makes the built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
 
-// Apply sets the repository up, and installs from it what the host's roles need.
+// Apply sets up the apt repository and installs the packages that the host's roles need.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.ensureSource(ctx, t); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (r *Role) ensureSource(ctx context.Context, t *runner.Target) error {
 	}
 }
 
-// removeKeyStep removes the key of an earlier source.
+// removeKeyStep removes the signing key of a previously configured source.
 func removeKeyStep() modules.File { return modules.File{Path: ownKey, Absent: true} }
 
 func (r *Role) buildRepository(codename string) apt.Repository {
@@ -152,8 +152,8 @@ func Adds(v *runner.View) bool {
 	return data.Source != Distribution
 }
 
-// Awaited reports whether the inventory names a mirror or a directory that apt does not read yet. Until it does, the
-// available versions are unknown.
+// Awaited reports whether the inventory names a mirror or a package directory that is not yet among apt's sources. In
+// that case the available package versions are unknown.
 func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
 	data, _ := runner.Published[published](o.Host, Name)
 	if len(data.URIs) == 0 {
@@ -167,8 +167,8 @@ func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
 const pgdgURI = "https://apt.postgresql.org/pub/repos/apt"
 
 // Offered returns the version of a package that apt would install. It returns "" if that is not known yet, because apt
-// has no package lists or is not yet configured with the inventory's source. It also returns "" on a guest, since the
-// cluster that owns the machine manages the packages.
+// has no package lists or is not yet configured with the inventory's source. It also returns "" on a guest (a host on
+// another cluster's machine), where the other cluster manages the packages.
 func Offered(ctx context.Context, o *runner.Observer, name string) (string, error) {
 	if o.Host.Guest() {
 		return "", nil

@@ -37,7 +37,8 @@ func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) 
 		}
 		for _, s := range parseSources(file, string(text)) {
 			if uri, suite := s.findOverlap(ours); uri != "" && s.signedBy != "" && s.signedBy != ownKey {
-				return runner.Refusing("apt_repo: %s on %s has %s %s too, with another key", file, t.Host.Name, uri, suite).
+				return runner.Refusing("apt_repo: %s on %s already lists the repository %s %s, "+
+					"with a different signing key", file, t.Host.Name, uri, suite).
 					Because("with such a conflict, apt reads no source at all").
 					Next("remove the entry from that file, since pgrun adds the repository itself").
 					Next("or keep the entry, and tell pgrun to add no repository (apt_repo: {source: distribution})")
@@ -85,8 +86,7 @@ func parseSources(file, text string) []source {
 	return parseStanzas(text)
 }
 
-// parseLines reads lines as in
-// deb [arch=amd64 signed-by=/a/key.asc] https://a/ suite component.
+// parseLines parses apt's one-line format: "deb [arch=amd64 signed-by=/a/key.asc] https://a/ suite component".
 func parseLines(text string) []source {
 	var list []source
 	for line := range strings.Lines(text) {
@@ -136,8 +136,8 @@ func parseStanzas(text string) []source {
 }
 
 // installAll installs, in one step, the packages of all roles that this run applies to the host. If any role rejects
-// the host, it installs nothing. Each role then installs its own packages, and the run fails when it reaches the
-// rejecting role.
+// the host, installAll does nothing and leaves the installation to the individual roles. The run then fails at the role
+// that rejects the host.
 func installAll(ctx context.Context, t *runner.Target) error {
 	list, err := t.Installations(ctx)
 	var together apt.Together

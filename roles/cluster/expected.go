@@ -44,21 +44,22 @@ func (r *Role) validateExpected(v *runner.View) {
 	}
 	for _, group := range []string{"etcd", "postgres"} {
 		if v.Host.In(group) && r.Expected[group] < 1 {
-			v.Problem("expected", "EC2 may list only some hosts of the group %s, and those would bootstrap a cluster of "+
-				"their own: write how many each group has, such as expected: {etcd: 3, postgres: 3, balancers: 2}", group)
+			v.Problem("expected", "EC2 may list only some hosts of the group %s, and those hosts would bootstrap a separate "+
+				"cluster: set the number of hosts in each group, as in `expected: {etcd: 3, postgres: 3, balancers: 2}`", group)
 		}
 	}
 }
 
-// checkAction returns the "check" action. It does all its checking before any host is contacted, so it runs no steps.
+// checkAction returns the "check" action. The action only compares the inventory with cluster.expected, and runs
+// nothing on the hosts.
 func (r *Role) checkAction() runner.Action {
 	return runner.Action{
 		Name:   "check",
 		Wanted: func(*runner.View) bool { return len(r.Expected) > 0 },
 		Needs: func(v *runner.View) {
 			if missing := r.Expected.Missing(v.Size); missing != "" {
-				v.Problem("expected", "%s, and a host that is not listed never counts as removed: start the missing hosts and "+
-					"check their tags; if they are gone permanently, lower the expected number", missing)
+				v.Problem("expected", "%s. pgrun does not assume that an unlisted host was removed: "+
+					"start the missing hosts and check their tags; if they are gone permanently, lower the expected number", missing)
 			}
 		},
 		Unanimous: true,

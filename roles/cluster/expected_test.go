@@ -25,7 +25,7 @@ func TestHostsFromEC2NeedAnExpectedNumber(t *testing.T) {
 		"name: main": true, "expected: {etcd: 2}": true, "expected: {etcd: 3, postgres: 3}": false,
 	} {
 		lines := strings.Join(listedByEC2(section).Validate(t, "db1", cluster.Name).Lines(), "\n")
-		if strings.Contains(lines, "write how many each group has") != refused {
+		if strings.Contains(lines, "set the number of hosts in each group") != refused {
 			t.Errorf("%s: %s", section, lines)
 		}
 	}

@@ -84,10 +84,10 @@ type Published struct {
 	StandbyOf       string         `json:",omitempty"`
 }
 
-// New returns the section with its defaults.
+// New returns the role with its default settings.
 func New() runner.Role { return &Role{Name: "main", PostgresVersion: 17, Restarts: "allow"} }
 
-// BaseRole makes built-in playbooks run the role even without a section.
+// BaseRole makes built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
 
 // clusterName matches names that are safe in a path, a unit name, Patroni's scope and an etcd token.
@@ -110,8 +110,9 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("restarts", "%q is neither allow nor postpone", r.Restarts)
 	}
 	if r.GuestOf != "" && len(r.Name) > maxGuestName {
-		v.Problem("guest_of", "the name %s is too long for a guest, whose system user names have room for only %d "+
-			"characters of cluster.name: give this cluster a backup host of its own", r.Name, maxGuestName)
+		v.Problem("guest_of", "the name %s is too long for a guest (a host on another cluster's machine). A guest's system "+
+			"user names have room for only %d characters of cluster.name: "+
+			"give this cluster a backup host of its own", r.Name, maxGuestName)
 	}
 	r.validateNetworks(v)
 	r.validateSite(v)
@@ -126,7 +127,7 @@ func (r *Role) validateNetworks(v *runner.View) {
 		key := fmt.Sprintf("networks[%d]", i)
 		switch {
 		case network != network.Masked():
-			v.Problem(key, "%s has host bits set: write %s", network, network.Masked())
+			v.Problem(key, "%s has host bits set: use %s", network, network.Masked())
 		default:
 			r.RefuseOpen(v, key, network)
 		}
@@ -136,12 +137,13 @@ func (r *Role) validateNetworks(v *runner.View) {
 // RefuseOpen refuses a network that matches every address, unless open_to_all is set.
 func (r *Role) RefuseOpen(v *runner.View, key string, network netip.Prefix) {
 	if network.Bits() == 0 && !r.OpenToAll {
-		v.Problem(key, "%s lets the whole world try passwords: name the networks of the clients, or write cluster.open_to_all: true", network)
+		v.Problem(key, "%s lets the whole world try passwords: list only the clients' networks, "+
+			"or set cluster.open_to_all: true", network)
 	}
 }
 
-// validatePeers compares the section with that of the other database hosts. A difference would go unnoticed until the
-// next leader change, and then break clients or replicas.
+// validatePeers compares this host's cluster settings with those of the other database hosts. A difference would go
+// unnoticed until the next leader change, and then break clients or replicas.
 func (r *Role) validatePeers(v *runner.View) {
 	if _, serves := v.Host.Door(runner.DoorServer); !serves {
 		return
@@ -155,11 +157,11 @@ func (r *Role) validatePeers(v *runner.View) {
 			v.Problem("postgres_version", "is %d here and %d on %s: all members of a cluster run one major version", r.PostgresVersion, other.PostgresVersion, p.Name)
 		}
 		if networks := r.sortedNetworks(); !slices.Equal(networks, other.Networks) {
-			v.Problem("networks", "is %v here and %v on %s: clients of one host would be rejected when the other is the leader",
+			v.Problem("networks", "is %v here and %v on %s: some clients would be rejected after a leader change",
 				networks, other.Networks, p.Name)
 		}
 		if other.PreferredSite != r.PreferredSite {
-			v.Problem("preferred_site", "is %q here and %q on %s: write it where it applies to all hosts of the cluster",
+			v.Problem("preferred_site", "is %q here and %q on %s: set it once for all hosts of the cluster",
 				r.PreferredSite, other.PreferredSite, p.Name)
 		}
 	}
@@ -178,5 +180,5 @@ func (r *Role) Publish(*runner.View) any {
 	}
 }
 
-// Apply does nothing: the section is there for other roles to read.
+// Apply does nothing: this role only holds settings for other roles to read.
 func (r *Role) Apply(context.Context, *runner.Target) error { return nil }

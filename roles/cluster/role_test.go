@@ -39,7 +39,7 @@ func TestValidate(t *testing.T) {
 		"too new": {section: "postgres_version: 19", other: "postgres_version: 19",
 			want: []string{"problem: postgres_version: PostgreSQL 19"}},
 		"host bits set": {section: "networks: [10.0.0.5/16]", other: "networks: [10.0.0.5/16]",
-			want: []string{"problem: networks[0]: 10.0.0.5/16 has host bits set: write 10.0.0.0/16"}},
+			want: []string{"problem: networks[0]: 10.0.0.5/16 has host bits set: use 10.0.0.0/16"}},
 		"the world":          {section: "networks: [10.0.0.0/8, 0.0.0.0/0]", other: "networks: [10.0.0.0/8, 0.0.0.0/0]", want: []string{"problem: networks[1]: 0.0.0.0/0 lets the whole world"}},
 		"the world, wanted":  {section: "{networks: [0.0.0.0/0], open_to_all: true}", other: "networks: [0.0.0.0/0]"},
 		"another order":      {section: "networks: [10.0.0.0/8, 'fd00::/8']", other: "networks: ['fd00::/8', 10.0.0.0/8, 10.0.0.0/8]"},

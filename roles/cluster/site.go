@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Sites returns the sorted names of the sites that have at least one host in group. An empty group means all hosts.
+// Sites returns the sorted names of the sites that have at least one host in group. If group is "", all hosts count.
 // Callers share the result, and must not change it.
 func Sites(v *runner.View, group string) []string {
 	type sites string
@@ -31,8 +31,8 @@ func (r *Role) validateSite(v *runner.View) {
 		v.Problem("site", "%q is not a valid site name: use up to 63 letters, digits, dots, hyphens and underscores", r.Site)
 	}
 	if sites := Sites(v, ""); v.Host.Site == "" && len(sites) > 0 {
-		v.Problem("site", "is missing for %s, and other hosts of the cluster have one, such as %s: "+
-			"write it for all hosts or for none", v.Host.Name, sites[0])
+		v.Problem("site", "is missing for %s, but other hosts of the cluster have a site, such as %s: "+
+			"set it for all hosts or for none", v.Host.Name, sites[0])
 	}
 }
 
@@ -44,7 +44,7 @@ func (r *Role) validatePreferredSite(v *runner.View) {
 	// still work.
 	case r.Expected.Missing(v.Size) != "":
 	case len(all) == 0:
-		v.Problem("preferred_site", "has no effect while no host has a site: write cluster.site for each host")
+		v.Problem("preferred_site", "has no effect while no host has a site: set cluster.site for each host")
 	case slices.Contains(all, site):
 		v.Problem("preferred_site", "the site %s has no host of the group postgres, so no leader can be there", site)
 	default:

@@ -17,7 +17,7 @@ func TestValidateSites(t *testing.T) {
 		section, other, want string
 	}{
 		"preferred": {sites: three, section: "preferred_site: milan"},
-		"missing":   {sites: [3]string{"", "milan", "milan"}, want: "site: is missing for db1, and other hosts"},
+		"missing":   {sites: [3]string{"", "milan", "milan"}, want: "site: is missing for db1, but other hosts"},
 		"no name":   {sites: three, section: "site: a b", want: `site: "a b" is not a valid site name`},
 		"no sites":  {section: "preferred_site: milan", want: "preferred_site: has no effect while no host has a site"},
 		"witness":   {sites: three, section: "preferred_site: dublin", want: "preferred_site: the site dublin has no host"},

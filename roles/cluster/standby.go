@@ -32,7 +32,7 @@ var sourceHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-
 func ParseSource(uri string) (Source, error) {
 	scheme, rest, _ := strings.Cut(uri, "://")
 	if scheme != "postgresql" && scheme != "postgres" {
-		return Source{}, errors.New("write the name of a cluster, or postgresql://HOST:PORT")
+		return Source{}, errors.New("must be the name of a cluster, or postgresql://HOST:PORT")
 	}
 	if strings.Contains(rest, "@") {
 		return Source{}, errors.New("leave out the user and the password: the standby cluster logs in as replicator, with " +
@@ -93,7 +93,8 @@ func (r *Role) Source() (Source, bool) {
 	return source, err == nil
 }
 
-// Replicates reports whether the cluster is part of a primary/standby pair: it has a standby cluster, or began as one.
+// Replicates reports whether the cluster is part of a primary/standby pair: it has a standby cluster, or was itself
+// created as a standby cluster.
 func Replicates(v *runner.View) bool {
 	if len(v.Related(runner.IsPartner)) > 0 {
 		return true
@@ -105,17 +106,17 @@ func Replicates(v *runner.View) bool {
 func (r *Role) validateStandby(v *runner.View) {
 	source, err := ParseSource(r.StandbyOf)
 	if _, foreign := r.Source(); r.StandbyReindex && !foreign {
-		v.Problem("standby_reindex", "is only for a standby_of that names a server by its URI: remove it")
+		v.Problem("standby_reindex", "applies only if standby_of is a server URI: remove this option")
 	}
 	switch {
 	case err != nil && r.StandbyOf != "" && !clusterName.MatchString(r.StandbyOf):
 		v.Problem("standby_of", "%v", err)
 	case (source.SSLMode == "verify-full") != (r.StandbyCACertificate != ""):
-		v.Problem("standby_ca_certificate", "must be used with ?sslmode=verify-full in the URI of standby_of: write both "+
-			"or neither")
+		v.Problem("standby_ca_certificate", "must be used with ?sslmode=verify-full in the URI of standby_of: "+
+			"set both or neither")
 	case r.StandbyCACertificate != "":
 		if block, _ := pem.Decode([]byte(r.StandbyCACertificate)); block == nil || block.Type != "CERTIFICATE" {
-			v.Problem("standby_ca_certificate", "is not a PEM certificate: write the certificate, or !file with its path")
+			v.Problem("standby_ca_certificate", "is not a PEM certificate: paste the certificate itself, or use `!file PATH`")
 		}
 	}
 }

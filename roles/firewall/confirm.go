@@ -49,7 +49,7 @@ func loadWithRollback(ctx context.Context, h modules.Host, text string,
 	}
 	if err != nil {
 		if failed := rollBackNow(context.WithoutCancel(ctx), h); failed != nil {
-			return "", errors.Join(err, fmt.Errorf("the host rolls the new rules back within %s: %w", rollbackAfter, failed))
+			return "", errors.Join(err, fmt.Errorf("the host will roll the new rules back within %s: %w", rollbackAfter, failed))
 		}
 		return "", fmt.Errorf("the new rules were rolled back: %w", err)
 	}
@@ -96,10 +96,11 @@ func stopRollbackTimer(ctx context.Context, h modules.Host) error {
 	return h.Job(ctx, rollbackUnit+".timer", "stop")
 }
 
-// rollBackNow does at once what the timer would do later. If it fails, the timer keeps running.
+// rollBackNow restores the previous rules without waiting for the rollback timer. If that fails, the timer keeps
+// running.
 func rollBackNow(ctx context.Context, h modules.Host) error {
 	if _, err := h.Exec(ctx, modules.Command{Argv: rollbackCommand()}); err != nil {
-		return fmt.Errorf("load the former rules: %w", err)
+		return fmt.Errorf("cannot restore the previous rules: %w", err)
 	}
 	return stopRollbackTimer(ctx, h)
 }
@@ -107,18 +108,18 @@ func rollBackNow(ctx context.Context, h modules.Host) error {
 // rollbackCommand returns the command that loads the previous rules.
 func rollbackCommand() []string { return []string{"/usr/sbin/nft", "--file", rollbackPath} }
 
-// connectivityCheck returns a check with two parts: the controller can reconnect to the host, and the other hosts
-// respond as before. Both are needed, since the controller may use a different route than the other hosts. Both parts
-// also run once now, before any change, since a check that already fails would prove nothing later. With --local there
-// is no outside connection, so inbound access is not tested.
+// connectivityCheck returns a function that verifies that the controller can reconnect to the host and that the other
+// hosts still respond. Both tests are needed, since the controller and the other hosts may use different routes.
+// connectivityCheck also runs both tests once before any change, as a baseline. With --local, inbound access is not
+// tested.
 func (m loadStep) connectivityCheck(ctx context.Context, h modules.Host) (func(context.Context) error, error) {
 	bounded, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	err := m.target.Reach(bounded)
 	alone := errors.Is(err, runner.ErrNobodyOutside)
 	if err != nil && !alone {
-		return nil, modules.Hint(fmt.Errorf("pgrun cannot connect to this host a second time, so it could not confirm "+
-			"that new rules admit it. Nothing was changed: %w", err),
+		return nil, modules.Hint(fmt.Errorf("pgrun cannot connect to this host a second time, "+
+			"so it could not confirm that the new rules let pgrun in. Nothing was changed: %w", err),
 			"possible causes are an SSH key that asks for a confirmation on each use, or sshd's connection limit (MaxStartups)")
 	}
 	inside := m.outboundCheck(bounded, h)

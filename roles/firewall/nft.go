@@ -18,7 +18,8 @@ import (
 const deleteTable = "table inet pgrun\ndelete table inet pgrun\n"
 
 // listTable returns the table as the kernel has it, or "" if there is none. The format differs between nftables
-// versions. Protocols are listed by number, because their names may become available on the host only later.
+// versions. Protocols are listed by number, so that the listing does not change if the host learns the protocol names
+// later.
 func listTable(ctx context.Context, r modules.Reader) (string, error) {
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"nft", "--stateless", "--numeric-protocol", "list", "table", "inet", "pgrun"}})
 	var exit *modules.ExitError
@@ -43,7 +44,7 @@ func noFirewallError(err error) error {
 // loadRules loads rules into the kernel atomically.
 func loadRules(ctx context.Context, h modules.Host, text string) error {
 	if _, err := h.Exec(ctx, modules.Command{Argv: []string{"nft", "--file", "-"}, Stdin: []byte(text)}); err != nil {
-		return fmt.Errorf("load the rules: %w", err)
+		return fmt.Errorf("cannot load the rules: %w", err)
 	}
 	return nil
 }
@@ -52,12 +53,12 @@ func loadRules(ctx context.Context, h modules.Host, text string) error {
 // file's text, and one of the rules as the kernel lists them. A change to either is thus detected.
 const sealPrefix = "# In effect: "
 
-// addSeal appends the seal to the rules' text.
+// addSeal appends the seal to text. The seal is a comment line with the checksums of text and of the kernel's listing.
 func addSeal(text, listing string) string {
 	return text + sealPrefix + sha256Hex(text) + " " + sha256Hex(listing) + "\n"
 }
 
-// stripSeal returns a file without its seal, and whether the text is as pgrun wrote it.
+// stripSeal returns the rules file without its checksum line, and reports whether the text still matches its checksum.
 func stripSeal(file string) (text string, intact bool) {
 	text, sums, _ := strings.Cut(file, sealPrefix)
 	return text, strings.HasPrefix(sums, sha256Hex(text)+" ")
@@ -80,8 +81,8 @@ type loadStep struct {
 
 func (m loadStep) String() string { return "firewall " + rulesPath }
 
-// Check compares the rules file with the desired rules, and the file's seal with the rules in effect. It reads the
-// earlier rules from the file, which holds only confirmed rules; the kernel may have unconfirmed ones from a killed
+// Check compares the rules file with the desired rules, and uses a checksum in that file to detect changes to the
+// kernel's rules. It takes the earlier rules from the file, because the kernel may hold unconfirmed rules from a killed
 // run.
 func (m loadStep) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	now, err := listTable(ctx, r)

@@ -59,7 +59,7 @@ type Opening struct {
 // New returns the role with its defaults.
 func New() runner.Role { return &Role{} }
 
-// BaseRole makes the built-in playbooks run the role even if it has no section.
+// BaseRole makes the built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
 
 func (r *Role) isEnabled() bool { return r.Enabled != nil && *r.Enabled }
@@ -82,8 +82,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if r.isSSHUntested(ssh) {
-		t.Warn("firewall.ssh_networks limits who can connect to %s by SSH, and pgrun could not test whether you still "+
-			"can, since this run does not use SSH: make sure that your address is in one of the networks", t.Host.Name)
+		t.Warn("firewall.ssh_networks limits who can connect to %s by SSH, but this run does not use SSH, "+
+			"so pgrun could not test your access: make sure that your address is in one of those networks", t.Host.Name)
 	}
 	return t.Ensure(ctx,
 		loadStep{ruleset: ruleset, keep: keepWholeRule, target: t},
@@ -102,8 +102,8 @@ func refuseForgotten(ctx context.Context, o *runner.Observer) error {
 	case err != nil:
 		return err
 	}
-	return runner.Refusing("%s has pgrun's firewall, and the inventory does not mention it any more", o.Host.Name).
-		Next("write firewall.enabled: true to keep it, or false to remove it")
+	return runner.Refusing("%s has pgrun's firewall, but the inventory no longer sets firewall.enabled", o.Host.Name).
+		Next("set firewall.enabled: true to keep the firewall, or false to remove it")
 }
 
 // Actions returns "check", a preflight check, and "tighten", which closes ports that are no longer needed.
@@ -116,7 +116,7 @@ func (r *Role) Actions() []runner.Action {
 }
 
 // checkHost rejects a host that cannot have a firewall, and rules that would lock the operator out. If the host has no
-// firewall yet, it also warns about other services' listening ports that the new rules will close.
+// firewall yet, it also warns when the new rules will block a port that another service listens on.
 func (r *Role) checkHost(ctx context.Context, t *runner.Target) error {
 	if _, err := listTable(ctx, t); err != nil {
 		return err
@@ -148,21 +148,21 @@ func (r *Role) tightenRules(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, loadStep{ruleset: ruleset, keep: needed, target: t})
 }
 
-// Validate reports what is wrong with the section.
+// Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
 	if r.Enabled == nil && (len(r.Allow) > 0 || len(r.SSHNetworks) > 0) {
-		v.Problem("enabled", "is missing, so the rest of the section has no effect: write enabled: true")
+		v.Problem("enabled", "is missing, so the other firewall options have no effect: set `enabled: true`")
 	}
 	for i, o := range r.Allow {
 		key := fmt.Sprintf("allow[%d]", i)
 		if o.Port < 1 || o.Port > 65535 {
-			v.Problem(key+".port", "%d is not a port; write one between 1 and 65535", o.Port)
+			v.Problem(key+".port", "%d is not a port: use a number between 1 and 65535", o.Port)
 		}
 		if o.Protocol != "" && o.Protocol != "tcp" && o.Protocol != "udp" {
 			v.Problem(key+".protocol", "%q is neither tcp nor udp", o.Protocol)
 		}
 		if len(o.Networks) == 0 {
-			v.Problem(key+".networks", "names nobody who may reach port %d: write networks: [10.0.0.0/16], or [0.0.0.0/0, "+
+			v.Problem(key+".networks", "lists no networks that may reach port %d: set networks: [10.0.0.0/16], or [0.0.0.0/0, "+
 				"\"::/0\"] for everybody", o.Port)
 		}
 		validateNetworks(v, key+".networks", o.Networks)
@@ -174,9 +174,10 @@ func validateNetworks(v *runner.View, key string, networks []netip.Prefix) {
 	for i, network := range networks {
 		switch {
 		case network.Addr().Is4In6():
-			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s is an IPv4 network in IPv6's form: write it as in 10.0.0.0/16", network)
+			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s is an IPv4 network in IPv6 notation: use IPv4 notation, "+
+				"as in 10.0.0.0/16", network)
 		case network != network.Masked():
-			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s has host bits set: write %s, or %s/%d for that host alone",
+			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s has host bits set: use %s, or %s/%d for that host alone",
 				network, network.Masked(), network.Addr(), network.Addr().BitLen())
 		}
 	}

@@ -192,11 +192,11 @@ func TestValidate(t *testing.T) {
 	for section, want := range map[string][]string{
 		on: nil,
 		"allow: [{port: 9100, networks: [10.0.0.0/8]}]": {"enabled: is missing"},
-		on + "\nallow: [{port: 9100}]":                  {"allow[0].networks: names nobody"},
+		on + "\nallow: [{port: 9100}]":                  {"allow[0].networks: lists no networks"},
 		on + "\nallow: [{port: 0, protocol: sctp, networks: ['::/0']}]": {"allow[0].port: 0 is not a port",
 			`allow[0].protocol: "sctp"`},
 		on + "\nssh_networks: [10.0.0.1/8, '::ffff:10.0.0.0/104']": {"ssh_networks[0]: 10.0.0.1/8 has " +
-			"host bits set: write 10.0.0.0/8, or 10.0.0.1/32", "ssh_networks[1]: ::ffff:10.0.0.0/104 is an IPv4 network"},
+			"host bits set: use 10.0.0.0/8, or 10.0.0.1/32", "ssh_networks[1]: ::ffff:10.0.0.0/104 is an IPv4 network"},
 		on + "\nallow: [{port: 1, networks: [0.0.0.0/0]}]\nssh_networks: ['::1/128']": nil,
 	} {
 		got := newCluster(section).Validate(t, "db1", "firewall").Lines()

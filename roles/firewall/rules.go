@@ -34,7 +34,7 @@ const (
 // rules are a host's accept rules, one per line.
 type rules []string
 
-// rulesOf builds the rules from the ports that the host's roles claim, and from the section.
+// rulesOf builds the rules from the ports that the host's roles declare, and from the firewall settings.
 func (r *Role) rulesOf(v *runner.View, ssh sshAccess) rules {
 	var list rules
 	for _, port := range ssh.ports {
@@ -151,9 +151,9 @@ func (l rules) renderTable() string {
 var sourcesPattern = regexp.MustCompile(`saddr \{ (.*?) \}`)
 
 // keepLockedOut narrows an earlier rule to the inventory hosts that the new rules would lock out, or returns "" if
-// there are none. A host that has left a group thus keeps its access until it leaves the inventory. Its services run
-// until someone stops them: a former balancer's HAProxy, for example, still routes to the database hosts. In a partial
-// run, addresses outside the inventory are kept too, since a host that has not moved yet may still use one.
+// there are none. A host that has left a group needs this access because its services keep running: a former balancer's
+// HAProxy, for example, still routes to the database hosts. If partial is true, addresses outside the inventory are
+// kept too, since a host that this run skips may still use its old address.
 func (l rules) keepLockedOut(v *runner.View, rule string, partial bool) string {
 	found := sourcesPattern.FindStringSubmatch(rule)
 	if found == nil {
@@ -196,8 +196,8 @@ func (l rules) isAllowed(address netip.Addr, to string) bool {
 // acceptLine matches the accept rules with a comment in pgrun's rules file.
 var acceptLine = regexp.MustCompile(`(?m)^\t\t(.* accept comment ".*")$`)
 
-// mergeEarlier returns the rules plus the earlier rules, which it parses from the text before and filters with keep.
-// All are accept rules, so their order does not matter.
+// mergeEarlier returns l plus the earlier rules. It parses those from the argument before, and passes each through the
+// function keep. All are accept rules, so their order does not matter.
 func (l rules) mergeEarlier(before string, keep func(rule string) string) rules {
 	var more rules
 	for _, found := range acceptLine.FindAllStringSubmatch(before, -1) {
@@ -272,7 +272,7 @@ func (l rules) stillNeeded(ctx context.Context, o *runner.Observer) (func(rule s
 	}, nil
 }
 
-// closedPorts returns the TCP ports of other services that are reachable now and that no rule opens.
+// closedPorts returns the listening TCP ports of other services that these rules would make unreachable.
 func (l rules) closedPorts(ctx context.Context, o *runner.Observer) ([]string, error) {
 	listening, err := service.Listening(ctx, o, "tcp")
 	var closed []string

@@ -25,7 +25,7 @@ type sshAccess struct {
 	from netip.Addr
 }
 
-// isSSHUntested reports whether SSH is limited to networks that this run cannot test, because it does not use SSH.
+// isSSHUntested reports whether firewall.ssh_networks is set but cannot be tested, because this run does not use SSH.
 func (r *Role) isSSHUntested(ssh sshAccess) bool {
 	return len(r.SSHNetworks) > 0 && !ssh.from.IsValid()
 }
@@ -69,7 +69,7 @@ func currentConnection(ctx context.Context, r modules.Reader) (sshAccess, error)
 	for pid := "self"; pid != "" && pid != "0"; {
 		environment, err := r.ReadFile(ctx, "/proc/"+pid+"/environ", 0)
 		if err != nil && !errors.Is(err, fs.ErrPermission) { // in a container, root may not be able to read every process
-			return sshAccess{}, fmt.Errorf("find the source of the current connection: %w", err)
+			return sshAccess{}, fmt.Errorf("cannot find the source of the current connection: %w", err)
 		}
 		for variable := range strings.SplitSeq(string(environment), "\x00") {
 			if value, is := strings.CutPrefix(variable, "SSH_CONNECTION="); is {
@@ -78,7 +78,7 @@ func currentConnection(ctx context.Context, r modules.Reader) (sshAccess, error)
 		}
 		status, err := r.ReadFile(ctx, "/proc/"+pid+"/status", 0)
 		if err != nil {
-			return sshAccess{}, fmt.Errorf("find the source of the current connection: %w", err)
+			return sshAccess{}, fmt.Errorf("cannot find the source of the current connection: %w", err)
 		}
 		_, rest, _ := strings.Cut(string(status), "\nPPid:")
 		parent, _, _ := strings.Cut(rest, "\n")
@@ -87,7 +87,7 @@ func currentConnection(ctx context.Context, r modules.Reader) (sshAccess, error)
 	return sshAccess{}, nil
 }
 
-// parseConnection reads the client's address and port, and those of the server.
+// parseConnection parses SSH_CONNECTION, which holds the address and port of both client and server.
 func parseConnection(value string) (sshAccess, error) {
 	fields := strings.Fields(value)
 	if len(fields) != 4 {
@@ -134,8 +134,9 @@ type neighbour struct {
 	responds func(context.Context) bool
 }
 
-// outboundCheck returns a check, run on the host itself, that the host is not cut off: every neighbour that responds
-// now must still respond under the new rules. If none responds now, the check proves nothing.
+// outboundCheck returns a function that verifies, from the host itself, that the new rules have not cut the host off.
+// Every peer or gateway that responds now must still respond afterwards. If none responds now, the check proves
+// nothing.
 func (m loadStep) outboundCheck(ctx context.Context, h modules.Host) func(context.Context) error {
 	before, _ := probeAll(ctx, gatewayNeighbours(ctx, h))
 	before = append(before, awaitResponders(ctx, h, peerNeighbours(m.target.View, h))...)
@@ -152,8 +153,8 @@ func (m loadStep) outboundCheck(ctx context.Context, h modules.Host) func(contex
 	}
 }
 
-// awaitResponders returns the neighbours that respond within peerWait. All hosts of a run reach this step at about the
-// same time, so a neighbour may be unreachable only because it is testing bad rules of its own.
+// awaitResponders retries the unreachable neighbours for up to peerWait, and returns those that respond. All hosts test
+// their new rules at about the same time, so a neighbour may be briefly cut off by its own rules.
 func awaitResponders(ctx context.Context, h modules.Host, unreachable []neighbour) (responding []neighbour) {
 	_ = modules.Wait(ctx, h, modules.Until{Name: "other hosts respond", Deadline: peerWait,
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {

@@ -118,9 +118,8 @@ func prepareReload(ctx context.Context, t *runner.Target, config modules.Templat
 	return checkBackends(ctx, t)
 }
 
-// keepHealthSocket keeps the health socket if keepalived or Pacemaker still manages a virtual IP that was removed from
-// the inventory. Without the socket, that service would release the address, and the clients that use it would lose
-// access.
+// keepHealthSocket keeps HAProxy's health check socket while keepalived or Pacemaker still manages a virtual IP that is
+// no longer in the inventory. Without the socket, their health check would fail, and clients would lose the virtual IP.
 func (p *templateData) keepHealthSocket(ctx context.Context, t *runner.Target) error {
 	if p.Health != "" {
 		return nil
@@ -130,9 +129,9 @@ func (p *templateData) keepHealthSocket(ctx context.Context, t *runner.Target) e
 		return err
 	}
 	p.Health, p.HealthUser = virtual.Socket, former.User
-	t.Warn("%s still runs on %s, with an address that the inventory no longer has: write the address into "+
-		"%[1]s.virtual_ips again, or, when no client uses it any more, run `systemctl disable --now %[1]s` on all "+
-		"balancers", former.Role, t.Host.Name)
+	t.Warn("%s still runs on %s, with an address that the inventory no longer has: add the address back to "+
+		"%[1]s.virtual_ips. Or, if no client uses the address any more, "+
+		"run `systemctl disable --now %[1]s` on all balancers", former.Role, t.Host.Name)
 	return nil
 }
 
@@ -149,8 +148,8 @@ func (r *Role) aptPackages() apt.Packages {
 	return p
 }
 
-// serviceSpec describes HAProxy for the common service code. A reload also starts a newly installed binary, which takes
-// over the old process's listening sockets.
+// serviceSpec describes HAProxy for package service. A reload also starts a newly installed binary, which takes over
+// the old process's listening sockets.
 func (r *Role) serviceSpec(*runner.View) service.Service {
 	return service.Service{
 		Title:    "HAProxy",
@@ -172,13 +171,12 @@ func (r *Role) serviceSpec(*runner.View) service.Service {
 	}
 }
 
-// Actions returns the common service actions, a certificate reload, and HAProxy's steps of a drill and of a region
-// change.
+// Actions returns the common service actions, plus actions for certificate reloads, failure drills and region changes.
 func (r *Role) Actions() []runner.Action {
 	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction())
 }
 
-// gateOneWriter passes when the writes port routes to exactly one server.
+// gateOneWriter returns nil if the writes port routes to exactly one server.
 func (r *Role) gateOneWriter(ctx context.Context, o *runner.Observer) error {
 	missing, err := r.explainNoWriter(ctx, o.Reader, o.View)
 	if err != nil {

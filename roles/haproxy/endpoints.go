@@ -35,8 +35,8 @@ func (r *Role) describeEndpoints(v *runner.View) hostcmd.Endpoints {
 	return e
 }
 
-// ensureEndpoints installs the timer that closes ports without a backend. HAProxy must be running. A cluster without a
-// partner cluster needs no timer and keeps its ports open.
+// ensureEndpoints installs a timer that closes each port while that port has no backend. HAProxy must be running. Only
+// the clusters of a primary/standby pair get the timer; other clusters keep their ports open.
 func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 	if !cluster.Replicates(t.View) {
 		return endpoints.Remove(ctx, t)
@@ -44,8 +44,8 @@ func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 	return endpoints.Install(ctx, t, r.describeEndpoints(t.View))
 }
 
-// updateEndpoints opens or closes the ports immediately, so that clients need not wait for the timer. After a promotion
-// it also routes to the new leader without waiting for HAProxy's health checks.
+// updateEndpoints opens the ports that have a backend and closes the others, without waiting for the timer that
+// normally does so. After a promotion it also routes to the new leader without waiting for HAProxy's health checks.
 func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromotion bool) error {
 	if t.Check || !cluster.Replicates(t.View) {
 		return nil
@@ -64,7 +64,8 @@ func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromo
 	}))
 }
 
-// routeAction is the balancers' step of a region change. It also installs the timer if an earlier release did not.
+// routeAction returns the action that updates the balancers' ports during a region change. The action also installs the
+// timer that closes ports with no backend, in case an earlier release did not.
 func (r *Role) routeAction() runner.Action {
 	return runner.Action{Name: regions.Route, Wanted: cluster.Replicates,
 		Do: func(ctx context.Context, t *runner.Target) error {

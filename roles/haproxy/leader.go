@@ -26,8 +26,8 @@ func patroniOf(p runner.Peer) rest.API {
 	return api
 }
 
-// checkLeaderRoutable fails if waiting for a writer is pointless: the leader was disabled on this balancer, or it is
-// not in the inventory.
+// checkLeaderRoutable fails if HAProxy cannot route to the leader, because the leader is disabled on this balancer or
+// is missing from the inventory.
 func checkLeaderRoutable(ctx context.Context, r modules.Reader, v *runner.View, states []serverState) error {
 	var known []string
 	for _, p := range v.Group("postgres") {
@@ -86,8 +86,8 @@ func (r *Role) disabledFaults(ctx context.Context, o *runner.Observer) ([]string
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	return []string{fmt.Sprintf("on %s somebody took %s out of service at HAProxy's socket, so no clients are routed "+
-		"there. A reload does not change that. To undo it, run there as root: `%s`",
+	return []string{fmt.Sprintf("on %s somebody took %s out of service at HAProxy's socket, so no clients are routed to "+
+		"those servers, even after a reload. To re-enable them, run as root on that balancer: `%s`",
 		o.Host.Name, strings.Join(entries, ", "), enableCommand(ctx, o.Reader, names...))}, nil
 }
 
@@ -96,7 +96,7 @@ func refuseDisabledLeader(ctx context.Context, r modules.Reader, states []server
 		if s.server == leader && s.isDisabled() {
 			return runner.Refusing("%s is the leader, but it was disabled for writes through HAProxy's admin socket on %s (%s)",
 				leader, host, s.status).
-				Because("no client can write there").
+				Because("no client can write through that balancer").
 				Next("run there as root: `%s`", enableCommand(ctx, r, writes+"/"+leader))
 		}
 	}

@@ -34,7 +34,7 @@ func TestAServerThatRunsIsNotLost(t *testing.T) {
 		want    string // "": it is reloaded
 	}{
 		"a typo in the leader's address": {move("", "10.0.0.222"), map[string]string{"10.0.0.1": "db1", "10.0.0.2": "db2",
-			"10.0.0.3": "db3"}, mine, "Patroni of db2 responds at 10.0.0.2, and not at 10.0.0.222"},
+			"10.0.0.3": "db3"}, mine, "Patroni of db2 responds at 10.0.0.2, but not at its inventory address 10.0.0.222"},
 		"all have another address": {move("10.9.0.1", "10.9.0.2", "10.9.0.3"), map[string]string{"10.0.0.1": "db1",
 			"10.0.0.2": "db2"}, mine, "Patroni of db1 responds at 10.0.0.1"},
 		"all have moved":     {move("10.9.0.1", "10.9.0.2", "10.9.0.3"), map[string]string{"10.9.0.2": "db2"}, mine, ""},

@@ -107,8 +107,8 @@ func (r *Role) allowedClients(v *runner.View) []string {
 }
 
 // allowedCollectors returns the sources that may read the metrics without a password: metrics_networks and the
-// cluster's monitor hosts. They are not given the password, since it would travel over plain HTTP if the cluster has no
-// certificates.
+// cluster's monitor hosts. These sources do not use the password, since it would travel over plain HTTP if the cluster
+// has no certificates.
 func (r *Role) allowedCollectors(v *runner.View) []string {
 	var list []string
 	for _, network := range r.MetricsNetworks {
@@ -186,8 +186,9 @@ func (r *Role) allowedGroups(v *runner.View, port int) []string {
 	return []string{"all"}
 }
 
-// clientFacingAddress returns the address at which `bind: *` serves clients outside the members' network. This is the
-// host's SSH address, provided that the clients' networks contain the SSH address but not the host's main address.
+// clientFacingAddress returns the address that clients outside the cluster's internal network use when HAProxy has
+// `bind: *`. That is the host's SSH address, but only if the client networks include the SSH address and exclude the
+// host's main address.
 func (r *Role) clientFacingAddress(v *runner.View) (netip.Addr, bool) {
 	if !slices.Contains(r.Bind, "*") {
 		return netip.Addr{}, false

@@ -112,7 +112,7 @@ var (
 	lagSize        = regexp.MustCompile(`^([0-9]+(kB|MB|GB)?)?$`)
 )
 
-// Validate reports problems with the section. Every value that reaches the template is checked here against HAProxy's
+// Validate reports invalid settings. Every value that reaches the template is checked here against HAProxy's
 // configuration syntax.
 func (r *Role) Validate(v *runner.View) {
 	r.validateBind(v)
@@ -123,7 +123,7 @@ func (r *Role) Validate(v *runner.View) {
 		runner.Section[*cluster.Role](v).RefuseOpen(v, fmt.Sprintf("client_networks[%d]", i), network)
 	}
 	if r.Version != "" && !packageVersion.MatchString(r.Version) {
-		v.Problem("version", "%q is not a package version: write it as dpkg does, like 3.0.11-1+deb13u3 or 3.0.*", r.Version)
+		v.Problem("version", "%q is not a package version: use dpkg's format, such as 3.0.11-1+deb13u3 or 3.0.*", r.Version)
 	}
 }
 
@@ -135,7 +135,7 @@ func (r *Role) validateBind(v *runner.View) {
 		key := fmt.Sprintf("bind[%d]", i)
 		if host == "*" {
 			if len(r.Bind) > 1 {
-				v.Problem(key, "* is all addresses: leave the others out")
+				v.Problem(key, "\"*\" already covers all addresses: remove the other entries")
 			}
 			continue
 		}
@@ -151,8 +151,8 @@ func (r *Role) validateStatistics(v *runner.View) {
 	}
 	// a pooler on a database host reads the section, but needs no password
 	if !r.StatisticsPassword.IsSet() && v.Host.In("balancers") {
-		v.Problem("statistics_password", "is missing: the statistics page has no default password. Write one, or refer to "+
-			"one, as in statistics_password: !env HAPROXY_STATISTICS_PASSWORD")
+		v.Problem("statistics_password", "is missing: the statistics page has no default password. "+
+			"Set a password directly or by reference, as in statistics_password: !env HAPROXY_STATISTICS_PASSWORD")
 	}
 	for i, network := range r.MetricsNetworks {
 		if network.Bits() == 0 {
@@ -186,10 +186,10 @@ func (r *Role) checkPassword() error {
 
 func (r *Role) validateLimits(v *runner.View) {
 	if !lagSize.MatchString(r.MaxLag) {
-		v.Problem("max_lag", "%q is not a size: write bytes, or a number with kB, MB or GB, like 100MB", r.MaxLag)
+		v.Problem("max_lag", "%q is not a size: use a number of bytes, or a number with kB, MB or GB, like 100MB", r.MaxLag)
 	}
 	if r.MaxConnections < 10 || r.MaxConnections > 50000 {
-		v.Problem("max_connections", "%d is out of range: write 10 to 50000", r.MaxConnections)
+		v.Problem("max_connections", "%d is out of range: use a value from 10 to 50000", r.MaxConnections)
 	}
 	for _, d := range []struct {
 		key      string
@@ -201,7 +201,7 @@ func (r *Role) validateLimits(v *runner.View) {
 		{"hard_stop_after", r.HardStopAfter, time.Second, 20 * 24 * time.Hour},
 	} {
 		if d.value < d.min || d.value > d.max {
-			v.Problem(d.key, "%s is out of range: write %s to %s", d.value, d.min, d.max)
+			v.Problem(d.key, "%s is out of range: use a value from %s to %s", d.value, d.min, d.max)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func findServers(v *runner.View) ([]server, error) {
 		known, ok := rest.PublishedBy(p)
 		endpoint, open := p.Door(runner.DoorServer)
 		if !ok || !open {
-			return nil, fmt.Errorf("%s is in the group postgres and publishes nothing about its Patroni", p.Name)
+			return nil, fmt.Errorf("%s is in the group postgres but its Patroni settings are unknown", p.Name)
 		}
 		if !serverName.MatchString(p.Name) {
 			return nil, fmt.Errorf("the host name %q cannot be a server's name in HAProxy's configuration", p.Name)
@@ -91,7 +91,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return claims
 }
 
-// Publish gives custom roles the balancer's address and ports. Built-in roles read its claims instead.
+// Publish gives custom roles the balancer's address and ports. Built-in roles get them from [Role.Claims] instead.
 func (r *Role) Publish(v *runner.View) any {
 	address, ok := r.ownAddress(v)
 	if !ok {
@@ -117,8 +117,8 @@ type binding struct {
 	V6Only bool // IPv4 has a separate binding
 }
 
-// listBindings returns the section's listen addresses. HAProxy's * covers only IPv4. IPv6 is added only if the balancer
-// has an IPv6 address, since HAProxy would not start on a kernel without IPv6.
+// listBindings returns the listen addresses from haproxy.bind. HAProxy's * covers only IPv4. IPv6 is added only if the
+// balancer has an IPv6 address, since HAProxy would not start on a kernel without IPv6.
 func (r *Role) listBindings(v *runner.View) []binding {
 	var list []binding
 	for _, host := range r.Bind {
@@ -157,12 +157,12 @@ type healthChecks struct {
 // connection, which takes CPU time from the failover.
 func (c healthChecks) Seldom() time.Duration { return 3 * c.Inter }
 
-// checksFor returns the health checks for an RTO preset. They match the preset's Patroni settings: a hung leader is
-// marked down well before another can be promoted, and a new leader is detected within the preset's RTO. The intervals
-// are Pigsty's, with two changes. First, two consecutive successes mark a server up. Second, a server that is down is
-// checked as often as one in transition, since it may become the next leader and writes wait until HAProxy detects
-// that. Slower presets also give a busy host more time to respond, since HAProxy closes its sessions after three
-// timeouts.
+// checksFor returns the health checks for a patroni.rto preset. They mark a hung leader down well before Patroni can
+// promote another member, and they detect a new leader within the preset's RTO. Slower presets give a busy host more
+// time to respond, since HAProxy closes a server's sessions after three timeouts.
+//
+// The settings come from Pigsty, with two changes. First, two consecutive successes mark a server up. Second, a server
+// that is down is checked as often as one in transition, so that writes resume quickly if it becomes the leader.
 func checksFor(rto string) (healthChecks, bool) {
 	const ms = time.Millisecond
 	switch rto {
@@ -188,13 +188,14 @@ func checksOf(v *runner.View) (healthChecks, error) {
 			first, rto = p.Name, known.RTO
 		}
 		if known.RTO != rto {
-			return healthChecks{}, fmt.Errorf("patroni.rto of %s is %s and that of %s is %s: all members need the same", first,
+			return healthChecks{}, fmt.Errorf("patroni.rto of %s is %s and that of %s is %s: "+
+				"all members need the same value", first,
 				rto, p.Name, known.RTO)
 		}
 	}
 	times, ok := checksFor(rto)
 	if !ok {
-		return healthChecks{}, fmt.Errorf("patroni.rto of %s is %q, which is not a preset: write \"fast\", \"norm\", "+
+		return healthChecks{}, fmt.Errorf("patroni.rto of %s is %q, which is not a preset: use \"fast\", \"norm\", "+
 			"\"safe\" or \"wide\"",
 			first, rto)
 	}
@@ -227,7 +228,7 @@ func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) er
 		node, runs := before.MemberOf(ctx, r, v.Cluster)
 		switch {
 		case runs && i >= 0:
-			return runner.Refusing("Patroni of %s responds at %s, and not at %s, its address in the inventory",
+			return runner.Refusing("Patroni of %s responds at %s, but not at its inventory address %s",
 				before.Member, old, servers[i].Address).
 				Because("clients of %s would lose that server", v.Host.Name).Next("restore the old address")
 		case runs && node.TakesWrites():
@@ -243,7 +244,8 @@ func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) er
 // serverLine matches a server line of the writes port, as the template writes it.
 var serverLine = regexp.MustCompile(`(?m)^ +server (\S+) (\S+):\d+ check port (\d+)( check-ssl)?`)
 
-// configuredServers returns the REST APIs that a configuration checks, without duplicates.
+// configuredServers returns the Patroni REST APIs that an HAProxy configuration uses for health checks, without
+// duplicates.
 func configuredServers(text string) []rest.API {
 	var list []rest.API
 	for _, found := range serverLine.FindAllStringSubmatch(text, -1) {

@@ -105,7 +105,7 @@ func statisticsLines(text []byte) ([]statsRow, error) {
 	table.LazyQuotes = true
 	records, err := table.ReadAll()
 	if err != nil {
-		return nil, fmt.Errorf("statistics of HAProxy: %w", err)
+		return nil, fmt.Errorf("cannot parse the statistics of HAProxy: %w", err)
 	}
 	if len(records) == 0 {
 		return nil, fmt.Errorf("statistics of HAProxy are empty")
@@ -129,8 +129,8 @@ func statisticsLines(text []byte) ([]statsRow, error) {
 	return lines, nil
 }
 
-// fetchStats returns a statistics page. Whether it uses TLS depends on the configuration file on the host, not on the
-// inventory, since the file may be older.
+// fetchStats returns a statistics page. It uses TLS if HAProxy's configuration file enables TLS. It does not rely on
+// the inventory, which may not have been applied yet.
 func (r *Role) fetchStats(ctx context.Context, o modules.Reader, path string) ([]byte, error) {
 	present, _ := modules.Now(o) // in check mode, HAProxy keeps its current configuration
 	text, err := present.ReadFile(ctx, configPath, 0)

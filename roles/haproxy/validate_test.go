@@ -17,7 +17,7 @@ func TestValidate(t *testing.T) {
 		{"no address", "bind: []", "problem: bind: is empty"},
 		{"a name to bind", "bind: [lb1]", `problem: bind[0]: "lb1" is neither an IP address nor *`},
 		{"a zone", "bind: ['fe80::1%eth0']", "problem: bind[0]:"},
-		{"* and another", "bind: ['*', 10.0.0.1]", "problem: bind[0]: * is all addresses"},
+		{"* and another", "bind: ['*', 10.0.0.1]", "problem: bind[0]: \"*\" already covers all addresses"},
 		{"a line to bind", "bind: [\"*:80\\nlisten x\"]", "problem: bind[0]:"},
 		{"no writes", "writes_port: 0", "problem: writes_port: 0 is not a TCP port"},
 		{"a port too far", "replicas_port: 65536", "problem: replicas_port: 65536 is not a TCP port"},

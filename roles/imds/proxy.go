@@ -74,9 +74,9 @@ func findLeftovers(ctx context.Context, r modules.Reader) (*modules.Change, erro
 	}}, nil
 }
 
-// findProgram returns the change that writes the proxy's script. A File step is not used, because earlier releases put
-// their binary at this path. The change also stops a proxy started by an older pgrun, which may never become idle and
-// exit. The next request starts the new proxy.
+// findProgram returns the change that writes the proxy's script. It does not use a File step, because earlier releases
+// put a binary at this path. The change also stops any proxy that an older pgrun started, since a busy proxy never
+// exits by itself. The next request starts the new proxy.
 func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	const script = "#!/bin/sh\nexec " + program.Path + ` "$@"` + "\n"
 	unit, err := r.Unit(ctx, proxyService)

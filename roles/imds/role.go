@@ -39,7 +39,7 @@ func New() runner.Role { return &Role{} }
 // BaseRole makes the built-in playbooks run the role on any host that configures it.
 func (*Role) BaseRole() {}
 
-// Wanted reports whether any key of the section is set.
+// Wanted reports whether any imds option is set.
 func (r *Role) Wanted(*runner.View) bool {
 	return r.RootOnly != nil || r.UserRole != "" || r.Endpoint != ""
 }
@@ -55,7 +55,7 @@ func (r *Role) Publish(*runner.View) any {
 	return published{Rejects: r.isEnabled() && r.UserRole == ""}
 }
 
-// RejectsUsers reports whether users of a host other than root get no credentials at all.
+// RejectsUsers reports whether a host denies its non-root users all credentials from the metadata service.
 func RejectsUsers(host runner.Peer) bool {
 	data, _ := runner.Published[published](host, Name)
 	return data.Rejects
@@ -63,17 +63,17 @@ func RejectsUsers(host runner.Peer) bool {
 
 var roleForm = regexp.MustCompile(`^(arn:[a-z-]+:iam::\d{12}:role/([\w+=,.@-]+/)*)?[\w+=,.@-]{1,64}$`)
 
-// Validate reports what is wrong with the section.
+// Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
 	if r.RootOnly == nil && r.Wanted(v) {
-		v.Problem("root_only", "is missing, and without it the section has no effect: write root_only: true")
+		v.Problem("root_only", "is missing, so the other imds options have no effect: set `root_only: true`")
 	}
 	if r.UserRole != "" && !roleForm.MatchString(r.UserRole) {
-		v.Problem("user_role", "%q is neither the name nor the ARN of an IAM role: write orders-backups, "+
-			"or arn:aws:iam::123456789012:role/orders-backups", r.UserRole)
+		v.Problem("user_role", "%q is neither the name nor the ARN of an IAM role: use a name such as orders-backups, "+
+			"or an ARN such as arn:aws:iam::123456789012:role/orders-backups", r.UserRole)
 	}
 	if r.Endpoint != "" && !r.parseEndpoint().IsValid() {
-		v.Problem("endpoint", "%q is not an http:// URL with an IPv4 address: write it as http://10.0.0.2:1338", r.Endpoint)
+		v.Problem("endpoint", "%q is not an http:// URL with an IPv4 address: use the form http://10.0.0.2:1338", r.Endpoint)
 	}
 }
 

@@ -93,7 +93,7 @@ func (r *Role) Actions() []runner.Action {
 	return actions
 }
 
-// checkHealthy passes while clients can reach a balancer through the virtual IPs.
+// checkHealthy returns nil if clients can reach a balancer through the virtual IPs.
 func checkHealthy(ctx context.Context, o *runner.Observer) error {
 	published, _ := virtual.Of(o.Host)
 	if silent := published.Silent(ctx, o); silent != "" {
@@ -129,8 +129,8 @@ func readConfig(ctx context.Context, r modules.Reader) (string, error) {
 const advertTimeout = 30 * time.Second
 
 // awaitAdvertStep waits, before keepalived starts, for a VRRP advertisement from the balancer that holds the virtual
-// IPs. If none arrived, this host would take the addresses too. Advertisements can be missing because they are sent
-// only to the peers that the sender knows, or because a firewall blocks them.
+// IPs. If none arrived, this host would take the addresses too. That can happen if the sender does not list this host
+// as a peer yet, or if a firewall blocks VRRP.
 func awaitAdvertStep(v *runner.View) modules.Module {
 	published, _ := virtual.Of(v.Host)
 	return modules.Func{Name: "messages of the other balancers",
@@ -152,8 +152,8 @@ func awaitAdvertStep(v *runner.View) modules.Module {
 				Apply: func(ctx context.Context, h modules.Host) error {
 					_, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: advertTimeout + 10*time.Second})
 					if exit := (*modules.ExitError)(nil); errors.As(err, &exit) && exit.Code == balancer.Silence {
-						return modules.Hint(fmt.Errorf("another balancer has %s and its VRRP advertisements do not reach %s, which "+
-							"would take the address too", published,
+						return modules.Hint(fmt.Errorf("another balancer has %s, but its VRRP advertisements do not reach %s, "+
+							"so that host would take the address too", published,
 							v.Host.Name),
 							"run site.yml on all balancers, without --limit; if you already have, let VRRP (IP protocol 112) through "+
 								"between them")
@@ -164,8 +164,8 @@ func awaitAdvertStep(v *runner.View) modules.Module {
 		}}
 }
 
-// holderClaim reports this host as the holder of the virtual IPs, if it is. The balancers' results are compared, so the
-// run fails if more than one is the holder.
+// holderClaim returns an entry that names this host if the host holds the virtual IPs. The runner compares the entries
+// of all balancers, and fails if they name more than one holder.
 func holderClaim(ctx context.Context, o *runner.Observer) (map[string]string, error) {
 	published, _ := virtual.Of(o.Host)
 	holds, err := published.Holds(ctx, o)
@@ -179,8 +179,8 @@ func holderClaim(ctx context.Context, o *runner.Observer) (map[string]string, er
 // formerPeer matches a peer in the configuration on the host.
 var formerPeer = regexp.MustCompile(`(?m)^ +(\S+) min_ttl 255$`)
 
-// checkAddresses implements the "check" action. Before any host is changed, it rejects addresses that this host cannot
-// have or that another machine uses. It also refuses to drop a balancer that is still serving, since that balancer
+// checkAddresses implements the "check" action. Before any host is changed, it rejects virtual IPs that this host
+// cannot hold or that another machine uses. It also refuses to drop a balancer that is still serving: that balancer
 // would stop receiving advertisements and take the addresses too.
 func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // Two balancers would hold the address if the holder's advertisements did not reach the other.
 func TestANewBalancerAwaitsAnAdvertisement(t *testing.T) {
-	for code, want := range map[int]string{0: "", 1: "another balancer has 10.0.0.20 and its VRRP advertisements do " +
+	for code, want := range map[int]string{0: "", 1: "another balancer has 10.0.0.20, but its VRRP advertisements do " +
 		"not reach lb1"} {
 		c, h := newBalancers("", shared, shared), newMachine(nil, nil)
 		h.Serve("GET", "tcp://10.0.0.20:7000", 0, "")

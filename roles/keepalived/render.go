@@ -64,7 +64,7 @@ func ownInterface(v *runner.View, interfaces []virtual.Interface) (string, error
 	if i < 0 {
 		return "", runner.Refusing("no network interface of %s has its address %s, which the balancers use to reach each "+
 			"other",
-			v.Host.Name, v.Host.Address).Next("set `address` of the host to an address of one of its interfaces")
+			v.Host.Name, v.Host.Address).Next("set the host's `address` option to the IP address of one of its interfaces")
 	}
 	return interfaces[i].Name, nil
 }

@@ -105,14 +105,14 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	}
 }
 
-// Validate reports what is wrong with the section.
+// Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
 	r.addressSpec(v).ValidateInterface(v)
 	if r.VirtualRouterID < 0 || r.VirtualRouterID > 255 {
-		v.Problem("virtual_router_id", "%d is out of range: write 1 to 255, or leave it out", r.VirtualRouterID)
+		v.Problem("virtual_router_id", "%d is out of range: use a value from 1 to 255, or leave it out", r.VirtualRouterID)
 	}
 	if r.Priority < 0 || r.Priority > maxPriority {
-		v.Problem("priority", "%d is out of range: write 1 to %d, or leave it out", r.Priority, maxPriority)
+		v.Problem("priority", "%d is out of range: use a value from 1 to %d, or leave it out", r.Priority, maxPriority)
 	}
 	if !r.Wanted(v) {
 		return
@@ -125,7 +125,8 @@ func (r *Role) Validate(v *runner.View) {
 	virtual.WarnOnEC2(v)
 	if !slices.ContainsFunc(r.VirtualIPs, func(a virtual.Address) bool { return a.Is4() == v.Host.Address.Is4() }) {
 		v.Problem("virtual_ips",
-			"none is of the same kind (IPv4 or IPv6) as %s, which the balancers use to reach each other: add one",
+			"no virtual IP is in the same address family (IPv4 or IPv6) as %s, the address that this balancer uses for VRRP: "+
+				"add a virtual IP of that family",
 			v.Host.Address)
 	}
 	balancers := v.Group("balancers")
@@ -147,7 +148,7 @@ func (r *Role) validateNumbers(v *runner.View, before []runner.Peer) {
 				mine.RouterID,
 				other.RouterID, p.Name)
 		case other.Priority == mine.Priority:
-			v.Problem("priority", "%d is the priority of %s too: write another, or leave it out on all balancers",
+			v.Problem("priority", "%d is the priority of %s too: choose a different priority, or leave it out on all balancers",
 				mine.Priority, p.Name)
 		}
 	}

@@ -53,7 +53,7 @@ func TestABalancerThatStillRunsIsNotForgotten(t *testing.T) {
 		target, _ := c.Target(t, "lb1", "keepalived", h, false)
 		err := c.Action(t, "lb1", "keepalived", "check").Do(t.Context(), target)
 		if runs != runner.IsRefused(err) || runs && !strings.HasPrefix(err.Error(),
-			"a balancer at 10.0.0.13 still runs, and the inventory has no balancer at that address") {
+			"a balancer at 10.0.0.13 still runs, but the inventory has no balancer at that address") {
 			t.Errorf("runs %t: %v", runs, err)
 		}
 	}

@@ -124,8 +124,9 @@ func (r *Role) ensureForwarding(ctx context.Context, t *runner.Target) error {
 	)
 }
 
-// validateCommand returns the command that checks a configuration. Like the unit, it runs unconfined, because Ubuntu's
-// AppArmor profile lets rsyslogd read only the system's configuration. Without AppArmor, systemd ignores the property.
+// validateCommand returns the command that checks a configuration. The command runs without AppArmor confinement, as
+// the unit does, because Ubuntu's profile lets rsyslogd read only the system's configuration. On hosts without
+// AppArmor, systemd ignores that setting.
 func validateCommand() []string {
 	return []string{
 		"systemd-run", "--wait", "--pipe", "--collect", "--quiet", "--property=AppArmorProfile=-unconfined",
@@ -147,8 +148,8 @@ func findJournal(ctx context.Context, r modules.Reader) (*modules.Change, error)
 	}}, nil
 }
 
-// serviceStep runs the unit, which reads its files only at startup. It can be restarted at any time, since nothing
-// depends on it.
+// serviceStep runs pgrun's rsyslog unit, which reads its files only at startup. The unit can be restarted at any time,
+// since nothing depends on it.
 func (p templateData) serviceStep() modules.Service {
 	files := []string{unitPath, configPath, p.Authority}
 	if p.Certificate != "" {
@@ -158,7 +159,7 @@ func (p templateData) serviceStep() modules.Service {
 }
 
 // installRsyslog installs rsyslog. The package's own service would copy everything from journald to /var/log/syslog, so
-// it is kept off unless it was already running.
+// that service stays stopped unless it was already running.
 func installRsyslog(ctx context.Context, t *runner.Target) error {
 	own, err := t.Unit(ctx, "rsyslog.service")
 	if err != nil {

@@ -38,13 +38,13 @@ type Role struct {
 	QueueMaxMB int `yaml:"queue_max_mb"`
 }
 
-// New returns the section with its defaults.
+// New returns the role with its default settings.
 func New() runner.Role { return &Role{JournalMaxMB: 1024, QueueMaxMB: 1024} }
 
-// BaseRole makes the built-in playbooks run the role even if it has no section.
+// BaseRole makes the built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
 
-// Claims returns the certificate that the host presents to the receiver. It gives no access to etcd.
+// Claims returns the certificate that the host presents to the log server. The certificate gives no access to etcd.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	if r.Forward == "" || !usesTLS(v) {
 		return runner.Claims{}
@@ -73,7 +73,7 @@ const (
 	journalDir = "/etc/systemd/journald.conf.d"
 )
 
-// Apply limits journald's disk usage, and forwards the logs if the section sets forward.
+// Apply limits journald's disk usage, and forwards the logs if logging.forward is set.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	const path = journalDir + "/pgrun.conf"
 	if err := t.Ensure(ctx,

@@ -145,7 +145,7 @@ func TestValidate(t *testing.T) {
 		"forward: 'logs:x'":              `problem: forward: "x" is not a port`,
 		"journal_max_mb: 1":              "problem: journal_max_mb: 1 is too little",
 		"queue_max_mb: 0":                "problem: queue_max_mb: 0 is too little",
-		"ca_certificate: x":              "problem: ca_certificate: has no certificate",
+		"ca_certificate: x":              "problem: ca_certificate: contains no PEM certificate",
 	} {
 		got := strings.Join(newCluster(section, "", logs).Validate(t, "db1", logging.Name).Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {

@@ -39,8 +39,8 @@ func Handle(name string) string {
 	return "name:" + hex.EncodeToString(sum[:8])
 }
 
-// Removal is the command that takes a member out of the cluster. handle is what
-// Handle returns, or an address.
+// Removal returns the command that removes a member from the cluster. The member is identified by its address or by the
+// result of [Handle].
 func Removal(handle string) string {
 	return "`pgrun remove-node.yml -e host=" + handle + "`"
 }
@@ -48,7 +48,7 @@ func Removal(handle string) string {
 // Departing is the variable that names the host to take out of the cluster.
 const Departing = "host"
 
-// Departs declares the variable Departing for the actions that remove a host.
+// Departs declares the variable that names the host to remove (-e host=NAME), for the actions that need it.
 func Departs() []runner.Variable {
 	return []runner.Variable{{Name: Departing, What: "the host to take out of the cluster", Required: true, Departs: true}}
 }

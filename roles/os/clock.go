@@ -47,8 +47,8 @@ func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 		}
 		if unit.Running() {
 			t.Skip(ctx, "time servers", other+" sets the clock, and pgrun does not configure it")
-			t.Warn("os.time_servers: %s sets the clock, and pgrun does not configure it: name the servers in that daemon's "+
-				"configuration, or remove its package and run again", other)
+			t.Warn("os.time_servers: %s sets the clock, but pgrun does not configure that daemon: "+
+				"list the servers in that daemon's configuration, or remove its package and run again", other)
 			return nil
 		}
 	}
@@ -76,8 +76,8 @@ func daemonSteps(unit, file, text string) []modules.Module {
 	}
 }
 
-// removeTimeServers removes what an earlier run wrote. The file is deleted last: as long as it exists, a later run
-// knows that the daemon may still use the old servers.
+// removeTimeServers removes the time servers that an earlier run configured. It deletes the drop-in file last: after an
+// interruption, the file tells the next run that the daemon may still use the old servers.
 func removeTimeServers(ctx context.Context, t *runner.Target) error {
 	for file, name := range map[string]string{chronySources: chrony, timesyncdFile: timesyncd} {
 		stat, err := modules.Lookup(ctx, t, file)

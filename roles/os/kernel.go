@@ -28,8 +28,8 @@ func networkSettings() []setting {
 	}
 }
 
-// balancerSettings returns the settings for balancers. On other hosts the wider port range would only collide with
-// services that listen above 10240.
+// balancerSettings returns the settings that widen the ephemeral port range on balancers. Other hosts do not need the
+// wider range, and it could collide with their services that listen above port 10240.
 func balancerSettings() []setting {
 	return []setting{
 		{"net.ipv4.ip_local_port_range", "10240 65000", "a balancer needs a port for each session; pgrun's services listen below"},
@@ -57,9 +57,9 @@ func databaseSettings(memory int64) []setting {
 	)
 }
 
-// dirtyBytes returns vm.dirty_background_bytes and vm.dirty_bytes. They are 64 and 512 MiB, as in Autobase, but on
-// small hosts at most 1/64 and 1/8 of the memory. They are rounded to multiples of 8 MiB, because the reported memory
-// varies slightly between kernels.
+// dirtyBytes returns vm.dirty_background_bytes and vm.dirty_bytes. As in Autobase, the values are 64 MiB and 512 MiB.
+// On small hosts they are capped at 1/64 and 1/8 of the memory, respectively. They are rounded to multiples of 8 MiB,
+// because the reported memory varies slightly between kernels.
 func dirtyBytes(memory int64) (background, limit int64) {
 	const step = 8 << 20
 	return max(step, min(64<<20, memory/64/step*step)), max(64<<20, min(512<<20, memory/8/step*step))
@@ -170,7 +170,7 @@ func (r *Role) dropOvercommit(ctx context.Context, t *runner.Target, values map[
 	}
 	if strings.TrimSpace(string(live)) == "2" { // already in effect, so leave the decision to the operator
 		if hangs {
-			t.Warn("%s. Upgrade Patroni, or choose in os.sysctl: {%s: '0'} turns off strict overcommit, '2' keeps it",
+			t.Warn("%s. Upgrade Patroni, or set a value in os.sysctl: {%s: '0'} turns off strict overcommit, '2' keeps it",
 				patroniHangs, overcommit)
 		}
 		return nil
@@ -193,7 +193,7 @@ const patroniHangs = "with strict overcommit and little free memory, the REST AP
 	"4.1.1 can hang, and the balancers then consider the server down"
 
 // patroniMayHang reports whether the host has, or will get, a Patroni that starts a thread for each request. From
-// Python 3.11 on, a thread that cannot allocate memory never starts, and its parent waits forever.
+// Python 3.11 on, such a Patroni waits forever if a new thread cannot allocate memory.
 func patroniMayHang(ctx context.Context, o *runner.Observer) (bool, error) {
 	const name = "patroni"
 	runs := slices.ContainsFunc(o.Host.Claims, func(c runner.Claims) bool { return slices.Contains(c.Packages, name) })

@@ -45,12 +45,12 @@ type Role struct {
 	TimeServers []string `yaml:"time_servers"`
 }
 
-// New returns the section with its defaults.
+// New returns the role with its default settings.
 func New() runner.Role {
 	return &Role{HostsFile: true, TransparentHugePages: "never", OpenFiles: 65536, RestartGuard: true}
 }
 
-// BaseRole makes the built-in playbooks run the role even if it has no section.
+// BaseRole makes the built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
 
 // Validate reports invalid settings.
@@ -60,7 +60,7 @@ func (r *Role) Validate(v *runner.View) {
 			r.TransparentHugePages)
 	}
 	if r.OpenFiles < 1024 {
-		v.Problem("open_files", "%d is below the 1024 that every Linux allows", r.OpenFiles)
+		v.Problem("open_files", "%d is below 1024, the default limit on Linux", r.OpenFiles)
 	}
 	r.validateSysctl(v)
 	r.validateClock(v)

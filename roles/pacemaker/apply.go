@@ -89,7 +89,7 @@ func (r *Role) Actions() []runner.Action {
 	)
 }
 
-// Installation returns the packages. It fails if the host has a cluster that pgrun did not set up.
+// Installation returns the packages. It fails if the host has a Pacemaker cluster that pgrun did not set up.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	return r.aptPackages(o.Facts), refuseForeign(ctx, o)
 }
@@ -107,7 +107,8 @@ func (r *Role) aptPackages(facts runner.Facts) apt.Packages {
 		unneededServices()...)}
 }
 
-// claimedPackages returns the packages for every distribution, since claims are computed without the host's facts.
+// claimedPackages returns the packages of all distributions together, because [Role.Claims] runs before the host's
+// distribution is known.
 func (r *Role) claimedPackages() []string {
 	names := r.aptPackages(runner.Facts{OS: "debian"}).Names
 	for _, name := range r.aptPackages(runner.Facts{OS: "ubuntu"}).Names {
@@ -129,8 +130,8 @@ func refuseForeign(ctx context.Context, o *runner.Observer) error {
 // formerNode matches a node in the configuration on the host.
 var formerNode = regexp.MustCompile(`(?m)^ +ring0_addr: (\S+)$`)
 
-// checkAddresses implements the "check" action. Before any host is changed, it rejects addresses that this host cannot
-// have or that another machine uses. It also refuses to drop a balancer that is still serving, since the other
+// checkAddresses implements the "check" action. Before any host is changed, it rejects virtual IPs that this host
+// cannot hold or that another machine uses. It also refuses to drop a balancer that is still serving, since the other
 // balancers would consider it lost.
 func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
@@ -163,8 +164,8 @@ func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	})
 }
 
-// refuseAnotherKey refuses to change the key on only some balancers. Balancers with different keys cannot read each
-// other's messages, so they would consider each other lost and start fencing.
+// refuseAnotherKey refuses to change corosync's authkey on only some balancers. Balancers with different keys cannot
+// read each other's messages, so they would consider each other lost and start fencing.
 func (r *Role) refuseAnotherKey(ctx context.Context, o *runner.Observer) error {
 	missing := o.Unreached(o.Group("balancers"))
 	now, err := o.ReadFile(ctx, keyPath, modules.MaxFile)
@@ -177,7 +178,7 @@ func (r *Role) refuseAnotherKey(ctx context.Context, o *runner.Observer) error {
 	if wanted, err := r.deriveAuthkey(o.View); err != nil || wanted == string(now) {
 		return err
 	}
-	return runner.Refusing("pacemaker.secret has changed, and this run does not reach %s", strings.Join(missing, ", ")).
+	return runner.Refusing("pacemaker.secret has changed, but this run does not reach %s", strings.Join(missing, ", ")).
 		Because("balancers with different secrets consider each other lost").Next("run site.yml on all balancers at once")
 }
 

@@ -47,7 +47,7 @@ func queryCIB(ctx context.Context, r modules.Reader) (element, error) {
 		err = xml.Unmarshal(result.Stdout, &now)
 	}
 	if err != nil {
-		return now, fmt.Errorf("configuration of the cluster: %w", err)
+		return now, fmt.Errorf("cannot read the Pacemaker configuration: %w", err)
 	}
 	return now, nil
 }
@@ -64,7 +64,8 @@ type cibEdit struct {
 	input element
 }
 
-// diffCIB returns the change that makes the configuration match the section. It leaves other resources alone.
+// diffCIB returns the change that makes the CIB match the pacemaker settings. It leaves alone the resources that pgrun
+// does not manage.
 func (r *Role) diffCIB(ctx context.Context, o modules.Reader, v *runner.View) (*modules.Change, error) {
 	now, err := queryCIB(ctx, o)
 	if err != nil {
@@ -129,7 +130,7 @@ func applyEdits(ctx context.Context, h modules.Host, edits []cibEdit) error {
 			return err
 		}
 		if _, err := h.Exec(ctx, modules.Command{Argv: e.argv, Stdin: text}); err != nil {
-			return fmt.Errorf("changing the configuration of the cluster: %w", err)
+			return fmt.Errorf("cannot change the Pacemaker configuration: %w", err)
 		}
 	}
 	return nil
@@ -197,7 +198,7 @@ func (r *Role) clusterProperties() element {
 	)
 }
 
-// wantedResources returns the group with the addresses and HAProxy, and this host's fencing device.
+// wantedResources returns this host's fencing device and the resource group that contains the virtual IPs and HAProxy.
 func (r *Role) wantedResources(v *runner.View) []element {
 	members := make([]element, 0, len(r.VirtualIPs)+2)
 	for i := range r.VirtualIPs {

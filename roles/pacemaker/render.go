@@ -57,8 +57,8 @@ func agentScript(v *runner.View) string {
 		"# To ask HAProxy as this agent does: " + virtual.Pacemaker().Check + "\n"
 }
 
-// deriveAuthkey returns corosync's authkey, which must have at least 128 bytes. Clusters with the same secret get
-// different keys.
+// deriveAuthkey returns corosync's authkey, which must have at least 128 bytes. Each cluster gets a different key, even
+// if clusters share a secret.
 func (r *Role) deriveAuthkey(v *runner.View) (string, error) {
 	text, err := hkdf.Key(sha256.New, []byte(r.Secret.Reveal()), nil, "corosync of "+v.Cluster, 128)
 	return fmt.Sprintf("%x\n", text), err

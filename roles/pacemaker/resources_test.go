@@ -92,7 +92,7 @@ func TestInterruptionNeedsASpareMajority(t *testing.T) {
 		want   string
 	}{
 		{"true", []string{"lb1", "lb2", "lb3"}, ""},
-		{"true", []string{"lb1", "lb2"}, "only 2 of 3 balancers are online (lb1, lb2): if one more fails, nobody has the addresses"},
+		{"true", []string{"lb1", "lb2"}, "only 2 of 3 balancers are online (lb1, lb2): if one more fails, no balancer will hold the virtual IPs"},
 		{"true", []string{"lb2", "lb3"}, "lb1 does not take part in the cluster"},
 		{"false", []string{"lb1"}, "the balancers have no majority, so none has the addresses (online: lb1)"},
 	} {
@@ -117,7 +117,7 @@ func TestAddressesThatCannotBeHadAreRefused(t *testing.T) {
 		"free":       {section: unfenced},
 		"moved here": {section: unfenced, addresses: []string{"10.0.0.20"}, resources: moved},
 		"own": {section: unfenced, addresses: []string{"10.0.0.20"},
-			want: "10.0.0.20 is already an address of lb1, and was not assigned by pacemaker"},
+			want: "10.0.0.20 is already an address of lb1, but was not assigned by pacemaker"},
 		"nowhere": {section: strings.Replace(unfenced, "10.0.0.20", "10.9.0.20", 1),
 			want: "10.9.0.20 is in none of the networks of lb1 (10.0.0.0/24)"},
 		"keepalived": {section: unfenced, keepalived: "active", want: "keepalived still runs on lb1 and manages virtual " +

@@ -110,15 +110,15 @@ var (
 // maxMembers is Corosync's PROCESSOR_COUNT_MAX.
 const maxMembers = 384
 
-// Validate reports what is wrong with the section.
+// Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
 	r.addressSpec(v).ValidateInterface(v)
 	if !r.Wanted(v) {
 		return
 	}
 	if _, both := runner.Published[virtual.Told](v.Host, virtual.Keepalived().Role); both {
-		v.Problem("virtual_ips", "keepalived.virtual_ips is set for %s too, and only one of the two can move the "+
-			"addresses: leave out the section keepalived, or this one", v.Host.Name)
+		v.Problem("virtual_ips", "keepalived.virtual_ips is set for %s too, but only one service can manage the virtual "+
+			"IPs: remove either the keepalived section or the pacemaker section", v.Host.Name)
 		return
 	}
 	if n := v.Size("balancers"); n > maxMembers {
@@ -156,7 +156,7 @@ func (r *Role) validateFencing(v *runner.View) {
 			v.Host.Name)
 	case f.Agent != "" && r.AcceptSplitBrain:
 		v.Problem("i_accept_split_brain",
-			"is true, and there is a device for fencing: leave one of them out, on all balancers")
+			"is true, but a fencing device is configured: remove either this option or pacemaker.fencing on all balancers")
 	case f.Agent != "" && !agentName.MatchString(f.Agent):
 		v.Problem("fencing.agent", "%q is not a fence agent: their names are like fence_redfish", f.Agent)
 	}
@@ -165,7 +165,7 @@ func (r *Role) validateFencing(v *runner.View) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Secrets)) {
 		if _, twice := f.Options[name]; twice {
-			v.Problem("fencing.secrets", "%q is in options too: leave it in one place", name)
+			v.Problem("fencing.secrets", "%q is also set in fencing.options: set it in only one place", name)
 		}
 		f.validateOption(v, "fencing.secrets", name)
 	}
@@ -176,18 +176,18 @@ func (f Fencing) validateOption(v *runner.View, list, name string) {
 	case !optionName.MatchString(name):
 		v.Problem(list, "%q is not the name of an option: `pcs stonith describe %s` lists them", name, f.Agent)
 	case programOption.MatchString(name) && name != "api_path": // api_path is part of a URL
-		v.Problem(list, "%s can name a program, which root would run on every balancer: leave it out", name)
+		v.Problem(list, "%s can name a program, which root would run on every balancer: remove that option", name)
 	}
 }
 
-// validateOthers compares the section with those of the balancers listed before this one.
+// validateOthers compares this host's pacemaker settings with those of the balancers that precede it in the inventory.
 func (r *Role) validateOthers(v *runner.View) {
 	for _, p := range v.Group("balancers") {
 		if p.Name == v.Host.Name {
 			return
 		}
 		if other, has := virtual.Of(p); has && other.Interface != r.Interface {
-			v.Problem("interface", "is %q here and %q on %s: set the same one on all balancers, or on none", r.Interface,
+			v.Problem("interface", "is %q here and %q on %s: set the same interface on all balancers, or on none", r.Interface,
 				other.Interface, p.Name)
 		}
 		if other, has := virtual.Of(p); has && other.Fenced != (r.Fencing.Agent != "") {

@@ -106,11 +106,11 @@ func TestValidate(t *testing.T) {
 			"fails: use 3 or more, or choose keepalived"},
 		{three(address), "problem: fencing: is missing: without it, a balancer that hangs and recovers"},
 		{three(fenced), "problem: fencing: only one of lb1 and lb3 can be switched off"},
-		{[]string{fenced, fenced, fenced + "i_accept_split_brain: true"}, "problem: i_accept_split_brain: is true, and there is a device for fencing"},
+		{[]string{fenced, fenced, fenced + "i_accept_split_brain: true"}, "problem: i_accept_split_brain: is true, but a fencing device is configured"},
 		{[]string{fenced, fenced, strings.Replace(fenced, "fence_ipmilan", "ipmilan", 1)},
 			`problem: fencing.agent: "ipmilan" is not a fence agent`},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{password: x, ip:", 1)},
-			`problem: fencing.secrets: "password" is in options too`},
+			`problem: fencing.secrets: "password" is also set in fencing.options`},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{ipmitool_path: /tmp/x, ip:", 1)}, `problem: fencing.options: ipmitool_path can name a program, which root would run`},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{api_path: /api, ip:", 1)}, ""},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{password:", "{password_script:", 1)}, `problem: fencing.secrets: password_script can name a program`},
@@ -134,8 +134,8 @@ func TestOnlyOneRoleMovesTheAddresses(t *testing.T) {
 		c.Hosts[i].Sections["keepalived"] = "virtual_ips: [10.0.0.20]"
 	}
 	got := strings.Join(c.Validate(t, "lb1", "pacemaker").Lines(), "\n")
-	if want := "problem: virtual_ips: keepalived.virtual_ips is set for lb1 too, and only one of the two can " +
-		"move the addresses"; !strings.HasPrefix(got, want) {
+	if want := "problem: virtual_ips: keepalived.virtual_ips is set for lb1 too, but only one service can " +
+		"manage the virtual IPs"; !strings.HasPrefix(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

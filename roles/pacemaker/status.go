@@ -32,7 +32,7 @@ func queryState(ctx context.Context, r modules.Reader) (clusterState, error) {
 		err = xml.Unmarshal(result.Stdout, &now)
 	}
 	if err != nil {
-		return now, fmt.Errorf("state of the cluster: %w", err)
+		return now, fmt.Errorf("cannot read the Pacemaker status: %w", err)
 	}
 	return now, nil
 }
@@ -69,8 +69,8 @@ func statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error)
 	return append(list, runner.Fact{Name: "online", Value: strings.Join(now.onlineNodes(), " ")}), err
 }
 
-// checkHealthy passes while clients can reach a balancer through the virtual IPs, and still could if one more balancer
-// failed.
+// checkHealthy returns nil if clients can reach a balancer through the virtual IPs and the cluster can survive the loss
+// of one more balancer.
 func checkHealthy(ctx context.Context, o *runner.Observer) error {
 	now, err := queryState(ctx, o)
 	if err != nil {
@@ -81,7 +81,8 @@ func checkHealthy(ctx context.Context, o *runner.Observer) error {
 	}
 	all := len(o.Group("balancers"))
 	if online := now.onlineNodes(); len(online)-1 <= all/2 {
-		return fmt.Errorf("only %d of %d balancers are online (%s): if one more fails, nobody has the addresses", len(online), all, strings.Join(online, ", "))
+		return fmt.Errorf("only %d of %d balancers are online (%s): if one more fails, "+
+			"no balancer will hold the virtual IPs", len(online), all, strings.Join(online, ", "))
 	}
 	published, _ := virtual.Of(o.Host)
 	if silent := published.Silent(ctx, o); silent != "" {

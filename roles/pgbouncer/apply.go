@@ -196,15 +196,15 @@ func (r *Role) refuseMoved(ctx context.Context, t *runner.Target) error {
 	if err != nil || found == nil || string(found[1]) == strconv.Itoa(r.Port) {
 		return err
 	}
-	return runner.Refusing("PgBouncer on %s listens on port %s, and pgbouncer.port is %d", t.Host.Name, found[1], r.Port).
-		Because("clients behind the balancers would find no server while that changes").
-		Next("write port: %s", found[1]).
-		Next("or, to move it, plan an outage: `systemctl stop 'pgbouncer*'` on all hosts of the group poolers, " +
+	return runner.Refusing("PgBouncer on %s listens on port %s, but pgbouncer.port is %d", t.Host.Name, found[1], r.Port).
+		Because("clients behind the balancers would find no server while the port changes").
+		Next("set pgbouncer.port back to %s", found[1]).
+		Next("or, to change the port, plan an outage: `systemctl stop 'pgbouncer*'` on all hosts of the group poolers, " +
 			"and then run site.yml on all hosts")
 }
 
-// refuseLostTLS refuses to turn TLS off merely because the section pki is missing: the section may be in an inventory
-// file that was left out by mistake. To turn TLS off, the operator must set ssl: off, as for PostgreSQL.
+// refuseLostTLS refuses to turn TLS off merely because the inventory has no pki section: that section may be in an
+// inventory file that was left out by mistake. To turn TLS off, the operator must set ssl: off, as for PostgreSQL.
 func refuseLostTLS(ctx context.Context, t *runner.Target) error {
 	text, err := t.ReadFile(ctx, configPath, 0)
 	if errors.Is(err, fs.ErrNotExist) || usesTLS(t.View) || !strings.Contains(string(text), pki.CertificatePath(Name)) {
@@ -217,17 +217,17 @@ func refuseLostTLS(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return runner.Refusing("PgBouncer would lose TLS").
-		Because("it uses a certificate of the section pki, and the inventory no longer has that section").
-		Next("restore the section as it was").
-		Next("or, to turn TLS off, write ssl: off in postgres.parameters")
+		Because("PgBouncer's certificate comes from the pki section, but the inventory no longer has that section").
+		Next("restore the pki section as it was").
+		Next("or, to turn TLS off, set `ssl: off` in postgres.parameters")
 }
 
 // restartTimeout limits the restart of one process. systemd allows it 90 s to finish its transactions, and as long
 // again to start.
 const restartTimeout = 4 * time.Minute
 
-// restartProcesses restarts one process at a time, so that the port stays open. It stops surplus processes first, since
-// the first process may need the port exclusively.
+// restartProcesses restarts one process at a time, so that the port stays open. It begins by stopping any processes
+// beyond the configured number, since the first process may need exclusive use of the port.
 func (r *Role) restartProcesses(ctx context.Context, t *runner.Target, unit modules.Restart) error {
 	surplus, err := r.stopSurplusSteps(ctx, t)
 	if err != nil {
@@ -257,8 +257,8 @@ func (r *Role) restartProcesses(ctx context.Context, t *runner.Target, unit modu
 	return nil
 }
 
-// clearPort stops surplus processes if the first process is down. The first process may need the port exclusively, and
-// could not start while they hold it.
+// clearPort stops any processes beyond the configured number if the first process is down. Otherwise they would hold
+// the port, and the first process might be unable to start.
 func (r *Role) clearPort(ctx context.Context, t *runner.Target) error {
 	u, err := t.Unit(ctx, unit)
 	if err != nil || u.LoadState != "loaded" || u.Running() {

@@ -99,8 +99,8 @@ func clientNetworks(v *runner.View) []netip.Prefix {
 	return runner.Section[*cluster.Role](v).Networks
 }
 
-// LeftOut returns the hosts that need the same pooler password but are excluded by --limit. These can be the poolers on
-// balancers and, if this host is such a pooler, the database hosts.
+// LeftOut returns the hosts that share this host's pgbouncer.password but are excluded by --limit. It considers the
+// balancers that run PgBouncer. If this host is one of those balancers, it considers the database hosts too.
 func LeftOut(o *runner.Observer) []string {
 	if !InFront(o.View) {
 		return nil

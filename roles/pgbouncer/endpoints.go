@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// ensureEndpoints makes the pooler's port close while it has no backend. This is needed only if the cluster has a
-// partner cluster. On a balancer the haproxy role closes the port instead, and a pooler behind a balancer can keep it
+// ensureEndpoints makes the pooler's port close while it has no backend. This is needed only in a primary/standby pair
+// of clusters. On a balancer, the haproxy role closes the port instead. A pooler behind a balancer can keep its port
 // open.
 func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 	isBalancer := t.Host.In("balancers")

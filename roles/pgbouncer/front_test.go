@@ -74,7 +74,7 @@ func TestValidateOnDatabaseHosts(t *testing.T) {
 	}{
 		"no poolers":            {false, "", ""},
 		"poolers on balancers":  {true, password, ""},
-		"the balancers know it": {true, "", "problem: password: is missing: poolers on balancers log in to the leader with it"},
+		"the balancers know it": {true, "", "problem: password: is missing: poolers on balancers log in to the leader with this password"},
 	} {
 		cluster := inFront(t, password)
 		cluster.Hosts[0].Sections["postgres"], cluster.Hosts[0].Sections["pgbouncer"] = few, c.section
@@ -96,7 +96,7 @@ func TestValidateInFront(t *testing.T) {
 	}{
 		{password, nil, ""},
 		{"", nil, "problem: password: is missing"},
-		{password, []string{"poolers"}, "problem: : lb1 is in the group poolers, and neither in balancers nor in postgres"},
+		{password, []string{"poolers"}, "problem: : lb1 is in the group poolers, but neither in balancers nor in postgres"},
 		{"{" + password + ", pool_size: 41}", nil, "warning: pool_size: 41 connections for each of 2 databases leave too few"},
 		{"{" + password + ", pool_size: 43}", nil, "problem: pool_size: 43 connections for each of 2 databases"}, // (200 - 22 - 2 * 8) / 2 databases / 2 poolers
 		{"{" + password + ", pool_size: 40}", nil, ""},
@@ -112,7 +112,7 @@ func TestValidateInFront(t *testing.T) {
 	}
 	plain := inFront(t, password)
 	delete(plain.Hosts[1].Sections, "pki")
-	if got := strings.Join(plain.Validate(t, "lb1", "pgbouncer").Lines(), "\n"); !strings.Contains(got, "that needs TLS, so write the section pki") {
+	if got := strings.Join(plain.Validate(t, "lb1", "pgbouncer").Lines(), "\n"); !strings.Contains(got, "that needs TLS, so add a pki section") {
 		t.Error(got)
 	}
 	both := inFront(t, password)
@@ -249,7 +249,8 @@ func TestStatusOfAPooler(t *testing.T) {
 		t.Error(got)
 	}
 	name = "x'; reboot; '"
-	if got := look(); !strings.Contains(got, "-d pgbouncer`, and RESUME it") || strings.Contains(got, "-c 'RESUME") {
+	if got := look(); !strings.Contains(got, "-d pgbouncer`, then run RESUME for that database") ||
+		strings.Contains(got, "-c 'RESUME") {
 		t.Errorf("a name that ends the quotes of a shell: %s", got)
 	}
 	all = "yes"

@@ -50,8 +50,8 @@ var errForeignPause = errors.New("somebody else has paused this PgBouncer")
 // alreadyPaused matches PgBouncer's response to a second PAUSE. Since 1.26 the response omits "suspended/".
 var alreadyPaused = regexp.MustCompile(`already (suspended/)?paused`)
 
-// pauseAll pauses all processes. If someone else has already paused one of them, pauseAll resumes the rest and fails,
-// because the resume timer would otherwise end that person's pause too.
+// pauseAll pauses all processes. If someone else has already paused one of them, pauseAll resumes the rest and fails.
+// Otherwise pgrun's timer, which resumes all processes, would end that person's pause too.
 func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all []process) error {
 	var each sync.WaitGroup
 	results := make([]error, len(all))
@@ -87,8 +87,8 @@ func (r *Role) pauseProcess(ctx context.Context, h modules.Host, v *runner.View,
 	return err
 }
 
-// resumeCommand returns the command that ends a pause. It sends a signal, because RESUME on the console fails if the
-// timer has already ended the pause.
+// resumeCommand returns the command that ends a pause. It sends a signal, because RESUME on the console fails if
+// pgrun's resume timer has already ended the pause.
 func resumeCommand(all []process) []string {
 	return append([]string{"systemctl", "kill", "--signal=USR2"}, unitNames(all)...)
 }
@@ -99,7 +99,7 @@ func startResumeTimer(ctx context.Context, h modules.Host, all []process) error 
 		"--on-active=" + strconv.Itoa(int(runner.HoldLimit.Seconds())), "--timer-property=AccuracySec=100ms",
 	}, resumeCommand(all)...)})
 	if err != nil {
-		return fmt.Errorf("clients are not paused, since nothing would resume them if this run died: %w", err)
+		return fmt.Errorf("did not pause clients: cannot start the timer that resumes them if this run dies: %w", err)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func resumeIfHeld(ctx context.Context, h modules.Host) error {
 	return resumeProcesses(ctx, h, all)
 }
 
-// resumeProcesses resumes these processes, then stops the timer.
+// resumeProcesses resumes these processes, then stops the timer that would have resumed them.
 func resumeProcesses(ctx context.Context, h modules.Host, all []process) error {
 	if len(all) > 0 {
 		if _, err := h.Exec(ctx, modules.Command{Argv: resumeCommand(all)}); err != nil {
@@ -133,7 +133,7 @@ func isResumeTimerActive(ctx context.Context, r modules.Reader) (bool, error) {
 	return err == nil && timer.Running(), err
 }
 
-// releaseDue returns a reason if clients may still be paused.
+// releaseDue returns the reason to resume PgBouncer if pgrun may have left it paused, and "" otherwise.
 func releaseDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if waits, err := isResumeTimerActive(ctx, o); err != nil || !waits {
 		return "", err

@@ -13,8 +13,8 @@ const loginBody = `SELECT r.rolname::pg_catalog.text, r.rolpassword FROM pg_cata
   WHERE r.rolname OPERATOR(pg_catalog.=) $1 AND r.rolcanlogin AND r.rolpassword IS NOT NULL AND NOT r.rolsuper AND NOT r.rolreplication
     AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil OPERATOR(pg_catalog.>) pg_catalog.now())`
 
-// loginFunction is the SQL function with which the pooler looks up a verifier. The pooler's database role can only call
-// this and [settingsFunction].
+// loginFunction is the SQL function with which the pooler looks up a password verifier. The pooler's database role may
+// call only this function and [settingsFunction].
 func loginFunction() runner.Object {
 	return runner.Object{
 		Name: "function " + Name + ".login",

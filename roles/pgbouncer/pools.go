@@ -27,7 +27,7 @@ var listableName = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 // isReservedName reports whether the pooler itself uses this database name.
 func isReservedName(name string) bool { return name == "pgbouncer" || name == "pgrun_login" }
 
-// serverLimits returns the limits that the role postgres publishes.
+// serverLimits returns the server's connection limits, as published by pgrun's postgres role.
 func serverLimits(v *runner.View) postgres.Told {
 	for p := range v.Each("postgres") {
 		if published, ok := runner.Published[postgres.Told](p, postgres.Name); ok {
@@ -50,13 +50,14 @@ func listedDatabases(v *runner.View) []string {
 	return slices.DeleteFunc(appDatabases(v), func(name string) bool { return !listableName.MatchString(name) })
 }
 
-// hasUnlistedDatabases reports whether some databases cannot be listed. They get their pools from the line for *.
+// hasUnlistedDatabases reports whether any database has a name that cannot appear in [databases]. Such databases use
+// the fallback entry "*".
 func hasUnlistedDatabases(v *runner.View) bool { return len(listedDatabases(v)) < len(appDatabases(v)) }
 
 // databaseCount returns how many databases share the server's connections.
 func databaseCount(v *runner.View) int { return max(1, len(appDatabases(v))) }
 
-// legacyDatabaseCount is databaseCount as in earlier releases, where only plain names got a full pool.
+// legacyDatabaseCount is like databaseCount, but counts only names that need no quoting, as earlier releases did.
 func legacyDatabaseCount(v *runner.View) int {
 	return max(1, len(slices.DeleteFunc(appDatabases(v), func(name string) bool { return !plainName.MatchString(name) })))
 }
@@ -69,19 +70,20 @@ func poolersPerServer(v *runner.View) int {
 	return 1
 }
 
-// minConnections returns the max_connections needed for one connection to each of count databases.
+// minConnections returns the smallest max_connections that allows a pool size of 1. count is the number of databases.
 func minConnections(v *runner.View, count int) int {
 	return reservedConns + (internalConns+count)*poolersPerServer(v)
 }
 
-// maxPoolSize returns the largest pool size per database that still leaves the reserved connections free, given count
-// databases and n processes per pooler.
+// maxPoolSize returns the largest pool size per database that still leaves the reserved connections free. n is the
+// number of processes per pooler, and count is the number of databases.
 func maxPoolSize(v *runner.View, n, count int) int {
 	return (serverLimits(v).MaxConnections - reservedConns - internalConns*n*poolersPerServer(
 		v)) / count / poolersPerServer(v)
 }
 
-// legacyMaxPoolSize is the limit that pgrun recommended before it counted each pooler's internal connections.
+// legacyMaxPoolSize returns the largest pool size that earlier releases recommended. They did not count each pooler's
+// internal connections.
 func legacyMaxPoolSize(v *runner.View, count int) int {
 	return (serverLimits(v).MaxConnections - reservedConns - internalConns) / count / poolersPerServer(v)
 }

@@ -68,7 +68,7 @@ func runningProcesses(ctx context.Context, r modules.Reader) ([]process, error) 
 	return slices.Compact(append([]process{first}, all...)), err
 }
 
-// processesWith returns the processes for which the path returned by place exists.
+// processesWith returns each process p for which the path place(p) exists.
 func processesWith(ctx context.Context, r modules.Reader, place func(process) string) ([]process, error) {
 	names, err := r.ReadDir(ctx, path.Dir(place(first)))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -84,8 +84,8 @@ func processesWith(ctx context.Context, r modules.Reader, place func(process) st
 }
 
 // reconnectCommand returns a shell command that sends RECONNECT to every process. It finds the processes by their
-// socket directories, because surplus ones run until the next restart. It prints nothing: Patroni runs it, and
-// PgBouncer's output must not look like a line from pg_rewind in Patroni's log.
+// socket directories, because more processes may be running than are configured. The command discards its output, which
+// would otherwise go to Patroni's log and could be mistaken for pg_rewind's.
 func (r *Role) reconnectCommand() string {
 	const silent = " >/dev/null 2>&1"
 	const command = "PGPASSFILE=/nonexistent timeout 10 psql -X -q -w -h %s -p %d -U postgres -d pgbouncer -c RECONNECT"
@@ -103,9 +103,9 @@ var siblingText string
 //go:embed process.ini.tmpl
 var processText string
 
-// dropInHeader returns the start of the drop-in. With several processes, the first process also gets its own
-// configuration file, so that the peer settings take effect only at its restart, not at a reload. After a reload, its
-// existing clients would not know its peer_id, and their cancel requests would be lost.
+// dropInHeader returns the start of the systemd drop-in. With several processes, the drop-in gives the first process
+// its own configuration file, so that the peer settings take effect only at a restart. If a reload applied them,
+// clients that are already connected would not know the peer_id, and their cancel requests would be lost.
 func (r *Role) dropInHeader() string {
 	others := r.wantedProcesses()[1:]
 	if len(others) == 0 {
@@ -115,10 +115,9 @@ func (r *Role) dropInHeader() string {
 		"\n\n[Service]\nExecStart=\nExecStart=/usr/sbin/pgbouncer " + first.Config() + "\n"
 }
 
-// processFiles returns the steps that write the per-process files, and the steps that remove the files of surplus
-// processes. A surplus process keeps running after its file is removed, until the restart that this change requires; it
-// then does not start again. Until that restart, the first process keeps its multi-process configuration, and no
-// process loses its connections.
+// processFiles returns the steps that write the per-process files, and the steps that remove the files of processes
+// beyond the configured number. Those surplus processes keep running until PgBouncer is next restarted. Until then, the
+// first process keeps its multi-process configuration, and no connections are lost.
 func (r *Role) processFiles(ctx context.Context, t *runner.Target) (files, surplus []modules.Module, err error) {
 	configured, err := processesWith(ctx, t, process.Config)
 	if err != nil || r.Processes == 1 && len(configured) == 0 {

@@ -197,7 +197,7 @@ func TestValidateProcesses(t *testing.T) {
 		more, want string
 	}{
 		{2, "", ""},
-		{0, "", "problem: processes: 0 is out of range; write 1 to 32"},
+		{0, "", "problem: processes: 0 is out of range: use a value from 1 to 32"},
 		{33, "", "problem: processes: 33 is out of range"},
 		{12, "", "problem: processes: 12 processes are too many, since every process needs a connection to each of 2 " +
 			"databases"},

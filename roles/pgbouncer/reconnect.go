@@ -51,8 +51,8 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, reconnectStep(consoles, digest))
 }
 
-// reconnectStep makes the pooler reconnect, unless digest equals the digest recorded at the last reconnect. If either
-// digest is unknown, the pooler reconnects as a precaution, and the step reports no change.
+// reconnectStep makes the pooler reconnect, unless the digest of the server's settings is unchanged since the last
+// reconnect. If either digest is unknown, the pooler reconnects as a precaution, and the step reports no change.
 func reconnectStep(consoles []modules.Command, digest string) modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		seen, err := r.ReadFile(ctx, seenPath, 0)
@@ -69,8 +69,8 @@ func reconnectStep(consoles []modules.Command, digest string) modules.Module {
 		change.Apply = func(ctx context.Context, h modules.Host) error {
 			for _, command := range consoles {
 				if _, err := h.Exec(ctx, command); err != nil {
-					return modules.Hint(err, "pooled clients may have the former settings: "+
-						"see `journalctl -u 'pgbouncer*'`, and run site.yml again")
+					return modules.Hint(err, "pooled connections may still use the old settings: see `journalctl -u 'pgbouncer*'`, "+
+						"and run site.yml again")
 				}
 			}
 			return writeRunFile(ctx, h, modules.Content{Path: seenPath, Data: []byte(digest), Attributes: modules.Root(0o600)})

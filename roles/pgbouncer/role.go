@@ -55,22 +55,22 @@ type Role struct {
 	Password config.Secret `yaml:"password"`
 }
 
-// New returns the section with its defaults.
+// New returns the role with its default settings.
 func New() runner.Role {
 	return &Role{Port: 6432, PoolMode: "transaction", MaxClients: 5000, Processes: 1}
 }
 
-// Validate reports what is wrong with the section.
+// Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
 	if !slices.Contains([]string{"transaction", "session"}, r.PoolMode) {
-		v.Problem("pool_mode", "%q is not a mode; write \"transaction\" or \"session\"", r.PoolMode)
+		v.Problem("pool_mode", "%q is not a mode: use \"transaction\" or \"session\"", r.PoolMode)
 	}
 	if r.MaxClients < 10 || r.MaxClients > 60000 {
-		v.Problem("max_clients", "%d is out of range; write 10 to 60000", r.MaxClients)
+		v.Problem("max_clients", "%d is out of range: use a value from 10 to 60000", r.MaxClients)
 	}
 	if LogsIn(v) && !r.Password.IsSet() {
-		v.Problem("password", "is missing: poolers on balancers log in to the leader with it, so balancers and database "+
-			"hosts need it; set it for the group all")
+		v.Problem("password", "is missing: poolers on balancers log in to the leader with this password. "+
+			"Both balancers and database hosts need it, so set it for the group \"all\"")
 	}
 	if !v.Host.In("poolers") {
 		return // Patroni reads the section on every database host
@@ -81,8 +81,8 @@ func (r *Role) Validate(v *runner.View) {
 	for i, rule := range runner.Section[*postgres.Role](v).HBA {
 		// An unsupported rule that admits clients is simply omitted, since that only makes the pooler stricter.
 		if canMatchClient(rule) && isUnsupported(rule) && toPoolerRule(rule).Method == "reject" {
-			v.Problem("", "postgres.hba[%d] rejects a group or a regular expression, which PgBouncer does not support: name "+
-				"the roles and databases, or take %s out of the group poolers", i, v.Host.Name)
+			v.Problem("", "postgres.hba[%d] rejects a group or a regular expression, but PgBouncer supports neither: "+
+				"list the roles and databases by name, or take %s out of the group poolers", i, v.Host.Name)
 		}
 	}
 }
@@ -98,10 +98,10 @@ func validateNames(v *runner.View) {
 }
 
 // validateSizes reports pools that exceed the server's max_connections. Earlier releases counted only the databases
-// with plain names, so a size that fits under that older count gets only a warning.
+// whose names need no quoting. A pool size that fits when counted that way gets only a warning.
 func (r *Role) validateSizes(v *runner.View) {
 	if n := r.Processes; n < 1 || n > int(maxProcesses) {
-		v.Problem("processes", "%d is out of range; write 1 to %d", n, maxProcesses)
+		v.Problem("processes", "%d is out of range: use a value from 1 to %d", n, maxProcesses)
 		return
 	}
 	key, why, refused := r.checkPoolFit(v, databaseCount(v))
@@ -112,26 +112,26 @@ func (r *Role) validateSizes(v *runner.View) {
 	}
 }
 
-// checkPoolFit checks whether the pools for count databases fit into max_connections. If they do not, it returns the
-// configuration key at fault and the reason; otherwise both are "".
+// checkPoolFit checks whether the pools for the given number of databases fit into max_connections. If they do not, it
+// returns the configuration key at fault and the reason; otherwise both are "".
 func (r *Role) checkPoolFit(v *runner.View, count int) (key, why string, refused bool) {
 	limit := maxPoolSize(v, r.Processes, count)
 	switch n := r.Processes; {
 	case n > 1 && min(limit, cmp.Or(r.PoolSize, limit)) < n:
 		return "processes", fmt.Sprintf("%d processes are too many, since every process needs a connection to each of %d "+
-			"databases: write fewer, or raise pool_size or postgres.parameters.max_connections", n, count), true
+			"databases: use fewer processes, or raise pool_size or postgres.parameters.max_connections", n, count), true
 	case limit < 1:
-		return "pool_size", fmt.Sprintf("postgres.parameters.max_connections leaves no connection for each of "+
-			"%d databases: write %d or more", count, minConnections(v, count)), true
+		return "pool_size", fmt.Sprintf("postgres.parameters.max_connections is too low to give a connection to each of %d "+
+			"databases: raise it to %d or more", count, minConnections(v, count)), true
 	case r.PoolSize > limit && r.PoolSize <= legacyMaxPoolSize(v, count):
-		why = "leave too few for operators when all are in use"
+		why = "leave too few for operators when the pools are full"
 	case r.PoolSize < 0 || r.PoolSize > limit:
 		why, refused = "are more than postgres.parameters.max_connections has room for", true
 	default:
 		return "", "", false
 	}
-	return "pool_size", fmt.Sprintf("%d connections for each of %d databases %s: "+
-		"write %d or less, or raise max_connections", r.PoolSize, count, why, limit), refused
+	return "pool_size", fmt.Sprintf("%d connections for each of %d databases %s: set pool_size to %d or less, "+
+		"or raise max_connections", r.PoolSize, count, why, limit), refused
 }
 
 // Claims returns the resources that the pooler uses on its host and in the database.
@@ -235,14 +235,15 @@ func InFront(v *runner.View) bool {
 	return hasPooler(v, false)
 }
 
-// LogsIn reports whether this host needs the password, for poolers on the balancers of this cluster or its partner.
+// LogsIn reports whether this host needs pgbouncer.password. The password is needed when PgBouncer runs on the
+// balancers of this cluster, or of the other cluster in a primary/standby pair.
 func LogsIn(v *runner.View) bool {
 	return InFront(v) || v.Host.In("postgres") &&
 		slices.ContainsFunc(v.Partner().Group("poolers"), func(p runner.Peer) bool { return !p.In("postgres") })
 }
 
 // Replicated returns the configuration key of the poolers' database password. Replication copies that password to a
-// partner cluster.
+// standby cluster.
 func (*Role) Replicated() []string { return []string{"password"} }
 
 // hasPooler reports whether the cluster has a pooler on a database host (if beside is true) or on another host (if it
@@ -258,14 +259,14 @@ func (r *Role) validatePlace(v *runner.View) {
 	switch {
 	case !isOnBalancer(v):
 	case !v.Host.In("balancers"):
-		v.Problem("", "%s is in the group poolers, and neither in balancers nor in postgres: "+
-			"a pooler runs in front of HAProxy, or beside the server", v.Host.Name)
+		v.Problem("", "%s is in the group poolers, but neither in balancers nor in postgres: "+
+			"PgBouncer must run on a balancer or on a database host", v.Host.Name)
 	case hasPooler(v, true):
 		v.Problem("", "%s and database hosts are both in the group poolers: clients would go through two poolers, "+
-			"so take either the balancers or the database hosts out", v.Host.Name)
+			"so take either the balancers or the database hosts out of that group", v.Host.Name)
 	case !usesTLS(v):
-		v.Problem("", "%s is a pooler in front of HAProxy, and fetches password verifiers from the leader: that needs "+
-			"TLS, so write the section pki (`pgrun init` creates a CA)", v.Host.Name)
+		v.Problem("", "%s is a pooler in front of HAProxy, and fetches password verifiers from the leader: that needs TLS, "+
+			"so add a pki section to the inventory (`pgrun init` creates a CA)", v.Host.Name)
 	}
 }
 
@@ -275,14 +276,14 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	switch n := len(r.Password.Reveal()); {
 	case n == 0:
 	case n < 16:
-		v.Problem("password", "has %d bytes; write 16 or more, for example from `openssl rand -hex 24`", n)
+		v.Problem("password", "has %d bytes: use 16 or more, for example from `openssl rand -hex 24`", n)
 	case !postgres.Encodable(r.Password.Reveal()):
 		v.Problem("password",
-			"has a character that is not printable ASCII; write another, for example from `openssl rand -hex 24`")
+			"has a character that is not printable ASCII: use a different password, for example from `openssl rand -hex 24`")
 	}
 }
 
-// claimsInFront returns the claims of a pooler on a balancer.
+// claimsInFront is [Role.Claims] for a pooler that runs on a balancer, in front of HAProxy.
 func (r *Role) claimsInFront(v *runner.View) runner.Claims {
 	return runner.Claims{
 		Ports: []runner.Port{{

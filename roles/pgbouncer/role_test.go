@@ -132,7 +132,8 @@ func TestThePortStaysWhileBalancersRouteToIt(t *testing.T) {
 		c.Hosts[0].Sections["pgbouncer"] = x.section
 		target, _ := c.Target(t, "db1", "pgbouncer", h, false)
 		err := c.Action(t, "db1", "pgbouncer", "check").Do(t.Context(), target)
-		if runner.IsRefused(err) != x.refused || x.refused && !strings.Contains(err.Error(), "write port: 6432;") {
+		if runner.IsRefused(err) != x.refused ||
+			x.refused && !strings.Contains(err.Error(), "set pgbouncer.port back to 6432;") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -140,7 +141,7 @@ func TestThePortStaysWhileBalancersRouteToIt(t *testing.T) {
 
 func TestOldVersionsAreRefused(t *testing.T) {
 	_, err := newInventory("", "").Apply(t, "db1", "pgbouncer", newMachine("1.18.0-1+deb12u2"), false)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "PgBouncer on db1 is 1.18.0-1+deb12u2, and pgrun needs 1.21 or later") {
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "PgBouncer on db1 is 1.18.0-1+deb12u2, but pgrun needs 1.21 or later") {
 		t.Error(err)
 	}
 }
@@ -154,7 +155,7 @@ func TestValidate(t *testing.T) {
 		{"pool_size: 85", "databases: [{name: a}, {name: b}]", ""},
 		{"pool_size: 86", "databases: [{name: a}, {name: b}]", "problem: pool_size: 86 connections for each of 2 databases"},
 		{"pool_size: 86", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 300}}", ""},
-		{"", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 31}}", "problem: pool_size: postgres.parameters.max_connections leaves no connection for each of 2 databases: write 32 or more"},
+		{"", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 31}}", "problem: pool_size: postgres.parameters.max_connections is too low to give a connection to each of 2 databases: raise it to 32 or more"},
 		{"", "hba: [{user: +staff, address: 0.0.0.0/0, method: reject}]", "problem: : postgres.hba[0] rejects a group"},
 		{"", "hba: [{user: +staff, address: 10.9.0.0/16}]", ""},
 	} {

@@ -63,8 +63,8 @@ func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) (
 	}
 	for _, row := range state {
 		if row["key"] == "paused" && row["value"] == "yes" {
-			return []string{fmt.Sprintf("somebody paused PgBouncer, so all clients wait: when the work is done, run there as "+
-				"root `%s`", strings.Join(resumeCommand([]process{p}), " "))}, nil
+			return []string{fmt.Sprintf("somebody paused PgBouncer, so all clients wait: when the work is done, "+
+				"run this as root on that host: `%s`", strings.Join(resumeCommand([]process{p}), " "))}, nil
 		}
 	}
 	databases, err := r.showTable(ctx, o, p, "DATABASES")
@@ -74,19 +74,19 @@ func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) (
 	var faults []string
 	for _, database := range databases {
 		if name := database["name"]; database["paused"] == "1" {
-			faults = append(faults, fmt.Sprintf("somebody paused the database %s at PgBouncer, so its clients wait: when the "+
-				"work is done, run there as root %s", name, r.resumeAdvice(p, name)))
+			faults = append(faults, fmt.Sprintf("somebody paused the database %s at PgBouncer, so its clients wait: "+
+				"when the work is done, run this as root on that host: %s", name, r.resumeAdvice(p, name)))
 		}
 	}
 	return faults, nil
 }
 
-// resumeAdvice explains how to resume a database. A name that is not plain is omitted, since it could break out of the
-// quotes and inject a command.
+// resumeAdvice explains how to resume a database. It omits a database name with special characters, since such a name
+// could break out of the quotes and inject a command.
 func (r *Role) resumeAdvice(p process, name string) string {
 	console := fmt.Sprintf("runuser -u postgres -- psql -h %s -p %d -d pgbouncer", p.Sockets(), r.Port)
 	if !plainName.MatchString(name) {
-		return "`" + console + "`, and RESUME it"
+		return "`" + console + "`, then run RESUME for that database"
 	}
 	return fmt.Sprintf("`%s -c 'RESUME \"%s\"'`", console, name)
 }
@@ -96,11 +96,11 @@ func (r *Role) showTable(ctx context.Context, o *runner.Observer, p process, tab
 	error) {
 	result, err := o.Query(ctx, r.consoleCommand(o.View, p, "SHOW "+table))
 	if err != nil {
-		return nil, fmt.Errorf("PgBouncer's console: %w", err)
+		return nil, fmt.Errorf("cannot read from PgBouncer's console: %w", err)
 	}
 	records, err := csv.NewReader(bytes.NewReader(result.Stdout)).ReadAll()
 	if err != nil {
-		return nil, fmt.Errorf("PgBouncer's console: %w", err)
+		return nil, fmt.Errorf("cannot read from PgBouncer's console: %w", err)
 	}
 	if len(records) == 0 {
 		return nil, nil

@@ -15,7 +15,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// alertmanagerService describes Alertmanager for the common service code.
+// alertmanagerService describes Alertmanager for package service.
 func (r *Role) alertmanagerService(v *runner.View) service.Service {
 	command := fmt.Sprintf("/usr/bin/prometheus-alertmanager --config.file=%s --storage.path=/var/lib/prometheus/alertmanager/ --web.listen-address=127.0.0.1:%d",
 		alertmanagerPath, r.AlertmanagerPort)

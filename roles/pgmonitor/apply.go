@@ -109,7 +109,7 @@ func (e exporter) installAndStart(ctx context.Context, t *runner.Target) error {
 func (r *Role) probeExporter(ctx context.Context, o modules.Reader, e exporter, v *runner.View) error {
 	answer, err := o.Get(ctx, r.exporterRequest(e, v))
 	if err == nil && answer.Status == 401 {
-		err = errors.New("it rejects the password")
+		err = errors.New("the exporter rejects the password")
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", e.title, err)
@@ -117,8 +117,8 @@ func (r *Role) probeExporter(ctx context.Context, o modules.Reader, e exporter, 
 	return nil
 }
 
-// Claims returns a host's exporters, the database objects that they need and, on monitor hosts, Prometheus and
-// Alertmanager.
+// Claims returns the resources that monitoring uses: the host's exporters and their database objects. On monitor hosts,
+// the result also covers Prometheus and Alertmanager.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	if !v.Monitored() {
 		return runner.Claims{}
@@ -238,8 +238,9 @@ func (r *Role) expectedExporters(ctx context.Context, o *runner.Observer) ([]exp
 	return r.neededExporters(o.View), nil
 }
 
-// decidePooler reports whether PgBouncer's exporter can run here. If it cannot, it warns the operator, and a metric
-// informs the monitor hosts. apt has package lists by now, since it has installed the node exporter.
+// decidePooler reports whether PgBouncer's exporter can run here. If not, decidePooler warns the operator and sets a
+// metric that marks the exporter as missing. It runs after the node exporter is installed, so apt has its package
+// lists.
 func decidePooler(ctx context.Context, t *runner.Target) (bool, error) {
 	version, installed, err := poolerVersion(ctx, t)
 	if err != nil {
@@ -256,12 +257,12 @@ func decidePooler(ctx context.Context, t *runner.Target) (bool, error) {
 	missing := "0"
 	if !isUsablePoolerExporter(version) {
 		missing = "1"
-		advice := "give apt a source that has that package"
+		advice := "add an apt source that has a suitable version"
 		if installed {
 			advice += ", run `apt-get purge --allow-change-held-packages " + poolerExporter + "`"
 		}
-		t.Warn("monitoring continues without PgBouncer's metrics and the alert ClientsWaitForPooler: it needs %s 1:0.10 "+
-			"or later, as in Debian 13, and apt has %s. To get them, %s, and run site.yml again",
+		t.Warn("monitoring continues without PgBouncer's metrics and the alert ClientsWaitForPooler: "+
+			"they need %s 1:0.10 or later, as in Debian 13, but apt has %s. To get the metrics, %s, and run site.yml again",
 			poolerExporter, cmp.Or(version, "none"), advice)
 	}
 	text := gaugeHeader("pgrun_exporter_missing", "Whether the host has no package for an exporter.") +

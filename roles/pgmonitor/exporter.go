@@ -36,8 +36,8 @@ const (
 	poolerExporter   = "prometheus-pgbouncer-exporter"
 )
 
-// TextFilesOf is like TextFiles, for roles that also run on guests. A guest has its own directory, which the exporter
-// of the machine's owner does not read.
+// TextFilesOf is like TextFiles, but also works on a guest (a host on another cluster's machine). A guest gets its own
+// directory, so that the other cluster's exporter does not read the guest's metrics.
 func TextFilesOf(v *runner.View) string { return TextFiles + v.Suffix() }
 
 // systemUser returns the user that runs the exporters.
@@ -82,8 +82,8 @@ func poolerArguments(_ context.Context, t *runner.Target) ([]string, error) {
 		runner.Section[*pgbouncer.Role](t.View).Port, user)}, nil
 }
 
-// nodeArguments enables metrics for the units that roles claim and for the host's addresses. It disables the clock
-// metrics in a container, which uses its machine's clock.
+// nodeArguments enables metrics for the systemd units of the host's roles and for the host's addresses. It disables the
+// clock metrics in a container, which uses its machine's clock.
 func nodeArguments(_ context.Context, t *runner.Target) ([]string, error) {
 	var units []string
 	for _, c := range t.Host.Claims {
@@ -164,7 +164,7 @@ LockPersonality=yes
 `
 }
 
-// serviceSpec describes the exporter for the common service code. It can be restarted at any time.
+// serviceSpec describes the exporter for package service. It can be restarted at any time.
 func (e exporter) serviceSpec(v *runner.View, arguments []string) service.Service {
 	return service.Service{
 		Title: e.title, Packages: e.aptPackages(),

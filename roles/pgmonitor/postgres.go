@@ -79,7 +79,7 @@ func databaseObjects(v *runner.View) []runner.Object {
 	return list
 }
 
-// monitorMembership makes the role a member of pg_monitor, and of no other role.
+// monitorMembership makes the exporter's database role a member of pg_monitor, and of no other role.
 func monitorMembership() runner.Object {
 	return runner.Object{
 		Name: user + " only in pg_monitor",

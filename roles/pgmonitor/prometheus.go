@@ -106,8 +106,8 @@ func caFile(v *runner.View) string {
 	return pki.AuthorityPath
 }
 
-// prometheusService describes Prometheus for the common service code. Prometheus picks up target files automatically;
-// its other files need a reload.
+// prometheusService describes Prometheus for package service. Prometheus picks up target files automatically; its other
+// files need a reload.
 func (r *Role) prometheusService() service.Service {
 	return service.Service{
 		Title: "Prometheus", Packages: apt.Packages{Names: []string{prometheus}, Hold: true, Services: []string{prometheus}},
@@ -188,7 +188,7 @@ func newJob(v *runner.View, c runner.Watched, kind string) scrapeJob {
 	return j
 }
 
-// jobKinds returns the two standard job kinds, followed by any extra ones.
+// jobKinds returns the kinds of scrape job for a cluster: exporters, services, and any other kind that its hosts need.
 func jobKinds(c runner.Watched) []string {
 	list := []string{exporters, services}
 	for _, p := range c.Hosts {
@@ -201,7 +201,7 @@ func jobKinds(c runner.Watched) []string {
 	return list
 }
 
-// writeTargets writes the files that the jobs read.
+// writeTargets writes the files that Prometheus's scrape jobs read.
 func writeTargets(ctx context.Context, t *runner.Target) error {
 	if err := writeOtherCAs(ctx, t); err != nil {
 		return err
@@ -219,7 +219,7 @@ func writeTargets(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// renderTargets returns a job's target file: the endpoints that the roles on all hosts claim.
+// renderTargets returns a scrape job's target file, which lists the metrics endpoints that the hosts' roles declare.
 func (j scrapeJob) renderTargets() (string, error) {
 	list := []targetGroup{}
 	for _, p := range j.Cluster.Hosts {

@@ -132,7 +132,7 @@ type Slack struct {
 	Channel string `yaml:"channel"`
 }
 
-// New returns the section with its defaults.
+// New returns the role with its default settings.
 func New() runner.Role {
 	return &Role{
 		NodePort: 9100, PostgresPort: 9187, PgBouncerPort: 9127,
@@ -142,7 +142,7 @@ func New() runner.Role {
 	}
 }
 
-// BaseRole makes the built-in playbooks run the role even if it has no section.
+// BaseRole makes the built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
 
 // Wanted reports whether the cluster is monitored.
@@ -156,14 +156,14 @@ const (
 	maxPasswordLen = 72
 )
 
-// Validate reports what is wrong with the section.
+// Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
 	if !v.Monitored() {
 		return
 	}
 	if !r.Password.IsSet() {
-		v.Problem("password", "is missing: the monitor hosts scrape the exporters on all hosts with it; make one with "+
-			"`openssl rand -base64 24`, and refer to it in the group all: pgmonitor: {password: !file secrets/monitor}")
+		v.Problem("password", "is missing: the monitor hosts need this password to scrape the exporters. Generate one with "+
+			"`openssl rand -base64 24`, and set it for the group \"all\", as in `pgmonitor: {password: !file secrets/monitor}`")
 	}
 	if !isMonitorHost(v) {
 		return
@@ -185,28 +185,28 @@ func (r *Role) validateTimes(v *runner.View) {
 		{"backup_max_age", cmp.Or(r.BackupMaxAge, time.Hour), time.Hour, 31 * 24 * time.Hour},
 	} {
 		if d.value < d.min || d.value > d.max {
-			v.Problem(d.key, "%s is out of range: write %s to %s", d.value, d.min, d.max)
+			v.Problem(d.key, "%s is out of range: use a value from %s to %s", d.value, d.min, d.max)
 		}
 	}
 }
 
 func (r *Role) validateRetention(v *runner.View) {
 	if r.RetentionDays < 1 || r.RetentionDays > 3650 {
-		v.Problem("retention_days", "%d is out of range: write 1 to 3650 days", r.RetentionDays)
+		v.Problem("retention_days", "%d is out of range: use a value from 1 to 3650 days", r.RetentionDays)
 	}
 	if r.RetentionMaxGB < 1 {
-		v.Problem("retention_max_gb", "%d is too little for the metrics of a day: write 1 or more", r.RetentionMaxGB)
+		v.Problem("retention_max_gb", "%d is too little for one day of metrics: use 1 or more", r.RetentionMaxGB)
 	}
 }
 
 // ValidateSecrets reports a password that is easily guessed, or that the exporters cannot accept.
 func (r *Role) ValidateSecrets(v *runner.View) {
 	if n := len(r.Password.Reveal()); n > 0 && (n < minPasswordLen || n > maxPasswordLen) {
-		v.Problem("password", "has %d bytes: write %d to %d, for example from `openssl rand -base64 24`", n, minPasswordLen,
+		v.Problem("password", "has %d bytes: use %d to %d, for example from `openssl rand -base64 24`", n, minPasswordLen,
 			maxPasswordLen)
 	}
 	if strings.ContainsAny(r.Password.Reveal(), "\r\n") {
-		v.Problem("password", "has a line break, and Prometheus would read its password file only up to there")
+		v.Problem("password", "has a line break, but Prometheus reads only the first line of its password file")
 	}
 	if w := r.Receivers.Webhook; w != nil && w.URL.Reveal() != "" && isMonitorHost(v) {
 		w.validate(v)
@@ -222,24 +222,24 @@ func (r Receivers) validate(v *runner.View) {
 		r.Mail.validate(v)
 	}
 	if r.Webhook != nil && !r.Webhook.URL.IsSet() {
-		v.Problem("receivers.webhook.url", "is missing: refer to the address, as in url: !file secrets/webhook")
+		v.Problem("receivers.webhook.url", "is missing: set it to the webhook's URL, as in url: !file secrets/webhook")
 	}
 	if r.PagerDuty != nil && !r.PagerDuty.RoutingKey.IsSet() {
 		v.Problem("receivers.pagerduty.routing_key",
-			"is missing: refer to the service's integration key, as in routing_key: !file secrets/pagerduty")
+			"is missing: set it to the service's integration key, as in routing_key: !file secrets/pagerduty")
 	}
 	if r.Slack != nil && !r.Slack.URL.IsSet() {
 		v.Problem("receivers.slack.url",
-			"is missing: refer to the address of the incoming webhook, as in url: !file secrets/slack")
+			"is missing: set it to the URL of the incoming webhook, as in url: !file secrets/slack")
 	}
 }
 
-// validate never prints the URL, which is a secret.
+// validate reports invalid webhook settings. It never prints the URL, which is a secret.
 func (w *Webhook) validate(v *runner.View) {
 	u, err := url.Parse(w.URL.Reveal())
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
-		v.Problem("receivers.webhook.url", "is not an address: write it as in https://alerts.example.com/pgrun")
+		v.Problem("receivers.webhook.url", "is not a valid URL: use the form https://alerts.example.com/pgrun")
 	case w.Token.IsSet() && u.Scheme == "http":
 		v.Warning("receivers.webhook.url", "the token crosses the network unencrypted: use an https URL")
 	}
@@ -247,23 +247,25 @@ func (w *Webhook) validate(v *runner.View) {
 
 func (m *Mail) validate(v *runner.View) {
 	if len(m.To) == 0 {
-		v.Problem("receivers.mail.to", "names nobody: list the recipients, as in to: [dba@example.com]")
+		v.Problem("receivers.mail.to", "is empty: list the recipients, as in `to: [dba@example.com]`")
 	}
 	for i, to := range m.To {
 		if !strings.Contains(to, "@") || strings.ContainsAny(to, ", \n") {
-			v.Problem(fmt.Sprintf("receivers.mail.to[%d]", i), "%q is not one address: write it as in dba@example.com", to)
+			v.Problem(fmt.Sprintf("receivers.mail.to[%d]", i), "%q is not a single email address: "+
+				"use the form dba@example.com", to)
 		}
 	}
 	if !strings.Contains(m.From, "@") {
-		v.Problem("receivers.mail.from", "%q is not an address: write it as in pgrun@example.com", m.From)
+		v.Problem("receivers.mail.from", "%q is not an email address: use the form pgrun@example.com", m.From)
 	}
 	if !serverAndPort(m.Server) {
-		v.Problem("receivers.mail.server", "%q is not a server and its port: write them as in smtp.example.com:587", m.Server)
+		v.Problem("receivers.mail.server", "%q is not a host and port: use the form smtp.example.com:587", m.Server)
 	}
 	switch {
 	case m.User != "" && !m.Password.IsSet():
 		v.Problem("receivers.mail.password",
-			"is missing: %s logs in to %s with it; refer to it, as in password: !file secrets/mail", m.User, m.Server)
+			"is missing: user %s needs a password to log in to %s; set one, as in `password: "+
+				"!file secrets/mail`", m.User, m.Server)
 	case m.User == "" && m.Password.IsSet():
 		v.Problem("receivers.mail.user", "is missing: a password needs a user")
 	}

@@ -93,7 +93,7 @@ func BackupAge(ctx context.Context, r modules.Reader, calendars []string) (time.
 		"--"}, calendars...)
 	out, err := r.Query(ctx, modules.Command{Argv: argv, Env: []string{"TZ=UTC"}})
 	if err != nil {
-		return 0, fmt.Errorf("times of the backups: %w", err)
+		return 0, fmt.Errorf("cannot evaluate the backup schedule: %w", err)
 	}
 	var all []time.Time
 	var known time.Time // the firings of all timers are known up to this time
@@ -101,7 +101,7 @@ func BackupAge(ctx context.Context, r modules.Reader, calendars []string) (time.
 		var last time.Time
 		for _, found := range elapseLine.FindAllStringSubmatch(timer, -1) {
 			if last, err = time.Parse(time.DateTime, found[1]); err != nil {
-				return 0, fmt.Errorf("times of the backups: %w", err)
+				return 0, fmt.Errorf("cannot evaluate the backup schedule: %w", err)
 			}
 			all = append(all, last)
 		}
@@ -120,8 +120,8 @@ func BackupAge(ctx context.Context, r modules.Reader, calendars []string) (time.
 	return maxGap + backupDuration, nil
 }
 
-// syncModeMetric exports whether commits should wait for a synchronous replica. In the metrics of Patroni and
-// PostgreSQL, "synchronous mode is off" and "the synchronous replica is missing" look the same.
+// syncModeMetric exports whether commits should wait for a synchronous replica. The metrics of Patroni and PostgreSQL
+// cannot distinguish "synchronous mode is off" from "the synchronous replica is missing".
 func syncModeMetric(v *runner.View) modules.File {
 	const name = "pgrun_synchronous_mode"
 	value := "0"
@@ -135,8 +135,8 @@ func syncModeMetric(v *runner.View) modules.File {
 	}
 }
 
-// delayMetric exports the delay of a delayed replica. PostgreSQL's exporter cannot report it, because the exporter's
-// database role is replayed on a new delayed replica only after the delay.
+// delayMetric exports the delay of a delayed replica. PostgreSQL's exporter cannot report it at first: on a new delayed
+// replica, the exporter's database role does not exist until the delay has passed.
 func delayMetric(v *runner.View) string {
 	const name = "pgrun_replay_delay_seconds"
 	d := rest.Delay(v.Host)

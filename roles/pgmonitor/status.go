@@ -41,7 +41,8 @@ func (r *Role) downloadPackages(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, apt.Lists{MaxAge: time.Hour}, packages)
 }
 
-// upgradePackages reapplies the role afterwards, because the exporters' flags differ between versions.
+// upgradePackages upgrades the packages and then reapplies the role, because the exporters' flags differ between
+// versions.
 func (r *Role) upgradePackages(ctx context.Context, t *runner.Target) error {
 	packages, err := r.hostPackages(ctx, t.Observer)
 	if err != nil {
@@ -127,7 +128,7 @@ func (r *Role) firingAlerts(ctx context.Context, o *runner.Observer) (map[string
 func (r *Role) getAPI(ctx context.Context, reader modules.Reader, path string, into any) error {
 	answer, err := reader.Get(ctx, modules.Request{URL: fmt.Sprintf("http://127.0.0.1:%d%s", r.PrometheusPort, path)})
 	if err != nil {
-		return fmt.Errorf("query Prometheus: %w", err)
+		return fmt.Errorf("cannot query Prometheus: %w", err)
 	}
 	if answer.Status != 200 {
 		return fmt.Errorf("status %d from Prometheus for %s", answer.Status, path)
@@ -138,8 +139,8 @@ func (r *Role) getAPI(ctx context.Context, reader modules.Reader, path string, i
 	return nil
 }
 
-// addPrometheusStatus adds Prometheus's targets and alerts to the status, each fault under its own cluster. For
-// clusters outside this run it gives only counts.
+// addPrometheusStatus adds Prometheus's targets and alerts to the status. It lists each fault under the affected
+// cluster. For clusters outside this run it gives only counts.
 func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, status *runner.Status) error {
 	up, err := r.queryPrometheus(ctx, o, alerts.Up)
 	if err != nil {
@@ -223,8 +224,8 @@ func owningCluster(v *runner.View, labels map[string]string) string {
 	return v.Cluster
 }
 
-// clusterPrefix returns a prefix that names an item's real cluster, if the item is reported under a different one. That
-// happens when a cluster has left the inventory, since Prometheus keeps watching it until site.yml runs.
+// clusterPrefix returns a prefix that names the cluster of a target or alert, if the status lists it under a different
+// cluster. That happens when a cluster has left the inventory, since Prometheus keeps watching it until site.yml runs.
 func clusterPrefix(cluster string, labels map[string]string) string {
 	if other := labels["cluster"]; other != "" && other != cluster {
 		return "(cluster " + other + ") "

@@ -60,7 +60,8 @@ func (r *Role) webConfig(v *runner.View) modules.Module {
 		}}
 }
 
-// passwordHash reuses the hash in the file if it matches the password, because every new hash is different.
+// passwordHash returns a hash of the password. It reuses the hash in file if that still matches, since a newly salted
+// hash would change the file on every run.
 func (r *Role) passwordHash(file []byte) (string, error) {
 	password := []byte(r.Password.Reveal())
 	if found := hashLine.FindSubmatch(file); found != nil && bcrypt.CompareHashAndPassword(found[1], password) == nil {

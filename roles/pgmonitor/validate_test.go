@@ -23,9 +23,9 @@ func TestValidate(t *testing.T) {
 		"password: p, receivers: {slack: {}}":                                             "problem: receivers.slack.url: is missing",
 		"password: p, receivers: {webhook: {}}":                                           "problem: receivers.webhook.url: is missing",
 		"password: p, receivers: {mail: {to: [a@b], from: a@b, server: 'c:25', user: a}}": "problem: receivers.mail.password: is missing",
-		"password: p, receivers: {mail: {to: [a], from: b, server: c}}": `problem: receivers.mail.to[0]: "a" is not one address: write it as in dba@example.com
-problem: receivers.mail.from: "b" is not an address: write it as in pgrun@example.com
-problem: receivers.mail.server: "c" is not a server`,
+		"password: p, receivers: {mail: {to: [a], from: b, server: c}}": `problem: receivers.mail.to[0]: "a" is not a single email address: use the form dba@example.com
+problem: receivers.mail.from: "b" is not an email address: use the form pgrun@example.com
+problem: receivers.mail.server: "c" is not a host and port`,
 	} {
 		got := strings.Join(monitoredCluster(t, "{"+section+"}").Validate(t, "mon1", pgmonitor.Name).Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {
@@ -45,7 +45,7 @@ func TestValidateAWatchedHost(t *testing.T) {
 func TestValidateSecrets(t *testing.T) {
 	for url, want := range map[string]string{
 		"https://alerts.example.com/a-token": "",
-		"alerts.example.com/a-token":         "problem: receivers.webhook.url: is not an address",
+		"alerts.example.com/a-token":         "problem: receivers.webhook.url: is not a valid URL",
 		"http://alerts.example.com/a-token":  "warning: receivers.webhook.url: the token crosses the network unencrypted",
 	} {
 		c := monitoredCluster(t, "{password: "+password+", receivers: {webhook: {url: '"+url+"', token: a-token}}}")

@@ -74,21 +74,21 @@ func parseDF(text string, dirs []string) ([]filesystem, error) {
 	var list []filesystem
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	if len(lines) != len(dirs)+1 {
-		return nil, fmt.Errorf("df printed %q for %q", text, dirs)
+		return nil, fmt.Errorf("unexpected df output %q for directories %q", text, dirs)
 	}
 	for i, dir := range dirs {
 		line := lines[i+1]
 		fields := strings.Fields(line)
 		if len(fields) < 3 {
-			return nil, fmt.Errorf("df printed %q", line)
+			return nil, fmt.Errorf("unexpected line in df output: %q", line)
 		}
 		size, err := strconv.ParseInt(fields[0], 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("df printed %q", line)
+			return nil, fmt.Errorf("unexpected line in df output: %q", line)
 		}
 		available, err := strconv.ParseInt(fields[1], 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("df printed %q", line)
+			return nil, fmt.Errorf("unexpected line in df output: %q", line)
 		}
 		f := filesystem{dir: dir, mount: strings.Join(fields[2:], " "), size: size, available: available}
 		if !slices.ContainsFunc(list, func(other filesystem) bool { return other.mount == f.mount }) {
@@ -111,7 +111,7 @@ func (r *Role) ensureDisk(ctx context.Context, t *runner.Target) error {
 	wrong, err := r.checkMinDisk(ctx, t.Observer)
 	if wrong != "" {
 		t.Skip(ctx, "enough disk space", wrong+"; continuing, since the services are already installed")
-		t.Warn("%s: free some space before it is full", wrong)
+		t.Warn("%s: free some space before the disk is full", wrong)
 	}
 	return err
 }
@@ -157,7 +157,7 @@ func lessThan(floor int, which string) func(filesystem) string {
 	}
 }
 
-// diskProblems calls the function wrong on each file system, and joins the problems that it returns.
+// diskProblems applies the given check to each file system, and joins the problems found.
 func diskProblems(ctx context.Context, o *runner.Observer, wrong func(filesystem) string) (string, error) {
 	list, err := listFilesystems(ctx, o)
 	if err != nil {
@@ -195,8 +195,8 @@ func (r *Role) checkFull(f filesystem) string {
 	return lessThan(min(fullMB, r.MinDiskMB), "so it is full")(f)
 }
 
-// nearlyFull is like checkFull, but also applies the disk alert's threshold, since not every cluster has a monitor
-// host.
+// nearlyFull is like checkFull, but also reports usage above the threshold of the Prometheus disk alert. Clusters
+// without monitoring would otherwise get no warning.
 func (r *Role) nearlyFull(f filesystem) string {
 	if what := r.checkFull(f); what != "" {
 		return what
@@ -216,7 +216,8 @@ func (r *Role) refuseFullDisk(ctx context.Context, o *runner.Observer) (string, 
 	return "", err
 }
 
-// diskStatus reports problems only, and reports them as causes: a full disk may be why other services are down.
+// diskStatus reports only disks that have a problem. It marks each problem as a possible cause of other faults, since a
+// full disk can bring services down.
 func (r *Role) diskStatus(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	tell := r.nearlyFull
 	if o.HasMonitor() { // an alert covers nearly full disks
@@ -238,12 +239,12 @@ func fullDiskRefusal(v *runner.View, wrong string) *runner.Refusal {
 	if v.Host.In("backup") {
 		return full.Because("when the disk of the repository is full, no WAL can be archived, "+
 			"and the disks of the database hosts fill up").
-			Next("if it is the repository, make the disk bigger").
+			Next("if the backup repository fills the disk, make the disk bigger").
 			Next("or delete the oldest full backup and those that depend on it: "+
 				"`pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres "+
 				"(`pgbackrest info --stanza=%[1]s` lists them)", v.Cluster)
 	}
 	return full.Because("a full disk stops PostgreSQL and etcd").
-		Next("WAL is kept by slots that nobody reads (pg_replication_slots) and by an archive_command that fails " +
-			"(pg_stat_archiver): fix these causes, and remove nothing in pg_wal by hand")
+		Next("if WAL fills the disk, look for unused slots in pg_replication_slots and for a failing archive_command in " +
+			"pg_stat_archiver; fix the cause, but remove nothing in pg_wal by hand")
 }

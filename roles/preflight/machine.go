@@ -28,8 +28,8 @@ func checkSystemd(ctx context.Context, o *runner.Observer) (string, error) {
 	return "", err
 }
 
-// checkAddress refuses an inventory address that is not this host's, but that of a load balancer, a NAT gateway or
-// another host. Services could not bind to it, or members would connect to the wrong host.
+// checkAddress refuses an inventory address that this host does not have, such as the address of a load balancer, a NAT
+// gateway or another host. Services could not bind to it, or members would connect to the wrong host.
 func checkAddress(_ context.Context, o *runner.Observer) (string, error) {
 	if slices.Contains(o.Facts.Addresses, o.Host.Address) {
 		return "", nil
@@ -78,7 +78,8 @@ func (r *Role) noteClock(ctx context.Context, t *runner.Target) error {
 	case err != nil:
 		t.Skip(ctx, "clock is synchronised", "timedatectl gives no result")
 	case strings.TrimSpace(string(result.Stdout)) != "yes":
-		t.Warn("the clock is not synchronised, or not yet: install chrony or systemd-timesyncd, and see `timedatectl`; leases and logs of the cluster need clocks that agree")
+		t.Warn("the clock is not synchronised, or not yet: install chrony or systemd-timesyncd, and see `timedatectl`; " +
+			"the cluster's leases and logs depend on synchronised clocks")
 	}
 	return nil
 }
@@ -144,8 +145,8 @@ func supportedReleases() []string {
 	return []string{"debian 12", "debian 13", "ubuntu 22.04", "ubuntu 24.04"}
 }
 
-// osRelease returns the release name from os-release: debian 13, or debian forky for a release in development that has
-// no version yet.
+// osRelease returns the release name from os-release, such as "debian 13". A release that has no version number yet is
+// named by its codename, such as "debian forky".
 func osRelease(o *runner.Observer) string {
 	if o.Facts.Version == "" {
 		return o.Facts.OS + " " + o.Facts.Codename
@@ -153,8 +154,8 @@ func osRelease(o *runner.Observer) string {
 	return o.Facts.OS + " " + o.Facts.Version
 }
 
-// checkRelease refuses an OS release that pgrun is not tested on, since a database should not be the first to try its
-// package versions.
+// checkRelease refuses an OS release that pgrun is not tested on, since that release's package versions could put data
+// at risk.
 func (r *Role) checkRelease(_ context.Context, o *runner.Observer) (string, error) {
 	have := osRelease(o)
 	if slices.Contains(supportedReleases(), have) || slices.Contains(r.UntestedReleases, have) {
@@ -162,7 +163,8 @@ func (r *Role) checkRelease(_ context.Context, o *runner.Observer) (string, erro
 	}
 	return "", runner.Refusing("%s runs %s", o.Host.Name, have).
 		Because("pgrun supports Debian 12 and 13, Ubuntu 22.04 and 24.04").
-		Next("to try it where no data can be lost, set `preflight: {untested_releases: [%s]}`", have)
+		Next("to try this release on a cluster whose data you can afford to lose, set `preflight: "+
+			"{untested_releases: [%s]}`", have)
 }
 
 // noteRelease reports an untested release that the inventory allows, so that it stays visible.
@@ -179,7 +181,7 @@ func (r *Role) validateReleases(v *runner.View) {
 	for _, name := range r.UntestedReleases {
 		if !releaseName.MatchString(name) {
 			v.Problem("untested_releases",
-				"%q is not a release: write \"debian 14\", for example, or \"debian forky\" for a release that has no number yet",
+				"%q is not a release: use a name such as \"debian 14\", or \"debian forky\" for a release that has no number yet",
 				name)
 		}
 	}

@@ -136,7 +136,7 @@ func TestAFullDiskIsReportedOnARunningHost(t *testing.T) {
 	if err != nil || !strings.Contains(steps.String(), "skipped: enough disk space (/ on db1 has 1024 MiB free") {
 		t.Errorf("a running host with little room: %v\n%s", err, steps)
 	}
-	if said := strings.Join(steps.Warnings(), "\n"); !strings.Contains(said, "free some space before it is full") {
+	if said := strings.Join(steps.Warnings(), "\n"); !strings.Contains(said, "free some space before the disk is full") {
 		t.Errorf("it warns of %q", said)
 	}
 	_, err = inventory(trixieFacts()).Apply(t, "db1", Name, with(none, "etcd-server"), true)

@@ -36,10 +36,10 @@ type Role struct {
 	UntestedReleases []string `yaml:"untested_releases"`
 }
 
-// New returns the section with its defaults.
+// New returns the role with its default settings.
 func New() runner.Role { return &Role{MinMemoryMB: 512, MinDiskMB: 2048, UpgradeFreePercent: 20} }
 
-// BaseRole makes built-in playbooks run the role even without a section.
+// BaseRole makes built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
 
 // Validate reports limits that are out of range.
@@ -84,8 +84,8 @@ func (r *Role) machineChecks() []check {
 	}
 }
 
-// runChecks refuses what Apply would refuse, but before any host is changed. It is skipped with --tags: the tags may
-// exclude this role, and they filter only Apply, not actions.
+// runChecks refuses what Apply would refuse, but before any host is changed. It does nothing if --tags is given: tags
+// do not filter actions, so the checks would otherwise run even when the tags exclude this role.
 func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 	if t.Tagged {
 		return nil
@@ -148,13 +148,13 @@ func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.
 		return status, errors.Join(diskErr, err)
 	}
 	cause, _, _ := strings.Cut(string(text), "\n")
-	status.Faults = append(status.Faults, fmt.Sprintf("%s has failed to configure itself: %s. It tries again; "+
-		"/var/log/pgrun.json there has the details", o.Host.Name, config.Printable(cause)))
+	status.Faults = append(status.Faults, fmt.Sprintf("%s has failed to configure itself: %s. It will try again; "+
+		"/var/log/pgrun.json on that host has the details", o.Host.Name, config.Printable(cause)))
 	return status, diskErr
 }
 
-// noteTimer warns that pgrun-converge.timer will revert the changes of a manual run. Only on EC2 hosts can a manual run
-// be distinguished from one started by the timer.
+// noteTimer warns that pgrun-converge.timer will revert the changes of a manual run. It warns only on EC2 hosts;
+// elsewhere pgrun cannot tell a manual run from one started by the timer.
 func noteTimer(ctx context.Context, t *runner.Target) error {
 	if t.Host.Instance == "" || t.Unattended || t.Check {
 		return nil
@@ -164,8 +164,8 @@ func noteTimer(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if timer.ActiveState == "active" {
-		t.Warn("%s reverts whatever differs from the instances' own inventory, within an hour: to keep a change, upload "+
-			"an archive that contains the change (`pgrun user-data --archive`)", timer.Name)
+		t.Warn("%s reapplies the instances' own inventory within an hour, which reverts any changes that differ from it: "+
+			"to keep a change, upload an archive that contains it (`pgrun user-data --archive`)", timer.Name)
 	}
 	return nil
 }

@@ -29,8 +29,8 @@ type cachedOffers struct {
 	Waiting []string `json:"waiting"` // "patroni 4.0.7-1 -> 4.0.7-2"
 }
 
-// noteUpdates warns about newer versions of the packages that pgrun has put on hold, because neither site.yml nor
-// anything else on the host installs those versions.
+// noteUpdates warns about newer versions of the packages that pgrun has put on hold. Neither site.yml nor the host's
+// automatic updates will install those versions.
 func noteUpdates(ctx context.Context, t *runner.Target) error {
 	held, err := heldPackages(ctx, t)
 	maps.DeleteFunc(held, func(name, _ string) bool { // ignore packages that others have put on hold
@@ -68,7 +68,8 @@ func noteUpdates(ctx context.Context, t *runner.Target) error {
 		t.Skip(ctx, offersStep, "apt could not be queried: "+unknown.Error())
 	}
 	if err == nil && len(known.Waiting) > 0 {
-		t.Warn("newer versions are available, which site.yml does not install: run rolling-upgrade.yml for %s", strings.Join(known.Waiting, ", "))
+		t.Warn("newer versions are available, but site.yml does not install them: "+
+			"run rolling-upgrade.yml for %s", strings.Join(known.Waiting, ", "))
 	}
 	return err
 }
@@ -88,8 +89,8 @@ func heldPackages(ctx context.Context, r modules.Reader) (map[string]string, err
 	return held, nil
 }
 
-// offersDigest returns a digest of everything that apt's result depends on: the installed versions, the lists, the
-// sources and the pins.
+// offersDigest returns a digest of everything that determines apt's candidate versions: the installed versions, the
+// lists, the sources and the pins.
 func offersDigest(ctx context.Context, r modules.Reader, held map[string]string) (string, error) {
 	sum := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(held)) {
@@ -156,8 +157,8 @@ func (r *Role) prepareUpgrade(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, apt.Lists{MaxAge: listsAge})
 }
 
-// noteInterrupted reports an interrupted package installation. It does not refuse: the previous run of this upgrade may
-// have caused it, and the package step resumes it, one host at a time.
+// noteInterrupted reports an interrupted package installation. It does not refuse the host, because an earlier attempt
+// at this upgrade may be the cause. The upgrade completes the installation, one host at a time.
 func noteInterrupted(ctx context.Context, t *runner.Target) error {
 	packages, err := apt.InstalledPackages(ctx, t)
 	if err != nil {

@@ -56,11 +56,11 @@ type HAProxy struct {
 	Ports      []int // all ports that HAProxy listens on
 }
 
-// EtcdOf returns what a host's role etcd publishes, and whether it publishes anything.
+// EtcdOf returns the data that the etcd role publishes for host p, and whether there is any.
 func EtcdOf(p runner.Peer) (Etcd, bool) { return runner.Published[Etcd](p, "etcd") }
 
-// PatroniOf returns what a host's role patroni publishes, and whether it publishes anything.
+// PatroniOf returns the data that the patroni role publishes for host p, and whether there is any.
 func PatroniOf(p runner.Peer) (Patroni, bool) { return runner.Published[Patroni](p, "patroni") }
 
-// HAProxyOf returns what a host's role haproxy publishes, and whether it publishes anything.
+// HAProxyOf returns the data that the haproxy role publishes for host p, and whether there is any.
 func HAProxyOf(p runner.Peer) (HAProxy, bool) { return runner.Published[HAProxy](p, "haproxy") }

@@ -95,8 +95,8 @@ func (s Service) refuseUpgrade(t *runner.Target, err error) error {
 		Next("or run site.yml to repair it")
 }
 
-// candidateVersions returns the versions that the hosts compare before an upgrade, since all must get the same one. A
-// version pinned in the inventory is not compared.
+// candidateVersions returns the package versions that an upgrade would install. They are compared across hosts, since
+// all hosts must get the same version. A version pinned in the inventory is not compared.
 func (s Service) candidateVersions(ctx context.Context, o *runner.Observer) (map[string]string, error) {
 	if len(s.Packages.Versions) > 0 {
 		return nil, nil
@@ -165,8 +165,8 @@ func (s Service) runRestart(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, unit)
 }
 
-// upgradeDue also reports an upgrade as due if the newest version is installed but not yet running, so that the next
-// run finishes an interrupted upgrade.
+// upgradeDue returns the reason for an upgrade, or "" if none is due. An upgrade is also due if the newest version is
+// installed but not yet running, so that the next run finishes an interrupted upgrade.
 func (s Service) upgradeDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if present, err := s.isPresent(ctx, o); err != nil || !present {
 		return "", err
@@ -186,7 +186,7 @@ func (s Service) upgradeDue(ctx context.Context, o *runner.Observer) (string, er
 	}
 	why, err := s.versionMismatch(ctx, o)
 	if err != nil {
-		return "", fmt.Errorf("version of the running %s: %w", s.Title, err)
+		return "", fmt.Errorf("cannot determine the version of the running %s: %w", s.Title, err)
 	}
 	return why, nil
 }

@@ -51,15 +51,15 @@ func validKilled(v *runner.View, what string) error {
 	case len(databases) < 2 && (what == Leader || what == Replica):
 		return fmt.Errorf("the cluster %s has one database host: no other could take over", v.Cluster)
 	case what == Balancer && !slices.ContainsFunc(databases, func(p runner.Peer) bool { return !p.In("balancers") }):
-		return fmt.Errorf("every database host of %s is a balancer too, but the drill needs one that is not, as the "+
-			"client for its test writes",
+		return fmt.Errorf("every database host of %s is a balancer too, "+
+			"but the drill must send its test writes from a database host that is not a balancer",
 			v.Cluster)
 	}
 	return nil
 }
 
-// Crash kills all processes of a unit at once, to simulate a crash. If the duration away is not 0, the unit stays down
-// for that long. A timer on the host then starts it, even if pgrun has died.
+// Crash kills all processes of a unit at once, to simulate a crash. If a nonzero duration is given, the unit stays down
+// for that long. A timer on the host then starts the unit, even if pgrun has died.
 func Crash(title, unit string, away time.Duration) modules.Module {
 	summary := "to simulate a crash; systemd starts it again"
 	if away > 0 {
@@ -94,7 +94,7 @@ func startLater(ctx context.Context, h modules.Host, unit string, after time.Dur
 		"systemctl", "start", "--no-block", unit,
 	}})
 	if err != nil {
-		return fmt.Errorf("nothing was killed, since nothing would start it again if this run died: %w", err)
+		return fmt.Errorf("nothing was killed: cannot start the timer that restarts the service if this run dies: %w", err)
 	}
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Install returns the step that installs packages. On a guest it only checks that the owner of
-// the machine has installed them: two runs must not use apt at once.
+// Install returns the step that installs packages. On a guest (a host on another cluster's machine), the step only
+// checks that the other cluster has installed them, because two runs must not use apt at once.
 func Install(v *runner.View, packages apt.Packages) modules.Module {
 	if !v.Host.Guest() {
 		return packages
@@ -24,8 +24,8 @@ func Install(v *runner.View, packages apt.Packages) modules.Module {
 	}}
 }
 
-// RefuseWithoutOwner refuses a guest that lacks one of these packages if the run excludes the machine's owner, which
-// would install them.
+// RefuseWithoutOwner applies to a guest (a host on another cluster's machine). It fails if a package is missing and the
+// run excludes the host that owns the machine, since only that host installs packages.
 func RefuseWithoutOwner(ctx context.Context, o *runner.Observer, packages apt.Packages) error {
 	if !o.WithoutOwner {
 		return nil
@@ -53,11 +53,11 @@ func firstMissing(ctx context.Context, r modules.Reader, packages apt.Packages) 
 
 func refuseGuestInstall(v *runner.View, name string) error {
 	return runner.Refuse("%s is not installed, and only %s installs packages on this machine: "+
-		"run site.yml with that host too", name, v.Machine())
+		"run site.yml with that host included", name, v.Machine())
 }
 
-// guestUnit returns the unit file for a guest, which cannot use the package's unit because the machine's owner does.
-// The drop-in sets the user and the command.
+// guestUnit returns the unit file for a guest (a host on another cluster's machine). The other cluster already uses the
+// package's unit. The drop-in sets the user and the command.
 func (s Service) guestUnit(v *runner.View) modules.Module {
 	return modules.File{Path: "/etc/systemd/system/" + modules.UnitName(s.Unit.Name), Attributes: modules.Root(0o644), Content: `# Written by pgrun.
 [Unit]

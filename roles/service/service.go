@@ -112,8 +112,8 @@ func (s Service) DropInFile(o *runner.Observer) modules.File {
 	return modules.File{Path: s.dropInPath(), Content: text, Attributes: modules.Root(0o644)}
 }
 
-// Running returns the unit with the files whose change requires a restart. These include the package's checksum file,
-// which changes with every version.
+// Running returns the unit, along with the files that require a restart when they change. These files include the
+// package's checksum file, which changes with every version.
 func (s Service) Running() modules.Service {
 	unit := s.Unit
 	if s.Versions == nil {
@@ -220,7 +220,7 @@ func Listening(ctx context.Context, r modules.Reader, protocol string) (map[int]
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("reading the listening sockets: %w", err)
+			return nil, fmt.Errorf("cannot list the listening sockets: %w", err)
 		}
 		parseListening(string(text), state, listening)
 	}
@@ -246,8 +246,8 @@ func parseListening(text, state string, into map[int]Socket) {
 	}
 }
 
-// RefuseOld refuses a version before Oldest: the installed one, or else the one that apt would install. A role calls it
-// in Installation, so that the host is refused during the checks.
+// RefuseOld refuses a version older than s.Oldest. It checks the installed version or, if there is none, apt's
+// candidate. Roles call RefuseOld in Installation, so that the host is refused during the checks.
 func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	if s.Oldest == "" {
 		return nil
@@ -258,9 +258,9 @@ func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	case err != nil:
 		return err
 	case apt.Older(version, s.Oldest): // site.yml never upgrades, even if a newer version is available
-		return runner.Refusing("%s on %s is %s, and pgrun needs %s or later", s.Title, o.Host.Name, version, s.Oldest).
-			Next("remove it there with `apt-get remove --allow-change-held-packages %s`", name).
-			Next("make sure that apt_repo is a source that has a newer one, such as pgdg")
+		return runner.Refusing("%s on %s is %s, but pgrun needs %s or later", s.Title, o.Host.Name, version, s.Oldest).
+			Next("remove the package from that host with `apt-get remove --allow-change-held-packages %s`", name).
+			Next("make sure that apt_repo names a source that has a newer version, such as pgdg")
 	case version != "":
 		return nil
 	}
@@ -270,7 +270,7 @@ func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	if !apt.Older(version, s.Oldest) {
 		return nil
 	}
-	return runner.Refusing("apt offers %s %s on %s, and pgrun needs %s or later", s.Title, version, o.Host.Name, s.Oldest).
-		Next("set apt_repo to a source that has it, such as pgdg").
-		Next("or, if a source of the host has it already, run `apt-get update` there")
+	return runner.Refusing("apt offers %s %s on %s, but pgrun needs %s or later", s.Title, version, o.Host.Name, s.Oldest).
+		Next("set apt_repo to a source that has a newer version, such as pgdg").
+		Next("or, if one of the host's apt sources already has a newer version, run `apt-get update` there")
 }

@@ -38,8 +38,8 @@ func (s Service) collectStatus(ctx context.Context, o *runner.Observer) (status 
 	return status, s.Well(ctx, o)
 }
 
-// leftoverFaults reports what an interrupted run left behind: files that the service has not reloaded, plus the results
-// of Left.
+// leftoverFaults reports what an interrupted run left behind: files that the service has not reloaded, plus whatever
+// the s.Left callback reports.
 func (s Service) leftoverFaults(ctx context.Context, o *runner.Observer) ([]string, error) {
 	var faults []string
 	if unread, _, err := s.Running().Stale(ctx, o); err != nil {
@@ -97,6 +97,6 @@ func RefuseForeign(ctx context.Context, o *runner.Observer, name, path, ours str
 		return err
 	}
 	return runner.Refusing("%s on %s was written by somebody else, and pgrun would replace all of it", path, o.Host.Name).
-		Next("if nothing there is needed any more, move it away (mv %s %s.before) and run again", path, path).
+		Next("if the file is no longer needed, move it away (mv %s %s.before) and run again", path, path).
 		Next("or choose another host")
 }

@@ -23,7 +23,7 @@ type Interface struct {
 func Interfaces(ctx context.Context, r modules.Reader) ([]Interface, error) {
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"ip", "-json", "address"}, Recall: true})
 	if err != nil {
-		return nil, fmt.Errorf("addresses of the host: %w", err)
+		return nil, fmt.Errorf("cannot list the addresses of the host: %w", err)
 	}
 	var list []struct {
 		Name      string `json:"ifname"`
@@ -33,7 +33,7 @@ func Interfaces(ctx context.Context, r modules.Reader) ([]Interface, error) {
 		} `json:"addr_info"`
 	}
 	if err := json.Unmarshal(result.Stdout, &list); err != nil {
-		return nil, fmt.Errorf("addresses of the host: %w", err)
+		return nil, fmt.Errorf("cannot list the addresses of the host: %w", err)
 	}
 	interfaces := make([]Interface, len(list))
 	for i, one := range list {
@@ -85,7 +85,7 @@ type Wanted struct {
 	Page      int      // the port of HAProxy's statistics page
 }
 
-// Told returns the data that every role that manages virtual IPs publishes.
+// Told returns the virtual IP settings that the keepalived or pacemaker role publishes to other roles and hosts.
 func (w Wanted) Told() Told {
 	published := Told{By: w.By.Role, Interface: w.Interface, Page: w.Page}
 	for _, a := range w.Addresses {
@@ -135,15 +135,15 @@ func (w Wanted) Validate(v *runner.View) {
 		}
 		seen[address] = true
 		if address.IsUnspecified() || address.IsLoopback() || address.IsMulticast() {
-			v.Problem(key, "%s is not an address that clients could reach: write a free one in the balancers' network", a)
+			v.Problem(key, "%s is not an address that clients could reach: use a free address in the balancers' network", a)
 		}
 		for _, p := range v.Peers() {
 			if p.Address == address {
-				v.Problem(key, "%s is the address of %s itself: write one that no host has", address, p.Name)
+				v.Problem(key, "%s is the address of %s itself: use an address that no host has", address, p.Name)
 			}
 		}
 		if !w.isBound(address) {
-			v.Problem(key, "HAProxy does not listen on %s: name it in haproxy.bind, after the host's own address", address)
+			v.Problem(key, "HAProxy does not listen on %s: add it to haproxy.bind, after the host's own address", address)
 		}
 	}
 	w.validateOthers(v)
@@ -167,13 +167,14 @@ func (w Wanted) validateOthers(v *runner.View) {
 		switch {
 		case !has:
 			v.Problem("virtual_ips",
-				"%s has none of %s, which all balancers share: set them in the vars of the group balancers", p.Name, mine)
+				"%s is not configured with the virtual IPs %s, which all balancers must share: "+
+					"set them in the vars of the group balancers", p.Name, mine)
 		case !before:
 		case other.By != mine.By:
 			v.Problem("virtual_ips", "%s manages the addresses of %s, but %s manages those of %s: choose one for all balancers",
 				other.By, p.Name, mine.By, v.Host.Name)
 		case !slices.Equal(other.Addresses, mine.Addresses):
-			v.Problem("virtual_ips", "%s has %s, and %s has %s: set them once, in the vars of the group balancers",
+			v.Problem("virtual_ips", "%s has %s, but %s has %s: set the virtual IPs once, in the vars of the group balancers",
 				v.Host.Name, mine, p.Name, other)
 		}
 	}

@@ -19,8 +19,8 @@ const (
 	connectTimeout  = 2 * time.Second // a balancer on the same network responds within milliseconds
 )
 
-// Rank puts the holder of the virtual IPs last, so that they move only once, to a balancer that has already been
-// restarted.
+// Rank returns this balancer's position in a rolling restart. The holder of the virtual IPs goes last, so that the
+// addresses move only once, to a balancer that has already been restarted.
 func Rank(ctx context.Context, o *runner.Observer) (int, error) {
 	published, has := Of(o.Host)
 	if !has {
@@ -61,7 +61,7 @@ func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error 
 	}})
 }
 
-// withHandover hands the virtual IPs to another balancer, and then calls the function do.
+// withHandover hands the virtual IPs to another balancer, and then calls the given function.
 func (t Told) withHandover(ctx context.Context, h modules.Host, others []runner.Peer,
 	do func(context.Context, modules.Host) error) error {
 	answers := func(p runner.Peer) bool {
@@ -70,7 +70,7 @@ func (t Told) withHandover(ctx context.Context, h modules.Host, others []runner.
 	}
 	if !slices.ContainsFunc(others, answers) {
 		return modules.Hint(fmt.Errorf("no other balancer responds, so none could take %s", t),
-			"repair one of them, then run the same command again")
+			"repair one of the other balancers, then run the same command again")
 	}
 	if err := h.Job(ctx, t.Mover().Unit, "stop"); err != nil {
 		return err
@@ -100,7 +100,7 @@ func Others(v *runner.View) []runner.Peer {
 }
 
 // statsRequest returns a request that only opens a TCP connection to HAProxy's statistics port. An accepted connection
-// is proof enough, and only the target host knows whether the port uses TLS.
+// shows that HAProxy is running. No HTTP request is sent, because only the target host knows whether the port uses TLS.
 func statsRequest(address netip.Addr, port int) modules.Request {
 	return modules.Request{URL: "tcp://" + netip.AddrPortFrom(address, uint16(port)).String(), Deadline: connectTimeout}
 }

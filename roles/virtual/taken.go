@@ -16,20 +16,21 @@ import (
 // neighbourTimeout is how long the kernel takes to give up resolving an address that no host has.
 const neighbourTimeout = 4 * time.Second
 
-// Device returns the interface that gets an address.
+// Device returns the name of the network interface to which a virtual IP should be assigned.
 func (w Wanted) Device(v *runner.View, interfaces []Interface, address netip.Addr) (string, error) {
 	i := slices.IndexFunc(interfaces, func(i Interface) bool { return i.Reaches(address) })
 	switch {
 	case i < 0:
 		return "", runner.Refusing("%s is in none of the networks of %s (%s)", address, v.Host.Name,
 			formatNetworks(interfaces)).
-			Because("no client could reach it there").Next("write an address from one of those networks into %s.virtual_ips",
+			Because("no client could reach it there").Next("use an address from one of those networks in %s.virtual_ips",
 			w.By.Role)
 	case w.Interface == "":
 		return interfaces[i].Name, nil
 	case !slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Name == w.Interface }):
-		return "", runner.Refusing("%s has no network interface %s (%s.interface)", v.Host.Name, w.Interface, w.By.Role).
-			Next("remove that key, and %s goes to %s", address, interfaces[i].Name)
+		return "", runner.Refusing("%s has no network interface %s, "+
+			"which is set in %s.interface", v.Host.Name, w.Interface, w.By.Role).
+			Next("remove that option; %s will then be assigned to interface %s", address, interfaces[i].Name)
 	}
 	return w.Interface, nil
 }
@@ -47,11 +48,11 @@ func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []
 		var err error
 		switch own := slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Has(a.Addr) }); {
 		case own && !ours(a.Addr):
-			err = runner.Refusing("%s is already an address of %s, and was not assigned by %s", a.Addr, t.Host.Name, w.By.Role).
-				Next("write another into %s.virtual_ips, or remove it from that host", w.By.Role)
+			err = runner.Refusing("%s is already an address of %s, but was not assigned by %s", a.Addr, t.Host.Name, w.By.Role).
+				Next("use a different address in %s.virtual_ips, or remove this address from that host", w.By.Role)
 		case slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Broadcasts(a.Addr) }):
 			err = runner.Refusing("%s is the network or broadcast address of a network of %s", a.Addr, t.Host.Name).
-				Next("write a free one of that network into %s.virtual_ips", w.By.Role)
+				Next("use a free address from that network in %s.virtual_ips", w.By.Role)
 		case !own:
 			err = w.refuseTaken(ctx, t, interfaces, a.Addr)
 		}
@@ -62,7 +63,7 @@ func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []
 	return nil
 }
 
-// refuseOther refuses to manage virtual IPs while another role's service still does.
+// refuseOther refuses to set up keepalived while Pacemaker still manages virtual IPs on this host, and vice versa.
 func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
 	for _, m := range allMovers() {
 		runs, err := m.isRunning(ctx, t)
@@ -73,7 +74,7 @@ func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
 			return runner.Refusing("%s still runs on %s and manages virtual IPs, which would conflict with %s", m.Role,
 				t.Host.Name, w.By.Role).
 				Next("run `systemctl disable --now %s` on all balancers", m.Role).
-				Next("run this again; meanwhile no balancer has the addresses")
+				Next("run this command again; until then, no balancer holds the virtual IPs")
 		}
 	}
 	return nil
@@ -88,8 +89,8 @@ func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, uni
 			continue
 		}
 		if published.Serves(ctx, t, address) {
-			return runner.Refusing("a balancer at %s still runs, and the inventory has no balancer at that address", address).
-				Because("it would take %s too", published).Next("correct the address in the inventory").
+			return runner.Refusing("a balancer at %s still runs, but the inventory has no balancer at that address", address).
+				Because("that balancer would take %s too", published).Next("correct the address in the inventory").
 				Next("or, if the balancer has left, run `systemctl disable --now %s haproxy` there first", units)
 		}
 	}
@@ -111,7 +112,7 @@ func (w Wanted) refuseTaken(ctx context.Context, t *runner.Target, interfaces []
 		}
 	}
 	return runner.Refusing("%s is taken", address).Because("a machine that is not a balancer has it (%s)", owner).
-		Next("write a free address into %s.virtual_ips, or remove it from that machine", w.By.Role)
+		Next("use a free address in %s.virtual_ips, or remove the conflicting address from that machine", w.By.Role)
 }
 
 // lookupMAC returns the MAC address of the machine that has an address, or "" if there is none.
@@ -123,7 +124,7 @@ func (w Wanted) lookupMAC(ctx context.Context, r modules.Reader, address netip.A
 	_, _ = r.Get(ctx, request)
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"ip", "-json", "neigh", "show", "to", address.String()}})
 	if err != nil {
-		return "", fmt.Errorf("looking up the MAC address of %s: %w", address, err)
+		return "", fmt.Errorf("cannot look up the MAC address of %s: %w", address, err)
 	}
 	var neighbours []struct {
 		MAC string `json:"lladdr"`
@@ -132,7 +133,7 @@ func (w Wanted) lookupMAC(ctx context.Context, r modules.Reader, address netip.A
 		return "", nil
 	}
 	if err := json.Unmarshal(result.Stdout, &neighbours); err != nil {
-		return "", fmt.Errorf("looking up the MAC address of %s: %w", address, err)
+		return "", fmt.Errorf("cannot look up the MAC address of %s: %w", address, err)
 	}
 	for _, n := range neighbours {
 		if n.MAC != "" {

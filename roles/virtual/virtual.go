@@ -95,20 +95,20 @@ func Facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
 // Address is a virtual IP as written in a section.
 type Address struct{ netip.Addr }
 
-// UnmarshalText parses 10.0.0.20, and also 10.0.0.20/24 as in keepalived's own syntax. It drops the prefix length,
-// which the host already knows. An IPv6 address assigned with its prefix length could become the source address of the
-// host's own connections.
+// UnmarshalText parses 10.0.0.20, and also 10.0.0.20/24 as in keepalived's own syntax. It drops the prefix length: the
+// host already knows its network, and an IPv6 address assigned with that prefix length could become the source address
+// of the host's own connections.
 func (a *Address) UnmarshalText(text []byte) error {
 	prefix, err := netip.ParsePrefix(string(text))
 	if err == nil && !prefix.IsSingleIP() && prefix == prefix.Masked() {
-		return fmt.Errorf("%s is a network: write a free address of it, like 10.0.0.20", text)
+		return fmt.Errorf("%s is a network: use a single free address from that network, such as 10.0.0.20", text)
 	}
 	a.Addr = prefix.Addr()
 	if err != nil {
 		a.Addr, err = netip.ParseAddr(string(text))
 	}
 	if err != nil || a.Zone() != "" {
-		return fmt.Errorf("%q is not an IP address: write it like 10.0.0.20", text)
+		return fmt.Errorf("%q is not an IP address: use the form 10.0.0.20", text)
 	}
 	return nil
 }
@@ -136,14 +136,14 @@ type Mover struct {
 	Config string
 }
 
-// Keepalived moves the addresses by VRRP. By default it runs scripts as the user
+// Keepalived describes keepalived, which moves the virtual IPs by VRRP. By default keepalived runs scripts as the user
 // keepalived_script, if there is one.
 func Keepalived() Mover {
 	return Mover{Role: "keepalived", Unit: "keepalived.service", Check: "/etc/keepalived/check",
 		User: "keepalived_script", Config: "/etc/keepalived/keepalived.conf"}
 }
 
-// Pacemaker lets a majority of the balancers decide which one holds the addresses.
+// Pacemaker describes Pacemaker, which lets a majority of the balancers decide which one holds the addresses.
 func Pacemaker() Mover {
 	return Mover{Role: "pacemaker", Unit: "pacemaker.service", Check: "/etc/corosync/check", User: "root",
 		Config: "/usr/lib/ocf/resource.d/pgrun/haproxy"}

@@ -55,8 +55,8 @@ type Shared struct {
 // All returns the alerts of a cluster.
 func (c Cluster) All() []Alert { return Of(c) }
 
-// Of returns the alerts for clusters that share one Prometheus. Most rules appear once and separate the clusters by the
-// label cluster. Rules that depend on the inventory appear once per cluster.
+// Of returns the alerts for clusters that share one Prometheus. Most rules appear once and tell the clusters apart by
+// the "cluster" label. Rules that depend on the inventory appear once per cluster.
 func Of(clusters ...Cluster) []Alert {
 	var addresses, backups []Alert
 	for _, c := range clusters {
@@ -80,7 +80,7 @@ func Of(clusters ...Cluster) []Alert {
 	return list
 }
 
-// joinMatchers joins label matchers, and adds one for this cluster if Prometheus has several.
+// joinMatchers joins label matchers, and adds a matcher for this cluster if Prometheus monitors several clusters.
 func (c Cluster) joinMatchers(matchers ...string) string {
 	if c.several {
 		matchers = append([]string{`cluster="` + c.Name + `"`}, matchers...)

@@ -110,7 +110,8 @@ func backupFailed(failed, where string) Alert {
 	}
 }
 
-// walDropped fires if WAL was dropped after the last backup. A restore from a later backup does not need that WAL.
+// walDropped returns an alert that fires if WAL was dropped after the last backup. A restore from a later backup does
+// not need that WAL.
 func walDropped(last string) Alert {
 	return Alert{
 		Name: "WALDropped", Severity: Critical, For: time.Minute,

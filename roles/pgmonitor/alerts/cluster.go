@@ -81,9 +81,10 @@ func leaderAlerts() []Alert {
 	}
 }
 
-// synchronousAlerts uses the metrics of the leader's PostgreSQL, since that server decides whether a commit waits.
-// Without a leader there is no value. The alert does not fire while Patroni is paused: that is planned maintenance,
-// during which Patroni picks no synchronous replica.
+// synchronousAlerts returns the alert for a missing synchronous replica. It uses the metrics of the leader's
+// PostgreSQL, since that server decides whether a commit waits. Without a leader, the expression has no value. The
+// alert does not fire while Patroni is paused: that is planned maintenance, during which Patroni picks no synchronous
+// replica.
 func synchronousAlerts() []Alert {
 	const (
 		standbys = `count by (cluster) (pg_replication_lag_bytes{state="streaming", sync_state=~"sync|quorum"})`

@@ -8,7 +8,8 @@ import (
 
 const standbyLeader = `patroni_standby_leader == 1`
 
-// standbyAlerts uses Patroni's metrics, because a cluster that is being adopted has no role for PostgreSQL's exporter.
+// standbyAlerts returns the alerts for a standby cluster. They use Patroni's metrics, because PostgreSQL's exporter has
+// no database role while the cluster replicates from a server that pgrun does not manage.
 func standbyAlerts() []Alert {
 	const behind = `(time() - patroni_xlog_replayed_timestamp) and on (cluster, instance) ` + standbyLeader +
 		` and on (cluster, instance) (patroni_postgres_streaming == 0` +
