@@ -37,7 +37,7 @@ func (r *Role) Actions() []runner.Action {
 	)
 }
 
-// rereadAction returns the action with which rotate-ca.yml restarts etcd. --no-restart does not postpone it, because a
+// rereadAction returns the action that restarts etcd in rotate-ca.yml. The restart happens even with --no-restart: a
 // member that has not loaded the new CA would reject the other members after the rotation's next step.
 func (r *Role) rereadAction() runner.Action {
 	actions := service.Actions(r.serviceFor)
@@ -62,12 +62,12 @@ func (m *member) serviceSpec() service.Service {
 	}
 }
 
-// restartRank puts the leader last, so that leadership moves only once, and to a member that has already been
-// restarted.
+// restartRank orders the restarts so that the leader is last. Leadership then moves only once, to a member that has
+// already been restarted.
 func (m *member) restartRank(ctx context.Context, o *runner.Observer) (int, error) {
 	s, err := m.localClient(o.Get).Status(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("check whether %s is the etcd leader: %w", m.me.Name, err)
+		return 0, fmt.Errorf("cannot check whether %s is the etcd leader: %w", m.me.Name, err)
 	}
 	if s.Leads() {
 		return 1, nil
@@ -78,7 +78,7 @@ func (m *member) restartRank(ctx context.Context, o *runner.Observer) (int, erro
 func (m *member) runningVersion(ctx context.Context, r modules.Reader) (string, error) {
 	s, err := m.localClient(r.Get).Status(ctx)
 	if err != nil {
-		return "", fmt.Errorf("version of the running etcd: %w", err)
+		return "", fmt.Errorf("cannot determine the version of the running etcd: %w", err)
 	}
 	return s.Version, nil
 }
@@ -204,7 +204,7 @@ func (c *cluster) pickSuccessor(leader uint64) (successor api.Member, ok bool) {
 
 func (m *member) transferTo(ctx context.Context, h modules.Host, successor api.Member) error {
 	if err := m.localClient(h.Send).TransferLeadership(ctx, successor.ID); err != nil {
-		return fmt.Errorf("transfer leadership to %s: %w", nameOf(successor), err)
+		return fmt.Errorf("cannot transfer leadership to %s: %w", nameOf(successor), err)
 	}
 	for {
 		s, err := m.localClient(h.Get).Status(ctx)

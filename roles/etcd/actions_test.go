@@ -24,7 +24,7 @@ func TestGate(t *testing.T) {
 			"db2 is not healthy: http://10.0.0.2:2379: connection refused"},
 		"no quorum": {func(s *simulator) { s.Member("db2").Up, s.Member("db3").Up = false, false }, "no leader"},
 		"one lags": {func(s *simulator) { s.Member("db2").Applied = 400 },
-			"db2 has applied entry 400 of the leader's 1000"},
+			"db2 has applied entry 400, but the leader is at entry 1000"},
 		"a learner": {func(s *simulator) { s.Member("db2").Learner = true }, "db2 is still a learner"},
 		"one is not ours": {func(s *simulator) { s.Members[1] = oldMember() },
 			"the inventory does not have it in the group etcd: it counts toward the quorum: " +

@@ -55,7 +55,8 @@ func (m *member) apply(ctx context.Context, t *runner.Target) error {
 	return m.awaitQuorum(ctx, t)
 }
 
-// installPackages checks the version again after installing, because apt may have had no package lists before.
+// installPackages installs etcd and checks its version. A check before the installation is not enough, because apt may
+// have had no package lists then.
 func (m *member) installPackages(ctx context.Context, t *runner.Target) error {
 	if err := m.checkHost(ctx, t.Observer); err != nil {
 		return err
@@ -123,7 +124,7 @@ func (m *member) refuseForeignDir(ctx context.Context, r modules.Reader) error {
 
 func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.Decision, error) {
 	if missing := section.Missing(t.View); missing != "" { // repeated here for playbooks that skip the checks
-		return founding.Decision{}, runner.Refuse("etcd is not bootstrapped: %s", missing)
+		return founding.Decision{}, runner.Refuse("refused to bootstrap etcd: %s", missing)
 	}
 	record, err := founding.ReadRecord(ctx, t, t.Cluster)
 	if err != nil {
@@ -180,8 +181,8 @@ func (m *member) explainNoData(ctx context.Context, r modules.Reader) (string, e
 		"drop-in overrides %s", unit, u.ActiveState, u.SubState, m.data, m.me.Name, dropIn), nil
 }
 
-// confirmData reports whether the member has data. If etcd is still permitted to create data, it is stopped first, so
-// that the answer stays true.
+// confirmData reports whether the member has data. If etcd is still permitted to start without data, confirmData stops
+// etcd first, so that no data can appear after the check.
 func (m *member) confirmData(ctx context.Context, t *runner.Target) (data bool, err error) {
 	if data, err = m.hasData(ctx, t); err != nil || data {
 		return data, err
@@ -267,7 +268,8 @@ func (m *member) isLearner(listed []api.Member) bool {
 	})
 }
 
-// recordCluster stores the ID of this host's cluster, so that a host that loses its data is not mistaken for a new one.
+// recordCluster stores the etcd cluster ID on this host. If the host later loses its data, the record shows that it is
+// not a new host.
 func (m *member) recordCluster(ctx context.Context, t *runner.Target) error {
 	var (
 		record founding.Record
@@ -299,8 +301,8 @@ func (m *member) updateSoleMember(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, m.peerURLStep(listed[0]))
 }
 
-// peerURLStep registers the new peer URL. A sole member already runs at that address, since no other member has to
-// reach it.
+// peerURLStep registers the new peer URL of a cluster's only member. etcd already listens at the new address, which is
+// safe because it has no peers.
 func (m *member) peerURLStep(l api.Member) modules.Module {
 	return modules.Always("etcd's address of "+m.me.Name, modules.Change{Summary: fmt.Sprintf("%s, not %s", l.PeerURLs,
 		m.me.Peer), Apply: func(ctx context.Context, h modules.Host) error {
@@ -320,9 +322,9 @@ func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id str
 		Next("if not, stop etcd and move its data away")
 }
 
-// untilServing waits until this member has a quorum. If etcd keeps exiting right after it starts, the wait fails early
-// with the message that etcd logged. Such exits are tolerated for a sixth of the timeout, because at boot the host's
-// address may come up later than etcd.
+// untilServing waits until this member has a quorum. If etcd keeps exiting at startup, the wait fails after a sixth of
+// the timeout, with etcd's log message. It does not fail at once, because at boot etcd may start before the host has
+// its IP address.
 func (m *member) untilServing(name string, timeout time.Duration) modules.Until {
 	var since time.Time
 	return modules.Until{Name: name, Deadline: timeout, Met: func(ctx context.Context, r modules.Reader) (string, error) {

@@ -64,8 +64,8 @@ func mergeMemberLists(evidence map[string]founding.Evidence) []api.Member {
 	return all
 }
 
-// refuseExtraMembersOnceKnown is refuseExtraMembers for when etcd is running. Failing to read the member list is then
-// an error, since the list could contain extra members.
+// refuseExtraMembersOnceKnown reads the member list and calls refuseExtraMembers. etcd must be running by now, so a
+// failure to read the list is an error.
 func (m *member) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
 	var listed []api.Member
 	known, err := t.Known(ctx, "the members of etcd", func(ctx context.Context) (err error) {
@@ -113,7 +113,7 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 		if !l.At(known.Peer) || l.Name == "" || l.Name == known.Name {
 			continue
 		}
-		return runner.Refusing("the member at %s is %s, but the inventory calls the host there %s",
+		return runner.Refusing("the member at %s is %s, but the inventory gives that address to host %s",
 			known.Peer, nameOf(l), known.Name).
 			Because("two hosts have swapped their addresses, or one was renamed").
 			Next("give each host in the inventory its old address or its old name")
@@ -127,7 +127,7 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 		removal = "`pgrun remove-node.yml -t etcd -e host=" + memberArg(l) +
 			"` and then `systemctl disable --now etcd` on it, which keeps its PostgreSQL running"
 	}
-	return runner.Refusing("%s (%s) is a member, and the inventory does not have it in the group etcd",
+	return runner.Refusing("%s (%s) is a member, but the inventory does not have it in the group etcd",
 		nameOf(l), formatPeerURLs(l)).
 		Because("it counts toward the quorum").
 		Next("bring %s back into the inventory", nameOf(l)).Next("or take it out of the cluster: %s", removal)
@@ -145,8 +145,8 @@ func memberArg(l api.Member) string {
 	return api.Hex(l.ID)
 }
 
-// formatPeerURLs formats a member's peer URLs for a message. A member can register any number of arbitrary strings as
-// URLs.
+// formatPeerURLs formats a member's peer URLs for a message. The URLs are untrusted: a member can register any number
+// of arbitrary strings.
 func formatPeerURLs(l api.Member) string {
 	var list []string
 	for _, address := range l.PeerURLs[:min(len(l.PeerURLs), 5)] {
@@ -216,11 +216,11 @@ func (c hostConfig) checkAddress(me founding.Member, runs bool, id uint64, move 
 	}
 	if known, err := runner.ParseAddress(c.ClientURL); err == nil && known.Host.Addr() == me.Client.Host.Addr() &&
 		known.Port() != me.Client.Port() {
-		return runner.Refusing("etcd: it runs on %s with the client port %d, and the inventory says %d",
+		return runner.Refusing("etcd: the member runs on %s with the client port %d, but the inventory says %d",
 			me.Name, known.Port(), me.Client.Port()).
-			Because("the port of a running cluster cannot be changed").Next("write etcd.client_port: %d", known.Port())
+			Because("the port of a running cluster cannot be changed").Next("set etcd.client_port: %d", known.Port())
 	}
-	return move(runner.Refusing("etcd: it runs on %s with the client address %s, and the inventory says %s",
+	return move(runner.Refusing("etcd: the member runs on %s with the client address %s, but the inventory says %s",
 		me.Name, c.ClientURL, me.Client), id)
 }
 
@@ -234,17 +234,18 @@ func (m *member) refuseOtherTransport(ctx context.Context, r modules.Reader) err
 	if data, err := hasData(ctx, r, c.DataDir); err != nil || !data {
 		return err
 	}
-	const why = "an existing cluster cannot change this, since its members would lose contact with each other"
+	const why = "an existing cluster cannot switch between plain text and TLS, since its members would lose contact " +
+		"with each other"
 	if m.usesTLS() {
-		return runner.Refusing("etcd of %s uses plain text (%s), with data in %s, and pki.members is true",
+		return runner.Refusing("etcd of %s uses plain text (%s), with data in %s, but pki.members is true",
 			m.me.Name, configPath, c.DataDir).
 			Because(why).
 			Next("leave pki.members out. Only a new cluster can enable TLS between its members")
 	}
-	return runner.Refusing("etcd of %s uses TLS with the other members (%s), with data in %s, "+
-		"and pki.members is not true", m.me.Name, configPath, c.DataDir).
+	return runner.Refusing("etcd of %s uses TLS with the other members (%s), with data in %s, but "+
+		"pki.members is not true", m.me.Name, configPath, c.DataDir).
 		Because(why).
-		Next("write members: true into the section pki again, together with the CA")
+		Next("set pki.members to true again, and configure the CA in the pki section")
 }
 
 // refuseNewCA rejects certificates that the running members would not trust: they read the CA file only at startup.
@@ -262,7 +263,8 @@ func (m *member) refuseNewCA(ctx context.Context, r modules.Reader) error {
 	if !known {
 		return runner.Refusing("etcd of %s does not trust the first CA in pki.ca_certificate", m.me.Name).
 			Because("with that CA's certificates the members would reject each other").
-			Next("set pki.ca_certificate and pki.ca_key to the CA that it trusts (%s), then replace that CA with rotate-ca.yml",
+			Next("set pki.ca_certificate and pki.ca_key to the CA that etcd trusts (%s), then replace that CA with "+
+				"rotate-ca.yml",
 				pki.AuthorityPath).
 			Next("or, if %s was down while all others switched to the new CA, stop etcd there, move its etcd data away (%s) "+
 				"and run site.yml on all hosts, which re-adds the member", m.me.Name, m.data)

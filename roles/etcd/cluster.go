@@ -144,7 +144,7 @@ func (c *cluster) checkAllHealthy() error {
 	}
 	for _, l := range c.listed {
 		if applied, index := c.status[l.ID].Applied, c.status[leader].Index; applied+maxLag < index {
-			return fmt.Errorf("%s has applied entry %d of the leader's %d", nameOf(l), applied, index)
+			return fmt.Errorf("%s has applied entry %d, but the leader is at entry %d", nameOf(l), applied, index)
 		}
 	}
 	return nil
@@ -169,7 +169,7 @@ func nameOf(l api.Member) string {
 	return "member " + api.Hex(l.ID)
 }
 
-// gateAllHealthy is the gate for actions that briefly stop a member.
+// gateAllHealthy refuses unless all members are healthy. It guards actions that briefly stop a member.
 func (m *member) gateAllHealthy(ctx context.Context, o *runner.Observer) error {
 	return m.runGate(ctx, o, (*cluster).checkAllHealthy)
 }

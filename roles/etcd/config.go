@@ -112,7 +112,7 @@ func readHostConfig(ctx context.Context, r modules.Reader) (hostConfig, error) {
 		err = yaml.Unmarshal(text, &c)
 	}
 	if err != nil {
-		return c, fmt.Errorf("read this host's member settings from %s: %w", configPath, err)
+		return c, fmt.Errorf("cannot read this host's member settings from %s: %w", configPath, err)
 	}
 	return c, nil
 }
@@ -127,7 +127,7 @@ func (m *member) refuseOtherName(ctx context.Context, r modules.Reader) error {
 	if data, err := hasData(ctx, r, c.DataDir); err != nil || !data {
 		return err
 	}
-	return runner.Refusing("etcd of %s is a member of the cluster %q (%s), with data in %s, and the inventory says %q",
+	return runner.Refusing("etcd of %s is a member of the cluster %q (%s), with data in %s, but the inventory says %q",
 		m.me.Name, c.Token, configPath, c.DataDir, m.view.Cluster).
 		Because("cluster.name cannot be changed once the cluster exists").
 		Next("change it back to %q", c.Token).
@@ -145,7 +145,8 @@ const (
 
 func spansSites(v *runner.View) bool { return len(clusterrole.Sites(v, Name)) > 1 }
 
-// raftTiming is derived from the inventory rather than measured, so that all members get the same values.
+// raftTiming returns the heartbeat interval and the election timeout. They are derived from the inventory rather than
+// measured, so that all members get the same values.
 func (r *Role) raftTiming(v *runner.View) api.Timing {
 	if r.HeartbeatInterval == 0 && r.ElectionTimeout == 0 && spansSites(v) {
 		return api.Timing{HeartbeatInterval: farHeartbeat, ElectionTimeout: farElection}
@@ -156,7 +157,8 @@ func (r *Role) raftTiming(v *runner.View) api.Timing {
 	}
 }
 
-// withTiming adds the timing to a member's published data if the members span several sites.
+// withTiming adds the Raft timing to the data that a member publishes to other hosts, if the members span several
+// sites.
 func (r *Role) withTiming(v *runner.View, published api.Published) any {
 	if !spansSites(v) {
 		return published
@@ -178,7 +180,7 @@ func validateEqualTiming(v *runner.View) {
 	if here.ElectionTimeout == there.ElectionTimeout {
 		key = "heartbeat_interval"
 	}
-	v.Problem(key, "heartbeat_interval and election_timeout are %d and %d ms here, and %d and %d ms on %s: different "+
-		"values cause needless leader elections; set them where they apply to all members",
+	v.Problem(key, "heartbeat_interval and election_timeout are %d and %d ms here, but %d and %d ms on %s: different "+
+		"values cause needless leader elections; set both options in a group that contains all members",
 		here.HeartbeatInterval, here.ElectionTimeout, there.HeartbeatInterval, there.ElectionTimeout, first.Name)
 }

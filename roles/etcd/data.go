@@ -39,7 +39,7 @@ func (m *member) refuseWrongData(ctx context.Context, t *runner.Target) error {
 	}
 	id, err := m.readWALIdentity(ctx, t)
 	if err != nil {
-		return fmt.Errorf("identify the data in %s: %w", m.data, err)
+		return fmt.Errorf("cannot identify the data in %s: %w", m.data, err)
 	}
 	known, err := readHostConfig(ctx, t)
 	if err != nil {
@@ -62,7 +62,8 @@ func (m *member) refuseWrongData(ctx context.Context, t *runner.Target) error {
 	return m.refuseExtraMembers(mergeMemberLists(h.evidence), t.Given[naming.Departing])
 }
 
-// checkClusterID compares the cluster ID of the data with the host's record and with the other members.
+// checkClusterID compares the cluster ID in etcd's data with the ID recorded on this host and the IDs of the other
+// members.
 func (h dataCheck) checkClusterID() error {
 	mine := h.record
 	if h.id.cluster != 0 {
@@ -77,7 +78,8 @@ func (h dataCheck) checkClusterID() error {
 	}
 	for _, m := range h.others {
 		if other := h.evidence[m.Name].ClusterID; mine != "" && other != "" && other != mine {
-			return runner.Refusing("etcd: %s has data of cluster %s and %s of cluster %s", h.me.Name, mine, m.Name, other).
+			return runner.Refusing("etcd: %s has data of cluster %s, but %s has data "+
+				"of cluster %s", h.me.Name, mine, m.Name, other).
 				Because("there are two etcd clusters").Next("decide which one to keep").
 				Next("on the hosts of the other cluster, stop etcd and move its data and %s away", h.recordPath)
 		}
@@ -85,9 +87,9 @@ func (h dataCheck) checkClusterID() error {
 	return nil
 }
 
-// checkMembership checks that the other members still list the member that this data belongs to, at the right address.
-// The local data cannot show that, since it does not change when the cluster removes a member. A removed member can
-// never rejoin, and a member that runs at an unlisted address is unreachable for the others.
+// checkMembership checks that the other members still list this member, at the right address. They must be queried,
+// because the local data does not show that the member was removed. A removed member can never rejoin, and a member at
+// an unlisted address is unreachable.
 func (h dataCheck) checkMembership() error {
 	listed, quorum, responded := h.findOwnEntry()
 	switch {
@@ -100,20 +102,20 @@ func (h dataCheck) checkMembership() error {
 		if h.running {
 			first = "stop etcd on " + h.me.Name + ", move"
 		}
-		return runner.Refusing("etcd: the data in %s belongs to member %x, which the cluster removed, so it cannot be "+
-			"used any more", h.data, h.id.member).
+		return runner.Refusing("etcd: the data in %s belongs to member %x, which the cluster removed, so the data cannot "+
+			"be used any more", h.data, h.id.member).
 			Next("%s the data away, and run pgrun again, which adds %s again", first, h.me.Name).
 			Next("or take %s out of the inventory's groups etcd and postgres", h.me.Name)
 	case !responded && len(h.others) > 0 && h.PeerURL != "" && h.PeerURL != h.me.Peer.String():
 		return runner.Refusing("etcd: %s has data as the member at %s, but the inventory says %s, an address which no "+
 			"running member knows", h.me.Name, h.PeerURL, h.me.Peer).
-			Next("start the others first").Next("or restore the old address")
+			Next("start the other members first").Next("or restore the old address")
 	}
 	return nil
 }
 
-// findOwnEntry returns this member's entry in the other members' lists, whether any of them has a quorum, and whether
-// any responded. It prefers the lists of members with a quorum.
+// findOwnEntry looks up this member in the other members' lists, preferring members that have a quorum. It also reports
+// whether any other member has a quorum, and whether any responded.
 func (h dataCheck) findOwnEntry() (mine *api.Member, quorum, responded bool) {
 	for _, condition := range []founding.Condition{founding.Healthy, founding.NoQuorum, founding.Forming} {
 		for _, m := range h.others {
@@ -141,7 +143,7 @@ func (h dataCheck) movedError(l api.Member, quorum bool) error {
 				Next("run pgrun again, which adds %s as a separate member", h.me.Name)
 		}
 	}
-	moved := runner.Refusing("etcd: the cluster knows %s at %s, and the inventory says %s",
+	moved := runner.Refusing("etcd: the cluster knows %s at %s, but the inventory says %s",
 		h.me.Name, l.PeerURLs, h.me.Peer)
 	if !quorum {
 		return moved.Because("there is no quorum to change that address").

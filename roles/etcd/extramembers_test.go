@@ -33,7 +33,7 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 		"one never started":         {arrange: func(s *simulator) { s.Members[1].ClientURLs, s.Members[1].Name = nil, "" }},
 		"replaced by a new address": {arrange: func(s *simulator) { s.Members[1] = oldMember(); s.Members[1].Name = "db2" }},
 		"an extra member": {arrange: func(s *simulator) { s.Members[1] = oldMember(); s.Members[1].Up = true },
-			want: "old (http://10.0.0.7:2380) is a member, and the inventory does not have it"},
+			want: "old (http://10.0.0.7:2380) is a member, but the inventory does not have it"},
 		"an extra member that is down": {arrange: func(s *simulator) { s.Members[1] = oldMember() },
 			want: "`pgrun remove-node.yml -e host=old`"},
 		"a database host that left the group": {
@@ -44,7 +44,7 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 			want:    "-e host=10.0.0.7`"},
 		"an extra member with an odd name": {
 			arrange: func(s *simulator) { s.Members[1] = oldMember(); s.Members[1].Name = "x; reboot" },
-			want: `"x; reboot" (http://10.0.0.7:2380) is a member, and the inventory does not have it in the group etcd: ` +
+			want: `"x; reboot" (http://10.0.0.7:2380) is a member, but the inventory does not have it in the group etcd: ` +
 				`it counts toward the quorum: bring "x; reboot" back into the inventory; ` +
 				"or take it out of the cluster: `pgrun remove-node.yml -e host=name:55743a8413250385`"},
 		"it is removed by its handle": {
@@ -63,9 +63,9 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 		"two addresses were swapped": {arrange: func(s *simulator) {
 			s.Members[1].Name, s.Members[2].Name = "db3",
 				"db2"
-		}, want: "the member at http://10.0.0.2:2380 is db3, but the inventory calls the host there db2"},
+		}, want: "the member at http://10.0.0.2:2380 is db3, but the inventory gives that address to host db2"},
 		"one was renamed": {arrange: func(s *simulator) { s.Members[1].Name = "pg2" },
-			want: "is pg2, but the inventory calls the host there db2"},
+			want: "is pg2, but the inventory gives that address to host db2"},
 		"the cluster has another name": {host: func(h *fake.Host) {
 			h.Put(configPath, "initial-cluster-token: prod\ndata-dir: /var/lib/etcd/prod\n")
 			h.Put("/var/lib/etcd/prod/member/wal/0.wal", "log")

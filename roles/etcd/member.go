@@ -111,7 +111,8 @@ func aptPackages() apt.Packages {
 	return apt.Packages{Names: []string{serverPackage, "etcd-client"}, Hold: true, Services: []string{"etcd"}}
 }
 
-// isRunning reports whether the unit has a process. systemd reports a member without a quorum as activating.
+// isRunning reports whether the unit has a process. That includes the state "activating", in which etcd stays until it
+// has a quorum.
 func isRunning(u *modules.Unit) bool {
 	return u.ActiveState == "active" || u.ActiveState == "activating" && u.SubState != "auto-restart"
 }

@@ -32,7 +32,8 @@ func TestARunningMemberKeepsItsCertificate(t *testing.T) {
 	checked := now.Action(t, "db1", Name, "check").Do(t.Context(), target)
 	_, applied := now.Apply(t, "db1", Name, h, false)
 	for name, err := range map[string]error{"check": checked, "apply": applied} {
-		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "it runs on db1 with the client address https://10.0.0.7:2379") {
+		if !runner.IsRefused(err) ||
+			!strings.Contains(err.Error(), "the member runs on db1 with the client address https://10.0.0.7:2379") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -54,7 +55,9 @@ func TestTheClientPortStays(t *testing.T) {
 	h.SetUnit(modules.Unit{Name: unit, ActiveState: "active", UnitFileState: "enabled"})
 	target, _ := c.Target(t, "db1", Name, h, false)
 	err := c.Action(t, "db1", Name, "check").Do(t.Context(), target)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "with the client port 2379, and the inventory says 2389") || !strings.Contains(err.Error(), "write etcd.client_port: 2379") {
+	if !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "with the client port 2379, but the inventory says 2389") ||
+		!strings.Contains(err.Error(), "set etcd.client_port: 2379") {
 		t.Error(err)
 	}
 }

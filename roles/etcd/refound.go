@@ -19,8 +19,7 @@ const (
 )
 
 // recoverQuorum is etcd's part of a site failover. If there is no quorum, the first member at the target site restarts
-// with force-new-cluster, keeping its key-value data. From then on it rejects the former members, so they exit if they
-// come back.
+// with force-new-cluster, keeping its key-value data. Former members that come back are rejected and exit.
 func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
 	left := slices.DeleteFunc(t.Group(Name), func(p runner.Peer) bool { return p.Site != t.Given["to"] })
 	if t.Check || !regions.SiteTakesOver(t.View) || len(left) == 0 || left[0].Name != t.Host.Name {
@@ -45,8 +44,8 @@ func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
 		modules.Until{Name: "etcd has a quorum", Met: quorum})
 }
 
-// forceNewCluster runs etcd once with a temporary configuration in /run. In the regular configuration,
-// force-new-cluster would remove all other members at every start.
+// forceNewCluster runs etcd once with force-new-cluster, using a temporary configuration in /run. In the regular
+// configuration, that option would remove all other members at every start.
 func (m *member) forceNewCluster(ctx context.Context, h modules.Host) error {
 	has, err := m.hasData(ctx, h)
 	if err != nil {

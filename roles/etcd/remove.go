@@ -57,13 +57,13 @@ func (d *removal) checkSafe() error {
 		return nil
 	}
 	if err := d.cluster.checkRemovable(d.departing); err != nil {
-		return runner.Refuse("etcd: %s is not removed: %w", nameOf(d.departing), err)
+		return runner.Refuse("etcd: refused to remove %s: %w", nameOf(d.departing), err)
 	}
 	return nil
 }
 
-// checkRemovable returns nil if the remaining members would keep a quorum. A majority of them must be healthy. If the
-// departing member is itself healthy, all of them must be.
+// checkRemovable returns nil if the remaining members would keep a quorum. To remove an unhealthy member, a majority of
+// the remaining members must be healthy. To remove a healthy member, all must be healthy.
 func (c *cluster) checkRemovable(departing api.Member) error {
 	if err := c.checkQuorum(); err != nil {
 		return err
@@ -85,10 +85,12 @@ func (c *cluster) checkRemovable(departing api.Member) error {
 	case len(left) == 0:
 		return errors.New("it is the only member, and without etcd Patroni has no leader")
 	case len(left)-len(down) < len(left)/2+1:
-		return fmt.Errorf("of the %d remaining members, too few are healthy for a quorum (%s): bring those back first",
+		return fmt.Errorf("of the %d remaining members, too few are healthy for a quorum (%s): bring the unhealthy "+
+			"members back first",
 			len(left), strings.Join(down, "; "))
 	case c.isHealthy(departing.ID) && len(down) > 0:
-		return fmt.Errorf("it is healthy, and another is not (%s): bring the unhealthy member back, or remove it first",
+		return fmt.Errorf("it is healthy, but another member is not (%s): bring the unhealthy member back, or "+
+			"remove it first",
 			strings.Join(down, "; "))
 	}
 	return nil
@@ -102,7 +104,7 @@ func (r *Role) removeDue(ctx context.Context, o *runner.Observer) (string, error
 	return nameOf(d.departing) + " is still a member", nil
 }
 
-// removeGate must pass before the removal and after it.
+// removeGate checks that the cluster has a quorum without the departing member. It runs before and after the removal.
 func (r *Role) removeGate(ctx context.Context, o *runner.Observer) error {
 	d, err := r.planRemoval(ctx, o)
 	if err != nil || d == nil {
@@ -116,8 +118,8 @@ func (r *Role) removeGate(ctx context.Context, o *runner.Observer) error {
 	return d.checkSafe()
 }
 
-// removeMember removes the departing member from the cluster. A leader transfers leadership first, so that no lease has
-// to wait for an election.
+// removeMember removes the departing member from the cluster. If that member is the leader, it transfers leadership
+// first, so that lease renewals do not have to wait for an election.
 func (r *Role) removeMember(ctx context.Context, t *runner.Target) error {
 	d, err := r.planRemoval(ctx, t.Observer)
 	if err != nil || d == nil || !d.found {
@@ -200,18 +202,18 @@ func (r *Role) leaveCluster(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseWhileListed refuses to stop a member that is still listed, or whose membership cannot be checked: the cluster
-// would lose its vote.
+// refuseWhileListed refuses to stop etcd unless the member is confirmed to be gone from the member list. A listed
+// member still counts toward the quorum.
 func (r *Role) refuseWhileListed(ctx context.Context, t *runner.Target) error {
 	m := newMember(r, t.View)
 	c, err := m.inspectPeers(ctx, t.Get)
 	if err != nil {
-		return runner.Refuse("etcd of %s is not stopped: the other members cannot confirm that it was removed: %w",
+		return runner.Refuse("refused to stop etcd on %s: the other members cannot confirm that it was removed: %w",
 			t.Host.Name, err)
 	}
 	if slices.ContainsFunc(c.listed, func(l api.Member) bool { return m.matchesHost(l, t.Host.Name) }) &&
 		!m.wouldBeRemoved(t) {
-		return runner.Refuse("etcd of %s is not stopped: it is still a member, and the others need its vote: run "+
+		return runner.Refuse("refused to stop etcd on %s: it is still a member, and the others need its vote: run "+
 			"remove-node.yml again", t.Host.Name)
 	}
 	return nil
@@ -227,8 +229,8 @@ func (m *member) wouldBeRemoved(t *runner.Target) bool {
 // etcd restart takes, even on a busy host.
 const goneAfter = 15 * time.Second
 
-// removeStale removes the members that this host had earlier: a member at this host's address whose data is gone, and
-// an unreachable member that has this host's name but another address.
+// removeStale removes this host's outdated entries from the member list. An entry is outdated if it has this host's
+// address but the data is gone, or if it has this host's name but another, unreachable address.
 func (m *member) removeStale(ctx context.Context, t *runner.Target, c *cluster) error {
 	for _, l := range c.listed {
 		here := l.At(m.me.Peer)
@@ -256,8 +258,8 @@ func (m *member) isAlive(ctx context.Context, get api.Sender, l api.Member) bool
 	})
 }
 
-// removeStaleStep removes a stale member. A member at this host's own address is known to be stopped; one at another
-// address must stay unreachable for goneAfter.
+// removeStaleStep removes an outdated entry from the member list. A member at this host's address is known to be
+// stopped. A member at another address is removed only after it has been unreachable for the duration goneAfter.
 func (m *member) removeStaleStep(l api.Member, here bool) modules.Module {
 	return modules.Func{Name: "remove etcd member " + nameOf(l),
 		Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
@@ -300,6 +302,6 @@ func (m *member) confirmUnreachable(ctx context.Context, get api.Sender, l api.M
 }
 
 func refuseToRemove(l api.Member) error {
-	return runner.Refuse("etcd: %s responds at %s and is not removed; to remove it, stop it first", nameOf(l),
+	return runner.Refuse("etcd: %s responds at %s, so pgrun refuses to remove it: stop it first", nameOf(l),
 		l.PeerURLs[0])
 }

@@ -34,7 +34,7 @@ func TestRemove(t *testing.T) {
 		"healthy, and another is not": {hosts: 3, host: "db3", arrange: func(s *simulator) { s.Leader, s.Member("db2").Up = 1, false }, want: "too few are healthy for a quorum (db2"},
 		"healthy, one of five is not": {hosts: 3, host: "db3", arrange: func(s *simulator) {
 			s.Members = append(s.Members, &etcdtest.Member{Member: api.Member{ID: 4, Name: "db4", PeerURLs: []string{"http://10.0.0.4:2380"}, ClientURLs: []string{"http://10.0.0.4:2379"}}})
-		}, want: "db3 is not removed: it is healthy, and another is not (db4"},
+		}, want: "refused to remove db3: it is healthy, but another member is not (db4"},
 		"no quorum": {hosts: 3, host: "db3", arrange: func(s *simulator) {
 			s.Member("db2").Up, s.Member("db3").Up = false,
 				false

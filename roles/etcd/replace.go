@@ -16,8 +16,8 @@ import (
 
 const promoteTimeout = 10 * time.Minute
 
-// replaceDue returns why the "replace" action is due: the cluster has a quorum, and this host is not a voting member.
-// Otherwise it returns "".
+// replaceDue returns why the "replace" action must run, or "" if it need not. The action must run if the cluster has a
+// quorum but this host is not a voting member.
 func (r *Role) replaceDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if !o.Host.In(Name) || len(o.Group(Name)) == 1 {
 		return "", nil
@@ -34,8 +34,8 @@ func (r *Role) replaceDue(ctx context.Context, o *runner.Observer) (string, erro
 	return c.whyNotVoter(m.me.Peer, data), nil
 }
 
-// whyNotVoter returns why a host is not yet a voting member, or "" if it is one. The argument data is true if the host
-// has etcd data.
+// whyNotVoter returns why a host is not yet a voting member, or "" if it is one. The boolean argument is true if the
+// host has etcd data.
 func (c *cluster) whyNotVoter(peer runner.Address, data bool) string {
 	mine, known := c.findByPeer(peer)
 	switch {
@@ -123,7 +123,7 @@ func (m *member) addStep() modules.Module {
 		}
 		for _, l := range c.listed {
 			if l.Learner {
-				return nil, runner.Refusing("etcd: %s is still a learner, and etcd allows only one at a time", nameOf(l)).
+				return nil, runner.Refusing("etcd: %s is still a learner, and etcd allows only one learner at a time", nameOf(l)).
 					Next("run pgrun for that host first").
 					Next("or, if it is permanently gone, run `%s member remove %x`", api.Ctl(m.me.Client), l.ID)
 			}
@@ -233,7 +233,8 @@ func (m *member) isTerminated(l api.Member) bool {
 	return false
 }
 
-// removeTerminated needs no maintenance lock: it interrupts nothing, and it can only lower the quorum size.
+// removeTerminated removes the members whose EC2 instances were terminated and replaced. It needs no maintenance lock:
+// it interrupts nothing, and it can only lower the quorum size.
 func (m *member) removeTerminated(ctx context.Context, t *runner.Target) error {
 	if !slices.ContainsFunc(t.Group(Name), func(p runner.Peer) bool { return len(p.Former) > 0 }) {
 		return nil
@@ -254,7 +255,7 @@ func (m *member) removeTerminated(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// removeOnce removes a member that the other members may be removing at the same time.
+// removeOnce removes a member, and tolerates another host removing the same member concurrently.
 func (m *member) removeOnce(l api.Member) modules.Module {
 	remove := func(ctx context.Context, h modules.Host) error {
 		if m.isAlive(ctx, h.Get, l) {

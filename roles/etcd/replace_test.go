@@ -102,11 +102,11 @@ func TestReplaceIsRefused(t *testing.T) {
 		want    string
 	}{
 		"its namesake is healthy": {func(s *simulator) { elsewhere(s); s.Members[0].Up = true }, noSetup,
-			"db1 responds at http://10.0.0.7:2380 and is not removed"},
+			"db1 responds at http://10.0.0.7:2380, so pgrun refuses to remove it"},
 		"its namesake comes back": {func(s *simulator) {
 			elsewhere(s)
 			time.AfterFunc(goneAfter/2, func() { s.Locked(func() { s.Members[0].Up = true }) })
-		}, noSetup, "db1 responds at http://10.0.0.7:2380 and is not removed"},
+		}, noSetup, "db1 responds at http://10.0.0.7:2380, so pgrun refuses to remove it"},
 		"one is still a learner": {func(s *simulator) { s.Members = s.Members[1:]; s.Member("db2").Learner = true }, noSetup,
 			"db2 is still a learner"},
 		"only one of the others": {func(s *simulator) { s.Member("db1").Up, s.Member("db2").Up = false, false }, noSetup,

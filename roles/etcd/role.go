@@ -65,7 +65,7 @@ type Role struct {
 	BootstrapWithout []string `yaml:"bootstrap_without"`
 }
 
-// New returns the section with its defaults.
+// New returns the etcd role with its default settings.
 func New() runner.Role {
 	return &Role{
 		ClientPort: 2379, PeerPort: 2380, MetricsPort: 2381,
@@ -108,8 +108,8 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return claims
 }
 
-// hasMetricsPort reports whether metrics have their own port. That keeps the monitor hosts off the client port, where
-// they could change the leader.
+// hasMetricsPort reports whether metrics have their own port. With such a port, monitor hosts need no access to the
+// client port, through which they could change the leader.
 func hasMetricsPort(v *runner.View) bool {
 	return runner.Section[*pki.Role](v).Between() || v.Related(runner.Watches) != nil
 }
@@ -122,10 +122,9 @@ func (r *Role) metricsAddress(v *runner.View) runner.Address {
 	return runner.HTTP(v.Host.Address, r.ClientPort)
 }
 
-// Installation returns etcd's packages. They may be installed long before etcd is set up, and if the host rebooted
-// meanwhile, the packaged unit would bootstrap a separate cluster. So the installation adds a drop-in that keeps etcd
-// from starting; Apply later replaces that drop-in. An etcd that is already installed is left alone, whatever its
-// origin.
+// Installation returns etcd's packages, with a drop-in that keeps etcd from starting until Apply has set it up. Without
+// the drop-in, a reboot before Apply would let the packaged unit bootstrap a separate cluster. An existing installation
+// is left alone, even if pgrun did not make it.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	if err := newMember(r, o.View).checkHost(ctx, o); err != nil {
 		return nil, err
@@ -161,7 +160,7 @@ func (r *Role) TakeTurn(ctx context.Context, t *runner.Target, h modules.Host, w
 // stateReadTimeout limits reading the procedure state. It allows for one member that hangs, plus a query to the next.
 const stateReadTimeout = api.ShortDeadline + time.Second
 
-// Journal returns the state of the cluster's open procedure, or nil if there is none.
+// Journal returns the state of the cluster's unfinished procedure, such as a restore, or nil if there is none.
 func (r *Role) Journal(ctx context.Context, o *runner.Observer, quorum bool) (*runner.Journal, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateReadTimeout)
 	defer cancel()
@@ -174,7 +173,7 @@ func (r *Role) Journal(ctx context.Context, o *runner.Observer, quorum bool) (*r
 	return journal.Glance(ctx, etcd, o.View)
 }
 
-// nearestFirst returns the members, with this host's first.
+// nearestFirst returns the members, starting with the member on this host.
 func nearestFirst(v *runner.View) []founding.Member {
 	members := membersOf(v)
 	slices.SortStableFunc(members, func(a, b founding.Member) int {
@@ -200,7 +199,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateDataDir(v)
 	r.validateTimes(v)
 	if !slices.Contains([]string{"debug", "info", "warn", "error"}, r.LogLevel) {
-		v.Problem("log_level", "%q is not a level: use \"debug\", \"info\", \"warn\" or \"error\"", r.LogLevel)
+		v.Problem("log_level", "%q is not a log level: use \"debug\", \"info\", \"warn\" or \"error\"", r.LogLevel)
 	}
 	if r.QuotaMB < 16 {
 		v.Problem("quota_mb", "%d MiB is too small: etcd needs at least 16", r.QuotaMB)
@@ -267,7 +266,7 @@ func (r *Role) validateMembers(v *runner.View) {
 		return known.Client.IsValid() && known.Client.Port() != mine
 	}) {
 		known, _ := api.PublishedBy(p)
-		v.Problem("client_port", "is %d here and %d on %s", r.ClientPort, known.Client.Port(), p.Name)
+		v.Problem("client_port", "is %d here but %d on %s", r.ClientPort, known.Client.Port(), p.Name)
 	}
 }
 

@@ -41,7 +41,8 @@ func TestMembersRemoveWhatWasTerminated(t *testing.T) {
 		"terminated":                  {there, func(*simulator) {}, true, ""},
 		"terminated before it joined": {there, func(s *simulator) { s.Member("db3").Name = "" }, true, ""},
 		"another one was terminated":  {elsewhere, func(*simulator) {}, false, ""},
-		"it answers all the same":     {there, func(s *simulator) { s.Member("db3").Up = true }, false, "is not removed"},
+		"it answers all the same": {there, func(s *simulator) { s.Member("db3").Up = true }, false,
+			"refuses to remove it"},
 	} {
 		t.Run(name, inBubble(func(t *testing.T) {
 			c, s, h := withReplacedInstance(t, test.former)

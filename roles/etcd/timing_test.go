@@ -45,7 +45,7 @@ func TestTimingSuitsTheSites(t *testing.T) {
 
 func TestTimingIsEqualAtAllSites(t *testing.T) {
 	const want = "problem: election_timeout: heartbeat_interval and election_timeout are 100 and 3000 ms here, " +
-		"and 200 and 2000 ms on db1"
+		"but 200 and 2000 ms on db1"
 	c := atSites("", "a a b b")
 	c.Hosts[2].Sections = map[string]string{Name: "election_timeout: 3000"}
 	if got := c.Validate(t, "db3", Name).Lines(); len(got) != 1 || !strings.HasPrefix(got[0], want) {

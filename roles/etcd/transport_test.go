@@ -93,7 +93,7 @@ func TestTransportOfAnExistingMemberStays(t *testing.T) {
 		want   string
 	}{
 		"plain text, and TLS is wanted":  {tlsInventory(t), "http", true, "leave pki.members out"},
-		"TLS, and plain text is wanted":  {plain, "https", true, "write members: true"},
+		"TLS, and plain text is wanted":  {plain, "https", true, "set pki.members to true"},
 		"plain text stays":               {plain, "http", true, ""},
 		"without data":                   {tlsInventory(t), "http", false, ""},
 		"without data, it had TLS":       {plain, "https", false, ""},

@@ -34,7 +34,7 @@ func (r release) compare(other release) int {
 
 func (r release) isKnown() bool { return r != release{} }
 
-// addUpgradeAdvice adds the steps for getting a supported etcd version to a refusal.
+// addUpgradeAdvice extends a refusal with advice on how to get a supported etcd version.
 func addUpgradeAdvice(tooOld *runner.Refusal) *runner.Refusal {
 	return tooOld.Because("pgrun needs 3.4 or later, and apt.postgresql.org has no etcd").
 		Next("use Debian 12 or 13 or Ubuntu 24.04 for the hosts in the group etcd; the other groups need no change").
@@ -97,7 +97,7 @@ func (m *member) refuseCandidate(ctx context.Context, o *runner.Observer) error 
 		return nil
 	}
 	if next := parseRelease(candidate); next.isKnown() && next.compare(parseRelease(installed)) < 0 {
-		return runner.Refuse("etcd: apt offers %s on %s, where %s is installed, and etcd cannot be downgraded: make "+
+		return runner.Refuse("etcd: apt offers %s on %s, where %s is installed, but etcd cannot be downgraded: make "+
 			"apt_repo offer the version that is installed", candidate, m.me.Name, installed)
 	}
 	c, err := m.inspectCluster(ctx, o.Get)

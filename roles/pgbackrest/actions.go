@@ -10,9 +10,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions returns the role's actions. All hosts restart and upgrade pgBackRest at once, because different versions
-// cannot talk to each other and no client waits for this service. The "archive" and "backup" actions take backups, and
-// "try" runs a restore test of the newest backup.
+// Actions returns the role's actions. All hosts restart and upgrade pgBackRest at the same time, because different
+// versions cannot talk to each other. Database clients do not wait for this service. The "archive" and "backup" actions
+// take backups; "try" runs a restore test of the newest backup.
 func (r *Role) Actions() []runner.Action {
 	actions := service.AtOnce(service.Actions(r.serviceSpec))
 	for i := range actions {
@@ -44,8 +44,8 @@ func (r *Role) Actions() []runner.Action {
 	), append(r.restoreActions(), r.upgradeActions()...)...)
 }
 
-// withIdleCheck wraps the ready action so that it refuses an upgrade that would interrupt a backup or a guest's WAL
-// archiving.
+// withIdleCheck adds a check to the "ready" action: an upgrade must not interrupt a running backup, or the WAL
+// archiving of a guest (another cluster that shares the backup host).
 func (r *Role) withIdleCheck(ready func(context.Context, *runner.Target) error) func(context.Context,
 	*runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {

@@ -31,8 +31,8 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 	}
 }
 
-// sandboxSettings returns systemd settings that limit a backup host's service to writing archived WAL. Otherwise,
-// anyone with a database host's certificate could delete backups with `pgbackrest expire`.
+// sandboxSettings returns systemd settings that let a backup host's TLS server write archived WAL but not change
+// backups. Without them, anyone with a database host's certificate could delete backups with `pgbackrest expire`.
 func (r *Role) sandboxSettings(v *runner.View) string {
 	if !v.Host.In(group) || v.Host.In("postgres") {
 		return "ProtectSystem=full\nProtectHome=yes\n"
@@ -99,8 +99,8 @@ func (r *Role) applyConfig(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, append(files, modules.Service{Name: l.serverUnit(), Stopped: true, Disabled: true})...)
 }
 
-// installPackages installs the packages and creates the user. It refuses a pgBackRest version that does not support the
-// bucket name.
+// installPackages installs the packages and creates pgBackRest's OS user. It refuses a pgBackRest version that does not
+// support the name of the S3 bucket.
 func (r *Role) installPackages(ctx context.Context, t *runner.Target) error {
 	if !t.Check { // check mode has not added the apt repository
 		if err := r.S3.checkCandidateVersion(ctx, t.Observer); err != nil {
@@ -115,8 +115,8 @@ func (r *Role) installPackages(ctx context.Context, t *runner.Target) error {
 	return r.S3.checkInstalledVersion(ctx, t.Observer) // apt may have had no package lists earlier
 }
 
-// refuseForeignConfig refuses to replace a configuration that pgrun did not write, since backups may depend on it. It
-// also checks the legacy path, which pgBackRest would stop reading.
+// refuseForeignConfig refuses to replace a configuration that pgrun did not write, since backups may depend on it. The
+// file at pgBackRest's legacy path is checked too, because pgBackRest ignores it once pgrun's configuration exists.
 func refuseForeignConfig(ctx context.Context, o *runner.Observer) error {
 	configPath := layoutOf(o.View).Config()
 	text, err := o.ReadFile(ctx, configPath, modules.MaxFile)
@@ -153,7 +153,7 @@ func (r *Role) queueLimitMB(ctx context.Context, o *runner.Observer) (int64, err
 	}
 	machine, err := runner.Section[*postgres.Role](o.View).Machine(ctx, o, hostInfoOf(o.Host).Data)
 	if err != nil {
-		return 0, fmt.Errorf("size of the disk: %w", err)
+		return 0, fmt.Errorf("cannot determine the size of the disk: %w", err)
 	}
 	queue := int64(256)
 	for queue*2 <= machine.Disk>>20/4 { // a power of two, so slight disk growth does not change it

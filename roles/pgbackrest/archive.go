@@ -62,8 +62,8 @@ func (r *Role) takeUrgentBackups(ctx context.Context, t *runner.Target) error {
 	return r.coverTablespaces(ctx, t)
 }
 
-// canQueryRepo reports whether pgBackRest can be queried, which is in doubt only in check mode. pgBackRest may not be
-// installed yet. Or the run is a restore, and there is no restored data yet to compare with the repository.
+// canQueryRepo reports whether the repository can be queried. It returns false only in check mode: pgBackRest may not
+// be installed yet, and a simulated restore has no restored data to compare with the repository.
 func canQueryRepo(ctx context.Context, t *runner.Target) (bool, error) {
 	if !t.Check {
 		return true, nil
@@ -139,8 +139,8 @@ func (r *Role) stanzaStep(t *runner.Target, p repository, created *bool) modules
 	}}
 }
 
-// runWhenReady runs a pgBackRest command that needs the leader, and retries until there is one. With --local, this host
-// may be ready before the others.
+// runWhenReady runs a pgBackRest command that needs the leader, and retries until the cluster has a leader. With
+// --local, each host sets itself up, so this host may be ready before the database hosts are.
 func runWhenReady(ctx context.Context, h modules.Host, t *runner.Target, deadline time.Duration, command string) error {
 	for end := time.Now().Add(t.Patience); ; {
 		_, err := h.Exec(ctx, repo.Of(t.View).Command(deadline, command))
@@ -173,9 +173,9 @@ func (r *Role) backsUpToOneOfSeveral(v *runner.View) bool {
 	return r.takesBackups(v) && (v.Size(group) > 1 || len(r.allRepos(v)) > 1)
 }
 
-// checkArchivable implements the archivable action. It aborts the run if a repository holds another cluster's backups.
-// Otherwise, after the database hosts are replaced, a new repository would get a backup of the empty cluster, and a
-// restore would prefer that backup.
+// checkArchivable implements the "archivable" action. It aborts the run on all hosts if a repository holds another
+// cluster's backups, as happens after all database hosts are replaced. If the run continued, it could back up the empty
+// cluster to a new repository, and a later restore would choose that backup.
 func (r *Role) checkArchivable(ctx context.Context, t *runner.Target) error {
 	if rest.Standby(ctx, t, t.View) {
 		return nil
@@ -196,17 +196,17 @@ func (r *Role) checkArchivable(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refusePartialRun refuses to create a repository while another backup host is missing from the run, unless the run
-// includes the leader and is not restricted by tags. If the cluster had to be restored first, either that backup host
-// or the leader would abort the run.
+// refusePartialRun refuses to create a repository while another backup host is missing from the run. The cluster may
+// first have to be restored from that host. A run that includes the leader and is not restricted by tags is accepted,
+// because the leader then detects the need for a restore.
 func refusePartialRun(ctx context.Context, t *runner.Target, p repository) error {
 	others := t.Unreached(t.Group(group))
 	if len(others) == 0 || !t.Tagged && reachesLeader(ctx, t.Observer) {
 		return nil
 	}
-	return runner.Refusing("%s is new, and the cluster may have to be restored from %s first", p,
+	return runner.Refusing("%s is new, but the cluster may have to be restored from %s first", p,
 		strings.Join(others, ", ")).
-		Because("only a complete run on the leader can determine that").
+		Because("only a complete run on the leader can determine whether a restore is needed").
 		Next("run site.yml without --tags and --skip-tags, and include the database hosts")
 }
 
@@ -227,8 +227,8 @@ const (
 	archiveCheckName = "WAL arrives in the repositories"
 )
 
-// archiveCheckStep makes the leader switch to a new WAL segment and waits until the old one is in all repositories.
-// After one success, it runs again only when a repository is new or the configuration has changed.
+// archiveCheckStep makes the leader switch WAL segments and waits until all repositories have the completed segment.
+// Once the check has passed, it is repeated only for a new repository or a changed configuration.
 func archiveCheckStep(t *runner.Target, created bool) modules.Module {
 	digestPath := layoutOf(t.View).checkedDigestPath()
 	return modules.Func{Name: archiveCheckName, Find: func(ctx context.Context, r modules.Reader) (*modules.Change,
@@ -244,7 +244,7 @@ func archiveCheckStep(t *runner.Target, created bool) modules.Module {
 		apply := func(ctx context.Context, h modules.Host) error {
 			if err := checkArchive(ctx, h, t, created); err != nil {
 				return modules.Hint(err, "see PostgreSQL's log on the leader, which has pgBackRest's error messages. "+
-					"If a lot of WAL was waiting to be archived, run this again once it has been archived")
+					"If a lot of WAL was waiting to be archived, run this again once that backlog is cleared")
 			}
 			return h.WriteFile(ctx, modules.Content{Path: digestPath, Data: []byte(now), Attributes: modules.Root(0o600)})
 		}
@@ -252,8 +252,8 @@ func archiveCheckStep(t *runner.Target, created bool) modules.Module {
 	}}
 }
 
-// checkArchive runs `pgbackrest check`. For a new repository it retries once after a timeout, because an archive-push
-// that started before the repository existed can block PostgreSQL's archiver for the whole check.
+// checkArchive runs `pgbackrest check`. If the repository was just created, a check that times out is retried once: an
+// archive-push from before the creation can block PostgreSQL's archiver for the whole first check.
 func checkArchive(ctx context.Context, h modules.Host, t *runner.Target, created bool) error {
 	err := runWhenReady(ctx, h, t, pushDeadline, "check")
 	if created && repo.ArchiveTimeout(err) {

@@ -25,8 +25,8 @@ func validateBackupType(_ *runner.View, kind string) error {
 // backupDeadline allows for a large database. The backup continues if the run ends earlier.
 const backupDeadline = 24 * time.Hour
 
-// backupAction returns an action that takes a backup now. With toEnd, the action waits for the backup and fails if the
-// backup fails.
+// backupAction returns an action that takes a backup now. If toEnd is true, the action waits for the backup and fails
+// if the backup fails.
 func (r *Role) backupAction(toEnd bool) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
 		if takesBackups, err := r.takesBackupsNow(ctx, t); err != nil || !takesBackups {
@@ -44,7 +44,8 @@ func isNewBackup(b repo.Backup, before repo.Stanza) bool {
 	return !was || old.Label != b.Label
 }
 
-// takeBackup starts a backup. With toEnd it waits for completion; otherwise it waits at most for the run's timeout.
+// takeBackup starts a backup. If toEnd is true, it waits for completion; otherwise it waits at most for the run's
+// timeout.
 func (r *Role) takeBackup(ctx context.Context, t *runner.Target, kind string, toEnd bool) error {
 	before, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil && !t.Check {
@@ -126,8 +127,8 @@ func backupError(ctx context.Context, r modules.Reader, t *runner.Target, unit s
 	return modules.Hint(failed, "see `journalctl -u %s` on %s", unit, t.Host.Name)
 }
 
-// coverTablespaces takes a backup if the newest one lacks a tablespace from the inventory. A restore test of that
-// backup would replay CREATE TABLESPACE with a directory that does not exist on the backup host.
+// coverTablespaces takes a backup if the inventory has a tablespace that the newest backup lacks. Without a new backup,
+// a restore test would replay CREATE TABLESPACE for a directory that does not exist on the backup host.
 func (r *Role) coverTablespaces(ctx context.Context, t *runner.Target) error {
 	members := t.Group("postgres")
 	if len(members) == 0 || len(hostInfoOf(members[0]).Tablespaces) == 0 || len(t.Unreached(members)) > 0 {

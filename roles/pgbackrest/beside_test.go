@@ -102,7 +102,8 @@ func TestCopyWithUnreachedTarget(t *testing.T) {
 	target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
 	err := c.Action(t, "backup1", "pgbackrest", "copy").Do(t.Context(), target)
 	var hint *modules.HintError
-	if !errors.As(err, &hint) || hint.Error() != "the archive ended before xid 700" || !strings.Contains(hint.Hint, "Run this again with another target, or add an older backup") {
+	if !errors.As(err, &hint) || hint.Error() != "the archive ended before xid 700" ||
+		!strings.Contains(hint.Hint, "Run this again with another target, or choose an older backup") {
 		t.Errorf("%v\n%s", err, steps)
 	}
 }

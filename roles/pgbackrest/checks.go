@@ -32,8 +32,8 @@ func runPrechecks(ctx context.Context, t *runner.Target, list []precheck) error 
 	return nil
 }
 
-// runPreflight implements the check action. Before anything is changed, it refuses a run that would break WAL
-// archiving. Unless tags may skip the role, it also runs Apply's read-only checks.
+// runPreflight implements the "check" action. Before anything is changed, it refuses a run that would break WAL
+// archiving. If the run is not restricted by tags, runPreflight also runs Apply's read-only checks.
 func (r *Role) runPreflight(ctx context.Context, t *runner.Target) error {
 	backups, applied := t.Host.In(group), !t.Tagged
 	return runPrechecks(ctx, t, []precheck{
@@ -50,8 +50,8 @@ func (r *Role) runPreflight(ctx context.Context, t *runner.Target) error {
 	})
 }
 
-// refuseLoss protects a repository and a configuration that are still needed. Apply calls it because a playbook may
-// skip the check action.
+// refuseLoss refuses changes that would endanger an existing repository or configuration. Apply calls it because a
+// playbook may skip the "check" action.
 func (r *Role) refuseLoss(ctx context.Context, t *runner.Target) error {
 	return runPrechecks(ctx, t, []precheck{
 		{true, r.refuseUnmounted},
@@ -78,8 +78,8 @@ func (r *Role) checkRepoDir(ctx context.Context, t *runner.Target) error {
 	return err
 }
 
-// checkGuestInstall checks that the packages can be installed. On other hosts the apt_repo role does this, but a guest
-// does not run that role.
+// checkGuestInstall checks that the packages can be installed on a guest, a host that shares another cluster's machine.
+// Guests do not run the apt_repo role, which does this check on other hosts.
 func (r *Role) checkGuestInstall(ctx context.Context, t *runner.Target) error {
 	if _, err := r.Installation(ctx, t.Observer); err != nil {
 		return err
@@ -111,13 +111,13 @@ func refuseShared(ctx context.Context, t *runner.Target) error {
 	}
 	return runner.Refusing("%s has the backups of %s, and this run would stop that cluster's archiving", t.Host.Name,
 		ownerName).
-		Next("use another host, or share this one with cluster.guest_of").
+		Next("use another host, or set cluster.guest_of to share this host").
 		Next("or, if that cluster no longer archives to this host, move %s on %s away and run again", layoutOf(t.View).Dir(),
 			t.Host.Name)
 }
 
-// refuseUnknownGuests refuses to run on a backup host that also serves a guest cluster which the inventory does not
-// list. The run would close the guest's port, or upgrade pgBackRest here but not on the guest's database hosts.
+// refuseUnknownGuests refuses to run if this backup host also serves a second (guest) cluster that is missing from the
+// inventory. The run would close the guest's port, or upgrade pgBackRest here but not on the guest's database hosts.
 func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
 	if !t.Host.In(group) || t.Host.Guest() {
 		return nil
@@ -141,7 +141,7 @@ func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
 		}
 		if unit.Running() {
 			return runner.Refusing("%s also keeps the backups of the cluster %s", t.Host.Name, cluster).
-				Because("the inventory has no such guest, so this run could break its WAL archiving").
+				Because("the inventory does not list that cluster, so this run could break its WAL archiving").
 				Next("add that cluster to the inventory").
 				Next("or, if it no longer archives there, run `systemctl disable --now %s` on %s", guest.serverUnit(), t.Host.Name)
 		}
@@ -149,7 +149,7 @@ func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// stanzaOf returns the name of the last section of a configuration, which is the cluster's stanza.
+// stanzaOf returns the stanza name in a pgBackRest configuration, that is, the name of its last section.
 func stanzaOf(text string) string {
 	name, _, _ := strings.Cut(text[strings.LastIndex(text, "\n[")+1:], "]")
 	return strings.TrimPrefix(name, "[")

@@ -49,7 +49,8 @@ func (r *Role) renderConfig(v *runner.View, s sizing) string {
 	return f.String()
 }
 
-// writeTimeouts sets how many seconds commands wait for an unreachable host. The default is one minute per attempt.
+// writeTimeouts sets how many seconds commands wait for an unreachable host. pgBackRest's default is one minute per
+// attempt.
 func (r *Role) writeTimeouts(f *configFile, v *runner.View) {
 	wait := func(seconds int, commands ...string) {
 		for _, command := range commands {

@@ -33,8 +33,8 @@ func (r *Role) copyOn(v *runner.View) status.Copy {
 	return status.Copy{Folder: r.copyDir(), Unit: unit, UnitFile: unitDir + unit}
 }
 
-// copyService returns the systemd unit that runs the copy. The unit does not start at boot. After a failure, systemd
-// unloads it, because no other unit depends on it.
+// copyService returns the systemd unit that runs a point-in-time copy of the cluster. The unit does not start at boot,
+// and systemd unloads it after a failure.
 func (r *Role) copyService(v *runner.View, c restore.Copy) string {
 	options := `"` + strings.Join(c.Options, `" "`) + `"`
 	return `# Written by pgrun.
@@ -65,8 +65,8 @@ func (r *Role) runCopy(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if members := t.Group("postgres"); len(t.Unreached(members)) == len(members) {
-		t.Warn("no database host is reachable: the latest writes may not be in the archive, and if the cluster was " +
-			"restored after your target time, the copy may follow the wrong timeline (see -e timeline)")
+		t.Warn("no database host is reachable: the latest writes may not be in the archive. Also, if the cluster was " +
+			"restored after your target time, the copy may follow the wrong timeline (choose one with -e timeline=N)")
 	}
 	if c.Damage != "" {
 		t.Warn("%s", c.Damage)
@@ -85,7 +85,7 @@ func (r *Role) runCopy(ctx context.Context, t *runner.Target) error {
 	return r.reportCopy(ctx, t, c)
 }
 
-// chooseCopy selects the backup to copy. It refuses if a copy already exists or the disk is too full.
+// chooseCopy selects the backup for a point-in-time copy. It refuses if a copy already exists or the disk is too full.
 func (r *Role) chooseCopy(ctx context.Context, o *runner.Observer) (restore.Copy, error) {
 	there, err := r.copyOn(o.View).Find(ctx, o)
 	if err != nil {
@@ -101,7 +101,7 @@ func (r *Role) chooseCopy(ctx context.Context, o *runner.Observer) (restore.Copy
 	return c, c.RefuseFull(ctx, o, r.Folder)
 }
 
-// startCopyStep restores the copy and replays WAL until it accepts writes.
+// startCopyStep restores the point-in-time copy and replays WAL until the copy's server accepts writes.
 func startCopyStep(copyUnit string, c restore.Copy) modules.Module {
 	return modules.Always("copy of the cluster", modules.Change{Summary: c.Moment + ", from " +
 		repo.Size(c.From.Info.Size) + " of " + c.From.Label, Deadline: copyDeadline, Apply: func(ctx context.Context,
@@ -117,7 +117,8 @@ func startCopyStep(copyUnit string, c restore.Copy) modules.Module {
 	}})
 }
 
-// isFirstReachable reports whether this is the first reachable backup host. Only that host makes the copy.
+// isFirstReachable reports whether this is the first reachable backup host. Only that host makes the point-in-time
+// copy.
 func isFirstReachable(o *runner.Observer) bool {
 	for _, p := range o.Group(group) {
 		if len(o.Unreached([]runner.Peer{p})) == 0 {
@@ -127,10 +128,10 @@ func isFirstReachable(o *runner.Observer) bool {
 	return false
 }
 
-// requireBackupHost reports a problem if the cluster has no backup host to hold a copy.
+// requireBackupHost reports a problem if the cluster has no backup host to hold a point-in-time copy.
 func requireBackupHost(v *runner.View) {
 	if len(v.Group(group)) == 0 {
-		v.Problem("", "a copy is made on a host of the group backup, and %s has none: add one, or use `pgbackrest "+
+		v.Problem("", "a copy is made on a host of the group backup, but cluster %s has none: add one, or use `pgbackrest "+
 			"restore` by hand on another host", v.Cluster)
 	}
 }
@@ -139,7 +140,7 @@ const readCopy = `SELECT pg_catalog.json_build_object('newest', pg_catalog.pg_la
   'invalid', ARRAY(SELECT datname FROM pg_catalog.pg_database WHERE datconnlimit OPERATOR(pg_catalog.=) '-2'));
 `
 
-// reportCopy reports the state of the copy and the commands to use it.
+// reportCopy reports the state of the point-in-time copy and the commands to use it.
 func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy) error {
 	major := cmp.Or(c.Major, runner.Section[*cluster.Role](t.View).PostgresVersion)
 	server := postgres.Server{Bin: (&postgres.Role{}).Paths(major, "").Bin, Data: r.copyDir() + "/data",
@@ -152,8 +153,9 @@ func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy)
 		return err
 	}
 	if len(state.Invalid) > 0 {
-		t.Warn("these databases are invalid in the copy, because DROP DATABASE was in progress at the target: %s. To read "+
-			"them, delete the copy and make a new one with a target before that command", strings.Join(state.Invalid, ", "))
+		t.Warn("these databases are invalid in the copy, because DROP DATABASE was in progress at the recovery target: %s. "+
+			"To read them, delete the copy and make a new one with a target before "+
+			"that command", strings.Join(state.Invalid, ", "))
 	}
 	last := "none since the backup " + c.From.Label
 	if state.Newest != nil {
@@ -189,7 +191,7 @@ func (r *Role) tableRestoreCommands(t *runner.Target, major int, leader string) 
 	}
 }
 
-// endCopy stops the copy and deletes it.
+// endCopy stops the point-in-time copy and deletes it.
 func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 	c := r.copyOn(t.View)
 	remove := func(ctx context.Context, h modules.Host) error {

@@ -46,7 +46,8 @@ func (r *Role) refuseForeignDir(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseWritableParents refuses a guest's repository if another cluster's user could move it away.
+// refuseWritableParents protects the repository of a guest, a cluster that shares another cluster's backup host. It
+// refuses if the other cluster's OS user could move the repository away.
 func (r *Role) refuseWritableParents(ctx context.Context, t *runner.Target) error {
 	for dir := path.Dir(r.Folder); t.Host.Guest() && dir != "/"; dir = path.Dir(dir) {
 		there, err := modules.Lookup(ctx, t, dir)
@@ -55,7 +56,7 @@ func (r *Role) refuseWritableParents(ctx context.Context, t *runner.Target) erro
 		}
 		if there != nil && there.Target != "" {
 			return runner.Refusing("pgbackrest: %s is a link to %s, which another cluster may be able to replace",
-				dir, there.Target).Next("write the real path in pgbackrest.folder")
+				dir, there.Target).Next("set pgbackrest.folder to the real path")
 		}
 		if there != nil && (there.Owner != "root" || there.Mode&0o022 != 0) {
 			return runner.Refusing("pgbackrest: users other than root can write to %s, and could replace the repository %s",
@@ -67,9 +68,9 @@ func (r *Role) refuseWritableParents(ctx context.Context, t *runner.Target) erro
 	return nil
 }
 
-// missingBackupDirs returns the directories that a new repository needs for the cluster's backups. It refuses if this
-// host had the repository earlier and it has disappeared, because database hosts would treat a recreated, empty
-// directory as proof that there are no backups.
+// missingBackupDirs returns the backup directories to create in a new repository. It refuses to recreate a repository
+// that has disappeared from this host: database hosts would take the empty directory as proof that there are no
+// backups.
 func (r *Role) missingBackupDirs(ctx context.Context, t *runner.Target) ([]string, error) {
 	var missing []string
 	for _, dir := range []string{r.Folder + "/backup", r.Folder + "/backup/" + t.Cluster} {
@@ -118,7 +119,8 @@ func (r *Role) repoLocation(p repository) string {
 	return r.SharedFolder
 }
 
-// markerPath is outside the repository, so the marker is visible even when the repository's disk is not mounted.
+// markerPath returns the file that marks the repository as initialized. The file is outside the repository, so it is
+// visible even when the repository's disk is not mounted.
 func (p repository) markerPath() string { return p.dir + "/repository-" + p.stableName() }
 
 // markerFile records that the repository has been initialized.

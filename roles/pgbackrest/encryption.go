@@ -16,9 +16,8 @@ import (
 // passwordLine matches repoN-cipher-pass, which is the same for all repositories.
 var passwordLine = regexp.MustCompile(`(?m)^repo[0-9]+-cipher-pass=(.*)$`)
 
-// refuseUnverifiedPassword refuses to create a repository whose password cannot be compared with the existing ones.
-// That is the case if --limit excludes a backup host and no other backup host is in the run. All repositories must
-// share one password.
+// refuseUnverifiedPassword refuses to create a repository if --limit leaves no other backup host in the run. All
+// repositories must share one password, and without those hosts the passwords cannot be compared.
 func (r *Role) refuseUnverifiedPassword(ctx context.Context, t *runner.Target) error {
 	others := slices.DeleteFunc(t.Group(group), func(p runner.Peer) bool { return p.Name == t.Host.Name })
 	missing := t.Unreached(others)
@@ -30,12 +29,12 @@ func (r *Role) refuseUnverifiedPassword(ctx context.Context, t *runner.Target) e
 	if created, err := own.isInitialized(ctx, t, r.repoLocation(own)); err != nil || created {
 		return err
 	}
-	return runner.Refusing("%s is new, and this run excludes %s, which is needed to verify that pgbackrest.cipher_pass "+
+	return runner.Refusing("%s is new, but this run excludes %s, so pgrun cannot verify that pgbackrest.cipher_pass "+
 		"matches the other repositories", own, strings.Join(left, ", ")).Next("run again without --limit")
 }
 
-// refusePasswordChange refuses a password that differs from a repository's. No host could then archive to the
-// repository or read it.
+// refusePasswordChange refuses an encryption password other than the one that a repository was created with. With the
+// new password, no host could archive to the repository or read it.
 func (r *Role) refusePasswordChange(ctx context.Context, t *runner.Target) error {
 	text, err := t.ReadFile(ctx, layoutOf(t.View).Config(), modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -59,8 +58,8 @@ func (r *Role) refusePasswordChange(ctx context.Context, t *runner.Target) error
 	return r.refuseIfReadable(ctx, t, string(text))
 }
 
-// refuseUnlessWrong refuses a password change if the old password can read the repository. Otherwise the old password
-// is wrong, and may be corrected.
+// refuseUnlessWrong refuses a password change, unless the old password cannot decrypt the repository. In that case the
+// old password is wrong, and the operator may correct it.
 func (r *Role) refuseUnlessWrong(ctx context.Context, t *runner.Target, p repository) error {
 	if _, err := repo.Read(ctx, t, repo.Of(t.View)); runner.IsRefused(err) {
 		return nil
@@ -68,8 +67,8 @@ func (r *Role) refuseUnlessWrong(ctx context.Context, t *runner.Target, p reposi
 	return passwordChangeError(t, p, ", remove "+p.markerPath()+" on that host")
 }
 
-// passwordChangeError returns the refusal of a changed password. The parameter also describes an extra step that the
-// operator must take to abandon the backups, besides moving them away.
+// passwordChangeError returns the refusal for a changed encryption password. The refusal suggests moving unneeded
+// backups away; the last argument is appended to that suggestion.
 func passwordChangeError(t *runner.Target, p repository, also string) error {
 	return runner.Refusing("pgbackrest.cipher_pass and encrypt cannot change").
 		Because("%s could no longer be read", p).
@@ -118,9 +117,9 @@ func (r *Role) refuseIfReadable(ctx context.Context, t *runner.Target, configura
 		case err == nil:
 			return passwordChangeError(t, p, "")
 		default: // this may be the last copy of the password
-			return runner.Refusing("pgbackrest.cipher_pass or encrypt has changed, and pgrun cannot check whether %s would "+
-				"still be readable, because it does not respond (%w)", p, err).
-				Next("run again when it responds").
+			return runner.Refusing("pgbackrest.cipher_pass or pgbackrest.encrypt has changed, but pgrun cannot check whether "+
+				"%s would still be readable, because it does not respond (%w)", p, err).
+				Next("run again when the repository responds").
 				Next("or restore the previous values, which are in %s on %s", layoutOf(t.View).Config(), t.Host.Name).
 				Next("or, if the previous values are wrong or the backups are no longer needed, move that file away, and run again")
 		}
@@ -128,9 +127,9 @@ func (r *Role) refuseIfReadable(ctx context.Context, t *runner.Target, configura
 	return nil
 }
 
-// refuseUnreadable refuses a password that cannot decrypt the WAL already in a repository. The hosts that archived that
-// WAL would refuse the password themselves, but --limit may exclude them. A new host can run this check only after
-// pgBackRest is installed.
+// refuseUnreadable refuses a password that cannot decrypt the WAL already in a repository. The check matters when
+// --limit excludes the existing hosts, which would otherwise notice the changed password. It needs pgBackRest to be
+// installed.
 func (r *Role) refuseUnreadable(ctx context.Context, t *runner.Target) error {
 	if t.Check || len(t.LeftOut) == 0 {
 		return nil
@@ -156,7 +155,7 @@ func readRepoState(ctx context.Context, t *runner.Target, number int) (repo.Stat
 	return repo.State{}, err
 }
 
-// repoNumberIn returns the number of the repository at p's location in a configuration, or 0 if there is none.
+// repoNumberIn returns the number (the N of repoN) that a configuration gives to p's location, or 0 if there is none.
 func (r *Role) repoNumberIn(configuration string, p repository) int {
 	for p.number = 1; p.number <= 256; p.number++ { // pgBackRest's maximum
 		place := p.optionKey("path") + "=" + r.SharedFolder + "\n"

@@ -22,11 +22,11 @@ func (l layout) s3CAPath() string { return l.Dir() + "/s3.crt" }
 // checkedDigestPath returns the file with the digest of the last configuration that passed the archive check.
 func (l layout) checkedDigestPath() string { return l.Dir() + "/tried" }
 
-// spoolDir is pgBackRest's default, unless the host is a guest.
+// spoolDir returns pgBackRest's default spool directory, with a suffix if the host shares another cluster's machine.
 func (l layout) spoolDir() string { return "/var/spool/pgbackrest" + l.Suffix }
 
-// lockPath returns the lock directory. Its parent exists after a reboot and is writable only by pgBackRest's user.
-// pgBackRest's default is in /tmp, where any user could create the directory first.
+// lockPath returns the lock directory, whose parent exists after a reboot and is writable only by pgBackRest's user.
+// The default under /tmp is unsafe, because any user could create that directory first.
 func (l layout) lockPath() string {
 	if l.Suffix == "" {
 		return lockDir
@@ -37,8 +37,8 @@ func (l layout) lockPath() string {
 // serverUnit returns the unit of the TLS server that other hosts connect to.
 func (l layout) serverUnit() string { return "pgbackrest" + l.Suffix + ".service" }
 
-// backupUnit returns the unit that takes a backup. Both the timers and pgrun start it, so a backup continues after a
-// run ends.
+// backupUnit returns the systemd unit that takes a backup. pgrun starts the same unit as the timers do, so that a
+// backup continues after pgrun exits.
 func (l layout) backupUnit(kind string) string {
 	return "pgrun-backup" + l.Suffix + "@" + kind + ".service"
 }
@@ -67,7 +67,8 @@ func (l layout) dirAttributes() modules.Attributes {
 	return modules.Attributes{Owner: l.User(), Group: l.User(), Mode: 0o750}
 }
 
-// guestAccountSteps creates a guest's user and spool directory. On other hosts, the package provides them.
+// guestAccountSteps creates the OS user and spool directory for a guest, a host that shares another cluster's machine.
+// On other hosts, the package provides them.
 func (l layout) guestAccountSteps() []modules.Module {
 	if l.Suffix == "" {
 		return nil

@@ -20,9 +20,9 @@ func (r *Role) upgradeActions() []runner.Action {
 	}
 }
 
-// switchDataPath points pgBackRest at the target version's data directory before a server starts on it. With the old
-// path, pgBackRest would archive WAL files with the same names from the old directory. The leader commits the upgrade
-// only after all members have switched.
+// switchDataPath points pgBackRest at the target version's data directory before a server starts there. Otherwise
+// pgBackRest would archive the old directory's WAL files, which have the same names as the new ones. The leader commits
+// the upgrade only after all members have switched.
 func (r *Role) switchDataPath(ctx context.Context, t *runner.Target) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	if err != nil {

@@ -30,8 +30,8 @@ LimitCORE=0
 NoNewPrivileges=yes
 `
 
-// missingWALDir returns the directory that holds the result of the last scan. On a monitored host, this is the
-// directory that Prometheus collects metric files from.
+// missingWALDir returns the directory for the result of the last scan for missing WAL. On a monitored host, Prometheus
+// collects metric files from this directory.
 func missingWALDir(v *runner.View) string {
 	if v.Monitored() {
 		return pgmonitor.TextFilesOf(v)
@@ -39,8 +39,8 @@ func missingWALDir(v *runner.View) string {
 	return layoutOf(v).Dir()
 }
 
-// gapScanSteps makes the host that takes the backups scan the archive for gaps. Nothing else reports WAL that is lost
-// with a leader, or files that a disk has lost.
+// gapScanSteps schedules a scan for gaps in the WAL archive, on the host that takes the backups. Only this scan detects
+// WAL that a failed leader never archived, or that has disappeared from the repository's disk.
 func (r *Role) gapScanSteps(v *runner.View) []modules.Module {
 	unwanted, l := !r.takesBackups(v), layoutOf(v)
 	const what = "Look for WAL that the repositories lack"

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// scriptPath returns the script that units use to call a helper command. The path must not change, because units
-// written by earlier releases use it, and so do running backups that those units started.
+// scriptPath returns the script that systemd units use to call a helper command. The path must not change: units from
+// earlier releases still use it, including any that are in the middle of a backup.
 func (l layout) scriptPath(v helper.Command) string { return l.Dir() + "/" + v.Name }
 
 // backupScripts returns the scripts that the timers run. They must be written after program.Install.

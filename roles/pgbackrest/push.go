@@ -66,9 +66,9 @@ func scriptFile(path, text string) modules.File {
 	return modules.File{Path: path, Content: text, Attributes: modules.Root(0o755)}
 }
 
-// pushRepos returns the repositories that a database host archives to with one pgBackRest process each, or nil if there
-// is only one repository. If a single process pushed to all of them, one unreachable repository would block the others,
-// and a full queue would drop WAL for all of them.
+// pushRepos returns the repositories that a database host archives to, or nil if there is only one. Each gets its own
+// pgBackRest process. With a single process, one unreachable repository would block the others, and a full queue would
+// drop WAL for all of them.
 func (r *Role) pushRepos(v *runner.View) []repository {
 	if list := r.allRepos(v); v.Host.In("postgres") && len(list) > 1 {
 		return list
@@ -76,8 +76,8 @@ func (r *Role) pushRepos(v *runner.View) []repository {
 	return nil
 }
 
-// pushFiles returns one configuration per repository. It also removes the configurations of former repositories, which
-// contain the backup password.
+// pushFiles returns one archive-push configuration per repository. It also removes the configurations of former
+// repositories, because those files contain the encryption password.
 func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s sizing) ([]modules.Module, error) {
 	private := modules.Attributes{Owner: "root", Group: postgres.Superuser, Mode: 0o640}
 	var files []modules.Module

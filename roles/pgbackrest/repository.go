@@ -28,7 +28,7 @@ func (p repository) String() string {
 	return "the repository in the shared directory"
 }
 
-// stableName returns a name that never changes, unlike the number, which depends on the inventory.
+// stableName returns a permanent name for the repository. Its number, by contrast, can change with the inventory.
 func (p repository) stableName() string {
 	switch {
 	case p.host.Name != "":
@@ -79,7 +79,7 @@ func (r *Role) takesBackups(v *runner.View) bool {
 	return v.Host.In(group) || len(r.backupTargets(v)) > 0
 }
 
-// helperRepo converts a repository for the helper commands that archive WAL.
+// helperRepo converts p to the type used by the helper commands that archive WAL.
 func (r *Role) helperRepo(p repository) archive.Repository {
 	at := archive.Repository{Number: p.number, Name: p.stableName(), Hosted: p.host.Name != ""}
 	if at.Hosted {

@@ -119,7 +119,8 @@ func TestRestoreThatEndsTooEarly(t *testing.T) {
 			"Latest checkpoint's TimeLineID:       10\nBytes per WAL segment:                16777216\n", "/usr/lib/postgresql/17/bin/pg_controldata")
 		target, steps := c.Target(t, "db1", "pgbackrest", h, false)
 		err := c.Action(t, "db1", "pgbackrest", "restore").Do(t.Context(), target)
-		if swapped := strings.Contains(h.Log(), "mv "); swapped == x.refused || x.refused && (!runner.IsRefused(err) || !strings.Contains(err.Error(), "ends at 0/8000000, and db1 has written up to 0/9000028")) {
+		if swapped := strings.Contains(h.Log(), "mv "); swapped == x.refused || x.refused && (!runner.IsRefused(err) ||
+			!strings.Contains(err.Error(), "ends at 0/8000000, but db1 has written up to 0/9000028")) {
 			t.Errorf("%s: %v\n%s\n%s", x.name, err, steps, h.Log())
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Procedures returns the restore, the point-in-time copy and the pgBackRest upgrade. The upgrade covers shared
-// machines, since a machine has only one pgBackRest version.
+// Procedures returns the restore, the point-in-time copy and the pgBackRest upgrade. Clusters that share a machine are
+// upgraded together, since a machine has only one pgBackRest version.
 func (*Role) Procedures() []runner.Procedure {
 	return []runner.Procedure{plans.Procedure(), {
 		Name: "restore-copy", Playbook: "restore-copy.yml", Scope: runner.OneCluster | runner.AllHosts,

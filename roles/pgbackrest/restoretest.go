@@ -57,7 +57,7 @@ TimeoutStartSec=24h
 ` + r.restoredDataSandbox(l)
 }
 
-// restoreTestDir is on the repository's disk, which is the large one.
+// restoreTestDir returns the restore test's directory. It is on the repository's disk, where there is the most room.
 func (r *Role) restoreTestDir() string { return r.Folder + "/trial" }
 
 func (r *Role) reportPath() string { return r.Folder + "/trial.json" }
@@ -75,8 +75,8 @@ func (r *Role) renderRestoreTestConfig(v *runner.View, s sizing) string {
 	return f.String()
 }
 
-// runRestoreTest implements the try action. It restores the newest backup to a separate directory, starts it and checks
-// it. A timer does the same.
+// runRestoreTest implements the "try" action. It restores the newest backup to a separate directory, starts PostgreSQL
+// there and checks the data. A timer runs the same test on a schedule.
 func (r *Role) runRestoreTest(ctx context.Context, t *runner.Target) error {
 	testName := layoutOf(t.View).restoreTestName()
 	if err := t.Ensure(ctx, modules.Always("restore test of the newest backup",
@@ -107,8 +107,8 @@ func (r *Role) runRestoreTest(ctx context.Context, t *runner.Target) error {
 	t.Report(fmt.Sprintf("the backup %s is good: restored in %s; last transaction: %s; tables: %d; rows: %s",
 		last.Label, time.Duration(last.Seconds)*time.Second, newest, last.Tables, rows), 0)
 	if len(last.Shrunk) > 0 {
-		t.Warn("tables have lost more than half of their rows since the previous restore test: %s. If that is a mistake, "+
-			"recover them with restore-copy.yml", strings.Join(last.Shrunk, ", "))
+		t.Warn("tables have lost more than half of their rows since the previous restore test: %s. If the rows were "+
+			"deleted by mistake, recover them with restore-copy.yml", strings.Join(last.Shrunk, ", "))
 	}
 	return nil
 }

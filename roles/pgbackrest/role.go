@@ -71,7 +71,7 @@ type Schedule struct {
 	Trial string `yaml:"trial"`
 }
 
-// New returns the section with its defaults.
+// New returns the pgbackrest role with its default settings.
 func New() runner.Role {
 	return &Role{
 		Encrypt: true, KeepDays: 14, Folder: "/var/lib/pgbackrest", Port: 8432,
@@ -152,16 +152,16 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return claims
 }
 
-// runsTLSServer reports whether other hosts connect to pgBackRest on this host. Database hosts connect to each other
-// only to take a backup from a replica. This is enabled only if nobody outside the cluster can get a certificate from
-// its CA.
+// runsTLSServer reports whether other hosts connect to pgBackRest on this host. Without a backup host, the TLS server
+// is needed only to take backups from a replica. It then runs only if the cluster's CA issues no certificates to
+// outsiders.
 func (r *Role) runsTLSServer(v *runner.View) bool {
 	certificates := runner.Section[*pki.Role](v)
 	return certificates.On() && (v.Size(group) > 0 || v.Size("postgres") > 1 && certificates.Own())
 }
 
 // Installation returns pgBackRest's packages. It refuses if the host has a configuration that pgrun did not write, or
-// if the version is too old for pgrun or for the bucket.
+// if the pgBackRest version is too old for pgrun or for the S3 bucket's name.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	if r.runsTLSServer(o.View) {
 		if err := r.serviceSpec(o.View).RefuseOld(ctx, o); err != nil {

@@ -137,7 +137,7 @@ func TestAnotherBucketIsRefused(t *testing.T) {
 	c.Hosts[0].Sections["pgbackrest"] = s3("bucket: orders, endpoint: s3.example.com, region: eu, key: k, key_secret: s")
 	for _, host := range []string{"db1", "backup1"} {
 		if problems := c.Validate(t, host, "pgbackrest").Lines(); len(problems) != 1 ||
-			!strings.Contains(problems[0], "so set it in the group all") {
+			!strings.Contains(problems[0], `so set pgbackrest.s3 in the group "all"`) {
 			t.Errorf("%s: %v", host, problems)
 		}
 	}

@@ -91,8 +91,9 @@ func (s *S3) validate(v *runner.View) {
 	if !bucketForm.MatchString(s.Bucket) {
 		v.Problem("s3.bucket", "%q is not a valid bucket name", s.Bucket)
 	} else if s.hasDottedBucket() && s.Style != stylePath {
-		v.Problem("s3.bucket", "%q has a dot, so the storage's certificate would not match, and pgBackRest refuses it: "+
-			"use a bucket without a dot, or set `s3.style: path`, which needs pgBackRest 2.58 or later", s.Bucket)
+		v.Problem("s3.bucket", "%q has a dot, so the storage's certificate would not match the bucket's host name, and "+
+			"pgBackRest refuses such a bucket: use a bucket without a dot, or set `s3.style: path`, which needs pgBackRest "+
+			"2.58 or later", s.Bucket)
 	}
 	name := repository{s3: true}.stableName()
 	if slices.ContainsFunc(v.Group(group), func(p runner.Peer) bool { return p.Name == name }) {
@@ -100,7 +101,8 @@ func (s *S3) validate(v *runner.View) {
 	}
 	s.validateEndpoint(v)
 	if !regionForm.MatchString(s.Region) {
-		v.Problem("s3.region", "%q is not a region: write one such as eu-central-1; storage without regions accepts any word",
+		v.Problem("s3.region", "%q is not a region: use a name such as eu-central-1; storage without regions "+
+			"accepts any word",
 			s.Region)
 	}
 	if !dirForm.MatchString(s.repoPath()) || path.Clean(s.repoPath()) != s.repoPath() {
@@ -115,13 +117,13 @@ func (s *S3) validateEndpoint(v *runner.View) {
 	_, err := netip.ParseAddr(host)
 	switch {
 	case s.Endpoint == "":
-		v.Problem("s3.endpoint", "is missing: write the storage's host, such as s3.eu-central-1.amazonaws.com or "+
+		v.Problem("s3.endpoint", "is missing: set it to the storage's host, such as s3.eu-central-1.amazonaws.com or "+
 			"minio.example.com:9000")
 	case strings.HasPrefix(s.Endpoint, "http://"):
 		v.Problem("s3.endpoint", "%q does not use TLS, which pgBackRest requires for S3: give the storage a certificate, "+
-			"set its CA in s3.ca_certificate, and write the host without http://", s.Endpoint)
+			"set its CA in s3.ca_certificate, and give the host name without http://", s.Endpoint)
 	case !endpointForm.MatchString(s.Endpoint):
-		v.Problem("s3.endpoint", "%q is not a host name with an optional port: write one such as "+
+		v.Problem("s3.endpoint", "%q is not a host name with an optional port: use a value such as "+
 			"s3.eu-central-1.amazonaws.com", s.Endpoint)
 	case err == nil && s.Style != stylePath:
 		v.Problem("s3.style", "must be \"path\": the endpoint is an IP address, so %s.%s is not a valid host name", s.Bucket,
@@ -148,7 +150,8 @@ func (s *S3) validateAccess(v *runner.View) {
 	}
 	s.validateKey(v)
 	if s.CACertificate != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CACertificate)) {
-		v.Problem("s3.ca_certificate", "contains no PEM certificate: write !file followed by the path of one")
+		v.Problem("s3.ca_certificate", "contains no PEM certificate: set it to `!file PATH`, where PATH is a PEM "+
+			"certificate file")
 	}
 }
 
@@ -157,8 +160,8 @@ func (s *S3) validateKey(v *runner.View) {
 	switch s.KeyType {
 	case keyAuto:
 		if s.Key.IsSet() || s.KeySecret.IsSet() {
-			v.Problem("s3.key_type", "is auto, so the instance's IAM role provides the credentials, and key and key_secret "+
-				"would not be used: remove either these two keys or key_type")
+			v.Problem("s3.key_type", "is auto, so the instance's IAM role provides the credentials; s3.key and s3.key_secret "+
+				"would not be used: remove both, or remove s3.key_type")
 		}
 		if imds.RejectsUsers(v.Host) {
 			v.Problem("s3.key_type", "is auto, and imds.root_only blocks pgBackRest's access to the instance's IAM role: "+
@@ -167,7 +170,7 @@ func (s *S3) validateKey(v *runner.View) {
 	case "", "shared":
 		if !s.Key.IsSet() || !s.KeySecret.IsSet() {
 			v.Problem("s3.key", "key and key_secret are both required: set them like `key: !file secrets/s3_key`. On EC2 "+
-				"instances with an IAM role, write `key_type: auto` instead")
+				"instances with an IAM role, set `key_type: auto` instead")
 		}
 	default:
 		v.Problem("s3.key_type", "%q is not a key type; use \"shared\" with key and key_secret, or \"auto\" for the IAM "+
@@ -217,8 +220,8 @@ func (s *S3) checkCandidateVersion(ctx context.Context, o *runner.Observer) erro
 		"as pgdg")
 }
 
-// precheckCandidateVersion is checkCandidateVersion for the preflight checks, when apt may still lack the inventory's
-// repository.
+// precheckCandidateVersion is like checkCandidateVersion, but runs during the preflight checks, when the inventory's
+// apt repository may not be configured yet.
 func (s *S3) precheckCandidateVersion(ctx context.Context, o *runner.Observer) error {
 	if !s.hasDottedBucket() {
 		return nil

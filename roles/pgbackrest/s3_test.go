@@ -18,7 +18,7 @@ func TestValidateS3(t *testing.T) {
 		"bucket: a.b.c, key: k, key_secret: s, style: path":    "",
 		"bucket: abc, key_type: auto":                          "",
 		"bucket: abc, key_type: shared, key: k, key_secret: s": "",
-		"bucket: abc, key_type: shared":                        "write `key_type: auto` instead",
+		"bucket: abc, key_type: shared":                        "set `key_type: auto` instead",
 		"bucket: abc, key_type: auto, key_secret: s":           "s3.key_type: is auto",
 		"bucket: abc, key_type: iam":                           `s3.key_type: "iam" is not a key type`,
 	} {

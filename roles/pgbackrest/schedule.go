@@ -11,8 +11,8 @@ import (
 
 const unitDir = "/etc/systemd/system/"
 
-// backupService returns the template unit for all backup types. Without backup hosts, every member has it, but it runs
-// only on the leader.
+// backupService returns the template unit for all backup types. In a cluster without backup hosts, the unit is
+// installed on every member but runs only on the leader.
 func (r *Role) backupService(v *runner.View) string {
 	l := layoutOf(v)
 	text := `# Written by pgrun.
@@ -85,7 +85,7 @@ func (r *Role) scheduleSteps(v *runner.View) []modules.Module {
 	return steps
 }
 
-// timerSteps installs and starts a timer, or removes it if never is set.
+// timerSteps installs and starts a timer. If the last argument is true, it removes the timer instead.
 func timerSteps(name, text, starts string, never bool) []modules.Module {
 	file := modules.File{Path: unitDir + name, Content: text, Absent: never, Attributes: modules.Root(0o644)}
 	if never {

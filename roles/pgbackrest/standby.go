@@ -31,8 +31,9 @@ func (s *S3) toLocation() *bucketLocation {
 	return &bucketLocation{s.Bucket, s.Endpoint, s.Region, s.Folder, s.Style}
 }
 
-// sourceArchive returns the pgBackRest configuration that a database host uses to read the partner cluster's archive,
-// and the repositories that it lists. To read the partner's bucket, the host uses its own S3 key and cipher_pass.
+// sourceArchive returns the pgBackRest configuration and the repositories for reading the archive of the partner, the
+// other cluster of a primary/standby pair. A database host reads the partner's bucket with its own S3 key and
+// cipher_pass.
 func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repository) {
 	partner, f := v.Partner(), &configFile{}
 	members := partner.Group("postgres")
@@ -60,8 +61,8 @@ func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repo
 	return f.String(), list
 }
 
-// sourceFiles returns the step that writes the configuration from sourceArchive. If there is no longer a partner, the
-// file is removed, because it contains the backup password.
+// sourceFiles returns the step that writes the configuration from sourceArchive. If this cluster is no longer part of a
+// primary/standby pair, the step removes the file, which contains the encryption password.
 func (r *Role) sourceFiles(ctx context.Context, t *runner.Target) []modules.Module {
 	text, _ := r.sourceArchive(t.View)
 	if there, _ := modules.Lookup(ctx, t, archive.SourceConfig); text == "" && there == nil || t.Host.Guest() {
@@ -89,8 +90,8 @@ func primaryCondition(v *runner.View) string {
 	return "ExecCondition=" + program.Line(region.Primary(), args...) + "\n"
 }
 
-// mayBeStandby reports whether the cluster is, or may be, a standby cluster. With --local, its members may not respond
-// yet.
+// mayBeStandby reports whether the cluster is, or may be, a standby cluster. The answer can be uncertain with --local,
+// where the members may not be running yet.
 func mayBeStandby(ctx context.Context, t *runner.Target) (is bool, err error) {
 	if !cluster.Replicates(t.View) {
 		return false, nil
@@ -156,7 +157,7 @@ func standbyStanzaUpgrade(t *runner.Target, has repo.Stanza, p repository, membe
 	return nil
 }
 
-// archiveAfterFailover runs the archive action on the cluster that has taken over.
+// archiveAfterFailover runs the "archive" action on a standby cluster that a failover has promoted.
 func (r *Role) archiveAfterFailover(ctx context.Context, t *runner.Target) error {
 	if t.Check || regions.SiteTakesOver(t.View) || t.Given["to"] != t.Cluster {
 		return nil

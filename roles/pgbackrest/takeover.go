@@ -20,9 +20,9 @@ import (
 // servedHost matches a database host in the configuration of a backup host.
 var servedHost = regexp.MustCompile(`(?m)^pg\d+-host=(.+)\n(?:pg\d+-host-type=.*\n)?pg\d+-host-port=(\d+)$`)
 
-// refuseTakeover refuses to assign a backup host to new database hosts while the ones that it now serves are still
-// running. If the inventory lists any of the hosts now served, the cluster is the same and its hosts are only being
-// replaced.
+// refuseTakeover refuses to assign a backup host to new database hosts while its current database hosts are still
+// running. The check passes if the inventory still lists one of the current hosts, because the cluster is then only
+// replacing hosts.
 func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	config := layoutOf(t.View).Config()
 	text, err := t.ReadFile(ctx, config, modules.MaxFile)
@@ -49,9 +49,8 @@ func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, former.Stopped(t))
 }
 
-// hasArchivedData reports whether a member in the inventory has the system identifier that this host's repository
-// archives. All database hosts may have been replaced without a run on the backup host, because a new host can connect
-// if it reuses an old host's name.
+// hasArchivedData reports whether a member in the inventory has the same system identifier as this host's repository.
+// This recognizes the cluster even if all its database hosts were replaced since the last run on the backup host.
 func hasArchivedData(ctx context.Context, t *runner.Target) bool {
 	has, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil {

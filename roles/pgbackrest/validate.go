@@ -17,7 +17,7 @@ var (
 	calendarForm = regexp.MustCompile(`^[A-Za-z0-9 .,:*/~_+-]*$`)
 )
 
-// Validate reports what is wrong with the section.
+// Validate reports problems in the inventory's pgbackrest section.
 func (r *Role) Validate(v *runner.View) {
 	if !r.Wanted(v) {
 		return
@@ -27,14 +27,14 @@ func (r *Role) Validate(v *runner.View) {
 			"48`, keep a copy outside the cluster, and set `cipher_pass: !file secrets/cipher_pass`")
 	}
 	if r.KeepDays < 1 {
-		v.Problem("keep_days", "%d would keep no backup; write 1 or more", r.KeepDays)
+		v.Problem("keep_days", "%d would keep no backup; use 1 or more", r.KeepDays)
 	}
 	if r.QueueMaxMB < 0 || r.QueueMaxMB > 0 && r.QueueMaxMB < 64 {
-		v.Problem("queue_max_mb", "%d is too small for a few WAL segments; write 64 or more, or 0 for a quarter of the disk",
+		v.Problem("queue_max_mb", "%d is too small for a few WAL segments; use 64 or more, or 0 for a quarter of the disk",
 			r.QueueMaxMB)
 	}
 	if r.Processes < 0 || r.Processes > 64 {
-		v.Problem("processes", "%d is out of range; write 1 to 64, or 0", r.Processes)
+		v.Problem("processes", "%d is out of range; use 1 to 64, or 0", r.Processes)
 	}
 	r.validateDirs(v)
 	r.S3.validate(v)
@@ -64,7 +64,8 @@ func (r *Role) validateDirs(v *runner.View) {
 	}
 }
 
-// validatePlacement reports hosts that could not connect to each other, or that would be lost together.
+// validatePlacement reports backup and database hosts that could not connect to each other, and backups that would be
+// on the same host as the data.
 func (r *Role) validatePlacement(v *runner.View) {
 	certificates := runner.Section[*pki.Role](v)
 	switch {
@@ -77,23 +78,24 @@ func (r *Role) validatePlacement(v *runner.View) {
 			"Vault; for a running cluster, `pgrun init --next` creates one, and rotate-ca.yml switches to it. Or keep the "+
 			"backups in S3 or a shared directory, with no host in the group backup", v.First(group).Name)
 	case v.Host.In(group) && v.Host.In("postgres"):
-		v.Problem("", "%s is in the groups backup and postgres: its backups would be lost with its data, so use another host",
+		v.Problem("", "%s is in the groups backup and postgres: losing this host would lose both the data and the backups, "+
+			"so use a separate backup host",
 			v.Host.Name)
 	case v.Host.In(group) && v.Size("postgres") == 0:
-		v.Problem("", "the cluster has no host in the group postgres, and so nothing to back up")
+		v.Problem("", "the cluster has no host in the group postgres, so there is nothing to back up")
 	}
 }
 
-// validateSameS3 reports a host whose S3 repository differs from the others'. No host would create that repository, and
-// WAL would queue for it until it is dropped.
+// validateSameS3 reports a host whose S3 repository differs from that of the other hosts. Its repository would never be
+// created, so WAL would queue up and eventually be dropped.
 func (r *Role) validateSameS3(v *runner.View) {
 	type bucket string
 	others := runner.Unlike(v, bucket(r.S3.String()), func(p runner.Peer) bool {
 		return (p.In(group) || p.In("postgres")) && hostInfoOf(p).S3 != r.S3.String()
 	})
 	if len(others) > 0 {
-		v.Problem("s3", "is %q, and on %s it is %q: all hosts of a cluster need the same repositories, so set it in the "+
-			"group all", r.S3, others[0].Name, hostInfoOf(others[0]).S3)
+		v.Problem("s3", "is %q, but on %s it is %q: all hosts of a cluster need the same repositories, so set "+
+			"pgbackrest.s3 in the group \"all\"", r.S3, others[0].Name, hostInfoOf(others[0]).S3)
 	}
 }
 
@@ -103,7 +105,7 @@ func validateParameters(v *runner.View) {
 	for name := range parameters {
 		switch strings.ToLower(name) {
 		case "archive_command", "archive_library", "restore_command":
-			v.Problem("", "pgBackRest archives the WAL, and postgres.parameters has %s: remove that parameter, or remove the "+
+			v.Problem("", "pgBackRest archives the WAL, but postgres.parameters has %s: remove that parameter, or remove the "+
 				"repositories", name)
 		}
 	}
@@ -116,7 +118,7 @@ func validateParameters(v *runner.View) {
 func (s Schedule) validate(v *runner.View) {
 	for key, time := range map[string]string{"full": s.Full, "diff": s.Diff, "incr": s.Incr, "trial": s.Trial} {
 		if !calendarForm.MatchString(time) {
-			v.Problem("schedule."+key, "%q is not a systemd calendar expression: write one such as \"Sun 01:00\" or \"*-*-* "+
+			v.Problem("schedule."+key, "%q is not a systemd calendar expression: use a value such as \"Sun 01:00\" or \"*-*-* "+
 				"02:30\"", time)
 		}
 	}
@@ -142,7 +144,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 		case !postgres.Encodable(value) || strings.TrimSpace(value) != value:
 			v.Problem(key, "has characters that are not printable ASCII, or a space at its beginning or end")
 		case key == "cipher_pass" && len(value) < 16:
-			v.Problem(key, "has %d characters and needs at least 16, or it could be guessed; generate a password with "+
+			v.Problem(key, "has %d characters but needs at least 16 to resist guessing; generate a password with "+
 				"`openssl rand -base64 48`", len(value))
 		}
 	}

@@ -47,8 +47,8 @@ type header struct {
 	Revision  int64  `json:"revision,string"`
 }
 
-// callAPI tries the next endpoint when one does not respond or has no quorum. It stops when etcd rejects the call
-// itself, since the next member would reject it too.
+// callAPI sends a request, and tries the next endpoint if one does not respond or has no quorum. It does not retry a
+// request that etcd rejects for another reason, since the next member would reject it too.
 func (c Client) callAPI(ctx context.Context, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -84,7 +84,7 @@ func (c Client) postJSON(ctx context.Context, endpoint runner.Address, path stri
 		return parseRefusal(response)
 	}
 	if err := json.Unmarshal(response.Body, out); err != nil {
-		return fmt.Errorf("parse etcd's response: %w", err)
+		return fmt.Errorf("cannot parse etcd's response: %w", err)
 	}
 	return nil
 }
@@ -99,7 +99,8 @@ type Published struct {
 	Name, ClientURL, PeerURL string
 }
 
-// PublishedBy returns what a host publishes, and whether it is in the group etcd.
+// PublishedBy returns the etcd settings that a host publishes to other hosts, and whether the host is in the group
+// etcd.
 func PublishedBy(p runner.Peer) (Published, bool) { return runner.Published[Published](p, "etcd") }
 
 // Of returns a client for all members in the inventory.
@@ -127,8 +128,8 @@ func Ctl(member runner.Address) string {
 // AnswerWithin is how long etcd may take to respond while a service that needs it is running.
 const AnswerWithin = 15 * time.Second
 
-// Known queries etcd before a run changes anything, and reports whether etcd responded. If the unit is not running, a
-// missing response is not an error: the role repeats the query later, and only then requires a response.
+// Known queries etcd before a run changes anything, and reports whether etcd responded. It retries for a while if the
+// unit is running. Getting no response is not an error, because the role repeats the query later in the run.
 func Known(ctx context.Context, t *runner.Target, what, unit string, ask func(ctx context.Context, now modules.Reader) error) (bool, error) {
 	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
 	for end := time.Now().Add(AnswerWithin); ; {
@@ -196,7 +197,7 @@ type Timing struct {
 	ElectionTimeout   int `json:",omitempty"`
 }
 
-// TimingOf returns a member's timing. Members publish it only if they span several sites.
+// TimingOf returns a member's Raft timing. Members publish their timing only if they span several sites.
 func TimingOf(p runner.Peer) Timing {
 	timing, _ := runner.Published[Timing](p, "etcd")
 	return timing

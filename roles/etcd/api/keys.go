@@ -93,8 +93,8 @@ func (c Client) Delete(ctx context.Context, key []byte) error {
 	return c.callAPI(ctx, "/v3/kv/deleterange", rangeRequest{Key: key}, &struct{}{})
 }
 
-// Create writes a key if it does not exist, and reports whether the key is now attached to lease. That is also true if
-// an earlier call wrote the key but its response was lost.
+// Create writes a key if it does not exist, and reports whether the key is now attached to the given lease. A retry
+// therefore returns true if the first call wrote the key but its response was lost.
 func (c Client) Create(ctx context.Context, key, value []byte, lease Lease) (bool, error) {
 	now, done, err := c.ifUnchanged(ctx, key, 0, operation{Put: &putRequest{key, value, lease}})
 	return done || lease != 0 && now.Lease == lease, err

@@ -43,7 +43,7 @@ func (c Client) Members(ctx context.Context) (cluster uint64, members []Member, 
 		Members []memberJSON
 	}
 	if err := c.callAPI(ctx, "/v3/cluster/member/list", map[string]bool{"linearizable": true}, &answer); err != nil {
-		return 0, nil, fmt.Errorf("list of members: %w", err)
+		return 0, nil, fmt.Errorf("cannot read the list of members: %w", err)
 	}
 	members, err = parseMembers(answer.Members)
 	return answer.Header.ClusterID, members, err

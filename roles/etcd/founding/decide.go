@@ -47,7 +47,7 @@ type Decision struct {
 	refusal *runner.Refusal // the structured form of Why
 }
 
-// decideStart contains all the rules. When in doubt it refuses, since a member that does not start loses nothing.
+// decideStart decides how a member without data starts. When in doubt it refuses, since not starting cannot lose data.
 func decideStart(q Question) Decision {
 	if d, ok := q.twoClusters(); ok {
 		return d
@@ -81,7 +81,7 @@ func (q Question) twoClusters() (Decision, bool) {
 			continue
 		}
 		if id != "" && id != e.ClusterID {
-			return refusalDecision(runner.Refusing("%s belongs to cluster %s and %s to cluster %s", first, id, m.Name,
+			return refusalDecision(runner.Refusing("%s belongs to cluster %s, but %s belongs to cluster %s", first, id, m.Name,
 				e.ClusterID).
 				Because("there are two etcd clusters").Next("decide which one to keep").
 				Next("on the hosts of the other cluster, stop etcd and move its data and %s away", q.RecordPath)), true
@@ -115,8 +115,8 @@ func (q Question) runningCluster() (Decision, bool) {
 	return Decision{}, false
 }
 
-// formingCluster returns a decision if another member is already bootstrapping the cluster. Following that member is
-// safe: it started only after it saw, in this run, that no member has data.
+// formingCluster returns a decision if another member is already bootstrapping the cluster. Joining that member is
+// safe, because it has verified in this run that no member has data.
 func (q Question) formingCluster() (Decision, bool) {
 	if slices.ContainsFunc(q.otherMembers(), func(m Member) bool { return q.evidence[m.Name].Condition == NoQuorum }) {
 		return Decision{}, false // that member has data, so there is nothing to bootstrap
@@ -184,7 +184,7 @@ func (q Question) listBlockers() []string {
 	return missing
 }
 
-// bootstrapNew is the only place that allows a new cluster.
+// bootstrapNew decides whether to bootstrap a new cluster. No other function may permit that.
 func (q Question) bootstrapNew() Decision {
 	if q.Record != "" {
 		return q.refuseRecord(q.Me.Name, q.Record)
@@ -199,7 +199,7 @@ func (q Question) bootstrapNew() Decision {
 }
 
 func (q Question) refuseRecord(host, id string) Decision {
-	return refusalDecision(runner.Refusing("%s was a member of etcd cluster %s and its data is gone", host, id).
+	return refusalDecision(runner.Refusing("%s was a member of etcd cluster %s, but its data is gone", host, id).
 		Because("a new cluster would lose track of the PostgreSQL leader").
 		Next("bring back the members that have the data, or restore a snapshot").
 		Next("or, if the old cluster is permanently gone, remove %s on every host that has it", q.RecordPath))

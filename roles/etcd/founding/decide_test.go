@@ -93,7 +93,7 @@ func TestDecide(t *testing.T) {
 		"not known": {db2: healthy(listWithout(etcdtest.Three("db2", "db3"), "db1")), want: Replace,
 			why: "does not list db1 yet"},
 		"record of another cluster": {q: Question{Record: "c0"}, db2: healthy(etcdtest.Three("db2", "db3")),
-			want: refuse, why: "db1 (according to its membership record) belongs to cluster c0 and db2 to cluster c1"},
+			want: refuse, why: "db1 (according to its membership record) belongs to cluster c0, but db2 belongs to cluster c1"},
 		"two clusters":                     {db2: healthy(etcdtest.Three()), db3: Evidence{Condition: Healthy, ClusterID: "c2"}, want: refuse, why: "two etcd clusters"},
 		"an extra member that never began": {db2: healthy(append(etcdtest.Three("db2", "db3"), api.Member{ID: 0xabc, PeerURLs: []string{"http://10.9.9.9:2380"}})), want: refuse, why: "etcdctl member remove abc"},
 	} {

@@ -63,7 +63,7 @@ func (d *discovery) discoveryStep() modules.Module {
 func (d *discovery) run(ctx context.Context, h modules.Host) error {
 	stop, err := h.Announce(ctx, d.Me.Peer.Host.String(), noDataPath, pki.TLS(d.Me.Peer), d.announcementJSON)
 	if err != nil {
-		return fmt.Errorf("listen for the other members on %s: %w", d.Me.Peer, err)
+		return fmt.Errorf("cannot listen for the other members on %s: %w", d.Me.Peer, err)
 	}
 	defer stop()
 	end := time.Now().Add(d.timeout)
@@ -110,8 +110,8 @@ func (d *discovery) announcementJSON() []byte {
 	return text
 }
 
-// keepAnnouncing continues the announcement until every other initial member either has seen all the members that it
-// needs to, or runs etcd. If this host stopped at once, another could keep polling it in vain.
+// keepAnnouncing keeps announcing that this host has no data, until every other initial member has finished its
+// discovery or runs etcd. If this host stopped sooner, a slower member could keep polling it in vain.
 func (d *discovery) keepAnnouncing(ctx context.Context, h modules.Host) error {
 	others := withoutNames(d.initialMembers(), d.Me.Name)
 	for end := time.Now().Add(lingerFor); time.Now().Before(end); {

@@ -82,7 +82,7 @@ type announcement struct {
 	Seen     []string `json:"seen"`             // the members that it has seen to hold no data of another cluster
 }
 
-// Gather queries other members concurrently and returns the evidence by member name.
+// Gather queries other members concurrently and returns their states by member name.
 func Gather(ctx context.Context, get api.Sender, cluster string, others []Member) map[string]Evidence {
 	var (
 		all   = make(map[string]Evidence, len(others))
@@ -218,10 +218,10 @@ type Record struct {
 	Member    string `json:"member"`
 }
 
-// RecordPath returns the path of the record for a pgrun cluster.
+// RecordPath returns the path of the membership record, the file that names the etcd cluster that this host has joined.
 func RecordPath(cluster string) string { return RecordFolder + "/etcd-" + cluster + ".json" }
 
-// ReadRecord returns the record for a cluster, or an empty one.
+// ReadRecord returns this host's membership record for a cluster, or an empty record if there is none.
 func ReadRecord(ctx context.Context, r modules.Reader, cluster string) (Record, error) {
 	text, err := r.ReadFile(ctx, RecordPath(cluster), 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -238,7 +238,7 @@ func ReadRecord(ctx context.Context, r modules.Reader, cluster string) (Record, 
 	return k, nil
 }
 
-// File returns the step that writes the record.
+// File returns the step that writes the membership record.
 func (k Record) File(cluster string) modules.File {
 	text, err := json.Marshal(k)
 	if err != nil {

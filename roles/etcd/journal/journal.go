@@ -20,7 +20,7 @@ const header = "journal"
 
 func stateKey(v *runner.View) []byte { return []byte("/pgrun/" + v.Cluster + "/restore") }
 
-// Read returns the state of the open procedure, or nil if there is none.
+// Read returns the state of the unfinished procedure, such as a restore, or nil if there is none.
 func Read(ctx context.Context, etcd api.Client, v *runner.View) (*runner.Journal, error) {
 	return parseState(etcd.Get(ctx, stateKey(v)))
 }
@@ -44,13 +44,14 @@ func parseState(kv api.KeyValue, exists bool, err error) (*runner.Journal, error
 		stored.Journal, err = migrateRestore(kv.Value)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the procedure state in etcd (%s): %w", kv.Key, err)
+		return nil, fmt.Errorf("cannot read the procedure state in etcd (%s): %w", kv.Key, err)
 	}
 	stored.Journal.Data, stored.Journal.Revision = kv.Value, kv.Revision
 	return stored.Journal, nil
 }
 
-// migrateRestore builds the procedure state for a restore begun by an earlier release, which stored only the data.
+// migrateRestore builds the procedure state for a restore begun by an earlier pgrun release. Such releases stored only
+// the restore's own data, without the fields common to all procedures.
 func migrateRestore(data []byte) (*runner.Journal, error) {
 	var plan struct {
 		Target             string

@@ -31,8 +31,8 @@ func (l *lease) grant(ctx context.Context) (err error) {
 	return err
 }
 
-// keepAlive renews the lease until the context is done. If the lease is lost, it calls lose, because this host must
-// stop its work before another host can take the lock.
+// keepAlive renews the lease until the context is done. If the lease is lost, it calls the cancel function, so that
+// this host stops its work before another host can take the lock.
 func (l *lease) keepAlive(ctx context.Context, lose context.CancelCauseFunc) {
 	last := l.granted
 	for wait := l.renewal; modules.Pause(ctx, wait) == nil; {

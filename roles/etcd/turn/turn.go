@@ -21,17 +21,17 @@ const (
 )
 
 // Take waits until this host holds its cluster's maintenance lock. The returned context is canceled when the lock is
-// lost. Among hosts that arrive at the same time, the lowest rank goes first. The argument what describes the purpose
-// of the lock in messages.
+// lost. Among hosts that arrive at the same time, the lowest rank goes first. The string argument names the lock's
+// purpose in messages.
 func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, rank int) (context.Context, runner.Turn, error) {
 	if len(etcd.Endpoints) == 0 {
-		return nil, runner.Turn{}, runner.Refuse("cluster %s has no host in the group etcd, and the maintenance lock "+
-			"needs etcd", t.Cluster)
+		return nil, runner.Turn{}, runner.Refuse("cluster %s has no host in the group etcd, but the maintenance "+
+			"lock needs etcd", t.Cluster)
 	}
 	l := newLease(etcd, t.Cluster)
 	if err := l.grant(ctx); err != nil {
-		return nil, runner.Turn{}, runner.Refuse("the maintenance lock of cluster %s: etcd does not respond, and without "+
-			"the lock hosts might act at the same time: %w", t.Cluster, err)
+		return nil, runner.Turn{}, runner.Refuse("cannot take the maintenance lock of cluster %s: etcd does not respond, "+
+			"and without the lock, hosts might act at the same time: %w", t.Cluster, err)
 	}
 	held, lose := context.WithCancelCause(ctx)
 	// Keep the lease even if the run is canceled: its current step continues, and no other host may begin meanwhile.
@@ -57,7 +57,7 @@ func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, r
 
 func (q queue) waitForLock(ctx context.Context, t *runner.Target) error {
 	if err := q.enqueueHost(ctx); err != nil {
-		return fmt.Errorf("queue for the maintenance lock of cluster %s: %w", q.cluster, err)
+		return fmt.Errorf("cannot queue for the maintenance lock of cluster %s: %w", q.cluster, err)
 	}
 	if q.rank > 0 {
 		if err := modules.Pause(ctx, headStart); err != nil {

@@ -155,13 +155,13 @@ func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error
 	}) {
 		return runner.Refusing("the backup %s does not lead to timeline %d, which branched off before that backup",
 			from.Label, timeline).
-			Next("to stay on the backup's own timeline, write -e timeline=%d", begun).
-			Next("or, to start from an older backup, write -e set=LABEL (%s)", Lists)
+			Next("to stay on the backup's own timeline, add -e timeline=%d", begun).
+			Next("or, to start from an older backup, add -e set=LABEL (%s)", Lists)
 	}
 	return nil
 }
 
-// parseHistory reads the path to a timeline from its history file.
+// parseHistory reads a timeline's ancestors and switch points from its history file.
 func (a *archive) parseHistory(history string, timeline int) error {
 	for _, line := range historyLine.FindAllStringSubmatch(history, -1) {
 		number, err := strconv.Atoi(line[1])
@@ -174,9 +174,9 @@ func (a *archive) parseHistory(history string, timeline int) error {
 	return nil
 }
 
-// RefuseLostHistory refuses an archive that contains a timeline which PostgreSQL cannot find, because a history file is
-// missing. Whatever the target, the restored server would reuse that timeline's number, and the members would mix the
-// WAL of both timelines. The timeline argument is the timeline that the restore follows, or 0 for the newest.
+// RefuseLostHistory refuses an archive in which a missing history file hides a timeline from PostgreSQL. Whatever the
+// recovery target, the restored server would reuse the hidden timeline's number, and the members would mix the WAL of
+// both timelines. The last argument is the timeline that the restore follows, or 0 for the newest.
 func (s Stanza) RefuseLostHistory(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) error {
 	if len(from.Archive.Start) < 8 {
 		return nil // pgBackRest refuses such a backup

@@ -108,8 +108,8 @@ func explainCode(code int, output string) error {
 	switch {
 	case code == codeMismatch:
 		return runner.Refusing("the repository has backups of another cluster under this name").Because("%s", output).
-			Next("if this cluster replaces that one, restore its data with `pgrun restore.yml`").
-			Next("or, if its backups are no longer needed, move them away").
+			Next("if this cluster replaces the other cluster, restore those backups with `pgrun restore.yml`").
+			Next("or, if those backups are no longer needed, move them away").
 			Next("or give this cluster another name")
 	case strings.Contains(output, "certificate"):
 		return summarizeError(output)
@@ -145,8 +145,8 @@ func summarizeError(output string) error {
 	switch {
 	case strings.Contains(output, "certificate"):
 		return modules.Hint(fmt.Errorf("the repository cannot be read: %s", first),
-			"if it is in S3: the hosts must trust the CA of its certificate (pgbackrest.s3.ca_certificate), and the "+
-				"certificate must be valid for the host name in the message")
+			"if the repository is in S3, the hosts must trust the CA of the storage's certificate "+
+				"(pgbackrest.s3.ca_certificate), and the certificate must be valid for the host name in the message")
 	case strings.Contains(output, "Crypto") || strings.Contains(output, undecryptedMessage):
 		return refusePassword(first)
 	}
@@ -168,8 +168,8 @@ func (s Stanza) Readable() error {
 		return err
 	}
 	return runner.Refusing("%w. This repository may have the only copy of some WAL, so make it available again", err).
-		Next("if it is lost for good: run restore-undo.yml (only if a restore has begun), remove the repository from the " +
-			"inventory, run site.yml, and then run restore.yml again")
+		Next("if the repository is lost for good: run restore-undo.yml (only if a restore has begun), remove the " +
+			"repository from the inventory, run site.yml, and then run restore.yml again")
 }
 
 // Failure returns the error of the first unreadable repository, or nil if all are readable.
@@ -205,7 +205,7 @@ func Failure(log, stanza string) error {
 	}
 	if code == codeWrite || strings.Contains(output, "No space left on device") {
 		return modules.Hint(errors.New(output), "check with `df -h` whether the disk of the repository is full. If it is, "+
-			"make it bigger, or, if there are several full backups, delete the oldest one and the backups that depend on it: "+
+			"make it bigger. Or, if there are several full backups, delete the oldest one and the backups that depend on it: "+
 			"run `pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres (`pgbackrest info --stanza=%[1]s` lists the "+
 			"labels). A lower pgbackrest.keep_days makes backups expire earlier, starting with the next backup", stanza)
 	}

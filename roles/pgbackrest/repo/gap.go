@@ -20,10 +20,9 @@ import (
 // nameLength is the length of a WAL segment's name.
 const nameLength = 24
 
-// Gap returns the first WAL segment that is missing from all repositories although later segments exist, or "" if there
-// is no gap. PostgreSQL treats a gap as the end of the archive, so a restore of all WAL from this backup would silently
-// stop there. The timeline argument is the timeline that the restore follows, or 0 for the newest. The result until is
-// the time at which the segment before the gap was archived.
+// Gap returns the first WAL segment that no repository has although later segments exist, or "" if there is no gap. It
+// also returns when the preceding segment was archived. PostgreSQL treats a gap as the end of the archive, so a restore
+// would silently stop there. The last argument is the timeline that the restore follows, or 0 for the newest.
 func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) (missing string, until time.Time, err error) {
 	if len(from.Archive.Start) != nameLength {
 		return "", until, fmt.Errorf("pgbackrest info has no WAL for the backup %s", from.Label)
@@ -70,7 +69,7 @@ func (s Stanza) Joins(ctx context.Context, r modules.Reader, c Client, older, ne
 	return missing == "" || missing[8:] >= newer.Archive.Start[8:], nil
 }
 
-// findGap returns the first missing segment between first and the newest one.
+// findGap returns the number of the earliest missing segment, searching from the given segment to the newest.
 func (a *archive) findGap(first uint64) (number uint64, there bool) {
 	has, last := map[uint64]bool{}, first
 	for _, name := range a.names {
@@ -86,8 +85,8 @@ func (a *archive) findGap(first uint64) (number uint64, there bool) {
 	return 0, false
 }
 
-// segmentName returns the name of the segment with this number, counted from the start of the WAL. The segment of a
-// timeline switch exists on both timelines, and a restore uses the later timeline's.
+// segmentName returns the name of the segment with this number, counted from the start of the WAL. A segment that
+// contains a timeline switch exists on both timelines; a restore uses the file of the later timeline.
 func (a *archive) segmentName(number uint64) string {
 	each := uint64(1) << (32 - a.bits)
 	on := slices.IndexFunc(a.path, func(s span) bool { return number < s.next })
@@ -101,7 +100,7 @@ var (
 	historyLine = regexp.MustCompile(`(?m)^([0-9]+)\t([0-9A-F]+/[0-9A-F]+)\t`)
 )
 
-// numberOnPath returns a segment's number, and whether the segment is on the path to the target.
+// numberOnPath returns a segment's number, and whether the segment belongs to the target timeline's history.
 func (a *archive) numberOnPath(name string) (uint64, bool) {
 	if !segmentFile.MatchString(name) {
 		return 0, false
@@ -132,9 +131,9 @@ func (s Stanza) systemID(at Place) string {
 	return ""
 }
 
-// segmentBits returns log2 of a cluster's segment size, or 0 if no backup reveals it. With the default of 24, LSN
-// 0/5000028 is in segment 5. A backup that starts in the first segment of a 4 GB block does not reveal the size, so all
-// backups are examined.
+// segmentBits returns log2 of a cluster's WAL segment size, or 0 if it is unknown. It derives the size from a backup's
+// start LSN and segment name: if 0/5000028 is in segment 5, the result is 24. This does not work for the first segment
+// of a 4 GB block, so all backups are examined.
 func (s Stanza) segmentBits(of Place) int {
 	for _, b := range s.Backups {
 		if b.Database != of || len(b.Archive.Start) != nameLength || nameField(b.Archive.Start, 2) == 0 {
@@ -161,9 +160,9 @@ const maxReorderSeconds = 600
 // Missing counts the WAL segments that a repository lacks since its oldest backup and since its latest.
 type Missing struct{ SinceOldest, SinceLast int64 }
 
-// Missing counts the missing segments in the stanza of a single repository. It returns nil if there is no backup yet
-// from which the expected segments can be derived. list is the JSON output of a recursive repo-ls of the archive, and
-// now is the time at which that listing started. get reads one of the listed files.
+// Missing counts the missing WAL segments in a single repository. It returns nil if there is no backup yet to count
+// from. Its arguments are the JSON output of a recursive repo-ls of the archive, the time at which that listing
+// started, and a function that reads a listed file.
 func (s Stanza) Missing(list string, now time.Time, get func(file string) (string, error)) (*Missing, error) {
 	if len(s.Archive) == 0 {
 		return nil, nil

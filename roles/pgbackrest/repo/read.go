@@ -95,7 +95,7 @@ func Parse(printed []byte) (Stanza, error) {
 	text := bytes.Map(func(c rune) rune { return max(c, ' ') }, printed)
 	var stanzas []Stanza
 	if json.Unmarshal(text, &stanzas) != nil || len(stanzas) != 1 {
-		return Stanza{}, fmt.Errorf("pgbackrest info printed %.200q", printed)
+		return Stanza{}, fmt.Errorf("unexpected output from pgbackrest info: %.200q", printed)
 	}
 	return stanzas[0], nil
 }
@@ -179,9 +179,9 @@ func Tablespaces(ctx context.Context, r modules.Reader, c Client, of Backup) ([]
 	return nil, fmt.Errorf("pgbackrest info does not list the backup %s any more", of.Label)
 }
 
-// Removed checks that the directories of b and of the backups that b depends on still exist in the repository. It
-// returns the label of the first missing backup, or "". `pgbackrest info` does not detect this, since it reads only the
-// list of backups.
+// Removed returns the label of the first backup whose directory is gone from the repository, or "". It checks b and the
+// backups that b depends on. `pgbackrest info` reads only the list of backups, so it does not notice a missing
+// directory.
 func Removed(ctx context.Context, r modules.Reader, c Client, b Backup) (string, error) {
 	a := archive{Reader: r, client: c}
 	text, err := a.runRepoCommand(ctx, b.Database.Repository, "repo-ls", "backup/"+c.Stanza)

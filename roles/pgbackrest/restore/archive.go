@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// ArchiveStopped archives the WAL that a stopped server has left unarchived. If all members are down, any of them may
-// have been the last leader.
+// ArchiveStopped archives the WAL that a stopped server has left unarchived. It applies to every member, because when
+// all members are down, any of them may have been the last leader.
 func ArchiveStopped(ctx context.Context, t *runner.Target) error {
 	j, err := loadJob(ctx, t)
 	if err != nil {
@@ -76,8 +76,8 @@ func (j *job) matchingRepos(ctx context.Context) (numbers []int, err error) {
 	return numbers, err
 }
 
-// isSameCluster reports whether the restored and the old data have the same system identifier. Another cluster's
-// archive would reject this WAL.
+// isSameCluster reports whether the restored and the old data have the same system identifier. If they differ, the
+// archive would reject the old data's WAL.
 func (j *job) isSameCluster(ctx context.Context, r modules.Reader) (bool, error) {
 	restored, err := j.systemIn(ctx, r, j.restoredDir())
 	if err != nil {
@@ -94,8 +94,8 @@ func (j *job) isSameCluster(ctx context.Context, r modules.Reader) (bool, error)
 // walScript archives a segment of a stopped server.
 const walScript = "/etc/pgbackrest/wal"
 
-// archiveLastWAL archives any WAL that the old server left unarchived because the repository was unreachable at
-// shutdown. A restore to the end of the archive needs that WAL, and a later restore may too.
+// archiveLastWAL archives the WAL that the old server could not archive at shutdown, when the repository was
+// unreachable. A restore to the end of the archive needs that WAL, and a later restore may need it too.
 func (j *job) archiveLastWAL() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		if done, err := modules.Lookup(ctx, r, j.markerPath("promoted")); err != nil || done != nil {
@@ -159,8 +159,8 @@ func (j *job) segmentsToPush(ctx context.Context, r modules.Reader, segments []s
 	return lacking
 }
 
-// needsAllWAL reports whether the restored data must contain everything that the old leader wrote. It is false if there
-// was no leader: the data may then be damaged, which must not block the restore.
+// needsAllWAL reports whether the restored data must contain everything that the old leader wrote. It returns false if
+// there was no leader, so that damaged old data cannot block the restore.
 func (j *job) needsAllWAL() bool {
 	return j.plan != nil && j.plan.Led && j.target.isFullRecovery()
 }
@@ -180,7 +180,7 @@ func (j *job) refuseKilled(ctx context.Context, r modules.Reader) error {
 	}
 	return modules.Hint(runner.Refuse("PostgreSQL on %s was killed during shutdown, and its newest WAL is not "+
 		"archived: the newest transactions would be lost", j.Host.Name),
-		"roll back to the old data with restore-undo.yml, which runs crash recovery, and run this again")
+		"roll back to the old data with restore-undo.yml, which runs crash recovery; then run this again")
 }
 
 // pendingSegments returns the segments that the server has not archived, oldest first.
@@ -223,8 +223,8 @@ func (j *job) pushAll(ctx context.Context, h modules.Host, segments []string) er
 // There are two such checks: PostgreSQL fails if it does not reach the target, and refuseTruncated compares the end of
 // the restored WAL with the end of the old leader's WAL.
 
-// canDetectTruncation reports whether a recovery that ends too early would be noticed, assuming the data is from this
-// cluster.
+// canDetectTruncation reports whether the restore would notice that WAL replay ended too early. It assumes that the
+// backup is from this cluster.
 func (j *job) canDetectTruncation() bool { return j.target.kind != "default" || j.needsAllWAL() }
 
 // shouldKeepUnlistedCopy reports whether to keep a restored copy although no repository lists its backup. The backup
@@ -233,8 +233,8 @@ func (j *job) shouldKeepUnlistedCopy(ctx context.Context) bool {
 	return j.stanza.Failure() != nil && j.plan.Halted && j.canDetectTruncation() && Leader(ctx, j, j.View) == ""
 }
 
-// reachableRepoSettings returns settings that limit the recovery to the repositories that respond. It returns nil if
-// all respond, or if the failed ones are needed.
+// reachableRepoSettings returns settings that limit the recovery to the reachable repositories. It returns nil if all
+// are reachable, or if the recovery needs an unreachable one.
 func (j *job) reachableRepoSettings(ctx context.Context, r modules.Reader) (map[string]string, error) {
 	if !j.canDetectTruncation() {
 		return nil, nil
@@ -267,8 +267,8 @@ func (j *job) reachableRepoSettings(ctx context.Context, r modules.Reader) (map[
 	return map[string]string{"restore_command": j.restoreCommand()}, nil
 }
 
-// hasAllTimelines reports whether the reachable repositories have all timelines up to that of the old data. Otherwise
-// the restored data would stay on an earlier timeline, or reuse a timeline number.
+// hasAllTimelines reports whether the reachable repositories have all timelines up to the old data's timeline. If one
+// were missing, the restored data would stay on an earlier timeline or reuse a timeline number.
 func (j *job) hasAllTimelines(ctx context.Context, r modules.Reader, has repo.Stanza, system string) (bool, error) {
 	if same, err := j.isSameCluster(ctx, r); err != nil || !same { // there is nothing to compare with
 		return j.target.kind != "default", err
@@ -297,9 +297,9 @@ func (j *job) timelineIn(ctx context.Context, r modules.Reader, data string) (in
 
 var lastSwitchPoint = regexp.MustCompile(`(?m)^[0-9]+\t([0-9A-F]+/[0-9A-F]+)\t[^\n]*\n*\z`)
 
-// refuseTruncated refuses restored data that ends before the old data does. PostgreSQL treats missing WAL as the end of
-// the archive and reports no error. At shutdown, a leader writes its last checkpoint to a new segment and archives all
-// earlier segments.
+// refuseTruncated refuses restored data that ends before the old data does. PostgreSQL reports no error in that case,
+// because it treats missing WAL as the end of the archive. The restored data must reach the segment of the old leader's
+// shutdown checkpoint, since a clean shutdown archives all earlier segments.
 func (j *job) refuseTruncated() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		restored, err := modules.Lookup(ctx, r, j.restoredDir())
@@ -331,8 +331,8 @@ func (j *job) refuseTruncated() modules.Module {
 		if end >= last-last%controldata.LSN(former.SegmentBytes) {
 			return nil, nil
 		}
-		return nil, modules.Hint(runner.Refuse("the restored data ends at %s, and %s has written up to %s: WAL in between "+
-			"is not in the archive, and the newest transactions would be lost", end, j.Host.Name, last),
+		return nil, modules.Hint(runner.Refuse("the restored data ends at %s, but %s has written up to %s: the WAL in "+
+			"between is not in the archive, and the newest transactions would be lost", end, j.Host.Name, last),
 			"roll back to the old data with restore-undo.yml. When the cluster is running, take a backup (backup.yml) and "+
 				"run this again")
 	}

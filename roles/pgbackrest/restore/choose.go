@@ -32,7 +32,7 @@ func (t target) findBackup(has repo.Stanza) (repo.Backup, error) {
 			return b, nil
 		}
 	}
-	return repo.Backup{}, runner.Refusing("the oldest backup ended at %s, and none can be recovered to %s",
+	return repo.Backup{}, runner.Refusing("the oldest backup ended at %s, so no backup can be recovered to %s",
 		has.Backups[0].End().UTC().Format(time.RFC3339), t.text).Because("no data from that point in time is left")
 }
 
@@ -124,7 +124,7 @@ func (t target) damageWarning(has repo.Stanza, from repo.Backup) string {
 	if from.Error {
 		return fmt.Sprintf("the backup %[1]s has page checksum errors, so the restored data may have damaged pages: check "+
 			"it with pg_amcheck. `sudo -u postgres pgbackrest info --stanza=%[2]s --set=%[1]s` on a database host lists the "+
-			"damaged files. To start from another backup, write -e set=LABEL", from.Label, has.Name)
+			"damaged files. To start from another backup, add -e set=LABEL", from.Label, has.Name)
 	}
 	newest, err := t.findBackup(has)
 	if err != nil {
@@ -171,8 +171,8 @@ func (j *job) refuseGap(ctx context.Context) error {
 	return j.target.refuseGap(ctx, j, repo.Of(j.View), j.stanza, j.from)
 }
 
-// refuseLateGap checks for gaps again after the copy, while the cluster still serves clients. The copy may take hours,
-// and a gap may have appeared in the meantime. After a refusal, the next run copies a later backup.
+// refuseLateGap checks the archive for gaps again after the backup is copied, while the cluster still serves clients.
+// Copying may take hours, and a gap may have appeared meanwhile. After a refusal, the next run copies a later backup.
 func (j *job) refuseLateGap(ctx context.Context) error {
 	err := j.refuseGap(ctx)
 	if runner.IsRefused(err) { // keep the copy if the repository is merely unreachable
@@ -212,10 +212,10 @@ func (t target) refuseGap(
 			Next("name an earlier time, or one after the end of a later backup")
 	}
 	return runner.Refusing("the archive lacks the segment %s, but has later ones", gap).
-		Because("the restored data would end there, and everything since would be lost").
+		Because("the restored data would end at the gap, and all later writes would be lost").
 		Next("if the cluster works, run backup.yml and then run this again").
 		Next("if a member is down, it may have that WAL: start it, so that it archives the WAL").
-		Next("to restore only up to the gap, write -e latest=incomplete in place of latest=true")
+		Next("to restore only up to the gap, use -e latest=incomplete in place of latest=true")
 }
 
 // findGap returns the first missing segment before the target, and the time at which the preceding segment was
@@ -240,8 +240,8 @@ func (t target) findGap(
 // maxClockSkew is the tolerated clock difference between a database host and a repository.
 const maxClockSkew = time.Minute
 
-// resumeCopy continues with the backup that an earlier run copied, even if there is a newer backup, because a new copy
-// can take hours. The data is copied again if the copied backup has expired, if later WAL is missing, or if the cluster
+// resumeCopy continues with the backup that an earlier run copied. Copying can take hours, so a newer backup is no
+// reason to start over. It does start over if the copied backup has expired, if later WAL is missing, or if the cluster
 // has a leader again.
 func (j *job) resumeCopy(ctx context.Context) error {
 	if j.plan == nil { // any markers belong to a finished restore
@@ -271,7 +271,7 @@ func (j *job) resumeCopy(ctx context.Context) error {
 	return j.Ensure(ctx, modules.File{Path: j.markerPath("copied"), Absent: true})
 }
 
-// canReuseCopy reports whether the archived WAL still continues from the copied data.
+// canReuseCopy reports whether the archive still has the WAL needed to recover the backup that an earlier run copied.
 func (j *job) canReuseCopy(ctx context.Context) (bool, error) {
 	promoted, err := modules.Lookup(ctx, j, j.markerPath("promoted"))
 	// The members were started meanwhile, and may use the same new timeline number.

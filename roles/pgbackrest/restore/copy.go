@@ -25,7 +25,7 @@ type Copy struct {
 	Damage string
 }
 
-// CopyVariables returns the variables that set the copy's target or delete the copy.
+// CopyVariables returns the variables of restore-copy.yml, which set the recovery target or delete the copy.
 func CopyVariables() []runner.Variable {
 	return append(Targets(), runner.Variable{Name: "end", What: "\"true\" stops the copy and deletes it",
 		Valid: acceptOnly("true", "leave the variable out to make a copy")})
@@ -59,8 +59,8 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	return j.archiveCurrentWAL(ctx)
 }
 
-// refuseAmbiguousPath refuses a target for which the backup host would choose a different backup or timeline than this
-// member. That can happen because only the members know about earlier restores. The operator must then specify the
+// refuseAmbiguousPath refuses a target for which the backup host and this member would choose different backups or
+// timelines. They can disagree because only the members know about earlier restores. The operator must then specify the
 // backup and the timeline.
 func (j *job) refuseAmbiguousPath(ctx context.Context) error {
 	if len(j.target.past) == 0 {
@@ -106,6 +106,6 @@ func (c Copy) RefuseFull(ctx context.Context, r modules.Reader, dir string) erro
 	if err != nil || free >= need {
 		return err
 	}
-	return runner.Refusing("the copy and the next backup need %s, and %s are free in %s",
+	return runner.Refusing("the copy and the next backup need %s, but only %s are free in %s",
 		repo.Size(need), repo.Size(free), dir).Next("make room, or attach a bigger disk")
 }

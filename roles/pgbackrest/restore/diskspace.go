@@ -27,7 +27,7 @@ func (j *job) refuseMount(ctx context.Context) error {
 		return err
 	}
 	return runner.Refusing("a disk is mounted at %s itself, so the data cannot be moved aside", j.server.Data).
-		Next("mount it at a parent directory, or use `pgbackrest restore` by hand")
+		Next("mount the disk at a parent directory, or use `pgbackrest restore` by hand")
 }
 
 // checkExternalDirs refuses WAL and tablespace directories that cannot be created or renamed.
@@ -42,8 +42,8 @@ func (j *job) checkExternalDirs(ctx context.Context) error {
 	}
 	for _, s := range spaces {
 		if _, err := j.Lstat(ctx, s.Location); errors.Is(err, fs.ErrNotExist) {
-			j.Warn("the backup has a tablespace in %[1]s, and %[2]s has no such directory, which it needs as a replica: run "+
-				"`install -d -o postgres -g postgres -m 0700 %[1]s` there", s.Location, j.Host.Name)
+			j.Warn("the backup has a tablespace in %[1]s, but %[2]s has no such directory and needs it to run as a replica: "+
+				"run `install -d -o postgres -g postgres -m 0700 %[1]s` there", s.Location, j.Host.Name)
 		}
 		dirs = append(dirs, s.Location)
 	}
@@ -89,7 +89,8 @@ func (j *job) refuseDeletion(ctx context.Context) error {
 	if j.Given["keep"] != "leader" || j.plan != nil || Leader(ctx, j, j.View) != "" {
 		return nil
 	}
-	return runner.Refusing("there is no leader, so any replica may have the newest data, and keep=leader would delete it").
+	return runner.Refusing("there is no leader, so any replica may have the newest data, and -e keep=leader would " +
+		"delete that data").
 		Next("omit -e keep=leader, and make room or attach bigger disks")
 }
 
@@ -128,7 +129,7 @@ func (j *job) refuseFullDisk(ctx context.Context, d diskUsage) error {
 	if host != j.Host.Name {
 		advice += "; or delete the replicas' old data: -e keep=leader"
 	}
-	return runner.Refuse("%s on %s needs %s for the restored data next to the old data, and %s are free: %s",
+	return runner.Refuse("%s on %s needs %s for the restored data next to the old data, but only %s are free: %s",
 		d.dir, j.Host.Name, repo.Size(need), repo.Size(free), advice)
 }
 
@@ -221,7 +222,7 @@ func freeBytesAt(ctx context.Context, r modules.Reader, dir string) (int64, erro
 	}
 	free, err := strconv.ParseInt(fields[len(fields)-1], 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("df printed %q", result.Stdout)
+		return 0, fmt.Errorf("unexpected output from df: %q", result.Stdout)
 	}
 	return free, nil
 }

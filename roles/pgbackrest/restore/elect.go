@@ -23,8 +23,8 @@ import (
 // When a restore is rolled back, all members start and Patroni elects the leader. Patroni knows which members have
 // every acknowledged commit. For the other members, it compares WAL positions.
 
-// cleanupHost returns the host that deletes the plan at the end of a rollback. It always picks a host that this run can
-// reach.
+// cleanupHost returns the host that deletes the restore plan from etcd at the end of a rollback. It always picks a host
+// that this run can reach.
 func cleanupHost(o *runner.Observer, plan *restoring.Plan) string {
 	names := []string{plan.Keeper(o.View), plan.Last}
 	members := o.Group("postgres")
@@ -62,10 +62,9 @@ const (
 	electionTimeout = time.Minute
 )
 
-// waitLeaderOrReplica waits until there is a leader, or until the local server has run as a replica for a while. If it
-// stays a replica, then etcd or its WAL position prevents its promotion, and Patroni needs the other members. They must
-// not start sooner: while this server is in recovery, its WAL position is unknown, so a member with less WAL could
-// become the leader.
+// waitLeaderOrReplica waits until there is a leader, or until the local server has run as a replica for a while. In the
+// second case Patroni cannot promote this server, so the other members must start. Starting them sooner is unsafe:
+// until this server reports its WAL position, a member with less WAL could become the leader.
 func (j *job) waitLeaderOrReplica() modules.Until {
 	return j.waitLeaderOr(regainTimeout, func(ctx context.Context, r modules.Reader) bool {
 		n, err := rest.Of(j.Host).Node(ctx, r)
@@ -116,7 +115,7 @@ func (j *job) awaitElection(ctx context.Context) error {
 	switch {
 	case len(unreachable) > 0:
 		return runner.Refusing("no member can take over").
-			Because("%s may have the latest writes, and cannot be reached", strings.Join(unreachable, ", ")).
+			Because("%s may have the latest writes, but cannot be reached", strings.Join(unreachable, ", ")).
 			Next("bring it back, or, if it is lost for good, remove it from the inventory").
 			Next("then run restore-undo.yml again")
 	case !j.plan.Orphaned(j.View):
@@ -157,7 +156,7 @@ func (j *job) publishWALEnd() modules.Module {
 		end, err := j.readWALEnd(ctx, h)
 		if err != nil {
 			return modules.Hint(runner.Refuse("%s may have the newest data, but the end of its WAL cannot be read: %w",
-				j.Host.Name, err), "run this again. If its data is damaged, move %s away first: "+
+				j.Host.Name, err), "run this again. If the host's data is damaged, move %s away first: "+
 				"the host then gets the data of the next leader", j.server.Data)
 		}
 		return end.Write(ctx, h, j.View)
@@ -197,7 +196,7 @@ func (j *job) readWALEnd(ctx context.Context, h modules.Host) (end restoring.End
 	return restoring.End{Timeline: timeline, Position: position}, nil
 }
 
-// lastReceivedLSN returns a position inside the last WAL record that follows the replayed position. If there is no such
+// lastReceivedLSN returns a position inside the last WAL record that was received but not replayed. If there is no such
 // record, it returns the replayed position. pg_waldump always fails at the end of the WAL, so its exit code is ignored.
 func (j *job) lastReceivedLSN(ctx context.Context, h modules.Host, timeline int, replayed controldata.LSN) (uint64,
 	error) {

@@ -97,7 +97,7 @@ func Leader(ctx context.Context, r modules.Reader, v *runner.View) string {
 	return ""
 }
 
-// retireOldData moves the old data aside, or deletes it with keep=leader.
+// retireOldData moves the old data aside, or deletes it if the operator passed -e keep=leader.
 func (j *job) retireOldData() modules.Module {
 	former := j.plan.Former(j.server.Data)
 	return modules.Func{Name: "old data", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
@@ -127,9 +127,9 @@ func (j *job) retireOldData() modules.Module {
 	}}
 }
 
-// Finish allows other runs to start members again, once all members have the restored data. The plan stays in etcd, so
-// that rerunning the command only takes the remaining backup. Restoring again would lose what clients have written
-// since.
+// Finish records that all members have the restored data, which allows other runs to start members again. The restore
+// plan stays in etcd until the final backup is taken. A rerun therefore takes only that backup, instead of restoring
+// again and losing new writes.
 func Finish(ctx context.Context, t *runner.Target) error {
 	j, err := loadJob(ctx, t)
 	if err != nil {
@@ -159,8 +159,8 @@ func Finish(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// lacksOnlyBackup reports whether an earlier run has already restored the target, so that only the final backup
-// remains. It warns in that case, because only the operator can know whether the restored data has been lost since.
+// lacksOnlyBackup reports whether an earlier run completed the restore except for the final backup. If so, it warns
+// that this run restores nothing, in case the operator meant to restore the data again.
 func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	if j.plan == nil || !j.plan.Followed {
 		return false, nil
@@ -168,17 +168,17 @@ func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	earlier := fmt.Sprintf("the run that restored the cluster on %s (%s) did not finish",
 		j.plan.Began.UTC().Format(time.DateOnly), j.plan.Target)
 	if Leader(ctx, j, j.View) == "" {
-		return true, runner.Refuse("%s, and the cluster has no leader now. To restore it again, run restore-undo.yml, "+
-			"which then changes no data, and run this again", earlier)
+		return true, runner.Refuse("%s, and the cluster has no leader now. To restore it again, run restore-undo.yml and "+
+			"then run this again. At this stage restore-undo.yml changes no data", earlier)
 	}
 	if j.plan.Keeper(j.View) == j.Host.Name {
-		j.Warn("%s: this run only takes the missing backup. To restore the data again, run restore-undo.yml, which then "+
-			"changes no data, and run this again", earlier)
+		j.Warn("%s: this run only takes the missing backup. To restore the data again, run restore-undo.yml and then run "+
+			"this again. At this stage restore-undo.yml changes no data", earlier)
 	}
 	return true, nil
 }
 
-// Complete deletes the plan once the restored data has a backup.
+// Complete deletes the restore plan from etcd once the restored data has a backup.
 func Complete(ctx context.Context, t *runner.Target) error {
 	plan, err := restoring.Read(ctx, t.Get, t.View)
 	if err != nil || plan == nil || !plan.Followed || plan.Keeper(t.View) != t.Host.Name {
@@ -187,8 +187,8 @@ func Complete(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, deletePlan(t))
 }
 
-// removeMarkers removes the marker files and the censuses, which are valid for one restore only. The "copied" marker is
-// removed first, because its removal invalidates the others.
+// removeMarkers removes this restore's progress markers and censuses (summaries of the databases' contents). The
+// "copied" marker is removed first, because the other markers are invalid without it.
 func (j *job) removeMarkers() []modules.Module {
 	var marks []modules.Module
 	for _, stage := range []string{"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker} {

@@ -20,9 +20,9 @@ import (
 //nolint:gochecknoglobals // the public API has it as a variable
 var GetWAL = "#!/bin/sh\n" + archive.Crash + " exec " + program.Line(archive.GetWAL(), `"$@"`) + "\n"
 
-// restoreCommand returns the restored server's restore_command, which requires program.Install. Patroni replaces the
-// setting later. A copy made by an earlier release calls the script at markerPath("get-wal") instead, so that script is
-// kept until the restore is over.
+// restoreCommand returns the restore_command that the restored server uses until Patroni replaces it. program.Install
+// must have run. Data restored by an earlier pgrun release calls the script at markerPath("get-wal") instead, so that
+// script is kept until the restore is over.
 func (j *job) restoreCommand() string {
 	return archive.Crash + " " + program.Line(archive.GetWAL(), `"`+j.Cluster+`"`, `"`+j.repoList()+`"`, "%f", `"%p"`)
 }
@@ -58,9 +58,8 @@ func (j *job) fetchFromArchive(ctx context.Context, h modules.Host, name, to str
 	return err == nil, err
 }
 
-// waitHistoryArchived waits until the archive has this server's history files. If another member started before that,
-// it would treat a skipped timeline as the newest and stay on it forever. An unreadable archive cannot mislead a member
-// in this way.
+// waitHistoryArchived waits until the archive has this server's history files. A member that started sooner would treat
+// a skipped timeline as the newest and stay on it forever. That risk does not exist while the archive is unreadable.
 func (j *job) waitHistoryArchived() modules.Until {
 	return j.waitOrWarn("the archive has the new timeline", "the archive does not have the new timeline yet: if a "+
 		"member stays in the state \"starting\", restart Patroni there",
@@ -92,8 +91,8 @@ func (j *job) waitServerUp() modules.Until {
 		})
 }
 
-// waitOrWarn waits for a condition and only warns on timeout. A failure would leave the plan in place, and then no
-// other run could fix the problem.
+// waitOrWarn waits for a condition and only warns on timeout. An error would leave the restore plan in etcd, where it
+// would block the runs that could fix the problem.
 func (j *job) waitOrWarn(name, warning string, holds func(context.Context, modules.Reader) bool) modules.Until {
 	var since time.Time
 	return modules.Until{Name: name, Deadline: leaderTimeout, Met: func(ctx context.Context, r modules.Reader) (string,

@@ -40,7 +40,8 @@ func (j *job) publishInspection(ctx context.Context, h modules.Host, c *census.C
 	return err
 }
 
-// readInspection returns nil if there is no inspection, as when an earlier release finished the recovery.
+// readInspection reads the result of inspecting the restored data from etcd. It returns nil if there is none, for
+// example because an earlier pgrun release finished the recovery.
 func (j *job) readInspection(ctx context.Context) (*inspection, error) {
 	kv, there, err := api.Of(j.View, j.Get).Get(ctx, inspectionKey(j.View))
 	if err != nil {
@@ -83,7 +84,8 @@ func filterUnseen[T comparable](list []T, seen map[T]bool) (fresh []T) {
 	return fresh
 }
 
-// inspectRestored takes a census of the isolated server that runs on the restored data, and returns that data's faults.
+// inspectRestored queries the isolated server that runs on the restored data. It returns a summary of the databases'
+// contents and the faults that it found.
 func (j *job) inspectRestored(ctx context.Context, h modules.Host) (restored *census.Census, faults []string,
 	err error) {
 	server := j.serverIn(j.restoredDir())
@@ -100,7 +102,7 @@ func (j *job) inspectRestored(ctx context.Context, h modules.Host) (restored *ce
 		mu.Lock()
 		defer mu.Unlock()
 		if reason := strings.TrimSpace(exit.Stderr); strings.Contains(reason, "setlocale") {
-			j.Warn("the files that the database %s needs are not checked: its locale is generated later", database)
+			j.Warn("cannot check the files that the database %s needs: its locale has not been generated yet", database)
 		} else {
 			faults = append(faults, fmt.Sprintf("the database %s cannot be read: %s", database, reason))
 		}
@@ -129,7 +131,7 @@ func (j *job) findHalfDropped(ctx context.Context, h modules.Host, restored *cen
 	if err != nil {
 		return nil, err
 	}
-	const advice = "was being dropped at the target: restore to a point before that command started"
+	const advice = "was being dropped at the target: restore to a point before the DROP command started"
 	for _, name := range restored.InvalidDatabases() {
 		if present == nil || !slices.Contains(present.InvalidDatabases(), name) {
 			faults = append(faults, fmt.Sprintf("the database %s is invalid, since it %s", name, advice))
@@ -148,8 +150,8 @@ func (j *job) findHalfDropped(ctx context.Context, h modules.Host, restored *cen
 	return faults, nil
 }
 
-// previewStep starts the replayed data as a paused replica and inspects it, so that faults are found while the cluster
-// is still up. If this step fails, the inspection at the end of the recovery still runs.
+// previewStep starts a replica with paused recovery on the restored data and inspects it, to find faults while the
+// cluster is still up. If this step fails, the data is still inspected at the end of the recovery.
 func (j *job) previewStep() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		if err := j.inspectPaused(ctx, h); err != nil {

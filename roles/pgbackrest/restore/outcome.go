@@ -16,21 +16,21 @@ import (
 func (j *job) currentCensusPath() string  { return census.File(j.View, "restore") }
 func (j *job) restoredCensusPath() string { return census.File(j.View, "restored") }
 
-// takeCurrentCensus returns the census of the local server, or nil if it cannot be taken. Damaged data may be the
-// reason for the restore.
+// takeCurrentCensus summarizes the contents of the local server's databases. On failure it returns nil rather than an
+// error, because damaged data may be the reason for the restore.
 func (j *job) takeCurrentCensus(ctx context.Context, r modules.Reader) *census.Census {
 	if running, _ := isServerRunning(ctx, r, j.server.Data); !running {
 		return nil
 	}
 	present, err := census.Take(ctx, r, j.server)
 	if err != nil {
-		j.Warn("cannot list what the restore changes besides rows, because the current data is unreadable: %v", err)
+		j.Warn("cannot list the side effects of the restore, because the current data is unreadable: %v", err)
 	}
 	return present
 }
 
-// saveCurrentCensus saves the census of the current data. For a restore to the end of the archive, it also publishes
-// the census as the inspection, because the restored data needs the same files as the current data.
+// saveCurrentCensus saves a summary of the current databases' contents. For a restore to the end of the archive, it
+// also publishes in etcd which files the current data needs, because the restored data will need the same files.
 func (j *job) saveCurrentCensus() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		present := j.takeCurrentCensus(ctx, r)
@@ -51,8 +51,8 @@ func (j *job) saveCurrentCensus() modules.Module {
 	return modules.Func{Name: "census of the current data", Find: find}
 }
 
-// expectedLosses lists the side effects of a restore. They concern state that no backup contains, and state that other
-// servers depend on.
+// expectedLosses lists the side effects of a restore: it loses state that no backup contains, and rewinds state that
+// other servers depend on.
 func (j *job) expectedLosses(present *census.Census) census.Plan {
 	var slots, subscriptions, publications []string
 	for _, slot := range present.Slots {
@@ -148,7 +148,8 @@ func (j *job) reportOutcome(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// reportChanges reports catalog differences from the old data. The plan has already announced the other differences.
+// reportChanges reports how the restored catalogs differ from the old ones. Other kinds of difference were announced
+// before the restore.
 func reportChanges(t *runner.Target, changes []census.Difference) {
 	var lines []string
 	for _, d := range changes {

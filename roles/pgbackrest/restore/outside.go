@@ -42,8 +42,8 @@ func (j *job) externalLinks(ctx context.Context, r modules.Reader, data string) 
 	return links, err
 }
 
-// walDirOf returns the WAL directory of a data directory. It trusts the pg_wal link only if the target matches the
-// inventory, because postgres can change the link and the caller runs as root.
+// walDirOf returns the WAL directory of a data directory. It trusts the pg_wal link only if the link's target matches
+// the inventory: the postgres user can change the link, and the caller runs as root.
 func (j *job) walDirOf(ctx context.Context, r modules.Reader, data string) string {
 	if j.wal != "" {
 		if stat, err := r.Lstat(ctx, data+"/pg_wal"); err == nil && livePath(path.Clean(stat.Target)) == j.wal {
@@ -53,7 +53,8 @@ func (j *job) walDirOf(ctx context.Context, r modules.Reader, data string) strin
 	return data + "/pg_wal" // any error recurs when the path is used
 }
 
-// externalDirs returns the inventory's external directories, and those that the given data directories link to.
+// externalDirs returns the WAL and tablespace directories that the inventory names or the given data directories link
+// to.
 func (j *job) externalDirs(ctx context.Context, r modules.Reader, data ...string) ([]string, error) {
 	dirs := slices.Clone(j.locations)
 	if j.wal != "" {
@@ -114,8 +115,8 @@ func makeMissing(ctx context.Context, h modules.Host, directories ...string) err
 	return nil
 }
 
-// moveExternalAside moves the old data's external directories aside and updates its links. The old data directory must
-// have been moved already.
+// moveExternalAside moves the old WAL and tablespace directories aside and updates the links to them. The old data
+// directory must have been moved already.
 func (j *job) moveExternalAside(ctx context.Context, h modules.Host) error {
 	// If the data directory exists, the external directories already hold the new data.
 	if present, err := modules.Lookup(ctx, h, j.server.Data); err != nil || present != nil {
@@ -136,8 +137,8 @@ func (j *job) moveExternalAside(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// preserveDir moves an external directory of the old data to DIR.before-TIME. It skips the move if that directory
-// exists, even if empty. It then creates an empty DIR, since postgres may lack the permission to do so.
+// preserveDir renames an old WAL or tablespace directory DIR to DIR.before-TIME, unless the destination exists, even if
+// empty. It then creates an empty DIR, since the postgres user may lack the permission to do so.
 func (j *job) preserveDir(ctx context.Context, h modules.Host, dir string) error {
 	kept, err := modules.Lookup(ctx, h, j.plan.Former(dir))
 	if err != nil {
@@ -159,8 +160,8 @@ func (j *job) vacateDir(ctx context.Context, h modules.Host, dir string) error {
 	return moveDir(ctx, h, dir, j.plan.Former(dir))
 }
 
-// clearExternalDirs prepares a member to copy the restored data, which needs empty external directories. It finishes an
-// interrupted move, and clears directories whose data directory is lost.
+// clearExternalDirs empties a member's WAL and tablespace directories so that the member can copy the restored data.
+// They may still have files after an interrupted move, or after the loss of the data directory.
 func (j *job) clearExternalDirs() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		present, err := modules.Lookup(ctx, r, j.server.Data)
@@ -195,8 +196,8 @@ func (j *job) clearExternalDirs() modules.Module {
 	return modules.Func{Name: "old WAL and tablespaces", Find: find}
 }
 
-// deleteOldData deletes the old data and its external directories. The data directory is deleted last, because its
-// links are needed to find the external directories.
+// deleteOldData deletes the old data, including its WAL and tablespace directories. The data directory is deleted last,
+// because its links are needed to find the others.
 func (j *job) deleteOldData(ctx context.Context, h modules.Host) error {
 	former := j.plan.Former(j.server.Data)
 	if err := j.moveExternalAside(ctx, h); err != nil {
@@ -205,8 +206,8 @@ func (j *job) deleteOldData(ctx context.Context, h modules.Host) error {
 	return j.removeWithExternal(ctx, h, former, j.plan.Former, former)
 }
 
-// removeWithExternal deletes a data directory. Before that, it finds the external directories of the data directories
-// listed in the last argument, and deletes named(dir) for each of them.
+// removeWithExternal deletes WAL and tablespace directories, and then a data directory. It passes the variadic
+// arguments to externalDirs and deletes named(dir) for each result.
 func (j *job) removeWithExternal(ctx context.Context, h modules.Host, data string, named func(string) string,
 	of ...string,
 ) error {
@@ -220,7 +221,8 @@ func (j *job) removeWithExternal(ctx context.Context, h modules.Host, data strin
 	return removeAll(ctx, h, append(dirs, data)...)
 }
 
-// activateExternalDirs moves the restored external directories into place. The old ones must have been moved aside.
+// activateExternalDirs moves the restored WAL and tablespace directories into place. The old ones must have been moved
+// aside.
 func (j *job) activateExternalDirs(ctx context.Context, h modules.Host) error {
 	dirs, err := j.externalDirs(ctx, h, j.restoredDir(), j.plan.Former(j.server.Data))
 	if err != nil {
@@ -267,8 +269,8 @@ func (j *job) activateDir(ctx context.Context, h modules.Host, dir string) error
 	return moveDir(ctx, h, dir+restoredSuffix, dir)
 }
 
-// rollBackExternalDirs moves the old external directories back into place. It runs before the data directory is moved
-// back.
+// rollBackExternalDirs moves the old WAL and tablespace directories back into place. It runs before the data directory
+// is moved back.
 func (j *job) rollBackExternalDirs(ctx context.Context, h modules.Host) error {
 	former := j.plan.Former(j.server.Data)
 	dirs, err := j.externalDirs(ctx, h, former, j.restoredDir())
@@ -292,7 +294,8 @@ func (j *job) rollBackExternalDirs(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// rollBackDir renames DIR.before-TIME to DIR. While DIR.before-TIME exists, DIR does not hold the old data.
+// rollBackDir renames DIR.before-TIME to DIR. Replacing DIR is safe, because the old data is in DIR.before-TIME as long
+// as that directory exists.
 func (j *job) rollBackDir(ctx context.Context, h modules.Host, dir string) error {
 	kept, err := modules.Lookup(ctx, h, j.plan.Former(dir))
 	if err != nil {
@@ -363,7 +366,7 @@ func deactivateDir(ctx context.Context, h modules.Host, dir string) error {
 	return moveDir(ctx, h, dir, dir+restoredSuffix)
 }
 
-// oldExternalDirList lists the old data's external directories for a message.
+// oldExternalDirList lists the old WAL and tablespace directories for a message.
 func (j *job) oldExternalDirList(ctx context.Context) string {
 	links, _ := j.externalLinks(ctx, j, j.plan.Former(j.server.Data)) // on error, the message just omits them
 	var text strings.Builder

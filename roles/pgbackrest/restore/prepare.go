@@ -56,7 +56,7 @@ func Prepare(ctx context.Context, t *runner.Target) error {
 	return j.prepareCopy(ctx)
 }
 
-// prepareCopy runs all steps on the copied backup that need no downtime.
+// prepareCopy processes the copied backup as far as is possible without downtime.
 func (j *job) prepareCopy(ctx context.Context) error {
 	if err := j.awaitOtherCluster(ctx); err != nil {
 		return err
@@ -71,8 +71,8 @@ func (j *job) prepareCopy(ctx context.Context) error {
 	return j.Ensure(ctx, steps...)
 }
 
-// removeStaleMarkers removes marker files if the restored data that they describe does not exist. Either they are from
-// an earlier restore, or the data was deleted.
+// removeStaleMarkers removes the progress markers if there is no restored data. Such markers are left over from an
+// earlier restore, or from data that was deleted.
 func (j *job) removeStaleMarkers(ctx context.Context) ([]modules.Module, error) {
 	if j.plan == nil {
 		return j.removeMarkers(), nil
@@ -151,7 +151,7 @@ func (j *job) archiveToAnyRepo(ctx context.Context, h modules.Host, transaction 
 	}})
 }
 
-// unlessMarked returns a step that is skipped once the restored data has the marker of the given stage.
+// unlessMarked returns a step that is skipped if a marker file records the given stage of the restore as done.
 func (j *job) unlessMarked(stage, name string, change modules.Change) modules.Module {
 	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		marked, err := modules.Lookup(ctx, r, j.markerPath(stage))

@@ -35,7 +35,7 @@ func (j *job) endOfRecovery(apply func(context.Context, modules.Host) error) mod
 		modules.Change{Summary: "a new timeline begins", Deadline: restoreTimeout, Apply: apply})
 }
 
-// endRecovery starts a new timeline in a data directory. more holds additional server settings.
+// endRecovery starts a new timeline in a data directory. The map holds additional server settings.
 func (j *job) endRecovery(ctx context.Context, h modules.Host, data string, more map[string]string) error {
 	settings := map[string]string{"recovery_target_action": "promote"}
 	maps.Copy(settings, more)
@@ -54,7 +54,7 @@ func (j *job) endRecovery(ctx context.Context, h modules.Host, data string, more
 	return j.writeMarker(ctx, h, "promoted", "")
 }
 
-// startIsolated starts a server that is reachable only through a socket in its data directory. more holds additional
+// startIsolated starts a server that is reachable only through a socket in its data directory. The map holds additional
 // server settings.
 func (j *job) startIsolated(ctx context.Context, h modules.Host, data string, more map[string]string) error {
 	settings := j.isolatedSettings()
@@ -102,8 +102,8 @@ func (j *job) finalizeData(ctx context.Context, h modules.Host, data string) err
 	return j.dropUncommitted(ctx, h, data)
 }
 
-// syncPatroniPasswords sets Patroni's roles to their current passwords. The restored data has the passwords as of the
-// target, and if they have changed since, no member could replicate.
+// syncPatroniPasswords sets the current passwords for Patroni's database roles. The restored data has the passwords as
+// of the recovery target, and with outdated passwords no member could replicate.
 func (j *job) syncPatroniPasswords(ctx context.Context, h modules.Host, data string) error {
 	passwords, err := conf.Passwords(ctx, h)
 	if err != nil {
@@ -151,8 +151,8 @@ func (j *job) waitRecoveryEnd(data string) modules.Until {
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
 			if unit, err := r.Unit(ctx, recoveryUnit+".service"); err != nil || !unit.Running() {
 				return "", modules.Hopeless(errors.Join(err, errors.New("the restored server exited before it was promoted (see "+
-					"`journalctl -u "+recoveryUnit+"`). If it could not restore WAL, the repository failed; running the same "+
-					"command again resumes the restore")))
+					"`journalctl -u "+recoveryUnit+"`). If the log shows that WAL could not be restored, the repository failed; "+
+					"running the same command again resumes the restore")))
 			}
 			inRecovery := true
 			err := alone.Query(ctx, r, "postgres", "SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery());\n", nil,
@@ -206,8 +206,9 @@ func (j *job) resetPatroniState(replaced bool) modules.Module {
 	return modules.Always("Patroni's state of the old data in etcd", modules.Change{Summary: "removed", Apply: apply})
 }
 
-// resetPatroniKey removes one of Patroni's keys. The cluster's settings are kept, but their pause flag is cleared.
-// Someone may have set it after the members stopped, and a paused Patroni would not start the restored data.
+// resetPatroniKey removes one of Patroni's keys from etcd. The key with the cluster's settings is kept, and only its
+// pause flag is cleared: someone may have paused the stopped cluster, and a paused Patroni would not start the restored
+// server.
 func resetPatroniKey(ctx context.Context, etcd api.Client, kv api.KeyValue, name string) error {
 	switch {
 	case name == "config":

@@ -16,7 +16,8 @@ import (
 // leaderTimeout is how long a server may take to start and become the leader.
 const leaderTimeout = 5 * time.Minute
 
-// EndRecovery starts the new timeline on the restored data, next to the old data, after the members have stopped.
+// EndRecovery starts a new timeline on the restored data. It runs after the members have stopped and before the old
+// data is replaced.
 func EndRecovery(ctx context.Context, t *runner.Target) error {
 	j, err := loadJob(ctx, t)
 	if err != nil {

@@ -42,8 +42,8 @@ func (j *job) replayWAL(ctx context.Context) error {
 	}}))
 }
 
-// stopAtOptions returns options that end a recovery at an LSN. The LSN must come last: Patroni writes empty recovery
-// targets to the configuration, and PostgreSQL would otherwise reject them as multiple targets.
+// stopAtOptions returns server options that end a recovery at an LSN. The LSN must be the last option: Patroni
+// configures empty recovery targets, and PostgreSQL rejects even an empty target that follows another target.
 func stopAtOptions(position string) (options []string) {
 	for _, setting := range []string{"=", "_name=", "_time=", "_xid=", "_action=shutdown", "_lsn=" + position} {
 		options = append(options, "-c", "recovery_target"+setting)
@@ -52,7 +52,8 @@ func stopAtOptions(position string) (options []string) {
 }
 
 // replayToTarget replays WAL up to a target that lies before the end of the archive. It runs only once, since a second
-// replay would not stop at the same point. For a time target, the marker holds the LSN at which the recovery stops.
+// replay would not stop at the same point. For a time target, the step's marker file records the LSN at which the
+// recovery stops.
 func (j *job) replayToTarget() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		var location string
@@ -184,8 +185,8 @@ func (j *job) postgresArgv(data string, settings map[string]string) []string {
 	return argv
 }
 
-// mapExternalDirs creates DIR.restored for each external directory, and returns the options that make pgBackRest
-// restore to them.
+// mapExternalDirs creates DIR.restored for each WAL or tablespace directory DIR, and returns the options that make
+// pgBackRest restore to the new directories.
 func (j *job) mapExternalDirs(ctx context.Context, h modules.Host) (options []string, err error) {
 	spaces, err := repo.Tablespaces(ctx, h, repo.Of(j.View), j.from)
 	if err != nil {
@@ -253,8 +254,9 @@ func (j *job) bindMountOptions(ctx context.Context, h modules.Host, data string)
 	return options, nil
 }
 
-// prepareBindMount reports whether a directory must be hidden from the restored server, and creates both ends of the
-// mount. A directory that only the restored data uses stays visible: an earlier replay created a tablespace there.
+// prepareBindMount reports whether a bind mount must hide a directory from the restored server. If so, it creates the
+// mount's source and target. A directory stays visible if only the restored data uses it, for a tablespace that an
+// earlier replay created.
 func (j *job) prepareBindMount(ctx context.Context, h modules.Host, dir string) (bool, error) {
 	used, err := j.externalDirs(ctx, h, j.server.Data)
 	if err != nil {

@@ -163,12 +163,13 @@ func (j *job) refuseOtherMajor(has repo.Stanza) error {
 	if major == 0 || major == j.server.Major {
 		return nil
 	}
-	return runner.Refusing("%w: %s is from PostgreSQL %d, and the cluster has %d", errOtherMajor, from.Label, major,
-		j.server.Major).Next("to recover tables from it, run restore-copy.yml with the same target").
+	return runner.Refusing("%w: %s is from PostgreSQL %d, but the cluster has %d", errOtherMajor, from.Label, major,
+		j.server.Major).Next("to recover tables from that backup, run restore-copy.yml with the same target").
 		Next("or see \"Backups from before\" in docs/major-upgrade.md")
 }
 
-// refuseUnreadableRepo refuses to continue without a repository if a recovery that ends too early would go unnoticed.
+// refuseUnreadableRepo refuses to continue with an unreadable repository if missing WAL could end the recovery early
+// without anyone noticing.
 func (j *job) refuseUnreadableRepo(ctx context.Context, has repo.Stanza) error {
 	if j.target.isFullRecovery() && Leader(ctx, j, j.View) == "" && !j.needsAllWAL() {
 		return has.Readable()
@@ -234,7 +235,8 @@ func (j *job) announcePlan(ctx context.Context) error {
 	return nil
 }
 
-// describeLoss describes what the restored data lacks. Clients can write until the members stop.
+// describeLoss describes the writes that the restore discards. They include those that clients make until the members
+// stop.
 func (j *job) describeLoss(now time.Time) string {
 	since, qualifier := j.target.identicalUntil(j.from), ""
 	switch {

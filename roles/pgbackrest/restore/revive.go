@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// rollbackTimelineSteps starts a new timeline on the old data if the lost host had already become the leader with the
-// restored data. The archive may then contain the history file of the restored data's timeline. Patroni starts each
-// server as a replica, which would try to follow that newest timeline and fail, because the old data is not on it.
+// rollbackTimelineSteps starts a new timeline on the old data. This is needed if the restoring host was lost after it
+// became the leader, because the archive may then have the restored data's timeline. Patroni starts each server as a
+// replica, and a replica with the old data would fail to follow that timeline.
 func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, error) {
 	there, err := modules.Lookup(ctx, j, j.server.Data+"/global/pg_control")
 	if err != nil {
@@ -58,9 +58,9 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 // one each time it became the leader.
 const skippedTimelines = 8
 
-// skipTimelines writes a history file for each timeline that the lost host may have started, so that this server picks
-// a higher number. If both used the same number, the lost host could return as a replica whose data differs from the
-// leader's. The files must exist because members and restores request the history file of every intermediate timeline.
+// skipTimelines makes this server pick a higher timeline number than any that the lost restoring host may have used.
+// With the same number, that host could return as a replica whose data differs from the leader's. Each skipped timeline
+// gets a history file, because members and restores request the file of every intermediate timeline.
 func (j *job) skipTimelines(on int) modules.Module {
 	summary := fmt.Sprintf("the %d numbers after %d are skipped, since that host may have used them", skippedTimelines, on)
 	apply := func(ctx context.Context, h modules.Host) error {
@@ -74,7 +74,8 @@ func (j *job) skipTimelines(on int) modules.Module {
 	return modules.Always("timelines of "+j.plan.Host, modules.Change{Summary: summary, Deadline: time.Hour, Apply: apply})
 }
 
-// lastTimeline returns the timeline that the data is on. A primary's data has no minimum recovery location.
+// lastTimeline returns the timeline of the minimum recovery location. A primary has no such location, so its
+// checkpoint's timeline is used.
 func lastTimeline(c controldata.Control) int { return cmp.Or(c.MinRecoveryTimeline, c.Timeline) }
 
 func (j *job) readControlData(ctx context.Context, r modules.Reader, data string) (controldata.Control, error) {

@@ -44,9 +44,9 @@ func HaltDue(ctx context.Context, o *runner.Observer) (string, error) {
 	return "the restored data replaces its data", refuseOtherLeader(ctx, o, plan)
 }
 
-// refuseOtherLeader refuses to stop a member while a host other than plan.Host is the leader. It also refuses if
-// plan.Host has lost the leadership before being stopped and there is no new leader yet. plan.Host must stop last,
-// since only a leader archives the newest WAL. If plan.Host is lost, another member must be able to take over.
+// refuseOtherLeader refuses to stop a member if the restoring host, plan.Host, has lost the leadership. That host must
+// stop last and as the leader, since only a leader archives the newest WAL. If it has failed, the other members must
+// keep running so that one can take over.
 func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.Plan) error {
 	leader := ""
 	for range 3 { // the leader may be slow to respond
@@ -116,7 +116,7 @@ func Halt(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, append(steps, stopPatroni(), waitServerStopped(postgres.Wanted(t.View).Data))...)
 }
 
-// recordHalt updates the plan before this host stops, and reports whether it changed.
+// recordHalt updates the restore plan before this member stops, and reports whether the plan changed.
 func recordHalt(ctx context.Context, o *runner.Observer, plan *restoring.Plan) bool {
 	if plan.Host != o.Host.Name {
 		if !isFailoverCandidate(ctx, o) {
@@ -152,7 +152,7 @@ func refusePaused(ctx context.Context, o *runner.Observer) error {
 	return nil
 }
 
-// withoutPause returns Patroni's settings without the pause flag, and whether it was set.
+// withoutPause returns Patroni's settings without the pause flag, and reports whether the flag was set.
 func withoutPause(settings []byte) (without []byte, paused bool) {
 	var all map[string]json.RawMessage
 	var pause any

@@ -29,7 +29,7 @@ var (
 	portSetting = regexp.MustCompile(`(?m)^port = '?(\d+)`)
 )
 
-// otherCluster returns the cluster that the restored data came from, or nil if it is the one on these hosts.
+// otherCluster returns the cluster that the restored data came from, or nil if the data came from this cluster.
 func (j *job) otherCluster(ctx context.Context) (*owner.Cluster, error) {
 	restored, err := j.systemIn(ctx, j, j.restoredDir())
 	if err != nil {
@@ -113,7 +113,8 @@ func (j *job) awaitOtherCluster(ctx context.Context) error {
 	})
 }
 
-// refuseRevived checks the other cluster again after the replay, which may have taken hours.
+// refuseRevived checks again that the cluster which the backup came from is not running on other hosts. The first check
+// was before the WAL replay, which may have taken hours.
 func (j *job) refuseRevived(ctx context.Context) error {
 	last, err := readIfExists(ctx, j, j.markerPath(ownerStoppedMarker))
 	if err != nil {

@@ -111,13 +111,13 @@ func Targets() []runner.Variable {
 			}},
 		{Name: "xid", What: "the last transaction to restore", Valid: valid("a transaction ID", xidForm.MatchString)},
 		{Name: "lsn", What: "a position in the WAL such as 0/5000060",
-			Valid: valid("a position in the WAL; write one such as 0/5000060", lsnForm.MatchString)},
+			Valid: valid("a position in the WAL; use a value such as 0/5000060", lsnForm.MatchString)},
 		{Name: "name", What: "a restore point created by pg_create_restore_point", Valid: valid("the name of a restore point",
 			restorePointForm.MatchString)},
 		{
 			Name:  "set",
 			What:  "the backup to start from (" + repo.Lists + "); without another target, the restore stops at its end",
-			Valid: valid("a backup; write one such as 20261121-010003F", repo.IsLabel),
+			Valid: valid("a backup; use a value such as 20261121-010003F", repo.IsLabel),
 		},
 		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; for a time target, " +
 			"pgrun finds it by default", Valid: valid("a timeline; use its number, or \"latest\"", timelineForm.MatchString)},
@@ -136,10 +136,10 @@ func targetOf(given map[string]string) (target, error) {
 	switch {
 	case len(named) > 1:
 		return t, runner.Refusing("%s are given, but a restore has only one target", strings.Join(named, " and ")).
-			Next("leave all but one of them out")
+			Next("specify only one of them")
 	case len(named) == 0 && t.set == "":
 		return t, runner.Refusing("no recovery target is given").
-			Next("write -e time=2026-11-21T14:05Z, -e latest=true, -e lsn=LSN, -e xid=XID, -e name=NAME or -e set=LABEL")
+			Next("add -e time=2026-11-21T14:05Z, -e latest=true, -e lsn=LSN, -e xid=XID, -e name=NAME or -e set=LABEL")
 	case len(named) == 0:
 		t.timeline = "" // that of the backup
 		t.kind, t.text = "immediate", "the end of the backup "+t.set
@@ -192,7 +192,7 @@ func (t target) unreachedAdvice(again string) string {
 		return "the archive does not reach that position. " + again + " with -e latest=true, which restores everything that was archived"
 	}
 	return "the target is not in the archive, or it is older than the backup from which the restore started. " +
-		again + " with another target, or add an older backup with -e set=LABEL (" + repo.Lists + ")"
+		again + " with another target, or choose an older backup with -e set=LABEL (" + repo.Lists + ")"
 }
 
 // latest is the timeline that PostgreSQL follows by default.
@@ -205,8 +205,8 @@ func (j *job) earlierRestores(past []restoring.Past, has repo.Stanza) []restorin
 	})
 }
 
-// withTimeline chooses the timeline that leads to the target. Each earlier restore started a timeline that lacks the
-// writes between its target and the restore itself.
+// withTimeline chooses the timeline that leads to the target. That is not always the newest timeline, because each
+// earlier restore left the writes after its own target behind on an older timeline.
 func (t target) withTimeline(past []restoring.Past) (target, error) {
 	t.past = past
 	if t.timeline == latest || t.kind == "immediate" {
@@ -227,7 +227,7 @@ func (t target) withTimeline(past []restoring.Past) (target, error) {
 		last := lacking[len(lacking)-1]
 		return t, runner.Refusing("the cluster was restored at %s, and %s may refer to different points before and after "+
 			"that restore", last.At.UTC().Format(time.RFC3339), t.text).
-			Next("write -e timeline=%d for the timeline before it, or -e timeline=latest", last.Timeline)
+			Next("add -e timeline=%d for the timeline before that restore, or -e timeline=latest", last.Timeline)
 	}
 	if slices.ContainsFunc(lacking, func(p restoring.Past) bool { return t.at.After(p.To) && t.at.Before(p.At) }) {
 		then := past[slices.IndexFunc(past, func(p restoring.Past) bool { return t.at.Before(p.At) })]
@@ -247,8 +247,8 @@ func (t target) descendsFrom(b repo.Backup) bool {
 	})
 }
 
-// identicalUntil returns the time up to which the restored data certainly matches the previous timeline. Zero means
-// that it matches completely.
+// identicalUntil returns the time up to which the restored data is certain to match the timeline from before the
+// restore. The zero time means that they match completely.
 func (t target) identicalUntil(from repo.Backup) time.Time {
 	usual := t.timeline == "" || t.timeline == latest
 	switch {
@@ -304,14 +304,15 @@ func (j *job) currentLSN(ctx context.Context) string {
 	return written
 }
 
-// describeRisk describes when the restore would fail after the copy, for cases that cannot be checked in advance.
+// describeRisk describes the conditions that cannot be checked in advance and would make the restore fail after the
+// backup is copied.
 func (j *job) describeRisk() string {
 	switch kind := j.target.kind; {
 	case (kind == "xid" || kind == "name") && j.target.set == "":
-		return "; the restore fails if the target is older than this backup: then name an older one (-e set=LABEL)"
+		return "; the restore fails if the target is older than this backup; in that case, name an older one (-e set=LABEL)"
 	case (kind == "time" || kind == "lsn") && j.leaderLSN == "":
-		return "; the restore fails if the archive does not reach that target: then -e latest=true restores all that was " +
-			"archived"
+		return "; the restore fails if the archive does not reach that target; in that case, -e latest=true restores all " +
+			"that was archived"
 	}
 	return ""
 }

@@ -110,8 +110,8 @@ func (j *job) checkUndoable(ctx context.Context) error {
 	return j.refuseWithoutArchive(err)
 }
 
-// refuseMissingMembers refuses to continue while an unreachable member may have the latest writes. It is safe to
-// continue if the sync state in etcd keeps members without those writes from being promoted.
+// refuseMissingMembers refuses to continue while an unreachable member may have the latest writes. It makes an
+// exception if Patroni's sync state in etcd prevents the promotion of members that lack those writes.
 func (j *job) refuseMissingMembers(ctx context.Context) error {
 	missing := j.Unreached(j.Group("postgres"))
 	if len(missing) == 0 {
@@ -245,7 +245,8 @@ func (j *job) removeRestored(ctx context.Context, h modules.Host) error {
 	return j.removeWithExternal(ctx, h, j.restoredDir(), named, j.server.Data, j.restoredDir())
 }
 
-// warnOfLosses warns, on one host, about the data that is lost with the restoring host.
+// warnOfLosses warns about the writes that are gone because the restoring host is lost. Only one host prints the
+// warning.
 func (j *job) warnOfLosses(ctx context.Context) error {
 	if !j.plan.Orphaned(j.View) || cleanupHost(j.Observer, j.plan) != j.Host.Name {
 		return nil

@@ -57,8 +57,9 @@ func Outside(v *runner.View, hosts []netip.AddrPort) []netip.AddrPort {
 	})
 }
 
-// Stopped returns a step that refuses while the cluster responds or archives WAL. If a firewall may hide its hosts, the
-// step watches the archive for as long as an active cluster would need to add WAL.
+// Stopped returns a step that refuses if the cluster that owns the repository still responds or archives WAL. If a
+// firewall may be hiding that cluster's hosts, the step watches the archive long enough to see new WAL from a running
+// cluster.
 func (c *Cluster) Stopped(t *runner.Target) modules.Until {
 	var began time.Time
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
@@ -87,8 +88,8 @@ func (c *Cluster) RefuseRunning(ctx context.Context, r modules.Reader, t *runner
 	return err
 }
 
-// checkActivity refuses if the cluster responds or archives WAL. hidden reports whether a host was neither clearly up
-// nor clearly gone.
+// checkActivity refuses if the cluster responds or archives WAL. The boolean result is true if the state of a host is
+// unknown, as it is behind a firewall.
 func (c *Cluster) checkActivity(ctx context.Context, r modules.Reader, t *runner.Target) (hidden bool, err error) {
 	var responding []string
 	for i, found := range c.probeHosts(ctx, r, t.View) {
@@ -117,8 +118,9 @@ func (c *Cluster) checkActivity(ctx context.Context, r modules.Reader, t *runner
 
 func takeoverRefusal(v *runner.View, sign string) *runner.Refusal {
 	return runner.Refusing("the repository belongs to a cluster %s that runs on other hosts: %s", v.Cluster, sign).
-		Because("these hosts would take it over, and a later restore of that cluster would restore their data").
-		Next("for a second cluster, give it a repository of its own, and load it with pg_dump").
+		Because("the inventory's hosts would take over the repository, and a later restore of the running cluster would " +
+			"get the wrong data").
+		Next("to create a second cluster, give it a repository of its own, and copy the data with pg_dump").
 		Next("or, if these hosts replace the old ones, switch the old ones off, or run `systemctl disable --now patroni " +
 			"pgbackrest` on each; then run this again")
 }

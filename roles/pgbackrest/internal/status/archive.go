@@ -38,7 +38,7 @@ func Leader(members rest.Snapshot) (leader string, timeline int) {
 func RefuseOtherCluster(v *runner.View, members rest.Snapshot, repository fmt.Stringer, archived string) error {
 	for _, n := range members.Nodes {
 		if n.System != "" && archived != "" && n.System != archived {
-			return runner.Refusing("%s has backups of another cluster under the name %s (its system identifier is %s, and "+
+			return runner.Refusing("%s has backups of another cluster under the name %s (its system identifier is %s, but "+
 				"this cluster's is %s)", repository, v.Cluster, archived, n.System).
 				Next("to restore those backups to this cluster, run `pgrun restore.yml -e latest=true`").
 				Next("or, if they are no longer needed, move the directories archive/%s and backup/%[1]s out of the repository",
@@ -110,9 +110,8 @@ func (h Host) droppedWAL(ctx context.Context, o *runner.Observer) (status runner
 	return status, err
 }
 
-// faultsSinceDrop reports each repository that has no backup since WAL was dropped. A restore from a later backup is
-// not affected by the gap. On a host that takes backups, unreachable repositories are skipped here, because another
-// check reports them.
+// faultsSinceDrop reports each repository that has had no backup since WAL was dropped. Only a later backup can be
+// restored past the gap. A host that takes backups skips unreachable repositories, because another check reports them.
 func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.Time) (faults []string) {
 	info, failed := repo.Read(ctx, o, repo.Of(o.View))
 	for _, p := range h.Repositories {

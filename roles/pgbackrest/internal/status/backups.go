@@ -38,7 +38,7 @@ func (h Host) backupFacts(ctx context.Context, o *runner.Observer) ([]runner.Fac
 	}
 	checked, err := LastTrial(ctx, o, h.Report)
 	if err != nil {
-		return status.Facts, fmt.Errorf("the last restore test: %w", err)
+		return status.Facts, fmt.Errorf("cannot read the report of the last restore test: %w", err)
 	}
 	when := "none"
 	if checked.Ended > 0 {
@@ -63,7 +63,8 @@ func LastTrial(ctx context.Context, r modules.Reader, path string) (last backup.
 	return last, json.Unmarshal(text, &last)
 }
 
-// checkRestoreTest reports a failed restore test. It is not part of any health gate, because an upgrade may be the fix.
+// checkRestoreTest reports a failed restore test. The failure does not block rolling operations, because an upgrade may
+// be the fix.
 func (h Host) checkRestoreTest(ctx context.Context, o *runner.Observer) (none runner.Status, _ error) {
 	if h.Trial == "" {
 		return none, nil

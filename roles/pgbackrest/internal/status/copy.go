@@ -35,7 +35,7 @@ func (c Copied) String() string {
 
 var copyMoment = regexp.MustCompile(`(?m)^Description=Copy of [^ ]+: (.*)$`)
 
-// Find returns the copy on this host, or nil if there is none.
+// Find returns the point-in-time copy on this host, or nil if there is none.
 func (c Copy) Find(ctx context.Context, r modules.Reader) (*Copied, error) {
 	dir, err := modules.Lookup(ctx, r, c.Folder)
 	if dir == nil {
@@ -59,7 +59,7 @@ func (c Copy) Find(ctx context.Context, r modules.Reader) (*Copied, error) {
 	return found, nil
 }
 
-// readStatus reports the copy. A stopped or old copy is a fault.
+// readStatus reports the point-in-time copy. A stopped or old copy is a fault.
 func (c Copy) readStatus(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 	if !o.Host.In(runner.Backups) {
 		return status, nil

@@ -100,8 +100,8 @@ func startQuery[T any](ctx context.Context, all *queryGroup, run query[T]) query
 	return func(context.Context, *runner.Observer) (T, error) { return answer() }
 }
 
-// serviceQuery returns the query for the status of pgBackRest itself. pgBackRest has no unit if no other host connects
-// to it.
+// serviceQuery returns the query for the status of pgBackRest's service. The service exists only if other hosts connect
+// to this host.
 func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 	if h.Served {
 		actions := service.Actions(func(*runner.View) service.Service { return s })
