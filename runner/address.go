@@ -57,7 +57,7 @@ func (a *Address) UnmarshalText(text []byte) error {
 func ParseAddress(text string) (Address, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.Fragment != "" {
-		return Address{}, fmt.Errorf("%q is not a service address: write it as http://10.0.0.11:2379", text)
+		return Address{}, fmt.Errorf("%q is not a service address: use the form http://10.0.0.11:2379", text)
 	}
 	host, err := netip.ParseAddrPort(u.Host)
 	if err != nil || host.Addr().Zone() != "" {
@@ -66,8 +66,8 @@ func ParseAddress(text string) (Address, error) {
 	return Address{Scheme: u.Scheme, Host: host}, nil
 }
 
-// CheckPorts reports a role's ports that are invalid or that another service on the host also uses. TCP and UDP ports
-// are checked separately. Of two conflicting roles, only the one that comes later in the registry reports the conflict.
+// CheckPorts reports a problem for each port of the role that is invalid or already used on the host. TCP and UDP ports
+// are checked separately. If two roles conflict, only the later role in the registry reports the problem.
 func CheckPorts(v *View, role string) {
 	taken := map[string]string{}
 	for _, c := range v.Host.Claims {
@@ -81,7 +81,7 @@ func CheckPorts(v *View, role string) {
 			switch {
 			case p.Number < 1 || p.Number > 65535:
 				if c.Role == role {
-					v.Problem(p.Key, "%d is not a %s port; write one between 1 and 65535", p.Number, protocol)
+					v.Problem(p.Key, "%d is not a %s port; use a number between 1 and 65535", p.Number, protocol)
 				}
 			case !is:
 				taken[place] = p.What + " (" + c.Role + "." + p.Key + ")"

@@ -63,9 +63,9 @@ func TestCheckPorts(t *testing.T) {
 	for role, want := range map[string]string{
 		"etcd": "peer_port: 2379 is the port of etcd (etcd.client_port) on this host too",
 		"haproxy": "writes_port: 2379 is the port of etcd (etcd.client_port) on this host too\n" +
-			"statistics_port: 70000 is not a TCP port; write one between 1 and 65535",
-		"patroni": "rest_port: 0 is not a TCP port; write one between 1 and 65535",
-		"metrics": "other: 65536 is not a UDP port; write one between 1 and 65535\n" +
+			"statistics_port: 70000 is not a TCP port; use a number between 1 and 65535",
+		"patroni": "rest_port: 0 is not a TCP port; use a number between 1 and 65535",
+		"metrics": "other: 65536 is not a UDP port; use a number between 1 and 65535\n" +
 			"third: 2379 is the port of statsd (metrics.port) on this host too",
 		"keepalived": "",
 		"os":         "",

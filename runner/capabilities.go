@@ -18,8 +18,8 @@ type Installer interface {
 	Installation(ctx context.Context, o *Observer) (modules.Module, error)
 }
 
-// Installations returns the packages of all Installer roles in registry order, or the first error. observer returns the
-// Observer for a role.
+// Installations returns the packages of all Installer roles in registry order, or the first error. It calls observer to
+// get each role's Observer.
 func (r Registry) Installations(
 	ctx context.Context, roles map[string]Role, asked []string, observer func(role string) *Observer,
 ) ([]modules.Module, error) {

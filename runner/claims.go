@@ -101,7 +101,7 @@ type Port struct {
 	Networks []netip.Prefix `json:"networks,omitempty"`
 }
 
-// Portless reports whether it is a protocol without ports.
+// Portless reports whether p's protocol has no port numbers, that is, whether it is neither TCP nor UDP.
 func (p Port) Portless() bool { return p.Protocol != "" && p.Protocol != "udp" }
 
 // Object is an object in the database server. Both SQL strings run as the superuser in the database postgres, so they
@@ -171,8 +171,8 @@ func (p Peer) Door(purpose string) (Door, bool) {
 	return slices.MaxFunc(doors, Door.Compare), true
 }
 
-// Compare orders endpoints of the same purpose by preference, lowest first. A virtual IP is preferred because it
-// survives the loss of its host; then the higher Rank wins.
+// Compare orders two endpoints with the same purpose so that the preferred one sorts first. A virtual IP is preferred,
+// because it survives the loss of a host. Otherwise the higher Rank is preferred.
 func (d Door) Compare(other Door) int {
 	if d.Shared != other.Shared {
 		if d.Shared {

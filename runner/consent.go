@@ -2,8 +2,8 @@ package runner
 
 import "fmt"
 
-// Consent returns the variable with which the operator confirms an action. Its value is the cluster's name, passed with
-// -e or typed after seeing the plan. Check mode needs no consent.
+// Consent returns the variable with which the operator confirms an action. The operator sets it to the cluster's name,
+// either with -e or at a prompt. Check mode needs no consent.
 func Consent() Variable {
 	return Variable{Name: "consent", What: "the name of the cluster, as your consent", Consent: true, Valid: func(v *View, name string) error {
 		if name != v.Cluster {

@@ -27,7 +27,7 @@ func PerCluster[K comparable, T any](v *View, key K, compute func() T) T {
 // maxUnlike is the maximum number of peers that Unlike returns.
 const maxUnlike = 10
 
-// Unlike returns the first ten peers for which differs is true. Like PerCluster, it caches the result by key.
+// Unlike returns the first ten peers for which differs(peer) is true. The result is cached by key, as in PerCluster.
 func Unlike[K comparable](v *View, key K, differs func(Peer) bool) []Peer {
 	return PerCluster(v, key, func() []Peer {
 		var found []Peer
@@ -43,7 +43,7 @@ func Unlike[K comparable](v *View, key K, differs func(Peer) bool) []Peer {
 	})
 }
 
-// ServersUnlike returns up to ten database hosts whose published data for the role differs from this host's.
+// ServersUnlike returns up to ten database hosts on which the role publishes different data than on this host.
 func (v *View) ServersUnlike(role string) []Peer {
 	type published struct{ role, text string }
 	own := string(v.Host.Told[role])

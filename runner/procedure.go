@@ -115,7 +115,8 @@ func (r Registry) Procedures() []Procedure {
 	return all
 }
 
-// Scope returns an action's scope, combined from the procedures that contain it and from its deprecated flags.
+// Scope returns an action's scope flags. It combines the flags of every procedure that contains the action with the
+// action's own deprecated fields, such as Together.
 func (r Registry) Scope(role string, a Action) (scope Scope) {
 	for flag, set := range map[Scope]bool{
 		AllHosts: a.Together, OneCluster: a.Single, OnWatchers: a.Watchers,
@@ -140,9 +141,13 @@ func indexOfStep(steps []Step, role, action string) int {
 	return slices.IndexFunc(steps, func(s Step) bool { return s.Role == role && s.Action == action })
 }
 
-// Admits reports whether a run may start while the procedure is in progress. A run is admitted if it resumes or rolls
-// back the procedure, contains only actions listed in Allows, or applies roles only to hosts outside Occupies. In run,
-// a Step without an action means that its role is applied.
+// Admits reports whether a run may start while the procedure is in progress. The run must do one of the following:
+//
+//   - resume or roll back the procedure
+//   - run only actions listed in p.Allows
+//   - apply roles only to hosts outside the group p.Occupies
+//
+// An element of run with an empty Action stands for applying its role.
 func (p Procedure) Admits(run []Step, hosts []Peer) bool {
 	own, allowed, applies := false, true, false
 	for _, s := range run {
@@ -154,7 +159,8 @@ func (p Procedure) Admits(run []Step, hosts []Peer) bool {
 	return own || allowed || applies && !occupied
 }
 
-// Refusal explains how to resume or roll back the procedure. It returns nil once the cluster is fully usable again.
+// Refusal returns the error that other runs get while the procedure is unfinished, with advice on how to resume or roll
+// back. It returns nil once the cluster is fully usable again.
 func (p Procedure) Refusal(v *View, j Journal) *Refusal {
 	taken := p.Steps[:slices.IndexFunc(p.Steps, func(s Step) bool { return s.Action == j.Step })+1]
 	if slices.ContainsFunc(taken, func(s Step) bool { return s.Whole }) {
@@ -176,7 +182,7 @@ func (p Procedure) Refusal(v *View, j Journal) *Refusal {
 // plainWord matches words that need no shell quoting.
 var plainWord = regexp.MustCompile(`^[\w=:./+-]+$`)
 
-// commandHint returns the command that started the procedure, or "" if the state has no variables.
+// commandHint returns the command that started the procedure, or "" if no -e variables were recorded.
 func (j Journal) commandHint(playbook string) string {
 	if len(j.Given) == 0 {
 		return ""

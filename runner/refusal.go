@@ -17,13 +17,13 @@ func (e *RefusedError) Error() string { return e.Err.Error() }
 
 func (e *RefusedError) Unwrap() error { return e.Err }
 
-// Refuse returns a safety gate's error with a one-sentence message. It aborts a modules.Until, because waiting does not
-// help.
+// Refuse returns the error for a failed safety check. The message should be one sentence. modules.Until does not retry
+// after this error.
 func Refuse(format string, args ...any) error {
 	return &RefusedError{Err: modules.Hopeless(fmt.Errorf(format, args...))}
 }
 
-// IsRefused reports whether an error comes from a safety gate.
+// IsRefused reports whether err is a refusal, that is, a failed safety check.
 func IsRefused(err error) bool {
 	var refused *RefusedError
 	return errors.As(err, &refused)
@@ -50,7 +50,7 @@ func (r *Refusal) Because(format string, args ...any) *Refusal {
 	return &Refusal{What: r.What, Why: fmt.Sprintf(format, args...), Steps: r.Steps}
 }
 
-// Next returns the refusal with one more step for the operator.
+// Next returns the refusal with one more suggestion for what the operator should do.
 func (r *Refusal) Next(format string, args ...any) *Refusal {
 	return &Refusal{What: r.What, Why: r.Why, Steps: append(slices.Clip(r.Steps), fmt.Sprintf(format, args...))}
 }

@@ -38,7 +38,7 @@ func (r Registry) Find(name string) (Entry, bool) {
 	return Entry{}, false
 }
 
-// Names returns the names in the table's order.
+// Names returns the role names in registry order.
 func (r Registry) Names() []string {
 	names := make([]string, len(r))
 	for i, e := range r {
@@ -47,8 +47,8 @@ func (r Registry) Names() []string {
 	return names
 }
 
-// Groups maps each group that the roles use to the names that users might write by mistake instead, such as the names
-// of the group's roles.
+// Groups maps each inventory group that the roles use to its likely wrong names. For example, a user might name a group
+// after one of its roles.
 func (r Registry) Groups() map[string][]string {
 	groups := map[string][]string{}
 	for _, e := range r {
@@ -73,8 +73,8 @@ func (r Registry) View(role, cluster string, host Peer, peers Peers, sections ma
 		report: report}
 }
 
-// Tell returns the host with its roles' published data and claims filled in. The function view returns a role's View,
-// which does not contain that data yet.
+// Tell returns host with two fields filled in from its roles: Told (data published to other hosts) and Claims (ports
+// and other resources). It calls view to get each role's View, in which those fields are not set yet.
 func (r Registry) Tell(host Peer, sections map[string]Role, view func(role string) *View) Peer {
 	host.Told, host.Claims = map[string]json.RawMessage{}, nil
 	for _, entry := range r {

@@ -27,7 +27,8 @@ const (
 // Related describes another cluster, in as much detail as its relation allows.
 type Related = Watched
 
-// Related returns the clusters that have a relation to this one. It is a role's only access to other clusters.
+// Related returns the clusters that have the given relation to this host's cluster. A role has no other way to learn
+// about other clusters.
 func (v *View) Related(relation Relation) []Related {
 	var hosts []Peer
 	switch relation {
@@ -54,7 +55,7 @@ func (v *View) Related(relation Relation) []Related {
 	return []Related{{Hosts: hosts}}
 }
 
-// RelatedHosts returns the hosts of all clusters that have a relation to this one.
+// RelatedHosts returns the hosts of all clusters that have the given relation to this host's cluster.
 func (v *View) RelatedHosts(relation Relation) (hosts []Peer) {
 	for _, cluster := range v.Related(relation) {
 		hosts = append(hosts, cluster.Hosts...)
@@ -86,10 +87,11 @@ type Replicator interface {
 	Replicated() []string
 }
 
-// Machine returns the name of the host that owns this machine: this host, unless it is a guest.
+// Machine returns the name of the inventory host that owns this machine. That is the current host, unless
+// cluster.guest_of names another.
 func (v *View) Machine() string { return append(v.RelatedHosts(OwnsMachine), v.Host)[0].Name }
 
-// guestClusters returns a cluster for each guest that the peer holds claims for.
+// guestClusters returns one entry for each guest of p. A guest is a host of another cluster that uses p's machine.
 func (p Peer) guestClusters() (clusters []Related) {
 	places := map[string]int{}
 	for _, c := range p.Claims {
@@ -152,8 +154,8 @@ func (v *View) Collectors() []netip.Addr {
 // case.
 func (v *View) HasMonitor() bool { return len(v.peers[Monitors]) > 0 }
 
-// Outline returns the subset of a peer that another cluster's monitor host receives: its metrics endpoints and the data
-// that alerts depend on.
+// Outline returns a reduced copy of p for the monitor hosts of another cluster. The copy keeps the metrics endpoints
+// and the data that alerts depend on.
 func (p Peer) Outline() Peer {
 	outline := Peer{Name: p.Name, Address: p.Address, Groups: p.Groups}
 	for _, c := range p.Claims {
@@ -178,7 +180,8 @@ const Backups = "backup"
 // Guest reports whether the peer uses another host's machine.
 func (p Peer) Guest() bool { return p.GuestOf != "" }
 
-// Suffix returns the suffix of a guest's user, directory and unit names, such as "-orders". It is "" on other hosts.
+// Suffix returns the suffix for user, directory and unit names, such as "-orders". It is "" unless the host is a guest
+// on another cluster's machine.
 func (v *View) Suffix() string {
 	if !v.Host.Guest() {
 		return ""
@@ -186,7 +189,7 @@ func (v *View) Suffix() string {
 	return "-" + v.Cluster
 }
 
-// GuestPackages returns the packages that a role installs for the guests of a peer.
+// GuestPackages returns the packages that a role must install for the other hosts that share p's machine.
 func (p Peer) GuestPackages(role string) []string {
 	var names []string
 	for _, c := range p.Claims {

@@ -23,9 +23,9 @@ const HoldLimit = 30 * time.Second
 // ErrNobodyHolds is returned by Target.Hold with --local, where no other host is reachable.
 var ErrNobodyHolds = errors.New("with --local no other host can be contacted")
 
-// Hold pauses the clients of the cluster's poolers until release is called, so that they see no errors while the leader
-// is down. Call it only while applying a change. After an error, clients might not be paused, but the change can still
-// be made.
+// Hold makes the cluster's poolers pause their clients until release is called, so that clients see no errors while the
+// leader is down. Call it only while applying a change. If Hold fails, clients may not be paused, but the caller can
+// still proceed.
 func (t *Target) Hold(ctx context.Context) (release func(context.Context) error, err error) {
 	if !slices.ContainsFunc(t.Peers(), Peer.Holds) {
 		return func(context.Context) error { return nil }, nil
@@ -42,15 +42,15 @@ func (p Peer) Holds() bool {
 // with MayStrike may request it.
 const ActionStrike = "strike"
 
-// Strike kills a service on another host of the cluster. Among the hosts on which ActionStrike is due, it picks the one
-// with the lowest rank. Call it only while applying a change. An error explains why nothing was killed.
+// Strike kills a service on another host of the cluster to simulate a crash. It picks the lowest-ranked host on which
+// ActionStrike is due. If nothing was killed, the error says why. Call it only while applying a change.
 func (t *Target) Strike(ctx context.Context) error { return t.engine.Hold(ctx, ActionStrike) }
 
 // ErrNobodyOutside is returned by Target.Reach with --local, where reachability from outside cannot be tested.
 var ErrNobodyOutside = errors.New("this run is controlled from the host itself")
 
-// Reach asks the controller to open a new connection to this host, and returns nil on success. The existing connection
-// proves nothing, because firewalls allow established connections. Call it only while applying a change.
+// Reach tests whether the controller can open a new connection to this host. The existing connection is no proof of
+// that, because firewalls let established connections through. Call it only while applying a change.
 func (t *Target) Reach(ctx context.Context) error { return t.engine.Reach(ctx) }
 
 // Conducting is an Engine that supports the steps of procedures.
@@ -74,15 +74,15 @@ func (t *Target) EndRun() {
 	}
 }
 
-// Offer lets the other hosts of the cluster fetch these files of this host, for the rest of the run.
+// Offer makes the given local files available to the cluster's other hosts for the rest of the run. See Fetch.
 func (t *Target) Offer(files []string) {
 	if engine, can := t.engine.(Conducting); can {
 		engine.Offer(files)
 	}
 }
 
-// Fetch returns a file that another host has offered, by its index in the offer. The controller relays it, so the hosts
-// need no connection to each other. Call it only while applying a change.
+// Fetch returns a file from another host. number is the file's index in the list that the host passed to Offer. The
+// controller relays the file, so the hosts need no direct connection. Call it only while applying a change.
 func (t *Target) Fetch(ctx context.Context, host string, number int) ([]byte, error) {
 	if engine, can := t.engine.(Conducting); can {
 		return engine.Fetch(ctx, host, number)

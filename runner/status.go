@@ -27,7 +27,7 @@ type Fact struct{ Name, Value string }
 // FactVersion is the name of the fact that holds a service's version.
 const FactVersion = "version"
 
-// Add adds a fact, unless it has no value.
+// Add appends a name and value to the status. It ignores an empty value.
 func (s *Status) Add(name, value string) {
 	if value != "" {
 		s.Facts = append(s.Facts, Fact{name, value})

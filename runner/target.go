@@ -142,8 +142,8 @@ func (t *Target) Skip(ctx context.Context, step, why string) { t.engine.Skip(ctx
 // Values of config.Secret in the host's sections are hidden already.
 func (t *Target) Hide(values ...string) { t.engine.Hide(values...) }
 
-// Report adds a line to the report at the end of the run, for a result that matters beyond its step. outage is the
-// longest gap between two successful client writes while the step ran; 0 means that it was not measured.
+// Report adds the line done to the report that is printed at the end of the run. outage is the longest gap between two
+// successful client writes during the step, or 0 if it was not measured.
 func (t *Target) Report(done string, outage time.Duration) { t.engine.Report(done, outage) }
 
 // Measured adds a line to the report at the end of the run, with figures in machine-readable form.
@@ -169,23 +169,23 @@ func (t *Target) AfterRestart(ctx context.Context, step, why string) {
 	}
 }
 
-// Foresee records in check mode what this host would see after a change on another host of the run. Later steps see
-// that state.
+// Foresee is for check mode, where no change is applied. It records the effect that another host's change would have on
+// this host, so that later steps see that effect.
 func (t *Target) Foresee(f modules.Foreseen) { t.engine.Foresee(f) }
 
-// Again asks for this host to act once more when all others have acted.
+// Again requests that the current action run again on this host after it has run on all other hosts.
 func (t *Target) Again() { t.engine.Again() }
 
-// Plan reports in check mode a planned service interruption on this host. The plan is shown in run order. outage is the
-// expected write downtime; 0 means none.
+// Plan announces that a real run would interrupt a service on this host. It does nothing outside check mode. outage is
+// the expected write downtime, or 0 for none.
 func (t *Target) Plan(outage time.Duration, format string, args ...any) {
 	if t.Check {
 		t.engine.Plan(fmt.Sprintf(format, args...), outage)
 	}
 }
 
-// Known calls read, which may depend on earlier steps, and reports whether it succeeded. In check mode a read may fail
-// because an earlier change was not applied; it is then shown as a skipped step instead of an error.
+// Known calls read and reports whether it succeeded. In check mode, read may fail only because an earlier change was
+// not applied. Such a failure is shown as a skipped step and is not an error.
 func (t *Target) Known(ctx context.Context, what string, read func(ctx context.Context) error) (bool, error) {
 	err := read(ctx)
 	if err == nil {
@@ -199,7 +199,8 @@ func (t *Target) Known(ctx context.Context, what string, read func(ctx context.C
 }
 
 // EndsForAll is the hint shown when a Unanimous action refuses in the middle of site.yml.
-const EndsForAll = "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for them with --limit"
+const EndsForAll = "the run stops here on all hosts: if the inventory has other clusters, run site.yml for them " +
+	"with --limit"
 
 // FailureError is an error with a failure kind.
 type FailureError struct {
@@ -215,7 +216,7 @@ func (e *FailureError) Unwrap() error { return e.Err }
 // ErrUnreachable matches a FailureError of KindUnreachable in errors.Is.
 var ErrUnreachable = errors.New("unreachable")
 
-// Is reports whether target is ErrUnreachable and the kind is KindUnreachable.
+// Is makes errors.Is(e, ErrUnreachable) true for a failure of KindUnreachable.
 func (e *FailureError) Is(target error) bool {
 	return target == ErrUnreachable && e.Kind == KindUnreachable
 }

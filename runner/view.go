@@ -34,8 +34,8 @@ type Peer struct {
 // In reports whether the peer is in a group.
 func (p Peer) In(group string) bool { return slices.Contains(p.Groups, group) }
 
-// SecondIn returns Second, and reports whether the networks contain Second but not Address. If so, clients in those
-// networks may be unable to reach Address.
+// SecondIn returns p.Second, the peer's SSH address. The bool is true if networks contains p.Second but not p.Address.
+// Clients in those networks may then be unable to reach p.Address.
 func (p Peer) SecondIn(networks []netip.Prefix) (netip.Addr, bool) {
 	in := func(address netip.Addr) bool {
 		return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(address) })
@@ -43,21 +43,20 @@ func (p Peer) SecondIn(networks []netip.Prefix) (netip.Addr, bool) {
 	return p.Second, in(p.Second) && !in(p.Address)
 }
 
-// WithPublished returns the peer with what its roles publish, by role.
+// WithPublished returns a copy of p with the given published data, which is keyed by role name.
 //
-// Deprecated: Set Told.
+// Deprecated: Set the field Told instead.
 func (p Peer) WithPublished(published map[string]json.RawMessage) Peer {
 	p.Told = published
 	return p
 }
 
-// AllPublished returns what the peer's roles publish, by role.
+// AllPublished returns the data that the peer's roles publish, keyed by role name.
 //
-// Deprecated: Read Told.
+// Deprecated: Read the field Told instead.
 func (p Peer) AllPublished() map[string]json.RawMessage { return p.Told }
 
-// Published returns what a role of a peer publishes, and whether it publishes
-// anything.
+// Published returns the data that a role on p shares with other hosts. The bool is false if there is none.
 func Published[T any](p Peer, role string) (T, bool) {
 	var value T
 	raw, ok := p.Told[role]
@@ -73,7 +72,7 @@ func Published[T any](p Peer, role string) (T, bool) {
 // Peers holds the hosts of a cluster by group, in inventory order. The key "" holds all of them.
 type Peers map[string][]Peer
 
-// NewPeers returns hosts by group.
+// NewPeers indexes the hosts by group.
 func NewPeers(all []Peer) Peers {
 	sizes := map[string]int{}
 	for _, p := range all {
@@ -168,8 +167,8 @@ func (v *View) Warning(key, format string, args ...any) {
 	}
 }
 
-// Section returns another role's section on this host. R is that role's pointer type. The calling role must list that
-// role in its Entry.Reads.
+// Section returns this host's settings for another role, whose pointer type is R. The caller's Entry.Reads must list
+// the other role.
 func Section[R Role](v *View) R {
 	for _, role := range v.sections {
 		if section, ok := role.(R); ok {
@@ -177,5 +176,5 @@ func Section[R Role](v *View) R {
 		}
 	}
 	var none R
-	panic(fmt.Sprintf("a role reads the section %T which its registry entry does not name in Reads", none))
+	panic(fmt.Sprintf("a role reads the section %T, but its registry entry does not list that section in Reads", none))
 }

@@ -32,10 +32,10 @@ func (r *Role) Validate(v *runner.View) {
 		if r.Required {
 			key = "required"
 		}
-		v.Problem(key, "is true and there is no CA: write ca_certificate and ca_key, or leave it out; "+createCAHint)
+		v.Problem(key, "is true, but there is no CA: set ca_certificate and ca_key, or remove this option; "+createCAHint)
 		return
 	case !r.On() && r.currentCA().canSign():
-		v.Problem("ca_certificate", "is missing: write the certificate of the signing CA in PEM, or !file with its path; "+
+		v.Problem("ca_certificate", "is missing: set it to the signing CA's certificate, as PEM text or as `!file PATH`; "+
 			createCAHint)
 		return
 	case !r.On():
@@ -46,12 +46,12 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateNext(v)
 }
 
-// validateSigner requires exactly one of a key and a signing command.
+// validateSigner requires either a private key or a signing command, but not both.
 func (a caConfig) validateSigner(v *runner.View) {
 	switch {
 	case !a.canSign():
-		v.Problem(a.keyName, "is missing: write !file and the path of the private key of %s, or name a program that signs "+
-			"(%s)", a.name, a.commandName)
+		v.Problem(a.keyName, "is missing: set it to the private key of %s with `!file PATH`, or set %s to a signing program",
+			a.name, a.commandName)
 	case a.key.IsSet() && a.command.IsSet():
 		v.Problem(a.commandName, "cannot be combined with %s: remove one of them", a.keyName)
 	}
@@ -84,8 +84,8 @@ func (r *Role) validateCAs(v *runner.View, key string, text config.Text) {
 		if key == "next_certificate" {
 			report = v.Problem
 		}
-		report(key, "lacks the root certificate above %s, and without it libpq and PostgreSQL's replicas reject the "+
-			"cluster's certificates: append the certificates of the CAs above it, up to the root", list[0].Subject)
+		report(key, "lacks the root certificate above %s, so libpq and PostgreSQL's replicas reject the cluster's "+
+			"certificates: append the rest of the chain, up to the root", list[0].Subject)
 	}
 	if whyInvalidCA(list[0], time.Now()) == "" && time.Until(list[0].NotAfter) < lifetime {
 		v.Warning(key, "expires on %s, and so does every certificate that it signs", list[0].NotAfter.Format(time.DateOnly))
@@ -110,7 +110,7 @@ func chainsToRoot(list []*x509.Certificate) bool {
 	return err == nil
 }
 
-// ValidateSecrets reports a key that cannot sign.
+// ValidateSecrets reports a CA private key that is unreadable or does not match its certificate.
 func (r *Role) ValidateSecrets(v *runner.View) {
 	for _, a := range []caConfig{r.currentCA(), r.nextCA()} {
 		list, err := parseCertificates(string(a.certificate))
@@ -132,7 +132,8 @@ func parseCertificates(text string) ([]*x509.Certificate, error) {
 			break
 		}
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("has a block %q: write only certificates here, since everybody can read them", block.Type)
+			return nil, fmt.Errorf("has a PEM block %q: write only certificates here, because this value is not kept secret",
+				block.Type)
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -141,8 +142,8 @@ func parseCertificates(text string) ([]*x509.Certificate, error) {
 		list = append(list, c)
 	}
 	if len(list) == 0 {
-		return nil, errors.New("is not a certificate in PEM, which begins with -----BEGIN CERTIFICATE-----: write it, or " +
-			"!file with its path")
+		return nil, errors.New("is not a certificate in PEM, which begins with -----BEGIN CERTIFICATE-----: use the PEM " +
+			"text or `!file PATH`")
 	}
 	return list, nil
 }
@@ -198,7 +199,7 @@ func parsePrivateKey(text string) (crypto.Signer, error) {
 			return nil, errors.New("is not a private key in PEM, which begins with -----BEGIN PRIVATE KEY-----")
 		}
 		if block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
-			return nil, errors.New("is encrypted, and pgrun does not prompt for a passphrase: read it from a program that " +
+			return nil, errors.New("is encrypted, but pgrun does not prompt for a passphrase: read it from a program that " +
 				"decrypts it, as in !command [openssl, pkey, -in, ca.key, -passin, \"env:PASSPHRASE\"]")
 		}
 		if !strings.HasSuffix(block.Type, "PRIVATE KEY") { // EC PARAMETERS, or the certificate
@@ -265,12 +266,12 @@ func (r *Role) Brought(v *runner.View, certificate, key string) (warning string,
 	}
 	if private, err := parsePrivateKey(key); err == nil {
 		if public, ok := private.Public().(interface{ Equal(crypto.PublicKey) bool }); ok && !public.Equal(c.PublicKey) {
-			return "", errors.New("the key in ssl_key_file belongs to another certificate, and PostgreSQL would not start: " +
-				"use a matching certificate and key")
+			return "", errors.New("the key in ssl_key_file belongs to another certificate, so PostgreSQL would not start: use " +
+				"a matching certificate and key")
 		}
 	}
 	if time.Now().After(c.NotAfter) {
-		return fmt.Sprintf("expired on %s, and clients that verify the server reject it: replace it",
+		return fmt.Sprintf("expired on %s, so clients that verify the server reject it: replace it",
 			c.NotAfter.Format(time.DateOnly)), nil
 	}
 	own := r.namesOf(v, runner.Certificate{Through: runner.DoorWrites})
@@ -281,8 +282,8 @@ func (r *Role) Brought(v *runner.View, certificate, key string) (warning string,
 	if slices.ContainsFunc(reached, func(name string) bool { return matchesName(c, name) }) {
 		return "", nil
 	}
-	return fmt.Sprintf("is for none of the names %s, so clients with sslmode=verify-full cannot connect using them. If "+
-		"they use another name, write that in pki.names", own), nil
+	return fmt.Sprintf("is for none of the names %s, so clients with sslmode=verify-full cannot connect to those names. "+
+		"If clients use another name, add it to pki.names", own), nil
 }
 
 // firstCertificate returns the first certificate in a PEM file, which may also contain a key.

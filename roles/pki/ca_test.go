@@ -35,7 +35,7 @@ func TestProblems(t *testing.T) {
 		"no certificate": {"", key, 0, []string{"problem: ca_certificate: is missing"}},
 		"no key":         {certificate, "", 0, []string{"problem: ca_key: is missing"}},
 		"a path":         {"ca.crt", key, 0, []string{"problem: ca_certificate: is not a certificate in PEM"}},
-		"a key in it":    {certificate + key, key, 0, []string{`problem: ca_certificate: has a block "PRIVATE KEY"`}},
+		"a key in it":    {certificate + key, key, 0, []string{`problem: ca_certificate: has a PEM block "PRIVATE KEY"`}},
 		"no authority": {leaf, key, 0, []string{"problem: ca_certificate: is not a CA certificate",
 			"problem: ca_key: is not the key of ca_certificate"}},
 		"expired":          {certificate, another, 11 * year, []string{"problem: ca_certificate: expired on 2010-01-01", "problem: ca_key: is not the key of ca_certificate"}},

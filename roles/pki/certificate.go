@@ -39,8 +39,8 @@ func (r *Role) specFor(v *runner.View, c runner.Certificate, by signer) certSpec
 // subjectName returns the certificate's common name, which some clients match against the host.
 func (w certSpec) subjectName() string { return cmp.Or(w.Name, w.host) }
 
-// keyStep creates the private key. A renewal reuses the key, so the two files match at all times and the service can
-// always start.
+// keyStep returns the step that creates the private key. Renewals reuse the key, so the key file always matches the
+// certificate file, even if a renewal is interrupted.
 func (w certSpec) keyStep() modules.Module {
 	file := modules.File{Path: w.dir.Key(w.Purpose), Attributes: modules.Attributes{Owner: w.Owner, Group: "root",
 		Mode: 0o600}}
@@ -111,7 +111,7 @@ func (w certSpec) certStep(t *runner.Target) modules.Module {
 	}}
 }
 
-// requestCertificate has the controller sign the key. The request must match what the controller derives from the
+// requestCertificate asks the controller for a certificate for the key. The controller checks the request against the
 // inventory.
 func (w certSpec) requestCertificate(ctx context.Context, t *runner.Target, key *ecdsa.PrivateKey) ([]byte, error) {
 	request, err := w.buildRequest(key)
@@ -164,9 +164,9 @@ func describeNames(content []byte) []byte {
 	return []byte("for " + namesIn(list[0]).String() + "\n")
 }
 
-// Ensure creates and renews the certificates that a role claims on this host. The role calls it after creating the
-// users that own the keys, and before starting the service that needs them. With TLS between members, Ensure also
-// handles pgrun's own certificate, since a run may skip the pki role.
+// Ensure creates or renews the certificates that a role needs on this host. Call it after creating the users that own
+// the keys and before starting the service. With pki.members, it also covers pgrun's own client certificate, since a
+// run may skip the pki role.
 func Ensure(ctx context.Context, t *runner.Target, role string) error {
 	r := runner.Section[*Role](t.View)
 	var list []runner.Certificate
@@ -244,8 +244,8 @@ func (w certSpec) handleSignError(ctx context.Context, t *runner.Target, present
 		return signErr
 	}
 	until := end.UTC().Format(time.DateTime) + " UTC"
-	t.Warn("the certificate for %s could not be renewed, and the current one expires on %s: %v. Correct that, and run "+
-		"site.yml again before then", w.Purpose, until, signErr)
+	t.Warn("the certificate for %s could not be renewed, and the current one expires on %s: %v. Fix the error, and run "+
+		"site.yml again before that date", w.Purpose, until, signErr)
 	return &modules.LeftError{Why: "not renewed: the current one is valid until " + until}
 }
 
@@ -259,9 +259,9 @@ type altNames struct {
 var dnsName = regexp.MustCompile(
 	`^[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
 
-// namesOf returns the names for a host's certificate: the host's own name and address. If clients reach the service
-// through endpoints on other hosts, it adds the names of those hosts and pki.names. A certificate with an explicit Name
-// gets only that name.
+// namesOf returns the subject alternative names for a certificate. By default these are the host's name and address. If
+// clients reach the service through other hosts, those hosts' names are added, along with the pki.names option. If
+// c.Name is set, it is the only name.
 func (r *Role) namesOf(v *runner.View, c runner.Certificate) altNames {
 	if c.Name != "" {
 		return altNames{hosts: []string{c.Name}}

@@ -123,9 +123,9 @@ func TestProblemsOfMembers(t *testing.T) {
 		}
 	}
 	check("on all hosts", "db1", "", withMembers(mine), withMembers(mine), withMembers(mine))
-	check("not on a balancer", "db1", "problem: members: is true, and the section pki is not the same on lb1",
+	check("not on a balancer", "db1", "problem: members: is true, but the pki section is not the same on lb1",
 		withMembers(mine), withMembers(mine))
-	check("without an authority", "db1", "problem: members: is true and there is no CA", "members: true", "members: true",
+	check("without an authority", "db1", "problem: members: is true, but there is no CA", "members: true", "members: true",
 		"members: true")
 }
 

@@ -10,11 +10,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const useTrustedCAHint = "set ca_certificate and ca_key to the CA that it trusts (%s), then replace that CA with " +
-	"rotate-ca.yml"
+const useTrustedCAHint = "set ca_certificate and ca_key to the CA that the host trusts (%s), then replace that CA " +
+	"with rotate-ca.yml"
 
-// Replaced compares the CAs that this host trusts with those that it should trust. It reports whether they differ, and
-// whether the host trusts the current signing CA. For a host that has no certificates yet, it reports no difference.
+// Replaced compares the CAs that this host trusts with those that it should trust. The result differ is true if the two
+// lists differ, and known is true if the host trusts the signing CA. A host without certificates counts as up to date.
 func (r *Role) Replaced(ctx context.Context, v *runner.View, h modules.Reader) (differ, known bool, err error) {
 	before, now, err := r.currentAndDesiredCAs(ctx, v, h)
 	if err != nil || len(before) == 0 {
@@ -37,8 +37,8 @@ func (r *Role) currentAndDesiredCAs(ctx context.Context, v *runner.View, h modul
 	return before, now, err
 }
 
-// checkCAChange refuses a new CA unless the run reaches every host of the cluster. A host that missed the change would
-// reject the others' certificates, or they would reject its own.
+// checkCAChange refuses a new CA unless the run reaches every host of the cluster. A host that missed the change could
+// no longer make TLS connections with the others.
 func (r *Role) checkCAChange(ctx context.Context, t *runner.Target) error {
 	if !r.On() {
 		return nil
@@ -60,7 +60,7 @@ func (r *Role) checkCAChange(ctx context.Context, t *runner.Target) error {
 	// If this host trusts none of the configured CAs, it presumably was down during a CA rotation, and has nothing to
 	// lose. If the other hosts do not trust the CA either, the etcd role refuses the change on them.
 	if missing := unreachedHosts(t.Observer); len(missing) > 0 {
-		return runner.Refusing("pki: the CA changes, and this run does not include %s", strings.Join(missing, ", ")).
+		return runner.Refusing("pki: the CA would change, but this run does not include %s", strings.Join(missing, ", ")).
 			Because("the hosts would reject each other's certificates").
 			Next("if a host is permanently gone, take it out of the cluster first").
 			Next("run site.yml on all hosts of the cluster, without --limit")
@@ -81,9 +81,9 @@ func (r *Role) refuseUntrusted(ctx context.Context, t *runner.Target, before, no
 		return runner.Refusing("pki: %s trusts none of the CAs in ca_certificate", t.Host.Name).
 			Because("clients that verify the server would reject its next certificate").
 			Next(useTrustedCAHint, FolderOf(t.View).Authority()).
-			Next("or, if only this host was down while the CA was replaced, delete that file on it and run again").
-			Next("or, if the key of the old CA is lost, give the clients both certificates, " +
-				"delete the file on all hosts, and run site.yml on all of them")
+			Next("or, if only this host was down while the CA was replaced, delete its ca.crt and run pgrun again").
+			Next("or, if the key of the old CA is lost, give the clients the old and the new CA certificate. Then delete " +
+				"ca.crt on all hosts and run site.yml on all of them")
 	}
 	return nil
 }
@@ -99,15 +99,15 @@ func (r *Role) refuseHalfway(ctx context.Context, t *runner.Target, kept []*x509
 		if !slices.ContainsFunc(kept, func(a *x509.Certificate) bool { return signer{ca: a}.hasSigned(c) }) {
 			return runner.Refusing("pki: %s still uses a certificate from a CA that is no longer in the inventory",
 				t.Host.Name).
-				Next("write ca_certificate, ca_key, next_certificate and next_key as they were").
+				Next("restore the previous values of ca_certificate, ca_key, next_certificate and next_key").
 				Next("run rotate-ca.yml again until it succeeds")
 		}
 	}
 	return nil
 }
 
-// refuseNewHost refuses to issue a host's first certificates during a CA rotation. The rotation's progress is derived
-// from a host's existing certificates, so it is unknown on a new host.
+// refuseNewHost refuses to issue a host's first certificates during a CA rotation. A host infers the stage of the
+// rotation from its certificates, so a new host cannot tell which CA to use.
 func (r *Role) refuseNewHost(ctx context.Context, t *runner.Target) error {
 	if r.NextCertificate == "" || len(t.Host.Certificates()) == 0 {
 		return nil
@@ -119,13 +119,14 @@ func (r *Role) refuseNewHost(ctx context.Context, t *runner.Target) error {
 	if own, err := readHostCertificates(ctx, t.View, t); err != nil || len(own) > 0 {
 		return err
 	}
-	return runner.Refusing("pki: %s has no certificate yet, and next_certificate is set for a CA rotation",
+	return runner.Refusing("pki: %s has no certificate yet, and cannot get one during a CA rotation "+
+		"(next_certificate is set)",
 		t.Host.Name).
 		Next("leave this host out of the inventory until rotate-ca.yml has finished").
-		Next("or, for a new cluster, take next_certificate and next_key out")
+		Next("or, for a new cluster, remove next_certificate and next_key")
 }
 
-// unreachedHosts returns the hosts with certificates that this run does not reach.
+// unreachedHosts returns the hosts that need certificates but are excluded from this run or have failed.
 func unreachedHosts(o *runner.Observer) []string {
 	return o.Unreached(slices.DeleteFunc(slices.Clone(o.Peers()), func(p runner.Peer) bool { return len(p.Certificates()) == 0 }))
 }

@@ -118,7 +118,8 @@ func TestAProgramSigns(t *testing.T) {
 		if err != nil || (len(steps.Changed()) > 0) != changes {
 			t.Fatalf("run %d: %v\n%s", run+1, err, steps)
 		}
-		if warnings := strings.Join(steps.Warnings(), "\n"); strings.Contains(warnings, "site.yml renews it from") != changes {
+		warnings := strings.Join(steps.Warnings(), "\n")
+		if strings.Contains(warnings, "site.yml renews it only after") != changes {
 			t.Errorf("run %d: it ends in 90 days, and the warnings are %q", run+1, warnings)
 		}
 	}
@@ -131,7 +132,8 @@ func TestAProgramSigns(t *testing.T) {
 // A host gets the program's certificate only if its service and clients can use it.
 func TestWhatAProgramPrintsIsChecked(t *testing.T) {
 	for fault, want := range map[string]string{
-		"name":      "names are missing. It must be for the key and the names in the request (db1, lb1, pg.example.com, 10.0.0.11, ",
+		"name": "names are missing. It must match the key and the names in the request " +
+			"(db1, lb1, pg.example.com, 10.0.0.11, ",
 		"expired":   "it expires on ",
 		"use":       "it has the wrong key usage",
 		"authority": "it has the wrong key usage",
@@ -218,7 +220,7 @@ func TestAProgramGetsOnlyHonestRequests(t *testing.T) {
 		view, _ := c.View(t, "db1", "pki")
 		_, err := c.Role(t, "db1", "pki").(*pki.Role).Sign(t.Context(), view, runner.SigningRequest{Purpose: "postgres",
 			Request: newRequest(t, asked, key)})
-		if err == nil || !strings.Contains(err.Error(), "the request of db1 is not signed") {
+		if err == nil || !strings.Contains(err.Error(), "refused to sign the certificate request of db1") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -85,11 +85,10 @@ type Role struct {
 	Members bool `yaml:"members"`
 }
 
-// New returns the section with its defaults: no TLS, as in clusters that were built
-// without it.
+// New returns the pki role with its default settings, in which TLS is off.
 func New() runner.Role { return &Role{} }
 
-// BaseRole makes the built-in playbooks run the role even if it has no section.
+// BaseRole makes the built-in playbooks run the role even if the inventory has no pki section.
 func (*Role) BaseRole() {}
 
 // On reports whether the cluster has certificates.
@@ -142,8 +141,8 @@ func runsService(host runner.Peer) bool {
 	return slices.ContainsFunc([]string{"etcd", "postgres", "poolers", "balancers", "backup"}, host.In)
 }
 
-// Claims returns pgrun's client certificate for etcd and Patroni. Its key is enough to change the leader, so a host
-// that runs no service of the cluster gets none.
+// Claims declares pgrun's client certificate for etcd and Patroni. Anyone with its key can change the leader, so only
+// hosts that run a cluster service get the certificate.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	if !r.Between() || !runsService(v.Host) {
 		return runner.Claims{}
@@ -151,10 +150,11 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{Certificates: []runner.Certificate{{Purpose: pgrunPurpose, Owner: "root", Client: true}}}
 }
 
-// Apply creates pgrun's client certificate, or deletes its key on a host that no longer runs a service of the cluster.
-// The services request their own certificates through Ensure. Apply also replaces server certificates that are wrongly
-// valid for clients too. It does so early, before the run interrupts anything, because the operator may first have to
-// reconfigure the CA.
+// Apply creates pgrun's client certificate. On a host that no longer runs a cluster service, it deletes the key
+// instead. Other roles create their own certificates through Ensure.
+//
+// Apply also replaces server certificates that wrongly allow client authentication. That can fail until the operator
+// reconfigures the CA, so it is done here, before any service is interrupted.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if r.Between() && !runsService(t.Host) {
 		return t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(pgrunPurpose), Absent: true})
@@ -171,8 +171,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 // certDir holds the certificates and keys of a host that is not a guest.
 const certDir = "/etc/ssl/pgrun"
 
-// CertificatePath returns the path of the certificate for a purpose. Its service reloads it when it changes. Roles that
-// run on guests use FolderOf.
+// CertificatePath returns the path of the certificate for a purpose. Services reload the file when it changes. Roles
+// that support cluster.guest_of must use FolderOf instead.
 func CertificatePath(purpose string) string { return Folder(certDir).Certificate(purpose) }
 
 // KeyPath returns the path of the private key for a purpose.
@@ -181,7 +181,8 @@ func KeyPath(purpose string) string { return Folder(certDir).Key(purpose) }
 // Folder is the directory with a host's certificates and keys.
 type Folder string
 
-// FolderOf returns this host's certificate directory. A guest has its own, since it has a different CA.
+// FolderOf returns this host's certificate directory. Hosts that share a machine (cluster.guest_of) have different CAs,
+// so each has its own directory.
 func FolderOf(v *runner.View) Folder { return Folder(certDir + v.Suffix()) }
 
 // Authority returns the file with the CAs that the host trusts.
@@ -198,8 +199,8 @@ func (f Folder) TLS(purpose string) modules.TLS {
 	return modules.TLS{Authority: f.Authority(), Certificate: f.Certificate(purpose), Key: f.Key(purpose)}
 }
 
-// Reader returns a reader that uses pgrun's client certificate from this directory. It is needed because the Patroni
-// and etcd clients do not know whether they run on a guest.
+// Reader wraps r so that requests use pgrun's client certificate from directory f. The Patroni and etcd clients assume
+// the default directory, which is wrong on a host with cluster.guest_of.
 func (f Folder) Reader(r modules.Reader) modules.Reader { return reader{r, f} }
 
 type reader struct {
@@ -229,8 +230,8 @@ func TLS(service runner.Address) modules.TLS {
 	return Folder(certDir).TLS(pgrunPurpose)
 }
 
-// Own reports whether the trusted CAs are dedicated to this cluster, that is, all are roots. Under a company root, the
-// hosts would also trust every other certificate from that root.
+// Own reports whether all trusted CAs are root CAs, which pgrun takes to mean that they are dedicated to this cluster.
+// With an intermediate CA, the hosts would also trust every other certificate under the same root.
 func (r *Role) Own() bool { return allRoots(r.Authority()) }
 
 // WillBeOwn is like Own, but for the state after a pending CA rotation.
@@ -243,8 +244,8 @@ func allRoots(text string) bool {
 	return !slices.ContainsFunc(list, func(c *x509.Certificate) bool { return !isRoot(c) })
 }
 
-// validatePeers requires the same section on all database hosts, since clients must be able to trust the same CA
-// whichever host is the leader. With TLS between members, it compares the hosts of all groups.
+// validatePeers requires the same pki settings on all database hosts, so that clients still trust the server after a
+// failover. With pki.members, the settings must be the same on all hosts of the cluster.
 func (r *Role) validatePeers(v *runner.View) {
 	if r.Between() {
 		validateMembers(v)
@@ -254,8 +255,8 @@ func (r *Role) validatePeers(v *runner.View) {
 		return
 	}
 	if others := v.ServersUnlike(Name); len(others) > 0 {
-		v.Problem("", "is not the same on %s: clients could not connect after a failover to that host. "+
-			"Write the section pki where it applies to all hosts of the cluster", others[0].Name)
+		v.Problem("", "is not the same on %s: clients could not connect after a failover to that host. Put the pki section "+
+			"in a group that contains all hosts of the cluster", others[0].Name)
 	}
 }
 
@@ -264,8 +265,8 @@ func validateMembers(v *runner.View) {
 	own := v.Host.Told[Name]
 	others := runner.Unlike(v, section(own), func(p runner.Peer) bool { return !bytes.Equal(p.Told[Name], own) })
 	if len(others) > 0 {
-		v.Problem("members", "is true, and the section pki is not the same on %s: "+
-			"the hosts would not reach each other. Write the section where it applies to all hosts of the cluster",
+		v.Problem("members", "is true, but the pki section is not the same on %s: the hosts would not reach each other. "+
+			"Put the pki section in a group that contains all hosts of the cluster",
 			others[0].Name)
 	}
 }

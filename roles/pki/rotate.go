@@ -19,8 +19,8 @@ import (
 // its new certificate.
 const NextPath = certDir + "/next.crt"
 
-// Procedures returns the CA rotation. It stores no procedure state: each host's certificates show its progress, and the
-// cluster stays available at every step.
+// Procedures declares the CA rotation. The rotation needs no stored state, because each host's certificates show how
+// far it has got. The cluster stays available at every step.
 func (*Role) Procedures() []runner.Procedure {
 	return []runner.Procedure{{Name: "rotate-ca", Playbook: "rotate-ca.yml", Scope: runner.AllHosts, Steps: []runner.Step{
 		{Role: Name, Action: "replaceable"}, {Role: "pgmonitor", Action: "introduce", Scope: runner.OnWatchers},
@@ -60,7 +60,7 @@ func (r *Role) NextAuthority() string { return string(r.NextCertificate) }
 func (r *Role) validateNext(v *runner.View) {
 	switch {
 	case r.NextCertificate == "" && r.nextCA().canSign():
-		v.Problem("next_certificate", "is missing: write the certificate of the next CA, or remove next_key and "+
+		v.Problem("next_certificate", "is missing: set it to the certificate of the next CA, or remove next_key and "+
 			"next_sign_command too")
 	case r.NextCertificate == "":
 	default:
@@ -68,7 +68,8 @@ func (r *Role) validateNext(v *runner.View) {
 		r.validateCAs(v, "next_certificate", r.NextCertificate)
 		current, _ := parseCertificates(string(r.CACertificate))
 		if next, err := r.nextSigner(); err == nil && len(current) > 0 && bytes.Equal(current[0].Raw, next.ca.Raw) {
-			v.Problem("next_certificate", "is the first certificate of ca_certificate already: take next_certificate and next_key out")
+			v.Problem("next_certificate", "is already the first certificate in ca_certificate: remove next_certificate "+
+				"and next_key")
 		}
 	}
 }
@@ -76,10 +77,10 @@ func (r *Role) validateNext(v *runner.View) {
 func (r *Role) needsNext(v *runner.View) {
 	switch {
 	case !r.On():
-		v.Problem("ca_certificate", "is missing, so there is no CA to replace: write ca_certificate and ca_key, and run "+
-			"site.yml")
+		v.Problem("ca_certificate", "is missing, so there is no CA to replace: set ca_certificate and ca_key, and "+
+			"run site.yml")
 	case r.NextCertificate == "":
-		v.Problem("next_certificate", "is missing: `pgrun init --next` creates the next CA and prints what to write")
+		v.Problem("next_certificate", "is missing: `pgrun init --next` creates the next CA and prints the settings to add")
 	}
 }
 
@@ -87,9 +88,9 @@ func (r *Role) needsNext(v *runner.View) {
 // receive the next CA.
 func (r *Role) requireAllHosts(ctx context.Context, t *runner.Target) error {
 	if missing := unreachedHosts(t.Observer); len(missing) > 0 {
-		return runner.Refusing("pki: the CA is being replaced, and %s cannot be reached", strings.Join(missing, ", ")).
-			Because("the other hosts would later reject its certificates").
-			Next("bring it back, or take it out of the cluster (remove-node.yml)").Next("run rotate-ca.yml again")
+		return runner.Refusing("pki: the CA is being replaced, but %s cannot be reached", strings.Join(missing, ", ")).
+			Because("the other hosts would later reject that host's certificates").
+			Next("bring the host back, or remove it from the cluster with remove-node.yml").Next("run rotate-ca.yml again")
 	}
 	return r.refuseNewHost(ctx, t)
 }
@@ -139,9 +140,9 @@ func (r *Role) dropOldCA(ctx context.Context, t *runner.Target) error {
 	err := t.Ensure(ctx, caFileStep(t.View, string(r.NextCertificate)),
 		modules.File{Path: FolderOf(t.View).Certificate("next"), Absent: true})
 	if err == nil && !t.Check {
-		t.Warn("the next CA has replaced the old one. Now put its certificate and key (or sign_command) in the place of " +
-			"ca_certificate and ca_key (pki), " +
-			"and take next_certificate and next_key out of the inventory: site.yml then has nothing to change. Clients no longer need the old certificate")
+		t.Warn("the next CA has replaced the old one. Now update the pki section: set ca_certificate and ca_key (or " +
+			"sign_command) to the new CA's values. Then remove next_certificate and next_key. After that, site.yml has " +
+			"nothing to change. Clients no longer need the old certificate")
 	}
 	return err
 }
@@ -161,8 +162,9 @@ type signer struct {
 
 func (s signer) hasSigned(c *x509.Certificate) bool { return c.CheckSignatureFrom(s.ca) == nil }
 
-// detectStage determines a host's rotation stage. If the next CA has signed any of the host's certificates, then all
-// hosts trust the next CA, so it may sign the rest too. If it has signed none, all hosts still trust the old CA.
+// detectStage infers the stage of a CA rotation from a host's files. The next CA starts signing only after all hosts
+// trust it. So if it has signed one of this host's certificates, it can safely sign the rest. Otherwise all hosts still
+// trust the old CA.
 func (r *Role) detectStage(ctx context.Context, v *runner.View, h modules.Reader) (rotationStage, error) {
 	current, err := parseCertificates(string(r.CACertificate))
 	if err != nil {

@@ -185,7 +185,7 @@ func TestProblemsOfTheNextCA(t *testing.T) {
 	for name, x := range map[string]struct{ section, want string }{
 		"good": {withNextCA(pkiSection(old, oldKey), next, nextKey), ""},
 		"the same": {withNextCA(pkiSection(old, oldKey), old, oldKey),
-			"problem: next_certificate: is the first certificate of ca_certificate already"},
+			"problem: next_certificate: is already the first certificate in ca_certificate"},
 		"another's key": {withNextCA(pkiSection(old, oldKey), next, oldKey),
 			"problem: next_key: is not the key of next_certificate"},
 		"no key": {strings.Replace(pkiSection(old, oldKey), "{", "{next_certificate: "+strconv.Quote(string(next))+

@@ -8,11 +8,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Sides returns the file with the CAs of this cluster and of its partner cluster. It is only for replication and the
-// WAL archive: etcd never trusts the partner.
+// Sides returns the path of the CA bundle that covers both a source cluster and its standby. Only replication and the
+// WAL archive use the bundle; etcd never trusts the other cluster.
 func (f Folder) Sides() string { return f.Certificate("sides") }
 
-// Trust returns the steps that write the Sides file, with the cluster's own CA and another one.
+// Trust returns the steps that write the CA bundle at Folder.Sides. The bundle contains this cluster's CA and the PEM
+// certificates in other.
 func (r *Role) Trust(v *runner.View, other string) []modules.Module {
 	f := FolderOf(v)
 	text := strings.TrimSpace(r.Authority()) + "\n" + strings.TrimSpace(other) + "\n"

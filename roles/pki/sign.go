@@ -32,8 +32,8 @@ const (
 	clockSkew = time.Hour
 )
 
-// Sign issues a certificate for a host's key. The purpose must be one that the host's roles claim, and the names must
-// be those of the host in the inventory. Any other request is refused.
+// Sign issues a certificate for a host's key. It refuses if no role of the host needs that certificate, or if the
+// inventory does not assign the requested names to the host.
 func (r *Role) Sign(ctx context.Context, v *runner.View, request runner.SigningRequest) ([]byte, error) {
 	at := slices.IndexFunc(v.Host.Certificates(), func(c runner.Certificate) bool { return c.Purpose == request.Purpose })
 	if at < 0 {
@@ -50,7 +50,7 @@ func (r *Role) Sign(ctx context.Context, v *runner.View, request runner.SigningR
 	w := r.specFor(v, v.Host.Certificates()[at], signer{ca: authorities[0], next: request.Next})
 	key, err := verifyRequest(request.Request, w.names)
 	if err != nil {
-		return nil, fmt.Errorf("the request of %s is not signed: %w", v.Host.Name, err)
+		return nil, fmt.Errorf("refused to sign the certificate request of %s: %w", v.Host.Name, err)
 	}
 	if by.command.IsSet() {
 		return by.signWithCommand(ctx, w, request.Request, key)
@@ -101,8 +101,8 @@ func (s signer) encodeChain(list ...*x509.Certificate) []byte {
 	return text
 }
 
-// CommonName returns a host's name truncated to the maximum length of a common name. Clients check the subject
-// alternative names.
+// CommonName truncates a host name to the maximum length of a common name. Truncation is harmless, because clients
+// check the subject alternative names.
 func CommonName(name string) string { return name[:min(len(name), 64)] }
 
 // verifyRequest returns the public key of a certificate request. It checks that the host has the private key and
@@ -174,11 +174,11 @@ func (a caConfig) signWithCommand(ctx context.Context, w certSpec, request []byt
 	}
 	list, err := parseCertificates(text)
 	if err != nil {
-		return nil, fmt.Errorf("pki.%s: what the program printed %w", a.commandName, err)
+		return nil, fmt.Errorf("pki.%s: the program's output %w", a.commandName, err)
 	}
 	if why := w.renewalReason([]byte(text), key, time.Now()); why != "" {
-		err := fmt.Errorf("pki.%s: the first certificate that the program printed is unusable: %s. It must be for the key "+
-			"and the names in the request (%s), for %s, and signed by the first certificate in %s (%s)",
+		err := fmt.Errorf("pki.%s: the first certificate that the program printed is unusable: %s. It must match the key "+
+			"and the names in the request (%s). It must also be valid for %s, and be signed by the first certificate in %s (%s)",
 			a.commandName, why, w.names, w.describeUsage(), a.name, w.ca.Subject)
 		if why == wrongUsage {
 			err = fmt.Errorf("%w. Configure the CA to copy the extended key usage from the request, as Vault does with "+
@@ -211,14 +211,14 @@ func (w certSpec) checkExactRequest(request []byte) error {
 	same := bytes.Replace(expected.RawTBSCertificateRequest, expected.RawSubjectPublicKeyInfo,
 		asked.RawSubjectPublicKeyInfo, 1)
 	if !bytes.Equal(asked.RawTBSCertificateRequest, same) {
-		return fmt.Errorf("the request of %s is not signed: it asks for something other than the names and the key usage "+
-			"that the inventory gives to that host", w.host)
+		return fmt.Errorf("refused to sign the certificate request of %s: it asks for something other than the names and "+
+			"the key usage that the inventory gives to that host", w.host)
 	}
 	return nil
 }
 
-// extKeyUsage allows client authentication only for certificates that need it, because the same CA also signs the
-// server certificates of PostgreSQL and its poolers.
+// extKeyUsage returns a certificate's extended key usages. It includes client authentication only where needed.
+// Otherwise any server certificate from the same CA could be used to log in as a client.
 func extKeyUsage(c runner.Certificate) []x509.ExtKeyUsage {
 	if c.Client {
 		return []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
@@ -228,8 +228,8 @@ func extKeyUsage(c runner.Certificate) []x509.ExtKeyUsage {
 
 const wrongUsage = "it has the wrong key usage"
 
-// usesClientAuth reports whether a service of the cluster authenticates clients by certificate: etcd with pki.members,
-// or pgBackRest. pgBackRest checks the host name, which all of a host's certificates contain.
+// usesClientAuth reports whether the cluster has a service that authenticates clients by certificate: pgBackRest, or
+// etcd if pki.members is set. pgBackRest checks only the host name, so it cannot tell a host's certificates apart.
 func usesClientAuth(v *runner.View) bool {
 	return slices.ContainsFunc(v.Peers(), func(p runner.Peer) bool {
 		return slices.ContainsFunc(p.Certificates(), func(c runner.Certificate) bool { return c.Client })
@@ -260,9 +260,8 @@ func (w certSpec) describeUsage() string {
 	return "servers"
 }
 
-// fixKeyUsage replaces the certificates on this host that have the wrong key usage. Such certificates were issued
-// before any service authenticated clients by certificate. In check mode it does nothing, since each service's role
-// reports its own certificate.
+// fixKeyUsage replaces this host's certificates that have the wrong key usage. They date from a time when the cluster
+// did not use client certificates. In check mode it does nothing, because each service's role reports the change.
 func (r *Role) fixKeyUsage(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil
@@ -283,8 +282,8 @@ func (r *Role) fixKeyUsage(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	// Every client has seen the old certificates, and the new ones use the same keys.
-	t.Warn("the former certificates for %s were valid for clients too. Until they expire, anyone who obtains their "+
-		"keys can use them to access pgBackRest. To prevent that, replace the CA (rotate-ca.yml)",
+	t.Warn("the former certificates for %s also allowed client authentication. Until they expire, anyone who obtains "+
+		"their keys can use them to access pgBackRest. To prevent that, replace the CA (rotate-ca.yml)",
 		strings.Join(purposes, ", "))
 	return nil
 }

@@ -84,8 +84,8 @@ func (w certSpec) warnShortLifetime(t *runner.Target, signed []byte) {
 	}
 	end := list[0].NotAfter
 	if good := end.Sub(list[0].NotBefore); good < usual/2 {
-		t.Warn("the certificate for %s expires on %s UTC, and %s. site.yml renews it from %s on: run site.yml between "+
-			"these two dates, or have the CA issue certificates for %s",
+		t.Warn("the certificate for %s expires on %s UTC, and %s. site.yml renews it only after %s: run site.yml between "+
+			"these two dates, or have the CA issue certificates that are valid for %s",
 			w.Purpose, end.UTC().Format(time.DateTime), then, end.Add(-good/3).UTC().Format(time.DateTime), long)
 	}
 }

@@ -76,8 +76,8 @@ func (f *fleet) bestEndpoints(m *member, purpose string) []runner.Door {
 	return slices.DeleteFunc(doors, func(d runner.Door) bool { return d.Compare(best) < 0 })
 }
 
-// isSeparateNetwork reports whether clients connect directly to the peer's server although their networks contain only
-// the peer's second address (see Peer.SecondIn).
+// isSeparateNetwork reports whether clients must use the peer's second address (see Peer.SecondIn). That is the case if
+// they connect directly to the database server and its main address is outside their networks.
 func isSeparateNetwork(p runner.Peer, writes []runner.Door) bool {
 	door, serves := p.Door(runner.DoorServer)
 	if !serves || len(writes) == 0 || writes[0].Purpose != runner.DoorServer {
@@ -98,8 +98,8 @@ func allowedNetworks(p runner.Peer, door runner.Door) []netip.Prefix {
 	return networks
 }
 
-// clientEndpoint returns the peer's preferred endpoint. If the endpoint's address is outside the client networks but
-// the load balancer also listens on an address inside them, the result uses the inside address.
+// clientEndpoint returns the peer's preferred endpoint for a purpose. If a load balancer listens on several addresses,
+// an address inside the client networks is preferred.
 func clientEndpoint(p runner.Peer, purpose string) (runner.Door, bool) {
 	door, ok := p.Door(purpose)
 	if !ok || door.Shared || purpose == runner.DoorServer {

@@ -76,7 +76,7 @@ func (s *replyValidator) validateEvent(e *runner.Event) error {
 		}
 	case runner.EventStart:
 	default:
-		return protocolError("an event %.20q", e.Event)
+		return protocolError("an event of type %.20q", e.Event)
 	}
 	if fault := e.Event == runner.EventStatus && e.State == runner.Failed; e.State != "" && !fault {
 		return protocolError("an event %s in state %.20q", e.Event, string(e.State))

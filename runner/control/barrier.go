@@ -26,7 +26,8 @@ func newBarrier(hosts []string) *barrier {
 	return &barrier{hosts: slices.Clone(hosts), waiting: map[string]waiter{}, reported: map[string]bool{}}
 }
 
-// arrive returns the channel that releases the host, or nil if the host is already waiting or not in the batch.
+// arrive registers a host at the barrier and returns the channel to wait on. It returns nil if the host is already
+// waiting or is not in the batch.
 func (b *barrier) arrive(host string, m *tasks.Meeting) <-chan tasks.Met {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -29,7 +29,7 @@ func Catalog(registry runner.Registry) playbooks.Catalog {
 	return catalog
 }
 
-// expandPlaybook validates the playbook against the registry and replaces its phases with plays of roles.
+// expandPlaybook validates the playbook against the registry, and expands each phase into the plays that run its roles.
 func expandPlaybook(o Options) *playbooks.Playbook {
 	catalog := Catalog(o.Registry)
 	for i, entry := range o.Registry {

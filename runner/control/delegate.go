@@ -80,7 +80,8 @@ func outcomeIn(reply wire.Reply) ([]byte, error) {
 	return json.Marshal(ending.Outcome)
 }
 
-// openDelegate starts a delegate worker. The worker takes the host lock if the host is not in the run.
+// openDelegate starts a worker on the target of a delegate_to. If that host is not already in the run, the worker takes
+// the host lock.
 func (r *run) openDelegate(ctx context.Context, from, name string) (*link, error) {
 	connection := inventory.Connection{Local: true}
 	switch host := r.options.Inventory.Host(name); {

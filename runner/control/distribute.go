@@ -83,8 +83,8 @@ func (p *Plan) addLocalhost() {
 	}
 }
 
-// prunePlay removes from a play the roles and actions that no host needs, and then the hosts that have nothing left to
-// do.
+// prunePlay removes the roles and actions that no host of the play needs. It then removes the hosts that have nothing
+// left to do.
 func (p *Plan) prunePlay(planned PlannedPlay) PlannedPlay {
 	wants := func(host string, entry playbooks.RoleEntry) bool {
 		m := p.fleet.byName[host]
@@ -172,7 +172,7 @@ func (p *Plan) reportNoHosts(allowed []string) {
 	switch {
 	case len(o.Inventory.Hosts) == 0:
 		o.Problems.Add(config.Pos{File: strings.Join(o.Inventory.Paths, ", ")}, "",
-			"the inventory has no hosts: list them under the key hosts")
+			"the inventory has no hosts: list them under the \"hosts\" key")
 	case len(allowed) == 0 && o.Local:
 		self, _ := identifyLocalHost(o.Inventory, o.As)
 		o.Problems.Add(config.Pos{}, "--limit", "this machine is %s, which %q excludes", self, o.Limit)
@@ -188,13 +188,12 @@ func (p *Plan) reportNoPlay(allowed []string) {
 	o := p.options
 	switch {
 	case len(o.Playbook.Plays) == 0:
-		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "has nothing to run: the roles that provide its actions "+
-			"have neither a group nor a section. Add a section for one of those roles to the inventory, or name the role in "+
-			"a playbook")
+		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "has nothing to run: the playbook's actions belong to roles "+
+			"that the inventory does not use. Add an inventory section for one of those roles, or name the role in a playbook")
 	case len(p.Plays) == 0 && len(o.Tags)+len(o.SkipTags) == 0 && len(o.Playbook.Plays[0].Roles) > 0:
 		role := o.Playbook.Plays[0].Roles[0].Role
 		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "is for the role %s, but no host in the inventory uses that "+
-			"role: `pgrun role %[1]s` shows what it needs", role)
+			"role: `pgrun role %[1]s` shows how to configure the role", role)
 	case len(p.ungroupedHosts) > 0:
 		p.options.Problems.Add(config.Pos{}, p.hostFlag(), "%s", p.ungroupedMessage(p.ungroupedHosts, ""))
 	case len(p.Plays) == 0:
@@ -221,8 +220,8 @@ func (p *Plan) hostFlag() string {
 	return ""
 }
 
-// excludeUngrouped removes from a built-in play the hosts that are in none of the roles' groups. An inventory may
-// contain unrelated hosts, and `hosts: all` must not give a web server the cluster's firewall.
+// excludeUngrouped limits a built-in play to the hosts in pgrun's groups. An inventory may contain unrelated hosts, and
+// `hosts: all` must not apply the cluster's firewall rules to a web server.
 func (p *Plan) excludeUngrouped(play playbooks.Play, hosts []string) []string {
 	if !play.BuiltIn {
 		return hosts
@@ -247,7 +246,8 @@ func (p *Plan) isInKnownGroup(host string) bool {
 	return inv.InKnownGroup(inv.Host(host))
 }
 
-// warnUngrouped warns about skipped hosts, unless a misspelled group name was already reported for them.
+// warnUngrouped warns about hosts that are skipped because they are in none of pgrun's groups. It omits hosts for which
+// a misspelled group name was already reported.
 func (p *Plan) warnUngrouped() {
 	inv := p.options.Inventory
 	misnamed := map[string]bool{} // keyed by group list, which many hosts share
@@ -270,8 +270,7 @@ func (p *Plan) ungroupedMessage(hosts []string, follows string) string {
 		strings.Join(p.options.Inventory.KnownGroups(), ", "), joinFirstFew(hosts), follows)
 }
 
-// checkGroups reports roles that a play applies to hosts outside the role's group, where they would do nothing or
-// something unintended.
+// checkGroups reports a problem if a play applies a role to hosts outside the role's group.
 func (p *Plan) checkGroups(planned PlannedPlay) {
 	for _, entry := range planned.Play.Roles {
 		role, known := p.options.Registry.Find(entry.Role)
@@ -299,8 +298,8 @@ func joinFirstFew(names []string) string {
 	return strings.Join(names[:maxNames], ", ") + " and more"
 }
 
-// validateSecrets validates a copy of a role's section with its secrets resolved, and returns that copy. The shared
-// section stays free of secrets.
+// validateSecrets validates a role's settings with their secrets resolved. It works on a copy, which it returns, so
+// that the settings shared between hosts never contain secrets.
 func (f *fleet) validateSecrets(m *member, role string, clear *yaml.Node) runner.Role {
 	entry, ok := f.registry.Find(role)
 	if !ok {

@@ -59,9 +59,9 @@ func (r *run) countStep(host string, e runner.Event) {
 	}
 }
 
-// sanitizeFailure normalizes a worker's failure. Kinds that only the controller may set become KindFailed. What, Why
-// and Next are cleared unless the failure is a refusal. For a refusal that lacks them, such as one from the controller,
-// What and Next are derived from Error and Hint.
+// sanitizeFailure returns a normalized copy of a worker's failure. If f.Kind is reserved for the controller, it becomes
+// KindFailed. Only a refusal keeps f.What, f.Why and f.Next. If a refusal has no f.What, then f.Error and f.Hint fill
+// in f.What and f.Next.
 func sanitizeFailure(f *runner.Failure) *runner.Failure {
 	if f == nil {
 		return nil

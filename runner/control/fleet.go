@@ -47,8 +47,9 @@ type member struct {
 	watch    runner.Watch
 }
 
-// resolveFleet decodes the role settings of all hosts, and collects each role's published data and claims (ports,
-// directories). It reports problems only for the hosts of this run, and returns nil if there are too many.
+// resolveFleet decodes the role settings of all hosts. It also collects the data that each role publishes and the
+// resources that it uses. Problems are reported only for the involved hosts. The result is nil if there are too many
+// problems.
 func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved []*inventory.Host,
 	problems *config.Problems) *fleet {
 	f := &fleet{
@@ -77,8 +78,8 @@ func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved [
 	return f
 }
 
-// collectClaims collects what the roles of all hosts publish and claim. To save memory in large inventories, a host
-// reuses the previous host's data where the two are equal.
+// collectClaims collects each host's published data and claimed resources, such as ports. To save memory, consecutive
+// hosts share the values that are equal.
 func (f *fleet) collectClaims() {
 	var before runner.Peer
 	for _, m := range f.members {
@@ -88,7 +89,7 @@ func (f *fleet) collectClaims() {
 	}
 }
 
-// shareMemory makes p reuse the published data and claims of another peer where they are equal.
+// shareMemory saves memory by making p point to other's published data and Claims wherever they equal its own.
 func shareMemory(p *runner.Peer, other runner.Peer) {
 	if reflect.DeepEqual(p.Told, other.Told) && reflect.DeepEqual(p.Claims, other.Claims) {
 		p.Told, p.Claims = other.Told, slices.Clip(other.Claims)
@@ -113,7 +114,8 @@ func (f *fleet) checkSharedCA() {
 		other, known := clusters[ca]
 		if known && other.cluster != m.cluster && (f.inventory.Involved(m.host) || f.inventory.Involved(other.host)) {
 			f.problems.Add(m.host.Pos(), "", "the clusters %s and %s have the same CA (pki.ca_certificate), so hosts of one "+
-				"could access the etcd of the other: give each its own CA; `pgrun init` in an empty directory creates one",
+				"could access the etcd of the other: give each cluster its own CA. To create a CA, run `pgrun init` in an "+
+				"empty directory",
 				other.cluster, m.cluster)
 			return
 		}
@@ -121,7 +123,7 @@ func (f *fleet) checkSharedCA() {
 	}
 }
 
-// decodeUnused checks the sections of groups without hosts.
+// decodeUnused checks the role settings of inventory groups that have no hosts.
 func (f *fleet) decodeUnused() {
 	for _, vars := range f.inventory.Unused() {
 		for _, entry := range f.registry {
@@ -188,8 +190,8 @@ func (f *fleet) decodeSection(entry runner.Entry, n *yaml.Node, problems *config
 // clusterRole is the role whose section holds the cluster's name.
 const clusterRole = "cluster"
 
-// clusterName reads the cluster's name before the sections are decoded, because
-// it decides which hosts are peers.
+// clusterName returns the name of a host's cluster. It reads the raw inventory, because hosts must be grouped into
+// clusters before their settings are decoded.
 func clusterName(host *inventory.Host) string { return cmp.Or(clusterValue(host, "name"), "main") }
 
 // clusterValue returns the value of a key in the cluster section, or "".
@@ -233,8 +235,8 @@ func (f *fleet) roleView(m *member, role string) *runner.View {
 	return v
 }
 
-// involvedHosts returns the hosts whose inventory problems abort a run: the hosts of the run and the rest of their
-// clusters. Problems of other clusters, and of hosts that pgrun cannot reach, do not matter.
+// involvedHosts returns the hosts of the run and the other hosts of their clusters. Only inventory problems of these
+// hosts abort the run. Problems of hosts that pgrun cannot reach are ignored.
 func involvedHosts(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
 	chosen, clusters := map[string]bool{}, map[string]bool{}
 	// include clusters that share a machine: an error in a guest's cluster would close the guest's ports on the owner
@@ -280,8 +282,8 @@ type addressKey struct {
 	address netip.Addr
 }
 
-// decodeAll decodes the sections of all hosts. Involved hosts come first, because a section's problems are reported
-// only when it is first decoded. It returns false if there are too many problems.
+// decodeAll decodes the role settings of all hosts, and returns false if there are too many problems. Settings that
+// hosts share report their problems only once, so the hosts involved in the run are decoded first.
 func (f *fleet) decodeAll() bool {
 	taken := map[addressKey]bool{}
 	if !f.decodeInvolved(taken) {
@@ -299,7 +301,7 @@ func (f *fleet) decodeAll() bool {
 	return true
 }
 
-// decodeInvolved decodes the involved hosts and checks their addresses.
+// decodeInvolved decodes the settings of the hosts involved in the run, and checks their addresses.
 func (f *fleet) decodeInvolved(taken map[addressKey]bool) bool {
 	clusters, clashes := map[string][]*inventory.Host{}, 0
 	for _, host := range f.inventory.Hosts {

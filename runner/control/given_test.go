@@ -30,7 +30,7 @@ func TestActionsAreGivenVariables(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	for problem, adjust := range map[string]func(*Options){
-		"is missing: write -e host=NAME with the host to remove": withVariables(),
+		"is missing: pass -e host=NAME, where NAME is the host to remove": withVariables(),
 		"is empty": withVariables("host="),
 	} {
 		if _, problems := l.run(threeHosts, removePlay, adjust); !strings.Contains(problems, problem) {

@@ -13,8 +13,8 @@ import (
 // guestKey is the key in a guest's cluster section that names the owner of its machine.
 const guestKey = "guest_of"
 
-// mergeGuestClaims adds each guest's ports, directories, units and packages to its owner's claims, so that the owner's
-// firewall, checks and package installation cover them.
+// mergeGuestClaims handles guests, which are hosts that use another host's machine. It adds each guest's resources,
+// such as ports and packages, to the machine's owner. The owner then opens those ports and installs those packages.
 func (f *fleet) mergeGuestClaims() {
 	f.checkUndeclaredGuests()
 	for _, guest := range f.members {
@@ -32,8 +32,8 @@ func (f *fleet) mergeGuestClaims() {
 	}
 }
 
-// checkUndeclaredGuests reports backup hosts of two clusters that share a machine although neither is a guest. They
-// would overwrite each other's certificates.
+// checkUndeclaredGuests reports backup hosts of two clusters that share a machine without setting cluster.guest_of.
+// They would overwrite each other's certificates.
 func (f *fleet) checkUndeclaredGuests() {
 	machines := map[string]*member{}
 	for _, m := range f.members {
@@ -52,7 +52,7 @@ func (f *fleet) checkUndeclaredGuests() {
 	}
 }
 
-// checkOwner reports whether a guest may use the machine of the owner it names.
+// checkOwner reports whether guest may share the machine of the host named in its cluster.guest_of.
 func (f *fleet) checkOwner(guest *member) bool {
 	v, name := f.roleView(guest, clusterRole), guest.peer.GuestOf
 	switch owner := f.byName[name]; {
@@ -62,18 +62,19 @@ func (f *fleet) checkOwner(guest *member) bool {
 		v.Problem(guestKey, "%s is in the same cluster (%s) as this host: name the backup host of another cluster", name,
 			guest.cluster)
 	case owner.peer.Guest():
-		v.Problem(guestKey, "%s is itself a guest: name the owner of its machine, %s", name, owner.peer.GuestOf)
+		v.Problem(guestKey, "%s is itself a guest on another host's machine: set guest_of to that host, %s",
+			name, owner.peer.GuestOf)
 	case !f.isBackupOnly(guest):
 		v.Problem(guestKey, "is only for a dedicated backup host: put %s in the group %s and in no other pgrun group",
 			guest.peer.Name, runner.Backups)
 	case !f.isBackupOnly(owner): // etcd and Prometheus may trust any local user
-		v.Problem(guestKey, "%s must be a dedicated backup host, or the cluster %s could reach its other services: put it "+
-			"in the group %s and in no other pgrun group", name, guest.cluster, runner.Backups)
+		v.Problem(guestKey, "%s must be a dedicated backup host, because cluster %s could reach any other service on it: "+
+			"put the host in the group %s and in no other pgrun group", name, guest.cluster, runner.Backups)
 	case !requiresClientCerts(owner) || !requiresClientCerts(guest):
 		v.Problem(guestKey, "needs pki.members: true in the clusters %s and %s: both accept connections from the address "+
 			"of %s, so only certificates keep one cluster out of the other's etcd", owner.cluster, guest.cluster, name)
 	case owner.peer.Address != guest.peer.Address:
-		v.Problem(guestKey, "%s has the address %s, and %s has %s: they are the same machine, so give both the same address",
+		v.Problem(guestKey, "%s has the address %s, but %s has %s: they are the same machine, so give both the same address",
 			name, owner.peer.Address, guest.peer.Name, guest.peer.Address)
 	default:
 		return true
@@ -81,8 +82,8 @@ func (f *fleet) checkOwner(guest *member) bool {
 	return false
 }
 
-// requiresClientCerts reports whether a host's cluster authenticates its members by certificate. It detects this by
-// checking whether the signing role claims a certificate for pgrun itself.
+// requiresClientCerts reports whether a host's cluster authenticates its members by certificate. Only in such a cluster
+// does the signing role request a client certificate for pgrun.
 func requiresClientCerts(m *member) bool {
 	return slices.ContainsFunc(m.peer.Claims, func(c runner.Claims) bool {
 		_, signs := m.roles[c.Role].(runner.Signer)
@@ -96,11 +97,12 @@ func (f *fleet) isBackupOnly(m *member) bool {
 	})
 }
 
-// checkClaims reports claims of a guest that the owner's machine cannot satisfy.
+// checkClaims reports the packages, ports and directories that guest needs but cannot have on owner's machine.
 func (f *fleet) checkClaims(guest, owner *member, c runner.Claims) {
 	v := f.roleView(guest, c.Role)
 	if len(c.Packages) > 0 && !runner.Wants(owner.roles[c.Role], f.roleView(owner, c.Role)) {
-		v.Problem("", "%s needs %s, but %s does not install it: set up %s for the cluster %s too", guest.peer.Name,
+		v.Problem("", "%s needs the package %s, but the machine's owner %s does not install it: set up %s for the "+
+			"cluster %s too", guest.peer.Name,
 			c.Packages[0], owner.peer.Name, c.Role, owner.cluster)
 	}
 	for _, taken := range owner.peer.Ports() {
@@ -123,8 +125,8 @@ func (f *fleet) checkClaims(guest, owner *member, c runner.Claims) {
 
 func isWithin(dir, parent string) bool { return strings.HasPrefix(dir+"/", parent+"/") }
 
-// resolvePortGroups returns a guest's ports with group names replaced by addresses. The owner would otherwise look the
-// groups up in its own cluster.
+// resolvePortGroups returns a copy of ports in which each allowed group is replaced by its hosts' addresses. The
+// machine's owner opens these ports, and would otherwise look the groups up in the wrong cluster.
 func (f *fleet) resolvePortGroups(guest *member, ports []runner.Port) (list []runner.Port) {
 	for _, p := range ports {
 		p.What, p.Networks = p.What+" for "+guest.cluster, slices.Clone(p.Networks)
@@ -158,7 +160,7 @@ func clusterSetsOf(inv *inventory.Inventory) clusterSets {
 	return s
 }
 
-// root returns the same name for all clusters that share machines.
+// root returns the cluster that represents the given cluster's set. Clusters that share machines have the same root.
 func (s clusterSets) root(cluster string) string {
 	for s[cluster] != "" {
 		cluster = s[cluster]
@@ -176,8 +178,8 @@ func (p *Plan) byClusterSet(hosts []string) map[string][]string {
 	return sets
 }
 
-// validateShared checks an action that must cover all clusters on a machine, and reports a problem if the run excludes
-// some of their hosts.
+// validateShared is for actions that must run on all clusters that share a machine. It reports a problem if the run
+// excludes a host of those clusters.
 func (p *Plan) validateShared(role, action string, hosts []string) {
 	s, inRun := clusterSetsOf(p.options.Inventory), p.byClusterSet(hosts)
 	for _, guest := range p.fleet.members {
@@ -193,15 +195,15 @@ func (p *Plan) validateShared(role, action string, hosts []string) {
 			}
 		}
 		if len(missing) > 0 {
-			p.options.Problems.Add(config.Pos{}, "", "several clusters share %s, so %s must have the same version in all of "+
-				"them, but this run excludes %s: include these hosts, or add --skip-tags %[2]s",
+			p.options.Problems.Add(config.Pos{}, "", "several clusters share host %s, so %s must have the same version in all "+
+				"of them, but this run excludes %s: include these hosts, or add --skip-tags %[2]s",
 				guest.peer.GuestOf, role, joinFirstFew(missing))
 			return
 		}
 	}
 }
 
-// warnMissingOwners warns about guests that are set up without their owners.
+// warnMissingOwners warns if the run sets up a host with cluster.guest_of but not the host that owns the machine.
 func (p *Plan) warnMissingOwners() {
 	for _, name := range p.Hosts {
 		if owner := p.fleet.byName[name].peer.GuestOf; owner != "" && len(p.applies[name]) > 0 && len(p.applies[owner]) == 0 {
@@ -212,7 +214,8 @@ func (p *Plan) warnMissingOwners() {
 	}
 }
 
-// forEachOwnersFirst is like forEach, but a guest waits for its owner to finish, because it needs the owner's packages.
+// forEachOwnersFirst is like forEach, but a host with cluster.guest_of waits for the machine's owner, which installs
+// the packages for both.
 func (r *run) forEachOwnersFirst(links []*link, do func(*link)) {
 	ended := make(map[string]chan struct{}, len(links))
 	for _, l := range links {

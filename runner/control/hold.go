@@ -29,7 +29,7 @@ type holdHandler struct {
 	killed bool
 }
 
-// handle is the responder for pooler requests. It replies once all poolers have responded.
+// handle answers a worker's request to pause or resume clients. It replies once all poolers have responded.
 func (h *holdHandler) handle(body []byte) (response, error) {
 	action := string(body)
 	if action == runner.ActionStrike {
@@ -57,8 +57,8 @@ func (p *Plan) mayHold(host string) bool {
 	})
 }
 
-// addPoolerRoles adds the pooler roles to the hosts of each cluster in which a role of the run may pause clients. The
-// plays do not have to list these roles.
+// addPoolerRoles adds the pooler roles to the run even if no play lists them. It does so only for clusters in which the
+// run may need to pause clients.
 func (p *Plan) addPoolerRoles() {
 	asks := map[string]bool{} // by cluster
 	for _, host := range p.Hosts {
@@ -144,7 +144,7 @@ func (r *run) callIdleHost(from, host string, request wire.Request) (wire.Reply,
 	return reply, err
 }
 
-// handleKill handles a drill's request to kill a service on another host. A drill may kill only once.
+// handleKill handles a failover drill's request to kill a service on another host. Only one such request is allowed.
 func (h *holdHandler) handleKill() (response, error) {
 	if h.runOnPoolers == nil {
 		return respondNoOtherHost, nil
@@ -173,7 +173,7 @@ type victim struct {
 	rank       int
 }
 
-// killService runs ActionStrike on one host: of the hosts where the action is due, the one with the lowest rank.
+// killService runs ActionStrike on the lowest-ranked host on which that action is due.
 func (r *run) killService(from string) error {
 	due, err := r.findVictims(from)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 // identifyLocalHost returns the inventory name of this machine. It tries, in order: the host named by --as, the only
-// host with a local address, and the host with this machine's hostname. Guests share their owner's address, so they
-// need --as.
+// host with a local address, and the host with this machine's hostname. A host with cluster.guest_of has no address of
+// its own, so it needs --as.
 func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 	if as != "" {
 		if inv.Host(as) == nil {
@@ -46,7 +46,7 @@ func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 	}
 }
 
-// hostsWithAddress returns the non-guest hosts that have one of the addresses.
+// hostsWithAddress returns the hosts that have one of the addresses, except hosts with cluster.guest_of.
 func hostsWithAddress(inv *inventory.Inventory, mine []netip.Addr) []string {
 	var found []string
 	for _, host := range inv.Hosts {
@@ -78,7 +78,7 @@ func currentOperator() string {
 	return name + "@" + hostname
 }
 
-// lockOwner describes this run to other runs that find a host locked.
+// lockOwner returns a description of this run. Other runs show it when they find a host locked.
 func lockOwner(operator, playbook string) string {
 	return fmt.Sprintf("%s, pgrun %s, process %d, since %s", operator, playbook, os.Getpid(), time.Now().Format(time.DateTime))
 }

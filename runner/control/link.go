@@ -71,8 +71,8 @@ func (l *link) abort(why error) {
 	_ = l.stream.Close()
 }
 
-// receiveLoop reads the worker's replies and forwards events with their host and play. The silence timer is paused
-// while forwarding, because blocked output is not the worker's fault.
+// receiveLoop reads the worker's replies and forwards their events to the operator. The worker's response timeout is
+// paused during forwarding, which can block on the controller's own output.
 func (l *link) receiveLoop() {
 	timer := time.AfterFunc(silenceTimeout, func() { l.abort(fmt.Errorf("no response for %s", silenceTimeout)) })
 	defer timer.Stop()
@@ -297,7 +297,7 @@ func fitsInFrame(setup *wire.Setup) bool {
 // peersFrame is roughly how many bytes of peers one frame holds.
 const peersFrame = wire.MaxFrame / 8
 
-// peerFrames returns the hosts of a host's cluster, split into frames.
+// peerFrames returns all hosts in the given host's cluster, split into batches that each fit in one frame.
 func (p *Plan) peerFrames(host string) [][]runner.Peer {
 	if p.setups[host].TasksOnly {
 		return nil

@@ -22,7 +22,7 @@ all:
     monitor: {hosts: {mon1: {}}}
 `
 	for _, c := range []struct{ inventory, limit, want string }{
-		{inv, "", "no monitor host watches stock: set `pgmonitor: {watched_by: orders}` under all"},
+		{inv, "", "no monitor host watches stock: set `pgmonitor: {watched_by: orders}` in the group \"all\""},
 		{inv, "db2", "no monitor host watches stock"},
 		{inv, "db1", ""},
 		{strings.Replace(inv, "monitor: {hosts: {mon1: {}}}", "monitor: {hosts: {mon1: {}, db3: {}}}", 1), "", ""},

@@ -92,7 +92,7 @@ type Summary struct {
 // OK reports whether nothing failed.
 func (s Summary) OK() bool { return len(s.Kinds) == 0 }
 
-// Changed reports whether anything changed, or with Check would change.
+// Changed reports whether the run changed anything or, in check mode, would have.
 func (s Summary) Changed() bool {
 	for _, c := range s.Hosts {
 		if c.Changed > 0 {

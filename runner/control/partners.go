@@ -39,8 +39,8 @@ func findPartners(inv *inventory.Inventory) map[string]string {
 	return other
 }
 
-// setPartners gives each host a description of the partner cluster. It runs twice: before the roles publish and claim,
-// because they need the partner's addresses, and again afterwards to include the results.
+// setPartners gives each host a description of its cluster's standby or source cluster. It is called twice. The first
+// call provides the addresses that the roles' Publish and Claims methods need. The second adds those methods' results.
 func (f *fleet) setPartners() {
 	described := map[string]*runner.Related{}
 	for _, cluster := range f.partners {
@@ -75,17 +75,17 @@ func (f *fleet) checkPartners() {
 func (f *fleet) reportInvalidPartner(v *runner.View, of map[string]string) {
 	switch source := of[v.Cluster]; {
 	case source == v.Cluster:
-		v.Problem(standbyKey, "%s cannot be a standby of itself: set the key only for the hosts of the standby cluster, "+
+		v.Problem(standbyKey, "%s cannot be a standby of itself: set standby_of only for the hosts of the standby cluster, "+
 			"and give them a cluster.name of their own", source)
 	case of[source] == v.Cluster:
-		v.Problem(standbyKey, "%s and %s are standbys of each other, so neither would accept writes: remove the key from "+
-			"one of them", v.Cluster, source)
+		v.Problem(standbyKey, "%s and %s are standbys of each other, so neither would accept writes: remove standby_of "+
+			"from one of them", v.Cluster, source)
 	case of[source] != "":
-		v.Problem(standbyKey, "%s is a standby cluster itself, and pgrun does not support chains or cycles: name a "+
-			"cluster without this key", source)
+		v.Problem(standbyKey, "%s is a standby cluster itself, and pgrun does not support chains or cycles: name a cluster "+
+			"that does not set standby_of", source)
 	case f.partners[source] != "":
 		v.Problem(standbyKey, "%s already has the standby cluster %s and can have only one: for more copies, add members "+
-			"to that cluster",
+			"to the existing standby cluster",
 			source, f.partners[source])
 	default:
 		v.Problem(standbyKey, "the inventory has no cluster %q%s: use the cluster.name of another cluster, or "+
@@ -94,8 +94,8 @@ func (f *fleet) reportInvalidPartner(v *runner.View, of map[string]string) {
 	}
 }
 
-// checkReplicatedSecrets reports replicated secrets, such as database passwords, that the inventory sets differently
-// for a cluster and its standby.
+// checkReplicatedSecrets reports secrets that differ between a cluster and its standby in the inventory. It compares
+// only secrets that replication copies, such as database passwords.
 func (p *Plan) checkReplicatedSecrets(ctx context.Context) {
 	f := p.fleet
 	if p.options.Shows {
@@ -115,14 +115,14 @@ func (p *Plan) checkReplicatedSecrets(ctx context.Context) {
 			for _, key := range replicator.Replicated() {
 				if f.secretsDiffer(ctx, a.host, b.host, role, key) {
 					f.roleView(a, role).Problem(key, "differs between %s and %s, but a standby cluster replicates the database "+
-						"roles of its source: set it once, for the hosts of both clusters", a.cluster, b.cluster)
+						"roles of its source: set this option once, for the hosts of both clusters", a.cluster, b.cluster)
 				}
 			}
 		}
 	}
 }
 
-// validatePartners reports a run that excludes the partner cluster although a step needs it.
+// validatePartners reports a problem if a step needs both a cluster and its standby, but the run excludes one of them.
 func (p *Plan) validatePartners() {
 	if p.survivor != "" && p.options.Limit != "" && len(p.survivorHosts()) == 0 {
 		p.options.Problems.Add(config.Pos{File: "--limit"}, "", "excludes the database hosts of %s, which is the failover "+
@@ -136,8 +136,8 @@ func (p *Plan) validatePartners() {
 		inRun := p.clustersOf(p.Hosts)
 		for _, cluster := range inRun {
 			if other := p.fleet.partners[cluster]; other != "" && !slices.Contains(inRun, other) {
-				p.options.Problems.Add(config.Pos{File: "--limit"}, "", "%s and %s both take part in this playbook: "+
-					"include the hosts of %[2]s", cluster, other)
+				p.options.Problems.Add(config.Pos{File: "--limit"}, "", "this playbook needs both clusters, %s and %s: include "+
+					"the hosts of %[2]s", cluster, other)
 			}
 		}
 		return
@@ -151,7 +151,7 @@ func (p *Plan) mayBeLost(host string) bool {
 		(m.peer.Site != p.survivor || p.fleet.partners[m.cluster] == p.survivor)
 }
 
-// survivorHosts returns the database hosts of the run that may take over.
+// survivorHosts returns the run's database hosts in the cluster or site that is the failover target.
 func (p *Plan) survivorHosts() []string {
 	return slices.DeleteFunc(slices.Clone(p.Hosts), func(host string) bool {
 		return p.mayBeLost(host) || !p.fleet.byName[host].peer.In("postgres")

@@ -103,7 +103,8 @@ func (r *run) splitPlay(play playbooks.Play) []playPart {
 	return list
 }
 
-// canRunProofs reports whether actions marked Proof can run: every host must have been set up successfully.
+// canRunProofs reports whether the end-to-end tests (Action.Proof) can run. They require that every host was set up
+// successfully.
 func (r *run) canRunProofs() bool {
 	return !r.options.Check && !r.options.Local && r.summary().OK()
 }
@@ -145,7 +146,7 @@ func (r *run) runPart(ctx context.Context, play playbooks.Play, p playPart, host
 	})
 }
 
-// buildRequest returns the request for a part that runs on all hosts in parallel.
+// buildRequest returns the worker request for a part of a play that runs on all hosts in parallel.
 func (p playPart) buildRequest(failed []string) wire.Request {
 	if p.action == nil {
 		return wire.Request{Apply: &wire.Apply{Roles: p.roles, Failed: failed}}
@@ -155,7 +156,7 @@ func (p playPart) buildRequest(failed []string) wire.Request {
 	return wire.Request{Turn: &turn}
 }
 
-// emitDone reports that a host has finished the play, if p is its last part.
+// emitDone reports that a host has finished the play, if p is the play's last part.
 func (r *run) emitDone(l *link, play playbooks.Play, p playPart) {
 	if p.last {
 		r.emitEvent(runner.Event{Event: runner.EventDone, Host: l.host, Play: play.Name})
@@ -206,8 +207,8 @@ func (r *run) runRollingStep(ctx context.Context, l *link, play playbooks.Play, 
 	return true, err
 }
 
-// failHost drops a host from the run. It does not report a failure that a step already reported, or an interruption
-// caused by stopping the run.
+// failHost drops a host from the run and reports err. It skips the report if a step has already made it, or if err only
+// means that the run was stopped.
 func (r *run) failHost(l *link, play playbooks.Play, err error) {
 	var reported *workerFailure
 	if !errors.As(err, &reported) || !r.isAlreadyReported(l.host, reported.failure) {

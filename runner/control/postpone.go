@@ -14,8 +14,8 @@ func (r *run) isPostponed(p playPart, hosts []string) bool {
 	return p.restarts && (r.options.NoRestart || r.appliesRoles() && slices.ContainsFunc(hosts, r.postponesRestarts))
 }
 
-// Interrupts reports whether the playbook inherently interrupts services, as an upgrade does, and has no restarts that
-// --no-restart could postpone.
+// Interrupts reports whether the playbook interrupts services even with --no-restart, as an upgrade does. It is false
+// for any playbook with restarts that can be postponed.
 func (p *Plan) Interrupts() bool {
 	interrupts := false
 	for _, planned := range p.Plays {
@@ -54,8 +54,8 @@ func (r *run) reportPostponed(due []candidate, play playbooks.Play, p playPart) 
 	}
 }
 
-// reportRefusals reports the refusals of all hosts before the first host acts, so that a run does not stop halfway for
-// a reason that was known in advance.
+// reportRefusals prints the refusal of each host that would refuse the action, and returns true if there is any. It is
+// called before the action starts on any host, so that the run does not stop halfway.
 func (r *run) reportRefusals(due []candidate, play playbooks.Play, p playPart) bool {
 	refused := false
 	for _, c := range due {
@@ -70,7 +70,8 @@ func (r *run) reportRefusals(due []candidate, play playbooks.Play, p playPart) b
 	return refused
 }
 
-// Preview returns the plan in check mode. It omits tasks, because those with check_mode: false would run twice.
+// Preview returns a check-mode copy of the plan. The copy omits tasks, because a task with `check_mode: false` would
+// run both in the preview and in the real run.
 func (p *Plan) Preview() *Plan {
 	preview := *p
 	preview.options.Check = true

@@ -54,7 +54,8 @@ type PlannedPlay struct {
 // Cluster returns the name of a host's cluster.
 func (p *Plan) Cluster(host string) string { return p.fleet.byName[host].cluster }
 
-// Prepare builds the plan and finds every problem in the inventory and playbook. Its error comes from Options.Problems.
+// Prepare builds the plan and validates the inventory and the playbook. The error lists the problems collected in
+// o.Problems.
 func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	o.Playbook = expandPlaybook(o)
 	p := &Plan{options: o, setups: map[string]wire.Setup{}, connections: map[string]inventory.Connection{},
@@ -103,8 +104,8 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	return p, o.Problems.Err()
 }
 
-// buildFleet returns the fleet. A run with only tasks reads no sections, because its inventory need not be written for
-// roles.
+// buildFleet resolves the inventory's hosts and their role settings. If the plays have only tasks, it skips the role
+// settings, so that any Ansible inventory works.
 func (p *Plan) buildFleet(plays []PlannedPlay) *fleet {
 	o := p.options
 	withRoles := slices.DeleteFunc(slices.Clone(plays), func(planned PlannedPlay) bool {
@@ -125,9 +126,9 @@ func (p *Plan) buildFleet(plays []PlannedPlay) *fleet {
 	return f
 }
 
-// validateSections validates every section that a host receives. That includes sections that other roles only read, and
-// the cluster section, because the cluster name appears in paths. Validation is skipped if a host of the cluster has no
-// address or the inventory was only partly read, because most problems would then be follow-up errors.
+// validateSections validates every inventory section that is sent to a host, even if the section's role does not run
+// there. It skips validation if a host of the cluster has no address or the inventory was only partly read. Most
+// problems would then be follow-up errors.
 func (p *Plan) validateSections() {
 	for _, name := range p.Hosts {
 		if p.fleet.shouldGiveUp() {
@@ -170,8 +171,8 @@ func (p *Plan) checkConnections() {
 	}
 }
 
-// buildSetup builds the setup that is sent to a host. Secrets are read here, once, and only for the sections that are
-// sent.
+// buildSetup builds the setup message for a host's worker. It reads only the secrets in the settings that the host
+// receives.
 func (p *Plan) buildSetup(ctx context.Context, m *member) {
 	o := p.options
 	who, playbook := currentOperator(), filepath.Base(o.Playbook.Path)
@@ -206,7 +207,8 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 		}
 	}
 	if !fitsInFrame(&setup) {
-		o.Problems.Add(m.host.Pos(), "", "the sections of %s exceed 1 MiB in total, which is the limit for one host",
+		o.Problems.Add(m.host.Pos(), "", "the role settings of host %s exceed 1 MiB in total, which is the limit "+
+			"for one host",
 			m.host.Name)
 	}
 	connection, err := o.Inventory.ResolveConnection(ctx, m.host)
@@ -227,16 +229,19 @@ func (p *Plan) remoteUser(host string) (user string) {
 			continue
 		}
 		if user != "" && user != named {
-			p.options.Problems.Add(planned.Play.Pos, "remote_user", "pgrun logs in to %s only once, and an earlier play uses "+
-				"the user %s: use become_user, or split the playbook in two", host, user)
+			p.options.Problems.Add(planned.Play.Pos, "remote_user", "pgrun logs in to %s only once, but an earlier play "+
+				"already uses the user %s: use become_user, or split the playbook in two", host, user)
 		}
 		user = named
 	}
 	return user
 }
 
-// sectionsFor returns the sections that a host receives: the sections of its own roles, any sections that those roles
-// read, the cluster section, and the sections of the roles that store the maintenance lock and the procedure state.
+// sectionsFor returns the names of the inventory sections that are sent to a host:
+//
+//   - the sections of the host's roles, and any others that those roles read
+//   - the cluster section
+//   - the sections of the roles that store the maintenance lock and the procedure state
 func (p *Plan) sectionsFor(m *member) []string {
 	if len(p.rolesOf[m.host.Name]) == 0 {
 		return nil

@@ -47,8 +47,8 @@ func (p *Plan) intentFor(cluster string) (run wire.Intent) {
 	return run
 }
 
-// stateReaders picks one host per cluster to read the procedure state. It prefers a host that runs the store (etcd),
-// because that is fastest, and skips guests, which cannot reach the store.
+// stateReaders picks one host per cluster to read the procedure state from etcd. It prefers an etcd member for speed.
+// It skips hosts with cluster.guest_of, which cannot reach etcd.
 func (r *run) stateReaders() []*link {
 	registry := r.options.Registry
 	i := slices.IndexFunc(registry, func(entry runner.Entry) bool {
@@ -71,7 +71,8 @@ func (r *run) stateReaders() []*link {
 	return readers
 }
 
-// guardProcedures ends the run before its first play if a procedure in progress does not allow it.
+// guardProcedures ends the run before its first play if the run conflicts with an unfinished procedure, such as a
+// restore.
 func (r *run) guardProcedures(ctx context.Context) {
 	r.forEach(r.stateReaders(), func(l *link) {
 		intent := r.plan.intentFor(r.plan.Cluster(l.host))
@@ -84,7 +85,8 @@ func (r *run) guardProcedures(ctx context.Context) {
 	})
 }
 
-// queryProcedureState has a host read its cluster's procedure state, and records which hosts are parked.
+// queryProcedureState makes a host read its cluster's procedure state, and records which hosts the procedure keeps out
+// of service.
 func (r *run) queryProcedureState(ctx context.Context, l *link, intent wire.Intent) error {
 	done, err := r.dispatch(ctx, l, playbooks.Play{}, wire.Request{Admit: &intent})
 	if err != nil {
@@ -96,7 +98,8 @@ func (r *run) queryProcedureState(ctx context.Context, l *link, intent wire.Inte
 	return nil
 }
 
-// afterPlay picks up changes made by procedure steps, and reports whether the run continues.
+// afterPlay reports whether the run continues after a play. If the play may have changed which hosts are out of
+// service, it first rereads the procedure state.
 func (r *run) afterPlay(ctx context.Context, play playbooks.Play) bool {
 	parks := func(entry playbooks.RoleEntry) bool { return r.plan.entryHasScope(entry, runner.Parks) }
 	if !r.isStopped() && slices.ContainsFunc(play.Roles, parks) {
@@ -108,8 +111,8 @@ func (r *run) afterPlay(ctx context.Context, play playbooks.Play) bool {
 	return !r.endRequested
 }
 
-// noteEndRequest records a host's request to end the run. It honors the request only from a step that is limited to one
-// cluster, or to a cluster and its standby, so that the work on an unrelated cluster is never cut short.
+// noteEndRequest records a host's request to end the run. Only steps with the scope OneCluster or BothSides may end a
+// run. Any other step could cut short the work on an unrelated cluster.
 func (r *run) noteEndRequest(request wire.Request, done *wire.Done) {
 	if !done.Last || request.Turn == nil {
 		return
@@ -163,8 +166,8 @@ func (r *run) fetchFile(asked wire.Relay) ([]byte, error) {
 	return reply.Body, nil
 }
 
-// validateOneCluster reports a run that spans several clusters but has a single-cluster action. The check is skipped if
-// the plan is only listed.
+// validateOneCluster reports a problem if the run spans several clusters but has a single-cluster action. It does
+// nothing if the plan is only printed, as with --list-tasks.
 func (p *Plan) validateOneCluster() {
 	if p.options.ListOnly {
 		return
@@ -189,7 +192,7 @@ func (p *Plan) clustersOf(hosts []string) []string {
 	return names
 }
 
-// limitChoices lists the -l flag that selects each of the hosts' clusters.
+// limitChoices returns one suggested -l flag for each cluster that the hosts belong to.
 func (p *Plan) limitChoices(hosts []string) string {
 	var list []string
 	for _, cluster := range p.clustersOf(hosts) {
@@ -205,7 +208,8 @@ func (p *Plan) limitFlag(clusters ...string) string {
 	}), ",")
 }
 
-// withClusterState adds the cluster's parked hosts and the partner cluster's state to a request.
+// withClusterState adds two things to a request: the hosts that a procedure keeps out of service, and the state of the
+// standby or source cluster.
 func (r *run) withClusterState(host string, request wire.Request) wire.Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -107,7 +107,8 @@ func TestAnOpenProcedureRefusesOtherRuns(t *testing.T) {
 		"no quorum":        {noQuorum, playOf(""), nil, ""},
 		"no store":         {func(bool) (*runner.Journal, error) { return nil, errors.New("refused") }, playOf(""), nil, ""},
 		"unknown procedure": {openAt("melt", "agree"), playOf("agree"), nil, "the data moves, and that has not finished: " +
-			"this pgrun does not know the procedure melt: resume it or roll it back with the pgrun version that started it"},
+			"this version of pgrun does not know the procedure melt: " +
+			"resume it or roll it back with the pgrun version that started it"},
 	} {
 		l := storeLab(t, c.read)
 		summary, problems := l.run(withStore, c.play, c.adjust)

@@ -80,7 +80,7 @@ func (p *progress) update(step int64, left time.Duration) error {
 	return nil
 }
 
-// extendDeadlines extends the deadlines by the time that the output was blocked.
+// extendDeadlines gives the worker back the time during which the controller was blocked on its own output.
 func (p *progress) extendDeadlines(since time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -28,7 +28,7 @@ type responders map[string]responder
 
 func respondNoOtherHost() ([]byte, error) { return nil, errNoOtherHost }
 
-// startResponse answers a worker's request in the background, so that the host's frames are still read.
+// startResponse answers a worker's request in the background, so that the receive loop is not blocked.
 func (l *link) startResponse(kind string, body []byte) error {
 	take, known := l.responders[kind]
 	if !known {
@@ -56,8 +56,8 @@ type signer struct {
 	asked int
 }
 
-// handle is the responder for certificate requests. A host may make one request for each certificate that its roles
-// claim. If the signing role refuses, the host's step fails.
+// handle answers a worker's certificate request. A host may make one request for each certificate that its roles need.
+// If the signing role refuses, the host's step fails.
 func (s *signer) handle(body []byte) (response, error) {
 	if s == nil {
 		return nil, protocolError("a request for a certificate")
@@ -75,14 +75,15 @@ func (s *signer) handle(body []byte) (response, error) {
 	return func() ([]byte, error) { return s.role.Sign(context.Background(), s.view, request) }, nil
 }
 
-// addSigner stores the role that signs for a host, if the run may need certificates.
+// addSigner records which role signs a host's certificates, if the run may need any.
 func (p *Plan) addSigner(m *member, role string, full runner.Role) {
 	if s, ok := full.(runner.Signer); ok && !p.options.Check && p.signs[m.host.Name] {
 		p.signers[m.host.Name] = &signer{role: s, view: p.fleet.roleView(m, role)}
 	}
 }
 
-// stripControllerKeys returns a section without the keys that never leave the controller.
+// stripControllerKeys returns a role's settings without the options that must stay on the controller, such as the CA
+// key.
 func stripControllerKeys(role runner.Role, section *yaml.Node) *yaml.Node {
 	if s, ok := role.(runner.Signer); ok {
 		return config.Without(section, s.Kept()...)
@@ -103,7 +104,7 @@ type reachHandler struct {
 	asked int
 }
 
-// handle is the responder for new connections.
+// handle answers a worker's request to test a new connection to its host.
 func (r *reachHandler) handle([]byte) (response, error) {
 	if r.asked++; r.asked > maxReachRequests {
 		return nil, protocolError("more than %d requests for a new connection", maxReachRequests)

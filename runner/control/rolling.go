@@ -24,8 +24,8 @@ type candidate struct {
 	refused *runner.Failure
 }
 
-// runRolling runs an action on the hosts of each cluster, one host at a time. It surveys the remaining hosts again
-// before each step, because the leader may have changed.
+// runRolling runs an action on the hosts of each cluster, one host at a time. After each host it recomputes the order
+// of the rest, because the leader may have changed.
 func (r *run) runRolling(ctx context.Context, play playbooks.Play, p playPart, hosts []string) {
 	var group sync.WaitGroup
 	for _, members := range r.byCluster(hosts) {
@@ -88,7 +88,8 @@ func (r *run) rollCluster(ctx context.Context, play playbooks.Play, p playPart, 
 	return true
 }
 
-// markActed records that the host's cluster has run a rolling step, and reports whether it had already run one.
+// markActed records that a rolling step has run in the host's cluster. It returns false the first time for each
+// cluster.
 func (r *run) markActed(host string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +98,7 @@ func (r *run) markActed(host string) bool {
 	return r.acted[cluster]
 }
 
-// nothingToDo reports whether no host is due, or the restarts are postponed.
+// nothingToDo returns true if no host needs the action, or if the action is a postponed restart.
 func (r *run) nothingToDo(due []candidate, waiting []*link, play playbooks.Play, p playPart, hosts []string) bool {
 	switch {
 	case len(due) == 0:
@@ -110,8 +111,8 @@ func (r *run) nothingToDo(due []candidate, waiting []*link, play playbooks.Play,
 	return true
 }
 
-// refuseIfUnsafe refuses a rolling step if a host of the play has left the run. It also refuses the first step if any
-// host would refuse to start.
+// refuseIfUnsafe refuses a rolling step if a host of the play has left the run. Before the first step, it also refuses
+// if a precondition fails on any host. It returns true if it refused.
 func (r *run) refuseIfUnsafe(due []candidate, play playbooks.Play, p playPart, hosts []string, first bool) bool {
 	if missing := r.missingHosts(hosts); len(missing) > 0 {
 		r.refuseForMissing(due[0].link, play, p, missing)
@@ -120,9 +121,8 @@ func (r *run) refuseIfUnsafe(due []candidate, play playbooks.Play, p playPart, h
 	return first && r.reportRefusals(due, play, p)
 }
 
-// reportStoppedAt reports which hosts are done, which are not, and how to continue. A refusal carries its own advice
-// and may need no repair. For a refusal, the note therefore explains how to continue only if repeating the same command
-// would start over.
+// reportStoppedAt prints where a rolling action stopped, which hosts are done, and how to continue. A refusal has its
+// own advice, so in that case the instructions are added only if resuming needs different -e variables.
 func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p playPart, done map[string]bool,
 	rest []candidate) {
 	waiting := make([]string, len(rest))
@@ -144,8 +144,7 @@ func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p pla
 		Why: why})
 }
 
-// resumeHint returns advice on which variables to replace so that repeating the command resumes the run instead of
-// starting over.
+// resumeHint tells the operator which -e variables to change in order to resume the run instead of starting over.
 func (r *run) resumeHint(p playPart) string {
 	action, _ := r.lookupAction(playbooks.RoleEntry{Role: p.action.Role, Action: p.action.Name})
 	var text string
@@ -184,8 +183,8 @@ func (r *run) findCandidates(ctx context.Context, play playbooks.Play, p playPar
 	return rankCandidates(links, surveys), true
 }
 
-// surveyHosts surveys all hosts in parallel. If a host fails to answer, it is dropped from the run and the result is
-// false.
+// surveyHosts asks all hosts in parallel whether they need the action. If a host fails to answer, it is dropped from
+// the run and the bool is false.
 func (r *run) surveyHosts(ctx context.Context, play playbooks.Play, p playPart, links []*link,
 	next bool) ([]*wire.Surveyed, bool) {
 	question := *p.action
@@ -243,9 +242,10 @@ func (r *run) refuseForMissing(l *link, play playbooks.Play, p playPart, missing
 	r.forwardEvent(l.host, play.Name, runner.Event{
 		Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: p.action.Name, State: runner.Failed,
 		Failure: &runner.Failure{
-			Kind:  runner.KindRefused,
-			Error: fmt.Sprintf("this step interrupts a service, and %s %s", strings.Join(missing, ", "), why),
-			Hint:  hint,
+			Kind: runner.KindRefused,
+			Error: fmt.Sprintf("this step interrupts a service, which is unsafe because %s %s",
+				strings.Join(missing, ", "), why),
+			Hint: hint,
 		},
 	})
 }
@@ -257,8 +257,8 @@ func (r *run) allFailed(hosts []string) bool {
 	return !slices.ContainsFunc(hosts, func(host string) bool { return r.counts[host].Failed == 0 })
 }
 
-// checkHostsMatch compares the values that must be equal on all hosts of a cluster before the first host acts. It
-// returns false if a value differs or a host did not answer.
+// checkHostsMatch verifies that all hosts of a cluster agree on the values from Action.Alike, such as package versions.
+// It returns false if a value differs or a host did not answer.
 func (r *run) checkHostsMatch(ctx context.Context, play playbooks.Play, p playPart, hosts []string) bool {
 	links := r.activeLinks(hosts)
 	surveys, ok := r.surveyHosts(ctx, play, p, links, true)

@@ -49,7 +49,7 @@ type run struct {
 }
 
 // Run executes a plan. When ctx is canceled, connections are closed at once and workers finish only their current step.
-// Run waits for an in-process worker, because exiting would interrupt its step.
+// If a worker runs inside this process, Run waits for that step to end.
 func Run(ctx context.Context, plan *Plan, operator Operator) Summary {
 	r := &run{
 		plan: plan, options: plan.options, operator: operator, began: time.Now(), reporting: make(chan struct{}, 1),

@@ -13,8 +13,8 @@ import (
 // maxSettingsBytes limits the settings that a host reports, so that they fit in a frame to another host.
 const maxSettingsBytes = 128 << 10
 
-// sideReporters returns the hosts to query about whether their cluster accepts writes. It covers only clusters whose
-// partner is also in the run, and picks their database hosts, or any one host if there are none.
+// sideReporters returns the hosts to ask whether their cluster accepts writes. A cluster is asked only if its standby
+// or source is also in the run. All of its database hosts are picked or, if there are none, one other host.
 func (r *run) sideReporters() (reporters []*link) {
 	clusters := r.byCluster(r.plan.Hosts)
 	for cluster, hosts := range clusters {
@@ -35,7 +35,7 @@ func (r *run) sideReporters() (reporters []*link) {
 	return reporters
 }
 
-// querySides records which clusters with a partner accept writes.
+// querySides finds out which of the source and standby clusters in the run accept writes.
 func (r *run) querySides(ctx context.Context) {
 	query := wire.SideQuery{Settings: r.plan.hasScope(runner.BothSides)}
 	r.forEach(r.sideReporters(), func(l *link) {
@@ -66,7 +66,7 @@ func (p *Plan) hasScope(scope runner.Scope) bool {
 	return false
 }
 
-// splitBrainRefusal returns a refusal if a cluster and its partner both accept writes, and nil otherwise.
+// splitBrainRefusal returns a refusal if a source cluster and its standby both accept writes, and nil otherwise.
 func (r *run) splitBrainRefusal(cluster string) *runner.Refusal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,7 +78,7 @@ func (r *run) splitBrainRefusal(cluster string) *runner.Refusal {
 		older, newer = newer, older
 	}
 	refusal := runner.Refusing("both %s (%s) and %s (%s) accept writes", older, r.sides[older].Primary, newer,
-		r.sides[newer].Primary).Because("each acknowledges commits that the other lacks")
+		r.sides[newer].Primary).Because("each cluster acknowledges commits that the other lacks")
 	const rejoin = "once the two clusters can reach each other, run `pgrun region-rejoin.yml -e consent=%s`, which " +
 		"keeps a copy of the fenced cluster's old data"
 	if r.sides[older].Epoch == r.sides[newer].Epoch {
@@ -89,7 +89,7 @@ func (r *run) splitBrainRefusal(cluster string) *runner.Refusal {
 		"consent=%[1]s`", newer, older).Next(rejoin, older)
 }
 
-// reportSplitBrain adds a split brain to the status of both clusters.
+// reportSplitBrain adds a fault to the status of a source cluster and its standby if both accept writes.
 func (r *run) reportSplitBrain() {
 	for _, cluster := range r.plan.clustersOf(r.plan.Hosts) {
 		if fault := r.splitBrainRefusal(cluster); fault != nil {
@@ -100,8 +100,8 @@ func (r *run) reportSplitBrain() {
 	}
 }
 
-// guardSplitBrain ends the run before its first play if a cluster and its partner both accept writes, unless the run is
-// meant to resolve the split brain. Runs with only tasks are allowed, since the operator may need them for the repair.
+// guardSplitBrain ends the run before its first play if a source cluster and its standby both accept writes. It allows
+// runs that resolve the split brain. It also allows task-only runs, which the operator may need for the repair.
 func (r *run) guardSplitBrain(ctx context.Context) {
 	if r.isStopped() {
 		return
@@ -124,8 +124,8 @@ func (r *run) guardSplitBrain(ctx context.Context) {
 	}
 }
 
-// notifyIfNoMembers notifies the other hosts of a cluster, even in the middle of a step, when its last database host
-// has left the run. Otherwise they would wait for a leader that never appears.
+// notifyIfNoMembers notifies a cluster's remaining hosts when the last database host has left the run. The notice
+// reaches them even during a step, so that they stop waiting for a leader.
 func (r *run) notifyIfNoMembers(host string) {
 	m := r.plan.fleet.byName[host]
 	if m == nil || !m.peer.In("postgres") {

@@ -34,8 +34,8 @@ func (p *Plan) sameVersionRoles() map[string]bool {
 	return same
 }
 
-// compareVersions reports versions that must match within a cluster but differ. The controller does this because each
-// host knows only its own version.
+// compareVersions reports a fault if a cluster's hosts run different versions of a service that requires equal
+// versions. Only the controller sees the versions of all hosts.
 func (r *run) compareVersions() {
 	r.mu.Lock()
 	var faults []runner.Event

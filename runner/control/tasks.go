@@ -117,7 +117,7 @@ type leaderSearch struct{ asked, found bool }
 func (r *run) warnIfNoLeader(play playbooks.Play) {
 	if r.leader.asked && !r.leader.found && !r.options.Local && !r.isStopped() {
 		why := "pgrun_leader was true on no host of the play " + play.Name +
-			", so its tasks for the leader did not run: pgrun status shows the leader"
+			", so its tasks for the leader did not run: `pgrun status` shows the leader"
 		r.emitEvent(runner.Event{Event: runner.EventWarning, Play: play.Name, Why: why})
 	}
 	r.leader = leaderSearch{}
@@ -153,7 +153,8 @@ func (r *run) runHostTasks(l *link, play playbooks.Play, t *taskContext) (ending
 	return ending, err
 }
 
-// noteTaskRan notifies the planner after a task ran on a local host, since it may have changed the controller's files.
+// noteTaskRan is called after a task has run. If the host is the controller itself, it tells the planner that local
+// files may have changed.
 func (r *run) noteTaskRan(host string) {
 	if r.plan.connections[host].Local {
 		r.plan.planner.Changed()

@@ -88,7 +88,8 @@ func (p *pipes) Tail() string { return "" }
 // CloseWrite ends the worker's input.
 func (p *pipes) CloseWrite() error { return p.in.Close() }
 
-// Close closes the worker's input and waits for the current step, which would be interrupted if this process exited.
+// Close closes the worker's input and waits for the current step. The worker runs inside this process, so exiting
+// earlier would interrupt the step.
 func (p *pipes) Close() error {
 	_ = p.in.Close()
 	_ = p.out.Close()

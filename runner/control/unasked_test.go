@@ -89,7 +89,7 @@ func TestPlaybookOfUnrequestedRolesIsReported(t *testing.T) {
 		o.Registry = runner.Registry{{Name: "own", New: func() runner.Role { return &customRole{} }}}
 		o.Playbook.Plays[0].BuiltIn = true
 	})
-	if want := "neither a group nor a section"; !strings.Contains(fmt.Sprint(err), want) {
+	if want := "roles that the inventory does not use"; !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("%v, want %q", err, want)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// collectVariables collects the -e variables that the playbook's actions read, and reports missing ones. It removes
-// them from the host variables, where they would be reported as unknown.
+// collectVariables collects the -e variables that the playbook's actions read, and reports missing ones. It removes the
+// collected variables from the host variables, so that they are not flagged as unknown.
 func (p *Plan) collectVariables() {
 	o := p.options
 	p.given = map[string]string{}
@@ -38,7 +38,7 @@ func (p *Plan) collectVariable(v runner.Variable) {
 	case p.needsConsent(v):
 		p.pendingConsent = v.Name
 	case v.Required && !o.ListOnly:
-		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is missing: write -e %s=NAME with %s", v.Name, v.What)
+		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is missing: pass -e %s=NAME, where NAME is %s", v.Name, v.What)
 	}
 	if v.Survives {
 		p.survivor = value
@@ -56,7 +56,7 @@ func (p *Plan) needsConsent(v runner.Variable) bool {
 	return v.Consent && !p.options.Check && !p.options.ListOnly && p.given[v.Unless] == ""
 }
 
-// Unagreed returns the consent variable that the operator must still give, or "".
+// Unagreed returns the name of the consent variable if the operator has yet to confirm the run, and "" otherwise.
 func (p *Plan) Unagreed() string { return p.pendingConsent }
 
 // Agree records the operator's consent. It returns an error if the value is not valid consent.
@@ -66,8 +66,8 @@ func (p *Plan) Agree(value string) error {
 	return p.options.Problems.Err()
 }
 
-// validateVariables calls each action's variable validation for every host of the action's play, and reports whether
-// all variables are valid. A problem shared by several hosts is reported once.
+// validateVariables reports whether the -e variables of each action are valid for every host that runs the action. A
+// problem shared by several hosts is reported once.
 func (p *Plan) validateVariables() bool {
 	reported := map[string]bool{}
 	for entry, hosts := range p.roleEntries() {
@@ -150,8 +150,8 @@ func (p *Plan) splitsCluster() bool {
 	})
 }
 
-// noteUnreachable records an unreachable host that the run is removing or failing over from. This is not a failure: the
-// lost host is often the reason for the run.
+// noteUnreachable records that a host is unreachable without failing the run. It is for hosts that may well be down: a
+// host that is being removed, or a host in the lost site during a failover.
 func (r *run) noteUnreachable(host string, failure *runner.Failure) {
 	r.mu.Lock()
 	r.gone = append(r.gone, host)

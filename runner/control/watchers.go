@@ -19,7 +19,8 @@ const (
 	watchedKey  = "watched_by"
 )
 
-// watchedBy reads watched_by before the sections are decoded, because it decides which hosts are involved in a run.
+// watchedBy returns a host's pgmonitor.watched_by option. It reads the raw inventory, because the option is needed
+// before the role settings are decoded.
 func watchedBy(host *inventory.Host) string {
 	if _, name := config.Get(host.Section(monitorRole), watchedKey); name != nil && !config.IsNull(name) {
 		return name.Value
@@ -59,7 +60,8 @@ func (f *fleet) allowedPeers(cluster, group string) []runner.Peer {
 	return f.clusters[cluster][group]
 }
 
-// setWatchers gives each host the addresses of its external monitors. The claims of its roles depend on them.
+// setWatchers gives each host the addresses of the monitor hosts in another cluster that scrape it. It must run before
+// the roles' Claims methods, which use these addresses.
 func (f *fleet) setWatchers() {
 	f.watchers = findWatchers(f.inventory)
 	for _, m := range f.members {
@@ -69,9 +71,8 @@ func (f *fleet) setWatchers() {
 	}
 }
 
-// setWatchedClusters gives each monitor host the other clusters that it monitors, based on the whole inventory
-// regardless of --limit. If the run does not configure a monitor host, that host gets only the clusters' names, because
-// the rest of their inventory data has not been validated.
+// setWatchedClusters tells each monitor host which other clusters it monitors, regardless of --limit. A monitor host
+// that this run does not configure gets only the cluster names, because the details have not been validated.
 func (p *Plan) setWatchedClusters(plays []PlannedPlay) {
 	f := p.fleet
 	inRun := map[string]bool{}
@@ -111,7 +112,7 @@ func (f *fleet) outlineCluster(cluster string) runner.Watched {
 	return watched
 }
 
-// managedMembers returns the hosts of a cluster that built-in playbooks set up.
+// managedMembers returns those hosts of a cluster that are in one of pgrun's groups.
 func (f *fleet) managedMembers(cluster string) []*member {
 	var list []*member
 	for _, peer := range f.clusters[cluster][""] {
@@ -144,9 +145,8 @@ func (p *Plan) findMonitoring(plays []PlannedPlay) {
 	}
 }
 
-// monitoredHosts returns the hosts of other clusters that are scraped by a monitor host that this run configures. They
-// count as involved even if --limit excludes them, because an error in their variables would remove their scrape
-// targets.
+// monitoredHosts returns the hosts in other clusters that this run's monitor hosts scrape. Their variables must be
+// valid even if --limit excludes them, because an error would drop them from the scrape targets.
 func (p *Plan) monitoredHosts() []*inventory.Host {
 	inv := p.options.Inventory
 	by, collecting := findWatchers(inv), map[string]bool{}
@@ -160,7 +160,8 @@ func (p *Plan) monitoredHosts() []*inventory.Host {
 	})
 }
 
-// validateMonitored validates the sections that end up in a monitor host's files: the cluster's name and its CA.
+// validateMonitored validates the name and the CA of each monitored cluster, because both are written to the monitor
+// host's files.
 func (p *Plan) validateMonitored() {
 	for _, host := range p.monitoredHosts() {
 		m := p.fleet.byName[host.Name]
@@ -186,8 +187,8 @@ func (f *fleet) checkWatchers() {
 		for _, m := range f.managedMembers(cluster) {
 			switch v := f.roleView(m, monitorRole); {
 			case watchedBy(m.host) != by:
-				v.Problem(watchedKey, "is %s for other hosts of %s, but not for %s: set it once, under all or in a group with "+
-					"all hosts of the cluster", by, cluster, m.host.Name)
+				v.Problem(watchedKey, "is %s for other hosts of %s, but not for %s: set it once, in the group \"all\" or in "+
+					"another group with all hosts of the cluster", by, cluster, m.host.Name)
 			case lost >= 0:
 				v.Problem(watchedKey, "the monitor host %s of %s has no address of its own, so %s cannot allow it to connect: "+
 					"run without --limit to see what is wrong", f.members[lost].host.Name, by, cluster)
@@ -207,8 +208,8 @@ func (p *Plan) checkMonitorPasswords(ctx context.Context) {
 			for _, m := range f.managedMembers(cluster) {
 				if (p.monitoring[m.host.Name] || p.monitoring[monitor.Name]) && f.secretsDiffer(ctx, m.host,
 					f.byName[monitor.Name].host, monitorRole, "password") {
-					f.roleView(m, monitorRole).Problem("password", "differs between %s and its monitor host %s, so no metrics "+
-						"would be collected: set a single password under all", cluster, monitor.Name)
+					f.roleView(m, monitorRole).Problem("password", "differs between %s and its monitor host %s, so no metrics would "+
+						"be collected: set a single password in the group \"all\"", cluster, monitor.Name)
 				}
 			}
 		}
@@ -231,8 +232,7 @@ func (f *fleet) secretsDiffer(ctx context.Context, a, b *inventory.Host, role, k
 	return err == nil && one.Value != other.Value
 }
 
-// warnUnmonitored warns about clusters without monitoring when other clusters have a monitor host, since their faults
-// would go unnoticed.
+// warnUnmonitored warns about each cluster without monitoring, but only if another cluster has a monitor host.
 func (f *fleet) warnUnmonitored() {
 	var watching, clusters []string
 	var first *member
@@ -254,13 +254,13 @@ func (f *fleet) warnUnmonitored() {
 		return
 	}
 	f.problems.Warn(first.host.Pos(), "",
-		"no monitor host watches %s: set `%s: {%s: %s}` under all to use the monitor hosts of %[4]s. site.yml then "+
-			"installs exporters on the newly monitored hosts and restarts their etcd, one member at a time",
+		"no monitor host watches %s: set `%s: {%s: %s}` in the group \"all\" to use the monitor hosts of %[4]s. site.yml "+
+			"then installs exporters on the newly monitored hosts and restarts their etcd, one member at a time",
 		joinFirstFew(clusters), monitorRole, watchedKey, watching[0])
 }
 
-// warnAboutWatchers warns if the run configures a cluster but excludes its external monitor hosts, and if a cluster
-// without TLS would expose the shared exporter password.
+// warnAboutWatchers checks clusters that another cluster monitors. It warns if the run excludes the monitor hosts. It
+// also warns if the shared exporter password would be sent without TLS.
 func (p *Plan) warnAboutWatchers() {
 	f := p.fleet
 	applies := func(m *member) bool { return slices.Contains(p.applies[m.host.Name], monitorRole) }
@@ -270,8 +270,8 @@ func (p *Plan) warnAboutWatchers() {
 		}
 		for _, monitor := range f.externalMonitors(cluster) {
 			if !p.options.Local && !applies(f.byName[monitor.Name]) {
-				f.problems.Warn(config.Pos{}, "", "the run excludes %s, which watches %s: include it if hosts or services of "+
-					"%[2]s are new or have changed", monitor.Name, cluster)
+				f.problems.Warn(config.Pos{}, "", "the run excludes %s, which watches %s: include that monitor host if hosts or "+
+					"services of %[2]s are new or have changed", monitor.Name, cluster)
 			}
 		}
 		if f.outlineCluster(cluster).Authority == "" {
@@ -288,8 +288,8 @@ func (p *Plan) isForWatchers(planned PlannedPlay) bool {
 	})
 }
 
-// inviteWatchers prepares a --limit run that needs the monitor hosts of other clusters. A monitor host is "invited" if
-// the limit includes no other host of its own cluster. An invited host runs only the plays meant for monitor hosts.
+// inviteWatchers checks that --limit includes the monitor hosts that the run needs from other clusters. If such a host
+// is included without the rest of its own cluster, it is marked as invited and runs only the monitoring plays.
 func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	o := p.options
 	if o.Limit == "" || o.Local || !slices.ContainsFunc(plays, p.isForWatchers) {
@@ -311,8 +311,8 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	if len(missing) > 0 {
 		o.Problems.Add(config.Pos{File: "--limit"}, "",
 			"the monitor hosts that watch a cluster must take part in this playbook, or they would stop getting its metrics: "+
-				"use -l '%s,%s', which does not change their own cluster. If they are down, add --skip-tags watchers instead, "+
-				"and run site.yml on them when they are back", o.Limit, strings.Join(missing, ","))
+				"use -l '%s,%s'. Their own cluster is not changed. If the monitor hosts are down, add --skip-tags watchers "+
+				"instead, and run site.yml on them when they are back", o.Limit, strings.Join(missing, ","))
 	}
 	for i, planned := range plays {
 		if !p.isForWatchers(planned) {
@@ -321,8 +321,8 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	}
 }
 
-// watchersOf looks at the non-monitor hosts in the list. needed is the set of clusters that monitor those hosts, and
-// meant is the set of clusters that they belong to.
+// watchersOf returns two sets of cluster names: the clusters that monitor the given hosts (needed), and the clusters
+// that contain them (meant). Monitor hosts in the list are ignored.
 func (p *Plan) watchersOf(hosts []string) (needed, meant map[string]bool) {
 	inv := p.options.Inventory
 	by := findWatchers(inv)

@@ -26,7 +26,7 @@ func (e *Engine) maskedDiff(c *modules.Change) string {
 
 var privateKey = regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END [A-Z ]*PRIVATE KEY-----|$)`)
 
-// withoutKeys hides private keys, including those that pgrun does not know.
+// withoutKeys masks all PEM private keys in text, even those that are not registered as secrets.
 func withoutKeys(text string) string { return privateKey.ReplaceAllString(text, "$1 *** $2") }
 
 // anotherValue is shown in place of the old value of a changed secret.
@@ -57,8 +57,8 @@ func isWrittenByPgrun(text string) bool {
 	return strings.HasPrefix(first, "#") && strings.Contains(first, "pgrun")
 }
 
-// secretLines returns the set of masked lines. For each line with a secret it also returns the text around the secret,
-// keyed by the line's first word.
+// secretLines masks text and returns the set of its lines as kept. For each line with a secret, starts maps the line's
+// first word to the text around the secret.
 func (e *Engine) secretLines(text string) (kept map[string]bool, starts map[string]secretContext) {
 	kept, starts = map[string]bool{}, map[string]secretContext{}
 	for line := range strings.SplitSeq(text, "\n") {
@@ -94,7 +94,8 @@ func hideSimilarLines(text string, kept map[string]bool, starts map[string]secre
 	return strings.Join(slices.CompactFunc(lines, func(a, b string) bool { return a == anotherValue && b == a }), "\n")
 }
 
-// hideLine hides everything but the key of an old line, if the line begins like a new line that contains a secret.
+// hideLine masks the value in a line of the old content if the matching new line contains a secret. Lines match if they
+// begin the same way.
 func hideLine(line string, starts map[string]secretContext) (shown string, alike bool) {
 	word := firstWord(line)
 	secret, alike := starts[word]

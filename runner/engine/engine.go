@@ -58,7 +58,7 @@ func (e *Engine) For(role, action string) runner.Engine {
 	return &steps{Engine: e, role: role, action: action}
 }
 
-// Reader is the machine as steps and roles see it.
+// Reader returns read-only access to the machine, for steps and roles.
 func (e *Engine) Reader() modules.Reader {
 	if e.Preview != nil {
 		return e.Preview
@@ -66,10 +66,11 @@ func (e *Engine) Reader() modules.Reader {
 	return e.Host
 }
 
-// Excuses reports whether a read by a role may have failed only because check mode did not apply an earlier change.
+// Excuses reports whether check mode has skipped a change that could explain why the role failed to read something.
 func (e *Engine) Excuses(role string) bool { return e.pending.mayExplainFailure(role) }
 
-// Look runs a read-only function with the timeout LookLimit. what names the operation in the timeout error.
+// Look calls the read-only function do with the timeout LookLimit. The argument what names the operation in the timeout
+// error.
 func (e *Engine) Look(ctx context.Context, what string, do func(ctx context.Context) error) error {
 	defer e.beginOperation(LookLimit)()
 	late := fmt.Errorf("%s timed out after %s", what, LookLimit)
@@ -82,7 +83,7 @@ func (e *Engine) Look(ctx context.Context, what string, do func(ctx context.Cont
 	return err
 }
 
-// Tell masks an event and sends it.
+// Tell masks the secrets in an event and sends the event to the controller.
 func (e *Engine) Tell(event runner.Event) {
 	if event.Event == runner.EventStep {
 		e.Ended++
@@ -153,8 +154,8 @@ func (r *announcer) setStatus(status string) {
 	r.status = status
 }
 
-// stop must be called before the step's result is reported. An announcement after the result would look like a step
-// that never ends.
+// stop ends the "running" events of a step. Call it before reporting the result, or a late event would make the step
+// appear to run forever.
 func (r *announcer) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -191,7 +192,7 @@ func (e *Engine) Unbounded() (end func()) {
 	}
 }
 
-// Announce reports that a task is running once it has taken a while, and again whenever its status changes.
+// Announce reports a task as running if it does not finish quickly. It repeats the report whenever the status changes.
 func (e *Engine) Announce(role, step string) (status func(string), end func()) {
 	r := startAnnouncer(func(status string, ms int64) {
 		e.Tell(runner.Event{Event: runner.EventStart, Role: role, Step: step, Why: status, MS: ms})
@@ -215,7 +216,6 @@ func (u *pendingChanges) add(role string, change *modules.Change) {
 	u.affectsOthers = u.affectsOthers || change.Brings || change.Waits
 }
 
-// mayExplainFailure reports whether a pending change may explain a failed read by a role. The role's own changes
-// qualify, and so does any change that installs, starts or waits for a service. Other changes do not: a differing
-// kernel setting, for example, does not explain an unreachable etcd.
+// mayExplainFailure reports whether a role's failed read could be due to a change that check mode did not apply. The
+// role's own changes count. Another role's change counts only if it installs, starts or waits for a service.
 func (u *pendingChanges) mayExplainFailure(role string) bool { return u.affectsOthers || u.roles[role] }

@@ -22,7 +22,7 @@ func (e *stepError) Error() string { return e.err.Error() }
 
 func (e *stepError) Unwrap() error { return e.err }
 
-// Failure converts an error to a masked runner.Failure with its kind. It returns nil for nil.
+// Failure converts err to a runner.Failure with secrets masked. It returns nil if err is nil.
 func (e *Engine) Failure(err error) *runner.Failure {
 	if err == nil {
 		return nil
@@ -45,8 +45,8 @@ func (e *Engine) Failure(err error) *runner.Failure {
 	return f
 }
 
-// splitRefusal splits an error message into the parts of the runner.Refusal that it wraps. Text that wrapping errors
-// added before the refusal is prepended to the first part, and text added after it is appended to the last part.
+// splitRefusal returns the parts of the runner.Refusal that err wraps. Text added by wrapping is kept: a prefix joins
+// the first part, and a suffix joins the last.
 func splitRefusal(err error) (what, why string, next []string) {
 	refusal, ok := errors.AsType[*runner.Refusal](err)
 	if !ok {
@@ -101,9 +101,8 @@ func kindOf(err error) string {
 	}
 }
 
-// Cause returns the cause of the context's cancellation in place of err, if the context was canceled. A query that was
-// aborted because the run stopped does not indicate a fault of the queried host. Panics and errors that a step has
-// already reported are returned unchanged.
+// Cause returns the cancellation cause if ctx was canceled, and err otherwise. This avoids blaming a host for a query
+// that pgrun itself aborted. A panic or an already reported error is always returned unchanged.
 func Cause(ctx context.Context, err error) error {
 	var reported *stepError
 	var broken *panicError

@@ -103,8 +103,8 @@ func (s *steps) Ensure(ctx context.Context, m modules.Module) error {
 	return nil
 }
 
-// checkAndApply returns the result of a step. Stopping the run cancels a wait, but not a change in progress. A change
-// is canceled only by its own deadline.
+// checkAndApply runs a module and returns the step's result. Stopping the run cancels a step that only waits. A step
+// that is making a change continues until it ends or times out.
 func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Event, error) {
 	var change *modules.Change
 	err := s.Look(ctx, "checking the current state", func(ctx context.Context) (err error) {
@@ -142,8 +142,8 @@ func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Eve
 	return result, err
 }
 
-// wouldWait returns the result of a wait in check mode. The wait counts as a change if no pending change explains it,
-// because then something is already wrong.
+// wouldWait returns the check-mode result of a step that waits for a condition. The step is normally shown as skipped.
+// It is shown as changed if the condition is unmet and no unapplied change explains why.
 func (s *steps) wouldWait(change *modules.Change) runner.Event {
 	result := runner.Event{State: runner.Skipped, Why: "would wait: " + change.Summary}
 	switch {

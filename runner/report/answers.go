@@ -146,7 +146,7 @@ func (a *answers) Close() error {
 	}
 	clear(a.last)
 	if _, err := io.WriteString(a.w, strings.Join(blocks, "\n")); err != nil {
-		return fmt.Errorf("write the report: %w", err)
+		return fmt.Errorf("cannot write the report: %w", err)
 	}
 	return nil
 }

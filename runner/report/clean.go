@@ -93,8 +93,8 @@ type escapeScanner struct {
 	searchedTo int // no control string is terminated before this index
 }
 
-// sequenceLength returns the length of the escape sequence at an index: a control sequence, a control string, or two
-// characters. An unterminated sequence counts as two characters.
+// sequenceLength returns the length of the escape sequence that starts at the given index. The length is 2 unless the
+// sequence is a complete control sequence or control string.
 func (e *escapeScanner) sequenceLength(at int) int {
 	s := e.text[at:]
 	if len(s) < 2 || s[1] == '\n' {

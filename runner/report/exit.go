@@ -19,8 +19,8 @@ const (
 	ExitInterrupted = 130
 )
 
-// ExitCode returns the code of the most severe kind of failure, in the order 130, 1, 2, 6, 5, 3. An unknown kind counts
-// as a failed host. Without a failure the code is ExitWouldChange or ExitOK.
+// ExitCode returns the exit code for the most severe of the failure kinds. From most to least severe, the codes are
+// 130, 1, 2, 6, 5, 3. An unknown kind counts as a failed host. Without a failure the code is ExitWouldChange or ExitOK.
 func ExitCode(kinds map[string]bool, wouldChange bool) int {
 	codes := map[string]int{
 		runner.KindInterrupted: ExitInterrupted, runner.KindInternal: ExitInternal, runner.KindRefused: ExitRefused,

@@ -63,8 +63,8 @@ func (h *lineMerger) add(host string, s lineContent, steps int, took int64, now 
 	return len(h.lines) >= maxPending || h.bytes >= maxPendingBytes
 }
 
-// findOrInsert looks for an equal line after the host's last line, and inserts a new line there if it finds none. Lines
-// that differ only in their diff are kept next to each other.
+// findOrInsert returns a buffered line with the content s, inserting one if needed. To keep the host's lines in order,
+// it searches only after the host's previous line. Lines that differ only in their diff stay adjacent.
 func (h *lineMerger) findOrInsert(host string, s lineContent) *pendingLine {
 	after := slices.Index(h.lines, h.last[host]) + 1
 	at := after
@@ -82,8 +82,8 @@ func (h *lineMerger) findOrInsert(host string, s lineContent) *pendingLine {
 	return line
 }
 
-// takeReady returns the lines that have waited long enough, together with all earlier lines of their hosts. minSteps is
-// the number of steps that every active host has finished.
+// takeReady removes and returns the buffered lines that are ready to print. To keep the order, it also takes all
+// earlier lines of the same hosts. minSteps is the number of steps that every active host has finished.
 func (h *lineMerger) takeReady(now time.Time, minSteps int) []pendingLine {
 	var list []pendingLine
 	goes := map[string]bool{}
@@ -143,12 +143,12 @@ func (v *view) queueLine(e runner.Event, s lineContent) string {
 	return ""
 }
 
-// readyLines returns the lines that have waited long enough.
+// readyLines returns the buffered lines that no longer need to wait for equal lines from other hosts.
 func (v *view) readyLines() string {
 	return v.formatLines(v.merger.takeReady(v.Now(), v.live.minSteps()))
 }
 
-// flushLines returns all lines that still wait.
+// flushLines empties the line buffer and returns its formatted content.
 func (v *view) flushLines() string { return v.formatLines(v.merger.takeAll()) }
 
 func (v *view) formatLines(list []pendingLine) string {
@@ -177,8 +177,8 @@ func (v *view) widenHostColumn(hosts string) {
 	v.indent = max(v.indent, min(displayWidth(hosts), maxHostsWidth))
 }
 
-// formatRow returns " state host text end". Further lines of the text are aligned with the first. If there is no room
-// beside the host, the whole text goes below it.
+// formatRow lays out state, host, text and end as one row. Continuation lines of text are aligned with its first line.
+// On a narrow terminal, text goes below the host.
 func (v *view) formatRow(state string, c color, host, text, end string) string {
 	prefix, under := "  "+v.colorize(c, padRight(state, 9))+"  ", 2+max(9, displayWidth(state))+2
 	room := v.columnsLeft(under)

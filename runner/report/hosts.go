@@ -12,8 +12,7 @@ import (
 // if still too long. A single name is never truncated.
 const maxHostsWidth = 20
 
-// formatHosts returns the hosts of a line: "db1 db2 db3", "db[1:100]" or "db1 db7 and 20
-// more".
+// formatHosts abbreviates a list of hosts: "db1 db2 db3", "db[1:100]" or "db1 db7 and 20 more".
 func formatHosts(hosts []string) string {
 	if len(hosts) < 2 {
 		return strings.Join(hosts, "")
@@ -73,8 +72,8 @@ func toRanges(hosts []string) []hostRange {
 	return list
 }
 
-// isSuccessor reports whether name b equals name a with one number incremented (db1, db2), and returns the text around
-// that number.
+// isSuccessor reports whether b follows a in a numbered series, as db2 follows db1. It also returns the text before and
+// after the number.
 func isSuccessor(a, b string) (before, after string, ok bool) {
 	minLen := min(len(a), len(b))
 	start, end := 0, 0

@@ -49,7 +49,7 @@ func openLog(path string) (*os.File, error) {
 	}
 	if err != nil {
 		_ = f.Close() // nothing was written
-		return nil, fmt.Errorf("restrict the file to its owner: %w", err)
+		return nil, fmt.Errorf("cannot restrict the file to its owner: %w", err)
 	}
 	return f, nil
 }
@@ -76,7 +76,7 @@ func (l *jsonWriter) Event(e runner.Event) {
 		stamped.Time = time.Now().UTC().Format("2006-01-02T15:04:05.000Z")
 	}
 	if err := l.encoder.Encode(stamped); err != nil && l.err == nil {
-		l.err = fmt.Errorf("write events: %w", err)
+		l.err = fmt.Errorf("cannot write events: %w", err)
 	}
 }
 
@@ -85,7 +85,7 @@ func (l *jsonWriter) Close() error {
 	defer l.mu.Unlock()
 	if l.log != nil {
 		if err := l.log.Close(); err != nil && l.err == nil {
-			l.err = fmt.Errorf("close the log file: %w", err)
+			l.err = fmt.Errorf("cannot close the log file: %w", err)
 		}
 	}
 	return l.err

@@ -192,7 +192,8 @@ func (l *liveState) groupActivities() []*activity {
 	return append(running, idle...)
 }
 
-// dueHeartbeats returns the running steps to log now: first after 10 s, then at growing intervals.
+// dueHeartbeats returns the running steps that need a progress line now. A step gets its first line after 10 s, and
+// further lines at growing intervals.
 func (l *liveState) dueHeartbeats(now time.Time) []*activity {
 	list := slices.DeleteFunc(l.groupActivities(), func(a *activity) bool { return !a.isHeartbeatDue(now) })
 	for _, a := range list {

@@ -42,8 +42,8 @@ type remark struct {
 	text  string
 }
 
-// mergeLines returns the remarks as lines. Equal warnings always share a line. Other equal remarks share a line only if
-// they are adjacent and the section is too long.
+// mergeLines returns the remarks as lines. Identical warnings are always merged. Other identical remarks are merged
+// only if they are adjacent and there would otherwise be too many lines.
 func (r *remarks) mergeLines(text func(runner.Event) string) []remark {
 	var list []remark
 	known := map[string]int{}

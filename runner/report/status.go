@@ -71,7 +71,7 @@ func (s *statusView) Close() error {
 		}
 	}
 	if _, err := io.WriteString(s.w, strings.Join(texts, s.separator)); err != nil {
-		return fmt.Errorf("write the status: %w", err)
+		return fmt.Errorf("cannot write the status: %w", err)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (s *statusView) formatTable(role string, in func(runner.Event) bool) string
 	return out.String()
 }
 
-// faultsOf returns each distinct fault with all hosts that report it. Causes come first.
+// faultsOf returns each distinct fault with all hosts that report it. Faults marked as root causes come first.
 func (s *statusView) faultsOf(in func(runner.Event) bool) []remark {
 	var list []remark
 	known := map[string]int{}

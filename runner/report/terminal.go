@@ -39,7 +39,7 @@ func (s *screen) write(text string) {
 		return
 	}
 	if _, err := io.WriteString(s.w, text); err != nil && s.err == nil {
-		s.err = fmt.Errorf("write the report: %w", err)
+		s.err = fmt.Errorf("cannot write the report: %w", err)
 	}
 }
 
@@ -70,7 +70,7 @@ func (p *plainView) Event(e runner.Event) {
 	p.write(p.view.handleEvent(Clean(e)))
 }
 
-// tick writes the lines that have finished waiting for other hosts, and lists long steps that are still running.
+// tick prints the buffered lines that are ready, and lists slow steps that are still running.
 func (p *plainView) tick() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -127,7 +127,7 @@ func (t *terminal) Event(e runner.Event) {
 	t.dirty = true
 }
 
-// tick draws if something has happened, and every second to update the clocks.
+// tick redraws the screen after new events, and once a second to update the elapsed times.
 func (t *terminal) tick() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -195,8 +195,8 @@ func (t *terminal) bottomLines(columns, rows int) []string {
 	return lines
 }
 
-// liveLine returns one bottom line. It shortens the text so that the clock is always visible. A line without a clock is
-// dim.
+// liveLine formats one line of the live display. It truncates text so that the elapsed time (clock) stays visible. If
+// clock is empty, the line is dimmed.
 func (t *terminal) liveLine(left, text, clock string, columns int) string {
 	room := columns - displayWidth(left) - 1
 	if clock == "" {

@@ -125,7 +125,8 @@ func (v *view) formatSkipped(e runner.Event) string {
 	return ""
 }
 
-// firstChange records that something changed, and returns the steps that the play has skipped so far.
+// firstChange records that the run has a change. It returns the lines for skipped steps, which are withheld until the
+// first change.
 func (v *view) firstChange() (text string) {
 	v.changes = true
 	for _, e := range v.skipped {

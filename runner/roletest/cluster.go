@@ -110,7 +110,8 @@ func (c Cluster) rolesOn(host runner.Peer) []string {
 	return names
 }
 
-// Target returns a Target that executes steps on h, or only checks them in check mode. Steps records them.
+// Target returns a Target that executes steps on h, or only checks them in check mode. The second result records the
+// steps.
 func (c Cluster) Target(t testing.TB, host, role string, h modules.Host, check bool) (*runner.Target, *Steps) {
 	t.Helper()
 	timeout := c.Patience

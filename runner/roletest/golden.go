@@ -28,9 +28,10 @@ func Golden(t testing.TB, name, text string) {
 	}
 	want, err := os.ReadFile(path)
 	if err != nil {
-		t.Fatalf("%v (write it with -update)", err)
+		t.Fatalf("%v (run the test with -update to write the file)", err)
 	}
 	if string(want) != text {
-		t.Errorf("%s differs (write it with -update):\n%s", path, udiff.Unified("golden", "now", string(want), text))
+		t.Errorf("%s differs (run the test with -update to write the file):\n%s",
+			path, udiff.Unified("golden", "now", string(want), text))
 	}
 }

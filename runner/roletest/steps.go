@@ -113,7 +113,7 @@ func checkAttributes(m modules.Module) error {
 	return nil
 }
 
-// Hide keeps values out of the steps from now on.
+// Hide masks the values in all steps that are recorded from now on.
 func (s *Steps) Hide(values ...string) {
 	s.hidden = append(s.hidden, values...)
 	s.roleEngine.Hide(values...)
@@ -122,7 +122,7 @@ func (s *Steps) Hide(values ...string) {
 // Hidden returns the values that the role asked to hide.
 func (s *Steps) Hidden() []string { return s.hidden }
 
-// WantsAgain reports whether the role asked to act once more.
+// WantsAgain reports whether the role called Target.Again.
 func (s *Steps) WantsAgain() bool { return s.engine.Again }
 
 // Planned returns the planned service interruptions.

@@ -61,7 +61,7 @@ func (d *Dialer) collectKeys(t *openssh.Target) (*keyOffer, error) {
 	return o, nil
 }
 
-// offerFile adds a key file, or the agent's signer if the file is encrypted.
+// offerFile adds a key file to the keys to try. If the file is encrypted, it uses the agent's copy of the key.
 func (d *Dialer) offerFile(o *keyOffer, path string, held []ssh.Signer, named bool) error {
 	id := d.identities.load(path)
 	switch {
@@ -83,7 +83,7 @@ func (d *Dialer) offerFile(o *keyOffer, path string, held []ssh.Signer, named bo
 				}
 			}
 		}
-		o.skipped = append(o.skipped, path+" needs a passphrase and the agent does not hold it (ssh-add "+path+")")
+		o.skipped = append(o.skipped, path+" needs a passphrase, but the agent does not hold it (ssh-add "+path+")")
 	}
 	return nil
 }

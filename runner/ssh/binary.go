@@ -103,12 +103,12 @@ func (b *binaries) allHashes(self Binary) (string, error) {
 func hashFile(path string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return "", fmt.Errorf("hash the binary: %w", err)
+		return "", fmt.Errorf("cannot compute the checksum of the pgrun binary: %w", err)
 	}
 	defer file.Close()
 	sum := sha256.New()
 	if _, err := io.Copy(sum, file); err != nil {
-		return "", fmt.Errorf("hash the binary: %w", err)
+		return "", fmt.Errorf("cannot compute the checksum of the pgrun binary: %w", err)
 	}
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
@@ -118,12 +118,12 @@ func hashFile(path string) (string, error) {
 func packFile(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("compress the binary: %w", err)
+		return nil, fmt.Errorf("cannot compress the binary: %w", err)
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, fmt.Errorf("compress the binary: %w", err)
+		return nil, fmt.Errorf("cannot compress the binary: %w", err)
 	}
 	members := make([][]byte, min(runtime.NumCPU(), 4))
 	if before := runtime.GOMAXPROCS(0); before < len(members) { // a run on few hosts is otherwise limited to one core
@@ -143,7 +143,7 @@ func packFile(path string) ([]byte, error) {
 		})
 	}
 	if err := group.Wait(); err != nil {
-		return nil, fmt.Errorf("compress the binary: %w", err)
+		return nil, fmt.Errorf("cannot compress the binary: %w", err)
 	}
 	return slices.Concat(members...), nil
 }
@@ -152,8 +152,8 @@ func packFile(path string) ([]byte, error) {
 // missing.
 var notLoaded = regexp.MustCompile(`not found|No such file or directory|GLIBC_`)
 
-// loaderError returns the error for a dynamically linked worker that did not start, or nil if stderr shows another
-// cause. The host's message is misleading: the file that is "not found" exists, but its loader does not.
+// loaderError returns an error if stderr shows that the worker failed to start because it is dynamically linked, and
+// nil otherwise. The host's own message misleads: it says "not found" when only the ELF loader is missing.
 func (c *Client) loaderError(exit int, stderr string) error {
 	if exit != 127 && !notLoaded.MatchString(stderr) {
 		return nil
@@ -164,10 +164,10 @@ func (c *Client) loaderError(exit int, stderr string) error {
 			continue
 		}
 		if loader := loaderOf(file.path); loader != "" {
-			return failedError("build it without cgo, which makes it static: "+
-				"CGO_ENABLED=0 go install github.com/pgrun/pgrun@latest",
-				"%s: the worker cannot start: %s is linked dynamically, and the host lacks its loader %s "+
-					"or a C library that is new enough; standard error: %s", c.target, file.path, loader, stderr)
+			return failedError("build a static pgrun binary by disabling cgo: CGO_ENABLED=0 go install "+
+				"github.com/pgrun/pgrun@latest",
+				"%s: the worker cannot start: %s is linked dynamically, but the host lacks its loader %s or has an outdated C "+
+					"library; standard error: %s", c.target, file.path, loader, stderr)
 		}
 	}
 	return nil

@@ -52,7 +52,7 @@ func (c *Client) startPrompted(ctx context.Context, sudo *prompter, argv ...stri
 	session, err := whileConnected(c.conn.Wait, c.conn.NewSession)
 	if err != nil {
 		stop()
-		return nil, c.connectionError(ctx, "open a session", err)
+		return nil, c.connectionError(ctx, "cannot open a session", err)
 	}
 	stream, err := newStream(session)
 	if err == nil {
@@ -63,13 +63,13 @@ func (c *Client) startPrompted(ctx context.Context, sudo *prompter, argv ...stri
 	}
 	if !stop() || err != nil {
 		session.Close()
-		return nil, c.connectionError(ctx, "start a command", err)
+		return nil, c.connectionError(ctx, "cannot start a command", err)
 	}
 	return stream, nil
 }
 
-// whileConnected opens a channel, and gives up when the connection ends. The library would wait forever for a channel
-// that is opened just after the connection ended.
+// whileConnected calls open, but gives up when the connection ends. x/crypto/ssh would wait forever for a channel that
+// is opened just after the connection ended.
 func whileConnected[T any](wait func() error, open func() (*T, error)) (*T, error) {
 	type outcome struct {
 		opened *T
@@ -101,15 +101,15 @@ func (c *Client) connectionError(ctx context.Context, doing string, err error) e
 	return unreachableError("", "%s: %s: the connection ended: %s", c.target, doing, toPrintable(fmt.Sprint(err)))
 }
 
-// newToken returns a random string that marks a line as the host's answer.
+// newToken returns a random marker. A remote command prints it to set its answer apart from login banners.
 func newToken() string {
 	random := make([]byte, 16)
 	_, _ = rand.Read(random) // never fails
 	return "pgrun-" + hex.EncodeToString(random)
 }
 
-// quoteWord turns any string into one POSIX shell word, which fish and csh read the same way. All values passed to a
-// remote shell go through it. An argument cannot contain a NUL.
+// quoteWord quotes a string as one word for POSIX shells, fish and csh. Every value passed to a remote shell must be
+// quoted this way. It returns an error if the string contains a NUL.
 func quoteWord(word string) (string, error) {
 	if strings.ContainsRune(word, 0) {
 		return "", fmt.Errorf("argument %q contains a NUL byte", word)

@@ -44,7 +44,8 @@ func (d *Dialer) shouldRetry(t *openssh.Target, try int, cut bool, err error) bo
 	return errors.As(err, &unconnected) && try <= t.Retries
 }
 
-// connectOnce makes one attempt. cut reports that the server closed the connection before presenting its host key.
+// connectOnce makes one connection attempt. The result cut is true if the server closed the connection before
+// presenting its host key.
 func (d *Dialer) connectOnce(ctx context.Context, t *openssh.Target) (client *ssh.Client, cut bool, err error) {
 	// Connect to the jump host before taking a slot, because its login needs a slot too.
 	through, server, err := d.lastJumpHost(ctx, t)
@@ -121,7 +122,7 @@ func dialError(t *openssh.Target, err error, limit time.Duration) *runner.Failur
 		return noConnection("check that sshd runs there and that ansible_port is right",
 			"%s refused the connection", t.Address())
 	}
-	return noConnection("", "connect to %s: %w", t.Address(), err)
+	return noConnection("", "cannot connect to %s: %w", t.Address(), err)
 }
 
 // isClosedByPeer reports whether an error means that the other side closed the

@@ -110,8 +110,8 @@ func (d *Dialer) Open(ctx context.Context, c inventory.Connection, name string) 
 	}, nil
 }
 
-// hostKeysFor returns the host keys of a list of files. All hosts with the same
-// list share them.
+// hostKeysFor returns the host key database for a list of known_hosts files. Hosts with the same list share one
+// database.
 func (d *Dialer) hostKeysFor(files []string) *hostKeys {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -157,8 +157,8 @@ type limits struct {
 	perServer    int           // concurrent handshakes with one sshd
 }
 
-// defaultLimits returns the limits of a real run. sshd drops connections at random when more than 10 are waiting to log
-// in (MaxStartups 10:30:100). perServer is only 8 because sshd also counts some connections that are already closed.
+// defaultLimits returns the limits used outside tests. By default, sshd drops connections when more than 10 are waiting
+// to log in (MaxStartups). perServer is 8 rather than 10, because sshd also counts some closed connections.
 func defaultLimits() limits {
 	return limits{
 		dial: 10 * time.Second, handshake: 15 * time.Second,

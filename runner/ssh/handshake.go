@@ -30,8 +30,8 @@ type outcome struct {
 	err    error
 }
 
-// runHandshake exchanges keys and logs in. The library has no deadline for that, and an agent may wait for a touch on a
-// security key. The login therefore runs in its own goroutine, which is abandoned on timeout.
+// runHandshake exchanges keys and logs in. This can block indefinitely, for example while an agent waits for a security
+// key, and x/crypto/ssh has no timeout. The login therefore runs in a goroutine that is abandoned on timeout.
 func (d *Dialer) runHandshake(ctx context.Context, raw net.Conn, t *openssh.Target) (client *ssh.Client, cut bool,
 	err error) {
 	limit := d.limits.handshake
@@ -108,7 +108,7 @@ func (l *login) timeoutError(limit time.Duration) *runner.FailureError {
 		return noConnection("possible causes: slow DNS or PAM on the host, or an SSH agent that is waiting for confirmation",
 			"%s: the login timed out after %s", l.target, limit)
 	}
-	return noConnection("check that it is an SSH server and not overloaded",
+	return noConnection("check that an SSH server listens on that port and is not overloaded",
 		"%s accepted the connection but sent no SSH handshake within %s", l.target.Address(), limit)
 }
 
@@ -134,7 +134,8 @@ func (l *login) explainError(err error) error {
 			"sshd drops connections when too many log in at once (MaxStartups) or after failed logins from this address (PerSourcePenalties)",
 			"%s closed the connection before the handshake", l.target.Address())
 	}
-	return noConnection("", "handshake with %s: %w", l.target.Address(), errors.New(toPrintable(fmt.Sprint(err))))
+	return noConnection("", "SSH handshake with %s failed: %w",
+		l.target.Address(), errors.New(toPrintable(fmt.Sprint(err))))
 }
 
 // secureAlgorithms returns the algorithms that the library considers secure, without
@@ -145,8 +146,8 @@ func secureAlgorithms() ssh.Config {
 	return ssh.Config{KeyExchanges: secure.KeyExchanges, Ciphers: secure.Ciphers, MACs: macs}
 }
 
-// withoutSHA1 returns a signer that signs with SHA-2 only, or nil if the key cannot. The library would let an RSA key
-// sign with SHA-1 if the server requests it or does not announce its algorithms.
+// withoutSHA1 restricts a signer to SHA-2, or returns nil if the key supports only SHA-1. By default, x/crypto/ssh lets
+// RSA keys fall back to SHA-1 for some servers.
 func withoutSHA1(signer ssh.Signer) ssh.Signer {
 	kind := signer.PublicKey().Type()
 	if kind != ssh.KeyAlgoRSA && kind != ssh.CertAlgoRSAv01 {
@@ -175,7 +176,7 @@ func (l *login) negotiationError(e *ssh.AlgorithmNegotiationError) *runner.Failu
 		toPrintable(strings.Join(offered, ", ")), strings.Join(e.SupportedAlgorithms, ", "))
 }
 
-// kindOf names the kind of algorithm from the library's description.
+// kindOf turns x/crypto/ssh's name for a kind of algorithm into the name used in messages.
 func kindOf(what string) string {
 	for _, kind := range []string{"key exchange", "host key algorithm", "cipher", "MAC"} {
 		if strings.Contains(what, strings.TrimSuffix(kind, " algorithm")) {

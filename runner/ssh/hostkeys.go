@@ -38,7 +38,7 @@ type hostKeys struct {
 	stamp    stamp                    // of files[0]
 }
 
-// load reads the files on first use. The caller holds the lock.
+// load reads the known_hosts files on first use. The caller must hold the lock.
 func (h *hostKeys) load() (*skeema.HostKeyDB, error) {
 	if h.db != nil || h.err != nil {
 		return h.db, h.err
@@ -85,7 +85,7 @@ func (h *hostKeys) checkKey(t *openssh.Target, remote net.Addr, key ssh.PublicKe
 	return h.explainError(t, key, err)
 }
 
-// compareKey compares a key with the files as last read, and returns the database's error.
+// compareKey checks a host key against the cached known_hosts entries, and returns the lookup error unchanged.
 func (h *hostKeys) compareKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,7 +108,7 @@ func parsableAddr(remote net.Addr) net.Addr {
 	return &net.TCPAddr{IP: net.IPv4zero, Port: 22}
 }
 
-// explainError turns an error of the database into one that helps the operator.
+// explainError turns a known_hosts lookup error into a message with advice for the operator.
 func (h *hostKeys) explainError(t *openssh.Target, key ssh.PublicKey, err error) error {
 	var keyError *knownhosts.KeyError
 	var revoked *knownhosts.RevokedError

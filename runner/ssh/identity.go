@@ -77,7 +77,7 @@ func (i *identities) readKeyFile(path string) *identity {
 	return id
 }
 
-// certSigner returns a signer with the certificate beside the key, or nil.
+// certSigner returns a signer that uses the certificate in <path>-cert.pub, or nil if there is no usable one.
 func (i *identities) certSigner(path string, signer ssh.Signer) ssh.Signer {
 	text, err := openssh.ReadFile(path+"-cert.pub", maxKeySize)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -90,7 +90,7 @@ func (c *Client) noDirectoryError(what, output string) error {
 		return failedError("free some space (50 MB are enough) in one of these directories",
 			"%s: no space for %s; tried %s", c.target, what, tried)
 	case strings.Contains(output, "noexec"):
-		return failedError("mount one of these directories with exec, so that the worker can be executed",
+		return failedError("mount one of these directories without noexec, so that the worker can be executed",
 			"%s: no directory from which %s can be run; tried %s", c.target, what, tried)
 	}
 	return failedError("", "%s: no directory for %s; tried %s", c.target, what, tried)

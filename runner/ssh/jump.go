@@ -29,8 +29,8 @@ type jump struct {
 	err    error
 }
 
-// lastJumpHost returns the connection to the last jump host before a host, or nil if the host is dialled directly.
-// server names the sshd whose limit on concurrent logins applies.
+// lastJumpHost returns the connection to the last jump host on the way to t, or nil if t is dialled directly. The
+// result server identifies the sshd that this login counts against (MaxStartups).
 func (d *Dialer) lastJumpHost(ctx context.Context, t *openssh.Target) (client *ssh.Client, server string, err error) {
 	if len(t.Via) == 0 {
 		return nil, t.Address(), nil
@@ -54,8 +54,8 @@ func (d *Dialer) lastJumpHost(ctx context.Context, t *openssh.Target) (client *s
 
 var errJumpEnded = errors.New("the connection to the jump host has ended")
 
-// dialThrough connects through a jump host. x/crypto/ssh never answers a channel request that it accepted while the
-// connection was closing, so the wait is canceled when the connection ends.
+// dialThrough connects to address through a jump host. It gives up when the jump host's connection ends, because
+// x/crypto/ssh could otherwise wait forever.
 func dialThrough(ctx context.Context, jump *ssh.Client, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -70,8 +70,8 @@ func dialThrough(ctx context.Context, jump *ssh.Client, address string) (net.Con
 	return conn, err
 }
 
-// jumpHost returns the shared connection, and opens it if there is none. All hosts share it, so canceling one host's
-// context does not abort the dial.
+// jumpHost returns the connection to a jump host, opening it if needed. Many hosts share the connection, so canceling
+// ctx does not abort the dial.
 func (d *Dialer) jumpHost(ctx context.Context, chain string, t *openssh.Target) (*ssh.Client, error) {
 	j := d.jumpHosts.getOrOpen(chain, func(j *jump) {
 		j.client, j.err = d.connectWithRetry(context.WithoutCancel(ctx), t)

@@ -24,7 +24,8 @@ const (
 	maxKnownLine  = 60 << 10 // the library cannot read lines over 64 KiB
 )
 
-// readKnownHosts reads the files that exist. origin maps a file name in the database's errors to the original file.
+// readKnownHosts loads the known_hosts files, skipping missing ones. Errors from db may name a temporary copy of a
+// file; the function origin maps that name back to the original.
 func readKnownHosts(files []string, warn func(string, ...any)) (db *skeema.HostKeyDB, origin func(string) string, err error) {
 	var there []string
 	var texts [][]byte
@@ -44,8 +45,8 @@ func readKnownHosts(files []string, warn func(string, ...any)) (db *skeema.HostK
 	return readCleaned(there, texts, warn)
 }
 
-// readCleaned reads copies of the files without their unparsable lines. OpenSSH ignores such lines, but the library
-// would reject the whole file. An unparsable revocation is still an error.
+// readCleaned loads copies of the known_hosts files with the unparsable lines blanked out. OpenSSH ignores such lines,
+// but the Go parser would reject the whole file. An unparsable @revoked line is still an error.
 func readCleaned(files []string, texts [][]byte, warn func(string, ...any)) (*skeema.HostKeyDB, func(string) string, error) {
 	dir, err := os.MkdirTemp("", "pgrun-known-hosts-")
 	if err != nil {
@@ -120,9 +121,8 @@ func stampOf(path string) stamp {
 	return stamp{size: info.Size(), modified: info.ModTime().UnixNano()}
 }
 
-// acceptKey adds the key of an unknown host. It locks the file against other processes and rereads it if it has
-// changed, because another run may have accepted a key for this host. Connections to known hosts do not wait for this
-// lock.
+// acceptKey adds the key of an unknown host to known_hosts. Another run may be adding the same host, so acceptKey locks
+// the file and rereads it if it has changed. Connections to known hosts do not wait for this lock.
 func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
 	if err := checkKnownHostsFile(h.files[0]); err != nil {
 		return unreachableError("set UserKnownHostsFile to a file named known_hosts, or add the key yourself",
@@ -132,7 +132,8 @@ func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicK
 	defer h.accepting.Unlock()
 	file, err := h.openLocked()
 	if err != nil {
-		return unreachableError("make it writable, or add the key yourself", "cannot save the host key of %s: %w", t.KeyName,
+		return unreachableError("make the known_hosts file writable, or add the key yourself",
+			"cannot save the host key of %s: %w", t.KeyName,
 			err)
 	}
 	defer file.Close()
@@ -155,7 +156,7 @@ func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicK
 	return nil
 }
 
-// recheckKey compares the key with the current content of the file.
+// recheckKey checks a host key against the current content of known_hosts.
 func (h *hostKeys) recheckKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
 	h.mu.Lock()
 	if stampOf(h.files[0]) != h.stamp {
@@ -168,8 +169,8 @@ func (h *hostKeys) recheckKey(t *openssh.Target, remote net.Addr, key ssh.Public
 // errLocked is the error for a file that another program keeps locked.
 var errLocked = errors.New("another program keeps it locked")
 
-// openLocked opens the first file for reading and appending, and locks it. Once one host has failed to get the lock,
-// the others fail immediately. The caller must hold h.accepting.
+// openLocked opens and locks the first known_hosts file, for reading and appending. After one failure to get the lock,
+// later calls fail immediately. The caller must hold h.accepting.
 func (h *hostKeys) openLocked() (*os.File, error) {
 	if h.lockErr != nil {
 		return nil, h.lockErr
@@ -184,7 +185,7 @@ func (h *hostKeys) openLocked() (*os.File, error) {
 	}
 	if err := flockWithTimeout(file, h.lockTimeout); err != nil {
 		file.Close()
-		err = fmt.Errorf("lock %s: %w", path, err)
+		err = fmt.Errorf("cannot lock %s: %w", path, err)
 		if errors.Is(err, errLocked) {
 			h.lockErr = err
 		}
@@ -209,8 +210,7 @@ func flockWithTimeout(file *os.File, timeout time.Duration) error {
 	}
 }
 
-// appendLine adds a line. If the last line of the file has no newline, it adds
-// one.
+// appendLine appends a line to the file, first adding a newline if the file does not end with one.
 func appendLine(file *os.File, line string) error {
 	info, err := file.Stat()
 	if err != nil {
@@ -249,7 +249,7 @@ func checkKnownHostsFile(path string) error {
 		return err
 	}
 	if !hasOnlyHostKeys(text) {
-		return fmt.Errorf("%s is not called known_hosts and holds more than host keys", path)
+		return fmt.Errorf("%s does not look like a known_hosts file: it has another name and holds more than host keys", path)
 	}
 	return nil
 }

@@ -90,7 +90,7 @@ func (c *proxyConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-// The addresses are unknown, as behind a jump host.
+// LocalAddr returns a placeholder, because a ProxyCommand connection has no TCP address.
 func (c *proxyConn) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.IPv4zero} }
 func (c *proxyConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero} }
 
@@ -98,7 +98,8 @@ func (c *proxyConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero
 func dialProxy(t *openssh.Target) (net.Conn, error) {
 	c, err := startProxy(t.Command)
 	if err != nil {
-		return nil, unreachableError("check the SHELL environment variable", "start ProxyCommand %q: %w", t.Command, err)
+		return nil, unreachableError("check the SHELL environment variable", "cannot start ProxyCommand %q: %w",
+			t.Command, err)
 	}
 	return c, nil
 }

@@ -41,7 +41,7 @@ func newStream(session *ssh.Session) (*Stream, error) {
 	return s, nil
 }
 
-// Read reads the command's output. It begins after the token.
+// Read reads the command's output, starting after the marker line that ends the login banner.
 func (s *Stream) Read(p []byte) (int, error) { return s.out.Read(p) }
 
 // Write writes to the command's input.
@@ -79,8 +79,8 @@ func (s *Stream) waitExitCode() int {
 	return -1
 }
 
-// readAnswer reads lines until one contains the token. If that line starts with the token, the rest of the line is the
-// answer. Earlier lines are login output, which is returned only if the token never appears.
+// readAnswer skips login output until a line contains the token. If that line starts with the token, it returns the
+// rest of the line. If the token never appears, it returns the skipped output instead.
 func (s *Stream) readAnswer(token string) (string, *loginOutput) {
 	output := &loginOutput{last: tail{limit: maxShown}}
 	for output.read < maxLoginOutput {

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// sudoOptions returns the sudo options for the command with this token. The prompt option contains %%, which only sudo
-// turns into %, so an echo of the command line is not mistaken for the prompt.
+// sudoOptions returns the options for sudo. The password prompt is set to token + "%%:", which sudo prints with a
+// single %. An echo of the command line therefore cannot be mistaken for the prompt.
 func (c *Client) sudoOptions(token string) []string {
 	if !c.password.IsSet() {
 		return []string{"-n"}
@@ -50,8 +50,8 @@ func (p *prompter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// finish stops answering prompts, and reports whether sudo rejected the password. With passwd_tries=1, sudo does not
-// prompt a second time.
+// finish stops answering prompts, and reports whether sudo rejected the password. A rejection does not always cause a
+// second prompt: sudoers may set passwd_tries=1.
 func (p *prompter) finish() (rejected bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,19 +59,20 @@ func (p *prompter) finish() (rejected bool) {
 	return p.prompts > 1 || p.prompts == 1 && strings.Contains(p.stream.Stderr(), "incorrect password")
 }
 
-// checkPassword refuses a password that must not be sent.
+// checkPassword returns an error if the sudo password must not be sent, for example because it has several lines.
 func (c *Client) checkPassword() error {
 	if _, rejected := c.dialer.rejected.Load(c.name); rejected {
 		return wrongPassword()
 	}
 	if strings.ContainsAny(c.password.Reveal(), "\r\n") {
-		return failedError("correct ansible_become_password or the file of --become-password-file",
+		return failedError("correct ansible_become_password or the file given with --become-password-file",
 			"the password for sudo has several lines, but sudo reads only one")
 	}
 	return nil
 }
 
-// wrongPassword does not name the host, so that the report merges the error for all hosts.
+// wrongPassword returns the error for a rejected sudo password. It omits the host name, so that the report can merge
+// the errors of all hosts.
 func wrongPassword() *runner.FailureError {
 	return failedError("give the login user's password with -K or --become-password-file; "+
 		"ansible_become_password overrides both", "sudo: incorrect password; it was tried once")
@@ -108,10 +109,10 @@ func (c *Client) explainSudoError(stderr string) *runner.FailureError {
 		what = fmt.Errorf("%s: sudo is not installed: %s", c.target, stderr)
 		hint = fmt.Sprintf("log in as root, or install sudo and give %s a sudoers rule", user)
 	case strings.Contains(stderr, "password is required"), strings.Contains(stderr, "authentication is required"):
-		what = errors.New("sudo requires a password, and none was given") // the same for all hosts
+		what = errors.New("sudo requires a password, but none was given") // the same for all hosts
 		hint = ask + "; or give the login user a rule with NOPASSWD in /etc/sudoers.d"
 	case strings.Contains(stderr, "must have a tty"):
-		what = fmt.Errorf("%s: sudo requires a terminal (requiretty), and pgrun uses none: %s", c.target, stderr)
+		what = fmt.Errorf("%s: sudo requires a terminal (requiretty), but pgrun does not allocate one: %s", c.target, stderr)
 		hint = fmt.Sprintf("add the line \"Defaults:%s !requiretty\" at the end of /etc/sudoers, with visudo", user)
 	case strings.Contains(stderr, "sudoers"), strings.Contains(stderr, "not allowed"):
 		what = fmt.Errorf("%s: sudo refused: %s", c.target, stderr)

@@ -36,10 +36,10 @@ func (c *Client) uploadFile(ctx context.Context, content []byte, path string) er
 	case err == nil:
 		return nil
 	case strings.Contains(strings.ToLower(err.Error()), "no space"), strings.Contains(err.Error(), "uota"):
-		return failedError("free some space there", "%s: upload the worker to %s: %s", c.target, path,
+		return failedError("free some space there", "%s: cannot upload the worker to %s: %s", c.target, path,
 			toPrintable(err.Error()))
 	}
-	return failedError("check the free space in that directory", "%s: upload the worker to %s: %s", c.target, path,
+	return failedError("check the free space in that directory", "%s: cannot upload the worker to %s: %s", c.target, path,
 		toPrintable(err.Error()))
 }
 
@@ -72,8 +72,8 @@ func (c *Client) uploadSFTP(content io.Reader, path string) error {
 
 const maxInFlight = 64 // packets of 32 KiB: the window of OpenSSH
 
-// inFlight returns how many concurrent packets are needed to keep a 64 MB/s link busy. Sending more than that makes a
-// low-latency sshd spend half a second growing its buffers.
+// inFlight returns how many SFTP packets to send concurrently: just enough to fill a 64 MB/s link. On a low-latency
+// link, more packets would cost half a second while sshd grows its buffers.
 func inFlight(roundTrip time.Duration) int {
 	return min(max(int(2*roundTrip/time.Millisecond), 8), maxInFlight)
 }

@@ -24,8 +24,8 @@ func (c *Client) StartWorker(ctx context.Context, self Binary, argv []string) (*
 	}
 	stream, err := c.launchWorker(ctx, self, argv)
 	if c.mayStayUser && isSudoError(err) {
-		c.dialer.log.printOnce("where ansible_become is false and sudo refuses, pgrun runs as the login user, " +
-			"who may lack permission to take the host lock; if sudo requires a password, add -K")
+		c.dialer.log.printOnce("on hosts where ansible_become is false and sudo refuses, pgrun runs as the login user. " +
+			"That user may lack permission to take the host lock; if sudo requires a password, add -K")
 		asUser := *c
 		asUser.become = false
 		return asUser.launchWorker(ctx, self, argv)
@@ -63,9 +63,9 @@ func (c *Client) workerUser() string {
 // scriptResult is the output of a script that has exited.
 type scriptResult struct{ text, stderr string }
 
-// runScript runs a command and waits for its answer. It returns the stream if a worker started, and the script's result
-// otherwise. On timeout it closes the whole connection, because closing only the channel would need a reply from the
-// host too.
+// runScript runs a remote script. If the script starts a worker, it returns the worker's stream; otherwise it returns
+// the script's result. On timeout it closes the whole connection, because closing one channel needs a reply from the
+// host.
 func (c *Client) runScript(ctx context.Context, limit time.Duration, token string, argv ...string) (*Stream,
 	scriptResult, error) {
 	limited, cancel := context.WithTimeout(ctx, limit)
@@ -120,9 +120,10 @@ func (c *Client) noAnswerError(exit int, output *loginOutput, stderr string) err
 		return c.explainSudoError(stderr)
 	case output.err == nil:
 		return failedError("the login prints too much: check the shell's startup files and ForceCommand",
-			"%s: no worker within %d KiB of output; %s", c.target, maxLoginOutput>>10, withStderr(output, stderr))
+			"%s: the worker had not started after %d KiB of output; %s",
+			c.target, maxLoginOutput>>10, withStderr(output, stderr))
 	case exit == 126:
-		return failedError("mount one of these directories with exec",
+		return failedError("mount one of these directories without noexec",
 			"%s: the worker cannot be run (tried under %s): %s", c.target, strings.Join(c.dialer.roots, ", "), stderr)
 	case exit >= 0:
 		return failedError("", "%s: the worker exited with code %d; %s", c.target, exit, withStderr(output, stderr))

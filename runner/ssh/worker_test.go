@@ -127,7 +127,7 @@ func TestNoiseOfALogin(t *testing.T) {
 
 	noise = strings.Repeat("x", 70<<10)
 	_, err := client.StartWorker(context.Background(), binary, []string{"worker"})
-	wantError(t, err, runner.KindFailed, "no worker within 64 KiB", "xxxx")
+	wantError(t, err, runner.KindFailed, "the worker had not started after 64 KiB", "xxxx")
 }
 
 // wantError checks the kind of an error, and that its text or hint contains all

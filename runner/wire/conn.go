@@ -34,7 +34,7 @@ func New[Out, In any](r io.Reader, w io.Writer) *Conn[Out, In] {
 	return &Conn[Out, In]{lines: bufio.NewReaderSize(r, 64<<10), lock: make(chan struct{}, 1), w: w}
 }
 
-// Send writes the buffered frames and then this one.
+// Send writes any buffered frames, followed by message.
 func (c *Conn[Out, In]) Send(message Out) error {
 	c.lock <- struct{}{}
 	defer func() { <-c.lock }()
@@ -68,7 +68,7 @@ func (c *Conn[Out, In]) encodeFrame(message Out) error {
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(message); err != nil {
 		c.out.Truncate(before)
-		return fmt.Errorf("encode a frame: %w", err)
+		return fmt.Errorf("cannot encode a frame: %w", err)
 	}
 	if size := c.out.Len() - before; size > MaxFrame {
 		c.out.Truncate(before)

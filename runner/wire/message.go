@@ -261,7 +261,8 @@ type Pieces struct {
 	buffered []byte
 }
 
-// Take appends the chunk in more to its buffer. When a body arrives, Take prepends the buffered chunks to that body.
+// Take reassembles a body that was split across frames. It buffers the chunk passed as more. A non-empty *body is the
+// last chunk, and Take replaces it with the complete body.
 func (p *Pieces) Take(more []byte, body *[]byte) error {
 	if p.Most > 0 && len(p.buffered)+len(more)+len(*body) > p.Most {
 		return fmt.Errorf("%w: a body of more than %d MiB", ErrFrame, p.Most>>20)

@@ -34,7 +34,7 @@ func (s *session) wantsAction(a wire.Action) bool {
 	return !known || runner.WantsAction(role, a.Name, s.roleView(a.Role)) && !s.isParkedFor(a.Role, a.Name)
 }
 
-// surveyAction reports whether an action is due on this host, and with which rank.
+// surveyAction reports whether this host needs an action. It also returns the host's rank, which orders the hosts.
 func (s *session) surveyAction(ctx context.Context, a wire.Action) wire.Surveyed {
 	var result wire.Surveyed
 	if !s.wantsAction(a) {
@@ -73,8 +73,8 @@ func (s *session) surveyAction(ctx context.Context, a wire.Action) wire.Surveyed
 	return result
 }
 
-// failedSurvey returns the reply for a survey that failed. In check mode the cause may be a change that was not
-// applied; the action is then shown as skipped.
+// failedSurvey returns the reply for when the host cannot determine whether it needs an action. If a change that check
+// mode did not apply may be the cause, the action is shown as skipped.
 func (s *session) failedSurvey(ctx context.Context, a wire.Action, result wire.Surveyed, err error) wire.Surveyed {
 	if !s.engine.Excuses(a.Role) || ctx.Err() != nil {
 		result.Failure = s.engine.Fail(ctx, a.Role, a.Name, "check whether "+a.Name+" is due", err)
@@ -87,8 +87,8 @@ func (s *session) failedSurvey(ctx context.Context, a wire.Action, result wire.S
 	return wire.Surveyed{}
 }
 
-// checkEarlyGate returns why a due action must not start on this host. With --local it returns nil, because the action
-// waits for its gate instead.
+// checkEarlyGate runs the action's precondition check (Action.Early) and returns its failure, if any. With --local it
+// returns nil, because the action then waits for its preconditions instead of failing.
 func (s *session) checkEarlyGate(ctx context.Context, a wire.Action) *runner.Failure {
 	var err error
 	_ = engine.Guard(func() error {
@@ -116,8 +116,8 @@ func (s *session) checkDue(ctx context.Context, action runner.Action, o *runner.
 	return why, err
 }
 
-// runAction runs an action if it is still due. A OneByOne action first takes the cluster's maintenance lock, and runs
-// only while this host holds it.
+// runAction runs an action if the host still needs it. An action marked OneByOne runs only while this host holds the
+// cluster's maintenance lock.
 func (s *session) runAction(ctx context.Context, a wire.Action) *runner.Failure {
 	if !s.wantsAction(a) {
 		return nil
@@ -183,7 +183,7 @@ func (s *session) runIfDue(ctx context.Context, a wire.Action, action runner.Act
 	return s.runWithGates(ctx, a, action, t)
 }
 
-// runWithGates runs an action between its gates.
+// runWithGates runs an action, with its safety checks (gates) before and after.
 func (s *session) runWithGates(ctx context.Context, a wire.Action, action runner.Action, t *runner.Target) error {
 	first := action.Before
 	if first == nil {
@@ -217,7 +217,7 @@ const shortSettleTime = 30 * time.Second
 
 type gateFunc func(ctx context.Context, o *runner.Observer) error
 
-// previewGates warns in check mode if a gate would refuse the action now.
+// previewGates warns in check mode if one of the action's safety checks would fail now.
 func (s *session) previewGates(ctx context.Context, a wire.Action, action runner.Action, t *runner.Target) {
 	for _, gate := range []gateFunc{action.Early, action.Before} {
 		if gate == nil {
@@ -244,7 +244,7 @@ func (s *session) reportUnchanged(a wire.Action, why string) {
 // that died during another host's rolling step.
 const hostDownTimeout = time.Minute
 
-// waitForGate waits until the gate passes. It checks at least once.
+// waitForGate repeats the safety check gate until it passes or limit expires. The check runs at least once.
 func (s *session) waitForGate(ctx context.Context, step string, limit time.Duration, a wire.Action, gate gateFunc,
 	t *runner.Target) error {
 	began, reported := time.Now(), ""

@@ -12,7 +12,7 @@ import (
 // answers carries the controller's answers to the requests of steps.
 type answers chan wire.Request
 
-// accept stores a frame if it is an answer, and reports whether it was one.
+// accept stores r and returns true if r is the controller's answer to a request from this worker.
 func (a answers) accept(r wire.Request) bool {
 	if r.Answer == nil {
 		return false

@@ -19,23 +19,23 @@ import (
 func verifyHash(path, want string) error {
 	program, err := os.Open(path)
 	if err != nil {
-		return fmt.Errorf("hash this program: %w", err)
+		return fmt.Errorf("cannot compute the checksum of the pgrun binary: %w", err)
 	}
 	defer program.Close()
 	sum := sha256.New()
 	if _, err := io.Copy(sum, program); err != nil {
-		return fmt.Errorf("hash this program: %w", err)
+		return fmt.Errorf("cannot compute the checksum of the pgrun binary: %w", err)
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != want {
 		name, _ := os.Executable()
-		return fmt.Errorf("%s has the SHA-256 %s, but its directory is named %.64s: remove that directory so that pgrun "+
-			"uploads the binary again", name, got, want)
+		return fmt.Errorf("%s has the SHA-256 %s, but its directory name says that it should be %.64s: remove that "+
+			"directory so that pgrun uploads the binary again", name, got, want)
 	}
 	return nil
 }
 
-// checkOwnership rejects a binary that a user other than root and the current user can modify or replace, because the
-// binary runs as root on the hosts.
+// checkOwnership rejects a binary that anyone but root or the current user could modify or replace. The binary will run
+// as root on the hosts.
 func checkOwnership(path string) error {
 	target, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -76,7 +76,7 @@ func thisBuild() *debug.BuildInfo {
 	return &debug.BuildInfo{}
 }
 
-// versionOf returns "" for a program that was built without version control.
+// versionOf returns the version of a build, or "" if it was built without version control information.
 func versionOf(info *debug.BuildInfo) string {
 	if info.Main.Version == "(devel)" {
 		return ""
@@ -96,8 +96,8 @@ func howToBuild(this *debug.BuildInfo, goos, goarch, path string) string {
 		env, this.Path, this.Main.Version, goos, goarch, name, path)
 }
 
-// otherVersion returns the version of the binary at path if it is known to differ from this one. The protocol itself
-// has no version check.
+// otherVersion returns the version of the binary at path if it is known to differ from the running binary's version.
+// The wire protocol would not detect the mismatch.
 func otherVersion(this *debug.BuildInfo, path string) string {
 	other, err := buildinfo.ReadFile(path)
 	if err != nil || versionOf(this) == "" || versionOf(other) == versionOf(this) {

@@ -11,14 +11,14 @@ import (
 func hardenProcess() error {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_CORE, &limit); err != nil {
-		return fmt.Errorf("disable core dumps: %w", err)
+		return fmt.Errorf("cannot disable core dumps: %w", err)
 	}
 	limit.Cur = 0
 	if err := unix.Setrlimit(unix.RLIMIT_CORE, &limit); err != nil {
-		return fmt.Errorf("disable core dumps: %w", err)
+		return fmt.Errorf("cannot disable core dumps: %w", err)
 	}
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("make this process unreadable for others: %w", err)
+		return fmt.Errorf("cannot protect this process's memory from other processes: %w", err)
 	}
 	return nil
 }

@@ -28,15 +28,15 @@ func lockedError(f *os.File) error {
 		readOwner(f))}
 }
 
-// takeLock locks the host, or shares the lock with other checks. If another run holds the lock, takeLock fails at once
-// or, with wait, retries until ctx is canceled.
+// takeLock takes the host lock. Runs in check mode set shared, and can hold the lock together. If another run holds the
+// lock, takeLock fails at once, unless wait is set: then it retries until ctx is canceled.
 func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Closer, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("create the lock directory: %w", err)
+		return nil, fmt.Errorf("cannot create the lock directory: %w", err)
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("open the lock: %w", err)
+		return nil, fmt.Errorf("cannot open the lock file: %w", err)
 	}
 	for {
 		err := tryFlock(f, shared)
@@ -45,7 +45,7 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Cl
 		}
 		if !errors.Is(err, unix.EWOULDBLOCK) {
 			_ = f.Close()
-			return nil, fmt.Errorf("lock %s: %w", path, err)
+			return nil, fmt.Errorf("cannot lock %s: %w", path, err)
 		}
 		if !wait {
 			defer f.Close()
@@ -107,10 +107,10 @@ func tryFlock(f *os.File, shared bool) error {
 
 func writeOwner(f *os.File, owner string) error {
 	if err := f.Truncate(0); err != nil {
-		return fmt.Errorf("write the lock's owner: %w", err)
+		return fmt.Errorf("cannot write the owner to the lock file: %w", err)
 	}
 	if _, err := f.WriteAt([]byte(owner+"\n"), 0); err != nil {
-		return fmt.Errorf("write the lock's owner: %w", err)
+		return fmt.Errorf("cannot write the owner to the lock file: %w", err)
 	}
 	return nil
 }

@@ -116,8 +116,8 @@ func (b *outbox) send(reply wire.Reply) {
 	}
 }
 
-// trySend queues a reply if there is room. It is for pongs: while the queue is full, other replies show that this
-// worker is alive.
+// trySend queues a reply, or drops it if the queue is full. It is used to answer pings: if the queue is full, the
+// queued replies already show that the worker is alive.
 func (b *outbox) trySend(reply wire.Reply) {
 	select {
 	case b.replies <- reply:

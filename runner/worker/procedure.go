@@ -22,8 +22,8 @@ func findRole[T any](s *session) (keeper T, name string) {
 	return keeper, ""
 }
 
-// readProcedureState returns the cluster's procedure state. It also returns nil if the store is unreachable, because
-// the store may not exist yet, or this run may be repairing it.
+// readProcedureState returns the state of the cluster's unfinished procedure, or nil if there is none. An unreachable
+// etcd also yields nil, because this run may be about to create or repair etcd.
 func (s *session) readProcedureState(ctx context.Context, quorum bool) (j *runner.Journal) {
 	if keeper, role := findRole[runner.JournalKeeper](s); role != "" {
 		_ = engine.Guard(func() (err error) {
@@ -34,8 +34,8 @@ func (s *session) readProcedureState(ctx context.Context, quorum bool) (j *runne
 	return j
 }
 
-// findProcedure returns the procedure that j describes, and the refusal that other runs get while it is in progress.
-// The refusal may be nil.
+// findProcedure returns the unfinished procedure that j describes. It also returns the refusal for conflicting runs, or
+// nil if the procedure no longer blocks them.
 func (s *session) findProcedure(j runner.Journal) (runner.Procedure, *runner.Refusal) {
 	for _, p := range s.worker.Registry.Procedures() {
 		if p.Name == j.Procedure {
@@ -43,7 +43,7 @@ func (s *session) findProcedure(j runner.Journal) (runner.Procedure, *runner.Ref
 		}
 	}
 	return runner.Procedure{}, runner.Refusing("%s, and that has not finished", j.What).
-		Because("this pgrun does not know the procedure %s", j.Procedure).
+		Because("this version of pgrun does not know the procedure %s", j.Procedure).
 		Next("resume it or roll it back with the pgrun version that started it")
 }
 
@@ -66,7 +66,7 @@ func (s *session) parkedBy(j *runner.Journal) wire.Parked {
 	return wire.Parked{Hosts: j.Parked, Group: p.Occupies}
 }
 
-// isParkedFor reports whether a role or action must skip this host because the host is parked.
+// isParkedFor reports whether a role or action must skip this host because a procedure keeps the host out of service.
 func (s *session) isParkedFor(role, action string) bool {
 	entry, _ := s.worker.Registry.Find(role)
 	if !slices.Contains(s.parked.Hosts, s.setup.Host) || entry.Group != s.parked.Group {
@@ -75,8 +75,8 @@ func (s *session) isParkedFor(role, action string) bool {
 	return s.worker.Registry.Scope(role, runner.Action{Name: action})&runner.AllHosts == 0
 }
 
-// handleAdmit replies whether the run may start, and which hosts are parked. If the intent has no actions, the reply
-// only lists the parked hosts.
+// handleAdmit tells the controller whether an unfinished procedure blocks the run, and which hosts the procedure keeps
+// out of service. If run has no actions, the reply only lists those hosts.
 func (s *session) handleAdmit(ctx context.Context, run wire.Intent) {
 	s.runAndReply(ctx, func() wire.Reply {
 		done := &wire.Done{}
@@ -90,7 +90,7 @@ func (s *session) handleAdmit(ctx context.Context, run wire.Intent) {
 	})
 }
 
-// refuseIfParked refuses a run that needs all hosts while the procedure in progress keeps a host out of service.
+// refuseIfParked returns a refusal if the run needs all hosts but an unfinished procedure keeps some out of service.
 func (s *session) refuseIfParked(p runner.Procedure, j *runner.Journal, steps []runner.Step) *runner.Refusal {
 	if len(j.Parked) == 0 || !slices.ContainsFunc(steps, func(step runner.Step) bool {
 		return s.worker.Registry.Scope(step.Role, runner.Action{Name: step.Action})&runner.AllHosts != 0
@@ -98,7 +98,7 @@ func (s *session) refuseIfParked(p runner.Procedure, j *runner.Journal, steps []
 		return nil
 	}
 	return runner.Refusing("this run needs all hosts, but %s keeps %s out of service", p.Name,
-		strings.Join(j.Parked, ", ")).Next("finish that first: %s", j.What)
+		strings.Join(j.Parked, ", ")).Next("finish that procedure first: %s", j.What)
 }
 
 // checkRunAllowed refuses a run that the procedure in progress does not allow.

@@ -137,7 +137,7 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 	for name, text := range setup.Sections {
 		entry, ok := s.worker.Registry.Find(name)
 		if !ok {
-			return fmt.Errorf("this pgrun has no role %s", name)
+			return fmt.Errorf("this pgrun binary has no role %s", name)
 		}
 		role := entry.New()
 		if text != "" { // no section: the role's defaults
@@ -288,7 +288,7 @@ func (p *progress) setDeadline(limit time.Duration, idle bool) {
 	p.until, p.idle = time.Now().Add(limit), idle
 }
 
-// stampReply writes the progress into a reply.
+// stampReply adds the current operation's number and remaining time to a reply.
 func (p *progress) stampReply(r *wire.Reply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

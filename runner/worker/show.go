@@ -48,8 +48,8 @@ type statusCheck struct {
 	panicErr error // a panic
 }
 
-// startStatusCheck starts a check in the background. An error is a fault of the service, not of the run, so the other
-// roles are still checked.
+// startStatusCheck starts a role's status check in the background. An error is shown as a fault of that role's service
+// and does not stop the other checks.
 func (s *session) startStatusCheck(ctx context.Context, a wire.Action, action runner.Action,
 	o *runner.Observer) *statusCheck {
 	l := &statusCheck{done: make(chan struct{})}

@@ -24,7 +24,7 @@ func (s *session) reportSide(ctx context.Context, query wire.SideQuery) wire.Rep
 	return wire.Reply{Done: done}
 }
 
-// leftMeanwhile returns the hosts of the last wire.Request.Left.
+// leftMeanwhile returns the hosts that have left the run, as last reported by the controller.
 func (s *session) leftMeanwhile() []string {
 	if left := s.left.Load(); left != nil {
 		return *left

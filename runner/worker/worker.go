@@ -171,8 +171,8 @@ func Hook(registry runner.Registry) Self {
 	return Self{executable: executable}
 }
 
-// For returns the path of the binary for a platform: this one, or the file
-// pgrun-<os>-<arch> beside it.
+// For returns the path of the pgrun binary for a platform: either the running binary, or the file pgrun-<os>-<arch> in
+// the same directory.
 func (s Self) For(goos, goarch string) (string, error) {
 	if goos == runtime.GOOS && goarch == runtime.GOARCH {
 		return s.executable, nil
@@ -180,16 +180,16 @@ func (s Self) For(goos, goarch string) (string, error) {
 	path := filepath.Join(filepath.Dir(s.executable), fmt.Sprintf("pgrun-%s-%s", goos, goarch))
 	this := thisBuild()
 	if _, err := os.Stat(path); err != nil {
-		return "", fmt.Errorf("the host is %s/%s and this pgrun is %s/%s: put the binary of that platform at %s; "+
-			"take it from the same release, or build it: %s",
+		return "", fmt.Errorf("the host is %s/%s, but this pgrun is built for %s/%s: put a binary for the host's platform "+
+			"at %s; take it from the same release, or build it: %s",
 			goos, goarch, runtime.GOOS, runtime.GOARCH, path, howToBuild(this, goos, goarch, path))
 	}
 	if err := checkOwnership(path); err != nil {
 		return "", err
 	}
 	if other := otherVersion(this, path); other != "" {
-		return "", fmt.Errorf("%s is %s and this pgrun is %s, but the versions must match: take it from the same release, "+
-			"or build it: %s",
+		return "", fmt.Errorf("%s has version %s, but this pgrun is %s: take that binary from the same release, or "+
+			"build it: %s",
 			path, other, versionOf(this), howToBuild(this, goos, goarch, path))
 	}
 	return path, nil
@@ -199,7 +199,7 @@ func (s Self) For(goos, goarch string) (string, error) {
 // stdin and stdout. args are the expected hash of this binary and the token.
 func serveStdio(registry runner.Registry, args []string) int {
 	if len(args) != 2 {
-		fmt.Fprintln(os.Stderr, "pgrun worker is started by pgrun itself, on the hosts of a run")
+		fmt.Fprintln(os.Stderr, "pgrun worker is an internal command: it is started by pgrun itself, on the hosts of a run")
 		return 4
 	}
 	// Catch these signals and discard them. With signal.Ignore, child processes would ignore them too.

@@ -15,8 +15,8 @@ var (
 	shellSafe = regexp.MustCompile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@%+-]*$`)
 )
 
-// expandCommand replaces the tokens of a ProxyCommand. It rejects values that contain shell syntax, because anyone who
-// can tag an EC2 instance may control a host's name.
+// expandCommand expands the % tokens of a ProxyCommand. It rejects values that contain shell syntax, because host names
+// can come from untrusted sources, such as EC2 tags in a dynamic inventory.
 func expandCommand(command string, t *Target) (string, error) {
 	values := map[string]string{"%h": t.Host, "%n": t.Alias, "%p": strconv.Itoa(t.Port), "%r": t.User}
 	for _, found := range token.FindAllString(command, -1) {
@@ -27,8 +27,8 @@ func expandCommand(command string, t *Target) (string, error) {
 			return "", fmt.Errorf("ProxyCommand: %q is not a valid token: use %%h, %%n, %%p, %%r, or %%%% for a percent sign",
 				found)
 		case !shellSafe.MatchString(value):
-			return "", fmt.Errorf("ProxyCommand: %s would be %q, which a shell could interpret as syntax: use only letters, "+
-				"digits and _ : . @ %% + - in it", found, value)
+			return "", fmt.Errorf("ProxyCommand: %s would expand to %q, which a shell could interpret as syntax: use only "+
+				"letters, digits and _ : . @ %% + - in it", found, value)
 		}
 	}
 	values["%%"] = "%"

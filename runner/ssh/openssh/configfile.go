@@ -78,13 +78,13 @@ func checkSource(path string, before, after *proxy) error {
 		return nil
 	}
 	if fault := config.NewTrust().Fault(path); fault != "" {
-		return fmt.Errorf("ProxyCommand is not run, since others could change this file: %s", fault)
+		return fmt.Errorf("refused to run ProxyCommand, since others could change this file: %s", fault)
 	}
 	return nil
 }
 
-// applyKeyword applies a line of an active block. It ignores unknown keywords, and StrictHostKeyChecking=accept-new,
-// for which pgrun has its own flag. An unsupported ProxyCommand is an error.
+// applyKeyword applies one ssh_config line from a block that matches the host. Unknown keywords are ignored. So is
+// StrictHostKeyChecking=accept-new, because pgrun has its own flag for that. An unsupported ProxyCommand is an error.
 func (c configFiles) applyKeyword(s *settings, where, key string, values []string, active bool) error {
 	if !active {
 		return nil
@@ -119,7 +119,7 @@ func (c configFiles) applyInclude(s *settings, from string, patterns []string, a
 		}
 		files, err := c.cache.glob(pattern)
 		if err != nil {
-			return fmt.Errorf("include %q: %w", pattern, err)
+			return fmt.Errorf("cannot include %q: %w", pattern, err)
 		}
 		for _, file := range files {
 			inner := active

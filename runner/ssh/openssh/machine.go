@@ -18,7 +18,7 @@ type Machine struct {
 	SystemKnownHosts string
 }
 
-// ThisMachine returns the machine of this process.
+// ThisMachine describes the machine that this process runs on.
 func ThisMachine() Machine {
 	m := Machine{
 		User:             os.Getenv("USER"),

@@ -123,7 +123,8 @@ func (p *proxy) parseProxyCommand(value string) error {
 	return nil
 }
 
-// jumpChain returns the jump host of a ProxyCommand, preceded by its own jump hosts.
+// jumpChain returns the hops of an ssh -W ProxyCommand: first any jump hosts that the command uses, then the host that
+// it logs in to.
 func (a *arguments) jumpChain() ([]hop, error) {
 	if a.forwards != "%h:%p" && a.forwards != "[%h]:%p" {
 		return nil, errors.New("no -W %h:%p")

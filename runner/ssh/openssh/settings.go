@@ -63,7 +63,8 @@ func (s *settings) set(key string, values []string) error {
 	return checkIgnorable(key, value)
 }
 
-// stringField returns the field of a keyword whose value needs no check, or nil.
+// stringField returns the field that stores a keyword's value, or nil unless the value is a plain string that needs no
+// validation.
 func (s *settings) stringField(key string) *string {
 	switch strings.ToLower(key) {
 	case "hostname":
@@ -76,8 +77,8 @@ func (s *settings) stringField(key string) *string {
 	return nil
 }
 
-// checkIgnorable accepts keywords that have no effect on pgrun, which keeps one connection open, never prompts and has
-// its own keepalive.
+// checkIgnorable returns nil for ssh options that pgrun can safely ignore, such as those for multiplexing, prompts and
+// keepalives.
 func checkIgnorable(key, value string) error {
 	switch strings.ToLower(key) {
 	case "forwardagent":
@@ -147,7 +148,7 @@ func (s *settings) setKnownHosts(key string, values []string) error {
 var errAcceptNew = errors.New("StrictHostKeyChecking=accept-new: remove the option, and use --accept-new-host-keys " +
 	"for new hosts")
 
-// checkStrict accepts only values with which host keys are checked.
+// checkStrict rejects values of StrictHostKeyChecking that would weaken host key checking.
 func checkStrict(value string) error {
 	switch strings.ToLower(value) {
 	case "yes", "true", "ask":

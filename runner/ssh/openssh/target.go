@@ -46,7 +46,7 @@ func (t *Target) Address() string { return net.JoinHostPort(t.Host, strconv.Itoa
 // String returns user@host:port.
 func (t *Target) String() string { return t.User + "@" + t.Host + ":" + strconv.Itoa(t.Port) }
 
-// validate rejects an address or user that can only be a mistake or an attempt to forge a log line.
+// validate rejects an address or user name that is empty, starts with a dash, or contains spaces or control characters.
 func (t *Target) validate() error {
 	for _, field := range [][2]string{{"address", t.Host}, {"user", t.User}} {
 		what, value := field[0], field[1]
