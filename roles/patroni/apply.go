@@ -57,8 +57,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return r.awaitSyncReplica(ctx, t)
 }
 
-// configurePatroni writes Patroni's files and starts it. loading reports whether Patroni has a new configuration to
-// load.
+// configurePatroni writes Patroni's files and starts Patroni. The loading result reports whether Patroni has a new
+// configuration to load.
 func (r *Role) configurePatroni(ctx context.Context, t *runner.Target) (loading bool, err error) {
 	if err := inOrder(r.ensureLocales, r.watchdogSpec().Ensure, r.ensureStorage, r.prepareStandby)(ctx, t); err != nil {
 		return false, err
@@ -178,7 +178,7 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 		t.Warn("Patroni is paused: settings that need no restart are applied, nothing is restarted, and a lost leader is not replaced; `patronictl resume` ends the pause")
 	}
 	if what := c.Scheduled(); what != "" {
-		t.Warn("%s, and until then pgrun neither restarts nor switches over anything; "+health.Unschedule+" cancels it", what)
+		t.Warn("%s, and until then pgrun performs no restart or switchover; "+health.Unschedule+" cancels it", what)
 	}
 	if leader := c.Leader(); leader != t.Host.Name {
 		r.predictSettings(ctx, t, leader)
@@ -257,7 +257,7 @@ func (r *Role) warnOfIgnoredPriority(ctx context.Context, t *runner.Target) erro
 func priorityIgnored(version, mode string) string {
 	switch {
 	case apt.Older(version, "3.2"):
-		return "Patroni " + version + " does not support it; it needs 3.2 or later (apt_repo)"
+		return "Patroni " + version + " does not support it; install 3.2 or later (see the apt_repo section)"
 	case mode == synchronousQuorum:
 		return "Patroni ignores it with synchronous_mode quorum (which is what \"auto\" means here); set " +
 			"\"synchronous_mode: on\", or \"nofailover: true\" for a host that must not become the leader"
@@ -298,9 +298,9 @@ func (r *Role) verifyMember(ctx context.Context, t *runner.Target) error {
 	return r.asRegion().CheckAdoption(ctx, t)
 }
 
-// reapplyIfLeader applies the cluster-wide changes if the leader changed during the run, because two hosts may each
-// have seen the other as the leader and skipped them. It also reapplies them if this host chose the synchronous mode
-// before all members were running. clusterErr is the error from fetching c.
+// reapplyIfLeader applies the cluster-wide changes if the leader changed during the run. In that case two hosts may
+// each have left the changes to the other. It also reapplies the changes if this host chose the synchronous mode before
+// all members were running. clusterErr is the error from fetching c.
 func (r *Role) reapplyIfLeader(ctx context.Context, t *runner.Target, c rest.Cluster, clusterErr error) error {
 	if r.appliedAsLeader && !r.undecided {
 		return nil
@@ -321,7 +321,7 @@ func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 }
 
 // runComplete implements the "complete" action, which creates the extensions and logical slots that had to wait for a
-// restart. Restarts move the leader, so this may run on a different host than the one that skipped those objects.
+// restart. Restarts move the leader, so the action may run on a different host than the one that skipped those objects.
 func (r *Role) runComplete(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
 	extended := func(db postgres.Database) bool { return len(db.Extensions) > 0 }

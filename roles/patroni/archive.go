@@ -24,8 +24,8 @@ type admission struct {
 	granted  bool
 }
 
-// isAdmitted is a [postgres.Admission]. It returns no error, because the remaining pgrun roles must still be applied to
-// the host for a restore to work.
+// isAdmitted is a [postgres.Admission]: it reports whether the applications' roles and databases may be created. It
+// never fails the run, because a later restore needs the rest of the host to be set up.
 func (a *admission) isAdmitted(ctx context.Context, t *runner.Target) bool {
 	if a.granted || !hasArchive(t.View) {
 		return true
@@ -41,8 +41,9 @@ func (a *admission) isAdmitted(ctx context.Context, t *runner.Target) bool {
 	return a.withheld == nil
 }
 
-// runAdmit implements the "admit" action, which runs after the archive hosts are set up. A refusal stops the run on all
-// hosts. Otherwise a new repository would get a backup of the empty cluster, and a restore would prefer that backup.
+// runAdmit implements the "admit" action, which opens a new cluster to applications once the archive hosts are set up.
+// A refusal stops the run on all hosts. If the run continued, a new repository would get a backup of the empty cluster,
+// and a restore would prefer that backup.
 func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 	if r.admission.withheld == nil {
 		return nil
@@ -64,8 +65,8 @@ func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 	return r.applyIfLeader(ctx, t)
 }
 
-// awaitVacant is like checkVacant, but waits for the backup hosts to come up. With --local, they may be set up after
-// this host.
+// awaitVacant is like checkVacant, but waits for the backup hosts to come up. With --local, those hosts may be set up
+// after this host.
 func awaitVacant(ctx context.Context, t *runner.Target) error {
 	if hosts := t.Group(runner.Backups); t.Check || len(hosts) == 0 || len(t.Unreached(hosts)) > 0 {
 		return checkVacant(ctx, t)
@@ -138,8 +139,8 @@ func (own installedConfig) refuseLostArchive(_ context.Context, t *runner.Target
 	return runner.Refusing("PostgreSQL would stop archiving its WAL").
 		Because("the inventory no longer has a repository for backups").
 		Next("add the repository again, or add a different one").
-		Next("or, to continue without backups, set archive_command: %s in postgres.parameters, and see \"Stop taking "+
-			"backups\" in docs/backups.md", postgres.NoArchive)
+		Next("or, to continue without backups, set archive_command: %s in postgres.parameters, and see "+
+			"\"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
 }
 
 // hasArchiveSetting reports whether postgres.parameters configures WAL archiving explicitly. An empty archive_command
@@ -167,7 +168,7 @@ func archiverFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]
 		At      int64
 	}
 	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &failed); err != nil {
-		return nil, fmt.Errorf("checking whether PostgreSQL archives its WAL: %w", err)
+		return nil, fmt.Errorf("cannot check whether PostgreSQL archives its WAL: %w", err)
 	}
 	if failed == nil {
 		return nil, nil
@@ -189,11 +190,11 @@ func archiveOverrideFaults(ctx context.Context, o *runner.Observer, node rest.No
 `
 	var names []string
 	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &names); err != nil {
-		return nil, fmt.Errorf("reading PostgreSQL's archive settings: %w", err)
+		return nil, fmt.Errorf("cannot read PostgreSQL's archive settings: %w", err)
 	}
 	for _, name := range names {
-		faults = append(faults, fmt.Sprintf("%s was set with ALTER SYSTEM, so the backups may lack WAL: reset it on %s "+
-			"and reload PostgreSQL, and then take a backup", name, o.Host.Name))
+		faults = append(faults, fmt.Sprintf("%s was set with ALTER SYSTEM, so the backups may lack WAL: reset it on %s, "+
+			"reload PostgreSQL, and then take a backup", name, o.Host.Name))
 	}
 	return faults, nil
 }

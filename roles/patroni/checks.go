@@ -96,7 +96,8 @@ func (r *Role) checkBeforeApply(ctx context.Context, t *runner.Target) error {
 // installedConfig is the Patroni configuration currently on the host.
 type installedConfig struct{ conf.Own }
 
-// readInstalled returns an empty configuration if it cannot be read. Apply reports the error.
+// readInstalled returns the host's Patroni configuration, or an empty one if the file cannot be read. Apply reports the
+// read error later.
 func readInstalled(ctx context.Context, r modules.Reader) installedConfig {
 	own, err := conf.Read(ctx, r)
 	if err != nil {
@@ -118,7 +119,8 @@ func (r *Role) refuseForeignData(ctx context.Context, t *runner.Target) error {
 	return guard.RefuseForeignData(ctx, t, member.Paths(t.View))
 }
 
-// refuseImpossible refuses everything in the inventory that the cluster cannot provide.
+// refuseImpossible refuses an inventory that makes the leader a delayed replica, or that lists locales, slots or
+// databases that cannot be created.
 func (r *Role) refuseImpossible(ctx context.Context, t *runner.Target) error {
 	return errors.Join(r.refuseDelayedLeader(ctx, t.Observer), r.refuseLocales(ctx, t), r.refuseObjects(ctx, t))
 }
@@ -192,8 +194,8 @@ const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FRO
   WHERE rolname OPERATOR(pg_catalog.=) :'role'), ''));
 `
 
-// refusePoolerPassword refuses to change the pooler role's password while --limit excludes a pooler that uses it. That
-// pooler would reject new clients.
+// refusePoolerPassword refuses to change the pooler role's password while --limit excludes a pooler. The excluded
+// pooler would keep the old password and would reject new clients.
 func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
 	left := pgbouncer.LeftOut(t.Observer)
 	if len(left) == 0 {
@@ -211,14 +213,14 @@ func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
 	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](t.View).Password.Reveal()) {
 		return nil
 	}
-	return runner.Refusing("pgbouncer.password differs from the cluster's current one, and --limit excludes %s",
+	return runner.Refusing("pgbouncer.password differs from the cluster's current one, but --limit excludes %s",
 		strings.Join(left, ", ")).
-		Because("PgBouncer would reject new clients there").
+		Because("PgBouncer would reject new clients on the excluded hosts").
 		Next("run on all hosts, without --limit")
 }
 
 // refuseFormerProxies refuses the run if a balancer or pooler is still running at an address that was removed from the
-// inventory. The new pg_hba.conf would lock it out, and its clients would get errors.
+// inventory. The new pg_hba.conf would reject connections from that address, so the proxy's clients would get errors.
 func (own installedConfig) refuseFormerProxies(ctx context.Context, t *runner.Target) error {
 	lines := hbaLines(t.View)
 	for _, proxy := range []struct {

@@ -37,8 +37,8 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 		"a key that no lease ends": {arrange: func(s *store, _ *machine) { s.put(membersKey+"db4", "", "") }, want: "`pgrun remove-node.yml -e host=db4`"},
 		"an odd name": {arrange: func(s *store, _ *machine) { registered(s, "x`; reboot") },
 			want: "\"x`; reboot\" is a member of the cluster, but the inventory does not have it in the group postgres: it " +
-				"can become the leader, and no balancer would route to it. " +
-				"Add it back to the inventory, or remove it from the cluster: `pgrun remove-node.yml -e host=" +
+				"can become the leader, but no balancer would route to it. Add it back to the inventory, or remove it from the " +
+				"cluster: `pgrun remove-node.yml -e host=" +
 				naming.Handle("x`; reboot") + "`"},
 		"an odd name that is being removed": {arrange: func(s *store, _ *machine) { registered(s, "x`; reboot") }, given: naming.Handle("x`; reboot")},
 		"very many": {arrange: func(s *store, _ *machine) {

@@ -188,8 +188,8 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 }
 
 // roleChangeCallbacks returns the callback that Patroni runs when this member becomes the leader or a replica. The
-// commands of the host's other pgrun roles run first, so that clients reconnect immediately. The command in own runs
-// last.
+// callback first runs the commands of the host's other services, so that clients reconnect immediately. It then runs
+// the command passed as own.
 func roleChangeCallbacks(host runner.Peer, own string) map[string]string {
 	var commands []string
 	for _, c := range host.Claims {
@@ -230,8 +230,8 @@ func listenAddresses(host runner.Peer) string {
 	return address + ",127.0.0.1"
 }
 
-// roleChangeCommand returns the shell command that Patroni runs when this member's role changes. Its first argument is
-// the new role.
+// roleChangeCommand returns the shell command that Patroni runs when this member's role changes. The command's first
+// argument is the new role.
 func roleChangeCommand(p postgres.Paths, port int, to *runner.Archive) string {
 	command := program.Line(archive.SwitchWAL(), `"$1"`, p.Bin+"/psql", p.Socket, strconv.Itoa(port))
 	if to != nil {
@@ -246,10 +246,10 @@ const minFreeToPromote = 17 << 20
 
 // freeSpaceCommand returns the free-space check that Patroni runs before promoting a member. If the check fails,
 // Patroni releases the leader key, and the member does not try again for ttl seconds. Without the check, a leader with
-// a full disk could hold the key forever: it would keep starting as a replica, which needs no space, and stopping as
-// soon as it is promoted.
+// a full disk could hold the key forever: the server would start as a replica, stop for lack of space when promoted,
+// and start again.
 //
-// The check is plain shell rather than a helper command, so that failover does not depend on pgrun's binary.
+// The check is plain shell rather than a pgrun command, so that failover does not depend on pgrun's binary.
 //
 // After a failed check, another member takes over in quorum mode. In the other modes Patroni does not promote a member
 // that may lack this member's commits, so an operator has to choose one (see the NoLeader alert).
@@ -267,8 +267,8 @@ func beforeStop(p postgres.Paths) string {
 }
 
 // allTags returns the inventory's tags plus up to two more. A member at the preferred site gets a failover priority,
-// unless the inventory sets one. Another tag tells the leader which tablespace directories this member has; they are
-// created before Patroni's configuration is written.
+// unless the inventory sets one. Another tag tells the leader which tablespace directories this member has; pgrun
+// creates those directories before Patroni's configuration is written.
 func (r *Role) allTags(v *runner.View) map[string]any {
 	own := r.effectiveTags()
 	if preferredSite(v) != "" && !isAtOtherSite(v) && !own.NoFailover && own.FailoverPriority == 0 {

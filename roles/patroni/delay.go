@@ -60,8 +60,8 @@ func (r *Role) validateDelay(v *runner.View) {
 	case d < time.Second || d > maxDelay:
 		v.Problem(delayKey, "%s is out of range: use a value from 1s to 596h, or remove the key", formatDelay(d))
 	case rest.Undelayed(v) == 0:
-		v.Problem(delayKey, "is set on all database hosts, and a delayed replica never becomes the leader: set it for one "+
-			"host only")
+		v.Problem(delayKey, "is set on all database hosts, but a delayed replica never becomes the leader: set it for "+
+			"one host only")
 	case r.Tags.FailoverPriority != 0:
 		v.Problem("tags.failover_priority", "has no effect with %s: a delayed replica never becomes the leader", delayKey)
 	case r.Tags.CloneFrom:
@@ -82,7 +82,7 @@ func (r *Role) refuseDelayedLeader(ctx context.Context, o *runner.Observer) erro
 		Next("run switchover.yml, then run this again")
 }
 
-// delayStatus adds the status details that only the delayed replica itself can report. It returns whether the replica
+// delayStatus adds the status details that only the delayed replica itself can report. It reports whether the replica
 // has a valid reason not to be streaming.
 func (r *Role) delayStatus(
 	ctx context.Context, o *runner.Observer, node rest.Node, streams bool, status *runner.Status,

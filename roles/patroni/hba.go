@@ -88,8 +88,8 @@ func scramRule(database, user, address string) string {
 func loopbackNetworks() []string { return []string{"127.0.0.1/32", "::1/128"} }
 
 // commandSettings returns the settings that make PostgreSQL run a program or load a library, with their defaults. Each
-// member sets them in its local configuration, which takes precedence over etcd, so write access to etcd is not enough
-// to change them.
+// member sets them in its local configuration, which overrides etcd. Write access to etcd is therefore not enough to
+// change them.
 func commandSettings(version int) map[string]string {
 	set := map[string]string{
 		"archive_command":           "",

@@ -52,8 +52,9 @@ func (r *Role) joinCluster(ctx context.Context, t *runner.Target) (copying bool,
 	return awaitMember(ctx, t, "this host is a member", watch, nil)
 }
 
-// awaitMember waits until this host is a running member, or has spent most of the timeout cloning the leader. If first
-// is not nil, each poll calls it first, and keeps waiting as long as it returns a reason.
+// awaitMember waits until this host is a running member, or has spent most of the timeout cloning the leader. If the
+// callback named first is not nil, every poll begins by calling it. The wait continues as long as the callback returns
+// a reason to wait.
 func awaitMember(ctx context.Context, t *runner.Target, name string, watch *memberwatch.Watch,
 	first func(context.Context, modules.Reader) string,
 ) (copying bool, err error) {
@@ -120,7 +121,8 @@ func reinitDue(_ context.Context, o *runner.Observer) (string, error) {
 	return "requested", nil
 }
 
-// checkReinit refuses to discard the leader's data, or any member's data while there is no leader to clone.
+// checkReinit refuses to reinitialize the leader. It also refuses to reinitialize a replica while there is no leader to
+// clone.
 func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
 	snapshot := rest.TakeSnapshot(ctx, o, o.Group("postgres"))
 	delete(snapshot.Nodes, o.Host.Name) // its state does not matter
@@ -211,8 +213,8 @@ func (r *Role) copyFromLeader(t *runner.Target) modules.Module {
 }
 
 // clearPartialClone deletes the WAL and tablespace files left by an interrupted clone, for reinit.yml. pg_basebackup
-// requires these directories to be empty. Patroni cannot clear them itself, because it finds them through symlinks in
-// the data directory, and a clone creates those symlinks last.
+// requires these directories to be empty. Patroni cannot clear them itself: it finds them through symlinks in the data
+// directory, but an interrupted clone has not created those symlinks yet.
 func clearPartialClone(ctx context.Context, t *runner.Target, locations []string) (found bool, err error) {
 	major := clusterSection(t.View).PostgresVersion
 	paths := postgresSection(t.View).Paths(major, t.Cluster)
@@ -299,8 +301,9 @@ const rewindOrCopy = `pg_rewind: (error: could not write file|Done!)|replica has
 // noSpace matches the log line of a partial rewind. A failure before pg_rewind starts writing leaves the data intact.
 var noSpace = regexp.MustCompile(`^pg_rewind: error: could not write file .*: No space left on device`)
 
-// isHalfRewound reports whether the last pg_rewind of this data ran out of space. It ignores log lines older than the
-// PG_VERSION file, because they concern earlier data: a clone recreates that file, and pg_rewind does not touch it.
+// isHalfRewound reports whether the last pg_rewind of this data ran out of space. Log lines older than the PG_VERSION
+// file are ignored as belonging to earlier data. That file dates from the last clone, since pg_rewind does not touch
+// it.
 func isHalfRewound(ctx context.Context, r modules.Reader, data string) (bool, error) {
 	version, err := modules.Lookup(ctx, r, path.Join(data, "PG_VERSION"))
 	if err != nil || version == nil {

@@ -32,7 +32,7 @@ func (r *Role) providerOptions() []any {
 	return nil
 }
 
-// namedLocales returns the inventory's locales that a host may not have.
+// namedLocales returns the locales in the inventory that might be missing on a host.
 func (r *Role) namedLocales(pg *postgres.Role) []string {
 	names := []string{r.Locale}
 	for _, l := range pg.Locales() {
@@ -66,7 +66,7 @@ func (r *Role) refuseLocales(ctx context.Context, t *runner.Target) error {
 	return errors.Join(wrong...)
 }
 
-// refuseLocale checks one locale. created means that a database will be created with it.
+// refuseLocale checks one locale. If created is true, a database will be created with that locale.
 func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale, created bool) error {
 	if len(locales.Needed(l.Name)) == 0 {
 		return nil
@@ -87,8 +87,8 @@ func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale,
 }
 
 // ensureServerLocales implements the "locales" action. A host with a running server generates the locales in the
-// inventory, plus any others that its server uses. The leader records those others for hosts that have no server yet.
-// site.yml runs the action in a separate play, so that all members have a locale before the leader uses it.
+// inventory, plus any others that its server uses. The leader records the extra locales in etcd, for hosts that have no
+// server yet. site.yml runs the action in a separate play, so that all members have a locale before the leader uses it.
 func (r *Role) ensureServerLocales(ctx context.Context, t *runner.Target) error {
 	s, named := member.Server(t.View), r.namedLocales(postgresSection(t.View))
 	use, known := s.LocaleUse(ctx, t)
@@ -103,8 +103,8 @@ func (r *Role) ensureServerLocales(ctx context.Context, t *runner.Target) error 
 	return r.recordLocales(ctx, t, wanted.Used)
 }
 
-// recordLocales stores the locales that are in use but not in the inventory, for hosts without a server. Only the
-// leader does this.
+// recordLocales runs on the leader and stores in etcd the locales that are in use but not in the inventory. Hosts that
+// have no server to query read the list from there.
 func (r *Role) recordLocales(ctx context.Context, t *runner.Target, used []string) error {
 	api := r.asMember().API(t.Host)
 	live, _ := api.Config(ctx, t) // on error, nothing is recorded

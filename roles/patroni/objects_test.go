@@ -58,8 +58,8 @@ func TestRolesThatTheInventoryDoesNotHaveAreNamed(t *testing.T) {
 // could lose acknowledged commits.
 func TestSettingsOfRolesThatTheInventoryDoesNotDescribeAreNamed(t *testing.T) {
 	for mode, want := range map[string]string{
-		"report": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit; write",
-		"remove": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit; write",
+		"report": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit; add",
+		"remove": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit; add",
 		"ignore": "",
 	} {
 		m, c := newMachine(t, "db1"), threeMembers(map[string]string{"patroni": "unmanaged: " + mode})

@@ -9,7 +9,8 @@ import (
 
 // Instances restart on their own timers, so the leader may restart between two of its replicas.
 func TestALeaderStaysWhileAReplicaCouldNotFollowItsSuccessor(t *testing.T) {
-	for action, want := range map[string]string{"restart": "it was not restarted", "switchover": "db2 cannot take over"} {
+	for action, want := range map[string]string{"restart": "the leader was not restarted",
+		"switchover": "db2 cannot take over"} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db1", m, false)
 		m.Serve("GET", "http://10.0.0.13:8008/patroni", 200, `{"state":"running","role":"replica","timeline":1,
@@ -28,7 +29,7 @@ func TestALeaderStaysWhileAReplicaCouldNotFollowItsSuccessor(t *testing.T) {
 		if err != nil {
 			said = err.Error()
 		}
-		if !strings.Contains(said, want) || !strings.Contains(said, "max_connections = 250, and db3 with 200") {
+		if !strings.Contains(said, want) || !strings.Contains(said, "max_connections = 250, but db3 runs with 200") {
 			t.Errorf("%s: %q", action, said)
 		}
 	}

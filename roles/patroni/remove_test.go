@@ -45,9 +45,9 @@ func TestForget(t *testing.T) {
 						t.Errorf("%v, want %q", err, c.want)
 					}
 					if warned := strings.Contains(fmt.Sprint(steps.Warnings()),
-						"db3 has left the cluster but is still in the inventory: remove it from the groups etcd and postgres. "+
-							"Until then site.yml refuses, since its etcd data belongs to a removed member. To add the host again, move "+
-							"/var/lib/etcd/orders on it away"); warned != c.warned {
+						"db3 has left the cluster but is still in the inventory: remove it from the groups etcd and postgres. Until "+
+							"then site.yml refuses, since the host's etcd data belongs to a removed member. To add the host again, move "+
+							"away /var/lib/etcd/orders on that host"); warned != c.warned {
 						t.Errorf("warned: %q", steps.Warnings())
 					}
 					if turn == 1 && len(steps.Changed()) > 0 {
@@ -89,7 +89,8 @@ func TestForgetBogusKey(t *testing.T) {
 			answers: `{"patroni":{"scope":"orders","name":"db8"}}`, warned: "the Patroni of db8 responds"},
 		"it answers":               {member: "db9", value: at("http://10.0.0.99:8008/patroni"), answers: `{"patroni":{"scope":"orders","name":"db9"}}`, want: "Patroni runs on db9 and renews its key in etcd"},
 		"it answers as older ones": {member: "db9", value: at("http://10.0.0.99:8008/patroni"), answers: `{"patroni":{"scope":"orders"}}`, want: "Patroni runs on db9 and renews its key in etcd"},
-		"its key comes back":       {member: "db9", value: at("http://10.0.0.99:8008/patroni"), renewed: true, want: "its key in etcd was deleted and is back"},
+		"its key comes back": {member: "db9", value: at("http://10.0.0.99:8008/patroni"), renewed: true, want: "the " +
+			"member's key reappeared in etcd after it was deleted"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -314,7 +315,7 @@ func TestALeaderDoesNotLeave(t *testing.T) {
 	in.Given = map[string]string{"host": "db3"}
 	target, steps := in.Target(t, "db3", "patroni", m, false)
 	err := in.Action(t, "db3", "patroni", "leave").Do(t.Context(), target)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db3 is the leader, and only a replica can leave") ||
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db3 is the leader, but only a replica can leave") ||
 		m.Log() != "" || m.Content("/etc/patroni/config.yml") != config {
 		t.Errorf("%v\n%s\n%s", err, steps, m.Log())
 	}

@@ -187,7 +187,7 @@ type Tags struct {
 	Custom map[string]string `yaml:"custom"`
 }
 
-// New returns the section with its defaults.
+// New returns the inventory's patroni section with its defaults.
 func New() runner.Role {
 	return &Role{
 		Namespace: "/service", RestPort: 8008, RTO: "norm",
@@ -196,8 +196,8 @@ func New() runner.Role {
 	}
 }
 
-// Publish gives the other hosts the addresses of Patroni and PostgreSQL on this host, and the settings that must match
-// on all members.
+// Publish returns what the other hosts need to know about this host: its Patroni and PostgreSQL addresses, and the
+// settings that must match on all members.
 func (r *Role) Publish(v *runner.View) any {
 	postgres := postgresSection(v)
 	return rest.Published{
@@ -284,7 +284,8 @@ func configuredAPI(ctx context.Context, r modules.Reader) (rest.API, error) {
 	return api, nil
 }
 
-// resolveTiming returns the rto preset, overridden by any keys that are set explicitly.
+// resolveTiming returns the timing preset that patroni.rto selects, overridden by any timing options that are set
+// explicitly.
 func (r *Role) resolveTiming() member.Timing {
 	t := member.Presets()[r.RTO]
 	t.TTL, t.LoopWait = cmp.Or(r.TTL, t.TTL), cmp.Or(r.LoopWait, t.LoopWait)
@@ -293,8 +294,8 @@ func (r *Role) resolveTiming() member.Timing {
 	return t
 }
 
-// Procedures returns the region procedures, the major upgrade, and switchover and drill. The last two store no
-// procedure state, because the cluster is healthy after each of their steps.
+// Procedures returns Patroni's multi-step operations: the region procedures, major upgrade, switchover and drill.
+// Switchover and drill do not record their progress, because each of their steps leaves the cluster healthy.
 func (*Role) Procedures() []runner.Procedure {
 	return append(regions.Procedures(), []runner.Procedure{upgrading.Procedure(), {
 		Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,

@@ -50,8 +50,8 @@ func (r *Role) dynamicConfig(pg *postgres.Role) settings.Map {
 	}
 }
 
-// synchronousValue returns the mode in Patroni's format. It returns "auto" only for comparing the hosts' settings;
-// "auto" is resolved before anything is written.
+// synchronousValue returns the mode in Patroni's format. The result can be "auto", but that value is used only to
+// compare the hosts' settings and is never written.
 func (r *Role) synchronousValue() any {
 	switch r.SynchronousMode {
 	case synchronousOn:
@@ -63,7 +63,7 @@ func (r *Role) synchronousValue() any {
 }
 
 // sharedDigests returns digests of the cluster-wide settings, so that the hosts can compare them. Each leader applies
-// its own values, so if they differed between hosts, every failover would reconfigure the cluster.
+// its own values, so if the values differed between hosts, every failover would reconfigure the cluster.
 func (r *Role) sharedDigests(pg *postgres.Role) rest.Shared {
 	if known, ok := r.digests[pg]; ok {
 		return known
@@ -167,7 +167,7 @@ func (r *Role) predictSettings(ctx context.Context, t *runner.Target, leader str
 	}
 }
 
-// wouldChangeSettings reports, in check mode, whether the run would change the settings in etcd, and with them the
+// wouldChangeSettings reports, in check mode, whether the run would change the settings in etcd, and therefore the
 // running configuration.
 func wouldChangeSettings(ctx context.Context, t *runner.Target) bool {
 	now, _ := modules.Now(t.Reader)

@@ -16,9 +16,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// waitsForSite returns the effective value of synchronous_site. By default it is true only if etcd survives the loss of
-// any site, as with a witness at a third site. Such a layout is meant to fail over between sites, and Patroni promotes
-// a member at another site only if commits have waited for that site.
+// waitsForSite returns the effective value of synchronous_site. The default is true only if etcd survives the loss of
+// any site, for example thanks to a witness at a third site. Such a layout is meant to fail over between sites. Patroni
+// can do that only if commits wait for the other site.
 func (r *Role) waitsForSite(v *runner.View) bool {
 	layout := sites.Of(v)
 	switch {
@@ -38,7 +38,8 @@ func (r *Role) nodeCount(v *runner.View) int {
 	return cmp.Or(r.SynchronousNodeCount, 1)
 }
 
-// sharedAtSite is like sharedDigests, but also covers the keys that determine nodeCount if hosts have sites.
+// sharedAtSite is like sharedDigests, but if the hosts are assigned to sites, it also covers the options that determine
+// synchronous_node_count.
 func (r *Role) sharedAtSite(v *runner.View) rest.Shared {
 	shared := r.sharedDigests(postgresSection(v))
 	if v.Host.Site != "" {
@@ -52,8 +53,8 @@ func (r *Role) validateSynchronousSite(v *runner.View) {
 	switch asked := r.SynchronousSite != nil && *r.SynchronousSite; {
 	case !asked:
 	case crossing == 0:
-		v.Problem("synchronous_site", "needs database hosts at two sites (cluster.site), and each of them needs a host "+
-			"that is not delayed and is not tagged nofailover, nosync or replicatefrom")
+		v.Problem("synchronous_site", "needs database hosts at two sites (cluster.site), and each site needs a host that "+
+			"is not delayed and is not tagged nofailover, nosync or replicatefrom")
 	case !r.isSynchronous(v):
 		v.Problem("synchronous_site", "has no effect while synchronous_mode is off (auto means off with fewer than three "+
 			"hosts): set \"synchronous_mode: on\"")
@@ -81,7 +82,8 @@ func (r *Role) validateElection(v *runner.View) {
 		key = "retry_timeout"
 	}
 	v.Warning(key, "an election among etcd's sites may take %d ms, more than half of retry_timeout (%d s), so the "+
-		"leader may step down during one: choose a longer rto, or an etcd.election_timeout of at most %d ms",
+		"leader may step down during an election: choose a slower patroni.rto preset, or an etcd.election_timeout of "+
+		"at most %d ms",
 		2*election, retry, 250*retry)
 }
 
@@ -97,8 +99,8 @@ func (r *Role) confirmingSites(v *runner.View) health.Sites {
 	return of
 }
 
-// awaitOtherSite waits for a synchronous replica at another site, which the next run's health gates require. Patroni
-// makes a new replica synchronous one or two HA loops after it starts streaming.
+// awaitOtherSite waits for a synchronous replica at another site. Without one, the next run would fail its health
+// checks. Patroni makes a new replica synchronous one or two HA loops after it starts streaming.
 func (r *Role) awaitOtherSite(ctx context.Context, t *runner.Target) error {
 	of := r.confirmingSites(t.View)
 	if of == nil || t.Check || rest.Standby(ctx, t, t.View) {
@@ -174,7 +176,7 @@ func (r *Role) yieldBootstrap(ctx context.Context, t *runner.Target) error {
 	})
 }
 
-// preferredSiteNotes explains how to move a leader that is not at the preferred site. pgrun never moves it
+// preferredSiteNotes explains how to move a leader that is not at the preferred site. pgrun never moves the leader
 // automatically.
 func preferredSiteNotes(v *runner.View, c rest.Cluster) []runner.Note {
 	if !isAtOtherSite(v) || c.Leader() != v.Host.Name {

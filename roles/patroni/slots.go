@@ -77,7 +77,7 @@ func (s Slot) validateDefinition(v *runner.View, key, walLevel string) {
 		v.Problem(key+".state", "%q is not a state; use \"present\" or \"absent\"", s.State)
 	case s.Type == member.Physical:
 		if s.Database+s.Plugin != "" {
-			v.Problem(key, "a physical slot has no database and no plugin: remove them, or set \"type: logical\"")
+			v.Problem(key, "a physical slot has no database and no plugin: remove those keys, or set \"type: logical\"")
 		}
 	case s.Type != member.Logical:
 		v.Problem(key+".type", "%q is not a type of slot; use \"physical\" or \"logical\"", s.Type)
@@ -134,8 +134,8 @@ func (r *Role) applySlots(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, r.declareSlots(t, wanted), slotsExist(t, names), r.maintenanceWork().SlotsCopied(t, "", false))
 }
 
-// refuseOtherSlot refuses a slot that exists with another database or plugin: Patroni would drop it, and its
-// client would miss changes.
+// refuseOtherSlot refuses a declared slot that already exists with a different database or plugin. Patroni would drop
+// the existing slot, and the slot's client would miss changes.
 func (r *Role) refuseOtherSlot(live member.LiveSlots) error {
 	for _, has := range live.Slots {
 		s, declared := r.Slots[has.Name]
@@ -168,7 +168,7 @@ func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live member.
 }
 
 // planSlotRestarts handles new logical slots, for which Patroni has to restart the replicas. Normally it adds those
-// restarts to the plan. While restarts are postponed, it deletes the new slots from the map instead.
+// restarts to the plan. While restarts are postponed, it deletes the new slots from the map named possible instead.
 func (r *Role) planSlotRestarts(ctx context.Context, t *runner.Target, possible map[string]Slot) error {
 	postponed := t.NoRestart || clusterSection(t.View).PostponesRestarts()
 	if !postponed && !t.Check || rest.Undelayed(t.View) < 2 {
@@ -185,8 +185,9 @@ func (r *Role) planSlotRestarts(ctx context.Context, t *runner.Target, possible 
 		case s.Type != member.Logical || s.State == slotAbsent || declared[name] != nil:
 		case postponed:
 			delete(possible, name)
-			t.Warn("the slot %s is not permanent yet: Patroni restarts the replicas to copy it, and restarts are postponed. "+
-				"When restarts are acceptable, run site.yml -e '{cluster: {restarts: allow}}', without --no-restart", name)
+			t.Warn("the slot %s is not permanent yet: Patroni must restart the replicas to copy it, but restarts are "+
+				"postponed. When restarts are acceptable, run site.yml -e '{cluster: {restarts: allow}}', without --no-restart",
+				name)
 		default:
 			t.Plan(0, "Patroni restarts each replica to copy the slot %s; synchronous commits wait meanwhile", name)
 		}
@@ -295,7 +296,7 @@ func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Nod
 }
 
 // awaitOwnSlots waits until a new replica has the logical slots; Patroni restarts the replica once more to copy them.
-// If they do not appear, a later switchover reports why.
+// If the slots do not appear, a later switchover reports why.
 func (r *Role) awaitOwnSlots(ctx context.Context, t *runner.Target) error {
 	logical := func(name string) bool { return r.Slots[name].withDefaults().Type == member.Logical }
 	if r.effectiveTags().NoFailover || !slices.ContainsFunc(r.missingSlots(member.LiveSlots{}), logical) {

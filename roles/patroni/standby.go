@@ -58,13 +58,14 @@ func (r *Role) logicalSlots() (slots []member.LiveSlot) {
 	return slots
 }
 
-// createOwnObjects is the subset of createObjects that creates only what PgBouncer's clients need. A cluster adopted
-// from a server that pgrun did not manage has none of these objects yet.
+// createOwnObjects is the subset of createObjects that creates only what PgBouncer's clients need. A cluster that was
+// cloned from an unmanaged server has none of these objects yet.
 func (r *Role) createOwnObjects(ctx context.Context, t *runner.Target) error {
 	return postgres.EnsureOwn(ctx, t, member.Server(t.View), r.ownRoles(t))
 }
 
-// prepareStandby must run before Patroni's files are written.
+// prepareStandby prepares a member of a standby cluster or of its source. It must run before Patroni's files are
+// written.
 func (r *Role) prepareStandby(ctx context.Context, t *runner.Target) (err error) {
 	if r.adopting, err = r.asRegion().Adopting(ctx, t); err != nil {
 		return err
@@ -132,6 +133,6 @@ func warnOfStandby(t *runner.Target) {
 	if standby := t.Partner().Name; standby != "" {
 		t.Warn("a standby cluster cannot follow pg_upgrade: %s stays on the old version, serves pre-upgrade data, and "+
 			"cannot take over without losing all later writes. When the upgrade is finished, `pgrun region-rejoin.yml -e "+
-			"consent=%[1]s` reinitializes it", standby)
+			"consent=%[1]s` reinitializes the standby cluster", standby)
 	}
 }

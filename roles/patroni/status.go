@@ -106,7 +106,8 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	return errors.Join(unanswered, region.Status(ctx, o, node, status))
 }
 
-// serverFaults runs its queries sequentially, because the server may have only one free connection.
+// serverFaults returns the faults of this member's PostgreSQL server. It runs its queries sequentially, because the
+// server may have only one free connection.
 func (r *Role) serverFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
 	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){
 		archiverFaults, archiveOverrideFaults, localeFaults, r.slotFaults,
@@ -182,7 +183,7 @@ func stateOf(n rest.Node, m rest.Member) string {
 }
 
 // explainFailure adds to the status why this member is not running or not streaming. All members see the fault, but
-// only this one has the logs that explain it.
+// only the failed member has the logs that explain it.
 func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot,
 	status *runner.Status) {
 	cluster := snapshot.Clusters[o.Host.Name]

@@ -78,8 +78,9 @@ func TestStatusWithoutEtcd(t *testing.T) {
 		m.Handle("GET", "http://"+host+":8008/cluster", func(modules.Request) (*modules.Response, error) { return nil, io.EOF })
 	}
 	s, err := c.Action(t, "db2", "patroni", "status").Show(t.Context(), c.Observer(t, "db2", "patroni", m))
-	const want = "[{role replica} {state running} {lag -} {timeline 1} {PostgreSQL 17.11} {Patroni 4.0.7}] " +
-		"[Patroni on db1, db2, db3 cannot read etcd: look at `journalctl -u etcd` on etcd's hosts, and at the network to them] <nil>"
+	const want = "[{role replica} {state running} {lag -} {timeline 1} {PostgreSQL 17.11} {Patroni 4.0.7}] [Patroni on " +
+		"db1, db2, db3 cannot read etcd: look at `journalctl -u etcd` on the etcd hosts, and check the network connection " +
+		"to them] <nil>"
 	if got := fmt.Sprint(s.Facts, s.Faults, err); got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
@@ -97,7 +98,7 @@ func TestStatusOfLeftovers(t *testing.T) {
 			"Patroni has not read /etc/patroni/config.yml since the last change: run site.yml"},
 		"another version": {func(m *machine) {
 			m.Serve("GET", "http://10.0.0.13:8008/patroni", 200, `{"state":"running","role":"replica","server_version":170010,"timeline":1,"patroni":{"version":"4.0.7","scope":"orders"}}`)
-		}, "db1 runs PostgreSQL 17.11 under Patroni 4.0.7, and db3 17.10 under 4.0.7"},
+		}, "db1 runs PostgreSQL 17.11 under Patroni 4.0.7, but db3 runs 17.10 under 4.0.7"},
 		"WAL that is not archived": {func(m *machine) { m.unarchived = `{"segment":"000000010000000000000005","at":1797814820}` },
 			"PostgreSQL on db1 could not archive its WAL at 2026-12-21 01:00Z (000000010000000000000005): "},
 		"a tag": {func(m *machine) { m.server.config.Tags = map[string]any{"nofailover": true} }, "{tags nofailover}"},

@@ -34,7 +34,8 @@ func (f *configFile) setWALDir(dir string) {
 }
 
 // ensureStorage creates the directories of the inventory's tablespaces. If the member is not running, it also creates
-// the directories of the leader's other tablespaces, because the member may be new or may have stopped for lack of one.
+// the directories of the leader's other tablespaces. A new member needs them for its clone, and a stopped member may
+// have failed because one was missing.
 func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 	paths, declared := member.Paths(t.View), postgresSection(t.View).Locations()
 	if err := postgres.RefuseLocations(ctx, t.Observer, paths.Data, declared); err != nil {
@@ -65,7 +66,7 @@ func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 }
 
 // requireDisks keeps Patroni from starting unless these directories are mounted. It uses a separate drop-in, because
-// any change to the main drop-in triggers a restart, and this list needs none.
+// any change to the main drop-in triggers a restart, and a change to the list of mounts needs no restart.
 func requireDisks(ctx context.Context, t *runner.Target, dirs []string) error {
 	file := modules.File{Path: disksDropIn, Absent: true}
 	if len(dirs) > 0 {
@@ -92,7 +93,8 @@ func requireDisks(ctx context.Context, t *runner.Target, dirs []string) error {
 		modules.Func{Name: file.String(), Find: find})
 }
 
-// ensureLocations creates the directories of the leader's tablespaces, or refuses if one is not allowed on this host.
+// ensureLocations creates the directories of the leader's tablespaces, or refuses if one of the paths is not allowed on
+// this host.
 func ensureLocations(ctx context.Context, t *runner.Target, locations []string) (err error) {
 	var wanted []string
 	for _, dir := range locations {
@@ -101,7 +103,8 @@ func ensureLocations(ctx context.Context, t *runner.Target, locations []string) 
 		} else if stat, err := modules.Lookup(ctx, t, dir); err != nil {
 			return err
 		} else if stat == nil || stat.Owner != postgres.Superuser {
-			return runner.Refuse("the leader has a tablespace whose directory pgrun will not create on %s: %s", t.Host.Name, why)
+			return runner.Refuse("pgrun will not create the directory for one of the leader's tablespaces on %s: %s",
+				t.Host.Name, why)
 		}
 	}
 	if wanted, err = unpreparedDirs(ctx, t, wanted); err != nil {
@@ -113,8 +116,8 @@ func ensureLocations(ctx context.Context, t *runner.Target, locations []string) 
 	return postgres.EnsureLocations(ctx, t, wanted)
 }
 
-// unpreparedDirs returns the directories that still need preparing. An empty directory owned by postgres needs nothing,
-// because a clone can use it wherever it is.
+// unpreparedDirs returns the directories that still need preparing. An empty directory owned by postgres is left out,
+// because a clone can use it regardless of its path.
 func unpreparedDirs(ctx context.Context, r modules.Reader, dirs []string) (left []string, err error) {
 	for _, dir := range dirs {
 		if names, err := r.ReadDir(ctx, dir); err == nil && len(names) == 0 {
@@ -176,7 +179,7 @@ func (r *Role) queryLocations(ctx context.Context, h modules.Host, o *runner.Obs
 ) ([]string, error) {
 	endpoint, ok := leader.Door(runner.DoorServer)
 	if !ok {
-		return nil, fmt.Errorf("%s publishes nothing about its PostgreSQL", leader.Name)
+		return nil, fmt.Errorf("the PostgreSQL address of host %s is unknown", leader.Name)
 	}
 	password := strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(r.RewindPassword.Reveal())
 	if err := h.WriteFile(ctx, modules.Content{

@@ -66,8 +66,8 @@ func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, erro
 	return r.withMode(o.View, modeOf(packages["patroni"].Version)), nil
 }
 
-// withCommonMode resolves the mode "auto" from the Patroni versions of all members. If a member is unreachable, it may
-// run an older Patroni, so the mode is left unchanged and resolved again once all hosts are configured.
+// withCommonMode resolves the mode "auto" from the Patroni versions of all members. An unreachable member might run an
+// older Patroni. In that case the mode is left unchanged, and is resolved again once all hosts are configured.
 func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
 	if r.SynchronousMode != synchronousAuto || !r.isSynchronous(o.View) {
 		return r.withMode(o.View, r.publishedMode(o.View)), nil
@@ -117,10 +117,10 @@ func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 	for _, p := range t.Group("postgres") {
 		live, err := rest.Of(p).Config(ctx, t)
 		if err == nil && rest.Meaning(live["synchronous_mode"]) == synchronousQuorum {
-			return runner.Refusing("the cluster runs synchronous_mode quorum, and this host has Patroni %s, which does not "+
-				"support it", packages["patroni"].Version).
-				Next("set \"synchronous_mode: on\" and run this for the other hosts first, or install packages from " +
-					"apt.postgresql.org (apt_repo)")
+			return runner.Refusing("the cluster runs synchronous_mode quorum, but this host has Patroni %s, which does "+
+				"not support it", packages["patroni"].Version).
+				Next("set \"synchronous_mode: on\" and run site.yml on the other hosts first, or install packages from " +
+					"apt.postgresql.org (see the apt_repo section)")
 		}
 	}
 	return nil
@@ -141,8 +141,8 @@ func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
 	version := cmp.Or(versions["patroni"].Installed,
 		versions["patroni"].Candidate) // in check mode it may not be installed yet
 	if apt.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
-		return runner.Refusing("synchronous_mode: quorum needs Patroni 4, and this host has %s", version).
-			Next("set \"synchronous_mode: on\", or install packages from apt.postgresql.org (apt_repo)")
+		return runner.Refusing("synchronous_mode: quorum needs Patroni 4, but this host has %s", version).
+			Next("set \"synchronous_mode: on\", or install packages from apt.postgresql.org (see the apt_repo section)")
 	}
 	return nil
 }

@@ -63,8 +63,8 @@ func validateTLS(v *runner.View) {
 	}
 }
 
-// refuseLostTLS refuses to turn TLS off just because the pki section is missing, since the operator may have forgotten
-// to pass the file that contains it. Clients that require TLS would be locked out, and others would continue
+// refuseLostTLS refuses to turn TLS off just because the pki section is missing. The operator may have forgotten to
+// pass the inventory file with that section. Clients that require TLS would be locked out, and others would continue
 // unencrypted.
 func (own installedConfig) refuseLostTLS(_ context.Context, t *runner.Target) error {
 	if own.PostgreSQL.Parameters["ssl_cert_file"] != pki.CertificatePath(conf.Certificate) || usesManagedCert(t.View) {
@@ -74,14 +74,14 @@ func (own installedConfig) refuseLostTLS(_ context.Context, t *runner.Target) er
 		return nil
 	}
 	return runner.Refusing("PostgreSQL would lose TLS").
-		Because("it uses a certificate of the section pki, and the inventory no longer turns TLS on").
-		Next("restore the section pki as it was").
-		Next("or, to use a certificate of your own, add ssl: on to postgres.parameters").
-		Next("or, to turn TLS off, add ssl: off to postgres.parameters")
+		Because("its certificate comes from the pki section, but the inventory no longer turns TLS on").
+		Next("restore the pki section as it was").
+		Next("or, to use a certificate of your own, add \"ssl: on\" to postgres.parameters").
+		Next("or, to turn TLS off, add \"ssl: off\" to postgres.parameters")
 }
 
-// setInternalTLS sets the certificate that Patroni presents to etcd and to REST API clients, and the CA that it trusts.
-// The API does not request client certificates, because Patroni would accept one instead of the password.
+// setInternalTLS sets Patroni's trusted CA and the certificate that Patroni presents to etcd and to REST API clients.
+// The API does not request client certificates, because Patroni would accept a certificate in place of the password.
 func (f *configFile) setInternalTLS(v *runner.View) {
 	if !runner.Section[*pki.Role](v).Between() {
 		return
@@ -103,9 +103,8 @@ func setServerTLS(local map[string]string, v *runner.View) {
 	}
 }
 
-// upstreamLogin returns the credentials with which Patroni and PostgreSQL log in to the upstream server. Verification
-// works because they connect to the address that Patroni advertises for that server, and its certificate lists that
-// address.
+// upstreamLogin returns the credentials with which Patroni and PostgreSQL log in to the upstream server. Host name
+// verification succeeds because the server's certificate lists the address that Patroni advertises for it.
 func (r *Role) upstreamLogin(user string, password config.Secret) credentials {
 	c := credentials{Username: user, Password: quotedString(password.Reveal())}
 	if r.verifies {
@@ -114,8 +113,8 @@ func (r *Role) upstreamLogin(user string, password config.Secret) credentials {
 	return c
 }
 
-// allHaveCerts reports whether every server has a certificate from the cluster's CA. A certificate set in the section
-// postgres does not count, because its issuer is unknown.
+// allHaveCerts reports whether every server has a certificate from the cluster's CA. A certificate set in
+// postgres.parameters does not count, because its issuer is unknown.
 func allHaveCerts(v *runner.View) bool {
 	return runner.Section[*pki.Role](v).On() && !slices.ContainsFunc(v.Group("postgres"), func(p runner.Peer) bool {
 		return !slices.ContainsFunc(p.Certificates(),
@@ -134,14 +133,14 @@ func (own installedConfig) refuseUncertified(_ context.Context, t *runner.Target
 		return nil
 	}
 	return runner.Refusing("replicas verify their upstream server, but with this inventory at least one server has no "+
-		"certificate from the cluster's CA (pki, or ssl_cert_file in postgres.parameters)").
+		"certificate from the cluster's CA (check the pki section, and ssl_cert_file in postgres.parameters)").
 		Because("this run does not reach %s, which would stop replicating", strings.Join(missing, ", ")).
 		Next("run site.yml on all hosts at once")
 }
 
-// enableVerification makes a running member start verifying its upstream server, which makes the member reconnect to
-// the leader. It does so only once all servers present their certificates, because any of them may become the leader,
-// and commits may depend on this member staying connected.
+// enableVerification makes a running member start verifying its upstream server. The change forces a reconnect, and
+// commits may block if the reconnect fails. Any server may become the upstream, so verification is enabled only once
+// all servers present their certificates.
 func (r *Role) enableVerification(ctx context.Context, t *runner.Target) error {
 	own, err := conf.Read(ctx, t)
 	if err != nil || own.Verifies() || !allHaveCerts(t.View) || r.adopting { // Apply already reported any error
@@ -175,7 +174,7 @@ func hasValidCert(
 ) (bool, error) {
 	known, ok := rest.PublishedBy(p)
 	if !ok {
-		return false, fmt.Errorf("%s publishes nothing about its PostgreSQL", p.Name)
+		return false, fmt.Errorf("the PostgreSQL address of host %s is unknown", p.Name)
 	}
 	where := fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=%s sslrootcert=%s", p.Address,
 		known.PostgresPort, postgres.Probe, conf.Verify, caFile)
@@ -183,7 +182,8 @@ func hasValidCert(
 }
 
 // runReload makes Patroni and PostgreSQL reload their certificates. During a CA rotation it waits until both present
-// the new certificates, because Patroni reloads only in its next HA loop, and the next step may remove the old CA.
+// the new certificates. Patroni reloads only in its next HA loop, so without the wait the next step could remove the
+// old CA too early.
 func (r *Role) runReload(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, conf.Service()); err != nil || t.Check {
 		return err

@@ -26,7 +26,7 @@ var (
 	tagForm       = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 )
 
-// Validate reports what is wrong with the section.
+// Validate reports what is wrong with the inventory's patroni section.
 func (r *Role) Validate(v *runner.View) {
 	if !v.Host.In("postgres") {
 		return
@@ -61,8 +61,8 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateAlike(v)
 	region.Validate(v, allHaveCerts)
 	if v.Size("etcd") == 0 {
-		v.Problem("", "the cluster has no host in the group etcd, and Patroni needs etcd to agree on the leader; add "+
-			"three hosts to that group")
+		v.Problem("", "the cluster has no host in the group etcd, but Patroni needs etcd to agree on the leader; add three "+
+			"hosts to that group")
 	}
 }
 
@@ -95,7 +95,8 @@ func (r *Role) validateMargin(v *runner.View) {
 	}
 }
 
-// keyToReport returns the key that the operator actually set, for a rule that involves several keys.
+// keyToReport chooses the key under which to report a problem that involves several keys. It picks a key that the
+// operator actually set.
 func (r *Role) keyToReport(key string) string {
 	if key != "ttl" || r.TTL != 0 {
 		return key
@@ -137,8 +138,8 @@ func (r *Role) validateSecrets(v *runner.View) {
 // all members know, is derived from the superuser's and could be used to test guesses.
 const minPasswordLength = 16
 
-// ValidateSecrets reports passwords that are easy to guess or that a program would misread: Patroni writes them to a
-// pgpass file, where a line break starts a new entry.
+// ValidateSecrets reports passwords that are easy to guess or that a program would misread. For example, Patroni writes
+// passwords to a pgpass file, where a line break starts a new entry.
 func (r *Role) ValidateSecrets(v *runner.View) {
 	if !v.Host.In("postgres") {
 		return
@@ -151,7 +152,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 			v.Problem(s.key, "has characters other than printable ASCII, which programs encode in different ways; generate "+
 				"one with `openssl rand -base64 24`")
 		case len(value) < minPasswordLength:
-			v.Problem(s.key, "has %d characters and needs at least %d, or it could be guessed; generate one with `openssl "+
+			v.Problem(s.key, "has %d characters but needs at least %d to be hard to guess; generate one with `openssl "+
 				"rand -base64 24`", len(value), minPasswordLength)
 		}
 	}
@@ -217,9 +218,9 @@ func validateName(v *runner.View) {
 	if members < 2 {
 		return
 	}
-	const advice = "; give the host another name in the inventory, and its DNS name or address as ansible_host"
+	const advice = "; give the host another name in the inventory, and set ansible_host to its DNS name or address"
 	if len(v.Host.Name) > member.LongestName {
-		v.Problem("", "the name %s has %d characters, and PostgreSQL truncates a replica's application_name at %d, so "+
+		v.Problem("", "the name %s has %d characters, but PostgreSQL truncates a replica's application_name at %d, so "+
 			"Patroni would never see it stream"+advice, v.Host.Name, len(v.Host.Name), member.LongestName)
 		return
 	}
@@ -237,7 +238,8 @@ func validateName(v *runner.View) {
 // safetyMargin is Patroni's own default.
 const safetyMargin = 5
 
-// effectiveMargin returns the configured margin. The default is lowered if it is too large for the timing.
+// effectiveMargin returns the watchdog's safety margin. The default margin is lowered if ttl, loop_wait and
+// retry_timeout leave no room for it.
 func (r *Role) effectiveMargin() int {
 	if r.WatchdogSafetyMargin == safetyMargin {
 		return min(safetyMargin, r.resolveTiming().MostMargin())

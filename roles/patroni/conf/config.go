@@ -53,10 +53,10 @@ func (l *stringList) UnmarshalYAML(node *yaml.Node) error {
 // Verify is the sslmode that verifies the server's certificate and address.
 const Verify = "verify-full"
 
-// Verifies reports whether the member verifies its upstream server.
+// Verifies reports whether the member verifies the TLS certificate of its upstream server.
 func (o Own) Verifies() bool { return o.PostgreSQL.Authentication["replication"].SSLMode == Verify }
 
-// Read reads the configuration on the host.
+// Read reads Patroni's configuration file on the host.
 func Read(ctx context.Context, r modules.Reader) (Own, error) {
 	var own Own
 	text, err := r.ReadFile(ctx, Path, 0)
@@ -67,7 +67,8 @@ func Read(ctx context.Context, r modules.Reader) (Own, error) {
 	return own, err
 }
 
-// Passwords returns the passwords of Patroni's roles from its configuration. The keys are superuser, replication and rewind.
+// Passwords returns the passwords of Patroni's roles from Patroni's configuration file. The keys are superuser,
+// replication and rewind.
 func Passwords(ctx context.Context, r modules.Reader) (map[string]config.Secret, error) {
 	text, err := r.ReadFile(ctx, Path, 0)
 	if err != nil {

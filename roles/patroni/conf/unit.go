@@ -34,8 +34,8 @@ const (
 // PostgreSQL runs as a child of Patroni, with arbitrary archive commands, extensions and programs, so this unit is
 // sandboxed less than others. PrivateTmp would hide sockets in /tmp and files exchanged with COPY. ProtectHome would
 // hide backup data and keys. RestrictSUIDSGID and RestrictNamespaces would break commands that copy file modes or use
-// containers. ProtectSystem is omitted in containers, because the unit would not start in one that is not allowed to
-// mount file systems.
+// containers. ProtectSystem is omitted in containers, because the unit would not start in a container that is not
+// allowed to mount file systems.
 func DropIn(data string, container bool) modules.Module {
 	file := dropIn(data, container)
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
@@ -122,7 +122,7 @@ func Service() modules.Service {
 	}
 }
 
-// File returns the module for the configuration file. Step writes the same file with a shorter diff.
+// File returns the module for the configuration file. [Step] writes the same file with a shorter diff.
 func File(content []byte) modules.File {
 	return modules.File{
 		Path: Path, Content: string(content),
@@ -134,9 +134,9 @@ func File(content []byte) modules.File {
 	}
 }
 
-// Step writes the configuration, but hides the bootstrap section in the diff. Every member has that section, so that
-// any of them can bootstrap the cluster again. It repeats the settings in etcd, whose diff is already shown once for
-// the whole cluster.
+// Step returns a module that writes the configuration file but omits the bootstrap section from the diff. That section
+// repeats the settings in etcd, so that any member can bootstrap the cluster again. Changes to those settings are
+// already shown once for the whole cluster.
 func Step(content []byte) modules.Module {
 	file := File(content)
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {

@@ -31,9 +31,9 @@ type Asked struct {
 }
 
 // Converge makes the running configuration match the inventory, regardless of what the files contain. It reverts ALTER
-// SYSTEM settings and edits to pg_hba.conf and postgresql.conf, and makes Patroni load changes that it missed. In check
-// mode, the function loads reports whether Patroni would have a new configuration to load. If again is true, warnings
-// that this run has already printed are not repeated.
+// SYSTEM settings as well as manual edits to pg_hba.conf or postgresql.conf. It also makes Patroni load any missed
+// changes. In check mode, the loads callback reports whether Patroni would have a new configuration to load. Setting
+// the again parameter suppresses warnings that this run has already printed.
 func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool, again bool) error {
 	var x memberState
 	known, err := t.Known(ctx, "running configuration", func(ctx context.Context) (err error) {
@@ -184,7 +184,7 @@ func editedRules(x memberState) modules.Module {
 	}}
 }
 
-// rulesText returns rules for the diff, if they differ.
+// rulesText formats pg_hba.conf lines for the diff, if the live rules differ from the wanted ones.
 func (x memberState) rulesText(lines []string) string {
 	if x.sameRules() {
 		return ""

@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// findObsolete returns the settings that Patroni wrote here but that are no longer wanted. Patroni removes them from
-// postgresql.conf in its next HA loop; until then they look like manual additions.
+// findObsolete returns the settings that Patroni wrote on this member but that are no longer wanted. Patroni removes
+// them from postgresql.conf in its next HA loop; until then they look like manual additions.
 func (a Asked) findObsolete(ctx context.Context, reader modules.Reader, x memberState) ([]string, error) {
 	names := slices.Clone(a.Before)
 	cached, err := lastRead(ctx, reader, x.Server.Data)
@@ -84,7 +84,7 @@ func (x *memberState) keepNewer(ctx context.Context, reader modules.Reader) erro
 }
 
 // unloadedFiles reports the files that changed after the server last loaded them. Such a file may look right and still
-// differ from what is running, if someone loaded another version and then restored this one. Files with unmanaged
+// differ from what is running, if someone loaded another version and then restored the original. Files with unmanaged
 // settings are skipped, because a reload would activate settings that may be meant for later.
 func (x memberState) unloadedFiles() []string {
 	settings := x.findUnmanaged()
@@ -103,7 +103,7 @@ const rewriteMark = "pgrun.rewrite"
 
 // forceRewrite makes Patroni rewrite postgresql.conf, which drops lines that others added. Patroni rewrites the file
 // only when its own settings change, not on a plain reload, so forceRewrite temporarily adds a dummy setting. pgrun
-// does not edit the file directly, because that could restore an old synchronous_standby_names or primary_conninfo
+// does not edit the file directly, because an edit could restore an old synchronous_standby_names or primary_conninfo
 // without Patroni noticing.
 func (x memberState) forceRewrite(ctx context.Context, h modules.Host) error {
 	before, err := h.ReadFile(ctx, conf.Path, 0)
@@ -150,7 +150,7 @@ func (x memberState) awaitMark(ctx context.Context, h modules.Host, value string
 // loop.
 func (x memberState) reloadTimeout() time.Duration { return rest.LoopWait(x.shared)*2 + 20*time.Second }
 
-// reloadPatroni makes Patroni load its current configuration, and records that it did.
+// reloadPatroni makes Patroni load its current configuration, and records the reload.
 func reloadPatroni(ctx context.Context, h modules.Host) error {
 	change, err := conf.Service().Check(ctx, h)
 	if err != nil || change == nil {

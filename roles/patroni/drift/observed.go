@@ -123,7 +123,7 @@ func (x memberState) listDifferences() []string {
 	}
 	for _, name := range x.obsolete {
 		if x.isWrittenByPatroni(name) {
-			list = append(list, name+" is no longer set, and Patroni has not removed it from postgresql.conf")
+			list = append(list, name+" is no longer set, but Patroni has not removed it from postgresql.conf")
 		}
 	}
 	if !x.sameRules() {

@@ -49,7 +49,7 @@ func (e evidence) decideBootstrap() (decision, []string) {
 	return mustWait, silent
 }
 
-// isCurrent reports whether an announcement of data can be trusted to be up to date.
+// isCurrent reports whether a host's announcement in etcd, which says whether the host holds data, is up to date.
 func (e evidence) isCurrent(a announcement) bool {
 	return e.settled || e.timedOut || a.revision > e.since
 }

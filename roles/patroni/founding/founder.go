@@ -39,7 +39,8 @@ func (f bootstrapper) otherHosts() []string {
 	return names
 }
 
-// findChange reads etcd once. A host that joins an existing cluster announces nothing.
+// findChange returns a change that waits until this host may bootstrap or join a cluster. It returns nil if etcd
+// already has a cluster to join.
 func (f bootstrapper) findChange(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	joins, e, err := f.gatherEvidence(ctx, r)
 	if joins {
@@ -54,8 +55,9 @@ func (f bootstrapper) findChange(ctx context.Context, r modules.Reader) (*module
 	return &modules.Change{Summary: why, Waits: true, Deadline: f.timeout + time.Minute, Apply: f.awaitDecision}, nil
 }
 
-// gatherEvidence reads the current state from etcd. joins means that the cluster exists or is being bootstrapped. The
-// announcements are read before the cluster's key, so that a "no cluster" result is never older than the announcements.
+// gatherEvidence reads the current state from etcd. The joins result is true if the cluster exists or is being
+// bootstrapped. The hosts' announcements of their data are read before the cluster's key, so that a "no cluster" result
+// is never older than the announcements.
 func (f bootstrapper) gatherEvidence(ctx context.Context, r modules.Reader) (joins bool, e evidence, err error) {
 	e = evidence{others: f.otherHosts(), without: f.Without}
 	if e.announced, err = f.readAnnouncements(ctx, r, f.view); err != nil {
@@ -65,8 +67,8 @@ func (f bootstrapper) gatherEvidence(ctx context.Context, r modules.Reader) (joi
 	return joins, e, err
 }
 
-// awaitDecision announces that this host has no data, and polls the other hosts' announcements until it can decide. It
-// announces before it reads, so that hosts cannot deadlock.
+// awaitDecision announces that this host has no data, and polls the other hosts' announcements until it can decide
+// whether a bootstrap is safe. It announces before it reads, so that hosts cannot deadlock.
 func (f bootstrapper) awaitDecision(ctx context.Context, h modules.Host) error {
 	began := time.Now()
 	var own ownAnnouncement
@@ -94,7 +96,8 @@ type ownAnnouncement struct {
 	since int64 // etcd revision of the first announcement
 }
 
-// announceNone announces that this host has no data, if that is still true and a renewal is due.
+// announceNone announces in etcd that this host has no data. It writes only if the host is still empty and the
+// announcement is due for renewal.
 func (f bootstrapper) announceNone(ctx context.Context, h modules.Host, own *ownAnnouncement) error {
 	there, err := postgres.HoldsData(ctx, h, f.data)
 	if err != nil {
@@ -118,7 +121,7 @@ func (f bootstrapper) announceNone(ctx context.Context, h modules.Host, own *own
 	return nil
 }
 
-// pollOnce reads etcd once. done means that the host may continue.
+// pollOnce reads etcd once. The done result is true if the host may bootstrap or join the cluster.
 func (f bootstrapper) pollOnce(ctx context.Context, r modules.Reader, since int64, elapsed time.Duration) (done bool,
 	err error) {
 	joins, e, err := f.gatherEvidence(ctx, r)
@@ -151,10 +154,10 @@ func (f bootstrapper) refuseUnanswered(hosts []string) error {
 	names := strings.Join(hosts, ", ")
 	return runner.Refusing("this host holds no data, etcd has no record of a cluster %s, and within %s these hosts did "+
 		"not announce whether they hold data: %s", f.view.Cluster, f.timeout, names).
-		Because("if they do, Patroni would bootstrap a second, empty cluster here").
+		Because("if those hosts hold data, Patroni would bootstrap a second, empty cluster here").
 		Next("run on all hosts of the group postgres at the same time").
-		Next("or leave out hosts that are gone for good, or hold no data that is needed, "+
-			"with patroni.bootstrap_without: [%s]", names)
+		Next("or, if those hosts are permanently gone or their data is not needed, set patroni.bootstrap_without: [%s]",
+			names)
 }
 
 // noData is the value that a host without data announces. A host with data announces its system identifier instead.
@@ -186,11 +189,11 @@ func (g Guard) writeAnnouncement(ctx context.Context, h modules.Host, v *runner.
 	etcd := api.Of(v, h.Send)
 	lease, err := etcd.Grant(ctx, ttl)
 	if err != nil {
-		return 0, fmt.Errorf("notify the other hosts through etcd: %w", err)
+		return 0, fmt.Errorf("cannot notify the other hosts through etcd: %w", err)
 	}
 	revision, err := etcd.Put(ctx, []byte(announcementPrefix(v.Cluster)+v.Host.Name), []byte(data), lease)
 	if err != nil {
-		return 0, fmt.Errorf("notify the other hosts through etcd: %w", err)
+		return 0, fmt.Errorf("cannot notify the other hosts through etcd: %w", err)
 	}
 	return revision, nil
 }
@@ -200,7 +203,7 @@ func (g Guard) readAnnouncements(ctx context.Context, r modules.Reader, v *runne
 	prefix := announcementPrefix(v.Cluster)
 	list, err := api.Of(v, r.Get).List(ctx, []byte(prefix))
 	if err != nil {
-		return nil, fmt.Errorf("read the other hosts' data announcements from etcd: %w", err)
+		return nil, fmt.Errorf("cannot read the other hosts' data announcements from etcd: %w", err)
 	}
 	all := map[string]announcement{}
 	for _, kv := range list {
@@ -209,8 +212,8 @@ func (g Guard) readAnnouncements(ctx context.Context, r modules.Reader, v *runne
 	return all, nil
 }
 
-// announceData announces this host's data just before the host refuses to start, so that hosts without data do not keep
-// waiting for it. If the write to etcd fails, those hosts still refuse, only later.
+// announceData records in etcd that this host holds data, just before the host refuses to start. Hosts without data can
+// then refuse at once. If the write fails, they refuse after their timeout.
 func (g Guard) announceData(id string, v *runner.View) modules.Module {
 	return modules.Always("announce this host's data to hosts without data",
 		modules.Change{Summary: id, Waits: true, Apply: func(ctx context.Context, h modules.Host) error {

@@ -68,7 +68,7 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 		return err
 	}
 	if beingMade {
-		return runner.Refusing("%s holds data (system identifier %s), and the cluster %s is being bootstrapped on another "+
+		return runner.Refusing("%s holds data (system identifier %s), but the cluster %s is being bootstrapped on another "+
 			"host, or its bootstrap was interrupted", paths.Data, here, t.Cluster).
 			Next("if this data is not needed, move it away and run again").
 			Next("or, if it is the cluster's data, stop Patroni on the other hosts, run `systemctl start patroni` here, " +
@@ -79,12 +79,12 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 			return err
 		}
 	}
-	return adviseLostEtcd(runner.Refusing("%s holds data (system identifier %s), and etcd has no record of a cluster %s",
+	return adviseLostEtcd(runner.Refusing("%s holds data (system identifier %s), but etcd has no record of a cluster %s",
 		paths.Data, here, t.Cluster), "")
 }
 
-// adviseLostEtcd adds advice for the case that a host holds data but etcd has no record of the cluster. where is
-// inserted after "move it away" to say which hosts are meant.
+// adviseLostEtcd adds advice for the case that a host holds data but etcd has no record of the cluster. The where
+// argument is inserted after "move it away" to say which hosts are meant.
 func adviseLostEtcd(r *runner.Refusal, where string) error {
 	return r.Next("if etcd's data was lost: find the host with the newest data, run `systemctl start patroni` there, "+
 		"check that it becomes the leader, and run again").
@@ -115,7 +115,7 @@ func (g Guard) clusterID(ctx context.Context, send api.Sender, v *runner.View) (
 	key := g.initializeKey(v)
 	kv, made, err := api.Of(v, send).Get(ctx, []byte(key))
 	if err != nil {
-		return "", false, fmt.Errorf("read %s in etcd: %w", key, err)
+		return "", false, fmt.Errorf("cannot read key %s in etcd: %w", key, err)
 	}
 	return string(kv.Value), made, nil
 }
@@ -134,7 +134,8 @@ type Watch struct {
 	since time.Time // when all members were first seen idle
 }
 
-// Abandoned returns a refusal with advice once the bootstrap is certain to be abandoned.
+// Abandoned returns a refusal with advice once it is certain that a bootstrap was started but no member is still
+// running it.
 func (w *Watch) Abandoned(ctx context.Context, r modules.Reader) error {
 	id, made, err := w.clusterID(ctx, r.Get, w.View)
 	if err != nil || !made || id != "" || mayBeBootstrapping(ctx, r, w.View) {

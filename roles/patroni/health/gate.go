@@ -61,8 +61,7 @@ func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 // statusAdvice is the advice for an unhealthy member. Only its own logs show whether the problem is temporary.
 const statusAdvice = ": wait, or see whether `pgrun status` reports a persistent cause"
 
-// Faults returns the refusals for pgrun status. It drops statusAdvice, since the status output already includes the
-// cause reported by the unhealthy member.
+// Faults is like Refusals, but for the output of pgrun status. It omits the advice to run pgrun status.
 func (g Gate) Faults(snapshot rest.Snapshot) []string {
 	faults := g.Refusals(snapshot)
 	for i, fault := range faults {
@@ -101,8 +100,8 @@ func (g Gate) memberRefusals(name string, cluster rest.Cluster, snapshot rest.Sn
 	return refusals
 }
 
-// Leader returns the leader, provided that all sources agree on it: etcd as each member reads it, and each member's own
-// status.
+// Leader returns the leader, provided that every member reads the same leader from etcd and the members' own statuses
+// agree.
 func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 	reporters := map[string][]string{}
 	for _, reporter := range slices.Sorted(maps.Keys(snapshot.Clusters)) {
@@ -182,22 +181,22 @@ func Behind(m, leader rest.Member, senders []rest.Sender) string {
 	case !m.Streams(senders):
 		return fmt.Sprintf("is %s and does not stream"+statusAdvice, m.State)
 	case m.Timeline != leader.Timeline && m.Timeline != 0:
-		return fmt.Sprintf("is on timeline %d and the leader on %d: wait, or reinitialize it with `patronictl reinit`",
+		return fmt.Sprintf("is on timeline %d, but the leader is on %d: wait, or reinitialize it with `patronictl reinit`",
 			m.Timeline, leader.Timeline)
 	case m.Lag < 0 || m.Lag > maxLag:
-		return fmt.Sprintf("has a lag %s, but at most %d are allowed: wait until it has caught up", m.Lag, maxLag)
+		return fmt.Sprintf("has a lag %s, but at most %d bytes are allowed: wait until it has caught up", m.Lag, maxLag)
 	}
 	return ""
 }
 
 // ExtraMember returns the message for a member that is missing from the inventory.
 func ExtraMember(name string) string {
-	return fmt.Sprintf("%s is a member of the cluster, but the inventory does not have it in the group postgres: it "+
-		"can become the leader, and no balancer would route to it. Add it back to the inventory, or remove it from the "+
-		"cluster: %s", naming.Shown(name), naming.Removal(naming.Handle(name)))
+	return fmt.Sprintf("%s is a member of the cluster, but the inventory does not have it in the group postgres: it can "+
+		"become the leader, but no balancer would route to it. Add it back to the inventory, or remove it from "+
+		"the cluster: %s", naming.Shown(name), naming.Removal(naming.Handle(name)))
 }
 
-// Refuse refuses unless the snapshot meets all conditions.
+// Refuse refuses unless the snapshot meets all of g's health conditions.
 func (g Gate) Refuse(snapshot rest.Snapshot) error {
 	err := Refuse(g.Refusals(snapshot))
 	for _, cause := range snapshot.Silent {
@@ -240,8 +239,8 @@ func unreachableRefusals(snapshot rest.Snapshot) []string {
 			"patroni` there", strings.Join(silent, ", "), snapshot.Silent[silent[0]]))
 	}
 	if len(apart) > 0 {
-		refusals = append(refusals, fmt.Sprintf("Patroni on %s cannot read etcd: "+
-			"look at `journalctl -u etcd` on etcd's hosts, and at the network to them", strings.Join(apart, ", ")))
+		refusals = append(refusals, fmt.Sprintf("Patroni on %s cannot read etcd: look at `journalctl -u etcd` on the etcd "+
+			"hosts, and check the network connection to them", strings.Join(apart, ", ")))
 	}
 	return refusals
 }

@@ -103,7 +103,7 @@ func TestGates(t *testing.T) {
 		{"unknown lag", g, healthyScene().withMember("db3", func(m *rest.Member) { m.Lag = -1 }),
 			"db3 has a lag of unknown length"},
 		{"timeline", g, healthyScene().withMember("db3", func(m *rest.Member) { m.Timeline = 2 }),
-			"db3 is on timeline 2 and the leader on 3"},
+			"db3 is on timeline 2, but the leader is on 3"},
 		{"stopped", g, healthyScene().withMember("db3", func(m *rest.Member) { m.State = "stopped" }),
 			"db3 is stopped and does not stream"},
 		{"Patroni 3 says running", g, healthyScene().withMember("db3", func(m *rest.Member) { m.State = "running" }), ""},

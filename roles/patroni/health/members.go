@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Followed returns why the previous leader is not yet following a new one on a later timeline, or "" if it is.
+// Followed returns why the previous leader is not yet following a new leader on a later timeline, or "" if it is.
 func Followed(snapshot rest.Snapshot, previous string, timeline int) string {
 	c, ok := snapshot.Clusters[previous]
 	if !ok {
@@ -52,16 +52,17 @@ func Versions(snapshot rest.Snapshot) []string {
 	for _, name := range names {
 		n, first := snapshot.Nodes[name], snapshot.Nodes[names[0]]
 		if n.ServerVersion != first.ServerVersion || n.Patroni.Version != first.Patroni.Version {
-			refusals = append(refusals, fmt.Sprintf("%s runs PostgreSQL %s under Patroni %s, and %s %s under %s: run the rolling upgrade again",
+			refusals = append(refusals, fmt.Sprintf("%s runs PostgreSQL %s under Patroni %s, but %s runs %s under %s: run the "+
+				"rolling upgrade again",
 				names[0], rest.VersionText(first.ServerVersion), first.Patroni.Version, name, rest.VersionText(n.ServerVersion), n.Patroni.Version))
 		}
 	}
 	return refusals
 }
 
-// Unsynchronized returns a message if no replica is synchronous although one could be, and "" otherwise. Only replicas
-// that stream directly from the leader count, because a cascading replica, or one that is catching up, cannot confirm
-// commits. If no replica streams, the leader continues alone, as far as its settings allow.
+// Unsynchronized returns a message if a replica is eligible to be synchronous but none is, and "" otherwise. Only
+// replicas that stream directly from the leader count, because a cascading replica, or one that is catching up, cannot
+// confirm commits. If no replica streams, the leader continues alone, as far as its settings allow.
 func Unsynchronized(c rest.Cluster, snapshot rest.Snapshot) string {
 	if c.Standby() { // a standby cluster has no commits of its own
 		return ""

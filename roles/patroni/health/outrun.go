@@ -20,7 +20,7 @@ func Outruns(name string, snapshot rest.Snapshot) string {
 		values := afterSwitchover(setting, snapshot)
 		for _, other := range slices.Sorted(maps.Keys(values)) {
 			if values[name] > values[other] {
-				return fmt.Sprintf("%s runs with %s = %d, and %s with %d",
+				return fmt.Sprintf("%s runs with %s = %d, but %s runs with %d",
 					name, setting, values[name], other, values[other])
 			}
 		}
@@ -31,7 +31,8 @@ func Outruns(name string, snapshot rest.Snapshot) string {
 // memberValues are the values of one setting, by member.
 type memberValues map[string]int
 
-// afterSwitchover returns each member's value after a switchover, or nil if no restart is pending for the setting.
+// afterSwitchover returns the value that the setting would have on each member after a switchover, or nil if no restart
+// is pending for the setting.
 func afterSwitchover(setting string, snapshot rest.Snapshot) memberValues {
 	values, wanted := memberValues{}, 0
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Nodes)) {

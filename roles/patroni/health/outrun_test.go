@@ -25,11 +25,11 @@ func TestNoSwitchoverToAMemberThatOthersCannotFollow(t *testing.T) {
 		v                 scene
 	}{
 		{"raised, none restarted", "db2", "", raised("db1", "db2", "db3")},
-		{"raised, one restarted", "db2", "max_connections = 1000, and db3 with 200", raised("db1", "db3")},
-		{"raised, one restarted, the best", "", "max_connections = 1000, and db3 with 200", raised("db1", "db3")},
+		{"raised, one restarted", "db2", "max_connections = 1000, but db3 runs with 200", raised("db1", "db3")},
+		{"raised, one restarted, the best", "", "max_connections = 1000, but db3 runs with 200", raised("db1", "db3")},
 		{"raised, the replicas restarted", "db2", "", raised("db1")},
 		{"lowered, none restarted", "db2", "", lowered("db1", "db2", "db3")},
-		{"lowered, the leader restarted", "db2", "max_wal_senders = 20, and db1 with 8", lowered("db2", "db3")},
+		{"lowered, the leader restarted", "db2", "max_wal_senders = 20, but db1 runs with 8", lowered("db2", "db3")},
 		{"lowered, to one that restarted", "db2", "", lowered("db3")},
 		{"another setting", "db2", "", pending("shared_buffers", "100", "200", "db1", "db3")},
 	} {

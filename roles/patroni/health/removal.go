@@ -41,7 +41,7 @@ func (d Removal) Refusals() []string {
 		after--
 	}
 	if d.Strict > max(after, 0) {
-		refusals = append(refusals, fmt.Sprintf("without %s there are %d replicas that can be synchronous, and "+
+		refusals = append(refusals, fmt.Sprintf("without %s there are %d replicas that can be synchronous, but "+
 			"patroni.synchronous_mode_strict stops all commits with fewer than %d: add a replica, or turn "+
 			"synchronous_mode_strict off", departing, max(after, 0), d.Strict))
 	}
@@ -67,14 +67,14 @@ func (d Removal) countReplicas(c rest.Cluster) (all, synchronous int) {
 	return all, synchronous
 }
 
-// canBeSynchronous reports whether a commit can wait for a replica: it streams directly from the leader, or may do so
-// after the switchover.
+// canBeSynchronous reports whether a commit can wait for replica m. That requires m to stream directly from the leader,
+// now or after the switchover.
 func (d Removal) canBeSynchronous(leader string, m rest.Member) bool {
 	node, known := d.Snapshot.Nodes[leader]
 	return !rest.On(m.Tags["nosync"]) && (!known || leader == d.Departing || node.SendsTo(m.Name))
 }
 
-// Cluster returns the cluster state from a remaining member, and whether any responded.
+// Cluster returns the cluster state from a remaining member, and whether any remaining member responded.
 func (d Removal) Cluster() (rest.Cluster, bool) {
 	for _, p := range d.Stay {
 		if c, ok := d.Snapshot.Clusters[p.Name]; ok {

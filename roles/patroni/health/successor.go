@@ -26,9 +26,9 @@ type Successor struct {
 }
 
 // Choose returns the replica that takes over. It picks a synchronous replica if commits are synchronous, and prefers
-// one that will not soon need a restart itself. It returns several names if those replicas are equally good and Patroni
-// could pick no other; Patroni then promotes the first that is ready. That is faster than naming one candidate, which
-// makes the other replicas wait 2 s before following it and so blocks synchronous commits.
+// one that will not soon need a restart itself. If all the replicas that Patroni could pick are equally good, Choose
+// returns them all, and Patroni promotes the first that is ready. Naming a single candidate is slower: the other
+// replicas wait 2 s before following it, and synchronous commits block meanwhile.
 func (s Successor) Choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, error) {
 	names, err := s.chooseCandidates(c, snapshot)
 	if err != nil {
@@ -90,7 +90,7 @@ func (s Successor) bestCandidates(fit []rest.Member, snapshot rest.Snapshot, ope
 }
 
 // OutOfQuorum returns the replicas that are about to join the quorum: Patroni adds a replica one or two HA loops after
-// its restart. Until then only the others can take over.
+// its restart. Until then only replicas already in the quorum can take over.
 func (s Successor) OutOfQuorum(c rest.Cluster, snapshot rest.Snapshot) []string {
 	var names []string
 	leader := snapshot.Nodes[c.Leader()]
@@ -125,7 +125,8 @@ func (s Successor) whyUnfit(m rest.Member, snapshot rest.Snapshot) string {
 	return ""
 }
 
-// checkNamed refuses the replica that the operator named if it is unfit or another one is better.
+// checkNamed checks the successor that the operator named. It refuses if that replica cannot take over or another
+// replica is a better choice.
 func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]string, error) {
 	i := slices.IndexFunc(fit, func(m rest.Member) bool { return m.Name == s.Named })
 	if i < 0 {
@@ -136,17 +137,18 @@ func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]stri
 	m := fit[i]
 	if m.Lag > maxLag {
 		return nil, runner.Refusing("%s cannot take over", m.Name).
-			Because("it has a lag %s, but at most %d are allowed", m.Lag, maxLag).
+			Because("it has a lag %s, but at most %d bytes are allowed", m.Lag, maxLag).
 			Next("wait until it has caught up")
 	}
 	for _, other := range fit {
 		switch {
 		case other.Synchronous() && !m.Synchronous():
 			return nil, runner.Refusing("%s cannot take over", m.Name).
-				Because("commits wait for %s and not for it", other.Name).
+				Because("commits wait for %s and not for this replica", other.Name).
 				Next("choose %s, or wait until Patroni has made %s a synchronous replica", other.Name, m.Name)
 		case s.RestartDue(m, snapshot) && !s.RestartDue(other, snapshot):
-			return nil, runner.Refusing("%s has a restart due, so it would soon be down again, and %s has none", m.Name,
+			return nil, runner.Refusing("%s has a restart due, so it would soon be down again, whereas %s needs no restart",
+				m.Name,
 				other.Name).
 				Next("run restart.yml first, or choose %s", other.Name)
 		}
@@ -154,8 +156,8 @@ func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]stri
 	return []string{m.Name}, nil
 }
 
-// Foretold describes the expected successor, for a plan. While the synchronous replica restarts, Patroni may make
-// another one synchronous, and then only that one can take over.
+// Foretold describes the expected successor in check mode. The prediction can be wrong: while the synchronous replica
+// restarts, Patroni may make another replica synchronous, which then becomes the only candidate.
 func (s Successor) Foretold(names []string, c rest.Cluster, snapshot rest.Snapshot) string {
 	m, _ := c.Member(names[0])
 	another := slices.ContainsFunc(c.Members, func(other rest.Member) bool {
@@ -212,8 +214,8 @@ func failoverPriority(m rest.Member) float64 {
 	return 1
 }
 
-// Warning returns a message suffix if the new leader itself needs a restart soon, because no better replica could take
-// over.
+// Warning returns a message suffix if the new leader itself needs a restart soon. Such a leader is chosen only if no
+// better replica can take over.
 func (s Successor) Warning(name string, snapshot rest.Snapshot) string {
 	if !s.RestartDue(rest.Member{Name: name}, snapshot) {
 		return ""

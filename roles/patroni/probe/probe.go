@@ -102,7 +102,7 @@ const passwordRounds = 100_000
 func Password(superuser config.Secret, cluster string) config.Secret {
 	key, err := pbkdf2.Key(sha256.New, superuser.Reveal(), []byte("write probe of "+cluster), passwordRounds, sha256.Size)
 	if err != nil {
-		panic(fmt.Sprintf("deriving the probe's password: %v", err)) // can only fail if the constants above are invalid
+		panic(fmt.Sprintf("cannot derive the probe's password: %v", err)) // can only fail if the constants above are invalid
 	}
 	return config.NewSecret(hex.EncodeToString(key))
 }
@@ -172,8 +172,8 @@ func (p *Probe) writeToAll(ctx context.Context, h modules.Host, through []Endpoi
 	return taken, failed
 }
 
-// Everywhere returns a step that writes through every endpoint. The step retries for the duration given by within, with
-// a longer timeout each time. If writes still fail, it calls failure to build its error.
+// Everywhere returns a step that writes through every endpoint. The step retries, with a longer timeout each time,
+// until the duration passed as within has elapsed. If writes still fail, the failure callback builds the error.
 func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) error) modules.Module {
 	return modules.Func{Name: "a write through " + p.endpointNames(), Find: func(context.Context,
 		modules.Reader) (*modules.Change, error) {
@@ -223,7 +223,7 @@ func (p *Probe) endpointNames() string {
 func (p *Probe) Slots(ctx context.Context, h modules.Host, member runner.Peer) ([]string, error) {
 	endpoint, ok := member.Door(runner.DoorServer)
 	if !ok {
-		return nil, fmt.Errorf("%s publishes nothing about its PostgreSQL", member.Name)
+		return nil, fmt.Errorf("the PostgreSQL address of host %s is unknown", member.Name)
 	}
 	logOut, err := p.logIn(ctx, h)
 	defer logOut()

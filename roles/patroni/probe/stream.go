@@ -41,7 +41,8 @@ type stream struct {
 	ended       chan struct{}
 }
 
-// newStream returns a stream that gets an equal share of maxWrites.
+// newStream returns a stream of test writes to e. The second argument is the number of streams that share the limit on
+// concurrent writes, maxWrites.
 func newStream(e Endpoint, several int) *stream {
 	limit := max(1, maxWrites/several)
 	if e.Pooled {
@@ -74,7 +75,7 @@ func (s *stream) writeLoop(ctx context.Context, write func() (at float64, err er
 	}
 }
 
-// startAttempt returns nil if the limit of writes in flight is reached.
+// startAttempt registers a new write. It returns nil if the limit of writes in flight is reached.
 func (s *stream) startAttempt(now time.Time) *attempt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,8 +113,9 @@ func (s *stream) maxOutage() time.Duration {
 	return longestOutage(s.began, s.attempts)
 }
 
-// hasResumed reports whether every client can write again. That requires an acknowledged write that started after both
-// the given time and the last failure, with no earlier write still hanging. It also returns the last failure.
+// hasResumed reports whether every client can write again. That requires an acknowledged write that started after the
+// given time and after the last failure. In addition, no earlier write may still be hanging. hasResumed also returns
+// the last failure.
 func (s *stream) hasResumed(after time.Time) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +148,8 @@ func waitForWrites(ctx context.Context, streams []*stream) error {
 				break
 			}
 			if modules.Pause(late, writeInterval) != nil {
-				return modules.Hint(fmt.Errorf("for %s no client could write through %s: %w", time.Since(now).Round(time.Second),
+				return modules.Hint(fmt.Errorf("after %s, still no client could write through %s: %w",
+					time.Since(now).Round(time.Second),
 					s.Name, err),
 					"see the statistics page of HAProxy on %s and `patronictl list`", s.Name)
 			}
@@ -193,8 +196,8 @@ func parseCommitTimes(result *modules.Result) []float64 {
 
 // persistentGap returns the longest gap between two writes over the persistent connection. The result is valid (ok)
 // only if that connection survived and no new connection was refused. In that case no client saw an outage, no matter
-// how long psql took to start. The time before the connection's first write and after its last is covered by writes
-// over new connections.
+// how long psql took to start. Writes over new connections cover the time before and after the persistent connection
+// was in use.
 func (s *stream) persistentGap() (longest time.Duration, ok bool) {
 	if len(s.steady) == 0 {
 		return 0, false

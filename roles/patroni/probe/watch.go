@@ -34,7 +34,7 @@ type watchedModule struct {
 	watch *Watch
 }
 
-// Check calls the wrapped module's Check and adds the measurement to its change.
+// Check calls the wrapped module's Check and makes the resulting change measure the write outage.
 func (w watchedModule) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	change, err := w.Module.Check(ctx, r)
 	if err != nil || change == nil {
@@ -84,7 +84,7 @@ func (w *Watch) measureOutage(ctx context.Context, h modules.Host, do func() err
 }
 
 // outermostEndpoints omits a balancer port that is behind a pooler, since writes to the pooler pass through it too.
-// This saves psql processes, of which each endpoint starts several a second.
+// That reduces the load, because probing one endpoint starts several psql processes a second.
 func outermostEndpoints(all []Endpoint) []Endpoint {
 	return slices.DeleteFunc(slices.Clone(all), func(e Endpoint) bool {
 		return !e.Pooled && slices.ContainsFunc(all, func(other Endpoint) bool { return other.Pooled && other.Hosts == e.Hosts })
@@ -111,8 +111,8 @@ type attempt struct {
 
 func (a *attempt) wasAcknowledged() bool { return a.err == nil && !a.ended.IsZero() }
 
-// wasRefused reports whether an attempt failed because of the server. If another one was acknowledged meanwhile, psql
-// was just too slow.
+// wasRefused reports whether an attempt failed because of the server. If another write was acknowledged meanwhile, the
+// failure is attributed to a slow psql instead.
 func (a *attempt) wasRefused(all []*attempt) bool {
 	return a.err != nil && !slices.ContainsFunc(all, func(other *attempt) bool {
 		return other.wasAcknowledged() && other.ended.After(a.began) && other.ended.Before(a.ended)
@@ -120,7 +120,8 @@ func (a *attempt) wasRefused(all []*attempt) bool {
 }
 
 // longestOutage returns the longest outage for a client that writes at the worst moment and retries as soon as that
-// write fails. Other clients may have seen up to a second less. The attempts must be in order of start time.
+// write fails. Other clients may have seen an outage that is up to a second shorter. The attempts must be in order of
+// start time.
 //
 // On a busy machine psql is slow to start, whereas a connected client writes immediately. An outage is therefore
 // measured from the last acknowledgement of any earlier attempt, even if that acknowledgement arrived after the current
@@ -213,7 +214,7 @@ func (r *Rows) Acknowledged() int {
 	return len(r.acknowledged)
 }
 
-// Lost returns how many acknowledged rows are missing, and drops the table.
+// Lost returns how many acknowledged rows are missing, and drops the drill's table.
 func (p *Probe) Lost(ctx context.Context, h modules.Host) (lost int, err error) {
 	logOut, err := p.logIn(ctx, h)
 	if err != nil {
@@ -229,16 +230,16 @@ func (p *Probe) Lost(ctx context.Context, h modules.Host) (lost int, err error) 
 		lost, err = strconv.Atoi(strings.TrimSpace(count))
 	}
 	if err != nil {
-		return 0, fmt.Errorf("counting the rows: %w", err)
+		return 0, fmt.Errorf("cannot count the drill's rows: %w", err)
 	}
 	return lost, p.Drop(ctx, h)
 }
 
-// Drop drops the table. The password file must already exist.
+// Drop drops the table that a drill writes to. The password file must already exist.
 func (p *Probe) Drop(ctx context.Context, h modules.Host) error {
 	if _, err := p.execWithRetry(ctx, h, dropRows, nil); err != nil {
-		return modules.Hint(fmt.Errorf("dropping the schema pgrun_drill of the database postgres: %w", err),
-			"the next drill replaces it; or drop it on the leader")
+		return modules.Hint(fmt.Errorf("cannot drop the schema pgrun_drill of the database postgres: %w", err),
+			"drop the schema on the leader, or let the next drill replace it")
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func TestWritesThatDoNotComeBackAreAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, h := watchBehindBalancers(func(_ string, since time.Duration) bool { return since > time.Second })
 		err := w.measureOutage(t.Context(), h, func() error { time.Sleep(2 * time.Second); return nil })
-		if err == nil || !strings.Contains(err.Error(), "for 2m0s no client could write through lb1") ||
+		if err == nil || !strings.Contains(err.Error(), "after 2m0s, still no client could write through lb1") ||
 			!strings.Contains(err.Error(), "server closed the connection") {
 			t.Errorf("%v", err)
 		}

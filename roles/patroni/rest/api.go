@@ -42,7 +42,7 @@ type API struct {
 	caFile string // CA file that verifies a member of another cluster
 }
 
-// Of returns the REST API that a host publishes.
+// Of returns a client for the Patroni REST API of host p.
 func Of(p runner.Peer) API {
 	known, _ := PublishedBy(p)
 	return API{Member: p.Name, Address: known.REST}
@@ -76,8 +76,8 @@ func (a API) TakesWrites(ctx context.Context, r modules.Reader) bool {
 		n.Up()
 }
 
-// MemberOf reports whether the Patroni at this address is the expected member of the given cluster. Older versions do
-// not report their name.
+// MemberOf reports whether the Patroni at this address is the expected member of the given cluster. Older Patroni
+// versions do not report the member's name, so for them only the cluster name is compared.
 func (a API) MemberOf(ctx context.Context, r modules.Reader, cluster string) (node Node, is bool) {
 	err := Insist(func() (err error) {
 		node, err = a.Node(ctx, r)
@@ -87,8 +87,8 @@ func (a API) MemberOf(ctx context.Context, r modules.Reader, cluster string) (no
 	return node, err == nil && node.Patroni.Scope == cluster && named
 }
 
-// getJSON decodes a JSON response. It ignores the status, because Patroni answers some requests with 503 and a full
-// body.
+// getJSON decodes a JSON response. It ignores the HTTP status, because Patroni answers some requests with 503 and a
+// full body.
 func (a API) getJSON(ctx context.Context, r modules.Reader, path string, into any) error {
 	response, err := a.getPath(ctx, r, path)
 	if err != nil {
@@ -132,13 +132,13 @@ func (a API) getPath(ctx context.Context, r modules.Reader, path string) (*modul
 	return response, nil
 }
 
-// checkAddress fails permanently if there is no address: hosts publish theirs before the run starts, so retrying is
-// pointless.
+// checkAddress returns a permanent error if the API has no address. Addresses are determined before the run starts, so
+// retrying is pointless.
 func (a API) checkAddress() error {
 	if a.Address.IsValid() {
 		return nil
 	}
-	return modules.Hopeless(fmt.Errorf("%s publishes no address for its Patroni", a.Member))
+	return modules.Hopeless(fmt.Errorf("host %s has no address for its Patroni REST API", a.Member))
 }
 
 // Published is what the role patroni shares with other hosts: the addresses of PostgreSQL and the REST API, and what
@@ -171,7 +171,8 @@ type Published struct {
 // Shared has digests of the settings that must be the same on all members.
 type Shared struct{ Settings, Parameters, Roles, Databases string }
 
-// PublishedBy returns what a host publishes, and whether it is in the group postgres.
+// PublishedBy returns the Patroni addresses and settings that host p shares with the other hosts, and whether p is in
+// the group postgres.
 func PublishedBy(p runner.Peer) (Published, bool) { return runner.Published[Published](p, "patroni") }
 
 // Delay returns a member's replay delay from the inventory, or 0 if it is not a delayed replica.
@@ -199,8 +200,8 @@ func Undelayed(v *runner.View) int { return v.Size("postgres") - len(Delayed(v))
 // SurvivesLoss reports whether a synchronous replica remains after the loss of one member.
 func SurvivesLoss(v *runner.View) bool { return Undelayed(v) >= 3 }
 
-// SynchronousMode returns the synchronous mode of the view's host. The published mode may need correcting, because a
-// host computes it before it knows which other members are delayed.
+// SynchronousMode returns the synchronous mode of the view's host. It corrects the mode from Publish, which runs before
+// the host knows which other members are delayed.
 func SynchronousMode(v *runner.View) string {
 	published, _ := PublishedBy(v.Host)
 	if published.Auto && !SurvivesLoss(v) {

@@ -79,7 +79,8 @@ func (m Member) Leads() bool { return m.HoldsLock() }
 // HoldsLock reports whether the member holds the leader lock. This includes a standby leader, which accepts no writes.
 func (m Member) HoldsLock() bool { return m.Role == "leader" || m.Role == "standby_leader" }
 
-// Runs reports whether a leader's server is running. A standby leader reports how it receives WAL instead of "running".
+// Runs reports whether a leader's server is running. A standby leader has the state "streaming" or "in archive
+// recovery" instead of "running".
 func (m Member) Runs() bool {
 	return m.State == "running" ||
 		m.Role == "standby_leader" && (m.State == "streaming" || m.State == "in archive recovery")
@@ -126,8 +127,8 @@ func (l Lag) String() string {
 	return fmt.Sprintf("of %d bytes", int64(l))
 }
 
-// Scheduled describes a scheduled switchover, or returns "" if there is none. A switchover by pgrun would replace it,
-// so pgrun must not start one meanwhile.
+// Scheduled describes a scheduled switchover, or returns "" if there is none. pgrun must not start its own switchover
+// meanwhile, because that would replace the scheduled one.
 func (c Cluster) Scheduled() string {
 	if !isSet(c.Switchover) {
 		return ""
@@ -161,8 +162,8 @@ func (m Member) Scheduled() string {
 func isSet(value json.RawMessage) bool { return len(value) > 0 && string(value) != "null" }
 
 // RefuseMoved refuses a new port while members listen on the old one. Members would switch ports one at a time as they
-// restart; meanwhile a balancer would reach only some servers, and for a while no leader. The same applies to turning
-// TLS on or off. If no Patroni responds, there is no running cluster to protect.
+// restart; meanwhile a balancer would reach only some servers, and for a while would not reach the leader. The same
+// applies to turning TLS on or off. If no Patroni responds, there is no running cluster to protect.
 func RefuseMoved(ctx context.Context, r modules.Reader, v *runner.View) error {
 	for _, p := range append([]runner.Peer{v.Host}, v.Group("postgres")...) {
 		api := Of(p)

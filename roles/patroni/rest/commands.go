@@ -69,7 +69,8 @@ func (e *Refusal) isBusy() bool {
 	return e.Status == statusUnavailable && strings.HasSuffix(e.Said, "already in progress")
 }
 
-// newRefusal drops an HTML body, which adds nothing to the status code.
+// newRefusal returns the error for a request that Patroni rejected. It omits an HTML body, which adds nothing to the
+// status code.
 func newRefusal(what string, response *modules.Response) *Refusal {
 	body := strings.TrimSpace(string(response.Body))
 	if strings.HasPrefix(body, "<") {
@@ -98,7 +99,7 @@ func (a API) Reinitialize(ctx context.Context, h modules.Host) error {
 	return a.postCommand(ctx, h, "reinitializing "+a.Member, "/reinitialize", map[string]any{"force": true})
 }
 
-// Failover makes a member the leader while there is none, even if it may lack commits.
+// Failover makes a member the leader of a cluster that has no leader, even if the member may lack commits.
 func (a API) Failover(ctx context.Context, h modules.Host, candidate string) error {
 	return a.postCommand(ctx, h, "failover to "+candidate, "/failover", map[string]string{"candidate": candidate})
 }
@@ -167,7 +168,8 @@ func (a API) sendRequest(ctx context.Context, h modules.Host, method, path strin
 		}
 		if time.Now().After(end) {
 			return nil, modules.Hint(fmt.Errorf("%s %s of %s: the password was refused", method, path, a.Member),
-				"patroni.restapi_password differs from what that host's Patroni has; run site.yml on all hosts of the group postgres")
+				"patroni.restapi_password differs from the password that Patroni uses on that host; run site.yml on all hosts of "+
+					"the group postgres")
 		}
 		if err := modules.Pause(ctx, passwordPause); err != nil {
 			return nil, err

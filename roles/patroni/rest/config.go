@@ -49,13 +49,14 @@ func (a API) SetPause(ctx context.Context, h modules.Host, pause bool) error {
 }
 
 // Wake makes the member run its HA loop now instead of after loop_wait. It sends a patch that removes a nonexistent
-// key: Patroni runs the loop after every patch, and writes nothing for this one.
+// key: Patroni runs the loop after every patch, but this patch causes no write to etcd.
 func (a API) Wake(ctx context.Context, h modules.Host) error {
 	return a.PatchConfig(ctx, h, map[string]any{"pgrun_absent": nil})
 }
 
-// UpdateConfig reads the current settings, calls differ to compute a patch, and sends the patch. It reads the settings
-// right before patching, since someone may be editing them concurrently, and retries if Patroni reports a conflict.
+// UpdateConfig reads the current settings, calls the differ callback to compute a patch, and sends the patch. It reads
+// the settings right before patching, since someone may be editing them concurrently, and retries if Patroni reports a
+// conflict.
 func (a API) UpdateConfig(ctx context.Context, h modules.Host, differ func(live map[string]any) map[string]any) error {
 	var refused *Refusal
 	for range 3 {
@@ -139,8 +140,8 @@ func (a API) NoteLocales(ctx context.Context, h modules.Host, locales []string) 
 	return a.PatchConfig(ctx, h, map[string]any{ownKey: note})
 }
 
-// UsedLocales reads the recorded locales from the first member that responds. The result runs is false if no member
-// responds.
+// UsedLocales reads the locales recorded in the dynamic configuration from the first member that responds. The second
+// result is false if no member responds.
 func UsedLocales(ctx context.Context, r modules.Reader, members []runner.Peer) (locales []string, runs bool) {
 	answers := make(chan map[string]any, len(members))
 	for _, p := range members {

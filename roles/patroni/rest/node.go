@@ -38,8 +38,8 @@ type Node struct {
 	} `json:"patroni"`
 }
 
-// dropReverted removes settings that were changed and then changed back. PostgreSQL still marks them as pending a
-// restart, although a restart would change nothing.
+// dropReverted removes from the pending-restart list the settings that were changed and then changed back. PostgreSQL
+// still marks them as pending a restart, although a restart would change nothing.
 func (n *Node) dropReverted() {
 	if len(n.Reason) == 0 {
 		return
@@ -165,8 +165,9 @@ type Positions struct {
 	Replayed int64 `json:"replayed_location"`
 }
 
-// FreshenLags recomputes each replica's lag from its own and the leader's live positions, and keeps the smaller value.
-// The lag in etcd is up to loop_wait old, so a WAL segment switch, as during a backup, looks like a lag of 16 MB.
+// FreshenLags recomputes each replica's lag from its own and the leader's live positions, and uses the result if it is
+// smaller than the lag in etcd. The lag in etcd is up to loop_wait old, so a WAL segment switch, as during a backup,
+// looks like a lag of 16 MB.
 func (s Snapshot) FreshenLags() {
 	for _, c := range s.Clusters {
 		leader := s.Nodes[c.Leader()]

@@ -40,7 +40,7 @@ type Region struct {
 	Declined string `json:"declined"`
 }
 
-// Side returns the record as the member last read it.
+// Side returns the cluster's role in a primary/standby pair, as the member last read it from etcd.
 func (a API) Side(ctx context.Context, r modules.Reader) (side Side, err error) {
 	response, err := a.getPath(ctx, r, configPath)
 	if err != nil {
@@ -52,7 +52,7 @@ func (a API) Side(ctx context.Context, r modules.Reader) (side Side, err error) 
 	return side, json.Unmarshal(response.Body, &side)
 }
 
-// SideURLs returns the URLs at which the members serve the record.
+// SideURLs returns the URLs at which the members report whether their cluster is the primary or the standby.
 func SideURLs(members []runner.Peer) (urls []string) {
 	for _, p := range members {
 		urls = append(urls, Of(p).Address.URL(configPath))
@@ -92,7 +92,7 @@ func (all Answers) Standby() bool {
 	return follows && !writes
 }
 
-// Epoch returns the highest epoch that any member reports.
+// Epoch returns the highest epoch that any member reports. Each failover between clusters raises the epoch.
 func (all Answers) Epoch() (highest int64) {
 	for _, told := range all {
 		highest = max(highest, told.Side.Own.Epoch)
@@ -100,7 +100,8 @@ func (all Answers) Epoch() (highest int64) {
 	return highest
 }
 
-// OwnSide queries the members of this cluster. It returns nil if the cluster is not part of a primary/standby pair.
+// OwnSide queries this cluster's members for the cluster's role, primary or standby. It returns nil if the cluster is
+// not part of a primary/standby pair.
 func OwnSide(ctx context.Context, r modules.Reader, v *runner.View) Answers {
 	if !cluster.Replicates(v) {
 		return nil
@@ -108,7 +109,7 @@ func OwnSide(ctx context.Context, r modules.Reader, v *runner.View) Answers {
 	return queryMembers(ctx, pki.FolderOf(v).Reader(r), v.Group("postgres"), "")
 }
 
-// OtherSide queries the members of the partner cluster.
+// OtherSide is like OwnSide, but queries the other cluster of the primary/standby pair.
 func OtherSide(ctx context.Context, r modules.Reader, v *runner.View) Answers {
 	return queryMembers(ctx, r, v.Partner().Group("postgres"), pki.FolderOf(v).Sides())
 }
@@ -118,7 +119,7 @@ func Standby(ctx context.Context, r modules.Reader, v *runner.View) bool {
 	return OwnSide(ctx, r, v).Standby()
 }
 
-// RefuseStandby refuses an operation on a standby cluster that only the primary cluster can do.
+// RefuseStandby refuses if this is a standby cluster. It guards operations that need the primary cluster.
 func RefuseStandby(ctx context.Context, o *runner.Observer) error {
 	if !Standby(ctx, o, o.View) {
 		return nil
@@ -127,7 +128,7 @@ func RefuseStandby(ctx context.Context, o *runner.Observer) error {
 		Next("select the primary cluster with --limit")
 }
 
-// Ask queries the given members of this cluster.
+// Ask queries the given members of this cluster for the cluster's role, primary or standby.
 func Ask(ctx context.Context, r modules.Reader, members []runner.Peer) Answers {
 	return queryMembers(ctx, r, members, "")
 }

@@ -45,7 +45,7 @@ func ReadEnds(ctx context.Context, send api.Sender, v *runner.View) (map[string]
 	for _, kv := range keys {
 		var e End
 		if err := json.Unmarshal(kv.Value, &e); err != nil {
-			return nil, fmt.Errorf("%s in etcd: %w", kv.Key, err)
+			return nil, fmt.Errorf("invalid value of key %s in etcd: %w", kv.Key, err)
 		}
 		ends[strings.TrimPrefix(string(kv.Key), endsPrefix(v))] = e
 	}

@@ -30,12 +30,12 @@ func ReadPast(ctx context.Context, send api.Sender, v *runner.View) ([]Past, err
 	}
 	var past []Past
 	if err := json.Unmarshal(kv.Value, &past); err != nil {
-		return nil, fmt.Errorf("reading the restore history in etcd (%s): %w", pastKey(v), err)
+		return nil, fmt.Errorf("cannot read the restore history in etcd (%s): %w", pastKey(v), err)
 	}
 	return past, nil
 }
 
-// Remember records the planned restore as completed. If done is nil, it removes that record instead.
+// Remember records the planned restore as completed. If the done argument is nil, it removes that record instead.
 func (p Plan) Remember(ctx context.Context, h modules.Host, v *runner.View, done *Past) error {
 	old, err := ReadPast(ctx, h.Send, v)
 	if err != nil {

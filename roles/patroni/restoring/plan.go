@@ -50,8 +50,8 @@ func isMember(v *runner.View, name string) bool {
 	return slices.ContainsFunc(v.Group("postgres"), func(m runner.Peer) bool { return m.Name == name })
 }
 
-// Keeper returns the host that updates and deletes the plan: the restoring host or, if that is gone, the one with the
-// newest data.
+// Keeper returns the host that updates and deletes the restore plan. That is normally the restoring host. If the
+// restoring host is gone, it is the host with the newest data.
 func (p Plan) Keeper(v *runner.View) string {
 	members := v.Group("postgres")
 	switch {
@@ -63,7 +63,8 @@ func (p Plan) Keeper(v *runner.View) string {
 	return members[0].Name
 }
 
-// Read returns the plan in etcd, or nil if there is none. The restore may be complete except for its backup (Followed).
+// Read returns the restore plan in etcd, or nil if there is none. If the plan's Followed field is set, all members have
+// the restored data and only a new backup remains to be taken.
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	return planOf(journal.Read(ctx, api.Of(v, send), v))
 }
@@ -79,7 +80,8 @@ func planOf(j *runner.Journal, err error) (*Plan, error) {
 	return p, err
 }
 
-// Begin creates the procedure state for the plan. It replaces a restore that is complete except for its backup.
+// Begin records in etcd that the restore has started. It overwrites the record of an earlier restore that lacks only
+// its final backup.
 func (p *Plan) Begin(ctx context.Context, h modules.Host, o *runner.Observer) error {
 	former, err := Read(ctx, h.Send, o.View)
 	if err != nil {
@@ -102,7 +104,7 @@ func (p Plan) Write(ctx context.Context, h modules.Host, v *runner.View) error {
 	return procedure.Write(ctx, h, v, p.journal, p)
 }
 
-// lastStep returns the last step that took effect. An undo can move it backwards.
+// lastStep returns the last step that took effect. After an undo, the result can be an earlier step than before.
 func (p Plan) lastStep() string {
 	switch {
 	case p.Followed:
@@ -115,7 +117,7 @@ func (p Plan) lastStep() string {
 	return prepared
 }
 
-// Done deletes the plan.
+// Done deletes the restore plan from etcd.
 func Done(ctx context.Context, h modules.Host, v *runner.View) error {
 	if err := deleteEnds(ctx, h, v); err != nil {
 		return err

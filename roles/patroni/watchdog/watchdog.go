@@ -41,7 +41,7 @@ var unitText string
 // Asked is the watchdog configuration from the inventory.
 type Asked struct{ Mode, Device string }
 
-// Ensure lets postgres open a watchdog, now and after each boot.
+// Ensure gives the user postgres access to the watchdog device, now and after each boot.
 func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 	if a.Mode == Off {
 		return t.Ensure(ctx,
@@ -56,7 +56,8 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 		t.Skip(ctx, "watchdog", why)
 		configured, err := modules.Lookup(ctx, t, conf.Path)
 		if err == nil && configured == nil { // warn only on the first run
-			t.Warn("nothing stops a leader whose Patroni hangs, since it has no watchdog: %s (patroni.watchdog)", why)
+			t.Warn("nothing stops a leader whose Patroni hangs, since it has no watchdog: %s (see the patroni.watchdog option)",
+				why)
 		}
 		return err
 	}
@@ -130,7 +131,7 @@ const (
 	softdog               // the kernel's, which pgrun loads
 )
 
-// findDevice looks for a watchdog; if there is none, why gives the reason.
+// findDevice looks for a watchdog; if there is none, the second result gives the reason.
 func (a Asked) findDevice(ctx context.Context, o *runner.Observer) (from deviceSource, why string, err error) {
 	loaded, err := modules.Lookup(ctx, o, unitPath)
 	if err != nil {
@@ -169,8 +170,8 @@ func (a Asked) readAttribute(ctx context.Context, r modules.Reader, what string)
 
 func formatPID(number int) string { return strconv.Itoa(number) }
 
-// Refuse refuses the mode "required" if the host cannot have a watchdog, or if it is the leader and runs without one,
-// since it would then step down. Refuse runs before anything is changed.
+// Refuse refuses the mode "required" if the host cannot have a watchdog. It also refuses if the host is a leader that
+// runs without a watchdog, because that leader would step down. Refuse runs before anything is changed.
 func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() bool) error {
 	if a.Mode != Required {
 		return nil
@@ -191,14 +192,13 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() b
 	if armed, err := a.Armed(ctx, o); err != nil || armed || !isLeader() {
 		return err
 	}
-	return runner.Refusing("patroni.watchdog is \"required\", but the leader %s runs without one", o.Host.Name).
+	return runner.Refusing("patroni.watchdog is \"required\", but the leader %s runs without a watchdog", o.Host.Name).
 		Because("Patroni would step down at once").
 		Next("set patroni.watchdog to \"automatic\" and run site.yml").
-		Next("when site.yml no longer warns about the watchdog, set it to \"required\"")
+		Next("when site.yml no longer warns about the watchdog, set patroni.watchdog to \"required\"")
 }
 
-// Verify warns if the leader has a watchdog but does not use it. timeout is how long Patroni may take to notice a new
-// one.
+// Verify warns if the leader has a watchdog but does not use it. Patroni is given the timeout to notice a new watchdog.
 func (a Asked) Verify(ctx context.Context, t *runner.Target, timeout time.Duration) error {
 	if a.Mode == Off || a.Identity(ctx, t) == "" {
 		return nil // Ensure has reported this

@@ -100,7 +100,7 @@ func TestARequiredWatchdogThatIsNotThere(t *testing.T) {
 			"db1 would never become the leader: there is no /dev/watchdog, and no module"},
 		"an unarmed replica": {func(h *fake.Host) { runPatroni(h, "/dev/null") }, false, ""},
 		"an unarmed leader": {func(h *fake.Host) { runPatroni(h, "/dev/null") }, true,
-			"the leader db1 runs without one: Patroni would step down at once"},
+			"the leader db1 runs without a watchdog: Patroni would step down at once"},
 		"an armed leader": {func(h *fake.Host) { runPatroni(h, "/dev/null", device) }, true, ""},
 	} {
 		h := softdogHost()

@@ -34,7 +34,7 @@ type Result struct {
 	broken string    // the promise that was broken; "" for none
 }
 
-// Actions returns the steps of a drill.
+// Actions returns the steps of a drill, which kills a component and measures the write outage.
 func (d Drill) Actions() []runner.Action {
 	takes := service.DrillVariables()
 	return []runner.Action{
@@ -129,8 +129,8 @@ func (d Drill) runDrill(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// killAndWait requests the kill, and waits until everything that it took down has had time to come back. Writes
-// continue meanwhile, since the recovery can cause an outage too.
+// killAndWait requests the kill, and waits until the killed services have had time to come back. Writes continue
+// meanwhile, since the recovery can cause an outage too.
 func (d Drill) killAndWait(ctx context.Context, h modules.Host, t *runner.Target, watch *probe.Watch) error {
 	if len(watch.Unwatched) > 0 {
 		return errors.Join(runner.Refuse("nothing was killed, since clients cannot write through %s",
@@ -167,7 +167,7 @@ func describeTarget(what string, v *runner.View) string {
 	return "the leader of etcd"
 }
 
-// leaderOnly is the Due function for actions that run only on the leader.
+// leaderOnly is a Due function that makes an action run only on the leader.
 func leaderOnly(ctx context.Context, o *runner.Observer) (string, error) {
 	is, err := member.HoldsLock(ctx, o)
 	if err != nil || !is {
@@ -188,7 +188,7 @@ func strikeDue(ctx context.Context, o *runner.Observer) (string, error) {
 	return "it is a " + what, nil
 }
 
-// strikeRank ranks synchronous replicas first.
+// strikeRank orders the members that a drill may kill, with synchronous replicas first.
 func strikeRank(ctx context.Context, o *runner.Observer) (int, error) {
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	if m, _ := c.Member(o.Host.Name); err != nil || m.Synchronous() {
@@ -201,7 +201,7 @@ func strikeRank(ctx context.Context, o *runner.Observer) (int, error) {
 }
 
 // killMember kills Patroni and PostgreSQL together. It then disarms the watchdog, which would otherwise reset the host
-// and take down its other services.
+// and take down the host's other services.
 func (d Drill) killMember(ctx context.Context, t *runner.Target) error {
 	armed, err := d.Watchdog.Armed(ctx, t)
 	if err != nil {
@@ -230,7 +230,7 @@ const (
 	etcdPromise = 5 * time.Second
 )
 
-// promisedOutage returns how long clients may be unable to write, and what that limit is based on.
+// promisedOutage returns the longest write outage that pgrun promises, and what that limit is based on.
 func (d Drill) promisedOutage(what string) (time.Duration, string) {
 	switch what {
 	case service.Balancer:

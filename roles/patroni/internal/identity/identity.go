@@ -26,7 +26,7 @@ type Identity struct {
 
 const (
 	stopAll = "`systemctl stop patroni` on all hosts of the group postgres, the leader last, and then "
-	moveAll = "or, to move it, plan an outage: " + stopAll + "run site.yml on all hosts"
+	moveAll = "or, to change the port, plan an outage: " + stopAll + "run site.yml on all hosts"
 )
 
 // Compare returns a refusal for the first difference that cannot safely be applied to a running member.
@@ -36,14 +36,14 @@ func Compare(observed, wanted Identity) error {
 		return runner.Refusing("Patroni runs here with an identity that differs from the inventory's: %s", changes).
 			Because("at its next start it would be a different member, or would not find its data").
 			Next("revert the change").
-			Next("or, if it is intended, switch over if this host is the leader, run `systemctl stop patroni` here, move any " +
-				"affected data, and run again")
+			Next("or, if the change is intended: switch over if this host is the leader, run `systemctl stop patroni` here, " +
+				"move any affected data, and run again")
 	case len(observed.EtcdHosts) > 0 && !shareAddress(observed.EtcdHosts, wanted.EtcdHosts):
-		return runner.Refusing("Patroni runs here with the etcd hosts %s, and none of them is left in the group etcd",
+		return runner.Refusing("Patroni runs here with the etcd hosts %s, but none of them is left in the group etcd",
 			strings.Join(observed.EtcdHosts, ", ")).
 			Because("a different etcd has no leader key, so a member that restarts would become a second leader").
 			Next("add these hosts back to the group, alongside the new ones, and run site.yml").
-			Next("remove them from etcd one at a time: `pgrun remove-node.yml -t etcd -e host=NAME`").
+			Next("remove the old hosts from etcd one at a time: `pgrun remove-node.yml -t etcd -e host=NAME`").
 			Next("or, if it is the same etcd at another address, run " + stopAll + "site.yml on all hosts")
 	case hasChanged(observed.RestPort, wanted.RestPort):
 		return runner.Refusing("Patroni's REST API listens here on port %d, but patroni.rest_port is %d", observed.RestPort,

@@ -72,7 +72,7 @@ func (w Work) Actions() []runner.Action {
 	}
 }
 
-// ValidMember accepts the name of a database host as the value of a variable.
+// ValidMember validates a playbook variable whose value must be the name of a database host.
 func ValidMember(v *runner.View, name string) error {
 	names := member.Names(v)
 	if slices.Contains(names, name) {
@@ -88,12 +88,14 @@ func validTime(_ *runner.View, value string) error {
 
 func validTrue(_ *runner.View, value string) error {
 	if value != "true" {
-		return fmt.Errorf("%q is not true, the only accepted value: omit the variable to turn the option off", value)
+		return fmt.Errorf("%q is not valid: the only accepted value is \"true\"; omit the variable to turn the option off",
+			value)
 	}
 	return nil
 }
 
-// checkRestartable is the gate before a restart. An unhealthy replica may be restarted, because that may repair it.
+// checkRestartable is the health check before a restart. It lets an unhealthy replica restart, because the restart may
+// repair the replica.
 func (w Work) checkRestartable(ctx context.Context, o *runner.Observer) error {
 	g, snapshot := w.InspectForGate(ctx, o)
 	g.Spared = o.Host.Name
@@ -103,8 +105,8 @@ func (w Work) checkRestartable(ctx context.Context, o *runner.Observer) error {
 	return w.Unused(ctx, o)
 }
 
-// checkHealthyAndIdle is the gate before a switchover or an upgrade. Long transactions may have begun since the first
-// gate.
+// checkHealthyAndIdle is the health check before a switchover or an upgrade. It looks for long transactions again,
+// because some may have begun since the start of the run.
 func (w Work) checkHealthyAndIdle(ctx context.Context, o *runner.Observer) error {
 	if err := w.Healthy(ctx, o); err != nil {
 		return err
@@ -112,8 +114,8 @@ func (w Work) checkHealthyAndIdle(ctx context.Context, o *runner.Observer) error
 	return w.Unused(ctx, o)
 }
 
-// Unused refuses if a client has a long transaction that would be terminated, or a slot that would be lost. It passes
-// if the server is not running.
+// Unused refuses if stopping this server would terminate a long transaction or lose a client's slot. It passes if the
+// server is not running.
 func (w Work) Unused(ctx context.Context, o *runner.Observer) error {
 	n, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil || !n.Up() {

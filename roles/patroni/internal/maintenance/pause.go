@@ -72,8 +72,8 @@ func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error 
 			return "", nil
 		}})
 		if err == nil && len(unreachable) > 0 && !t.Check {
-			t.Warn("not confirmed by %s, because the REST API there does not respond: if Patroni is running there, it reads "+
-				"the change when it reaches etcd; see `patronictl list`", strings.Join(unreachable, ", "))
+			t.Warn("the change was not confirmed by %s, because the REST API there does not respond: if Patroni is running "+
+				"there, it reads the change when it reaches etcd; see `patronictl list`", strings.Join(unreachable, ", "))
 		}
 		return err
 	}

@@ -58,8 +58,8 @@ func (w Work) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) 
 	return "PostgreSQL needs a restart for " + strings.Join(names, ", "), nil
 }
 
-// restartRequested returns a reason if the operator requested a restart that is not otherwise due. With "since", a
-// server that started after the given time is skipped, so that an interrupted run can be resumed.
+// restartRequested returns a reason if the operator requested a restart that is not otherwise due. If the "since"
+// variable is set, a server that started after the given time is skipped, so that an interrupted run can be resumed.
 func restartRequested(given map[string]string, n rest.Node) (string, error) {
 	if given["force"] == "true" {
 		return "requested (force)", nil
@@ -77,7 +77,7 @@ func restartRequested(given map[string]string, n rest.Node) (string, error) {
 	const format = "2006-01-02 15:04:05.999999-07:00"
 	started, err := time.Parse(format, n.Started)
 	if err != nil {
-		return "", fmt.Errorf("parse PostgreSQL's start time as reported by Patroni: %w", err)
+		return "", fmt.Errorf("cannot parse PostgreSQL's start time as reported by Patroni: %w", err)
 	}
 	if !started.Before(since) {
 		return "", nil
@@ -179,8 +179,8 @@ func (w Work) beforeStop(ctx context.Context, t *runner.Target, isLeader bool) e
 	return t.Ensure(ctx, runCheckpoint(t))
 }
 
-// isOnlyCandidate reports whether no other member can become the leader: there is none, or all are tagged nofailover.
-// Such a leader restarts in place.
+// isOnlyCandidate reports whether no other member can become the leader, because the cluster has no replicas or all of
+// them are tagged nofailover. Such a leader restarts in place.
 func isOnlyCandidate(o *runner.Observer, c rest.Cluster) bool {
 	return !slices.ContainsFunc(o.Group("postgres"), func(p runner.Peer) bool {
 		m, known := c.Member(p.Name)
@@ -188,8 +188,9 @@ func isOnlyCandidate(o *runner.Observer, c rest.Cluster) bool {
 	})
 }
 
-// handOverFirst switches over from a leader, unless it is the only candidate or must restart in place. It returns
-// whether this host is the leader afterwards, and whether the Patroni service may restart too.
+// handOverFirst switches over if this host is the leader, unless no replica can take over or the leader must restart
+// first. It reports whether this host is the leader afterwards, and whether Patroni may be restarted along with
+// PostgreSQL.
 func (w Work) handOverFirst(
 	ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor,
 ) (isLeader, allowed bool, err error) {
@@ -225,7 +226,8 @@ func slowStopService() modules.Service {
 	return s
 }
 
-// runCheckpoint shortens the shutdown checkpoint. It does not count as a change.
+// runCheckpoint returns a module that runs CHECKPOINT, to shorten the later shutdown checkpoint. It does not count as a
+// change.
 func runCheckpoint(t *runner.Target) modules.Module {
 	return modules.Always("checkpoint", modules.Change{Summary: "to speed up the shutdown", Waits: true,
 		Deadline: rest.RestartDeadline, Apply: func(ctx context.Context, h modules.Host) error {
@@ -258,7 +260,7 @@ func (w Work) restartPostgres(t *runner.Target) modules.Module {
 }
 
 // waitForStart waits for the server after Patroni's restart request has failed. The server may just be slow to start,
-// or Patroni may start it in its next HA loop. The wait ends as soon as that start fails too.
+// or Patroni may start it in its next HA loop. The wait ends early if Patroni's second attempt fails too.
 func (w Work) waitForStart(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
 	failed := w.WatchStart(t.View)
 	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline,
@@ -291,8 +293,8 @@ func (w Work) untilRejoined(t *runner.Target) modules.Module {
 		}}
 }
 
-// predictStillDue predicts, in check mode, which replicas still need a restart when the leader switches over. Those in
-// the run will have restarted by then.
+// predictStillDue predicts, in check mode, which replicas still need a restart when the leader switches over. Replicas
+// that are part of this run will have restarted by then.
 func predictStillDue(ctx context.Context, t *runner.Target) func(name string) bool {
 	if !t.Check {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// restartRank returns the usual rank, except that the leader comes first if a shared memory setting is lowered: a
-// replica cannot run with a lower value than its leader.
+// restartRank orders the members like memberRank, except that the leader comes first if a shared memory setting is
+// lowered: a replica cannot run with a lower value than its leader.
 func restartRank(ctx context.Context, o *runner.Observer) (int, error) {
 	rank, err := memberRank(ctx, o)
 	if err != nil {
@@ -53,10 +53,10 @@ func warnOfRestarts(ctx context.Context, t *runner.Target) {
 	}
 }
 
-// deferLeaderRestart reports whether the leader's restart is left to a later run. That happens if every failover
-// candidate also needs a restart, because the new leader would soon be down again. It also happens if a replica still
-// has lower settings than the successor, and so could not follow it. Neither case arises in a run on all hosts, where
-// the replicas restart first.
+// deferLeaderRestart reports whether the leader's restart is left to a later run. There are two such cases. If every
+// failover candidate also needs a restart, the new leader would soon be down again. If a replica still has lower
+// settings than the successor, that replica could not follow the new leader. Neither case arises in a run on all hosts,
+// where the replicas restart first.
 func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, choice health.Successor) (bool, error) {
 	if !isLeader || len(t.Group("postgres")) < 2 {
 		return false, nil
@@ -80,7 +80,7 @@ func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, ch
 		return false, nil
 	}
 	t.Skip(ctx, "restart PostgreSQL", why)
-	t.Warn("%s: it was not restarted; run `pgrun restart.yml` on all database hosts", why)
+	t.Warn("%s: the leader was not restarted; run `pgrun restart.yml` on all database hosts", why)
 	return true, nil
 }
 
@@ -145,8 +145,8 @@ func memberRank(ctx context.Context, o *runner.Observer) (int, error) {
 }
 
 // onlyAwaitsReplay reports whether restarting this host would apply none of the named settings. That is the case on a
-// delayed replica if all of them are being lowered, because the replica must keep the old values until it has replayed
-// the leader's restart. names is empty with Patroni 3, which does not report them.
+// delayed replica if all the settings are being lowered, because the replica must keep the old values until it has
+// replayed the leader's restart. The names list is empty with Patroni 3, which does not report the pending settings.
 func (w Work) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.Node, names []string) (bool, error) {
 	if !w.Delayed || !n.Up() || n.TakesWrites() {
 		return false, nil

@@ -20,7 +20,8 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if to := o.Given["to"]; slices.Contains(rest.Delayed(o.View), to) {
 		return "", runner.Refusing("%s cannot take over", to).
 			Because("it is a delayed replica").
-			Next("choose another host, or remove patroni.recovery_min_apply_delay from this one and run site.yml first")
+			Next("choose another host, or remove patroni.recovery_min_apply_delay from the delayed replica and run " +
+				"site.yml first")
 	}
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	leader := c.Leader()
@@ -131,8 +132,8 @@ func (w Work) beforeSwitchover(ctx context.Context, t *runner.Target, choice hea
 	return w.Unused(ctx, t.Observer) // long transactions may have begun meanwhile
 }
 
-// untilFullQuorum waits until any replica can take over. A switchover works without that, but takes 2 s longer (see
-// health.Successor).
+// untilFullQuorum waits until every eligible replica is in the synchronous quorum. A switchover works before then, but
+// takes 2 s longer (see health.Successor).
 func (w Work) untilFullQuorum(t *runner.Target, choice health.Successor) modules.Module {
 	return modules.Until{Name: "any replica can take over", Deadline: w.Timing.Loops(4), Optional: true,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
@@ -145,9 +146,9 @@ func (w Work) untilFullQuorum(t *runner.Target, choice health.Successor) modules
 		}}
 }
 
-// readClientSlots returns this host's replication slots that are used by clients rather than members. permanent holds
-// the slots declared in the dynamic configuration. others holds the rest, which Patroni drops as soon as their client
-// disconnects.
+// readClientSlots returns this host's replication slots that are used by clients rather than members. The first result
+// holds the permanent slots, which the dynamic configuration declares. The second holds the other slots; Patroni drops
+// each of those as soon as its client disconnects.
 func readClientSlots(ctx context.Context, o *runner.Observer) (permanent, others []member.LiveSlot, err error) {
 	live, err := member.ReadSlots(ctx, o, o)
 	if err != nil {
@@ -173,7 +174,7 @@ func readClientSlots(ctx context.Context, o *runner.Observer) (permanent, others
 	return permanent, others, nil
 }
 
-// refuseLosingSlots refuses planned work on a leader that would lose a logical slot.
+// refuseLosingSlots refuses maintenance on the leader if a logical slot would be lost.
 func (w Work) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
 	_, others, err := readClientSlots(ctx, o)
 	if err != nil {
@@ -214,8 +215,8 @@ func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string)
 }
 
 // SlotsCopied waits until the failover candidates, or only the named one, have the leader's permanent logical slots.
-// Patroni copies a new slot to a replica after a few HA loops, by restarting the replica. If all is false, replicas
-// that are not streaming are skipped; they copy the slots when they come back.
+// Patroni copies a new slot to a replica after a few HA loops, by restarting the replica. If the all parameter is
+// false, replicas that are not streaming are skipped; they copy the slots when they come back.
 func (w Work) SlotsCopied(t *runner.Target, named string, all bool) modules.Module {
 	const name = "the replicas have the logical slots"
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
@@ -262,7 +263,7 @@ func (w Work) findMissingSlot(
 	for _, replica := range replicas {
 		has, err := p.Slots(ctx, h, replica)
 		if err != nil {
-			return "", fmt.Errorf("the slots of %s: %w", replica.Name, err)
+			return "", fmt.Errorf("cannot read the slots of %s: %w", replica.Name, err)
 		}
 		for _, s := range slots {
 			if !slices.Contains(has, s.Name) {

@@ -60,7 +60,7 @@ func (j *job) readSchemas(ctx context.Context, c *census.Census) (map[string]sch
 		}
 		var facts schemaFacts
 		if err := j.old.Server().Query(ctx, j, database.Name, readSchema, values, &facts); err != nil {
-			return nil, fmt.Errorf("read the schema of the database %s: %w", database.Name, err)
+			return nil, fmt.Errorf("cannot read the schema of the database %s: %w", database.Name, err)
 		}
 		schemas[database.Name] = facts
 	}
@@ -110,7 +110,7 @@ func (j *job) findBlockers(s *source) problems {
 		limit = defaultMaxOrigins
 	}
 	if j.plan.From < 18 && j.plan.To >= 18 && s.Origins > limit {
-		found.add("there are %d replication origins: set %s: %[1]d, or more, in postgres.parameters", s.Origins, maxOrigins)
+		found.add("there are %d replication origins: set %s: %[1]d (or higher) in postgres.parameters", s.Origins, maxOrigins)
 	}
 	return found
 }

@@ -15,16 +15,17 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// censusFile returns the path of the census of this member's old data, taken at the shutdown checkpoint.
+// censusFile returns the path of this member's census: the list of objects and settings that the old data had at the
+// shutdown checkpoint.
 func (j *job) censusFile() string { return census.File(j.View, upgrading.Name) }
 
-// planUpgrade returns the changes that pg_upgrade is allowed to make. Settings are exempt because an offline server
-// lacks Patroni's settings; compareSettings checks them later.
+// planUpgrade returns the changes that pg_upgrade is allowed to make. Settings are exempt here, because the data is
+// inspected on a server that runs without Patroni's configuration. compareSettings checks the settings later.
 func (j *job) planUpgrade(c *census.Census) census.Plan {
 	return census.Plan{c.LoseSlots(j.upgrade.LoseSlots), {Kind: census.KindSetting}}
 }
 
-// announceUpgrade adds to the plan what the upgrade changes besides the version.
+// announceUpgrade adds the upgrade's side effects to the printed plan.
 func (j *job) announceUpgrade(s *source) {
 	j.planUpgrade(s.census).Announce(j.Target)
 	if labels := listSubscriptions(s.census); len(labels) > 0 {
@@ -59,8 +60,9 @@ type oldState struct {
 	replication replication
 }
 
-// readOld takes the census of the old data after the shutdown. A census taken earlier would miss the final position of
-// the subscriptions, and a role dropped between that census and the shutdown would cause a needless rollback.
+// readOld lists the objects in the old data after the shutdown. An earlier list would miss the final position of the
+// subscriptions. It could also contain a role that was dropped before the shutdown, which would cause a needless
+// rollback.
 func (j *job) readOld(ctx context.Context, h modules.Host) (oldState, error) {
 	var state oldState
 	err := j.withOffline(ctx, h, j.old, func() (err error) {
@@ -115,7 +117,8 @@ func (j *job) compareSettings(ctx context.Context) error {
 	return nil
 }
 
-// saveReplicaCensus records the state that a rollback would restore. A failure is fatal only on the rollback replica.
+// saveReplicaCensus records the state that a rollback would restore. A failure is fatal only on the replica that stays
+// on the old version for a rollback.
 func (j *job) saveReplicaCensus(ctx context.Context, h modules.Host) error {
 	if rest.Delay(j.Host) > 0 {
 		return &modules.LeftError{Why: "a delayed replica has an earlier state"}
@@ -131,7 +134,8 @@ func (j *job) saveReplicaCensus(ctx context.Context, h modules.Host) error {
 }
 
 // announceRollback adds to the plan what will be lost when the rollback replica takes over. It refuses if this member
-// could not run on the old data. There is no saved census if an earlier pgrun release began the upgrade.
+// could not run on the old data. The saved list of the old data's objects is missing if an earlier pgrun release began
+// the upgrade.
 func (j *job) announceRollback(ctx context.Context) error {
 	saved, err := census.Load(ctx, j, j.censusFile())
 	if err != nil {
@@ -159,8 +163,8 @@ func (j *job) announceRollback(ctx context.Context) error {
 	return nil
 }
 
-// announceLosses compares the primary with the old data. It only warns on errors, because a broken primary must not
-// block the rollback.
+// announceLosses reports what a rollback would lose, by comparing the primary with the old data. It only warns on
+// errors, because a broken primary must not block the rollback.
 func (j *job) announceLosses(ctx context.Context, saved *census.Census) {
 	now, err := census.Take(ctx, j, j.new.Server())
 	if err != nil {

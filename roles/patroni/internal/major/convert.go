@@ -23,7 +23,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// beginUpgrade opens the procedure state on the leader, and does all the work that needs no outage.
+// beginUpgrade runs on the leader. It records that an upgrade is in progress, and does all the work that needs no
+// outage.
 func (u Upgrade) beginUpgrade(ctx context.Context, t *runner.Target) error {
 	u.Run.begun = true
 	if u.Run.rehearsed == nil {
@@ -31,7 +32,7 @@ func (u Upgrade) beginUpgrade(ctx context.Context, t *runner.Target) error {
 	}
 	if len(t.Failed) > 0 {
 		t.EndRun()
-		t.Warn("the upgrade has not begun: it needs all hosts, and %s left the run", strings.Join(t.Failed, ", "))
+		t.Warn("the upgrade has not begun: it needs all hosts, but %s left the run", strings.Join(t.Failed, ", "))
 		return nil
 	}
 	running, err := postgres.Running(ctx, t.Observer)
@@ -65,8 +66,8 @@ func (j *job) checkStillLeader(ctx context.Context) error {
 	return nil
 }
 
-// prepareLeader initializes the new data directory and pauses Patroni. A paused Patroni leaves PostgreSQL running when
-// it stops, so the replicas keep streaming until the leader shuts down.
+// prepareLeader initializes the new data directory and pauses Patroni. A paused Patroni exits without stopping
+// PostgreSQL, so the replicas keep streaming until the leader shuts down.
 func (j *job) prepareLeader(ctx context.Context) error {
 	initdb := func(ctx context.Context, h modules.Host) error {
 		if err := j.upgrade.Run.rehearsed.runInitdb(ctx, h, j.new); err != nil {
@@ -145,8 +146,8 @@ func (j *job) convertData(ctx context.Context) error {
 	return j.applyChange(ctx, "pg_upgrade --link", j.convertLeader)
 }
 
-// convertLeader must run as a single change, so that it completes even if the run is killed and never leaves an offline
-// server running.
+// convertLeader upgrades the leader's data. Call it within a single change, because a host finishes a change even if
+// the run is killed. That way no temporary server is left running.
 func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	if err := j.makeWorkDir(ctx, h); err != nil {
 		return err
@@ -186,7 +187,7 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	return j.plan.Write(ctx, h, j.Observer)
 }
 
-// syncData flushes what pg_upgrade wrote. An offline server flushes its own writes when it stops.
+// syncData flushes what pg_upgrade wrote. A temporary server flushes its own writes when it stops.
 func syncData(ctx context.Context, h modules.Host, i postgres.Installation) error {
 	argv := []string{i.Bin + "/initdb", "--sync-only", "--pgdata=" + i.Data}
 	if i.Major >= 17 {
@@ -195,7 +196,7 @@ func syncData(ctx context.Context, h modules.Host, i postgres.Installation) erro
 	return runAsPostgres(ctx, h, argv...)
 }
 
-// verifyAndOffer completes and verifies the new data, and then offers its catalogs to the replicas.
+// verifyAndOffer completes and verifies the new data, and then makes the new catalogs available to the replicas.
 func (j *job) verifyAndOffer(ctx context.Context, h modules.Host, stopped shutdownState, before oldState) error {
 	if err := j.checkNoTransaction(ctx, h, stopped); err != nil {
 		return err
@@ -206,7 +207,8 @@ func (j *job) verifyAndOffer(ctx context.Context, h modules.Host, stopped shutdo
 	return j.offerBundle(ctx, h, stopped)
 }
 
-// dropSlots removes the logical slots in lose_slots: pg_upgrade would reject a slot whose client has not caught up.
+// dropSlots removes the logical slots listed in patroni.lose_slots: pg_upgrade would reject a slot whose client has not
+// caught up.
 func (j *job) dropSlots(ctx context.Context, h modules.Host) error {
 	for _, slot := range j.upgrade.Run.rehearsed.census.Slots {
 		if j.plan.From >= 17 && slices.Contains(j.upgrade.LoseSlots, slot.Name) {
@@ -223,8 +225,8 @@ var (
 	detailsFile   = regexp.MustCompile(`/\S+/pg_upgrade_output\.d/[^\s"]+\.(txt|log)`)
 )
 
-// runPgUpgrade runs pg_upgrade without its final sync. On failure, the error includes pg_upgrade's output and the end
-// of the log file that the output names, because that file is deleted together with the new data.
+// runPgUpgrade runs pg_upgrade without its final sync. On failure, the error includes pg_upgrade's output and the tail
+// of the log file mentioned there. The log file itself is deleted together with the new data.
 func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgres.Installation, s *source,
 	more ...string,
 ) error {

@@ -75,7 +75,8 @@ func (u Upgrade) Actions() []runner.Action {
 
 func validTrue(_ *runner.View, value string) error {
 	if value != "true" {
-		return fmt.Errorf("%q is not true, the only accepted value: omit the variable to turn the option off", value)
+		return fmt.Errorf("%q is not valid: the only accepted value is \"true\"; omit the variable to turn the option off",
+			value)
 	}
 	return nil
 }
@@ -95,8 +96,8 @@ func (u Upgrade) newJob(t *runner.Target, plan *upgrading.Plan) *job {
 }
 
 // inPhases returns an action that runs a step only in the given phases. The action does nothing in check mode, where
-// the rehearsal step prints the plan instead. It also does nothing in a rehearsal, for which the operator has not given
-// consent.
+// the rehearsal step prints the plan instead. It also does nothing with -e rehearse=true, because the operator has not
+// consented to a real upgrade.
 func (u Upgrade) inPhases(do step, phases ...upgrading.Phase) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
 		if t.Check || isRehearsal(t) {
@@ -118,7 +119,7 @@ func (u Upgrade) withRollback(do step) func(context.Context, *runner.Target) err
 	return u.inPhases(func(j *job, ctx context.Context) error { return j.rollBackOnError(ctx, do) }, upgrading.Begun)
 }
 
-// rollBackOnError runs a step, and makes all members roll back if it fails or if a member has left the run.
+// rollBackOnError runs a step, and makes all members roll back if the step fails or if a member has left the run.
 func (j *job) rollBackOnError(ctx context.Context, do step) error {
 	if gone := j.Unreached(j.Group("postgres")); len(gone) > 0 {
 		return j.plan.GiveUp(ctx, j.Target, gone[0]+" has left the run")

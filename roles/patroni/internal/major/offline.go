@@ -41,7 +41,8 @@ func (j *job) offlineOptions(i postgres.Installation) string {
 	return "-c " + strings.Join(settings, " -c ")
 }
 
-// withOffline starts an offline server, calls use, and stops the server even if use fails.
+// withOffline starts a temporary server without Patroni or clients, and calls the use callback. It stops the server
+// even if the callback fails.
 func (j *job) withOffline(ctx context.Context, h modules.Host, i postgres.Installation, use func() error,
 	options ...string,
 ) error {
@@ -62,7 +63,7 @@ func (j *job) withOffline(ctx context.Context, h modules.Host, i postgres.Instal
 	return errors.Join(err, member.ShutDown(ctx, h, i))
 }
 
-// stopOffline stops any offline servers that a killed run left behind.
+// stopOffline stops any temporary servers that a killed run left behind.
 func (j *job) stopOffline(ctx context.Context, h modules.Host) error {
 	for _, i := range []postgres.Installation{j.old, j.new} {
 		port, err := member.ListensOn(ctx, h, i.Data)
@@ -91,8 +92,8 @@ func (j *job) readShutdown(ctx context.Context, r modules.Reader) (shutdownState
 		return shutdownState{}, err
 	}
 	if !isAt(c, j.plan.OldSystem, controldata.ShutDown, j.plan.Checkpoint) {
-		return shutdownState{}, fmt.Errorf("a server has run on the old data since the shutdown checkpoint %s: "+
-			"it is %s at %s", j.plan.Checkpoint, c.State, c.Checkpoint)
+		return shutdownState{}, fmt.Errorf("a server has run on the old data since the shutdown checkpoint %s: the data is "+
+			"now in state %s at %s", j.plan.Checkpoint, c.State, c.Checkpoint)
 	}
 	file, err := r.Lstat(ctx, j.old.Data+controlFile)
 	if err != nil {
@@ -101,9 +102,9 @@ func (j *job) readShutdown(ctx context.Context, r modules.Reader) (shutdownState
 	return shutdownState{nextXID: c.NextXID, time: file.ModTime}, nil
 }
 
-// checkNoTransaction fails if a transaction wrote to the old server while pg_upgrade had it running. Such a write does
-// more harm than making the replicas diverge: pg_upgrade has already read the next transaction ID, so the new data
-// would reuse transaction IDs.
+// checkNoTransaction fails if a transaction wrote to the old server while pg_upgrade had it running. Such a write would
+// be missing on the replicas. Worse, pg_upgrade has already read the next transaction ID, so the new data would reuse
+// transaction IDs.
 func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped shutdownState) error {
 	content, err := h.ReadFile(ctx, j.old.Data+retiredControlFile, 0)
 	if err != nil {
@@ -122,7 +123,7 @@ func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped sh
 	}
 	if c.NextXID != stopped.nextXID {
 		return fmt.Errorf("something has written to the old data after the shutdown checkpoint (the next transaction ID "+
-			"was %s, and is %s): look for a program that connects to port %s, or for code that runs in sessions of %s",
+			"was %s, but is now %s): look for a program that connects to port %s, or for code that runs in sessions of %s",
 			stopped.nextXID, c.NextXID, sparePort, j.upgrade.Run.rehearsed.Bootstrap.Name)
 	}
 	return nil
@@ -140,9 +141,8 @@ func (j *job) readLastChange(ctx context.Context, h modules.Host) (upgrade.Chang
 	return last, err
 }
 
-// checkOldIntact refuses if the new version has written to the tables of the old data. It compares their modification
-// times with that of the old pg_control, which was the last file that the old server wrote before pg_upgrade renamed
-// it.
+// checkOldIntact refuses if the new version has written to the tables of the old data. It looks for table files that
+// are newer than the old pg_control, the last file that the old server wrote.
 func (j *job) checkOldIntact(ctx context.Context, h modules.Host) error {
 	control, err := modules.Lookup(ctx, h, j.old.Data+retiredControlFile)
 	if err != nil {

@@ -103,7 +103,7 @@ func (j *job) startPatroni(ctx context.Context) error {
 }
 
 // startPrimary starts PostgreSQL on the leader while Patroni is paused, then resumes Patroni. Otherwise Patroni would
-// start it as a replica and promote it, which empties the unlogged tables.
+// start the server as a replica and promote it, which empties the unlogged tables.
 func (j *job) startPrimary(ctx context.Context, data string) error {
 	if err := j.startPatroni(ctx); err != nil {
 		return err
@@ -147,7 +147,8 @@ func setStrict(ctx context.Context, h modules.Host, data string, wanted bool) er
 	return writePrivate(ctx, h, path, []byte(text))
 }
 
-// handOverStrict removes strictLine once Patroni has set synchronous_standby_names or the server is a replica.
+// handOverStrict removes pgrun's temporary synchronous_standby_names line once Patroni has set its own value or the
+// server is a replica.
 func (j *job) handOverStrict(ctx context.Context, i postgres.Installation) error {
 	if text, _ := j.ReadFile(ctx, i.Data+"/postgresql.auto.conf", 0); !strings.Contains(string(text), strictLine) {
 		return nil

@@ -25,7 +25,8 @@ import (
 
 func isRehearsal(t *runner.Target) bool { return t.Given["rehearse"] != "" }
 
-// runRehearsal finds what would make an upgrade fail, without downtime. If the run is only a rehearsal, it ends here.
+// runRehearsal finds what would make an upgrade fail, without downtime. With -e rehearse=true, the run ends after this
+// step.
 func (u Upgrade) runRehearsal(ctx context.Context, t *runner.Target) error {
 	if t.Check || isRehearsal(t) {
 		t.EndRun()
@@ -44,7 +45,7 @@ func (u Upgrade) runRehearsal(ctx context.Context, t *runner.Target) error {
 		return err
 	case running.Major == 0:
 		return runner.Refusing("%s has no data to upgrade", t.Host.Name).
-			Next("run site.yml with cluster.postgres_version set to the cluster's current version, then raise it")
+			Next("run site.yml with cluster.postgres_version set to the cluster's current version, then raise the version")
 	case running.Major == wanted.Major:
 		t.Warn("the cluster has PostgreSQL %d already: to upgrade it, raise cluster.postgres_version", wanted.Major)
 		return nil
@@ -63,7 +64,7 @@ func (u Upgrade) runRehearsal(ctx context.Context, t *runner.Target) error {
 	return j.rehearseMember(ctx)
 }
 
-// checkOpenProcedure refuses if this run cannot resume the procedure that is open.
+// checkOpenProcedure refuses if there is an unfinished procedure that this run cannot resume.
 func (u Upgrade) checkOpenProcedure(ctx context.Context, t *runner.Target, open *runner.Journal) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	switch {
@@ -87,7 +88,7 @@ func isUndoLost(t *runner.Target, plan *upgrading.Plan) bool {
 	return plan.Phase == upgrading.Undoing && !t.Has("postgres", plan.Kept) && plan.To == member.Major(t.View)
 }
 
-// refuseRehearsal refuses a rehearsal while an upgrade is open, and explains how to complete that upgrade first.
+// refuseRehearsal refuses a rehearsal while an upgrade is unfinished, and explains how to complete that upgrade first.
 func refuseRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journal) error {
 	refusal := runner.Refusing("cannot rehearse while an upgrade is open").Because("%s", open.What)
 	upgrade := "`pgrun major-upgrade.yml -e consent=" + t.Cluster + "`"
@@ -104,7 +105,7 @@ func refuseRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journa
 		plan.To)
 }
 
-// announceResume adds to the plan what this run does with an open upgrade.
+// announceResume describes in the printed plan how this run continues an unfinished upgrade.
 func announceResume(ctx context.Context, t *runner.Target, plan *upgrading.Plan) error {
 	switch {
 	case plan.Returns():
@@ -224,8 +225,8 @@ func (j *job) checkCluster(s *source, found *problems) {
 			"patroni.longest_transaction", s.Transaction)
 	}
 	if j.plan.Kept != "" && u.Strict > rest.Undelayed(j.View)-2 {
-		found.add("commits wait for %d synchronous replicas (synchronous_mode_strict), so none can stay on the old version: "+
-			"add -e finish=true to upgrade all at once, without a rollback replica", u.Strict)
+		found.add("commits wait for %d synchronous replicas (synchronous_mode_strict), so no replica can stay on the old "+
+			"version: add -e finish=true to upgrade all at once, without a rollback replica", u.Strict)
 	}
 	if j.plan.Kept != "" && u.Strict == rest.Undelayed(j.View)-2 {
 		j.Warn("while %s stays on the old version, the loss of one more replica stops all commits "+
@@ -236,11 +237,11 @@ func (j *job) checkCluster(s *source, found *problems) {
 // maxUnreplayed is the amount of WAL, in bytes, that a replica can easily replay within replayTimeout.
 const maxUnreplayed = 64 << 20
 
-// checkReplayLag finds a replica that would not reach the leader's last checkpoint in time. The lag that Patroni
-// reports covers received WAL, not replayed WAL.
+// checkReplayLag records a problem if this replica would not reach the leader's last checkpoint in time. The lag that
+// Patroni reports covers received WAL, not replayed WAL.
 func (j *job) checkReplayLag(s *source, found *problems) {
 	if s.Unreplayed > maxUnreplayed && !j.isLeader() && rest.Delay(j.Host) == 0 {
-		found.add("it has %d MiB of WAL to replay: wait until it has caught up", s.Unreplayed>>20)
+		found.add("this replica has %d MiB of WAL to replay: wait until it has caught up", s.Unreplayed>>20)
 	}
 }
 
@@ -251,11 +252,11 @@ func (j *job) checkSlots(s *source, found *problems) {
 		switch {
 		case slices.Contains(j.upgrade.LoseSlots, slot):
 		case j.plan.From < 17 || !slices.Contains(j.upgrade.Slots, slot):
-			found.add("the logical slot %s would lose its position: pg_upgrade keeps only permanent slots, from "+
-				"PostgreSQL 17 on. Stop the writes that its client needs, let the client catch up, and %s", slot, lose)
+			found.add("the logical slot %s would lose its position: pg_upgrade keeps only permanent slots, and only from "+
+				"PostgreSQL 17 on. Stop the writes that the slot's client consumes, let the client catch up, and %s", slot, lose)
 		case !live.Active:
-			found.add("no client reads the logical slot %s, and pg_upgrade keeps it only if its client has read everything: "+
-				"start the client, or %s", slot, lose)
+			found.add("no client reads the logical slot %s, but pg_upgrade keeps a slot only if its client has read "+
+				"everything: start the client, or %s", slot, lose)
 		}
 	}
 }
@@ -272,7 +273,8 @@ func (j *job) checkToolVersions(ctx context.Context, found *problems) error {
 	} {
 		pkg := installed[oldest.name]
 		if oldest.major == j.plan.To && pkg.Installed() && apt.Older(apt.Upstream(pkg.Version), oldest.version) {
-			found.add("%s is %s, and PostgreSQL %d needs %s: run rolling-upgrade.yml first, with postgres_version: %d",
+			found.add("%s is at version %s, but PostgreSQL %d needs %s: run rolling-upgrade.yml first, with "+
+				"postgres_version: %d",
 				oldest.name, pkg.Version, j.plan.To, oldest.version, j.plan.From)
 		}
 	}
@@ -308,13 +310,13 @@ func (j *job) checkDisk(ctx context.Context, s *source, found *problems) (bool, 
 	}
 	need := s.neededMiB()
 	if mib, _ := strconv.Atoi(free); mib < need {
-		found.add("%s has %d MiB free, and the new catalogs and their copies need %d: free up space", mount, mib, need)
+		found.add("%s has %d MiB free, but the new catalogs and their copies need %d MiB: free up space", mount, mib, need)
 	}
 	return len(*found) == before, nil
 }
 
-// tryNewVersion installs the new version, and checks the settings and the required files against it. The leader also
-// tests the schema, if it has enough disk space.
+// tryNewVersion installs the new version, and checks that it accepts the settings and has the required files. The
+// leader also tests the schema, if it has enough disk space.
 func (j *job) tryNewVersion(ctx context.Context, s *source, hasSpace bool, found *problems) error {
 	section := runner.Section[*postgres.Role](j.View)
 	if err := section.Prepare(ctx, j.Target); err != nil {

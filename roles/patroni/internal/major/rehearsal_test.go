@@ -38,7 +38,7 @@ func TestTheRehearsalReportsAllProblemsInOneRound(t *testing.T) {
 		"'pay' in app",
 		"hooks.callback", "SET NOT NULL for child.n", "extension adminpack", "slot cdc would lose", "wal2json.so",
 		"open for 90 s", "to be archived for 120 s", "commits wait for 2 synchronous replicas", "95 MiB of WAL to replay",
-		"no absent.so or gone.so", `parameter "removed"`, "rejects: promote_trigger_file", "patroni is 3.0.2",
+		"no absent.so or gone.so", `parameter "removed"`, "rejects: promote_trigger_file", "patroni is at version 3.0.2",
 		"tsearch_data/shop.stop", "the schema cannot be restored")
 	if len(r.failed) != 3 {
 		t.Errorf("only %q are refused", r.failed)

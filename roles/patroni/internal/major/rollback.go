@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// rollBackLeader restarts the leader on the old version. It starts before the replicas, because only the leader has the
-// contents of unlogged tables.
+// rollBackLeader restarts the leader on the old version. The leader must start before the replicas, because they lack
+// the contents of unlogged tables.
 func (j *job) rollBackLeader(ctx context.Context) error {
 	if !j.isLeader() {
 		return nil
@@ -72,7 +72,7 @@ func (j *job) rollBackHost(ctx context.Context) error {
 
 func (j *job) restoreOld(ctx context.Context, h modules.Host) error {
 	if has, _ := postgres.HoldsData(ctx, h, j.new.Data); has && j.plan.Converted != "" && !j.isNewUntouched(ctx, h) {
-		return runner.Refusing("a server has run on the data in %s, so that directory is not deleted", j.new.Data).
+		return runner.Refusing("a server has run on the data in %s, so pgrun will not delete that directory", j.new.Data).
 			Next("see \"The last resort\" in docs/major-upgrade.md")
 	}
 	if err := j.stopOffline(ctx, h); err != nil {
@@ -93,7 +93,7 @@ func (j *job) restoreOld(ctx context.Context, h modules.Host) error {
 	return j.removeTempFiles(ctx, h)
 }
 
-// finishRollback closes the procedure state once all members have rolled back. It fails the run if this run began the
+// finishRollback marks the upgrade as ended once all members have rolled back. It fails the run if this run began the
 // upgrade.
 func (j *job) finishRollback(ctx context.Context) error {
 	if !procedure.IsJournalWriter(j.Target) {
@@ -103,7 +103,7 @@ func (j *job) finishRollback(ctx context.Context) error {
 		j.EndRun()
 		return runner.Refusing("the upgrade was aborted, and %s has not rolled back to PostgreSQL %d yet",
 			strings.Join(gone, ", "), j.plan.From).Because("%s", j.plan.Failure).
-			Next("bring it back, or, if it is permanently lost, power it off and remove it from the inventory").
+			Next("bring that host back, or, if it is permanently lost, power it off and remove it from the inventory").
 			Next("run major-upgrade-undo.yml, or major-upgrade.yml to try again")
 	}
 	if err := j.closeProcedure(ctx); err != nil {
@@ -122,7 +122,8 @@ func (j *job) finishRollback(ctx context.Context) error {
 		j.plan.From, j.plan.Failure), "fix the cause and run this again, or set postgres_version: %d", j.plan.From)
 }
 
-// checkUndo reports what a rollback to the rollback replica would lose, and refuses if a rollback is impossible.
+// checkUndo reports what would be lost by promoting the replica that stayed on the old version, and refuses if a
+// rollback is impossible.
 func (u Upgrade) checkUndo(ctx context.Context, t *runner.Target) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	if t.Check || plan == nil {
@@ -143,7 +144,8 @@ func (u Upgrade) checkUndo(ctx context.Context, t *runner.Target) error {
 			Next("or see \"Backups from before\" and \"The last resort\" in docs/major-upgrade.md")
 	case member.Major(t.View) != plan.From:
 		return runner.Refusing("the rollback goes to PostgreSQL %d, but cluster.postgres_version is %d", plan.From,
-			member.Major(t.View)).Next("set postgres_version: %d, and postgres.packages for that version", plan.From)
+			member.Major(t.View)).Next("set postgres_version: %d, and list that version's packages in postgres.packages",
+			plan.From)
 	}
 	if err := u.newJob(t, plan).announceUndo(ctx); err != nil {
 		return err
@@ -225,7 +227,7 @@ func (j *job) promoteRollbackReplica(ctx context.Context) error {
 }
 
 // wipeForReinit deletes the data of both versions once the rollback replica is the leader. site.yml then reinitializes
-// this host from it.
+// this host from the new leader.
 func (j *job) wipeForReinit(ctx context.Context) error {
 	if j.isRollbackReplica() {
 		return j.applyChange(ctx, "remove the upgrade's files", j.removeTempFiles)
@@ -242,8 +244,8 @@ func (j *job) wipeForReinit(ctx context.Context) error {
 }
 
 // abortUndo cancels an undo and continues with the new version. It is used when the rollback replica was lost before
-// the other members deleted their data. Any of them may have been the last leader, so all start at once and Patroni
-// elects one.
+// the other members deleted their data. Any of those members may have been the last leader, so all start at once and
+// Patroni elects one.
 func (j *job) abortUndo(ctx context.Context) error {
 	j.Plan(0, "starts with PostgreSQL %d again, because %s is gone", j.plan.To, j.plan.Kept)
 	if j.Check || !procedure.IsJournalWriter(j.Target) {

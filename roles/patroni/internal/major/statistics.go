@@ -28,7 +28,7 @@ func (j *job) analyzeDatabases(ctx context.Context) error {
 	update := func(ctx context.Context, h modules.Host) error {
 		for _, database := range databases {
 			for _, why := range j.new.Server().UpdateExtensions(ctx, h, database) {
-				j.Warn("an extension keeps its version: %v", why)
+				j.Warn("an extension was not updated and keeps its version: %v", why)
 			}
 		}
 		return nil

@@ -93,18 +93,18 @@ func readReplication(ctx context.Context, r modules.Reader, server postgres.Serv
 		}
 		var list []subscription
 		if err := server.Query(ctx, r, database.Name, readSubscriptions, nil, &list); err != nil {
-			return state, fmt.Errorf("read the subscriptions of the database %s: %w", database.Name, err)
+			return state, fmt.Errorf("cannot read the subscriptions of the database %s: %w", database.Name, err)
 		}
 		state.subscriptions = append(state.subscriptions, list...)
 	}
 	if err := server.Query(ctx, r, "postgres", readOrigins, nil, &state.origins); err != nil {
-		return state, fmt.Errorf("read the replication origins: %w", err)
+		return state, fmt.Errorf("cannot read the replication origins: %w", err)
 	}
 	return state, nil
 }
 
-// restoreTo applies the state to an offline server of the new version. The shutdown checkpoint writes the positions to
-// a file, so the replicas receive them with the catalogs.
+// restoreTo restores the subscriptions and replication origins on a temporary server of the new version. The shutdown
+// checkpoint writes the positions to a file, so the replicas receive them with the catalogs.
 func (r replication) restoreTo(ctx context.Context, h modules.Host, server postgres.Server) error {
 	for _, s := range r.subscriptions {
 		tables, err := json.Marshal(append([]subscribedTable{}, s.Tables...))
@@ -116,20 +116,20 @@ func (r replication) restoreTo(ctx context.Context, h modules.Host, server postg
 			"tables": string(tables),
 		}
 		if _, err := h.Exec(ctx, server.Script(ctx, h, s.Database, restoreSubscription, values).Command()); err != nil {
-			return fmt.Errorf("restore the subscription %s in %s: %w", s.Name, s.Database, err)
+			return fmt.Errorf("cannot restore the subscription %s in database %s: %w", s.Name, s.Database, err)
 		}
 	}
 	for _, o := range r.origins {
 		values := map[string]string{"name": o.Name, "position": o.Position}
 		if _, err := h.Exec(ctx, server.Script(ctx, h, "postgres", restoreOrigin, values).Command()); err != nil {
-			return fmt.Errorf("restore the replication origin %s: %w", o.Name, err)
+			return fmt.Errorf("cannot restore the replication origin %s: %w", o.Name, err)
 		}
 	}
 	return nil
 }
 
-// findSyncing returns advice for each subscription that is still in its initial table sync. The sync uses a slot and an
-// origin whose names contain the subscription's OID, which no upgrade preserves.
+// findSyncing returns advice for each subscription that is still in its initial table sync. Such a sync cannot resume:
+// the names of its slot and origin contain the subscription's OID, and an upgrade does not preserve that OID.
 func findSyncing(c *census.Census) (found problems) {
 	for _, database := range c.Databases {
 		for _, s := range database.Subscriptions {
@@ -138,7 +138,7 @@ func findSyncing(c *census.Census) (found problems) {
 			}
 			next := "wait"
 			if !s.Enabled {
-				next = "run ALTER SUBSCRIPTION with ENABLE, and wait"
+				next = "run ALTER SUBSCRIPTION ... ENABLE, and wait"
 			}
 			found.add("the subscription %s in %s has not finished its initial copy of %s, which cannot resume after an "+
 				"upgrade: %s until srsubstate is 'r' in every row of pg_subscription_rel; PostgreSQL's log shows why a copy fails",

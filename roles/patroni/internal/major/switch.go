@@ -18,8 +18,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// startNewLeader commits the upgrade, starts the new version, and ends the outage. Meanwhile the replicas link their
-// files.
+// startNewLeader records the decision to use the new version, starts that version, and ends the outage. Meanwhile the
+// replicas link their files.
 func (j *job) startNewLeader(ctx context.Context) error {
 	if !j.isLeader() {
 		return j.linkReplica(ctx)
@@ -60,7 +60,8 @@ func (j *job) commitUpgrade(ctx context.Context) error {
 	return err
 }
 
-// revertCommit reverts the commit if the new version has never run, because the old data is then unchanged.
+// revertCommit handles a failure to start the new version. If that version has never run, the old data is unchanged, so
+// revertCommit begins a rollback. Otherwise it returns cause with a hint.
 func (j *job) revertCommit(ctx context.Context, cause error) error {
 	others := rest.TakeSnapshot(ctx, j, j.Group("postgres")).Nodes
 	delete(others, j.Host.Name) // replicas start without the leader if it was removed from the inventory
@@ -124,7 +125,7 @@ func (j *job) startNewReplica(ctx context.Context) error {
 	// A replica's unlogged tables are empty, so it may only replace a leader that is permanently lost.
 	if slices.Contains(j.Failed, j.plan.Leader) {
 		return runner.Refusing("%s was starting PostgreSQL %d when it left the run", j.plan.Leader, j.plan.To).
-			Next("bring it back, and run major-upgrade.yml again").
+			Next("bring that host back, and run major-upgrade.yml again").
 			Next("or, if it is permanently lost, power it off and remove it from the inventory first")
 	}
 	if err := j.retireOldData(ctx); err != nil {
@@ -163,7 +164,7 @@ func (j *job) retireOldData(ctx context.Context) error {
 	return j.discardVersion(ctx, j.old, j.new)
 }
 
-// markUpgraded records that the cluster is complete again, which unblocks other runs.
+// markUpgraded records that the cluster runs the new version, which unblocks other runs.
 func (j *job) markUpgraded(ctx context.Context) error {
 	if !procedure.IsJournalWriter(j.Target) {
 		return nil
@@ -185,7 +186,8 @@ func (j *job) beginFinishing(ctx context.Context) error {
 	return j.Ensure(ctx, j.untilPrimaryWith(j.plan.NewSystem), j.enterPhase(upgrading.Finishing))
 }
 
-// deleteOldData leaves the rollback replica without any data; site.yml then reinitializes it from the leader.
+// deleteOldData deletes the old version's data. That leaves the rollback replica empty; site.yml then reinitializes it
+// from the leader.
 func (j *job) deleteOldData(ctx context.Context) error {
 	return j.discardVersion(ctx, j.old, j.new)
 }
@@ -199,7 +201,7 @@ func (j *job) discardVersion(ctx context.Context, target, other postgres.Install
 	})
 }
 
-// closeProcedure closes the procedure state.
+// closeProcedure marks the upgrade as finished.
 func (j *job) closeProcedure(ctx context.Context) error {
 	if !procedure.IsJournalWriter(j.Target) {
 		return nil

@@ -33,8 +33,8 @@ func HoldsLock(ctx context.Context, o *runner.Observer) (bool, error) {
 	return c.Leader() == o.Host.Name, err
 }
 
-// Inspect queries all members, and returns their responses with the gate that evaluates them. If a synchronous replica
-// is missing, it also records in the gate whether synchronous_mode is off.
+// Inspect queries all members, and returns their responses along with the health conditions (a Gate) to check them
+// against. If a synchronous replica is missing, it also records in the Gate whether synchronous_mode is off.
 func (m Member) Inspect(ctx context.Context, reader modules.Reader, v *runner.View) (health.Gate, rest.Snapshot) {
 	g, snapshot := m.Gate(v), rest.TakeSnapshot(ctx, reader, v.Group("postgres"))
 	cluster, answers := snapshot.Clusters[v.Host.Name]
@@ -74,8 +74,8 @@ func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (health.
 	}
 }
 
-// Healthy is the gate for every action that temporarily takes a member out of service. It also runs as a separate
-// action before steps that change all members at once.
+// Healthy is the health check before every action that temporarily takes a member out of service. It also runs as a
+// separate action before steps that change all members at once.
 func (m Member) Healthy(ctx context.Context, o *runner.Observer) error {
 	g, snapshot := m.InspectForGate(ctx, o)
 	return g.Refuse(snapshot)
@@ -148,13 +148,13 @@ func ReadReplay(ctx context.Context, reader modules.Reader, v *runner.View) (Rep
 `
 	var is Replay
 	if err := Server(v).Query(ctx, reader, "postgres", read, nil, &is); err != nil {
-		return is, fmt.Errorf("reading the delayed replica's replay status: %w", err)
+		return is, fmt.Errorf("cannot read the delayed replica's replay status: %w", err)
 	}
 	return is, nil
 }
 
-// whyNotStreaming returns the message for this host, a replica that is not streaming. It returns "" for a delayed
-// replica that still has WAL to replay, since that is expected.
+// whyNotStreaming describes the fault of this replica, which is not streaming. It returns "" for a delayed replica that
+// still has WAL to replay, since that is expected.
 func whyNotStreaming(ctx context.Context, reader modules.Reader, v *runner.View) (string, error) {
 	if rest.Delay(v.Host) > 0 {
 		if is, err := ReadReplay(ctx, reader, v); err != nil || !is.Starved {
@@ -167,7 +167,7 @@ func whyNotStreaming(ctx context.Context, reader modules.Reader, v *runner.View)
 // Logs returns the log reader that diagnoses why this host's member failed.
 func Logs(v *runner.View) memberwatch.Member { return memberwatch.Member{View: v, Data: Paths(v).Data} }
 
-// WatchStart returns a watch that aborts a wait for this host's member once it has failed.
+// WatchStart returns a watch that aborts a wait for this host's member once the member has failed.
 func (m Member) WatchStart(v *runner.View) *memberwatch.Watch {
 	return &memberwatch.Watch{Member: Logs(v), Loop: m.Timing.Loops(1)}
 }

@@ -50,7 +50,7 @@ func Paths(v *runner.View) postgres.Paths {
 // Major returns the major version of PostgreSQL.
 func Major(v *runner.View) int { return runner.Section[*cluster.Role](v).PostgresVersion }
 
-// Server returns the handle for querying this host's PostgreSQL.
+// Server returns a client for this host's PostgreSQL.
 func Server(v *runner.View) postgres.Server { return postgres.Wanted(v).Server() }
 
 // API returns a member's REST API, with the password for modifying requests.
@@ -96,7 +96,7 @@ func Names(v *runner.View) []string {
 	return names
 }
 
-// InService returns the names of the members that are not parked, that is, kept stopped by an open procedure.
+// InService returns the names of the members, except those that an unfinished procedure keeps stopped.
 func InService(v *runner.View) []string {
 	var names []string
 	for p := range v.Each("postgres") {
@@ -110,8 +110,8 @@ func InService(v *runner.View) []string {
 // SortedNames returns the keys of a map in order.
 func SortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// Switchover returns the change that moves leadership to one of the candidates. shown is the leader's name for
-// messages.
+// Switchover returns the change that moves leadership to one of the candidates. The shown argument is the leader's name
+// as printed in messages.
 func (m Member) Switchover(through runner.Peer, leader, shown string, candidates []string) *modules.Change {
 	to := strings.Join(candidates, " or ")
 	return &modules.Change{
@@ -123,7 +123,7 @@ func (m Member) Switchover(through runner.Peer, leader, shown string, candidates
 	}
 }
 
-// Configured reads the configuration on the host. It returns an empty one if the file does not exist.
+// Configured reads Patroni's configuration file. It returns an empty configuration if the file does not exist.
 func Configured(ctx context.Context, r modules.Reader) (conf.Own, error) {
 	own, err := conf.Read(ctx, r)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -149,7 +149,7 @@ func (m Member) Keys(ctx context.Context, send api.Sender, v *runner.View) (map[
 	prefix := m.Prefix(v) + "members/"
 	list, err := api.Of(v, send).List(ctx, []byte(prefix))
 	if err != nil {
-		return nil, fmt.Errorf("read Patroni's members in etcd: %w", err)
+		return nil, fmt.Errorf("cannot read Patroni's members in etcd: %w", err)
 	}
 	keys := map[string]Key{}
 	for _, kv := range list {
@@ -164,7 +164,8 @@ func (m Member) Keys(ctx context.Context, send api.Sender, v *runner.View) (map[
 // Prefix returns the prefix of the cluster's keys in etcd.
 func (m Member) Prefix(v *runner.View) string { return m.Namespace + "/" + v.Cluster + "/" }
 
-// Named returns the name of the member that the operator specified, either by name or by handle (see naming.Handle).
+// Named returns the name of the member that the operator specified. A member whose name is not a valid host name is
+// specified by a digest of that name (see naming.Handle).
 func Named(given string, names []string) string {
 	for _, name := range names {
 		if naming.Handle(name) == given {
@@ -196,8 +197,8 @@ type Timing struct {
 	Switchover                                       int // the same for a switchover
 }
 
-// Presets returns the rto presets. In each, loop_wait + 2*retry_timeout fits into ttl, and a leader that cannot start
-// is replaced about as quickly as a lost one.
+// Presets returns the timing presets for patroni.rto. In each preset, loop_wait + 2*retry_timeout fits into ttl, and a
+// leader that cannot start is replaced about as quickly as a lost one.
 func Presets() map[string]Timing {
 	return map[string]Timing{
 		"fast": {"fast", 20, 5, 5, 15, 29, 5},
@@ -210,8 +211,8 @@ func Presets() map[string]Timing {
 // Loops returns the duration of n HA loops.
 func (t Timing) Loops(n int) time.Duration { return time.Duration(n*t.LoopWait) * time.Second }
 
-// Failover returns the worst-case time that clients are without a leader after losing one. Explicit ttl and loop_wait
-// values adjust the preset's figure.
+// Failover returns the worst-case time that clients are without a leader after the leader fails. Explicit ttl and
+// loop_wait values adjust the preset's figure.
 func (t Timing) Failover() time.Duration {
 	preset := Presets()[t.RTO]
 	return time.Duration(t.failover+t.TTL-preset.TTL+t.LoopWait-preset.LoopWait) * time.Second
@@ -221,7 +222,8 @@ func (t Timing) Failover() time.Duration {
 // most loop_wait plus retry_timeout.
 func (t Timing) MostMargin() int { return t.TTL - t.LoopWait - t.RetryTimeout }
 
-// Problem returns a key that violates one of Patroni's rules, with a message, or "" if there is none.
+// Problem returns the name of a timing option that violates one of Patroni's rules, with a message, or "" if there is
+// none.
 func (t Timing) Problem() (key, message string) {
 	switch {
 	case t.TTL < 20:
@@ -234,7 +236,7 @@ func (t Timing) Problem() (key, message string) {
 		return "primary_start_timeout", "cannot be negative"
 	case t.LoopWait+2*t.RetryTimeout > t.TTL:
 		return "ttl", fmt.Sprintf("loop_wait + 2 * retry_timeout = %d + 2 * %d = %d s does not fit into ttl = %d s: the "+
-			"leader would lose its key while it is still retrying; raise ttl to %d or lower the others",
+			"leader would lose its key while it is still retrying; raise ttl to %d or lower loop_wait or retry_timeout",
 			t.LoopWait, t.RetryTimeout, t.LoopWait+2*t.RetryTimeout, t.TTL, t.LoopWait+2*t.RetryTimeout)
 	}
 	return "", ""

@@ -52,8 +52,8 @@ func Stopped() modules.Service {
 }
 
 // StopBoth stops Patroni and then PostgreSQL, which a paused Patroni leaves running. Call it within a single change,
-// because a worker finishes a change even if it loses its controller. If only Patroni were stopped, the primary would
-// keep running alongside the next leader.
+// because a host finishes a change even if the connection to the controller is lost. If only Patroni were stopped, the
+// primary would keep running alongside the next leader.
 func StopBoth(ctx context.Context, h modules.Host, i postgres.Installation) error {
 	change, err := Stopped().Check(ctx, h)
 	if change != nil {

@@ -26,7 +26,7 @@ func SlotOf(member string) string {
 	return name[:min(len(name), LongestName)]
 }
 
-// SlotOwners maps each member slot's name to the first member whose name produces it.
+// SlotOwners maps slot names to member names. If several members would have the same slot name, the first member wins.
 func SlotOwners(v *runner.View) map[string]string {
 	type owners struct{}
 	return runner.PerCluster(v, owners{}, func() map[string]string {
@@ -40,7 +40,7 @@ func SlotOwners(v *runner.View) map[string]string {
 	})
 }
 
-// OwnsSlot reports whether a slot is a member's.
+// OwnsSlot reports whether the named slot belongs to a Patroni member.
 func OwnsSlot(v *runner.View, name string) bool {
 	return SlotOwners(v)[name] != ""
 }

@@ -29,8 +29,8 @@ type Outage struct {
 // Work is an action that interrupts service.
 type Work func(context.Context, *runner.Target, *Outage) error
 
-// Watched wraps work that interrupts service with an outage measurement. If the work fails, the outage is still
-// reported if clients noticed it.
+// Watched returns an action that runs work and measures the write outage that it causes. An outage that clients noticed
+// is reported even if work fails.
 func Watched(m member.Member, work Work) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
 		out := &Outage{Watch: &probe.Watch{Probe: m.Probe(t)}, allowed: m.Timing.Switchover}
@@ -89,7 +89,7 @@ func outageKey(v *runner.View, kind string) []byte {
 	return []byte("/pgrun/" + v.Cluster + "/outage/" + kind)
 }
 
-// Expected returns the last measured outage, or else the preset's allowance for a switchover.
+// Expected returns the last measured outage, or else the switchover time that the patroni.rto preset allows.
 func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string) time.Duration {
 	kv, known, err := api.Of(o.View, o.Get).Get(ctx, outageKey(o.View, kind))
 	if err == nil && known {
@@ -100,7 +100,8 @@ func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string
 	return time.Duration(out.allowed) * time.Second
 }
 
-// Remember stores the outage in etcd for the next plan. If that fails, the next plan uses the preset's value.
+// Remember stores the outage's duration in etcd, as an estimate for later runs. If the write fails, they estimate from
+// the patroni.rto preset.
 func (out *Outage) Remember(v *runner.View) modules.Module {
 	return modules.Func{Name: "record the duration of the write outage",
 		Find: func(context.Context, modules.Reader) (*modules.Change, error) {
@@ -149,9 +150,9 @@ func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	return text, nil
 }
 
-// Holding wraps a module whose change interrupts the leader, so that the poolers pause their clients meanwhile. from is
-// the old leader in a switchover, or "" for a restart. Clients resume as soon as another member is the leader, up to a
-// second before Patroni's switchover request returns.
+// Holding wraps a module whose change interrupts the leader, so that the poolers pause their clients meanwhile. The
+// from argument names the old leader in a switchover, and is "" for a restart. Clients resume as soon as another member
+// is the leader, up to a second before Patroni's switchover request returns.
 func Holding(t *runner.Target, m modules.Module, from string) modules.Module {
 	return pausingModule{m, t, from}
 }
@@ -162,7 +163,7 @@ type pausingModule struct {
 	from   string // the old leader in a switchover; "" for a restart
 }
 
-// Check calls the wrapped module's Check and adds the pause to its change.
+// Check calls the wrapped module's Check and makes the resulting change pause PgBouncer while it runs.
 func (m pausingModule) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	change, err := m.Module.Check(ctx, r)
 	if err != nil || change == nil {

@@ -78,8 +78,8 @@ func (a *adoption) addProblem(format string, args ...any) {
 	a.found = append(a.found, fmt.Sprintf(format, args...))
 }
 
-// checkForeign refuses a source that this host could not replicate from, and lists all problems. It only reads from the
-// source.
+// checkForeign checks that this host can replicate from the unmanaged source server. If not, it refuses and lists all
+// problems. It only reads from the source.
 func (g Region) checkForeign(ctx context.Context, t *runner.Target) error {
 	return g.inspectSource(ctx, t, partnerName(t.View)+" is ready for replication", (*adoption).checkSource)
 }
@@ -104,8 +104,8 @@ func (g Region) inspectSource(ctx context.Context, t *runner.Target, name string
 		modules.Change{Summary: "query the source", Waits: true, Deadline: 10 * time.Minute, Apply: apply}))
 }
 
-// takeCensus takes the source's census. It skips the contents of databases that the replication role cannot connect to;
-// their unlogged tables are then assumed to have rows.
+// takeCensus lists the source's objects and settings. It skips the contents of databases that the replication role
+// cannot connect to; their unlogged tables are then assumed to have rows.
 func (a *adoption) takeCensus(ctx context.Context) (*census.Census, error) {
 	return census.TakeUnprivileged(ctx, func(ctx context.Context, database, text string) ([]byte, error) {
 		output, err := a.querySource(ctx, "target_session_attrs=primary", modules.Script{Database: database, Text: text})
@@ -199,7 +199,7 @@ func (a *adoption) refuseLogin(cause error) error {
 			"if that role exists, set patroni.replication_password to its password", postgres.Replicator).
 		Next("%s", a.slotAdvice())
 	for p := range a.Each("postgres") {
-		refusal = refusal.Next("add to the top of its pg_hba.conf: host replication,all %s %s scram-sha-256",
+		refusal = refusal.Next("add to the top of the source's pg_hba.conf: host replication,all %s %s scram-sha-256",
 			postgres.Replicator, postgres.Single(p))
 	}
 	return refusal.Next("do that on every member of the source; if its Patroni configuration sets postgresql.pg_hba, " +
@@ -208,14 +208,14 @@ func (a *adoption) refuseLogin(cause error) error {
 }
 
 func (a *adoption) slotAdvice() string {
-	return fmt.Sprintf("create the slot there: SELECT pg_create_physical_replication_slot('%s', true); under Patroni, "+
-		"run `patronictl edit-config -s slots.%[1]s.type=physical` instead", Slot(a.Cluster))
+	return fmt.Sprintf("create the slot on the source: SELECT pg_create_physical_replication_slot('%s', true); under "+
+		"Patroni, run `patronictl edit-config -s slots.%[1]s.type=physical` instead", Slot(a.Cluster))
 }
 
 func (a *adoption) compareServer(s foreignServer) {
 	machine := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[a.Facts.Arch]
 	if !strings.Contains(s.Build, " on "+machine+"-") || !strings.Contains(s.Build, "linux") {
-		a.addProblem("use hosts of the source's architecture: this one is %s, and the source is %s", machine, s.Build)
+		a.addProblem("use hosts of the source's architecture: this host is %s, but the source is %s", machine, s.Build)
 	}
 	if !s.Superuser {
 		a.addProblem("on the source: CREATE ROLE postgres LOGIN SUPERUSER; pgrun and Patroni administer the server as " +
@@ -225,7 +225,7 @@ func (a *adoption) compareServer(s foreignServer) {
 	case "":
 		a.addProblem("%s", a.slotAdvice())
 	case "lost":
-		a.addProblem("the slot has lost its WAL: SELECT pg_drop_replication_slot('%s'); then %s", Slot(a.Cluster),
+		a.addProblem("the slot has lost its WAL: run SELECT pg_drop_replication_slot('%s'); then %s", Slot(a.Cluster),
 			a.slotAdvice())
 	}
 	for _, name := range s.Senders {
@@ -298,7 +298,8 @@ func (a *adoption) compareSorting(ctx context.Context, database, libc string) {
 			library = "a C library without versions, such as musl"
 		}
 		if versions[locale] != libc && !mayReindex(a.View) {
-			a.addProblem("the database %s sorts %s by %s, but %s has glibc %s: %s", database, locale, library, a.Host.Name, libc,
+			a.addProblem("the database %s sorts locale %s with %s, but %s has glibc %s: %s",
+				database, locale, library, a.Host.Name, libc,
 				sortingAdvice)
 		}
 	}

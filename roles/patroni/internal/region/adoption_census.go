@@ -13,11 +13,11 @@ import (
 // maxCensusAge is how long the source's census is trusted to show that nothing would be lost.
 const maxCensusAge = time.Hour
 
-// sourceCensusFile returns the file in which each member saves the source's census, which can be taken only while the
-// source is running.
+// sourceCensusFile returns the file in which each member saves the source's census, a list of its objects and settings.
+// The census can be taken only while the source is running.
 func sourceCensusFile(v *runner.View) string { return census.File(v, "adoption") }
 
-// unreplicatedPart returns the part of a census that the WAL does not carry to a standby.
+// unreplicatedPart returns the source's objects and settings that the WAL does not carry to a standby.
 func unreplicatedPart(all *census.Census) *census.Census {
 	part := &census.Census{Major: all.Major, Slots: all.Slots, Settings: all.Settings}
 	for _, d := range all.Databases {
@@ -28,8 +28,8 @@ func unreplicatedPart(all *census.Census) *census.Census {
 	return part
 }
 
-// recordSource saves the census of a running source. With renew, it rewrites an unchanged file to update its
-// modification time.
+// recordSource saves the list of a running source's objects and settings. If renew is true, it rewrites an unchanged
+// file to update its modification time.
 func (g Region) recordSource(ctx context.Context, t *runner.Target, renew bool) error {
 	host, err := runningSource(ctx, t, t.View)
 	if err != nil {
@@ -69,7 +69,8 @@ func (g Region) recordSource(ctx context.Context, t *runner.Target, renew bool) 
 	return t.Ensure(ctx, modules.Func{Name: "file " + file, Find: find})
 }
 
-// loadSource returns the source's last census (empty if there is none), and whether it is recent.
+// loadSource returns the last saved list of the source's objects and settings, and whether the list is recent. The list
+// is empty if none was saved.
 func loadSource(ctx context.Context, o *runner.Observer) (last *census.Census, recent bool, err error) {
 	file, err := modules.Lookup(ctx, o, sourceCensusFile(o.View))
 	if err != nil {

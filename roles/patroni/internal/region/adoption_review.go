@@ -33,7 +33,7 @@ func (r *adoptionReview) announceChange(format string, args ...any) {
 	r.plan = append(r.plan, census.Change{Text: fmt.Sprintf(format, args...)})
 }
 
-// announceLoss adds a change that loses data, and so needs consent.
+// announceLoss adds a data loss to the plan. The operator must accept the loss with -e consent.
 func (r *adoptionReview) announceLoss(format string, args ...any) {
 	r.plan = append(r.plan, census.Change{Text: fmt.Sprintf(format, args...), LosesData: true})
 }
@@ -42,9 +42,9 @@ func (r *adoptionReview) addBlocker(format string, args ...any) {
 	r.blockers = append(r.blockers, fmt.Sprintf(format, args...))
 }
 
-// CheckAdoption runs in site.yml if the cluster is the standby of a server that pgrun does not manage. It saves the
-// source's census and refuses a host that could not serve the databases. It also warns about anything that will block
-// the switchover, and about data that the switchover will lose.
+// CheckAdoption runs in site.yml if the cluster is the standby of a server that pgrun does not manage. It saves a list
+// of the source's objects, and refuses a host that could not serve the databases. It also warns about anything that
+// will block the switchover, and about data that the switchover will lose.
 func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 	if _, is := Foreign(t.View); !is {
 		return nil
@@ -94,7 +94,8 @@ func (j *job) checkAdoptionReady(ctx context.Context) error {
 	return wouldChange(ctx, j.Target)
 }
 
-// planAdoption returns the plan on the standby leader, and nil on the other members.
+// planAdoption returns the changes that the switchover from the unmanaged source will make. It does so on the standby
+// leader, and returns nil on the other members.
 func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
 	r, err := j.reviewAdoption(ctx, false)
 	if err != nil {
@@ -124,8 +125,8 @@ func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
 	return &r.plan, r.refuseProblems(problems)
 }
 
-// reviewAdoption collects this member's findings. With anyAge, the source's census counts as recent regardless of its
-// age.
+// reviewAdoption finds what would block the switchover from the unmanaged source, and what that switchover would
+// change. If anyAge is true, the saved list of the source's objects is trusted however old it is.
 func (j *job) reviewAdoption(ctx context.Context, anyAge bool) (r *adoptionReview, err error) {
 	r = &adoptionReview{job: j}
 	if r.own, err = j.takeCensus(ctx, j); err != nil {
@@ -164,7 +165,8 @@ func (r *adoptionReview) refuseProblems(problems []string) error {
 		Why: "pgrun found these problems", Steps: problems}
 }
 
-// unconfirmedLosses returns the losses that still need consent, and how to give it.
+// unconfirmedLosses returns the losses that the operator has not accepted yet, followed by a hint on how to accept
+// them.
 func (r *adoptionReview) unconfirmedLosses() (losses []string) {
 	for _, change := range r.plan {
 		if change.LosesData {
@@ -235,7 +237,8 @@ func (r *adoptionReview) mayHaveSlots() bool {
 		slices.ContainsFunc(r.own.Databases, func(d census.Database) bool { return len(d.Publications) > 0 })
 }
 
-// reviewUnlogged assumes that each unlogged table has rows, unless the source recently reported it as empty.
+// reviewUnlogged announces the unlogged tables whose rows will be lost. It assumes that each unlogged table has rows,
+// unless the source recently reported it as empty.
 func (r *adoptionReview) reviewUnlogged() {
 	empty := map[census.Object]bool{}
 	for _, d := range r.source.Databases {
@@ -290,7 +293,8 @@ const readDecoded = `SELECT pg_catalog.to_json(ARRAY(SELECT DISTINCT subname FRO
       OPERATOR(pg_catalog.=) coalesce(pg_catalog.pg_partition_root(srrelid), srrelid)))));
 `
 
-// reviewSubscriptions checks the apply workers, which start at the promotion and are not subject to pg_hba.conf.
+// reviewSubscriptions checks the apply workers, which start at the promotion and can write even while pg_hba.conf
+// blocks clients.
 func (r *adoptionReview) reviewSubscriptions(ctx context.Context, d census.Database) error {
 	for _, s := range d.Subscriptions {
 		if s.Enabled {
@@ -317,7 +321,7 @@ func (r *adoptionReview) reviewSubscriptions(ctx context.Context, d census.Datab
 	return nil
 }
 
-// reviewCron checks the jobs of pg_cron, which are not subject to pg_hba.conf either.
+// reviewCron checks the jobs of pg_cron, which can write even while pg_hba.conf blocks clients.
 func (r *adoptionReview) reviewCron(ctx context.Context) error {
 	if !strings.Contains(r.own.Settings["shared_preload_libraries"], "pg_cron") {
 		return nil
@@ -328,8 +332,8 @@ func (r *adoptionReview) reviewCron(ctx context.Context) error {
 	if err := member.Server(r.View).Query(ctx, r, "postgres", read, nil, &launches); err != nil {
 		return err
 	}
-	const advice = "set cron.launch_active_jobs: off in postgres.parameters and run site.yml; remove it after the " +
-		"switchover"
+	const advice = "set cron.launch_active_jobs: off in postgres.parameters and run site.yml; remove that setting after " +
+		"the switchover"
 	switch {
 	case launches && r.rebuilds:
 		r.addBlocker("jobs of pg_cron would use indexes before they are rebuilt: %s", advice)

@@ -13,7 +13,7 @@ import (
 )
 
 const sortingAdvice = "its indexes on text could give wrong results. Use hosts with the source's operating system, " +
-	"or set cluster.standby_reindex: true, which rebuilds them before clients can connect"
+	"or set cluster.standby_reindex: true, which rebuilds the indexes before clients can connect"
 
 // withStale selects the collations in use whose recorded version differs from this host's, and the indexes that depend
 // on them. musl records no version. OID 100 is the database's default collation, which has no rows in pg_depend.

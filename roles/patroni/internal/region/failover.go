@@ -46,7 +46,7 @@ func (g Region) checkFailover(ctx context.Context, t *runner.Target) error {
 
 func refuseWriter(source, member, to string) error {
 	return runner.Refusing("%s accepts writes (%s), so %s is not promoted as a second primary", source, member, to).
-		Next("if both can reach each other, run `pgrun region-switchover.yml -e to=%s`, which loses nothing", to).
+		Next("if the two clusters can reach each other, run `pgrun region-switchover.yml -e to=%s`, which loses nothing", to).
 		Next("otherwise stop Patroni on all members of %s, or power them off, and run this again", source)
 }
 
@@ -92,8 +92,8 @@ func (j *job) checkAlreadyPromoted(ctx context.Context) error {
 	return wouldChange(ctx, j.Target)
 }
 
-// refuseLeaderless refuses, before the source is fenced, to fail over to a cluster that has no standby leader. A
-// cluster that was stopped by a switchover is an exception.
+// refuseLeaderless refuses a failover to a cluster that has no standby leader, unless a switchover stopped that
+// cluster. The check runs before the source is fenced.
 func (j *job) refuseLeaderless(ctx context.Context) error {
 	_, hasLeader := rest.OwnSide(ctx, j, j.View).Find(func(t rest.Told) bool { return t.Node.HoldsLock() && t.Node.Up() })
 	switch {
@@ -105,7 +105,7 @@ func (j *job) refuseLeaderless(ctx context.Context) error {
 		return nil
 	}
 	return runner.Refusing("%s has no standby leader that could be promoted", j.Cluster).
-		Next("see `pgrun status`; site.yml with --limit to its hosts starts the stopped members")
+		Next("see `pgrun status`; to start stopped members, run site.yml with --limit set to that cluster's hosts")
 }
 
 // describeLoss describes the data that a promotion loses.
@@ -118,7 +118,7 @@ func (s replayStatus) describeLoss(source string) string {
 		formatLSN(s.Received))
 }
 
-// fenceSource stops the members of the source that the run can reach. The others stop themselves when they detect the
+// fenceSource stops the source cluster's reachable members. Unreachable members stop themselves when they detect the
 // failover.
 func (g Region) fenceSource(ctx context.Context, t *runner.Target) error {
 	switch {
@@ -151,8 +151,8 @@ func (j *job) prepareFailover(ctx context.Context) error {
 	return j.blockClients(ctx)
 }
 
-// resumePatroni ends a pause, during which Patroni promotes no member. An interrupted switchover may have left it
-// paused.
+// resumePatroni resumes Patroni, because a paused Patroni promotes no member. An interrupted switchover may have left
+// Patroni paused.
 func (j *job) resumePatroni(ctx context.Context) error {
 	if !j.isJournalWriter() || !j.side.Standby() && j.open == nil {
 		return nil
@@ -182,7 +182,7 @@ func (g Region) forceFailover(ctx context.Context, t *runner.Target) error {
 }
 
 // forcePromotion promotes the standby cluster. It can run on any member; the standby leader reports the data loss. The
-// procedure state is opened at the moment of promotion and no earlier, so that nothing has to be aborted if the source
+// failover is recorded as in progress only at the moment of promotion, so that nothing has to be aborted if the source
 // comes back before then.
 func (j *job) forcePromotion(ctx context.Context) error {
 	if !j.side.Standby() && !j.isOpen(regions.Failover) {

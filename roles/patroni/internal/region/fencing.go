@@ -49,8 +49,9 @@ SyslogLevel=warning
 `
 }
 
-// MayLead appends the fencing check to Patroni's pre_promote command, which must have the form sh -c '...'. Only the
-// exit status ExitSuperseded blocks a promotion, so that a missing or broken pgrun binary does not prevent a failover.
+// MayLead extends Patroni's pre_promote command with a check that the other cluster has not taken over. The command
+// must have the form sh -c '...'. Only the exit status ExitSuperseded blocks a promotion, so that a missing or broken
+// pgrun binary does not prevent a failover.
 func MayLead(v *runner.View, prePromote string) string {
 	if v.Partner().Name == "" {
 		return prePromote
@@ -103,6 +104,6 @@ func refuseFenced(ctx context.Context, o *runner.Observer) error {
 		return err
 	}
 	return runner.Refusing("%s is fenced, because the other region has taken over by a failover", o.Cluster).
-		Next("make it the standby: `pgrun region-rejoin.yml -e consent=%s`", o.Cluster).
+		Next("make this cluster the standby: `pgrun region-rejoin.yml -e consent=%s`", o.Cluster).
 		Next("until then, exclude its hosts with --limit")
 }

@@ -66,8 +66,8 @@ func validName(v *runner.View, name string) error {
 
 func validSide(v *runner.View, name string) error {
 	if !cluster.Replicates(v) {
-		return fmt.Errorf("%s neither has nor is a standby cluster (cluster.standby_of); to move the leader within a "+
-			"cluster, use switchover.yml", v.Cluster)
+		return fmt.Errorf("%s is not a standby cluster and does not have one (cluster.standby_of); to move the leader "+
+			"within a cluster, use switchover.yml", v.Cluster)
 	}
 	return validName(v, name)
 }
@@ -142,7 +142,7 @@ func (g Region) writeAction(do step) action {
 	}
 }
 
-// duringProcedure returns an action that runs only while the named procedure is open in this cluster.
+// duringProcedure returns an action that runs only while the named procedure is in progress in this cluster.
 func (g Region) duringProcedure(name string, do step) action {
 	return g.writeAction(func(j *job, ctx context.Context) error {
 		if !j.isOpen(name) {
@@ -168,7 +168,8 @@ func (j *job) beginProcedure(name, step, what string) modules.Module {
 	})
 }
 
-// openJournal opens the procedure state. If another region procedure is open, its state is replaced.
+// openJournal records that the named procedure is in progress. It replaces the record of any other unfinished region
+// procedure.
 func (j *job) openJournal(ctx context.Context, h modules.Host, name, step, what string) error {
 	fresh := &runner.Journal{Procedure: name, Step: step, What: what, Owner: j.Operator, Given: j.Given}
 	if j.open != nil {
@@ -182,14 +183,14 @@ func (j *job) writeState(ctx context.Context, h modules.Host) error {
 	return procedure.Write(ctx, h, j.View, j.open, j.plan)
 }
 
-// recordFailure stores a failure in the procedure state instead of returning it: a failed host leaves the run, and
-// could not take part in the rollback.
+// recordFailure stores a failure in the procedure state instead of returning it. A host that returned an error would
+// leave the run, and so could not take part in the rollback.
 func (j *job) recordFailure(ctx context.Context, h modules.Host, cause error) error {
 	j.plan.Failure = j.Host.Name + ": " + cause.Error()
 	return j.writeState(ctx, h)
 }
 
-// refuseOpen refuses if a procedure is open, unless it is one of those given.
+// refuseOpen refuses if a procedure is unfinished, unless that procedure is named in the arguments.
 func (j *job) refuseOpen(but ...string) error {
 	if j.open == nil || slices.Contains(but, j.open.Procedure) {
 		return nil
@@ -207,9 +208,9 @@ func wouldChange(ctx context.Context, t *runner.Target) error {
 	return procedure.WouldChange(ctx, t, "the region change")
 }
 
-// finishProcedure closes the procedure. Outside a switchover, the cluster that the consent does not name is skipped,
-// because it may have lost its etcd. The exception is a cluster that is running as the standby: it may still have a
-// switchover open, which a failover back to its source ends.
+// finishProcedure marks the procedure as finished. After a switchover it does so in both clusters. Otherwise it skips
+// the cluster that -e consent does not name, because that cluster may have lost its etcd. A running standby cluster is
+// never skipped: it may still record an unfinished switchover that the failover has ended.
 func (g Region) finishProcedure(ctx context.Context, t *runner.Target) error {
 	if t.Check || regions.SiteTakesOver(t.View) {
 		return nil

@@ -68,7 +68,7 @@ func Foreign(v *runner.View) (cluster.Source, bool) { return runner.Section[*clu
 
 func isDeclaredStandby(v *runner.View) bool { return runner.Section[*cluster.Role](v).StandbyOf != "" }
 
-// partnerID returns the other cluster's name as it is stored in the record.
+// partnerID returns the other cluster's name as it is stored in the dynamic configuration.
 func partnerID(v *runner.View) string {
 	if _, is := Foreign(v); is {
 		return unmanaged
@@ -124,7 +124,8 @@ func recordPatch(v *runner.View, keys settings.Map) settings.Map {
 	return settings.Map{settings.RecordKey: settings.Map{"region": keys.With(settings.Map{"partner": partnerID(v)})}}
 }
 
-// Settings returns what site.yml maintains in the dynamic configuration. It never changes which cluster accepts writes.
+// Settings returns the cross-cluster replication settings that site.yml maintains in the dynamic configuration. It
+// never changes which cluster accepts writes.
 func (g Region) Settings(ctx context.Context, o *runner.Observer) (settings.Map, error) {
 	if !cluster.Replicates(o.View) {
 		return settings.Map{}, nil
@@ -136,11 +137,11 @@ func (g Region) Settings(ctx context.Context, o *runner.Observer) (settings.Map,
 	return recordPatch(o.View, nil).With(partnerSlotPatch(o.View)), err
 }
 
-// readSide reads this cluster's record from etcd, where it is always current, and reports whether a configuration
-// exists.
+// readSide reads this cluster's role (primary or standby) directly from etcd, so the result is never stale. It also
+// reports whether the dynamic configuration exists.
 func (g Region) readSide(ctx context.Context, send api.Sender, v *runner.View) (side rest.Side, exists bool,
 	err error) {
-	const failed = "read from etcd whether %s is a standby cluster: %w"
+	const failed = "cannot read from etcd whether %s is a standby cluster: %w"
 	kv, exists, err := api.Of(v, send).Get(ctx, []byte(g.Prefix(v)+"config"))
 	if err != nil {
 		return side, false, fmt.Errorf(failed, v.Cluster, err)

@@ -17,9 +17,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// isRejoining reports whether this is the cluster that discards its data. Normally the consent names that cluster.
-// Without consent, as in check mode, a cluster rejoins if its partner accepts writes and the partner's epoch is at
-// least as high as its own.
+// isRejoining reports whether this is the cluster that discards its data. Normally -e consent names that cluster.
+// Without that variable, as in check mode, this cluster rejoins if the other cluster accepts writes and has an equal or
+// higher failover epoch.
 func (j *job) isRejoining(ctx context.Context) bool {
 	if consent := j.Given["consent"]; consent != "" {
 		return consent == j.Cluster
@@ -41,7 +41,7 @@ func (j *job) checkRejoin(ctx context.Context) error {
 	if _, writes := others.Writer(); !writes {
 		return runner.Refusing("no member of %s responds as the primary, so the data of %s is not discarded",
 			partnerName(j.View),
-			j.Cluster).Next("the consent names the cluster that becomes the standby: see `pgrun status`")
+			j.Cluster).Next("-e consent must name the cluster that becomes the standby: see `pgrun status`")
 	}
 	if writer, writes := rest.OwnSide(ctx, j, j.View).Writer(); writes && others.Epoch() <= j.side.Own.Epoch {
 		return runner.Refusing("%s also accepts writes (%s), and no failover has superseded it", j.Cluster, writer.Name).
@@ -54,8 +54,8 @@ func (j *job) checkRejoin(ctx context.Context) error {
 	return wouldChange(ctx, j.Target)
 }
 
-// beginRejoin opens the procedure state in the rejoining cluster, unless that cluster is already streaming. In the
-// other cluster, it recreates the standby's slot if the slot has lost its WAL.
+// beginRejoin records the start of the procedure in the rejoining cluster, unless that cluster is already streaming. In
+// the other cluster, it recreates the standby's slot if the slot has lost its WAL.
 func (j *job) beginRejoin(ctx context.Context) error {
 	if !j.isRejoining(ctx) {
 		return j.renewSlot(ctx)
@@ -85,7 +85,7 @@ SELECT pg_catalog.pg_create_physical_replication_slot(:'slot', true);
 }
 
 // findInstallation returns the PostgreSQL installation that holds the data. If the other cluster has had a major
-// upgrade, this is an older version than the inventory specifies.
+// upgrade, that installation is an older version than the inventory specifies.
 func (j *job) findInstallation(ctx context.Context) (postgres.Installation, error) {
 	i, err := postgres.Running(ctx, j.Observer)
 	if i.Major == 0 {

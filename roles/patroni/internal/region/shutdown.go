@@ -62,9 +62,9 @@ func validCheckpoint(v *runner.View, value string) error {
 	return nil
 }
 
-// refuseUnproven refuses unless the standby's WAL ends at the source's final checkpoint, which the operator must read
-// on the source itself. A shutdown checkpoint in the standby's WAL is not proof: it may come from an earlier restart of
-// the source, after which the standby failed to reconnect.
+// refuseUnproven refuses unless the standby's WAL ends at the source's final checkpoint. The operator must read that
+// checkpoint's location on the source itself. A shutdown checkpoint in the standby's WAL is not proof: it may come from
+// an earlier restart of the source, after which the standby failed to reconnect.
 func (j *job) refuseUnproven(ctx context.Context) error {
 	if err := j.refuseRunningSource(ctx, j); err != nil {
 		return err
@@ -80,8 +80,8 @@ func (j *job) refuseUnproven(ctx context.Context) error {
 	if past := replay.Received - parsePosition(given); past <= 0 || past > maxCheckpointBytes {
 		return runner.Refusing("the source's last checkpoint is at %s, but the WAL of %s ends at %s", given, j.Cluster,
 			formatLSN(replay.Received)).Because("the standby has not received all WAL, or the source has not stopped cleanly").
-			Next("start the source, and stop it cleanly when `pgrun status` is healthy").
-			Next("if it is lost, see region-failover.yml")
+			Next("start the source, and stop it cleanly once `pgrun status` reports no faults").
+			Next("if the source is lost, see region-failover.yml")
 	}
 	return nil
 }

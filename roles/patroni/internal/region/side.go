@@ -11,7 +11,7 @@ import (
 )
 
 // ReportSide reports to the controller whether this cluster accepts writes. A member reports its own state, and any
-// other host queries the members. It needs no inventory section.
+// other host queries the members. ReportSide does not read the inventory's patroni section.
 func ReportSide(ctx context.Context, o *runner.Observer, withSettings bool) runner.Side {
 	if !o.Host.In("postgres") {
 		writer, _ := rest.OwnSide(ctx, o, o.View).Writer()

@@ -33,7 +33,7 @@ func (g Region) Refuse(ctx context.Context, t *runner.Target) error {
 		return runner.Refusing("%s is a standby cluster of %s, but the inventory no longer declares it as one", t.Cluster,
 			recorded).
 			Because("it would stop replicating, and still accept no writes").
-			Next("restore cluster.standby_of, in either cluster").
+			Next("set cluster.standby_of again in one of the two clusters").
 			Next("to make it an independent cluster, first run region-switchover.yml or region-failover.yml")
 	case isDeclaredStandby(t.View) && !live.Standby() && recorded != partnerID(t.View):
 		return runner.Refusing("%s has data of its own, so it cannot become a standby of %s", t.Cluster, partnerName(t.View)).
@@ -59,7 +59,8 @@ func (g Region) Adopting(ctx context.Context, t *runner.Target) (bool, error) {
 }
 
 // Seed runs before Patroni starts without data. It makes a new cluster start as a standby in two cases: the inventory
-// declares it a standby, or its partner accepts writes. In the second case the new cluster is replacing a lost source.
+// declares it a standby, or the other cluster of the pair accepts writes. In the second case the new cluster is
+// replacing a lost source.
 func (g Region) Seed(ctx context.Context, t *runner.Target) error {
 	if !cluster.Replicates(t.View) {
 		return nil
@@ -69,8 +70,9 @@ func (g Region) Seed(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if installed != "" && apt.Older(apt.Upstream(installed), "4.0") {
-		return runner.Refusing("a standby cluster and its source need Patroni 4.0 or later, and %s has %s", t.Host.Name,
-			installed).Next("install it from PGDG (apt_repo); use rolling-upgrade.yml if the cluster is running")
+		return runner.Refusing("a standby cluster and its source need Patroni 4.0 or later, but %s has %s", t.Host.Name,
+			installed).Next("install Patroni from PGDG (see the apt_repo section); use rolling-upgrade.yml if the " +
+			"cluster is running")
 	}
 	has, err := postgres.HoldsData(ctx, t, postgres.Wanted(t.View).Data)
 	if err != nil {
@@ -109,8 +111,8 @@ func (g Region) seedWithoutData(ctx context.Context, t *runner.Target) error {
 		func(ctx context.Context, h modules.Host) error { return g.writeSeedConfig(ctx, h, t.Observer) }))
 }
 
-// refuseBootstrap refuses to bootstrap an empty primary cluster while its partner still holds the data of the previous
-// one.
+// refuseBootstrap refuses to bootstrap an empty primary cluster while the standby cluster still holds the data of the
+// former primary cluster.
 func refuseBootstrap(v *runner.View, others rest.Answers) error {
 	if _, has := others.Find(func(t rest.Told) bool { return t.Side.Own.Partner == v.Cluster }); !has {
 		return nil
@@ -118,7 +120,8 @@ func refuseBootstrap(v *runner.View, others rest.Answers) error {
 	return runner.Refusing("%s has no data, and %s has the data of the former %[1]s but accepts no writes", v.Cluster,
 		partnerName(v)).
 		Because("Patroni would bootstrap an empty cluster next to it").
-		Next("promote it: `pgrun region-failover.yml -e to=%s -e consent=%[1]s -l GROUP`, with the group of its hosts",
+		Next("promote the cluster that has the data: `pgrun region-failover.yml -e to=%s -e consent=%[1]s -l GROUP`, where "+
+			"GROUP is the group of its hosts",
 			partnerName(v)).
 		Next("run this again, which makes %s its standby", v.Cluster)
 }
@@ -148,7 +151,7 @@ func (g Region) awaitSource(ctx context.Context, t *runner.Target) error {
 		switch {
 		case !writes:
 			return "none of its members responds as the primary: run site.yml on its hosts too, and check that " +
-				"patroni.rest_port and postgres.port are open between the two", nil
+				"patroni.rest_port and postgres.port are open between the two clusters", nil
 		case writer.Side.Own.Partner != t.Cluster:
 			return "it has no slot for this cluster yet: run site.yml on its hosts too", nil
 		}

@@ -75,7 +75,7 @@ func Fenced(ctx context.Context, o *runner.Observer) []string {
 	return nil
 }
 
-// Status adds, on a leader, the state of replication with the other cluster.
+// Status adds the state of cross-cluster replication to a leader's status.
 func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *runner.Status) error {
 	if partnerID(o.View) == "" || !node.HoldsLock() || !node.Up() {
 		return nil
@@ -104,7 +104,8 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 	return nil
 }
 
-// describeSilence returns the fault for a leader that cannot reach any member of the partner.
+// describeSilence returns the fault for a leader that cannot reach any member of the other cluster in a primary/standby
+// pair.
 func describeSilence(v *runner.View, node rest.Node) string {
 	risk := "whether that cluster still accepts writes"
 	if node.TakesWrites() {
@@ -114,7 +115,8 @@ func describeSilence(v *runner.View, node rest.Node) string {
 		"and whether patroni.rest_port is open between them", v.Cluster, partnerName(v), risk)
 }
 
-// WarnOfSilence warns at the end of a run if this host is the leader and the partner is unreachable.
+// WarnOfSilence warns at the end of a run if this host is the leader and cannot reach the other cluster in a
+// primary/standby pair.
 func WarnOfSilence(ctx context.Context, t *runner.Target) error {
 	if t.Check || t.Partner().Name == "" {
 		return nil
@@ -145,7 +147,7 @@ func refuseLostSlot(ctx context.Context, o *runner.Observer) error {
 	for _, slot := range live.Slots {
 		if slot.Name == Slot(o.Partner().Name) && slot.Lost {
 			return runner.Refusing("%s has lost its slot %s on %s", o.Partner().Name, slot.Name, o.Host.Name).
-				Because("it was behind by more than max_slot_wal_keep_size").
+				Because("the standby cluster was behind by more than max_slot_wal_keep_size").
 				Next("run `pgrun region-rejoin.yml -e consent=%s`, which recreates the slot, and reinitializes the standby unless "+
 					"it is streaming", o.Partner().Name)
 		}

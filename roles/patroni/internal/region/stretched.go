@@ -79,8 +79,8 @@ func (g Region) promoteAtSite(ctx context.Context, t *runner.Target) error {
 	return awaitWriter(ctx, t, "the former leader")
 }
 
-// tryFailover makes one failover attempt. It first deletes the lost members' keys, which would otherwise last for
-// another ttl, because restarting etcd has renewed their leases.
+// tryFailover makes one failover attempt. It first deletes the lost members' keys. Restarting etcd has renewed their
+// leases, so the keys would otherwise last for another ttl.
 func (g Region) tryFailover(ctx context.Context, h modules.Host, t *runner.Target) (missing string, err error) {
 	etcd, prefix := api.Of(t.View, h.Send), g.Prefix(t.View)
 	leader, _, err := etcd.Get(ctx, []byte(prefix+"leader"))

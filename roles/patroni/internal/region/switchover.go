@@ -44,8 +44,8 @@ func (j *job) checkSwitchover(ctx context.Context) error {
 	return j.checkReady(ctx)
 }
 
-// checkResumable repeats the checks if the source still accepts writes, because the interrupted run may have ended
-// hours ago.
+// checkResumable runs when an interrupted switchover is resumed. If the source still accepts writes, it repeats the
+// checks, since the interrupted run may have ended hours ago.
 func (j *job) checkResumable(ctx context.Context) error {
 	_, here := rest.OwnSide(ctx, j, j.View).Writer()
 	if _, there := rest.OtherSide(ctx, j, j.View).Writer(); j.needsSwitch() && (here || there) {
@@ -85,7 +85,7 @@ func (j *job) checkReady(ctx context.Context) error {
 func (j *job) checkSourceReady(ctx context.Context) error {
 	if !rest.OtherSide(ctx, j, j.View).Standby() {
 		return runner.Refusing("%s does not respond to %s as a standby cluster", partnerName(j.View), j.Host.Name).
-			Next("check `pgrun status`, and whether patroni.rest_port is open between the two")
+			Next("check `pgrun status`, and whether patroni.rest_port is open between the two clusters")
 	}
 	if err := refuseLostSlot(ctx, j.Observer); err != nil {
 		return err
@@ -128,8 +128,8 @@ func (j *job) refuseCollations(ctx context.Context) error {
 			"source")
 }
 
-// prepareSwitchover opens the procedure state in both clusters, and does all the work that needs no outage. It pauses
-// Patroni on the source, to prevent a failover there when the leader stops.
+// prepareSwitchover records the start of the switchover in both clusters, and does all the work that needs no outage.
+// It pauses Patroni on the source, to prevent a failover there when the leader stops.
 func (j *job) prepareSwitchover(ctx context.Context) error {
 	isLeader, err := j.holdsLock(ctx)
 	if err != nil {
@@ -259,8 +259,8 @@ func (j *job) resumeSource(ctx context.Context) error {
 		if _, promoted = all.Writer(); promoted || declined {
 			return "", nil
 		}
-		return "it has neither been promoted nor declined, so no cluster accepts writes: run this again, or, if one " +
-			"cluster is lost, run region-failover.yml to promote the other", nil
+		return "it has neither been promoted nor declined the promotion, so no cluster accepts writes: run this again, or, " +
+			"if one cluster is lost, run region-failover.yml to promote the other", nil
 	}
 	if j.side.Own.Stopped != "" {
 		if err := j.Ensure(ctx, modules.Until{Name: partnerName(j.View) + " has decided", Met: decided,

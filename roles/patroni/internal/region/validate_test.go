@@ -38,7 +38,7 @@ func TestVariables(t *testing.T) {
 		{false, "region-switchable", "to", "rome", `"rome" is neither milan nor paris`},
 		{false, "region-switchable", "consent", "yes", `"yes" is neither`},
 		{false, "region-lost", "to", "milan", ""},
-		{true, "region-switchable", "to", "paris", "paris neither has nor is a standby cluster"},
+		{true, "region-switchable", "to", "paris", "paris is not a standby cluster and does not have one"},
 		{true, "region-lost", "to", "west", ""},
 		{true, "region-lost", "to", "north", `no member at a site "north"`},
 		{true, "region-lost", "consent", "west", "is not the name of the cluster"},

@@ -54,8 +54,8 @@ func warnOfInventory(t *runner.Target, departing string) {
 		}
 		next := "site.yml would add it again"
 		if known, ok := api.PublishedBy(p); ok {
-			next = fmt.Sprintf("site.yml refuses, since its etcd data belongs to a removed member. To add the host again, "+
-				"move %s on it away and run site.yml", known.DataDir)
+			next = fmt.Sprintf("site.yml refuses, since the host's etcd data belongs to a removed member. To add the host "+
+				"again, move away %s on that host and run site.yml", known.DataDir)
 		}
 		t.Warn("%s has left the cluster but is still in the inventory: remove it from the groups etcd and postgres. Until "+
 			"then %s", departing, next)
@@ -85,8 +85,8 @@ func (r Removal) awaitOtherLeader(ctx context.Context, t *runner.Target, departi
 }
 
 // waitForExpiry waits until the departing member's key has expired. It refuses if the host keeps renewing the key,
-// since Patroni is then still running on it. If the key is being renewed but no matching host responds, noHost
-// describes what was found instead.
+// since Patroni is then still running on it. If the key is being renewed but no matching host responds, the noHost
+// result describes what was found instead.
 func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing string) (noHost string, err error) {
 	lives := time.Duration(r.Timing.TTL)*time.Second + 10*time.Second
 	for end := time.Now().Add(lives); ; {
@@ -114,7 +114,7 @@ func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing 
 }
 
 func stillRuns(departing string, key member.Key) error {
-	return runner.Refusing("Patroni runs on %s and renews its key in etcd (%s, %s), and this run cannot stop it there",
+	return runner.Refusing("Patroni runs on %s and renews its key in etcd (%s, %s), but this run cannot stop it there",
 		naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State)).
 		Next("if the host can be reached, add it back to the inventory and run this again, or run `systemctl disable " +
 			"--now patroni etcd` on it").
@@ -157,13 +157,13 @@ func (r Removal) noHostBehind(ctx context.Context, t *runner.Target, departing s
 		return "no Patroni of this cluster responds at " + at.String()
 	}
 	if is := node.Patroni.Name; is != "" && is != departing { // older versions do not report their name
-		return fmt.Sprintf("at %s the Patroni of %s responds", at, naming.Shown(is))
+		return fmt.Sprintf("at %s, the Patroni of %s responds instead", at, naming.Shown(is))
 	}
 	return ""
 }
 
-// hostOf returns the address of the host that a member's key belongs to. If the key's API URL names no usable host,
-// why gives the reason.
+// hostOf returns the address of the host that a member's key belongs to. If the key's API URL names no usable host, the
+// second result gives the reason.
 func hostOf(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 	for _, p := range v.Peers() {
 		if p.Name == departing {
@@ -179,8 +179,8 @@ func hostOf(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 	return ip, ""
 }
 
-// dropBogusKey deletes a member key for which no host responds, and then checks that the key does not reappear. If a
-// real Patroni that pgrun cannot reach wrote the key, it would write it again in its next HA loop.
+// dropBogusKey deletes a member key for which no host responds, and then checks that the key does not reappear. The key
+// would reappear within one HA loop if it belonged to a running Patroni that pgrun cannot reach.
 func (r Removal) dropBogusKey(ctx context.Context, t *runner.Target, departing, noHost string) error {
 	if err := t.Ensure(ctx, r.dropKey(t, departing, noHost)); err != nil || t.Check {
 		return err
@@ -191,13 +191,14 @@ func (r Removal) dropBogusKey(ctx context.Context, t *runner.Target, departing, 
 			return err
 		}
 		if key, back := keys[departing]; back {
-			return runner.Refuse("%s, and its key in etcd was deleted and is back: %w", noHost, stillRuns(departing, key))
+			return runner.Refuse("%s, but the member's key reappeared in etcd after it was deleted: %w",
+				noHost, stillRuns(departing, key))
 		}
 		if err := modules.Pause(ctx, time.Second); err != nil {
 			return err
 		}
 	}
-	t.Warn("the key of %s in etcd was renewed, and no host responded for it (%s): it was deleted. Find out who wrote "+
-		"it: anyone who can reach etcd can write one", naming.Shown(departing), noHost)
+	t.Warn("the key of %s in etcd was renewed, but no host responded for it (%s), so pgrun deleted the key. Find out "+
+		"who wrote it: anyone who can reach etcd can write a member key", naming.Shown(departing), noHost)
 	return nil
 }

@@ -119,7 +119,7 @@ func refuseNonMember(ctx context.Context, t *runner.Target, name, members string
 	}
 	_, list, err := api.Of(t.View, t.Get).Members(ctx)
 	if err != nil {
-		return runner.Refuse("listing etcd's members: %w", err)
+		return runner.Refuse("cannot list etcd's members: %w", err)
 	}
 	if slices.ContainsFunc(list, func(m api.Member) bool { return m.Name == name }) {
 		return nil
@@ -138,7 +138,7 @@ func (r Removal) removeGate(ctx context.Context, o *runner.Observer) error {
 	return health.Refuse(r.observeCluster(ctx, o).Refusals())
 }
 
-// yieldDue makes the action due on the remaining members while the departing host is the leader.
+// yieldDue selects the remaining members to request a switchover, as long as the departing host is the leader.
 func (r Removal) yieldDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if !isRemaining(o) {
 		return "", nil
@@ -270,8 +270,8 @@ func (r Removal) retireMember(ctx context.Context, t *runner.Target) error {
 			}})
 }
 
-// whyStillNeeded returns why the cluster still needs the member, or "" if it does not. yields means that another member
-// will be the leader by then.
+// whyStillNeeded returns why the cluster still needs the member, or "" if it does not. If yields is true, a switchover
+// away from the member is expected, so being the leader is not an error.
 func whyStillNeeded(c rest.Cluster, name string, yields bool) (string, error) {
 	m, ok := c.Member(name)
 	switch {
@@ -297,11 +297,12 @@ func wouldYield(t *runner.Target) bool {
 }
 
 func refuseLeader(name string) error {
-	return runner.Refusing("%s is the leader, and only a replica can leave", name).
+	return runner.Refusing("%s is the leader, but only a replica can leave", name).
 		Next("run remove-node.yml again, which switches over first")
 }
 
-// shownNames returns the members' names, sanitized for messages, since anyone with access to etcd can choose them.
+// shownNames returns the members' names, sanitized for messages, since anyone with access to etcd can register a member
+// under any name.
 func shownNames(keys map[string]member.Key) []string {
 	var shown []string
 	for _, name := range member.SortedNames(keys) {

@@ -62,7 +62,7 @@ type Memory struct {
 	running       map[string]int
 }
 
-// PendingMemory compares this host's server with the dynamic configuration.
+// PendingMemory compares this server's shared memory settings with those in the dynamic configuration.
 func PendingMemory(ctx context.Context, o *runner.Observer) (Memory, error) {
 	live, err := rest.Of(o.Host).Config(ctx, o)
 	if err != nil {
@@ -71,7 +71,8 @@ func PendingMemory(ctx context.Context, o *runner.Observer) (Memory, error) {
 	return memoryFor(ctx, o, live)
 }
 
-// RefuseMixed refuses settings for which no order of restarts works.
+// RefuseMixed refuses to raise one shared memory setting while lowering another, because no order of restarts can do
+// both.
 func (m Memory) RefuseMixed() error {
 	if len(m.Lower) == 0 || len(m.Higher) == 0 {
 		return nil
@@ -82,7 +83,7 @@ func (m Memory) RefuseMixed() error {
 		Next("raise the values first and run site.yml, then lower the others in a second run")
 }
 
-// memoryFor compares this host's server with a dynamic configuration.
+// memoryFor compares this server's shared memory settings with those in the given dynamic configuration.
 func memoryFor(ctx context.Context, o *runner.Observer, live map[string]any) (Memory, error) {
 	var running map[string]int
 	const read = `SELECT pg_catalog.json_object_agg(name, setting::pg_catalog.int4) FROM pg_catalog.pg_settings

@@ -33,7 +33,7 @@ func (s Map) clone() Map {
 	return copied
 }
 
-// With returns the settings with others merged in recursively.
+// With returns the result of recursively merging the argument into s.
 func (s Map) With(others Map) Map {
 	merged := Map{}
 	maps.Copy(merged, s)
@@ -47,7 +47,7 @@ func (s Map) With(others Map) Map {
 	return merged
 }
 
-// WithoutRemoved omits the keys marked for removal, which a new cluster does not have.
+// WithoutRemoved returns s without the keys that are marked for removal. A new cluster has nothing to remove.
 func (s Map) WithoutRemoved() Map {
 	kept := Map{}
 	for key, value := range s {
@@ -62,8 +62,8 @@ func (s Map) WithoutRemoved() Map {
 	return kept
 }
 
-// makePatch returns the patch that turns live into wanted: the keys whose values are not equivalent. Keys that exist
-// only in live are left alone.
+// makePatch returns the patch that turns the live settings into the wanted ones. It holds the keys whose values are not
+// equivalent. Keys that exist only in the live settings are left alone.
 func makePatch(wanted Map, live map[string]any) Map {
 	differ := Map{}
 	for key, value := range wanted {
@@ -154,9 +154,9 @@ func (s Map) withRemovals(live map[string]any) Map {
 	return s
 }
 
-// legacyParameters returns the parameters that earlier versions of pgrun set cluster-wide without recording them. They
-// are now derived from each host's disk size. A parameter whose value differs from pgrun's former value was set by
-// someone else, and is not returned.
+// legacyParameters returns the parameters that earlier versions of pgrun set cluster-wide without recording them. These
+// parameters are now derived from each host's disk size. A parameter whose value differs from pgrun's former value was
+// set by someone else, and is not returned.
 func legacyParameters(live map[string]any) []string {
 	var names []string
 	parameters := rest.Parameters(live)
@@ -169,7 +169,7 @@ func legacyParameters(live map[string]any) []string {
 	return names
 }
 
-// Record returns the value of RecordKey for these parameters.
+// Record returns the value to store under RecordKey, which tells later runs that pgrun set these parameters.
 func Record(parameters Map) Map {
 	names := slices.DeleteFunc(member.SortedNames(parameters), func(name string) bool { return parameters[name] == nil })
 	return Map{"parameters": strings.Join(names, " ")}
@@ -214,8 +214,8 @@ func (w Wanted) targetSettings(live map[string]any) Map {
 	return wanted
 }
 
-// isProtected reports whether pgrun never removes a setting: slots, whose removal would lose WAL, and the keys that
-// make the cluster a standby cluster or part of Citus.
+// isProtected reports whether a setting must never be removed. Slots are protected because removing one would lose WAL.
+// The keys that configure a standby cluster or Citus are protected too.
 func isProtected(path []string) bool {
 	return slices.Contains([]string{"slots", "ignore_slots", "standby_cluster", "citus", "mpp"}, path[0])
 }
@@ -233,14 +233,16 @@ func (w Wanted) warnOfUnmanagedKeys(t *runner.Target, wanted Map, live map[strin
 			return
 		}
 		name, advice := strings.Join(path, "."),
-			"pgrun has no key for that setting, and leaves it unchanged; `patronictl edit-config` removes it"
+			"pgrun has no option for that setting, and leaves it unchanged; `patronictl edit-config` removes it"
 		if strings.HasPrefix(name, "postgresql.parameters.") {
 			advice = "add it to postgres.parameters, or remove it with `patronictl edit-config`"
 		}
 		if path[0] == member.SlotsKey {
 			advice = "add it to patroni.slots; to drop the slot, add it with \"state: absent\""
 		}
-		t.Warn("the settings in etcd have %s, which the inventory does not describe: %s (patroni.unmanaged)", name, advice)
+		t.Warn("the settings in etcd have %s, which the inventory does not describe: %s (the patroni.unmanaged option "+
+			"controls this warning)",
+			name, advice)
 	}
 }
 

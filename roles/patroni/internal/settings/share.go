@@ -86,7 +86,7 @@ func (w Wanted) Foresee(t *runner.Target, live map[string]any) {
 	}
 }
 
-// Differences returns the names of the settings that Share would change in live.
+// Differences returns the names of the settings that Share would change in the live configuration.
 func (w Wanted) Differences(live map[string]any) []string {
 	return withoutKey(makePatch(w.targetSettings(live), live), RecordKey).leafKeys()
 }
@@ -140,8 +140,8 @@ func waitForPropagation(
 		return err
 	}
 	for _, name := range p.silent {
-		t.Warn("the REST API of %s does not respond: whether it needs a restart for %s is not known; see `patronictl "+
-			"list` when it responds", name, strings.Join(restart, ", "))
+		t.Warn("the REST API of %s does not respond: pgrun cannot tell whether that member needs a restart for %s; see "+
+			"`patronictl list` when it responds", name, strings.Join(restart, ", "))
 	}
 	return nil
 }

@@ -57,7 +57,8 @@ func (s site) keepsQuorum() bool { return s.left.etcd > s.here.etcd }
 // Layout is how a cluster is spread over its sites. It is empty for a cluster with fewer than two sites.
 type Layout struct{ sites []site }
 
-// Of returns the layout of a view's cluster. It needs what the peers publish, so Publish cannot use it.
+// Of returns the layout of a view's cluster. It reads the results of the other hosts' Publish methods, so it must not
+// be called from Publish.
 func Of(v *runner.View) Layout {
 	type layout struct{}
 	return runner.PerCluster(v, layout{}, func() (l Layout) {
@@ -114,7 +115,7 @@ type Commits struct {
 }
 
 // Losses reports, for each site, what happens if it is lost while all other hosts are healthy. It assumes the worst
-// case: the leader is at that site, if it can be.
+// case: the leader is at the lost site, provided that a member there can be the leader.
 func (l Layout) Losses(c Commits) []runner.Note {
 	var notes []runner.Note
 	for _, s := range l.sites {
@@ -140,7 +141,8 @@ func (s site) losesCommits(c Commits) bool {
 	return s.here.leaders > 0 && (c.Standbys < s.here.crossSiteCount() || s.left.successors == 0)
 }
 
-// failoverObstacles returns the reasons why clients could not write again without manual intervention.
+// failoverObstacles returns the reasons why clients could not resume writing without manual intervention after the loss
+// of this site.
 func (s site) failoverObstacles(c Commits) []string {
 	var list []string
 	if !s.keepsQuorum() {
