@@ -126,7 +126,7 @@ func presentFile(s ansiblecfg.Setting) (string, error) {
 func positiveNumber(s ansiblecfg.Setting) (string, error) {
 	n, _ := strconv.Atoi(s.Value) // 0 if it is not a number
 	if n < 1 {
-		return "", fmt.Errorf("write a number of at least 1, not %q", s.Value)
+		return "", fmt.Errorf("must be a number of at least 1, not %q", s.Value)
 	}
 	return strconv.Itoa(n), nil
 }

@@ -20,7 +20,7 @@ func TestFlagsOverrideVariablesAndAnsibleCfg(t *testing.T) {
 		{cfg, "ANSIBLE_BECOME=no", "", "filed 5 DIR/key false"},
 		{cfg, "ANSIBLE_ROLES_PATH=a:b", "", "[a b]"},
 		{"", "", "", " 50  false  [DIR/.ansible/roles /usr/share/ansible/roles /etc/ansible/roles]"},
-		{"[defaults]\nforks = 0\n", "", "", "forks in DIR/.ansible.cfg is ignored: write a number"},
+		{"[defaults]\nforks = 0\n", "", "", "forks in DIR/.ansible.cfg is ignored: must be a number"},
 		{"[defaults]\nprivate_key_file = gone\n", "", "", "DIR/gone: there is no such file\n 50  false"},
 		{"forks = 3\n", "", "", "DIR/.ansible.cfg:1 is ignored"},
 	} {

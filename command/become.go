@@ -62,7 +62,8 @@ func withSudo(cmd *cli.Command) *cli.Command {
 	return cmd
 }
 
-// sudoPassword returns the password selected by the flags, or none if no host will be contacted.
+// sudoPassword returns the sudo password from -K or --become-password-file. It returns an empty secret if no host will
+// be contacted.
 func (p *program) sudoPassword(c *cli.Context) (config.Secret, error) {
 	ask, path := c.Bool("ask-become-pass"), c.String("become-password-file")
 	switch {
@@ -110,7 +111,7 @@ func (p *program) readSudoPassword(c *cli.Context, path string) ([]byte, error) 
 	return p.runSudoScript(c, path)
 }
 
-// runSudoScript runs a password script, with the same trust checks as !command.
+// runSudoScript runs a password script. Like a !command program, the script is refused if other users could change it.
 func (p *program) runSudoScript(c *cli.Context, path string) ([]byte, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {

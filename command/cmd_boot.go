@@ -97,7 +97,7 @@ func bootInstance(c *cli.Context, i *instance) error {
 			return switchToTimer()
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("after %s %s", bootTimeout, snap.missing)
+			return fmt.Errorf("timed out after %s: %s", bootTimeout, snap.missing)
 		}
 		i.logProgress("waiting: " + snap.missing)
 	}
@@ -117,8 +117,8 @@ func switchToTimer() error {
 	return nil
 }
 
-// convergeInstance runs site.yml if a run is due. If S3 is unreachable or holds an invalid inventory, it keeps using
-// the current inventory, because a new peer may be waiting for this run.
+// convergeInstance runs site.yml if a run is due. If S3 is unreachable or holds an invalid inventory, the run still
+// goes ahead with the current inventory, because a new instance may be waiting for it.
 func convergeInstance(c *cli.Context, i *instance) error {
 	i.stale = i.fetchUpdate(c.Context, func(a *archive.Archive) error { return i.validateArchive(c.Context, a) })
 	snap, err := i.takeSnapshot(c.Context)

@@ -118,7 +118,7 @@ func (i *instance) takeSnapshot(ctx context.Context) (snapshot, error) {
 		return snapshot{missing: "there is no inventory at " + i.updates}, nil
 	}
 	if err != nil {
-		return snapshot{}, fmt.Errorf("unpack the inventory in %s: %w", i.dir, err)
+		return snapshot{}, fmt.Errorf("cannot unpack the inventory in %s: %w", i.dir, err)
 	}
 	return i.loadSnapshot(ctx, a)
 }
@@ -152,7 +152,8 @@ func (i *instance) loadSnapshot(ctx context.Context, a *archive.Archive) (snapsh
 	return snap, nil
 }
 
-// findSelf looks up this instance in the inventory, and reports which instances are not listed yet.
+// findSelf looks up this instance in the inventory. It returns a description of the instances that EC2 does not list
+// yet.
 func (i *instance) findSelf(snap snapshot, me aws.Identity) (missing string) {
 	inv := snap.inventory
 	at := slices.IndexFunc(inv.Hosts, func(h *inventory.Host) bool {
@@ -293,8 +294,8 @@ func (l runLog) Event(e runner.Event) {
 
 func (runLog) Close() error { return nil }
 
-// failureReason explains why an attempt failed. A failed run returns only an exit code, so the run's first recorded
-// failure is used instead.
+// failureReason explains why an attempt failed. The error of a failed playbook run is only an exit code, so in that
+// case failureReason returns the first failure that the run recorded.
 func (i *instance) failureReason(err error) string {
 	if _, ran := errors.AsType[exitCode](err); ran && i.failure != "" {
 		err = errors.Join(i.stale, errors.New(i.failure))

@@ -361,7 +361,7 @@ func (t completer) clusterNames() []string {
 	return namesIn(sections)
 }
 
-// objectNames returns the names in a list of the postgres section, such as roles or databases.
+// objectNames returns the names of the items in postgres.<key>, such as postgres.roles or postgres.databases.
 func (t completer) objectNames(key string) []string {
 	var objects []*yaml.Node
 	for _, host := range t.loadHosts() {

@@ -90,7 +90,7 @@ func (p *program) runConnect(c *cli.Context) error {
 	return p.showOrConnect(c, info, access)
 }
 
-// addPartner adds the endpoints of the partner cluster (the standby cluster or its source). Read-only clients need them
+// addPartner adds the endpoints of the other cluster in a source/standby pair. Read-only clients need those endpoints
 // when their own cluster is down or fenced.
 func (w *connInfo) addPartner(inv *inventory.Inventory, clusters []control.Access, access *control.Access) {
 	if access.Partner == "" {
@@ -109,8 +109,8 @@ func (w *connInfo) addPartner(inv *inventory.Inventory, clusters []control.Acces
 }
 
 const noRouteNote = `
-The servers listen only on their address, which is not in cluster.networks. Clients need either a
-route to that address, or a balancer (a host in the group balancers) that listens in both networks.
+The servers listen only on their own addresses, which are not in cluster.networks. Clients need either a
+route to those addresses, or a balancer (a host in the group balancers) that listens in both networks.
 `
 
 // showOrConnect prints the connection strings, or starts psql if --exec is set.
@@ -126,8 +126,8 @@ func (p *program) showOrConnect(c *cli.Context, w connInfo, access control.Acces
 	return err
 }
 
-// caFile returns the path of the CA certificate relative to the working directory. If the certificate is inline in the
-// inventory, it returns a file name to save it under.
+// caFile returns the path of the CA certificate, relative to the working directory. For a certificate that is inline in
+// the inventory, it suggests a file name instead.
 func caFile(inv *inventory.Inventory, caCert string) string {
 	for _, h := range inv.Hosts {
 		_, source := config.Get(h.Section(pki.Name), "ca_certificate")
@@ -187,7 +187,8 @@ func chooseCluster(clusters []control.Access, name string) (control.Access, erro
 	return control.Access{}, usagef("the inventory has no cluster %q%s", name, config.DidYouMean(name, names))
 }
 
-// chooseLogin also accepts a role that is not in the inventory, because it may have been created by hand.
+// chooseLogin returns the login for a role and a database. The role need not be in the inventory, because it may have
+// been created by hand.
 func chooseLogin(access control.Access, role, database string) (runner.Login, error) {
 	login, known := access.Login(role)
 	if !known && role == "" {
@@ -207,12 +208,12 @@ func (p *program) runPsql(c *cli.Context, w connInfo, caCert string) error {
 	if caCert != "" {
 		dir, err := os.MkdirTemp("", "pgrun-")
 		if err != nil {
-			return fmt.Errorf("create a directory for the CA certificate: %w", err)
+			return fmt.Errorf("cannot create a directory for the CA certificate: %w", err)
 		}
 		defer os.RemoveAll(dir)
 		w.caPath = filepath.Join(dir, "ca.crt")
 		if err := os.WriteFile(w.caPath, []byte(caCert), 0o600); err != nil {
-			return fmt.Errorf("write the CA certificate: %w", err)
+			return fmt.Errorf("cannot write the CA certificate: %w", err)
 		}
 	}
 	command := exec.CommandContext(c.Context, "psql", append([]string{w.libpqURI()}, c.Args().Slice()...)...)
@@ -249,8 +250,8 @@ type connInfo struct {
 	bundled []string
 }
 
-// isDirect reports whether the client must pick the right server itself, because the endpoints are database hosts or
-// belong to two clusters.
+// isDirect reports whether the client must pick the right server itself. That is the case if the endpoints are database
+// hosts, or if they belong to two clusters.
 func (w connInfo) isDirect() bool {
 	return w.endpoints[0].Purpose == runner.DoorServer || w.bothClusters
 }
@@ -283,8 +284,8 @@ func (w connInfo) describe(cluster, execLine string) string {
 	return text + "\nThe inventory has no password for this role.\n"
 }
 
-// bundleCommand returns the text that ends the hint about caPath: the shell command that creates the file, or just "."
-// if the CA files are unknown.
+// bundleCommand returns the end of the hint about the CA bundle: a shell command that concatenates both CA files into
+// w.caPath. If the CA files are unknown, it returns only a period.
 func (w connInfo) bundleCommand() string {
 	if len(w.bundled) == 0 {
 		return "."
@@ -339,9 +340,9 @@ func dotnetValue(value string) string {
 	return `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
 }
 
-// targetOptions returns the connection options for finding the leader or a replica; a client behind a balancer needs
-// neither. It always adds a connect timeout, using the option named by timeout, because a connection attempt during a
-// failover may hang.
+// targetOptions returns a driver's connection options. The arguments give the driver's syntax for selecting the leader,
+// selecting a replica, and setting a connect timeout. A client behind a balancer gets only the timeout, which every
+// client needs because connecting can hang during a failover.
 func (w connInfo) targetOptions(leader, replica, timeout string) []string {
 	var options []string
 	switch {

@@ -19,12 +19,12 @@ func (p *program) imdsCommand() *cli.Command {
 
 func (p *program) serveIMDS(c *cli.Context) error {
 	if c.NArg() != 2 || os.Getenv("LISTEN_FDS") != "1" {
-		return usagef("pgrun %s is started by systemd, on hosts with imds.user_role", imds.Verb)
+		return usagef("pgrun %s is started by systemd, not by hand, on hosts that set imds.user_role", imds.Verb)
 	}
 	const firstPassed = 3 // sd_listen_fds(3)
 	listener, err := net.FileListener(os.NewFile(firstPassed, "socket"))
 	if err != nil {
-		return fmt.Errorf("take the socket from systemd: %w", err)
+		return fmt.Errorf("cannot get the socket from systemd: %w", err)
 	}
 	session, err := aws.Open(c.Context, aws.Options{})
 	if err != nil {

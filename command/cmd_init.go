@@ -112,7 +112,8 @@ func (p *program) initFile(c *cli.Context, path string) error {
 	return scaffold.Write(p.stdout, path, text)
 }
 
-// initFrom writes the inventory for a standby cluster of a running server. It reads the server before prompting.
+// initFrom writes the inventory for a standby cluster of a running PostgreSQL server. It queries the server before it
+// prompts the user.
 func (p *program) initFrom(c *cli.Context, path string) error {
 	address, err := adopt.Parse(c.String("from"))
 	if err != nil {
@@ -134,8 +135,8 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 		return usagef("--from: %v", err)
 	}
 	if err := p.validateInventory(c.Context, path, text); err != nil {
-		fmt.Fprintf(p.stderr, "pgrun: nothing was written, because site.yml would reject this inventory; fix the flags or "+
-			"the source:\n")
+		fmt.Fprintf(p.stderr, "pgrun: nothing was written, because site.yml would reject this inventory; "+
+			"fix the flags or the source server:\n")
 		return err
 	}
 	if err := scaffold.Write(p.stdout, path, text); err != nil {
@@ -169,7 +170,7 @@ func (p *program) buildInventory(c *cli.Context, path string) ([]byte, error) {
 func (p *program) validateInventory(ctx context.Context, path string, text []byte) error {
 	certificate, _, err := pki.NewAuthority("a trial")
 	if err != nil {
-		return fmt.Errorf("create a CA: %w", err)
+		return fmt.Errorf("cannot create a CA: %w", err)
 	}
 	text = bytes.Replace(text, []byte("!file ca.crt"), strconv.AppendQuote(nil, string(certificate)), 1)
 	problems := &config.Problems{}
@@ -180,8 +181,8 @@ func (p *program) validateInventory(ctx context.Context, path string, text []byt
 func (p *program) initAWS(c *cli.Context) error {
 	for _, flag := range []string{"hosts", "user", "address", "networks", "from"} {
 		if c.IsSet(flag) {
-			return usagef("--%s: the topology aws takes only --regions, --name and --standby: "+
-				"leave the flag out, and edit the files that init writes", flag)
+			return usagef("--%s: --topology aws takes only --regions, --name and --standby: leave the flag out, "+
+				"and edit the files that init writes", flag)
 		}
 	}
 	cluster, err := scaffold.NewAWSCluster(cmp.Or(c.String("name"), "main"), c.String("regions"))

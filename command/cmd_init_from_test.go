@@ -167,8 +167,8 @@ func TestInitFromWritesNothingForAnUnsuitableSource(t *testing.T) {
 		uri, want string
 		code      int
 	}{
-		{"host=db password=s3cr", "write postgresql://", report.ExitInvalid},
-		{"postgresql://postgres:" + sourcePassword + "@" + good, "write @ as %40", report.ExitInvalid},
+		{"host=db password=s3cr", "expected postgresql://", report.ExitInvalid},
+		{"postgresql://postgres:" + sourcePassword + "@" + good, "encode @ as %40", report.ExitInvalid},
 		{"postgresql://postgres:s3cr%t@" + good, "write it as %25", report.ExitInvalid},
 		{sourceLogin + good + "?s3cr=1", "has an unknown option", report.ExitInvalid},
 		{sourceLogin + good + "?sslmode=yes", "sslmode must be", report.ExitInvalid},

@@ -97,7 +97,8 @@ func (p *program) showView(c *cli.Context, inv *inventory.Inventory) error {
 	return p.showGraph(inv, c.Args().First())
 }
 
-// hasOneView reports whether the command line selects exactly one view. Only --graph takes an argument.
+// hasOneView reports whether exactly one of --graph, --host, --explain, --list and --ports is given. A positional
+// argument is allowed only with --graph.
 func hasOneView(c *cli.Context) bool {
 	chosen := 0
 	for _, name := range []string{"graph", "list", "host", "explain", "ports"} {

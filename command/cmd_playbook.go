@@ -42,7 +42,7 @@ func (p *program) runPlaybookCommand(c *cli.Context) error {
 	return p.runPlaybook(c, name)
 }
 
-// runPlaybook runs a playbook. The variables in more are added to those from -e.
+// runPlaybook runs a playbook. The "more" arguments are extra variables, added to those from -e.
 func (p *program) runPlaybook(c *cli.Context, name string, more ...string) error {
 	options, err := p.loadRunOptions(c, name, more...)
 	if err != nil {
@@ -91,7 +91,7 @@ func maxOutage(c *cli.Context) *time.Duration {
 	return &limit
 }
 
-// noteBuiltIn reports that the playbook is built in, but only with --verbose or JSON output.
+// noteBuiltIn tells the user that a built-in playbook is being used. It does so only with --verbose or JSON output.
 func noteBuiltIn(c *cli.Context, book *playbooks.Playbook, shown report.Reporter) {
 	if book.BuiltIn && (c.Bool("verbose") || c.String("output") == "json") {
 		shown.Event(runner.Event{Event: runner.EventNote, Why: "there is no file " + book.Path +
@@ -124,7 +124,7 @@ func (p *program) printWarnings(problems *config.Problems) {
 	}
 }
 
-// checkFlags validates what the flag types alone cannot.
+// checkFlags checks the ranges and combinations of flag values.
 func checkFlags(c *cli.Context) error {
 	if err := checkOutput(c); err != nil {
 		return err
@@ -140,13 +140,14 @@ func checkFlags(c *cli.Context) error {
 	return nil
 }
 
-// checkLocalOS rejects --local on any operating system but Linux. The others can only run the controller.
+// checkLocalOS rejects --local on any operating system but Linux. On other systems, pgrun can only act as the
+// controller.
 func checkLocalOS(goos string) error {
 	if goos == "linux" {
 		return nil
 	}
-	return usagef("--local makes this machine a host of the cluster, and hosts run Linux, not %s: "+
-		"leave --local out to reach them over SSH", goos)
+	return usagef("--local makes this machine a host of the cluster, but hosts must run Linux, not %s: "+
+		"leave --local out to reach the hosts over SSH", goos)
 }
 
 // isListOnly reports whether the flags request only a listing or a syntax check.
@@ -154,8 +155,8 @@ func isListOnly(c *cli.Context) bool {
 	return c.Bool("list-hosts") || c.Bool("list-tasks") || c.Bool("syntax-check")
 }
 
-// loadRunOptions reads the inventory and the playbook, and adds the variables in more to those from -e. Errors in the
-// files are collected in the options' Problems.
+// loadRunOptions reads the inventory and the playbook. The "more" arguments are extra variables, added to those from
+// -e. Errors in the files are collected in the Problems field of the result.
 func (p *program) loadRunOptions(c *cli.Context, name string, more ...string) (control.Options, error) {
 	problems := &config.Problems{}
 	paths, err := inventorySources(c)
@@ -215,8 +216,8 @@ func (p *program) executePlan(ctx context.Context, o control.Options, plan *cont
 	return nil
 }
 
-// processorCount returns how many cores a run uses. With few hosts, extra cores would mostly be idle, and waking one
-// for each packet would cost more than processing the packet.
+// processorCount returns how many CPU cores a run uses. A run with few hosts uses few cores, because waking an idle
+// core for a network packet costs more than processing the packet.
 func processorCount(hosts, available int) int {
 	const each = 16 // hosts per additional core
 	return min(available, 1+hosts/each)
@@ -274,9 +275,9 @@ func (p *program) newTransport(c *cli.Context, emit func(runner.Event)) (control
 	})}, nil
 }
 
-// handleSignals handles SIGINT, SIGTERM and SIGHUP. The first signal closes stop, which lets running steps finish. The
-// second cancels the context, which closes the connections; the workers still finish their steps. The third has the
-// default effect and kills the process. emit is called in its own goroutine, because the reporter may be blocked.
+// handleSignals handles SIGINT, SIGTERM and SIGHUP. The first signal closes the stop channel, so that no new step
+// begins. The second signal cancels the context and so closes the connections, but each host still finishes its step.
+// The third signal kills the process. emit is called in its own goroutine, because it may block.
 func handleSignals(
 	ctx context.Context, stop chan<- struct{}, emit func(runner.Event),
 ) (listening context.Context, release func()) {

@@ -91,8 +91,8 @@ func openPutSession(c *cli.Context, inv *inventory.Inventory) (*aws.Session, []s
 	return session, regions, err
 }
 
-// applyPuts executes the plan. It writes nothing if any parameter differs from its file and is not named by
-// --overwrite.
+// applyPuts uploads the planned parameters to Parameter Store. It uploads nothing if that would change an existing
+// parameter that --overwrite does not name.
 func (p *program) applyPuts(c *cli.Context, session *aws.Session, plan []putAction) error {
 	if p.refusePuts(plan) {
 		return exitCode(report.ExitRefused)
@@ -107,8 +107,8 @@ func (p *program) applyPuts(c *cli.Context, session *aws.Session, plan []putActi
 		default:
 			err := session.PutParameter(c.Context, step.region, step.name, step.value.Reveal(), step.state == putOverwritten)
 			if aws.Code(err) == "ParameterAlreadyExists" {
-				fmt.Fprintf(p.stderr, "pgrun: %s in %s was created meanwhile, and is left as it is: "+
-					"run this again to compare it\n", step.name, step.region)
+				fmt.Fprintf(p.stderr, "pgrun: %s in %s was created meanwhile and was not overwritten: "+
+					"run put-secrets again to compare it with its file\n", step.name, step.region)
 				return exitCode(report.ExitRefused)
 			}
 			if err != nil {
@@ -120,7 +120,8 @@ func (p *program) applyPuts(c *cli.Context, session *aws.Session, plan []putActi
 	return pending
 }
 
-// refusePuts prints the parameters that differ but are not named by --overwrite, and reports whether there are any.
+// refusePuts reports whether the plan would change existing parameters that --overwrite does not name. It prints those
+// parameters.
 func (p *program) refusePuts(plan []putAction) bool {
 	refused := false
 	for _, step := range plan {
@@ -130,8 +131,8 @@ func (p *program) refusePuts(plan []putAction) bool {
 		}
 	}
 	if refused {
-		fmt.Fprintln(p.stderr, "pgrun: nothing was written, since a cluster may be using the stored values: --overwrite "+
-			"NAME replaces a parameter")
+		fmt.Fprintln(p.stderr, "pgrun: nothing was written, since a cluster may be using the stored values: "+
+			"use --overwrite NAME to replace a parameter")
 	}
 	return refused
 }
@@ -168,7 +169,7 @@ func (p *program) readParameters(names []string, dir string, overwrite []string)
 	var list []parameter
 	for _, name := range names {
 		if strings.Contains(name, ":") {
-			fmt.Fprintf(p.stderr, "note: %s is skipped: an ARN or a version refers to an existing value\n", name)
+			fmt.Fprintf(p.stderr, "note: %s is skipped: a parameter named by ARN or version must already exist\n", name)
 			continue
 		}
 		next := parameter{name: name, file: filepath.Join(dir, path.Base(name))}
@@ -179,7 +180,7 @@ func (p *program) readParameters(names []string, dir string, overwrite []string)
 		list = append(list, next)
 	}
 	if len(list) == 0 {
-		return nil, usagef("the inventory names no parameter: write its secrets as !ssm /pgrun/CLUSTER/NAME")
+		return nil, usagef("the inventory names no parameter: refer to its secrets with !ssm /pgrun/CLUSTER/NAME")
 	}
 	for _, name := range overwrite {
 		if !slices.ContainsFunc(list, func(a parameter) bool { return a.name == name }) {
@@ -195,7 +196,8 @@ func (a *parameter) readValue(others []parameter) (err error) {
 		return nil // the parameter may already exist
 	}
 	if at := slices.IndexFunc(others, func(b parameter) bool { return b.file == a.file }); at >= 0 {
-		return fmt.Errorf("%s is also the file of %s: give the two parameters different last path components", a.file,
+		return fmt.Errorf("%s is also the file of parameter %s: "+
+			"give the two parameters different last path components", a.file,
 			others[at].name)
 	}
 	if a.value, err = config.ReadSecret(a.file); err != nil {
@@ -231,7 +233,8 @@ func (a *parameter) compareStored(ctx context.Context, session *aws.Session, reg
 	case absent && a.value.IsSet():
 		return putCreated, nil
 	case absent:
-		return "", usagef("%s is not in %s, and there is no file %s to upload (--from sets the directory of the files)",
+		return "", usagef("parameter %s does not exist in region %s, "+
+			"and there is no file %s to upload (--from sets the directory of the files)",
 			a.name, region, a.file)
 	case err != nil:
 		return "", err

@@ -97,7 +97,7 @@ func TestPutSecrets(t *testing.T) {
 		},
 		"one file for two": {
 			files: files{"inventory/host_vars/db1.yml": "patroni: {rewind_password: !ssm /q/b}"},
-			code:  4, says: "secrets/b is also the file of /p/b",
+			code:  4, says: "secrets/b is also the file of parameter /p/b",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

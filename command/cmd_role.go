@@ -50,7 +50,7 @@ func printDefaults(out io.Writer, entry runner.Entry) error {
 	encoder := yaml.NewEncoder(out)
 	encoder.SetIndent(2)
 	if err := encoder.Encode(map[string]runner.Role{entry.Name: entry.New()}); err != nil {
-		return fmt.Errorf("print the keys of %s: %w", entry.Name, err)
+		return fmt.Errorf("cannot print the keys of role %s: %w", entry.Name, err)
 	}
 	return encoder.Close()
 }

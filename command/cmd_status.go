@@ -101,8 +101,8 @@ func checkStatusFlags(c *cli.Context) error {
 	return nil
 }
 
-// checkStatus queries all hosts and reports whether everything is healthy. If site is not nil, it also checks for
-// drift.
+// checkStatus queries all hosts and reports whether everything is healthy. If the site plan is not nil, checkStatus
+// also runs that plan to detect configuration drift.
 func checkStatus(c *cli.Context, plan, site *control.Plan, shown *eventRelay, reporter report.Reporter) (healthy bool,
 	err error) {
 	shown.reporter, healthy = reporter, true
@@ -137,7 +137,7 @@ func (p *program) watchStatus(c *cli.Context, plan *control.Plan, shown *eventRe
 			text.WriteString("\x1b[H" + screen + "\x1b[J")
 		}
 		if _, err := p.stdout.Write(text.Bytes()); err != nil {
-			return fmt.Errorf("write the status: %w", err)
+			return fmt.Errorf("cannot write the status: %w", err)
 		}
 		time.Sleep(statusInterval)
 	}

@@ -113,8 +113,8 @@ func (p *program) renderUserData(data userData) ([]byte, error) {
 		data.Archive = ""
 		return p.renderUserData(data)
 	case data.Archive != "":
-		return nil, usagef("the user data would have %d bytes, %d of them the packed inventory, but EC2 allows %d: "+
-			"leave comments and other clusters out, or have instances load it from S3 with --updates",
+		return nil, usagef("the user data would have %d bytes (the packed inventory takes %d), but EC2 allows %d: "+
+			"remove comments and other clusters from the inventory, or have instances load it from S3 with --updates",
 			out.Len(), len(data.Archive), maxUserData)
 	default: // other clouds allow more
 		fmt.Fprintf(p.stderr, "warning: the user data has %d bytes, but EC2 allows %d: compress it (gzip), which "+
@@ -127,7 +127,7 @@ func (p *program) writeUserData(text, packed []byte, archivePath string) error {
 	if archivePath != "" {
 		if present, _ := os.ReadFile(archivePath); len(present) > 0 { // usually the file does not exist
 			if _, err := archive.Read(present); err != nil {
-				return usagef("--archive: %s is not overwritten: %v", archivePath, err)
+				return usagef("--archive: refused to overwrite %s: %v", archivePath, err)
 			}
 		}
 		if err := os.WriteFile(archivePath, packed, 0o644); err != nil {
@@ -171,7 +171,7 @@ func (p *program) resolveBinaries(c *cli.Context) (list []binary, bucket string,
 		}
 		content, err := os.ReadFile(program)
 		if err != nil {
-			return nil, "", fmt.Errorf("read this program: %w", err)
+			return nil, "", fmt.Errorf("cannot read the pgrun binary: %w", err)
 		}
 		list = append(list, binary{Arch: arch, URL: address, Sum: fmt.Sprintf("%x", sha256.Sum256(content))})
 	}

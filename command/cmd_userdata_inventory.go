@@ -93,17 +93,17 @@ func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
 		return usagef(refusal, "the warnings")
 	}
 	if names := inv.Files.Named("!env"); len(names) > 0 {
-		return usagef("a booting instance has no environment variable %s: write !ssm, !command or !file in place of !env",
+		return usagef("a booting instance has no environment variable %s: use !ssm, !command or !file in place of !env",
 			strings.Join(names, ", "))
 	}
 	return nil
 }
 
-// refuseVault rejects encrypted files and !vault values in role sections, because an instance would have to decrypt
-// them. Other !vault values are shipped encrypted.
+// refuseVault rejects vault-encrypted files, and !vault values in the settings of pgrun's roles: an instance has no
+// password to decrypt them. Other !vault values are shipped encrypted.
 func (p *program) refuseVault(inv *inventory.Inventory) error {
-	const refusal = "%s is encrypted by ansible-vault, and an instance has no vault password: " +
-		"write its secrets as !ssm NAME, !secretsmanager NAME or !command [...], which instances fetch"
+	const refusal = "%s is encrypted by ansible-vault, but an instance has no vault password: " +
+		"replace the secrets with !ssm NAME, !secretsmanager NAME or !command [...], so that instances fetch them"
 	for _, path := range inv.Files.Opened() {
 		if text, _ := config.ReadFile(path); vault.IsEncrypted(text) { // loading already reported any error
 			return usagef(refusal, path)
@@ -135,20 +135,21 @@ func firstVault(n *yaml.Node) *yaml.Node {
 	return nil
 }
 
-// refuseUnsafe rejects settings that would make every instance fail at boot or expose its secrets.
+// refuseUnsafe rejects settings that would make instances fail at boot, and settings that would expose their secrets.
 func refuseUnsafe(inv *inventory.Inventory) error {
 	if profile := inv.Login().Profile; profile != "" {
-		return usagef("an instance uses its IAM role and has no profile %s: remove the key profile from the aws_ec2 file, "+
-			"and set AWS_PROFILE for your own commands", profile)
+		return usagef("an instance uses its IAM role and has no profile %s: "+
+			"remove the \"profile\" option from the aws_ec2 file, and set AWS_PROFILE for your own commands", profile)
 	}
 	if inv.Dynamic() && !isSetAnywhere(inv, "cluster", "expected") {
-		return usagef("EC2 may list only some of the instances at first, and those would bootstrap a cluster of their " +
-			"own: write how many instances each group has, such as cluster: {expected: {etcd: 3, postgres: 3, balancers: 2}}")
+		return usagef("EC2 may list only some of the instances at first, and those would bootstrap a cluster of their own: " +
+			"set the number of instances in each group, such as cluster: {expected: {etcd: 3, postgres: 3, balancers: 2}}")
 	}
 	if len(inv.Files.Named("!ssm"))+len(inv.Files.Named("!secretsmanager")) > 0 &&
 		!isSetAnywhere(inv, "imds", "root_only") {
 		return usagef("every user of an instance can use the instance's IAM role, so a superuser of the database could " +
-			"read all secrets: write imds: {root_only: true}, or false if you accept that (pgrun role imds)")
+			"read all secrets: set imds: {root_only: true}, " +
+			"or set root_only to false to accept the risk (see `pgrun role imds`)")
 	}
 	return nil
 }
@@ -207,7 +208,8 @@ func (p *program) warnInvalidValues(ctx context.Context, inv *inventory.Inventor
 	o.Sources = []inventory.Source{placeholderSource{section.Expected, inv.Regions()}}
 	err := p.validateSite(ctx, inventory.LoadWith(ctx, o, problems), problems, false)
 	if found, ok := errors.AsType[*config.Error](err); ok {
-		fmt.Fprintf(p.stderr, "warning: this inventory is invalid for placeholder hosts based on cluster.expected; once "+
-			"the instances run, `pgrun site.yml --syntax-check` checks it with the real ones from EC2:\n%v\n", found)
+		fmt.Fprintf(p.stderr, "warning: this inventory is invalid for placeholder hosts, which were generated from "+
+			"cluster.expected. Once the instances run, "+
+			"`pgrun site.yml --syntax-check` checks it against the real hosts from EC2:\n%v\n", found)
 	}
 }

@@ -95,8 +95,8 @@ func vaultArgument(place int, word string) []shell.Choice {
 	return fileNames(word, anyFile)
 }
 
-// isEncryptOnly reports whether the command encrypts without decrypting anything. A mistyped password would then go
-// unnoticed.
+// isEncryptOnly reports whether the command encrypts without decrypting anything. Such a command cannot detect a
+// mistyped password.
 func isEncryptOnly(c *cli.Context) bool {
 	return c.Command.Name == "vault" && slices.Contains([]string{"encrypt", "encrypt_string", "create"}, c.Args().First())
 }
@@ -146,8 +146,7 @@ func (v vaultCall) encryptionKey() (*vault.Key, error) {
 		}
 		labels = append(labels, key.Label)
 	}
-	return nil, fmt.Errorf("which password should be used to encrypt? Name one of the vault ids %s with "+
-		"--encrypt-vault-id",
+	return nil, fmt.Errorf("which password should be used to encrypt? Set --encrypt-vault-id to one of the vault ids %s",
 		strings.Join(labels, ", "))
 }
 
@@ -206,7 +205,8 @@ func (v vaultCall) newKey() (*vault.Key, error) {
 	}
 	key := keyOf(v.c, ansiblecfg.Setting{Value: cmp.Or(id, file, prompt)}, true)
 	if wanted := v.c.String("encrypt-vault-id"); wanted != "" && wanted != key.Label {
-		return nil, fmt.Errorf("the new password has the vault id %s: write --new-vault-id %s@FILE", key.Label, wanted)
+		return nil, fmt.Errorf("the new password has the vault id %s, which differs from --encrypt-vault-id: "+
+			"use --new-vault-id %s@FILE", key.Label, wanted)
 	}
 	return key, nil
 }
@@ -275,8 +275,8 @@ func (v vaultCall) namedValues(args []string) ([]namedValue, error) {
 // stream is the file name that means stdin or stdout.
 const stream = "-"
 
-// convertFiles applies change to each file, and writes the result to output or back to the file. It converts all files
-// before writing any, so that a wrong password does not leave only some of them converted.
+// convertFiles passes each file through the change function, and writes the result to the output path or back to the
+// file. All files are converted before any is written, so a wrong password leaves them all unchanged.
 func (v vaultCall) convertFiles(paths []string, output string, change func([]byte) ([]byte, error)) error {
 	if len(paths) == 0 {
 		paths = []string{stream}
@@ -327,8 +327,8 @@ func (v vaultCall) writeOutput(path string, content []byte) error {
 	return nil
 }
 
-// replaceFile replaces a file's content atomically. It keeps the mode, the owner and symlinks to the file. A new file
-// is readable only by its owner.
+// replaceFile replaces a file's content atomically. The file keeps its mode and owner, and symlinks to it stay intact.
+// A new file is readable only by its owner.
 func replaceFile(path string, content []byte) error {
 	before, _ := os.Stat(path) // nil for a new file
 	if before != nil && !before.Mode().IsRegular() {

@@ -57,8 +57,8 @@ func (v vaultCall) createFile(paths []string) error {
 	return v.editAndEncrypt(paths[0], nil, key, true)
 }
 
-// editAndEncrypt opens the text in the editor and writes the result encrypted. If the text is unchanged, it writes only
-// when always is set.
+// editAndEncrypt opens the text in the editor, then encrypts the result and writes it to path. Unchanged text is
+// written only if the "always" argument is true.
 func (v vaultCall) editAndEncrypt(path string, plain []byte, key *vault.Key, always bool) error {
 	if _, err := key.Password(); err != nil { // fail before the user starts editing
 		return err

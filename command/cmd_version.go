@@ -34,8 +34,8 @@ func formatVersion() string {
 		runtime.GOOS, runtime.GOARCH)
 }
 
-// describeCommit returns the commit that the binary was built from. A build in a git clone records it in vcs.revision;
-// after go install, it is part of the module's pseudo-version.
+// describeCommit returns the commit that the binary was built from. The commit comes from vcs.revision for a build in a
+// git clone, and from the module's pseudo-version after `go install`.
 func describeCommit(info *debug.BuildInfo) string {
 	if revision := buildSetting(info, "vcs.revision"); revision != "" {
 		if buildSetting(info, "vcs.modified") == "true" {

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner/report"
 )
 
-// askConsent previews a playbook that needs consent, and asks the user to type the cluster name. Scripts pass the name
-// on the command line instead.
+// askConsent previews a playbook that needs confirmation, and asks the user to confirm by typing the cluster name.
+// Scripts pass the name on the command line instead.
 func (p *program) askConsent(c *cli.Context, plan *control.Plan, name string) error {
 	variable := plan.Unagreed()
 	if variable == "" {
@@ -24,8 +24,8 @@ func (p *program) askConsent(c *cli.Context, plan *control.Plan, name string) er
 		if c.Command.Name == "drill" {
 			how = "--yes NAME"
 		}
-		return usagef("%s needs your consent: --check shows what it would do, and %s gives consent, where NAME is the "+
-			"name of the cluster", name, how)
+		return usagef("%s needs your consent: preview it with --check, then confirm with %s, "+
+			"where NAME is the name of the cluster", name, how)
 	}
 	shown, err := p.newReporter(c, "")
 	if err != nil {

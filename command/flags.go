@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// flagsOf returns a subcommand's flags: first the playbook flags whose names are listed in shared, then the flags in
-// own.
+// flagsOf returns a subcommand's flags. "shared" is a space-separated list of the playbook flags to reuse; the
+// subcommand's own flags follow them.
 func flagsOf(shared string, own ...cli.Flag) []cli.Flag {
 	var flags []cli.Flag
 	all := runFlags()
@@ -66,22 +66,25 @@ func runFlags() []cli.Flag {
 // of ansible-inventory and of other pgrun subcommands, and returns "" for any other flag.
 func refusedFlag(name string) string {
 	for _, refused := range []struct{ names, why string }{
-		{"k ask-pass connection-password-file conn-pass-file", "pgrun asks for no password: write ansible_password: !env NAME into the inventory, or use a key or an agent"},
+		{"k ask-pass connection-password-file conn-pass-file", "pgrun does not prompt for an SSH password: " +
+			"set `ansible_password: !env NAME` in the inventory, or use a key or an agent"},
 		{"b become become-user become-method", "this flag applies to tasks, which only playbooks and pgrun exec run"},
 		{"c connection", "use --local on the host itself"},
-		{"ssh-common-args ssh-extra-args scp-extra-args sftp-extra-args", "write ansible_ssh_common_args into the inventory, or use ~/.ssh/config"},
-		{"m module-name a args", "write pgrun exec PATTERN -m MODULE -a ARGS"},
-		{"start-at-task step", "choose tasks with --tags; pgrun's own roles can simply run again"},
-		{"force-handlers", "write force_handlers: true into the play"},
+		{"ssh-common-args ssh-extra-args scp-extra-args sftp-extra-args", "set ansible_ssh_common_args in the inventory, " +
+			"or use ~/.ssh/config"},
+		{"m module-name a args", "use pgrun exec PATTERN -m MODULE -a ARGS"},
+		{"start-at-task step", "choose tasks with --tags; pgrun's own roles are safe to rerun from the start"},
+		{"force-handlers", "set `force_handlers: true` in the play"},
 		{"flush-cache M module-path", "pgrun has nothing like it: leave it out"},
-		{"T timeout", "write ansible_timeout, in seconds, into the inventory"},
+		{"T timeout", "set ansible_timeout (in seconds) in the inventory"},
 		{"list-tags", "--list-tasks shows the tags of each role"},
-		{"yes", "only pgrun drill has this flag; for a playbook such as restore.yml, write -e consent=NAME"},
+		{"yes", "only pgrun drill has this flag; for a playbook such as restore.yml, use -e consent=NAME"},
 		{"inventory-file", "write --inventory"},
 		{"subset", "write --limit"},
 		{"limit l", "pgrun inventory shows all hosts; --host HOST and --explain HOST show one"},
-		{"vars yaml y toml export", "pgrun inventory --host HOST shows a host's variables as YAML, --list all hosts as JSON"},
-		{"output", "write > FILE after the command"},
+		{"vars yaml y toml export", "pgrun inventory --host HOST shows a host's variables as YAML; " +
+			"--list shows all hosts as JSON"},
+		{"output", "redirect the output with > FILE"},
 		{"playbook-dir", "run pgrun inventory in that directory"},
 	} {
 		if slices.Contains(strings.Fields(refused.names), name) {
@@ -237,7 +240,7 @@ func (a *argParser) addFlag(f flag, value string, has bool) error {
 	if f.value {
 		switch given := func(other string) bool { return strings.HasPrefix(other, text+"=") }; {
 		case strings.Trim(value, " \t\n,") == "" && f.name != "extra-vars":
-			return a.usageErrorf("%s needs a value; this one is empty", text)
+			return a.usageErrorf("%s needs a value, but got an empty string", text)
 		case !f.many && slices.ContainsFunc(a.flags, given):
 			return a.usageErrorf("%s is given twice, but takes only one value: combine the values", text)
 		}

@@ -37,9 +37,9 @@ func inventorySources(c *cli.Context) ([]string, error) {
 	return paths, nil
 }
 
-// defaultSources returns inventory.yml if it exists, and otherwise the inventories from Ansible's settings.
-// inventory.yml wins so that a setting cannot redirect a command to other hosts. If it overrides a setting, ignored
-// names that setting.
+// defaultSources returns inventory.yml if that file exists, and otherwise the inventories from Ansible's settings. The
+// file takes precedence so that a setting cannot redirect a command to other hosts. The second result names the setting
+// that was overridden, if any.
 func defaultSources(cfg ansiblecfg.Config) (paths []string, ignored string) {
 	setting := cfg.Get("defaults", "inventory", "ANSIBLE_INVENTORY")
 	paths = setting.Paths(",")
@@ -55,7 +55,8 @@ func defaultSources(cfg ansiblecfg.Config) (paths []string, ignored string) {
 	return []string{defaultInventory}, ignored
 }
 
-// unlistedOptions returns the options for reading an inventory before any instance exists.
+// unlistedOptions returns the options for reading an inventory without querying EC2, for use before any instance
+// exists.
 func unlistedOptions(paths []string) inventory.Options {
 	return inventory.Options{Playbook: ".", Paths: paths, Listing: inventory.Unlisted}
 }
@@ -72,7 +73,8 @@ func splitTags(c *cli.Context, flag string) []string {
 func playbookName(c *cli.Context) (string, error) {
 	switch c.NArg() {
 	case 0:
-		return "", usagef("which playbook? A file, or one that is built in: %s (pgrun --help)", strings.Join(playbooks.BuiltIns(), ", "))
+		return "", usagef("which playbook? Name a file or a built-in playbook: "+
+			"%s (pgrun --help)", strings.Join(playbooks.BuiltIns(), ", "))
 	case 1:
 		name := c.Args().First()
 		if why := missingCommandHint(name); why != "" {
@@ -89,7 +91,7 @@ func missingCommandHint(name string) string {
 		return "" // a playbook
 	}
 	if name == "ping" {
-		return "pgrun exec all -m ping logs in on every host and changes nothing"
+		return "use `pgrun exec all -m ping` to test the login on every host"
 	}
 	return ""
 }
@@ -138,8 +140,8 @@ func checkTrust(c *cli.Context, playbook string, files *config.Files, problems *
 	files.CheckTrust(trust, chosen, problems)
 }
 
-// loadInventory loads the inventory given on the command line. Inventory scripts get the same trust checks as other
-// files.
+// loadInventory loads the inventory given on the command line. As with other files, it refuses an inventory script that
+// other users could change.
 func loadInventory(c *cli.Context, o inventory.Options, problems *config.Problems) *inventory.Inventory {
 	o.Resolver = net.DefaultResolver
 	o.CheckScript = func(path string) error {
@@ -151,15 +153,16 @@ func loadInventory(c *cli.Context, o inventory.Options, problems *config.Problem
 	return inventory.LoadWith(c.Context, o, problems)
 }
 
-// trustOf returns the trust rules, and a predicate for the files that are exempt from them.
+// trustOf returns the policy that refuses files that other users could change. The second result reports whether a file
+// is exempt from the policy.
 func trustOf(c *cli.Context, playbook string) (trust config.Trust, chosen func(path string) bool) {
 	trust, all := config.NewTrust(), trustsAll(c)
 	trust.Consent = "add --" + trustFlag + " (or set " + trustVariable + "=1) if you trust everyone who can change it"
 	return trust, func(path string) bool { return all || os.Geteuid() != 0 && isNamedFile(c, playbook, path) }
 }
 
-// isNamedFile reports whether the command line names the file itself, or names an inventory whose directory contains
-// the file.
+// isNamedFile reports whether the user chose a file on the command line, either directly or by naming an inventory
+// whose directory contains the file.
 func isNamedFile(c *cli.Context, playbook, path string) bool {
 	if path == playbook && !slices.Contains(playbooks.BuiltIns(), playbook) {
 		return true

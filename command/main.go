@@ -28,8 +28,8 @@ import (
 	"github.com/pgrun/pgrun/runner/worker"
 )
 
-// Main runs the command line and returns the exit code. The caller passes self and registry, so that a program with
-// custom roles can reuse the whole command line.
+// Main runs the command line and returns the exit code. A program with custom roles can reuse the whole command line by
+// passing its own worker.Self and registry.
 func Main(self worker.Self, registry runner.Registry, args []string) int {
 	p := &program{self: self, registry: registry, stdout: os.Stdout, stderr: os.Stderr}
 	if len(args) > 0 {

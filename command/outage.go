@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-// checkOutage does a dry run to estimate how long clients would be unable to write. It returns false, before anything
-// is changed, if that exceeds the limit. A failure in the dry run is reported and also returns false.
+// checkOutage does a dry run to estimate how long clients would be unable to write. If the estimate exceeds the limit
+// or the dry run fails, checkOutage reports the failure and returns false.
 func (p *program) checkOutage(ctx context.Context, plan *control.Plan, summary *control.Summary, limit time.Duration,
 	o control.Operator) bool {
 	refused := false

@@ -45,8 +45,8 @@ func (p *program) stdoutReporter(c *cli.Context, next string) report.Reporter {
 	return report.Terminal(p.stdout, func() (int, int) { return terminalSize(p.stdout) }, o)
 }
 
-// howToConnect returns a hint about `pgrun connect` to show after site.yml. It is empty with --local, because the hosts
-// are not clients.
+// howToConnect returns a hint about `pgrun connect` to show after site.yml. It returns "" with --local, because pgrun
+// is then running on a cluster host, not on a client.
 func howToConnect(o control.Options) string {
 	if !o.Playbook.BuiltIn || o.Playbook.Path != sitePlaybook || o.Local {
 		return ""

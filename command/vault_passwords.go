@@ -125,8 +125,8 @@ func promptKey(label string, isNew bool) *vault.Key {
 	})
 }
 
-// checkScript rejects a password script named in ansible.cfg if other users could change either the script or
-// ansible.cfg.
+// checkScript checks a vault password script that ansible.cfg names. It returns an error if other users could change
+// either file.
 func checkScript(c *cli.Context, file ansiblecfg.Setting) error {
 	if file.File == "" || trustsAll(c) || !vault.IsScript(file.Path()) {
 		return nil

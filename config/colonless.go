@@ -18,7 +18,7 @@ type colonless struct {
 	key, cut *yaml.Node // key and value of the preceding entry, if a comma cut that value short; otherwise nil
 }
 
-// findColonless records all keys without a colon below a node.
+// findColonless walks the tree below n and records each mapping key that has no colon.
 func (s *source) findColonless(n *yaml.Node, text *cursor) {
 	var before colonless
 	for i, child := range n.Content {
@@ -87,8 +87,8 @@ func (f *Files) lookupColonless(key *yaml.Node) (colonless, bool) {
 	return found, ok
 }
 
-// CheckComma adds a problem and returns true if a key is really the rest of the previous value, like b in {search_path:
-// a,b}. path is the key path of the mapping.
+// CheckComma detects a value that YAML has split at a comma: in {search_path: a,b}, "b" becomes a key. For such a key,
+// it adds a problem and returns true. path is the key path of the mapping.
 func (f *Files) CheckComma(key *yaml.Node, path string, p *Problems) bool {
 	found, _ := f.lookupColonless(key)
 	if found.cut == nil {
@@ -101,8 +101,8 @@ func (f *Files) CheckComma(key *yaml.Node, path string, p *Problems) bool {
 	return true
 }
 
-// checkMisreadKey adds a problem and returns true if a map key is really a value or part of one. A map accepts any key,
-// so no other check would catch this.
+// checkMisreadKey detects a value, or part of a value, that YAML has parsed as a map key. For such a key, it adds a
+// problem and returns true. No other check would notice, because a map accepts any key.
 func (d *decoder) checkMisreadKey(key *yaml.Node, path string) bool {
 	if _, ok := d.files.lookupColonless(key); !ok {
 		return false
@@ -122,6 +122,6 @@ func (d *decoder) checkMisreadKey(key *yaml.Node, path string) bool {
 func (d *decoder) warnColonless(key *yaml.Node, path string) {
 	if _, ok := d.files.lookupColonless(key); ok {
 		d.problems.Warn(d.files.Pos(key), JoinPath(path, key.Value),
-			"has no colon, so its value is null: write the value, or %s: null", clipValue(key.Value))
+			"has no colon, so its value is null: add a colon and a value, or write %s: null", clipValue(key.Value))
 	}
 }

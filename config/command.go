@@ -21,14 +21,14 @@ type Command struct {
 	dir  string // directory of the file that defines the command
 }
 
-// IsSet reports whether there is a program.
+// IsSet reports whether a command is configured.
 func (c Command) IsSet() bool { return len(c.argv) > 0 }
 
-// MarshalYAML returns the list.
+// MarshalYAML returns the program and its arguments as a list.
 func (c Command) MarshalYAML() (any, error) { return c.argv, nil }
 
-// Output runs the program without a shell, in the directory of the file that defines it, and returns its output. It
-// times out after 30 seconds.
+// Output runs the command without a shell and returns its output. The working directory is that of the YAML file that
+// defines the command. The timeout is 30 seconds.
 func (c Command) Output(ctx context.Context, input []byte) (string, error) {
 	text, err := runCommand(ctx, c.dir, c.argv, input, maxSecret)
 	if err != nil {
@@ -84,7 +84,8 @@ func runCommand(ctx context.Context, dir string, argv []string, input []byte, li
 	case ctx.Err() != nil:
 		return "", ctx.Err()
 	case errors.Is(err, exec.ErrWaitDelay):
-		return "", errors.New("left a process behind that may still print: redirect that process's output (>/dev/null 2>&1)")
+		return "", errors.New("left a process behind that still holds the output open: " +
+			"redirect that process's output (>/dev/null 2>&1)")
 	case errors.As(err, &exit):
 		return "", fmt.Errorf("%w%s", exit, stderrTail(stderr.String()))
 	case errors.As(err, &start): // the caller adds the program's name

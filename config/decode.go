@@ -37,7 +37,7 @@ func Decode(f *Files, n *yaml.Node, into any, path string, p *Problems) {
 	d.decodeValue(n, out.Elem(), path)
 }
 
-// DecodeText runs on the host. It decodes a section that Encode wrote.
+// DecodeText decodes a role's settings from the YAML that Encode wrote. It runs on the managed host.
 func DecodeText(text string, into any) error {
 	var files Files
 	var problems Problems
@@ -72,7 +72,7 @@ func (d *decoder) decodeValue(n *yaml.Node, out reflect.Value, path string) {
 	}
 	switch {
 	case n.Kind == yaml.AliasNode:
-		d.addProblem(n, path, "an alias that was not resolved")
+		d.addProblem(n, path, "this YAML alias was not resolved")
 	case d.decodeSourced(n, out, path):
 	case out.Kind() == reflect.Pointer:
 		if out.IsNil() {
@@ -164,7 +164,8 @@ func (d *decoder) decodeMap(n *yaml.Node, out reflect.Value, path string) {
 	}
 }
 
-// decodeEntry decodes a key and its value into a map, on top of the key's existing value.
+// decodeEntry decodes one entry into a map. If the map already has the key, the new value is decoded on top of the old
+// one.
 func (d *decoder) decodeEntry(name, value *yaml.Node, out reflect.Value, path string) {
 	if d.checkMisreadKey(name, path) {
 		return
@@ -195,7 +196,7 @@ func (d *decoder) decodeEntry(name, value *yaml.Node, out reflect.Value, path st
 
 func (d *decoder) decodeList(n *yaml.Node, out reflect.Value, path string) {
 	if n.Kind != yaml.SequenceNode {
-		d.addProblem(n, path, "a list is expected, not %s: write [a, b], or a line \"- a\" for each", describeNode(n))
+		d.addProblem(n, path, "a list is expected, not %s: write [a, b], or one \"- a\" line per item", describeNode(n))
 		return
 	}
 	items := reflect.MakeSlice(out.Type(), len(n.Content), len(n.Content))
@@ -225,9 +226,9 @@ func (d *decoder) checkTag(n *yaml.Node, path string) bool {
 	case isPlainTag(n):
 		return true
 	case n.Tag == tagDerived:
-		d.addProblem(n, path, "the template uses a secret, but this key does not accept secrets: write the value itself")
+		d.addProblem(n, path, "the template uses a secret, but this key does not accept secrets: use a literal value")
 	case isSource(n):
-		d.addProblem(n, path, "%s is for secrets, but this key does not accept secrets: write the value itself", n.ShortTag())
+		d.addProblem(n, path, "%s is for secrets, but this key does not accept secrets: use a literal value", n.ShortTag())
 	default:
 		d.addProblem(n, path, syntax.UnknownTag)
 	}
@@ -240,10 +241,10 @@ func (d *decoder) isTemplate(n *yaml.Node) bool {
 }
 
 // notTemplate is the message for a template in a place where templates are not rendered.
-const notTemplate = `this value is not a template: write the value itself, or !unsafe "..." if it has braces`
+const notTemplate = `templates are not supported here: use a literal value, or !unsafe "..." to keep the braces as text`
 
-// decodeAny decodes into an any: a map[string]any, []any, string, int, float64, bool or nil, or a Secret if the node
-// names a secret source.
+// decodeAny decodes into a value of type any. The result is a map[string]any, []any, string, int, float64, bool or nil.
+// A secret source such as !env gives a Secret.
 func (d *decoder) decodeAny(n *yaml.Node, out reflect.Value, path string) {
 	if out.NumMethod() != 0 {
 		panic("config: " + path + ": cannot decode into a " + out.Type().String())
@@ -280,7 +281,7 @@ func (d *decoder) untypedValue(n *yaml.Node, path string) any {
 	case yaml.ScalarNode:
 		return d.untypedScalar(n, path)
 	}
-	d.addProblem(n, path, "an alias that was not resolved")
+	d.addProblem(n, path, "this YAML alias was not resolved")
 	return nil
 }
 

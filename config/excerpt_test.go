@@ -132,10 +132,10 @@ func TestSourcesWithinCommands(t *testing.T) {
 
 func TestTemplates(t *testing.T) {
 	for text, want := range map[string]string{
-		`name: "{{ env }}"`:              `f.yml:1:7: role.name: this value is not a template: write the value itself`,
-		`password: "a{{ b }}c"`:          `f.yml:1:11: role.password: this value is not a template`,
-		`custom: {a: ["{{ b }}"]}`:       `f.yml:1:14: role.custom.a[0]: this value is not a template`,
-		`name: "{% if a %}b{% endif %}"`: `f.yml:1:7: role.name: this value is not a template`,
+		`name: "{{ env }}"`:              `f.yml:1:7: role.name: templates are not supported here: use a literal value`,
+		`password: "a{{ b }}c"`:          `f.yml:1:11: role.password: templates are not supported here`,
+		`custom: {a: ["{{ b }}"]}`:       `f.yml:1:14: role.custom.a[0]: templates are not supported here`,
+		`name: "{% if a %}b{% endif %}"`: `f.yml:1:7: role.name: templates are not supported here`,
 		`name: !unsafe "{{ env }}"`:      "",
 		`custom: !unsafe "{{ env }}"`:    "",
 		`name: "{{ or }"`:                "",

@@ -41,7 +41,7 @@ func (f *Files) Opened() []string {
 	return slices.Clone(f.opened)
 }
 
-// Named returns the sorted arguments of all uses of a source tag, such as the paths after !file.
+// Named returns the arguments of every use of a tag, sorted. For !file, these are the file paths.
 func (f *Files) Named(tag string) []string {
 	var names []string
 	for _, n := range f.secretSources() {
@@ -56,10 +56,10 @@ func (f *Files) Named(tag string) []string {
 // Load reads and parses a YAML file, and resolves its aliases and merge keys. On failure it returns nil and adds the
 // reason to p.
 func (f *Files) Load(path string, p *Problems) *yaml.Node {
-	return f.LoadWith(path, "write what it should contain", p)
+	return f.LoadWith(path, "add the missing content", p)
 }
 
-// LoadWith is like Load. The holds argument is the hint to show if the file is empty.
+// LoadWith is like Load, but shows the "holds" argument as a hint if the file is empty.
 func (f *Files) LoadWith(path, holds string, p *Problems) *yaml.Node {
 	text, ok := f.readInput(path, p)
 	if !ok {
@@ -73,7 +73,7 @@ func (f *Files) LoadWith(path, holds string, p *Problems) *yaml.Node {
 func (f *Files) LoadVars(path string, p *Problems) *yaml.Node {
 	n := f.LoadWith(path, "", p)
 	if n != nil && n.Kind != yaml.MappingNode {
-		p.Add(f.Pos(n), "", "a file of variables is a mapping (name: value), not %s", kindOf(n))
+		p.Add(f.Pos(n), "", "a file of variables must be a mapping (name: value), not %s", kindOf(n))
 		return nil
 	}
 	return n
@@ -81,7 +81,7 @@ func (f *Files) LoadVars(path string, p *Problems) *yaml.Node {
 
 // Parse is like Load for YAML in memory. name is used as the file name.
 func (f *Files) Parse(name string, text []byte, p *Problems) *yaml.Node {
-	return f.parseSource(&source{name: name, text: text, emptyHint: "write what it should contain"}, p)
+	return f.parseSource(&source{name: name, text: text, emptyHint: "add the missing content"}, p)
 }
 
 // Pos returns a node's position. A mapping created by Merge has the position of its first key.
@@ -124,7 +124,7 @@ func (f *Files) setPos(n *yaml.Node, s *source, line, column int) {
 	n.Line, n.Column, f.nodes[n] = line, column, s
 }
 
-// ReadFile reads a hand-written file, up to the size limit for YAML files, and strips a byte order mark. Its errors do
+// ReadFile reads a text file and strips any byte order mark. The size limit is the same as for YAML files. Errors do
 // not include the path.
 func ReadFile(path string) ([]byte, error) {
 	text, err := readFile(path, maxFile)
@@ -164,7 +164,7 @@ func suggestSibling(path string) string {
 	return ""
 }
 
-var errLarge = errors.New("the most that pgrun reads of one file")
+var errLarge = errors.New("which is pgrun's size limit for this file")
 
 // readFile reads a file of at most limit bytes. Its errors do not include the path.
 func readFile(path string, limit int64) ([]byte, error) {
@@ -232,8 +232,8 @@ func (f *Files) LoadText(path string, p *Problems) (string, Placer) {
 	return string(s.text), f.newPlacer(s)
 }
 
-// Unwritten returns a Placer for text that is not in a file, such as a program's output. Messages show no excerpt of
-// it.
+// Unwritten returns a Placer, which assigns positions to nodes, for text that is not in a file, such as a program's
+// output. Messages show no excerpt of that text.
 func (f *Files) Unwritten(name string, p *Problems) Placer {
 	return f.newPlacer(&source{name: name, problems: p, closed: true})
 }

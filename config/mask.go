@@ -27,8 +27,8 @@ type Masker struct {
 	patterns [][]byte // longest first
 }
 
-// Add registers secrets. Each is masked as a whole and line by line, both verbatim and encoded for base64, URLs, JSON,
-// shells and SQL.
+// Add registers secrets to mask. A secret is masked both as a whole and line by line. Its base64, URL, JSON, shell and
+// SQL encodings are masked too.
 func (m *Masker) Add(values ...string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -172,9 +172,9 @@ func shellEscape(value string) string {
 	return strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(value)
 }
 
-// base64Forms returns the value in base64, both alone and as part of a longer string (user:password). In a longer
-// string it can start at any of the three bytes of a base64 group, and its first characters also depend on the
-// preceding text.
+// base64Forms returns the base64 encodings of a value, both alone and embedded in a longer string such as
+// user:password. An embedded value has three encodings, one for each offset in a 3-byte group. The first encoded
+// characters also depend on the preceding text.
 func base64Forms(value string) []string {
 	var list []string
 	for _, encoding := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
@@ -194,8 +194,8 @@ func base64Forms(value string) []string {
 	return list
 }
 
-// SecretsIn returns the values of all Secrets in a Go value, and any strings in it that look like secrets. A server
-// setting may contain a key, for example, and diffs would show it.
+// SecretsIn returns the values of all Secrets in v. It also returns plain strings that look secret, such as an
+// encryption key in a server setting, which a diff would otherwise show.
 func SecretsIn(v any) []string {
 	s := secretSearch{seen: map[visit]bool{}}
 	s.walkValue(reflect.ValueOf(v))
@@ -270,7 +270,8 @@ func (s *secretSearch) collectFromString(text string) {
 	}
 }
 
-// addCandidate collects a string, unless it is so short that unrelated output could contain it.
+// addCandidate records a string as a possible secret. It skips short strings, which could also occur in unrelated
+// output.
 func (s *secretSearch) addCandidate(text string) {
 	if len(text) >= Shortest {
 		s.found = append(s.found, text)
@@ -284,7 +285,7 @@ func (s *secretSearch) walkPointer(v reflect.Value) {
 	}
 }
 
-// collectSecret reads a Secret without calling Interface, because it may be in an unexported field.
+// collectSecret records the value of a Secret. It avoids reflect.Value.Interface, which panics on an unexported field.
 func (s *secretSearch) collectSecret(v reflect.Value) {
 	if value := v.Field(0); !value.IsNil() && value.Elem().Len() > 0 {
 		s.found = append(s.found, value.Elem().String())

@@ -104,9 +104,9 @@ func Merge(under, over *yaml.Node) *yaml.Node { return Merger{}.Merge(under, ove
 // same inputs share their values.
 type Merger map[[2]*yaml.Node]*yaml.Node
 
-// Merge returns the result of merging the node over into the node under. Mappings merge recursively; a list, scalar or
-// null in over replaces the value in under. Neither input is modified. The result shares their values, so each value
-// keeps its position.
+// Merge merges two nodes; "over" takes precedence over "under". Mappings merge recursively, but a list, scalar or null
+// replaces the earlier value. Neither input is modified. The result shares nodes with the inputs, so each value keeps
+// its source position.
 func (m Merger) Merge(under, over *yaml.Node) *yaml.Node {
 	switch {
 	case over == nil:

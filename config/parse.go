@@ -54,7 +54,8 @@ func (s *source) reportSyntaxError(err error, p *Problems) {
 	p.Add(s.posAt(at), "", "%s", advice)
 }
 
-// registerDocument records the positions of a document's nodes, and returns the same result as parseSource.
+// registerDocument records the positions of a document's nodes. It returns the root with aliases and merge keys
+// resolved, or nil on error.
 func (f *Files) registerDocument(s *source, root *yaml.Node, p *Problems) *yaml.Node {
 	w := walk{
 		files: f, source: s, problems: p,
@@ -224,8 +225,8 @@ func (w *walk) measureNode(n *yaml.Node) extent {
 	return e
 }
 
-// checkTag rejects unknown tags, and the !secret tag that only Resolve may produce. A rejected value becomes null, so
-// that nothing uses it.
+// checkTag rejects unknown tags. It also rejects !secret, an internal tag that only Resolve may produce. A rejected
+// value becomes null, so that nothing uses it.
 func (w *walk) checkTag(n *yaml.Node) {
 	if isPlainTag(n) || isSource(n) && n.Tag != tagDerived || w.source.sent && n.ShortTag() == tagSecret {
 		return
@@ -266,8 +267,8 @@ func (w *walk) expandAliases(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// mergeKeys replaces << with the merged keys that the mapping does not define itself. If several merged mappings have a
-// key, the first one wins.
+// mergeKeys expands the YAML merge key (<<) in a mapping. The mapping's own keys take precedence. If several merged
+// mappings have the same key, the first mapping wins.
 func (w *walk) mergeKeys(n *yaml.Node) {
 	var own, brought []*yaml.Node
 	for i := 0; i+1 < len(n.Content); i += 2 {

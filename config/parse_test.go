@@ -47,7 +47,7 @@ func TestParseReportsPositionAndFix(t *testing.T) {
 		{"a: {b: 1\n\nc: 2\n", "f.yml:1:4: the mapping that begins here is not closed: write } after its last value"},
 		{"- a\nb: 1\n", "f.yml:2:1: a list ends here"},
 		{"a: @x\n", "f.yml:1:4: a value cannot begin with this character"},
-		{"a: 'it's'\n", "f.yml:1:7: the value ends with this quote: write '' for a quote in it"},
+		{"a: 'it's'\n", "f.yml:1:7: the value ends with this quote: write '' for a quote inside the value"},
 		{"a: \"\\q\"\n", "f.yml:1:5: an unknown escape"},
 		{"a: &a [*a]\n", "f.yml:1:4: contains itself"},
 		{"a: {{ x }}\n", "f.yml:1:5: a value that begins with {{ needs quotes"},
@@ -64,7 +64,7 @@ func TestParseReportsPositionAndFix(t *testing.T) {
 		{"a: {db[1:3]\": {}}\n", "f.yml:1:5: a name or value with a bracket in it: write quotes around it"},
 		{"a: {b: 1 c: 2}\n", "f.yml:1:11: a second \": \" in a value: a comma is missing before the key"},
 		{"a: {\n  b: {c: 1},\n  d: {e: 1,\n  f: {g: 1}}\n", "f.yml:3:6: the mapping that begins here is not closed"},
-		{"a:\n  b:\n  - c: 1\n   d: 1\n", "f.yml:4:4: this line begins in column 4, and line 3 in column 5"},
+		{"a:\n  b:\n  - c: 1\n   d: 1\n", "f.yml:4:4: this line begins in column 4, but line 3 begins in column 5"},
 		{"a: {b: 1} c\n", "f.yml:1:11: nothing may follow the value"},
 		{"a: 1\n&: x\n", "f.yml:2:1: quote a value that begins with & or *"},
 		{"a: \"x\\xZZ\"\n", "f.yml:1:"},
@@ -77,8 +77,9 @@ func TestParseReportsPositionAndFix(t *testing.T) {
 		{"a:\n- http://b\n  c: 1\n", "f.yml:3:4: a second \": \""},
 		{"a:\n   b: 1\n    c:\n      d: 1\n", "f.yml:3:5: this line is indented deeper than the one above it, which " +
 			"already has a value: begin both in the same column"},
-		{"a:\n   b:\n     c: 1\n  d: 1\n", "f.yml:4:3: this line begins in column 3, and line 2 in column 4: begin both in the same column"},
-		{"a:\n  b:\n      c:\n        d: 1\n   e: 1\n", "f.yml:5:4: this line begins in column 4, and line 2 in column 3"},
+		{"a:\n   b:\n     c: 1\n  d: 1\n", "f.yml:4:3: this line begins in column 3, " +
+			"but line 2 begins in column 4: indent both lines equally"},
+		{"a:\n  b:\n      c:\n        d: 1\n   e: 1\n", "f.yml:5:4: this line begins in column 4, but line 2 begins in column 3"},
 		{"a:\n  - b: 1\n     c: 1\n", "f.yml:3:6: this line is indented deeper"},
 		{"a: 1\n---\nb: 2\n", "f.yml:2:1: a second YAML document"},
 		{"[db]\nhost1 x=y\n", "f.yml:2:"},
@@ -128,7 +129,7 @@ func TestLoadRejectsNonRegularFiles(t *testing.T) {
 	for path, want := range map[string]string{
 		dir:                               ": is a directory",
 		filepath.Join(dir, "missing.yml"): "missing.yml: there is no such file",
-		large: "large.yml: is larger than 4096 KiB, the most that pgrun reads of one file: " +
+		large: "large.yml: is larger than 4096 KiB, which is pgrun's size limit for this file: " +
 			"split it",
 	} {
 		var files config.Files

@@ -70,7 +70,8 @@ func (p *Problems) Warn(pos Pos, path, format string, args ...any) {
 	p.addProblem(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...), Warning: true})
 }
 
-// addProblem ignores duplicates, which occur because a shared section is decoded once per host.
+// addProblem records a problem unless it is a duplicate. Duplicates occur because settings that hosts share are decoded
+// once per host.
 func (p *Problems) addProblem(problem Problem) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -151,8 +152,8 @@ func (p *Problems) Err() error {
 	return nil
 }
 
-// Absorb adds the problems in an error returned by another Problems. Any other error becomes a problem without a
-// position.
+// Absorb adds the problems that err contains, if err came from Problems.Err. Any other error is added as a single
+// problem without a position.
 func (p *Problems) Absorb(err error) {
 	var list *Error
 	switch {
@@ -191,13 +192,14 @@ func Printable(text string) string {
 	}, text)
 }
 
-// Missing adds a problem about something missing. It is shown only if no other problem explains it.
+// Missing adds a problem about a missing value. The problem is suppressed if another problem, such as a mistyped key,
+// explains why the value is missing.
 func (p *Problems) Missing(pos Pos, path, format string, args ...any) {
 	p.addProblem(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...), missing: true})
 }
 
-// Explain records that an earlier problem, such as a mistyped key, explains anything missing at or below path. An empty
-// path means all paths.
+// Explain suppresses "missing value" problems at or below path. Call it after reporting their cause, such as a mistyped
+// key. An empty path means all paths.
 func (p *Problems) Explain(path string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -206,8 +208,8 @@ func (p *Problems) Explain(path string) {
 	}
 }
 
-// rootCauses returns either the errors or the warnings. It omits reports of missing values that another problem
-// explains, unless those reports are the only ones.
+// rootCauses returns either the errors or the warnings. It omits the "missing value" problems that Explain suppressed,
+// unless nothing else would remain.
 func (p *Problems) rootCauses(warnings bool) []Problem {
 	var list, follow []Problem
 	for _, problem := range p.list {

@@ -38,8 +38,8 @@ func Revealing(text []byte) int {
 	return 0
 }
 
-// redactLine hides possible secrets in a line, and returns the adjusted column. from lists the columns where known
-// secrets start.
+// redactLine hides possible secrets in a line. It returns the new line and the column's position in it. The "from"
+// argument lists the columns where known secrets start.
 func redactLine(line string, column int, from []int) (string, int) {
 	caret, end := byteOffset(line, column), 0
 	var shown strings.Builder
@@ -96,8 +96,8 @@ func byteOffset(line string, column int) int {
 	return len(line)
 }
 
-// secretEnd returns the end of the value at the start of text. A password may contain any character, so only a properly
-// quoted value ends before the end of the line.
+// secretEnd returns the end offset of the secret that text begins with. A properly quoted secret ends at its closing
+// quote. Any other secret extends to the end of the line, because a password may contain any character.
 func secretEnd(text string) int {
 	if !quoted.MatchString(text) {
 		return len(text)
@@ -129,9 +129,9 @@ var keyAndValue = regexp.MustCompile(`([\w.-]+)["']?(?:\s*[:=]\s*|\s+)`)
 // userInfo matches the user and password in a URL. It extends to the last @, because a password may contain one.
 var userInfo = regexp.MustCompile(`([A-Za-z][\w+.-]*://)[^\s"'<>]*@`)
 
-// HideByKey hides the values of keys that look secret. It is for text from other programs, whose secrets pgrun does not
-// know. It hides the rest of the key's line, any following lines that are indented further, and the user info in URLs.
-// The parameter instead is the replacement text. Lines for which known returns true are left unchanged.
+// HideByKey redacts output of other programs, whose secrets pgrun does not know. After a key that looks secret, it
+// hides the rest of the line and any following lines that are indented further. It also hides the user info in URLs.
+// The "instead" argument is the replacement text. A line is left unchanged if known(line) is true.
 func HideByKey(text, instead string, known func(line string) bool) string {
 	lines := strings.Split(text, "\n")
 	below := -1 // indentation of the current secret key; lines indented further belong to it

@@ -41,8 +41,8 @@ type Secret struct {
 // NewSecret returns a value as a Secret.
 func NewSecret(value string) Secret { return Secret{value: &value} }
 
-// Reveal returns the value, or "" if the secret is not set or not resolved. The controller resolves a secret only when
-// it sends it.
+// Reveal returns the value, or "" if the secret is not set or not yet fetched. The controller fetches a secret only
+// when sending it to a host.
 func (s Secret) Reveal() string {
 	if s.value == nil {
 		return ""
@@ -50,7 +50,7 @@ func (s Secret) Reveal() string {
 	return *s.value
 }
 
-// IsSet reports whether the secret has a non-empty value or an unresolved source.
+// IsSet reports whether the secret has a non-empty value, or a source such as !env that is not fetched yet.
 func (s Secret) IsSet() bool { return s.unresolved || s.value != nil && *s.value != "" }
 
 func (s Secret) String() string { return hidden }
@@ -81,13 +81,14 @@ func isSource(n *yaml.Node) bool {
 	return false
 }
 
-// IsSource reports whether a node is a well-formed secret source. Such a node contains no secret itself.
+// IsSource reports whether a node is a well-formed reference to a secret, such as !env NAME. Such a node does not
+// contain the secret itself.
 func IsSource(n *yaml.Node) bool {
 	return isSource(n) && sourceFault(n) == ""
 }
 
-// decodeSecret decodes a Secret. A secret with a source counts as set, but has no value until Resolve is called. A
-// malformed secret also counts as set, so that it is not reported a second time as missing.
+// decodeSecret decodes a Secret. A reference such as !env NAME counts as set, but has no value until Resolve is called.
+// A malformed secret also counts as set, so that it is not additionally reported as missing.
 func (d *decoder) decodeSecret(n *yaml.Node, out reflect.Value, path string) {
 	if n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode {
 		out.Set(reflect.ValueOf(NewSecret(n.Value)))
@@ -168,7 +169,7 @@ func cleanSecret(pos Pos, what, value string) (string, error) {
 	case value == "":
 		return "", fmt.Errorf("%s is empty", what)
 	case !utf8.ValidString(value) || strings.ContainsRune(value, 0):
-		return "", fmt.Errorf("%s is not text: a secret is UTF-8 without NUL bytes", what)
+		return "", fmt.Errorf("%s is not text: a secret must be UTF-8 without NUL bytes", what)
 	}
 	for _, remark := range remarks {
 		if pos.source != nil && pos.source.problems != nil {
@@ -178,9 +179,9 @@ func cleanSecret(pos Pos, what, value string) (string, error) {
 	return value, nil
 }
 
-// trimSecret strips a byte order mark and trailing empty lines. It returns a warning for each kind of invisible
-// character that it finds, because other programs may read the same file differently. Spaces are kept, because a
-// cluster's password may include them.
+// trimSecret strips a byte order mark and trailing empty lines. It keeps leading and trailing spaces, which may be part
+// of a password in use. It returns a warning for each of these three cases, because other programs may read the same
+// file differently.
 func trimSecret(value string) (secret string, remarks []string) {
 	value, marked := strings.CutPrefix(value, bom)
 	if marked {
@@ -195,8 +196,8 @@ func trimSecret(value string) (secret string, remarks []string) {
 		remarks = append(remarks, "ends with empty lines, which pgrun leaves out: delete them")
 	}
 	if strings.TrimSpace(value) != value {
-		remarks = append(remarks, "has a space at its beginning or end, which counts as part of the secret: delete the "+
-			"space, unless the password that clients use includes it too")
+		remarks = append(remarks, "has a space at its beginning or end, which counts as part of the secret: "+
+			"delete the space, unless it really is part of the password")
 	}
 	return value, remarks
 }

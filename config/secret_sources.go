@@ -23,7 +23,8 @@ type resolved struct {
 	err   error
 }
 
-// fetchOnce returns the value of a source. It fetches it on first use and caches it.
+// fetchOnce returns the value of a secret source such as !env or !file. The value is fetched on first use and then
+// cached.
 func (f *Files) fetchOnce(ctx context.Context, n *yaml.Node) (string, error) {
 	if fault := sourceFault(n); fault != "" {
 		return "", errors.New(fault)
@@ -128,8 +129,8 @@ var (
 	secretName    = regexp.MustCompile(`^(arn:[a-z-]+:secretsmanager:[a-z0-9-]+:\d{12}:secret:)?[\w/+=.@-]+(#.+)?$`)
 )
 
-// storedFault returns the syntax error in a parameter or secret name, or "". It does not quote the name, which may be
-// the secret itself.
+// storedFault returns the syntax error in the name after !ssm or !secretsmanager, or "". The message omits the name, in
+// case the user wrote the secret there by mistake.
 func storedFault(n *yaml.Node) string {
 	switch {
 	case n.ShortTag() == TagSSM && !parameterName.MatchString(n.Value):
@@ -161,7 +162,8 @@ func ReadSecret(path string) (Secret, error) {
 	return NewSecret(value), err
 }
 
-// SameSecret reports whether a stored value equals secret, after the trimming applied to all sources.
+// SameSecret reports whether a stored value equals secret. It first trims the stored value in the same way as any
+// fetched secret.
 func SameSecret(stored string, secret Secret) bool {
 	value, err := cleanSecret(Pos{}, "", stored)
 	return stored == secret.Reveal() || err == nil && value == secret.Reveal()

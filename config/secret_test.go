@@ -106,7 +106,7 @@ func TestResolveReportsWhatFailed(t *testing.T) {
 		"pg.d: the file " + dir + ": is a directory",
 		"pg.e: the command /nowhere/x: there is no such file",
 		"pg.f: the file " + dir + "/empty is empty",
-		"pg.h: the command sh: left a process behind that may still print: redirect that process's output",
+		"pg.h: the command sh: left a process behind that still holds the output open: redirect that process's output",
 		"pg.g: the command sh: printed more than 64 KiB",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -8,9 +8,9 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Resolve returns a copy of a node in which !env, !file and the other sources are replaced by their values, as scalars
-// tagged !secret. A path is relative to the file that contains it. Each source is fetched at most once per Files. The
-// error is an *Error that lists all failures. path is the key path of the node.
+// Resolve returns a copy of a node in which secret sources such as !env and !file are replaced by their values, tagged
+// !secret. A relative file name is resolved against the directory of its YAML file. f fetches each source at most once.
+// The error is an *Error that lists all failures. The path argument is the key path of the node.
 func (f *Files) Resolve(ctx context.Context, n *yaml.Node, path string) (*yaml.Node, error) {
 	return f.resolveAll(ctx, n, path, func(*yaml.Node) bool { return true })
 }
@@ -34,7 +34,7 @@ func (f *Files) resolveAll(ctx context.Context, n *yaml.Node, path string, shoul
 	return result, nil
 }
 
-// resolveSource returns the node that replaces a source.
+// resolveSource returns the node that replaces a secret source such as !env NAME.
 func (f *Files) resolveSource(ctx context.Context, n *yaml.Node, path string, shouldFetch fetchFilter,
 	p *Problems) *yaml.Node {
 	made := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!env", Value: "UNKNOWN"} // a placeholder; hosts never fetch sources
@@ -50,7 +50,7 @@ func (f *Files) resolveSource(ctx context.Context, n *yaml.Node, path string, sh
 	return made
 }
 
-// resolveNode copies only the nodes that contain a source.
+// resolveNode replaces the secret sources below n. Subtrees without a secret source are shared, not copied.
 func (f *Files) resolveNode(ctx context.Context, n *yaml.Node, path string, shouldFetch fetchFilter,
 	p *Problems) *yaml.Node {
 	if n == nil {

@@ -52,7 +52,7 @@ func (d *decoder) reportUnknownKey(n *yaml.Node, at int, out reflect.Value, path
 	if d.isRestOfSecret(n, at, out) {
 		pos := d.files.Pos(name)
 		pos.secret = true
-		d.problems.Add(pos, path, "a secret with a comma in it: write quotes around it")
+		d.problems.Add(pos, path, "this secret contains a comma: put the secret in quotes")
 		return
 	}
 	key, value, colon := strings.Cut(name.Value, ":")

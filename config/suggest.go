@@ -35,7 +35,7 @@ func differsByWord(name, candidate string, distance int) bool {
 	return len(a) > 0 && len(b) > 0 && distance > max(1, len(strings.Join(a, "_"))/2, len(strings.Join(b, "_"))/2)
 }
 
-// expandAbbreviation returns the known name that name abbreviates word by word: stats_password gives
+// expandAbbreviation returns the known name for an abbreviated one, comparing word by word: stats_password gives
 // statistics_password. It returns "" unless exactly one known name fits.
 func expandAbbreviation(name string, known []string) string {
 	found := ""
@@ -62,7 +62,7 @@ func expandAbbreviation(name string, known []string) string {
 	return found
 }
 
-// isSubsequence reports whether word contains all of letters, in order.
+// isSubsequence reports whether the given letters all occur in word, in the same order.
 func isSubsequence(letters, word string) bool {
 	for _, letter := range letters {
 		at := strings.IndexRune(word, letter)

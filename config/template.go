@@ -16,8 +16,8 @@ const tagDerived = "!derived"
 // unrenderedPrefix starts the comment on a template that could not be rendered.
 const unrenderedPrefix = "not rendered: "
 
-// IsTemplate reports whether a string in a section is a template: it contains {{ and }}, or {% and %}, and is not
-// tagged !unsafe. Passwords and settings may contain other braces.
+// IsTemplate reports whether a string is a Jinja template: it contains "{{ ... }}" or "{% ... %}" and is not tagged
+// !unsafe. Other braces do not count, because passwords and settings may contain them.
 func IsTemplate(n *yaml.Node) bool {
 	has := func(opens, closes string) bool {
 		return strings.Contains(n.Value, opens) && strings.Contains(n.Value, closes)

@@ -41,8 +41,8 @@ func isPublic(path string) bool {
 	return err == nil && strings.HasPrefix(string(text), "-----BEGIN CERTIFICATE-----") && !strings.Contains(string(text), "PRIVATE KEY")
 }
 
-// Included returns the files named by !file, in two lists. The first has the files with a relative path that contain
-// only certificates, and so can be copied with the inventory. The second has all other files, with their paths as
+// Included returns the files named by !file. The first result lists the files that can be copied with the inventory:
+// they have a relative path and contain only certificates. The second lists all other files, with their paths as
 // written.
 func (f *Files) Included() (certificates, others []string) {
 	for _, n := range f.secretSources() {

@@ -31,12 +31,13 @@ func (t Trust) policy() trust.Policy {
 	return t.owners
 }
 
-// Fault describes who else could change a file and how to fix that. It returns "" if nobody else could.
+// Fault returns a message if an untrusted user could change the file, and "" otherwise. The message says who could, and
+// how to prevent it.
 func (t Trust) Fault(path string) string { return t.policy().Fault(path) }
 
-// CheckTrust reports files that users other than root and the operator could change. It checks the files that were
-// read, and the files and programs that provide secrets. It skips files for which named returns true, because the user
-// chose them. After this call, Decode applies the same check to the program and arguments of each Command.
+// CheckTrust adds a problem for each file that someone other than root or the current user could change. It checks all
+// files read so far, as well as the files and programs that provide secrets. A file is exempt if named(path) is true.
+// After this call, Decode also checks the program and arguments of each Command.
 func (f *Files) CheckTrust(t Trust, named func(path string) bool, p *Problems) {
 	f.distrust = func(file string, argv []string) string {
 		if named(file) {
@@ -49,7 +50,7 @@ func (f *Files) CheckTrust(t Trust, named func(path string) bool, p *Problems) {
 			continue
 		}
 		if fault := t.Fault(path); fault != "" {
-			p.Add(Pos{File: path}, "", "is not used, because it can make pgrun run commands: %s", fault)
+			p.Add(Pos{File: path}, "", "is not used, because anyone who can change it could make pgrun run commands: %s", fault)
 		}
 	}
 	for _, n := range f.secretSources() {
@@ -72,10 +73,10 @@ func (t Trust) CheckProgram(path string) error {
 	return nil
 }
 
-// CheckScript rejects a script if other users could change either the script or the file namedIn, which refers to it.
+// CheckScript returns an error if other users could change the script or the file that names it (namedIn).
 func (t Trust) CheckScript(script, namedIn string) error {
 	if fault := t.Fault(namedIn); fault != "" {
-		return fmt.Errorf("a program that %s names is not run: %s", namedIn, fault)
+		return fmt.Errorf("refused to run a program named in %s: %s", namedIn, fault)
 	}
 	if fault := t.Fault(script); fault != "" {
 		return fmt.Errorf("the program %s is not run: %s", script, fault)
@@ -146,8 +147,8 @@ func (t Trust) faultOfProgram(name, dir string) string {
 
 var proxyOption = regexp.MustCompile(`(?is)^(?:-o)?\s*ProxyCommand[\s=]+(?:exec\s+)?(.*)`)
 
-// FaultOfSSHOptions returns why a ProxyCommand in a node's ssh options must not be run, or "". As with !command, others
-// must not be able to change the program or its file arguments. It rejects nothing until CheckTrust has been called.
+// FaultOfSSHOptions checks the ProxyCommand in ssh options. It returns a message if other users could change the
+// program or a file among its arguments, and "" otherwise. It always returns "" until CheckTrust has been called.
 func (f *Files) FaultOfSSHOptions(n *yaml.Node, options []string) string {
 	for _, option := range options {
 		found := proxyOption.FindStringSubmatch(option)
@@ -173,7 +174,7 @@ func (f *Files) FaultOfSSHOptions(n *yaml.Node, options []string) string {
 	return ""
 }
 
-// resolveShellPath returns the absolute path that a shell would resolve a word to in the working directory.
+// resolveShellPath converts a shell word to an absolute path, as a shell in the working directory would.
 func resolveShellPath(word string) string {
 	if rest, ok := strings.CutPrefix(word, "~/"); ok {
 		word = "$HOME/" + rest

@@ -66,7 +66,8 @@ func TestCheckTrust(t *testing.T) {
 		"i.yml:1:4: the secret in open/secret is not used: its directory open is writable by everybody",
 		"i.yml:2:4: the program ./open/program is not run: its directory open is writable by everybody",
 		"i.yml:5:4: the program sh is not run with the argument open/program: its directory open is writable by everybody",
-		"shared.yml: is not used, because it can make pgrun run commands: it is writable by everybody",
+		"shared.yml: is not used, because anyone who can change it could make pgrun run commands: " +
+			"it is writable by everybody",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s lacks %s", got, want)

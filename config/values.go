@@ -49,9 +49,8 @@ func describeKind(kind reflect.Kind) string {
 	return "a whole number"
 }
 
-// decodeString decodes a string. It accepts a plain integer, because 17 and "17" are unambiguously the same. Other
-// numbers (1.10, 0755, 1e3) and booleans need quotes, because other programs that read the file would get a different
-// value.
+// decodeString decodes a string. It also accepts a plain integer, because 17 can only mean "17". Booleans and other
+// numbers (1.10, 0755, 1e3) must be quoted, because other YAML readers would change them: 1.10 would become 1.1.
 func (d *decoder) decodeString(n *yaml.Node, path string) (string, bool) {
 	switch n.ShortTag() {
 	case "!!int":
@@ -240,7 +239,7 @@ func (d *decoder) decodeUnmarshaler(n *yaml.Node, out reflect.Value, path string
 	err := unmarshalText(out, n.Value)
 	if err == nil {
 		if why := Unrendered(n); why != "" { // only a warning, because earlier releases accepted braces in these types
-			d.problems.Warn(d.files.Pos(n), path, "is used literally: %s", why)
+			d.problems.Warn(d.files.Pos(n), path, "is used literally, because it cannot be rendered as a template: %s", why)
 		}
 		return
 	}
@@ -251,7 +250,7 @@ func (d *decoder) decodeUnmarshaler(n *yaml.Node, out reflect.Value, path string
 	d.addProblem(n, path, "%s is expected, not %s", what, describeNode(n))
 }
 
-// unmarshalText keeps the current value if the text is invalid.
+// unmarshalText calls UnmarshalText for out. If the text is invalid, out keeps its current value.
 func unmarshalText(out reflect.Value, text string) error {
 	fresh := reflect.New(out.Type())
 	fresh.Elem().Set(out)

@@ -95,7 +95,7 @@ func (f *Files) fetchVault(n *yaml.Node) (string, error) {
 		return "", err
 	}
 	if !utf8.Valid(plain) || slices.Contains(plain, 0) {
-		return "", errors.New("the !vault value is not text: a secret is UTF-8 without NUL bytes")
+		return "", errors.New("the !vault value is not text: a secret must be UTF-8 without NUL bytes")
 	}
 	return string(plain), nil
 }
@@ -122,7 +122,7 @@ func isEncrypted(path string) bool {
 	return vault.IsEncrypted(text)
 }
 
-// dedupVaultProblems keeps only the first of the problems caused by the same missing or wrong vault password.
+// dedupVaultProblems reports a missing or wrong vault password only once: it drops later problems with the same cause.
 func dedupVaultProblems(list []Problem) []Problem {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(list, func(problem Problem) bool {
@@ -156,8 +156,8 @@ type privateText struct {
 
 var quotedText = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
 
-// findPrivate records the values below a node, so that messages can hide them. It also records any key that may really
-// be a value, misread because a colon or quotes are missing.
+// findPrivate records the values below a node of an encrypted file, so that messages can hide them. It also records
+// suspicious keys, because a missing colon or missing quotes can turn a value into a key.
 func (s *source) findPrivate(n *yaml.Node) {
 	if n.Kind == yaml.ScalarNode && n.Value != "" {
 		s.private = append(s.private, privateText{n.Line, n.Value})
@@ -176,8 +176,8 @@ func (s *source) findPrivate(n *yaml.Node) {
 	}
 }
 
-// hideVaultValues hides the values of an encrypted file in a message about position p in that file. A short value is
-// hidden only if it is on p's line, because it may also be an ordinary word of the message.
+// hideVaultValues redacts a message about position p, hiding the values of the encrypted file that p is in. A short
+// value could also be an ordinary word of the message, so it is hidden only if it occurs on p's line.
 func (p Pos) hideVaultValues(message string) string {
 	if !p.isVaulted() {
 		return message

@@ -15,8 +15,8 @@ func WordsBeforeComment(line string) ([]string, error) { return splitWords(line,
 // backslash, so that the backslashes in DOMAIN\user and in passwords are kept.
 func Assignments(line string) ([]string, error) { return splitWords(line, false, blanks+`'"\`) }
 
-// splitWords splits a line. Outside quotes, a backslash escapes the characters in escaped, or any character if escaped
-// is empty.
+// splitWords splits a line into words. Outside quotes, a backslash escapes only the characters listed in the "escaped"
+// argument. If that argument is empty, a backslash escapes any character.
 func splitWords(line string, comments bool, escaped string) ([]string, error) {
 	var list []string
 	for {

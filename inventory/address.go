@@ -49,8 +49,8 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 	return netip.Addr{}
 }
 
-// LoginAddress returns ansible_host, or the host's name if that is unset, provided it is a usable IP address. Otherwise
-// it returns the zero address.
+// LoginAddress returns the IP address in ansible_host, which defaults to the host's name. It returns the zero address
+// if that value is not a usable IP address.
 func (h *Host) LoginAddress() netip.Addr {
 	if address, err := netip.ParseAddr(h.connectTarget()); err == nil && !isUnusableAddress(address.Unmap()) {
 		return address.Unmap()
@@ -84,12 +84,13 @@ func (i *Inventory) CheckAddresses(hosts []*Host, p *config.Problems) {
 			continue
 		}
 		if address.IsLoopback() && len(hosts) > 1 {
-			p.Add(i.varPos(h, vars...), "address", "%s is a loopback address, at which the cluster's other hosts cannot "+
-				"reach %s: set `address: IP` for it", address, h.Name)
+			p.Add(i.varPos(h, vars...), "address", "%s is a loopback address, so the cluster's other hosts cannot reach %s: "+
+				"set `address: IP` for that host", address, h.Name)
 			continue
 		}
 		if other, ok := owners[address]; ok {
-			p.Add(i.varPos(h, vars...), "address", "%s has the address %s, which %s has too (%s)", h.Name, address, other.Name,
+			p.Add(i.varPos(h, vars...), "address", "%s has the address %s, "+
+				"which is already used by %s (%s)", h.Name, address, other.Name,
 				i.varPos(other, vars...))
 			continue
 		}
@@ -115,8 +116,8 @@ func (i *Inventory) varPos(h *Host, names ...string) config.Pos {
 	return pos
 }
 
-// WhereSet returns where a host's connection variable is set, and which of its names is used there. A flag has no
-// position. For an unset variable it returns the host's position.
+// WhereSet returns the position and name of a host's connection variable, given the variable's alternative names. The
+// position is zero if a flag set the variable. If the variable is unset, the position is that of the host.
 func (i *Inventory) WhereSet(h *Host, names ...string) (pos config.Pos, name string) {
 	if strings.HasPrefix(names[0], "--") {
 		return config.Pos{}, names[0]
@@ -169,8 +170,8 @@ func (i *Inventory) dnsName(h *Host) string {
 	return name
 }
 
-// resolveName returns the address of a name. It also looks up the next batch of involved hosts, but not all of them,
-// because a run stops after a limited number of problems.
+// resolveName returns the address of a DNS name. On a cache miss, it also prefetches the addresses of the next batch of
+// hosts in the run. It does not prefetch all hosts, because the run may stop early if many lookups fail.
 func (i *Inventory) resolveName(name string) (netip.Addr, error) {
 	d := &i.dns
 	d.mu.Lock()

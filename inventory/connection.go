@@ -59,7 +59,7 @@ func (i *Inventory) Connection(h *Host, p *config.Problems) Connection {
 	c.Local = r.oneOf("pgrun reaches hosts over SSH", []string{"local", "ansible.builtin.local"}, []string{"ssh", "ansible.builtin.ssh", "smart", "paramiko", "paramiko_ssh"}, "ansible_connection")
 	r.oneOf("pgrun becomes root through sudo", nil, []string{"sudo", "ansible.builtin.sudo"}, "ansible_become_method", "ansible_sudo_method")
 	r.checkProgram("pgrun becomes root through sudo", "sudo", "ansible_become_exe", "ansible_sudo_exe")
-	r.checkProgram("pgrun speaks SSH itself and runs no program for it", "ssh", "ansible_ssh_executable")
+	r.checkProgram("pgrun uses its built-in SSH client", "ssh", "ansible_ssh_executable")
 	r.checkUnsupported()
 	r.checkHostKeyVars()
 	return c
@@ -107,7 +107,7 @@ func (r connReader) readScalar(names ...string) (name string, n *yaml.Node) {
 		switch {
 		case value == nil:
 		case n != nil && n.Value != value.Value:
-			r.addProblem(value, candidate, "%s has another value: keep one of them", name)
+			r.addProblem(value, candidate, "its alias %s has a different value: set only one of the two", name)
 		default:
 			name, n = candidate, value
 		}
@@ -134,7 +134,7 @@ func isUnrendered(n *yaml.Node) bool {
 func (r connReader) readNonSecret(names ...string) (name string, n *yaml.Node) {
 	name, n = r.readScalar(names...)
 	if n != nil && strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!") && n.Tag != "!unsafe" {
-		r.addProblem(n, name, "%s is for secrets: write the value itself", n.Tag)
+		r.addProblem(n, name, "%s is for secrets: use a literal value here", n.Tag)
 		return name, nil
 	}
 	return name, n
@@ -165,7 +165,7 @@ func (r connReader) readString(kind, without string, names ...string) string {
 			return n.Value
 		}
 		c, _ := utf8.DecodeRuneInString(n.Value[bad:])
-		r.addProblem(n, name, "%q contains %q, which no %s may contain", n.Value, c, kind)
+		r.addProblem(n, name, "%q contains %q, which is not allowed in the %s", n.Value, c, kind)
 	}
 	return ""
 }
@@ -198,8 +198,8 @@ func (r connReader) readBool(names ...string) *bool {
 	return &yes
 }
 
-// readPath returns a path. As in Ansible, a relative path is resolved against the working directory if the file exists
-// there. Otherwise it is resolved against the directory of the file that sets it.
+// readPath reads a variable that holds a path. As in Ansible, a relative path is tried in the working directory first.
+// If nothing exists there, the path is relative to the file that sets the variable.
 func (r connReader) readPath(names ...string) string {
 	_, n := r.readNonSecret(names...)
 	if n == nil || n.Value == "" {
@@ -234,8 +234,8 @@ func (r connReader) readSecret(names ...string) config.Secret {
 	return secret
 }
 
-// oneOf reads a variable for which pgrun supports only the values in the lists yes and no. It reports whether the value
-// is in the first list.
+// oneOf reads a variable whose value must be in the "yes" list or the "no" list. It reports whether the value is in the
+// "yes" list.
 func (r connReader) oneOf(why string, yes, no []string, names ...string) bool {
 	name, n := r.readNonSecret(names...)
 	switch {
@@ -249,8 +249,8 @@ func (r connReader) oneOf(why string, yes, no []string, names ...string) bool {
 	return false
 }
 
-// checkProgram rejects a variable that names any program but the usual one (sudo or ssh). pgrun would ignore such a
-// program, and so would not connect the way the inventory specifies.
+// checkProgram rejects a variable that selects a replacement for sudo or ssh. pgrun never runs such a replacement, so
+// it would not connect the way the inventory specifies.
 func (r connReader) checkProgram(why, usual string, names ...string) {
 	name, n := r.readNonSecret(names...)
 	if n != nil && n.Value != "" && path.Base(n.Value) != usual {
@@ -260,7 +260,7 @@ func (r connReader) checkProgram(why, usual string, names ...string) {
 
 // checkUnsupported reports login variables that pgrun does not support.
 func (r connReader) checkUnsupported() {
-	const keys = "write ansible_ssh_private_key_file, or load the key into the agent (ssh-add)"
+	const keys = "set ansible_ssh_private_key_file, or load the key into the agent (ssh-add)"
 	for _, v := range [][2]string{
 		{"ansible_private_key", keys}, {"ansible_ssh_private_key", keys},
 		{"ansible_private_key_passphrase", keys}, {"ansible_ssh_private_key_passphrase", keys},

@@ -162,8 +162,8 @@ func TestHostsNamedByTheirAddress(t *testing.T) {
 func TestLoopbackAddressIsRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"all: {hosts: {db1: {address: 127.0.0.1}, db2: {address: 10.0.0.2}}}": "i.yml:1:30: address: " +
-			"127.0.0.1 is a loopback address, at which the cluster's other hosts cannot reach db1: " +
-			"set `address: IP` for it",
+			"127.0.0.1 is a loopback address, so the cluster's other hosts cannot reach db1: " +
+			"set `address: IP` for that host",
 		"all: {hosts: {db1: {ansible_host: 127.0.1.1}, db2: {address: 10.0.0.2}}}":                                 "i.yml:1:35: address: 127.0.1.1 is a loopback address",
 		"all: {hosts: {db1: {address: '::1'}, db2: {address: 10.0.0.2}}}":                                          "::1 is a loopback address",
 		"all: {hosts: {db1: {address: 127.0.0.1}}}":                                                                "",
@@ -223,8 +223,8 @@ func TestUnsupportedLoginVariablesAreReported(t *testing.T) {
 			"keys; remove this variable, and use --accept-new-host-keys",
 		"ansible_ssh_host_key_checking: no":        "pgrun always checks host keys",
 		"ansible_paramiko_host_key_checking: 'no'": "pgrun always checks host keys",
-		"ansible_ssh_executable: /opt/bin/tsh": `ansible_ssh_executable: pgrun speaks SSH itself ` +
-			`and runs no program for it: pgrun does not use "/opt/bin/tsh"; delete the variable`,
+		"ansible_ssh_executable: /opt/bin/tsh": `ansible_ssh_executable: pgrun uses its built-in ` +
+			`SSH client: pgrun does not use "/opt/bin/tsh"; delete the variable`,
 		"ansible_become_exe: doas": `ansible_become_exe: pgrun becomes root through sudo: ` +
 			`pgrun does not use "doas"`,
 		"ansible_sudo_exe: /usr/bin/sudo -i": "ansible_sudo_exe: pgrun becomes root through sudo",

@@ -18,8 +18,8 @@ import (
 
 var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)
 
-// sourceOf returns the source that a file describes. Like Ansible, it recognizes an aws_ec2 file by its name and its
-// plugin key.
+// sourceOf returns the inventory Source for a parsed YAML file. Like Ansible, it recognizes an aws_ec2 file by the file
+// name and the "plugin" key.
 func sourceOf(path string, root *yaml.Node) Source {
 	_, plugin := config.Get(root, "plugin")
 	if plugin != nil && ec2Suffix.MatchString(path) && strings.TrimPrefix(plugin.Value, "amazon.aws.") == "aws_ec2" {
@@ -137,7 +137,7 @@ func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
 				f.addProblem(value, name, "only false is supported")
 			}
 		case ec2Elsewhere.MatchString(name):
-			f.addProblem(key, name, "is not supported here: use the key profile, or set AWS's variables in the environment")
+			f.addProblem(key, name, "is not supported here: use the \"profile\" option, or set the AWS environment variables")
 		case other != nil:
 			f.addProblem(key, key.Value, "%s is set twice, under two names: keep one of them", name)
 		default:
@@ -147,8 +147,8 @@ func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
 	return own
 }
 
-// isEC2List reports whether a key is decoded as a raw node. If such a key has a null value, it must be dropped, or it
-// would count as set.
+// isEC2List reports whether an aws_ec2 option is decoded as a raw yaml.Node. The caller must drop such an option if it
+// is null, because a null node would count as set.
 func isEC2List(name string) bool {
 	return slices.Contains([]string{"regions", "filters", "hostnames", "compose", "groups"}, name)
 }
@@ -211,7 +211,7 @@ func (f *ec2File) decodeFilters(n *yaml.Node, above string) []aws.Filter {
 	for _, pair := range f.mappingPairs(n, above) {
 		filter, path := aws.Filter{Name: pair[0].Value}, above+"."+pair[0].Value
 		if len(listItems(pair[1])) == 0 {
-			f.addProblem(pair[1], path, "the list is empty: write a value, or delete the filter")
+			f.addProblem(pair[1], path, "the list is empty: add a value, or delete the filter")
 		}
 		for _, item := range listItems(pair[1]) {
 			text, ok := f.requiredString(item, path)
@@ -256,7 +256,7 @@ func (f *ec2File) compileExpression(n *yaml.Node, path string, compile func(stri
 
 func (f *ec2File) decodeKeyed(k *keyedGroup, entry *yaml.Node, path string) {
 	if k.Key == nil {
-		f.problems.Missing(f.files.Pos(entry), path+".key", "is missing: write the expression that names the groups")
+		f.problems.Missing(f.files.Pos(entry), path+".key", "is missing: set it to the expression that gives the group names")
 		return
 	}
 	k.key = f.compileExpression(k.Key, path+".key", jinja.Compile)
@@ -264,6 +264,6 @@ func (f *ec2File) decodeKeyed(k *keyedGroup, entry *yaml.Node, path string) {
 		k.parent = f.compileExpression(k.Parent, path+".parent_group", jinja.CompileText)
 	}
 	if k.Default != nil && k.TrailingSeparator != nil {
-		f.addProblem(entry, path, "default_value and trailing_separator exclude each other: keep one of them")
+		f.addProblem(entry, path, "default_value and trailing_separator are mutually exclusive: keep one of them")
 	}
 }

@@ -27,8 +27,8 @@ func nestedMapping(value *yaml.Node, keys ...string) *yaml.Node {
 	return value
 }
 
-// withPos copies the position of the second node to the generated node n, and to those descendants of n that have no
-// position.
+// withPos gives the generated node n and its descendants the source position of the node "by". Nodes that already have
+// a position keep it.
 func (f *ec2File) withPos(n, by *yaml.Node) *yaml.Node {
 	if n.Line == 0 {
 		f.files.Adopt(n, by)
@@ -63,7 +63,8 @@ func (f *ec2File) instanceFacts(h ec2Host) *yaml.Node {
 	return f.withPos(vars, f.Plugin)
 }
 
-// decisiveTags returns the tags that the group expressions mention, or all tags if they mention none.
+// decisiveTags returns the instance tags that determine a host's groups: those that the group expressions mention, or
+// all tags if the expressions mention none.
 func (f *ec2File) decisiveTags(h ec2Host) string {
 	written := ""
 	for _, e := range f.groups {
@@ -113,7 +114,8 @@ func (c groupBuilder) addEntry(by, value *yaml.Node, keys ...string) {
 	c.root.Content = append(c.root.Content, c.withPos(nestedMapping(value, keys...), by).Content...)
 }
 
-// checkResult reports whether an expression succeeded. A failure is only reported as a problem if strict is set.
+// checkResult reports whether an expression succeeded. A failure is recorded as a problem only if the "strict" option
+// is set.
 func (c groupBuilder) checkResult(e expression, err error) bool {
 	if err != nil && c.Strict {
 		c.addProblem(e.at, e.path, "fails for %s (instance %s): %v", c.host.name, c.host.record.ID, err)
@@ -168,7 +170,7 @@ func pythonString(n *yaml.Node) string {
 	return n.Value
 }
 
-// groupNames returns the group names for the key's value, without the prefix.
+// groupNames returns the group names, without their prefix, that a keyed_groups entry derives from a value.
 func (k keyedGroup) groupNames(value *yaml.Node) (names []string, err error) {
 	standIn := *cmp.Or(k.Default, new(string))
 	switch {

@@ -28,7 +28,7 @@ type namePart struct {
 	filters expression
 }
 
-// nameFields maps the EC2 filter names allowed in hostnames to instance variables.
+// nameFields maps each EC2 filter name that the "hostnames" option accepts to its instance variable.
 func nameFields() map[string]string {
 	return map[string]string{
 		"dns-name": "public_dns_name", "private-dns-name": "private_dns_name", "ip-address": "public_ip_address",
@@ -60,8 +60,8 @@ func (f *ec2File) decodeHostnames() {
 		if entry.Prefix != nil {
 			h.prefix = f.namePart(entry.Prefix)
 		} else if word := h.name.word; word != "" && !strings.HasPrefix(word, "tag:") && nameFields()[word] == "" {
-			f.addProblem(entry.Name, "hostnames", "%q is neither tag:KEY nor a field such as private-ip-address%s: all "+
-				"instances would have this name", word, config.Suggest(word, slices.Sorted(maps.Keys(nameFields()))))
+			f.addProblem(entry.Name, "hostnames", "%q is neither tag:KEY nor a field such as private-ip-address%s: it would "+
+				"become the literal name of every instance", word, config.Suggest(word, slices.Sorted(maps.Keys(nameFields()))))
 		}
 		f.hostnames = append(f.hostnames, h)
 	}
@@ -80,7 +80,8 @@ func (f *ec2File) namePart(n *yaml.Node) namePart {
 	return namePart{word: strings.TrimSpace(word), filters: f.compileExpression(n, "hostnames", compile)}
 }
 
-// nameOf returns the name from the first hostnames entry that has a value for the instance, or "".
+// nameOf returns the host name of an instance, or "". It uses the first entry of the "hostnames" option that yields a
+// value.
 func (f *ec2File) nameOf(i aws.Instance) string {
 	vars := i.Vars()
 	for _, h := range f.hostnames {
@@ -125,7 +126,8 @@ func (f *ec2File) partOf(part namePart, id string, vars *yaml.Node) string {
 	return ""
 }
 
-// lookupValue returns the part's value for an instance: nil if there is none, and a list for tag:A,B.
+// lookupValue evaluates one part of a "hostnames" entry against an instance's variables. It returns nil if there is no
+// value, and a list for the form tag:A,B.
 func (part namePart) lookupValue(vars *yaml.Node) *yaml.Node {
 	keys, tagged := strings.CutPrefix(part.word, "tag:")
 	switch path := nameFields()[part.word]; {
@@ -204,11 +206,12 @@ func (f *ec2File) selectHosts(regions []ec2Region, listing Listing) []ec2Host {
 func (f *ec2File) hasValidName(h ec2Host) bool {
 	switch {
 	case h.name == "":
-		f.addWarning(f.Hostnames, "", "the instance %s in %s is left out: no entry of hostnames gives it a name",
+		f.addWarning(f.Hostnames, "", "the instance %s in %s is left out: the \"hostnames\" option yields no name for it",
 			h.record.ID, h.instance.Region)
 		return false
 	case !isValidHostName(h.name):
-		f.addWarning(f.Hostnames, "", "the instance %s in %s is left out: %q cannot name a host (letters, digits, . _ and -)",
+		f.addWarning(f.Hostnames, "", "the instance %s in %s is left out: %q is not a valid host name (allowed: letters, "+
+			"digits, . _ and -)",
 			h.record.ID, h.instance.Region, h.name)
 		return false
 	case h.instance.Absent:
@@ -218,7 +221,7 @@ func (f *ec2File) hasValidName(h ec2Host) bool {
 	return true
 }
 
-// isUniqueName reports whether no other instance that may be running has the same name as h.
+// isUniqueName reports whether h is the only instance with its name, among the instances that may be running.
 func (f *ec2File) isUniqueName(h ec2Host, sameName []ec2Host, listing Listing) bool {
 	for _, other := range sameName {
 		switch {

@@ -38,7 +38,8 @@ func (s ec2Source) Read(ctx context.Context, listing Listing, files *config.File
 	if f.problems.Count() > 0 {
 		y.Groups = nil
 	} else if len(y.Machines) == 0 && listing != Unlisted {
-		f.addWarning(f.Filters, "", "EC2 lists no instance for this file: check regions, filters, and the account")
+		f.addWarning(f.Filters, "", "EC2 lists no instance for this file: check the \"regions\" and \"filters\" options, "+
+			"and the AWS account")
 	}
 	p.Absorb(f.problems.Err())
 	p.Absorb(&config.Error{Problems: f.problems.Warnings()})
@@ -131,8 +132,8 @@ func (l lister) listRegion(ctx context.Context, name string) ec2Region {
 	}
 	last, err := l.cache.Read(name)
 	if err != nil {
-		l.addWarning(nil, "", "the cached EC2 answer cannot be read, so instances that EC2 no longer lists will go "+
-			"unnoticed: %v", err)
+		l.addWarning(nil, "", "the cached EC2 answer cannot be read, "+
+			"so pgrun cannot detect instances that have dropped out of EC2's list: %v", err)
 	}
 	switch fits := l.roster.Fits(last); {
 	case l.listing == Offline && fits:
@@ -162,19 +163,19 @@ func (l lister) queryRegion(ctx context.Context, name string, last roster.Answer
 		return ec2Region{name: name, err: l.unlessSkipped(err, last)}
 	}
 	if err := l.cache.Write(name, answer); err != nil {
-		l.addWarning(nil, "", "EC2's answer cannot be cached; pgrun needs the cache during outages and to notice missing "+
-			"instances (set XDG_CACHE_HOME): %v", err)
+		l.addWarning(nil, "", "EC2's answer cannot be cached: %v. Set XDG_CACHE_HOME to a writable directory; "+
+			"pgrun needs the cache to work during EC2 outages and to detect missing instances", err)
 	}
 	return ec2Region{name: name, Answer: answer}
 }
 
-// unlessSkipped ignores a permission error if strict_permissions is false, unless known hosts would disappear as a
-// result.
+// unlessSkipped returns err, or nil if the region can be skipped with a warning. A region is skipped if access was
+// denied, strict_permissions is false, and the cache has no instances in that region.
 func (l lister) unlessSkipped(err error, last roster.Answer) error {
 	refusal, refused := errors.AsType[*aws.Refusal](err)
 	if !refused || !refusal.Denied() || l.StrictPermissions || len(last.Records) > 0 {
 		return err
 	}
-	l.addWarning(l.regionAt[refusal.Region], "", "%s is left out: %v", refusal.Region, err)
+	l.addWarning(l.regionAt[refusal.Region], "", "region %s is left out: %v", refusal.Region, err)
 	return nil
 }

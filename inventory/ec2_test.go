@@ -254,7 +254,7 @@ func TestEC2BadFile(t *testing.T) {
 		"compose: {a: !env B}":                    `a Jinja expression is expected`,
 		"groups: [a]":                             `2:9: groups: a mapping`,
 		"filters: {instance-state-name: runing}":  `did you mean "running"`,
-		"filters: {tag:A: \"{{ lookup('x') }}\"}": `not a template`,
+		"filters: {tag:A: \"{{ lookup('x') }}\"}": `templates are not supported here`,
 		"filters: {tag:A: }":                      `a value is missing`,
 		"filters: {tag:A: []}":                    `the list is empty`,
 		"hostnames: [private_ip_address]":         `did you mean "private-ip-address"`,
@@ -294,8 +294,8 @@ func TestEC2TagsThatFail(t *testing.T) {
 func TestEC2LateAndOddNames(t *testing.T) {
 	c := newCloud(t)
 	c.Put(taggedInstance("i-4", "", "10.0.0.4", "etcd"), taggedInstance("i-5", "db [12]", "10.0.0.5", "etcd"))
-	c.expect(Ask, allThree, "warning: ...i-4...no entry of hostnames gives it a name",
-		`warning: ...i-5..."db [12]" cannot name a host`)
+	c.expect(Ask, allThree, `warning: ...i-4...the "hostnames" option yields no name for it`,
+		`warning: ...i-5..."db [12]" is not a valid host name`)
 	c.Put(taggedInstance("i-4", "db4", "10.0.0.4", "etcd"))
 	c.Purge("i-5")
 	c.expect(Ask, "db1=i-3 db2=i-2 db4=i-4 lb1=i-1")

@@ -53,7 +53,8 @@ func (l *loader) parseAssignments(text string) *yaml.Node {
 			return nil
 		}
 		if section, key, ok := strings.Cut(name, "."); ok {
-			l.problems.Add(config.Pos{File: "-e"}, "", "%q cannot name a variable: write -e '{%s: {%s: ...}}'", name, section, key)
+			l.problems.Add(config.Pos{File: "-e"}, "", "%q is not a valid variable name: to set a nested key, "+
+				"use -e '{%s: {%s: ...}}'", name, section, key)
 			return nil
 		}
 		quotedName, _ := json.Marshal(name)
@@ -63,8 +64,8 @@ func (l *loader) parseAssignments(text string) *yaml.Node {
 	return l.inv.Files.Parse("-e", []byte("{"+strings.Join(written, ", ")+"}"), l.problems)
 }
 
-// reportNonAssignment reports a word in -e that is not an assignment. It does not show a word that follows an
-// assignment, because that may be the rest of a secret.
+// reportNonAssignment reports a word in -e that is not name=value. If the word follows an assignment, it may be the
+// rest of a secret, so the message omits it.
 func (l *loader) reportNonAssignment(at int, word string) {
 	pos := config.Pos{File: "-e"}
 	if at > 0 {
@@ -74,9 +75,9 @@ func (l *loader) reportNonAssignment(at int, word string) {
 	l.problems.Add(pos, "", "%q is not a variable: write name=value, {name: value} or @file", word)
 }
 
-// TakeExtra removes a -e variable from the hosts and returns its value. It is for variables that are parameters of an
-// action rather than role sections. The result "given" reports whether the variable was set. If it was set several
-// times, the last value wins.
+// TakeExtra removes a -e variable from all hosts and returns its value. Use it for variables that are parameters of an
+// action, not role settings. The second result reports whether the variable was set. If it was set several times, the
+// last value wins.
 func (i *Inventory) TakeExtra(name string, p *config.Problems) (value string, given bool) {
 	for _, l := range i.extra {
 		var kept []*yaml.Node

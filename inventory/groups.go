@@ -37,7 +37,7 @@ func (l *loader) ensureGroup(name string, pos config.Pos) *group {
 func (l *loader) readGroup(key, body *yaml.Node, above string) *group {
 	path := config.JoinPath(above, key.Value)
 	if !groupName.MatchString(key.Value) {
-		l.addFatal(key, above, "%q cannot name a group: use only letters, digits, _ . and -", key.Value)
+		l.addFatal(key, above, "%q is not a valid group name: use only letters, digits, _ . and -", key.Value)
 		return nil
 	}
 	if !config.IsNull(body) && body.Kind != yaml.MappingNode {
@@ -135,7 +135,7 @@ func (g *group) hasDescendant(other *group) bool {
 // readHosts reads a host or a host range, with its variables.
 func (l *loader) readHosts(g *group, key, vars *yaml.Node, path string) {
 	if len(key.Value) > maxNameLength {
-		l.addFatal(key, path, "the name of a host has at most %d characters", maxNameLength)
+		l.addFatal(key, path, "a host name may have at most %d characters", maxNameLength)
 		return
 	}
 	if address, port := asIPv6(key.Value); address != "" {
@@ -147,7 +147,7 @@ func (l *loader) readHosts(g *group, key, vars *yaml.Node, path string) {
 		return
 	}
 	if !config.IsNull(vars) && vars.Kind != yaml.MappingNode {
-		l.addFatal(vars, path+"."+key.Value, "the variables of a host are a mapping (name: value)")
+		l.addFatal(vars, path+"."+key.Value, "the variables of a host must be a mapping (name: value)")
 		return
 	}
 	for _, name := range names {
@@ -156,7 +156,8 @@ func (l *loader) readHosts(g *group, key, vars *yaml.Node, path string) {
 			return
 		}
 		if !hostName.MatchString(name) {
-			l.addFatal(key, path, "%q cannot name a host: use only letters, digits, . _ and -, beginning with a letter or digit",
+			l.addFatal(key, path, "%q is not a valid host name: use only letters, digits, . _ and -, "+
+				"beginning with a letter or digit",
 				name)
 			return
 		}
@@ -211,7 +212,7 @@ func (l *loader) ensureHost(name string, key *yaml.Node) *Host {
 	return h
 }
 
-// portVar returns the variable that "db1:2222" sets.
+// portVar returns the ansible_port variable for a host entry such as "db1:2222".
 func (l *loader) portVar(key *yaml.Node, port string) *yaml.Node {
 	name := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "ansible_port"}
 	number := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: port}

@@ -82,7 +82,8 @@ func placeAll(n *yaml.Node, place config.Placer, line, column int) *yaml.Node {
 	return n
 }
 
-// placeAt gives a node a position in the current line. last is the distance from the end of the line, in bytes.
+// placeAt gives a node a position in the current line. The "last" argument is the node's distance from the end of the
+// line, in bytes.
 func (r *iniReader) placeAt(n *yaml.Node, last int) *yaml.Node {
 	return placeAll(n, r.place, max(r.number, 1), utf8.RuneCountInString(r.line[:max(len(r.line)-last, 0)])+1)
 }
@@ -98,7 +99,8 @@ func (r *iniReader) readLine(line string) {
 	case header != nil:
 		r.readHeader(header[1], header[2], len(line))
 	case line[0] == '[' && !iniName.MatchString(strings.Fields(line)[0]), iniGroup.MatchString(line):
-		r.addProblem(len(line), "a section is written [group], [group:vars] or [group:children], and only # may follow it")
+		r.addProblem(len(line), "a section header must be [group], [group:vars] or [group:children], "+
+			"and only a comment may follow it")
 	case r.part == "vars":
 		r.readVariable(line)
 	case r.part == "children":
@@ -140,7 +142,7 @@ func (r *iniReader) attachToParents(group string) {
 func (r *iniReader) readChild(line string) {
 	found := iniChild.FindStringSubmatch(line)
 	if found == nil {
-		r.addProblem(len(line), "below [%s:children] each line is the name of one group", r.group)
+		r.addProblem(len(line), "below [%s:children] each line must be the name of one group", r.group)
 		return
 	}
 	name := found[1]
@@ -155,7 +157,7 @@ func (r *iniReader) readChild(line string) {
 func (r *iniReader) readVariable(line string) {
 	name, text, ok := strings.Cut(line, "=")
 	if !ok || name == "" {
-		r.addProblem(len(line), "below [%s:vars] each line is name=value", r.group)
+		r.addProblem(len(line), "below [%s:vars] each line must be name=value", r.group)
 		return
 	}
 	text = strings.TrimSpace(text)

@@ -38,7 +38,7 @@ func (h *Host) displayName() string {
 	return fmt.Sprintf("%s (instance %s, %s)", h.Name, h.Instance.ID, cmp.Or(h.machine.Tags, "no tags"))
 }
 
-// withoutFacts returns the layers without the facts of the host's instance.
+// withoutFacts returns the variable layers, except the layer that holds the host's EC2 instance facts.
 func (h *Host) withoutFacts(layers []layer) []layer {
 	if h.machine.Facts == nil {
 		return layers
@@ -57,19 +57,19 @@ func (h *Host) withFacts() *Host {
 	return &shown
 }
 
-// warnMisnamed warns if an instance is in a group whose name is probably a typo or an alias of a group that the roles
-// use.
+// warnMisnamed warns about an instance in a misnamed group. A group is misnamed if its name looks like a typo or an
+// alias of a group name that the roles use.
 func (i *Inventory) warnMisnamed(g *group, p *config.Problems) {
 	right := i.nearestRoleGroup(g.name) + i.roleGroupForAlias(g.name)
 	if right == "" {
 		return
 	}
 	if h := i.firstMissingHost(g, right); h != nil && h.Instance != nil {
-		p.Warn(g.pos, "", "no role uses the group %q of %s (did you mean %q?)", g.name, h.displayName(), right)
+		p.Warn(g.pos, "", "no role uses the group %q, which contains %s (did you mean %q?)", g.name, h.displayName(), right)
 	}
 }
 
-// warnRoleless warns about instances whose tags put them in no group that the roles use.
+// warnRoleless warns about instances that are in none of the groups that the roles use.
 func (i *Inventory) warnRoleless(p *config.Problems) {
 	const limit = 5
 	hosts := slices.DeleteFunc(slices.Clone(i.Hosts), func(h *Host) bool {
@@ -86,5 +86,6 @@ func (i *Inventory) warnRoleless(p *config.Problems) {
 		names = append(names, fmt.Sprintf("and %d more", more))
 	}
 	p.Warn(hosts[0].pos, "", "the tags name no group that the roles use (%s); this affects %s: correct the instance "+
-		"tags, or the keys groups and keyed_groups", strings.Join(i.KnownGroups(), ", "), strings.Join(names, ", "))
+		"tags, or the \"groups\" and "+
+		"\"keyed_groups\" options", strings.Join(i.KnownGroups(), ", "), strings.Join(names, ", "))
 }

@@ -35,8 +35,8 @@ type Host struct {
 // Pos returns where the inventory first names the host.
 func (h *Host) Pos() config.Pos { return h.pos }
 
-// Section returns the node of a role's section or another variable, or nil. Templates are rendered without fetching
-// secrets. A template that fails is left as written, and config.Decode reports the reason.
+// Section returns a top-level variable of the host, such as a role's settings, or nil. Templates are rendered without
+// fetching secrets. A template that fails is left as written, and config.Decode reports the reason.
 func (h *Host) Section(name string) *yaml.Node {
 	_, value := config.Get(h.Vars, name)
 	if value == nil || h.inv == nil || h.inv.templates.written[name] == nil || !holdsTemplate(value) {
@@ -94,8 +94,8 @@ type Inventory struct {
 	setAside  []config.Problem // problems in files that no task needs; reported later if a role needs the file
 }
 
-// Host returns the named host, or nil. localhost and 127.0.0.1 always exist. Unless the inventory defines them, they
-// use a local connection, and are in no group and not in Hosts.
+// Host returns the named host, or nil. localhost and 127.0.0.1 always exist. If the inventory does not define them,
+// they are implicit hosts: they use a local connection, belong to no group, and do not appear in i.Hosts.
 func (i *Inventory) Host(name string) *Host {
 	if at := slices.IndexFunc(i.implicit, func(h *Host) bool { return h.Name == name }); at >= 0 {
 		return i.implicit[at]
@@ -129,10 +129,10 @@ func Load(paths, extra []string, p *config.Problems) *Inventory {
 	return LoadBeside("", paths, extra, p)
 }
 
-// LoadBeside reads an inventory. Each source is a file, a directory of files, or "db1,db2,". The sources are read in
-// order, followed by the group_vars and host_vars next to them and in the playbook directory ("" for none). The extra
-// variables (-e) override all others, and may be "name=value ...", YAML or JSON in braces, or @file. LoadBeside never
-// returns nil; it adds any problems to p.
+// LoadBeside reads an inventory. Each path is a file, a directory of files, or a host list such as "db1,db2,". The
+// paths are read in order. Then group_vars and host_vars are read, first beside each path and then in the playbook
+// directory ("" for none). The extra variables (-e) override all others; each is "name=value ...", a YAML or JSON
+// mapping, or @file. LoadBeside never returns nil; it adds any problems to p.
 func LoadBeside(playbook string, paths, extra []string, p *config.Problems) *Inventory {
 	return LoadWith(context.Background(), Options{Playbook: playbook, Paths: paths, Extra: extra}, p)
 }

@@ -16,21 +16,21 @@ import (
 func TestOddHosts(t *testing.T) {
 	for text, want := range map[string]string{
 		`all: {hosts: {"db[0:9223372036854775807:9223372036854775807]": {}}}`: `"db9223372036854775807"`,
-		`all: {hosts: {"` + strings.Repeat("[1:1]", 60) + `": {}}}`: "the name of a host has at most 253 " +
+		`all: {hosts: {"` + strings.Repeat("[1:1]", 60) + `": {}}}`: "a host name may have at most 253 " +
 			"characters",
-		`all: {hosts: {` + strings.Repeat("a", 254) + `: {}}}`: "the name of a host has at most 253 " +
+		`all: {hosts: {` + strings.Repeat("a", 254) + `: {}}}`: "a host name may have at most 253 " +
 			"characters",
 		`all: {hosts: {db1: {ansible_ssh_common_args: !env ARGS}}}`: "" +
-			`i.yml:1:46: ansible_ssh_common_args: !env is for secrets: write the value itself`,
+			`i.yml:1:46: ansible_ssh_common_args: !env is for secrets: use a literal value here`,
 		`all: {hosts: {db1: {ansible_private_key_file: !file key}}}`: `ansible_private_key_file: !file is for secrets`,
 		`all: {hosts: {db1: {ansible_port: !command [a]}}}`:          `ansible_port: !command is for secrets`,
 		`all: {hosts: {all: {}}}`: "" +
 			`i.yml:1:15: all.hosts: "all" is the group of all hosts and cannot be the name of a host`,
 		`all: {hosts: {"fd00::11": {}}}`:                                        `i.yml:1:15: all.hosts: "fd00::11" is an IPv6 address, not a name: write db1: {ansible_host: "fd00::11"}`,
 		`all: {hosts: {"[fd00::11]:22": {}}}`:                                   `write db1: {ansible_host: "fd00::11", ansible_port: 22}`,
-		`all: {hosts: {db1: {ansible_host: $(id)}}}`:                            `i.yml:1:35: ansible_host: "$(id)" contains '$', which no address may contain`,
-		"all: {hosts: {db1: {ansible_host: \"db1\\e[2J\"}}}":                    "which no address may contain",
-		`all: {hosts: {db1: {ansible_user: "a;b"}}}`:                            `ansible_user: "a;b" contains ';', which no user name may contain`,
+		`all: {hosts: {db1: {ansible_host: $(id)}}}`:                            `i.yml:1:35: ansible_host: "$(id)" contains '$', which is not allowed in the address`,
+		"all: {hosts: {db1: {ansible_host: \"db1\\e[2J\"}}}":                    "which is not allowed in the address",
+		`all: {hosts: {db1: {ansible_user: "a;b"}}}`:                            `ansible_user: "a;b" contains ';', which is not allowed in the user name`,
 		`all: {hosts: {db1: {ansible_host: "fe80::1%eth0", address: 1.2.3.4}}}`: "",
 		`all: {hosts: {db1: {ansible_user: "DOM\\an.user@x.org"}}}`:             "",
 	} {

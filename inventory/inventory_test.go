@@ -182,11 +182,11 @@ func TestBadInventories(t *testing.T) {
 		{"all: [db1]", "i.yml:1:6: all: a group must be a mapping with the keys hosts, children and vars"},
 		{"all: {host: {db1: {}}}", `i.yml:1:7: all: unknown key "host" (did you mean "hosts"?)`},
 		{"all: {hosts: [db1]}", "i.yml:1:14: all.hosts: a mapping is expected"},
-		{"all: {hosts: {db1: 3}}", "i.yml:1:20: all.hosts.db1: the variables of a host are a mapping"},
-		{"all: {hosts: {-db1: {}}}", `i.yml:1:15: all.hosts: "-db1" cannot name a host`},
-		{"all: {hosts: {'db 1': {}}}", "cannot name a host"},
-		{"all: {hosts: {'db$(id)': {}}}", "cannot name a host"},
-		{"all: {children: {'a:b': {}}}", "cannot name a group"},
+		{"all: {hosts: {db1: 3}}", "i.yml:1:20: all.hosts.db1: the variables of a host must be a mapping"},
+		{"all: {hosts: {-db1: {}}}", `i.yml:1:15: all.hosts: "-db1" is not a valid host name`},
+		{"all: {hosts: {'db 1': {}}}", "is not a valid host name"},
+		{"all: {hosts: {'db$(id)': {}}}", "is not a valid host name"},
+		{"all: {children: {'a:b': {}}}", "is not a valid group name"},
 		{"all: {children: {a: {children: {b: {children: {a: {}}}}}}}", "i.yml:1:33: a.children: the group b would contain itself"},
 		{"a: {children: {all: {}}}", "the group all would contain itself"},
 		{`all: {hosts: {"db[3:1]": {}}}`, "a range must begin with the smaller value"},
@@ -205,10 +205,11 @@ func TestBadInventories(t *testing.T) {
 		{"all: {hosts: {db1: {ansible_user: [a]}}}", "one value is expected"},
 		{"all: {hosts: {db1: {ansible_become_method: su}}}", "only sudo"},
 		{"all: {hosts: {db1: {ansible_connection: docker}}}", "only local or ssh"},
-		{"all: {hosts: {db1: {ansible_user: a, ansible_ssh_user: b}}}", "ansible_ssh_user: ansible_user has another value"},
+		{"all: {hosts: {db1: {ansible_user: a, ansible_ssh_user: b}}}",
+			"ansible_ssh_user: its alias ansible_user has a different value"},
 		{"all: {hosts: {db1: {ansible_ssh_common_args: \"-o 'x\"}}}", "a quote is not closed"},
 		{"all:\n  hosts:\n    db1: {address: 10.0.0.1}\n    db2: {ansible_host: 10.0.0.1}\n",
-			"i.yml:4:25: address: db2 has the address 10.0.0.1, which db1 has too (i.yml:3:20)"},
+			"i.yml:4:25: address: db2 has the address 10.0.0.1, which is already used by db1 (i.yml:3:20)"},
 	} {
 		if got := problemsOf(t, c.text); !strings.Contains(got, c.want) {
 			t.Errorf("%s\n got %s\nwant %s", c.text, got, c.want)
@@ -216,7 +217,7 @@ func TestBadInventories(t *testing.T) {
 	}
 	for extra, want := range map[string]string{
 		"patroni":          `-e: "patroni" is not a variable`,
-		"patroni.ttl=3":    "write -e '{patroni: {ttl: ...}}'",
+		"patroni.ttl=3":    "use -e '{patroni: {ttl: ...}}'",
 		"{patroni: [":      "-e:1:",
 		"[a]":              "-e:1:1: -e takes variables",
 		"@/nowhere/x.yml":  "/nowhere/x.yml: there is no such file",

@@ -13,8 +13,8 @@ type varsFile struct {
 	read  bool           // false if reading failed
 }
 
-// Involve sets the hosts that take part in a run. Problems with the variables of other hosts are no longer reported,
-// because those variables may be meant for another tool, and encrypted with its password.
+// Involve sets the hosts that take part in a run. Problems in the variables of other hosts are then no longer reported.
+// Those variables may belong to another tool, and may be encrypted with a password that pgrun does not have.
 func (i *Inventory) Involve(hosts []*Host, p *config.Problems) {
 	i.involved = setOf(hosts)
 	p.Absorb(&config.Error{Problems: i.setAside})
@@ -22,7 +22,8 @@ func (i *Inventory) Involve(hosts []*Host, p *config.Problems) {
 	i.forgetOthers(func(h *Host) bool { return i.involved[h] || i.tasked[h] }, p)
 }
 
-// forgetOthers drops the problems of variable files that apply to no chosen host, and returns those files' paths.
+// forgetOthers drops the problems found in variable files that none of the chosen hosts uses. It returns the paths of
+// those files.
 func (i *Inventory) forgetOthers(chosen func(*Host) bool, p *config.Problems) map[string]bool {
 	others := map[string]bool{}
 	for _, file := range i.files {
@@ -41,8 +42,8 @@ func (i *Inventory) forgetOthers(chosen func(*Host) bool, p *config.Problems) ma
 // Involved reports whether a host takes part in the run.
 func (i *Inventory) Involved(h *Host) bool { return i.involved == nil || i.involved[h] }
 
-// Unread returns an unreadable variable file that applies to hosts in pgrun's groups, or "". A run that does not
-// involve those hosts ignores the file.
+// Unread returns the path of a variable file that could not be read, or "". It considers only the files of hosts in the
+// groups that pgrun's roles use. A run without those hosts ignores the file.
 func (i *Inventory) Unread() string {
 	for _, file := range i.files {
 		if !file.read && slices.ContainsFunc(file.hosts(), i.InKnownGroup) {

@@ -141,9 +141,9 @@ var (
 	iniName  = regexp.MustCompile(`^([\w.-]|\[\w*:\w+(:\d+)?\])+(:\d+)?\s*([;#].*)?$`)
 )
 
-// otherThanYAML returns the source for a regular file that is a script or INI, and nil otherwise. It decides by
-// content, because a YAML file may have any name. named is true if the user named the file, and false if it was found
-// in a directory.
+// otherThanYAML returns the Source for an inventory script or INI file, and nil for anything else. It decides by
+// content, because a YAML file may have any name. The "named" argument is true if the user named the file, and false if
+// the file was found in a directory.
 func (l *loader) otherThanYAML(path string, info os.FileInfo, named bool) Source {
 	executable := info.Mode()&0o111 != 0
 	if head := headOf(path); bytes.HasPrefix(head, []byte("#!")) || executable && isBinary(head) {
@@ -179,8 +179,8 @@ func isBinary(head []byte) bool {
 	return slices.Contains([]string{"\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe"}, string(head))
 }
 
-// isINI reports whether a text is an INI inventory, which may be just a list of host names. A text of one word could be
-// a password, so it counts as INI only if likely is true, meaning that the file's name suggests INI.
+// isINI reports whether a text is an INI inventory, which may be just a list of host names. A single word could also be
+// a password, so it counts as INI only if the file name suggests INI. The "likely" argument says whether it does.
 func isINI(text string, likely bool) bool {
 	names := 0
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
@@ -207,7 +207,8 @@ func isHostList(path string) bool {
 
 func (list hostList) Read(_ context.Context, listing Listing, files *config.Files, p *config.Problems) Yield {
 	if listing == Unlisted {
-		p.Add(config.Pos{File: string(list)}, "", "instances cannot be given a list of hosts: write an inventory file")
+		p.Add(config.Pos{File: string(list)}, "", "a comma-separated host list cannot be passed to EC2 instances: "+
+			"use an inventory file")
 		return Yield{}
 	}
 	hosts := newMapping()

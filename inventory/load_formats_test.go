@@ -44,7 +44,7 @@ func TestBadINI(t *testing.T) {
 		"[db]\ndb1 a='b\n":                       "i.yml:2:5: a quote is not closed",
 		"[db]\na=b\n":                            "i.yml:2:1: a host is expected",
 		"[db:var]\n":                             `i.yml:1:1: unknown kind of section "var" (did you mean "vars"?)`,
-		"[db]\n[web servers]\n":                  "i.yml:2:1: a section is written",
+		"[db]\n[web servers]\n":                  "i.yml:2:1: a section header must be",
 		"[db:vars]\na=b\n":                       `i.yml:1:1: no section defines the group "db"`,
 		"[db:children]\n  east\n":                `i.yml:2:3: no section defines the group "east"`,
 		"[db:children]\na b\n":                   "i.yml:2:1: below [db:children] each line",
@@ -87,7 +87,7 @@ func TestBadScripts(t *testing.T) {
 		{`[ $1 = --list ] && echo '{"a": ["b"]}'`, 0o700, inventory.Ask, "fails when run with --host b"},
 		{`echo '{"a": 1, "_meta": {"hostvars": {}}}'; exit 1`, 0o600, inventory.Ask, "chmod +x"},
 		{"exit 1", 0o707, inventory.Ask, "is not run: it is writable by everybody"},
-		{"exit 1", 0o700, inventory.Unlisted, "which instances do not run"},
+		{"exit 1", 0o700, inventory.Unlisted, "but EC2 instances do not run inventory scripts"},
 		{"exit 1", 0o700, inventory.Offline, "<nil>"},
 	} {
 		path := filepath.Join(writeFiles(t, map[string]string{"i": "#!/bin/sh\n" + c.body}), "i")

@@ -83,8 +83,8 @@ func (i *Inventory) matchName(expression string) ([]*Host, error) {
 	return hosts, nil
 }
 
-// mayLack reports whether a name is allowed to match no host. That is the case for a group that the roles use, and for
-// any name after a cloud source failed.
+// mayLack reports whether a name in a host pattern may match nothing. This is always allowed for a group that the roles
+// use. After a cloud source has failed, it is allowed for any name.
 func (i *Inventory) mayLack(name string) bool {
 	return i.dynamic && i.broken || slices.Contains(i.roleGroups(), name)
 }

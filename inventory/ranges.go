@@ -105,8 +105,8 @@ func parseRangeEnds(begin, end string) (from, to int, format func(int) string, e
 	return from, to, func(i int) string { return fmt.Sprintf("%0*d", len(begin), i) }, nil
 }
 
-// asIPv6 parses a name that is an IPv6 address, with or without a port. It returns "" for other names. Such an address
-// cannot be a host name, because colons separate the terms of a pattern.
+// asIPv6 splits an IPv6 address from its optional port. It returns "" if the name is not an IPv6 address. An IPv6
+// address cannot serve as a host name, because host patterns use the colon as a separator.
 func asIPv6(name string) (address, port string) {
 	if full, err := netip.ParseAddrPort(name); err == nil && full.Addr().Is6() {
 		return full.Addr().String(), fmt.Sprintf(", ansible_port: %d", full.Port())

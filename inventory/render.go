@@ -23,7 +23,7 @@ const maxRendered = 100_000
 
 var (
 	errRecursive = errors.New("the variable is recursive: its value depends on itself")
-	errTooMany   = fmt.Errorf("the templates give more than %d values", maxRendered)
+	errTooMany   = fmt.Errorf("the templates produce more than %d values", maxRendered)
 
 	// reference matches a template that is only a reference to a variable or to a value inside one.
 	reference = regexp.MustCompile(`^\{\{\s*([A-Za-z_]\w*)((?:\.\w+|\[\d+\]|\['[\w-]+'\]|\["[\w-]+"\])*)\s*\}\}$`)
@@ -62,7 +62,7 @@ func (i *Inventory) newRenderer(h *Host) *renderer {
 	return &renderer{Inventory: i, host: h, layers: []*yaml.Node{vars.Own, vars.Extra, vars.Magic}}
 }
 
-// renderNode copies only the nodes that contain a template.
+// renderNode renders the templates below n. Subtrees without a template are shared, not copied.
 func (r *renderer) renderNode(n *yaml.Node) *yaml.Node {
 	r.count += len(r.open) * len(n.Content)
 	switch {
@@ -88,7 +88,8 @@ func (r *renderer) renderNode(n *yaml.Node) *yaml.Node {
 	return r.internNode(made, n, n)
 }
 
-// internNode returns an existing equal node, or else gives the new node its position and caches it.
+// internNode deduplicates rendered nodes. It returns a cached node equal to "made" if there is one. Otherwise it gives
+// "made" the position of "place", caches it, and returns it.
 func (r *renderer) internNode(made, of, place *yaml.Node) *yaml.Node {
 	text := []byte(made.Value + made.FootComment)
 	for _, child := range made.Content {
@@ -117,9 +118,9 @@ func (r *renderer) renderTemplate(n *yaml.Node) *yaml.Node {
 	return r.internNode(&marked, n, place)
 }
 
-// templateValue returns the result of a template, and the node whose position the result should get. For a plain
-// reference, that is the referenced node wherever its position matters: the path of a secret source is relative to its
-// file, and a value from an encrypted file must not count as plain text.
+// templateValue returns the result of template n, and the node whose source position the result should take. That node
+// is usually n. For a plain reference such as "{{ x }}", it can be the referenced node instead. This keeps a !file path
+// relative to its own YAML file, and keeps a value from a vault file marked as encrypted.
 func (r *renderer) templateValue(n *yaml.Node) (made, place *yaml.Node, err error) {
 	named := r.resolveReference(n, 0)
 	switch {
@@ -141,8 +142,8 @@ func (r *renderer) templateValue(n *yaml.Node) (made, place *yaml.Node, err erro
 	return made, named, nil
 }
 
-// resolveReference returns the target of a template that is only a reference, following chains of variables. It returns
-// nil for other templates.
+// resolveReference returns the node that a plain reference such as "{{ x }}" points to, following chains of references.
+// It returns nil for any other template.
 func (r *renderer) resolveReference(n *yaml.Node, depth int) *yaml.Node {
 	found := reference.FindStringSubmatch(n.Value)
 	if r.count++; found == nil || depth > maxLevels || r.count > maxRendered {
@@ -174,9 +175,9 @@ func (r *renderer) followReference(n *yaml.Node, depth int) *yaml.Node {
 	return n
 }
 
-// computeValue evaluates a template without fetching secrets, because the run may not need them or trust their source.
-// It renders twice with different placeholders for the secrets. The parts that differ depend on a secret, and become
-// secrets themselves.
+// computeValue evaluates a template without fetching secrets, which may be unneeded or come from an untrusted source.
+// It renders the template twice, with different placeholders for the secrets. Any part that differs between the two
+// results depends on a secret, and so becomes a secret itself.
 func (r *renderer) computeValue(n *yaml.Node) (made, place *yaml.Node, err error) {
 	first := r.evalNode(context.Background(), n, "one-stand-in")
 	place = cmp.Or(first.vaulted, n)
@@ -202,8 +203,8 @@ func (r *renderer) namesSecret(n *yaml.Node) bool {
 	})
 }
 
-// deriveDifferences compares two results of template n. It returns a copy of the first, with a derived secret wherever
-// the two differ.
+// deriveDifferences compares two renderings of template n that used different placeholders for secrets. It returns a
+// copy of the first rendering, in which each value that differs is replaced by a lazily computed secret.
 func (r *renderer) deriveDifferences(n, one, other *yaml.Node, path []int) *yaml.Node {
 	if other == nil || one.Value != other.Value || len(one.Content) != len(other.Content) {
 		return r.derivedSecret(n, slices.Clone(path))
@@ -216,7 +217,7 @@ func (r *renderer) deriveDifferences(n, one, other *yaml.Node, path []int) *yaml
 	return &made
 }
 
-// derivedSecret returns a secret source for the value at a path in a template's result.
+// derivedSecret returns a lazily computed secret. Its value is the part of template n's result that path selects.
 func (r *renderer) derivedSecret(n *yaml.Node, path []int) *yaml.Node {
 	return r.Files.Derive(func(ctx context.Context) (string, error) {
 		r.templates.mu.Lock()
@@ -261,7 +262,7 @@ func (r *renderer) errorMessage(n *yaml.Node, err error) string {
 	case !is:
 		return why
 	case strings.HasPrefix(undefined.Name, "ansible_") && !slices.Contains(connectionVars(), undefined.Name):
-		return why + ": facts are not available here, since this is read before a host is contacted"
+		return why + ": facts are not available here, since this value is read before a host is contacted"
 	}
 	return why + `: define it in the inventory or with -e, or write !unsafe "..." if the braces are meant as text`
 }

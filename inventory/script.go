@@ -35,7 +35,8 @@ func (s script) Read(ctx context.Context, listing Listing, files *config.Files, 
 func (s script) readGroups(ctx context.Context, listing Listing) (*yaml.Node, error) {
 	switch {
 	case listing == Unlisted:
-		return nil, errors.New("is a script, which instances do not run: write the hosts as YAML or INI, or use aws_ec2")
+		return nil, errors.New("is a script, but EC2 instances do not run inventory scripts: " +
+			"list the hosts in YAML or INI, or use aws_ec2")
 	case !s.executable:
 		return nil, errors.New("is a script, but not executable: chmod +x it")
 	}

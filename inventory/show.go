@@ -183,8 +183,8 @@ func (i *Inventory) GraphOf(w io.Writer, name string) error {
 	}
 	if draw(top, 0); text.Len() > maxGraph {
 		var problems config.Problems
-		problems.Add(config.Pos{}, "", "the graph is larger than %d MiB, since it repeats a group below each of its "+
-			"parents: name a group further down, or use --list", maxGraph>>20)
+		problems.Add(config.Pos{}, "", "the graph is larger than %d MiB, "+
+			"since it repeats a group below each of its parents: pass a subgroup to --graph, or use --list", maxGraph>>20)
 		return problems.Err()
 	}
 	_, err := fmt.Fprint(w, text.String())

@@ -67,8 +67,8 @@ func (i *Inventory) Dynamic() bool { return i.dynamic }
 // Stale reports whether some hosts come from the cache, because a cloud did not respond.
 func (i *Inventory) Stale() bool { return i.stale }
 
-// Regions returns the regions of the aws_ec2 files, in order. A file that names no regions contributes all regions that
-// EC2 returned, or none with Unlisted.
+// Regions returns the regions of the aws_ec2 files, in order. A file without a "regions" option contributes all regions
+// that EC2 returned. In Unlisted mode, EC2 is not queried and such a file contributes none.
 func (i *Inventory) Regions() []string { return slices.Clone(i.regions) }
 
 // readSources reads all sources concurrently, and adds their results in order.
@@ -125,7 +125,8 @@ func (l *loader) addYield(y Yield) {
 	}
 }
 
-// prepareYield disables templates in a cloud's values, and checks that the groups a source refers to exist.
+// prepareYield marks values from a cloud so that they are never rendered as templates. It also checks that every group
+// referenced in y exists.
 func (l *loader) prepareYield(y Yield) {
 	if y.Dynamic {
 		neverRender(y.Groups)
@@ -137,7 +138,7 @@ func (l *loader) prepareYield(y Yield) {
 	}
 }
 
-// forgetReused removes addresses that are now in use from the instances' former addresses.
+// forgetReused removes an address from each instance's list of former addresses if the address is in use again.
 func (i *Inventory) forgetReused() {
 	if !i.dynamic {
 		return
@@ -175,5 +176,5 @@ func (i *Inventory) useStores() {
 // Login selects the AWS credentials. The zero value takes them from the environment.
 type Login struct{ Profile, RoleARN string }
 
-// Login returns the login of the first aws_ec2 file that has one.
+// Login returns the AWS login settings of the first aws_ec2 file that has any.
 func (i *Inventory) Login() Login { return i.login }

@@ -109,9 +109,9 @@ func (i *Inventory) hostsByGroup() *yaml.Node {
 	return groups
 }
 
-// InvolveTasks records the hosts that run tasks and the variables that those tasks use, and reports unreadable variable
-// files of those hosts. Call it before Involve and CheckKeys, so that these variables count as known and an unknown -e
-// variable is only a warning.
+// InvolveTasks records which hosts run tasks and which variables the tasks use. It reports unreadable variable files of
+// those hosts. Call it before Involve and CheckKeys. CheckKeys then accepts the tasks' variables, and only warns about
+// an unknown -e variable.
 func (i *Inventory) InvolveTasks(hosts []*Host, named []string, p *config.Problems) {
 	if len(hosts)+len(named) == 0 {
 		return

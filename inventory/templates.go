@@ -107,8 +107,8 @@ func (i *Inventory) namedVariables() map[string]bool {
 	return named
 }
 
-// withoutTemplates returns a node with its templates blanked out. It is for variables that apply to no host, and so
-// cannot be rendered.
+// withoutTemplates returns a node with its templates blanked out. It is for variables that apply to no host, because
+// rendering a template requires a host.
 func (i *Inventory) withoutTemplates(n *yaml.Node) *yaml.Node {
 	if !holdsTemplate(n) {
 		return n

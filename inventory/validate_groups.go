@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// checkGroups reports a group whose name resembles that of a role group, if some of its hosts are not in that role
-// group. No role would configure those hosts.
+// checkGroups reports group names that look like mistakes for a group that the roles use, such as "postgre" for
+// "postgres". No role would configure a host that is only in the misnamed group.
 func (i *Inventory) checkGroups(p *config.Problems) {
 	for _, g := range i.groups {
 		right, other := i.nearestRoleGroup(g.name), i.roleGroupForAlias(g.name)
@@ -32,8 +32,8 @@ func (i *Inventory) checkGroups(p *config.Problems) {
 	}
 }
 
-// roleGroups returns the groups that the roles use, plus "backup" and "monitor", which an inventory may have even if no
-// role uses them. A pattern may name any of these groups even if the inventory lacks it.
+// roleGroups returns the groups that the roles use, and always includes "backup" and "monitor". A host pattern may name
+// any of these groups, even one that the inventory does not define.
 func (i *Inventory) roleGroups() []string {
 	return append(slices.Sorted(maps.Keys(i.Groups)), "backup", "monitor")
 }
@@ -61,8 +61,8 @@ func (i *Inventory) Misnamed(h *Host) bool {
 		func(group string) bool { return i.nearestRoleGroup(group)+i.roleGroupForAlias(group) != "" })
 }
 
-// nearestRoleGroup returns the role group that a name is probably a typo of. It returns "" if the name is itself a role
-// group, or is not close to one.
+// nearestRoleGroup corrects a mistyped group name to the closest group that the roles use. It returns "" if the name is
+// already correct, or if no group is close.
 func (i *Inventory) nearestRoleGroup(name string) string {
 	if known := i.roleGroups(); !slices.Contains(known, name) {
 		return findTypoTarget(name, known)
@@ -70,8 +70,8 @@ func (i *Inventory) nearestRoleGroup(name string) string {
 	return ""
 }
 
-// roleGroupForAlias returns the role group for which name is another tool's alias, or "". A group with such a name may
-// contain hosts of other clusters.
+// roleGroupForAlias translates a group name used by another tool to pgrun's name for that group, or returns "". The
+// other tool's group may also contain hosts of other clusters.
 func (i *Inventory) roleGroupForAlias(name string) string {
 	for _, group := range slices.Sorted(maps.Keys(i.Groups)) {
 		same := func(other string) bool { return normalizeName(other) == normalizeName(name) }
@@ -108,7 +108,7 @@ func (i *Inventory) firstMissingHost(g *group, right string) *Host {
 // stray is a variable file whose name matches no group or host.
 type stray struct{ path, kind, name string }
 
-// findStrays records the files whose names match no group or host.
+// findStrays records the group_vars or host_vars files whose names match no group or host.
 func (l *loader) findStrays(dir varsDir, kind string, known func(name string) bool) {
 	for _, file := range dir.names {
 		name := file
@@ -122,8 +122,8 @@ func (l *loader) findStrays(dir varsDir, kind string, known func(name string) bo
 	}
 }
 
-// readSpare reads the variables of a group or host that may exist in the cloud. It does nothing if the cloud was
-// queried.
+// readSpare reads the variables of a group or host that is not in the inventory, but may exist in the cloud. It does so
+// only in Unlisted mode, where the cloud is not queried.
 func (l *loader) readSpare(dir varsDir, kind, name string) {
 	if !l.inv.unlisted {
 		return
@@ -133,8 +133,8 @@ func (l *loader) readSpare(dir varsDir, kind, name string) {
 	}
 }
 
-// WarnStrays warns about variable files that belong to no group or host, about hosts and groups with the same name, and
-// about instances without a role.
+// WarnStrays warns about three things: a variable file that matches no group or host, a host that has the same name as
+// a group, and an instance that no role configures.
 func (i *Inventory) WarnStrays(p *config.Problems) {
 	i.checkStrays(p, false)
 	if slices.ContainsFunc(i.Hosts, i.InKnownGroup) { // otherwise the inventory is only used for tasks
@@ -152,8 +152,8 @@ func (i *Inventory) WarnStrays(p *config.Problems) {
 	}
 }
 
-// checkStrays reports variable files that match no group or host. If refuse is true, as it is for a run, a file whose
-// name is a likely typo of a role group is an error, because its settings would be ignored.
+// checkStrays reports variable files that match no group or host; their settings would be ignored. If refuse is true, a
+// file is an error when its name looks like a typo of a group that the roles use.
 func (i *Inventory) checkStrays(p *config.Problems, refuse bool) {
 	names := map[string][]string{
 		"group": slices.AppendSeq(i.roleGroups(), maps.Keys(i.byName)), "host": slices.Collect(maps.Keys(i.hosts)),
@@ -172,8 +172,8 @@ func (i *Inventory) checkStrays(p *config.Problems, refuse bool) {
 	}
 }
 
-// WarnUnread warns about group_vars and host_vars in the working directory if that is neither the inventory's nor the
-// playbook's directory. Like Ansible, pgrun does not read them.
+// WarnUnread warns about group_vars and host_vars in the working directory that are not read. Like Ansible, pgrun reads
+// them only beside the inventory or the playbook.
 func (i *Inventory) WarnUnread(p *config.Problems) {
 	if slices.ContainsFunc(i.varsRoots, func(read string) bool { return sameFile(read, ".") }) {
 		return

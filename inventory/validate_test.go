@@ -48,7 +48,8 @@ func TestVariablesOfOthers(t *testing.T) {
 	}
 	wrong, warned = checkKeys(t, map[string]string{"i.yml": "all: {hosts: {db1: {ansible_become_flags: -H, " +
 		"ansible_ssh_transfer_method: scp, ansible_remote_tmp: /tmp}}}"})
-	if wrong != "" || warned != "pgrun ignores these 2 variables of Ansible: ansible_become_flags, ansible_ssh_transfer_method\n" {
+	if wrong != "" || warned != "pgrun ignores these 2 variables, which only Ansible supports: "+
+		"ansible_become_flags, ansible_ssh_transfer_method\n" {
 		t.Error(wrong, warned)
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// CheckKeys reports variables, groups and variable files whose names are probably typos of names that the roles use.
-// Variables that no role reads get only a single warning, because other tools may share the inventory. known lists the
-// role names. It also checks groups without hosts, but skips hosts that are not involved.
+// CheckKeys reports likely typos in the names of variables, groups and variable files. The "known" argument lists the
+// role names. Other unknown variables get only one combined warning, because other tools may share the inventory.
+// CheckKeys also checks empty groups, but skips hosts that are not part of the run.
 func (i *Inventory) CheckKeys(known []string, p *config.Problems) {
 	if i.Sections == nil {
 		i.Sections = known
@@ -97,7 +97,7 @@ func (c checker) warnIgnored() {
 		c.problems.Warn(config.Pos{}, "", "no role knows %s: %s", countPhrase(c.unknown), joinNames(c.unknown))
 	}
 	if len(c.unfollowed) > 0 {
-		c.problems.Warn(config.Pos{}, "", "pgrun ignores %s of Ansible: %s", countPhrase(c.unfollowed),
+		c.problems.Warn(config.Pos{}, "", "pgrun ignores %s, which only Ansible supports: %s", countPhrase(c.unfollowed),
 			joinNames(c.unfollowed))
 	}
 }
@@ -119,8 +119,8 @@ func joinNames(names map[string]bool) string {
 	return strings.Join(list, ", ")
 }
 
-// CheckMisplaced reports hosts that are listed as groups. For each mistyped variable, it also records which section was
-// probably meant, so that values are not reported as missing from that section. known lists the role names.
+// CheckMisplaced reports hosts that are listed as groups. Also, if a variable looks like a mistyped role name, it
+// suppresses the follow-up errors about that role's missing settings. The "known" argument lists the role names.
 func (i *Inventory) CheckMisplaced(known []string, p *config.Problems) {
 	for _, g := range i.groups {
 		switch h := i.hosts[g.name]; {
@@ -149,7 +149,8 @@ func warnNameClash(h *Host, p *config.Problems) {
 	p.Warn(h.pos, "", "%s is a host and a group: in a pattern, this name means the host", h.Name)
 }
 
-// explainTypo records which section an unknown variable was probably meant to be.
+// explainTypo suppresses errors about a role's missing settings if an unknown variable looks like a typo of that role's
+// name.
 func explainTypo(name string, known []string, p *config.Problems) {
 	all := slices.Concat(known, connectionVars(), []string{"address", "custom"})
 	if slices.Contains(all, name) {
@@ -176,8 +177,8 @@ func (i *Inventory) allLayers() [][]layer {
 	return layers
 }
 
-// Unused returns the variables of groups that have no hosts, which no other check sees. With Unlisted, this includes
-// all group_vars and host_vars of groups and hosts that the cloud may have.
+// Unused returns the variables of empty groups, which the per-host checks never see. In Unlisted mode, the cloud is not
+// queried, so the result also includes the group_vars and host_vars files that match no known group or host.
 func (i *Inventory) Unused() []*yaml.Node {
 	layers := append(i.emptyGroupLayers(), i.spare...)
 	if len(i.Hosts) == 0 {
@@ -216,7 +217,7 @@ func connectionVars() []string {
 	}
 }
 
-// ignoredVars returns Ansible variables that control how it runs Python on a host. They have no meaning for pgrun.
+// ignoredVars returns the variables that control how Ansible runs Python on a host. They have no meaning for pgrun.
 func ignoredVars() []string {
 	return []string{
 		"ansible_async_dir", "ansible_common_remote_group", "ansible_control_path", "ansible_control_path_dir",
@@ -227,7 +228,7 @@ func ignoredVars() []string {
 	}
 }
 
-// unsupportedVars returns Ansible variables that change how it works on a host, but have no effect in pgrun. Setting
+// unsupportedVars returns the variables that change Ansible's behavior on a host, but have no effect in pgrun. Setting
 // one causes a warning.
 func unsupportedVars() []string {
 	return []string{
@@ -241,9 +242,9 @@ func unsupportedVars() []string {
 
 var interpreter = regexp.MustCompile(`^ansible_\w+_interpreter$`)
 
-// findTypoTarget returns the known name that was almost certainly meant by name, or "". It is stricter than
-// config.Nearest, because a match causes an error. It allows one edit, or two in a long name. It allows none in a name
-// of up to three letters, because too many words are one edit away from such a name.
+// findTypoTarget returns the known name for a mistyped one, or "". It is stricter than config.Nearest, because a match
+// causes an error. The edit distance may be 1, or 2 for a long name. It must be 0 for a name of up to three letters,
+// because too many words are one edit away from such a name.
 func findTypoTarget(name string, known []string) string {
 	written := normalizeName(name)
 	best, lowest := "", 3

@@ -14,8 +14,8 @@ import (
 )
 
 // varsRoots returns the directories that may contain group_vars and host_vars, lowest precedence first: the directory
-// of each source, then that of the playbook. A directory that occurs twice keeps only its last position, because
-// Ansible would read it again at that position.
+// of each inventory source, then that of the playbook. If a directory occurs twice, only the last occurrence is kept,
+// which gives the same precedence as in Ansible.
 func (l *loader) varsRoots(paths []string, playbook string) []string {
 	var dirs []string
 	for _, path := range paths {
@@ -52,7 +52,8 @@ func (l *loader) varsDir(dirPath, name string) varsDir {
 	entries, err := os.ReadDir(dir.path)
 	if err != nil {
 		if info, statErr := os.Lstat(dir.path); statErr == nil && info.Mode().IsRegular() {
-			l.problems.Add(config.Pos{File: dir.path}, "", "is not a directory: write the variables into files below it")
+			l.problems.Add(config.Pos{File: dir.path}, "", "is not a directory: make it a directory, "+
+				"and put the variables in files inside it")
 		} else if statErr == nil || !errors.Is(statErr, fs.ErrNotExist) {
 			l.reportUnreadable(dir.path, err)
 		}
@@ -99,8 +100,9 @@ func (l *loader) hostVars(dirs []string) map[string][]layer {
 	return layers
 }
 
-// varsFiles reads the variables of a host or group. Like Ansible, it uses the first of name, name.yml, name.yaml and
-// name.json that exists. For a directory it reads all files in it. hosts returns the hosts that get the variables.
+// varsFiles reads the variables of a host or group. Like Ansible, it tries NAME, NAME.yml, NAME.yaml and NAME.json, and
+// uses the first that exists. If that is a directory, all its files are read. The hosts function returns the hosts that
+// get the variables.
 func (l *loader) varsFiles(dir varsDir, name string, hosts func() []*Host) []*yaml.Node {
 	var nodes []*yaml.Node
 	var first string
@@ -214,8 +216,8 @@ func (l *loader) finishHost(h *Host, files []layer) {
 	}
 }
 
-// groupVarsLayers returns the group_vars of groups by directory: first those next to the first source, then those next
-// to the second, and so on.
+// groupVarsLayers returns the group_vars of the given groups, ordered by inventory source: all files beside the first
+// source, then all files beside the second, and so on.
 func groupVarsLayers(groups []*group) []layer {
 	var layers []layer
 	for i := 0; ; i++ {

@@ -47,8 +47,8 @@ func Examples() []string {
 // Example returns the text of an example inventory.
 func Example(name string) ([]byte, error) { return examples.ReadFile("examples/" + name + ".yml") }
 
-// AdHoc returns a playbook with one task, whose result becomes the step's output. args may be key=value pairs, free
-// form or JSON.
+// AdHoc returns a playbook that runs one module and shows its result, like an Ansible ad hoc command. args may be
+// key=value pairs, free-form text or JSON.
 func AdHoc(pattern, module, args string, files *config.Files, p *config.Problems) *Playbook {
 	l := newLoader(Options{}, files, p)
 	arguments := value.Written(args)

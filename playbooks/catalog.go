@@ -37,8 +37,8 @@ func (c Catalog) Action(e RoleEntry) (CatalogAction, bool) {
 	return CatalogAction{}, false
 }
 
-// Validate reports roles and actions that are not in the catalog. For an action that runs one host at a time, it also
-// reports a conflicting "serial" value, or other entries in the same play.
+// Validate reports roles and actions that are not in the catalog. It also checks each action that runs on one host at a
+// time: the action must be alone in its play, and the play must not set a conflicting "serial".
 func (b *Playbook) Validate(catalog Catalog, p *config.Problems) {
 	for _, play := range b.Plays {
 		for _, entry := range play.Roles {
@@ -74,17 +74,19 @@ func (c Catalog) validateEntry(play Play, entry RoleEntry, p *config.Problems) {
 	case !found:
 		p.Add(entry.ActionPos, "roles", "role %s has no action %q%s", entry.Role, entry.Action, config.DidYouMean(entry.Action, actions))
 	case action.OneByOne && !play.Serial.isOneByOne():
-		p.Add(play.SerialPos, "serial", "%s %s always runs one host at a time; leave serial out", entry.Role, entry.Action)
+		p.Add(play.SerialPos, "serial", "%s %s always runs one host at a time; "+
+			"remove \"serial\" from the play", entry.Role, entry.Action)
 	case action.OneByOne && !play.hasSingleEntry():
 		p.Add(entry.Pos, "roles", "%s %s runs one host at a time; give it a play of its own", entry.Role, entry.Action)
 	}
 }
 
-// validateWith reports variables that the action does not accept. A role without an action accepts none.
+// validateWith reports variables under "with" that the entry's action does not accept. An entry without an action
+// accepts no variables.
 func (c Catalog) validateWith(entry RoleEntry, p *config.Problems) {
 	if entry.Action == "" && len(entry.With) > 0 {
-		p.Add(entry.WithPos, "with", "only an action takes variables; write the settings of role %s into its section of "+
-			"the inventory", entry.Role)
+		p.Add(entry.WithPos, "with", "only an action takes variables; "+
+			"put the settings of role %s in that role's section of the inventory", entry.Role)
 		return
 	}
 	a, found := c.Action(entry)

@@ -100,7 +100,7 @@ func TestValidate(t *testing.T) {
 		`p.yml:3:24: roles: unknown role "zzzzzzzzzz" (known: apt_repo, cluster, etcd, firewall, haproxy, os, patroni, pgbackrest, pki, postgres, preflight)`,
 		`p.yml:4:46: roles: role etcd has no action "restat" (did you mean "restart"?)`,
 		`p.yml:5:44: roles: role os has no actions`,
-		`p.yml:6:25: serial: etcd restart always runs one host at a time; leave serial out`,
+		`p.yml:6:25: serial: etcd restart always runs one host at a time; remove "serial" from the play`,
 		`p.yml:8:38: roles: etcd restart runs one host at a time; give it a play of its own`,
 	}
 	if got := problemLines(&problems, dir); !reflect.DeepEqual(got, want) {

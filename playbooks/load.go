@@ -61,8 +61,8 @@ type loader struct {
 	imports  int
 }
 
-// loadSource reads one source, and reports whether it is a built-in playbook. The position "from" is where the source
-// is named, and inherited holds the tags of its import.
+// loadSource reads one playbook, and reports whether it is built in. For an imported playbook, "from" is the position
+// of the import and "inherited" holds the import's tags.
 func (l *loader) loadSource(s source, from config.Pos, inherited []string) (builtIn bool) {
 	root, s, ok := l.readSource(s, from)
 	if !ok {

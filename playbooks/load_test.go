@@ -91,8 +91,9 @@ func TestProblems(t *testing.T) {
 	}{
 		{"empty", "", []string{"p.yml: is empty: a playbook is a list of plays, each \"- hosts: etcd\" with \"roles: [...]\" below it"}},
 		{"no plays", "[]", []string{"p.yml:1:1: the playbook has no plays; write a list of them, each with hosts and roles"}},
-		{"an inventory", "all: {hosts: {db1: }}", []string{`p.yml:1:1: a playbook is a list of plays ("- hosts: ..."); this looks like something else, an inventory perhaps (-i)`}},
-		{"a text", "- etcd", []string{"p.yml:1:3: a play is a mapping with hosts and roles, or import_playbook"}},
+		{"an inventory", "all: {hosts: {db1: }}", []string{`p.yml:1:1: a playbook is a list of plays ("- hosts: ..."); if this file is an inventory, pass it with -i`}},
+		{"a text", "- etcd",
+			[]string{`p.yml:1:3: a play must be a mapping with "hosts" and "roles", or an import_playbook entry`}},
 		{"nothing in it", "- {}", []string{`p.yml:1:3: the play has no hosts; write "hosts: all" or another pattern`,
 			"p.yml:1:3: the play has no roles and no tasks"}},
 		{"typo", "- hosts: all\n  role: [os]\n  roles: [os]", []string{`p.yml:2:3: unknown key "role" (did you mean "roles"?)`}},
@@ -120,8 +121,8 @@ func TestProblems(t *testing.T) {
 			`p.yml:1:60: serial: must be a number of hosts or a percentage like "30%"`}},
 		{"role entries", "- hosts: all\n  roles: [{tags:   x}, {role: os, when: y}, [a], {role: os, actoin: z}, {role: {}}]", []string{
 			"p.yml:2:11: roles[0]: the entry names neither a role nor an action; write {role: patroni, action: restart}",
-			"p.yml:2:35: roles[1].when: a role decides by itself what to change; choose hosts with a pattern and roles with " +
-				"tags",
+			"p.yml:2:35: roles[1].when: a role decides by itself what to change; choose hosts with a pattern, " +
+				"and choose roles with tags",
 			"p.yml:2:45: roles[2]: must be the name of a role, or {role: patroni, action: restart}",
 			`p.yml:2:61: roles[3]: unknown key "actoin" (did you mean "action"?)`,
 			"p.yml:2:80: roles[4].role: must be the name of a role"}},
@@ -136,8 +137,8 @@ func TestProblems(t *testing.T) {
 		{"what a terminal would obey", "- {hosts: all, roles: [os], name: \"\\e[2J\"}\n- {hosts: all, roles: [os], name: \"a\\nb\"}", []string{
 			`p.yml:1:35: name: has the character '\x1b' in it`, `p.yml:2:35: name: has the character '\n' in it`}},
 		{"tags of the inventory", "- {hosts: !env X, roles: [!file os]}", []string{
-			"p.yml:1:11: hosts: !env means nothing in a playbook: write the value itself",
-			"p.yml:1:27: roles[0]: !file means nothing in a playbook: write the value itself"}},
+			"p.yml:1:11: hosts: !env is not supported in a playbook: use a literal value",
+			"p.yml:1:27: roles[0]: !file is not supported in a playbook: use a literal value"}},
 		{"nothing in lists", "- {hosts: [], serial: [], roles: [os], tags: []}", []string{
 			"p.yml:1:11: hosts: must be a pattern of hosts and groups, or a list of them",
 			`p.yml:1:23: serial: must be a number of hosts or a percentage like "30%", or a list of them`}},

@@ -15,8 +15,8 @@ type pair struct {
 	key, value *yaml.Node
 }
 
-// knownPairs returns the entries of a mapping whose keys are in known, and reports all other keys as problems. The
-// function "refused" explains why a key is not supported, or returns "" for an unknown key.
+// knownPairs returns the entries of a mapping that have known keys, and reports every other key as a problem.
+// refused(key) returns the reason why a key is unsupported, or "" if the key is simply unknown.
 func (l *loader) knownPairs(n *yaml.Node, path string, known []string, refused func(string) string) []pair {
 	var pairs []pair
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -59,12 +59,12 @@ func (l *loader) readString(n *yaml.Node, path, what string) (string, bool) {
 		return "", false
 	}
 	if tag := n.ShortTag(); !strings.HasPrefix(tag, "!!") && tag != "!unsafe" && tag != "!" {
-		l.addProblem(n, path, "%s means nothing in a playbook: write the value itself", tag)
+		l.addProblem(n, path, "%s is not supported in a playbook: use a literal value", tag)
 		return "", false
 	}
 	text := strings.TrimSpace(n.Value)
 	if strings.Contains(text, "{{") && n.ShortTag() != "!unsafe" {
-		l.addProblem(n, path, "a playbook is not a template: write the value itself; -l narrows the hosts of a run")
+		l.addProblem(n, path, "templates are not supported here: use a literal value, or use -l to limit the hosts of a run")
 		return "", false
 	}
 	for _, c := range text {

@@ -17,8 +17,8 @@ import (
 // parsePlaybook adds the plays of a source.
 func (l *loader) parsePlaybook(root *yaml.Node, s source, inherited []string) {
 	if root.Kind != yaml.SequenceNode {
-		l.addProblem(root, "", "a playbook is a list of plays (\"- hosts: ...\"); this looks like something else, an "+
-			"inventory perhaps (-i)")
+		l.addProblem(root, "", "a playbook is a list of plays (\"- hosts: ...\"); if this file is an inventory, "+
+			"pass it with -i")
 		return
 	}
 	if len(root.Content) == 0 {
@@ -32,12 +32,12 @@ func (l *loader) parsePlaybook(root *yaml.Node, s source, inherited []string) {
 // parseEntry adds a play, or the plays of an import.
 func (l *loader) parseEntry(n *yaml.Node, s source, inherited []string) {
 	if n.Kind != yaml.MappingNode {
-		l.addProblem(n, "", "a play is a mapping with hosts and roles, or import_playbook")
+		l.addProblem(n, "", "a play must be a mapping with \"hosts\" and \"roles\", or an import_playbook entry")
 		return
 	}
 	if len(l.plays) >= maxPlays {
 		if !l.tooMany {
-			l.addProblem(n, "", "more than %d plays with all imports", maxPlays)
+			l.addProblem(n, "", "more than %d plays, including imported ones", maxPlays)
 		}
 		l.tooMany = true
 		return
@@ -79,7 +79,7 @@ func (l *loader) parsePlay(n *yaml.Node, s source, inherited []string) {
 	l.plays = append(l.plays, play)
 }
 
-// checkForRoles reports play keywords that apply to tasks, but that roles written in Go would ignore.
+// checkForRoles reports play keywords that only affect tasks. Roles written in Go would silently ignore them.
 func (l *loader) checkForRoles(play Play, known []pair) {
 	for _, p := range known {
 		forTasks := slices.Contains([]string{"check_mode", "connection", "ignore_errors", "run_once", "timeout"}, p.name)
@@ -90,7 +90,7 @@ func (l *loader) checkForRoles(play Play, known []pair) {
 	}
 }
 
-// renderKeys returns a play's keys with the templates in hosts, serial, name and remote_user rendered.
+// renderKeys returns a play's keys after rendering the templates in "hosts", "serial", "name" and "remote_user".
 func (l *loader) renderKeys(known []pair, tasks *taskload.Play) []pair {
 	var pairs []pair
 	for _, p := range known {
@@ -237,9 +237,9 @@ func refusedRoleKey(key string) string {
 	case "delegate_to", "delegate_facts":
 		return "a role touches only its own host"
 	case "when", "run_once":
-		return "a role decides by itself what to change; choose hosts with a pattern and roles with tags"
+		return "a role decides by itself what to change; choose hosts with a pattern, and choose roles with tags"
 	case "vars":
-		return "write the variables of pgrun's own roles into their sections of the inventory"
+		return "set the variables of pgrun's own roles in their sections of the inventory"
 	case "name":
 		return `write "role: NAME": the key for a role's name is "role"`
 	}
@@ -257,7 +257,7 @@ func (l *loader) parseRoles(n *yaml.Node, inherited []string, tasks *taskload.Pl
 			tasks.AddRole(item)
 		} else if entry, ok := l.parseRole(item, fmt.Sprintf("roles[%d]", i), inherited); ok {
 			if key := tasks.Sets(entry.Role); key != nil {
-				l.addProblem(key, "vars", "a play cannot change the section of the role %s: write it into the inventory",
+				l.addProblem(key, "vars", "a play cannot change the settings of the role %s: set them in the inventory",
 					entry.Role)
 			}
 			entry.After = tasks.Steps()
@@ -267,7 +267,7 @@ func (l *loader) parseRoles(n *yaml.Node, inherited []string, tasks *taskload.Pl
 	return entries
 }
 
-// isRoleDir reports whether an entry of roles refers to a role directory.
+// isRoleDir reports whether an entry in a play's "roles" list refers to an Ansible role directory.
 func (l *loader) isRoleDir(n *yaml.Node, tasks *taskload.Play) bool {
 	name := cmp.Or(value.Get(n, "role"), value.Get(n, "name"), n)
 	switch {

@@ -15,9 +15,9 @@ const baseTag = "base"
 // isPhase reports whether the entry names an action but no role, and so applies to all roles with that action.
 func (e RoleEntry) isPhase() bool { return e.Role == "" }
 
-// Expand returns the playbook with each phase replaced by plays of roles. Each play has the roles of one group, in
-// catalog order. An action that runs one host at a time gets its own play. Each entry is tagged with its role's name
-// and group.
+// Expand returns the playbook with its phases expanded. A phase is an entry that names an action but no role. It
+// expands to plays that each hold the roles of one host group, in catalog order. An action that runs on one host at a
+// time gets its own play. Each new entry is tagged with its role's name and group.
 func (b *Playbook) Expand(catalog Catalog) *Playbook {
 	expanded := *b
 	expanded.Plays = nil
@@ -31,7 +31,7 @@ func (b *Playbook) Expand(catalog Catalog) *Playbook {
 	return &expanded
 }
 
-// rolesFor returns the roles that a phase in the play applies to.
+// rolesFor returns the roles to consider when the play names an action without a role.
 func (c Catalog) rolesFor(play Play) Catalog {
 	return slices.DeleteFunc(slices.Clone(c), func(role CatalogRole) bool { return play.BuiltIn && role.Unasked })
 }
@@ -91,7 +91,7 @@ func (r CatalogRole) implicitTags() []string {
 	return slices.Compact([]string{r.Group, r.Name})
 }
 
-// hostsLabel describes the role's hosts in the name of a play.
+// hostsLabel returns a description of the role's hosts, for use in a play name.
 func (r CatalogRole) hostsLabel() string {
 	if r.Group == "" {
 		return "every host"
@@ -110,7 +110,8 @@ func (r CatalogRole) narrowPattern(pattern string) string {
 	return pattern + ",&" + r.Group
 }
 
-// validatePhase reports a phase whose action no role has, and a phase that is not the only entry in its play.
+// validatePhase checks an entry that names an action but no role. At least one role must have the action, and the entry
+// must be alone in its play.
 func (c Catalog) validatePhase(play Play, phase RoleEntry, p *config.Problems) {
 	actions, takes, known := []string{applyPhase}, []string(nil), phase.Action == applyPhase
 	for _, role := range c {
@@ -126,9 +127,11 @@ func (c Catalog) validatePhase(play Play, phase RoleEntry, p *config.Problems) {
 	case !known:
 		p.Add(phase.ActionPos, "roles", "no role has an action %q%s", phase.Action, config.DidYouMean(phase.Action, slices.Compact(actions)))
 	case !play.hasSingleEntry():
-		p.Add(phase.ActionPos, "roles", "an action without a role runs for every role that has it; give it a play of its own, or name the role")
+		p.Add(phase.ActionPos, "roles", "an action without a role runs for every role that has the action; "+
+			"give the action a play of its own, or name the role")
 	case len(play.Serial) > 0:
-		p.Add(play.SerialPos, "serial", "an action without a role acts on as many hosts at a time as each role allows; leave serial out")
+		p.Add(play.SerialPos, "serial", "an action without a role acts on as many hosts at a time as each role allows; "+
+			"remove \"serial\" from the play")
 	}
 	for _, name := range phase.With {
 		if known && !slices.Contains(takes, name) {

@@ -48,7 +48,7 @@ type Play struct {
 // Empty reports whether the play has nothing to run.
 func (p Play) Empty() bool { return len(p.Roles) == 0 && p.Tasks == nil }
 
-// hasSingleEntry reports whether the play has one entry, and nothing else.
+// hasSingleEntry reports whether the play has exactly one role entry and no tasks.
 func (p Play) hasSingleEntry() bool { return len(p.Roles) == 1 && p.Tasks == nil }
 
 // Steps returns the number of top-level tasks, blocks and role directories in the play.
@@ -166,7 +166,8 @@ func (b *Playbook) Tags() []string {
 	return slices.Compact(tags)
 }
 
-// UnknownTags maps each requested tag that no entry has to the closest known tag, or to "" if none is close.
+// UnknownTags returns the requested tags that the playbook does not have. Each maps to the closest existing tag, or to
+// "" if none is close.
 func (b *Playbook) UnknownTags(asked []string) map[string]string {
 	known := append(b.Tags(), tagAlways, tasks.TagNever, tasks.TagTagged, tasks.TagUntagged, tasks.TagAll)
 	unknown := map[string]string{}

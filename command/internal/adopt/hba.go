@@ -107,8 +107,8 @@ func (r rule) String() string {
 	return text
 }
 
-// rejectRules returns reject rules with this rule's addresses and the given names. It returns nil if postgres.hba would
-// misparse a name.
+// rejectRules returns rules that reject the given databases and users from r's addresses. It returns nil if one of the
+// names would be misread in the postgres.hba setting.
 func (r rule) rejectRules(databases, users []string) (rules []reject) {
 	misread := func(name string) bool {
 		return strings.ContainsAny(name, `,"`) || strings.HasPrefix(name, "@") || strings.TrimSpace(name) != name ||
@@ -130,8 +130,8 @@ func isKeyword(name string) bool {
 		strings.HasPrefix(name, "+") || strings.HasPrefix(name, "/")
 }
 
-// hbaRejects returns the source's rules that reject specific roles or databases, and warns about restrictions that are
-// not copied.
+// hbaRejects converts the reject rules in the source server's pg_hba.conf to postgres.hba rules. It warns about
+// restrictions that it cannot carry over.
 func (s *Source) hbaRejects() (carried []reject) {
 	var admitting []rule
 	var left []string
@@ -157,9 +157,8 @@ func (s *Source) hbaRejects() (carried []reject) {
 			"or are carried over only for the existing roles; add the ones you need to postgres.hba:\n  "+strings.Join(left,
 			"\n  "))
 	}
-	s.addWarning(s.newlyAdmitted(admitting), "no line of the source's pg_hba.conf lets these roles into these "+
-		"databases from another machine, but the new cluster will let them in: %s. To keep them out, add rules with "+
-		"`method: reject` to postgres.hba")
+	s.addWarning(s.newlyAdmitted(admitting), "the new cluster will allow remote logins that the source's pg_hba.conf "+
+		"does not allow, for these role:database pairs: %s. To block them, add rules with `method: reject` to postgres.hba")
 	return carried
 }
 
@@ -197,7 +196,8 @@ func anyMatches(rules []rule, database string, user role) bool {
 	return slices.ContainsFunc(rules, func(r rule) bool { return r.matchesLogin(database, user) })
 }
 
-// newlyAdmitted returns the role:database pairs that the source denies only because no rule matches them.
+// newlyAdmitted returns the role:database pairs that match no rule in the source server's pg_hba.conf. The source
+// denies these logins, but the new cluster will allow them.
 func (s *Source) newlyAdmitted(admitting []rule) (pairs []string) {
 	const maxPairs = 40
 	rejects := slices.DeleteFunc(slices.Clone(s.Rules), func(r rule) bool {

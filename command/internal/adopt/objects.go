@@ -69,9 +69,9 @@ func (s *Source) warnOfLogins() {
 		}
 	}
 	s.addWarning(unpooled, "PgBouncer rejects roles with SUPERUSER or REPLICATION: %s. "+
-		"Connect them to HAProxy or to the database hosts")
+		"These roles must connect to HAProxy or to the database hosts")
 	s.addWarning(noPassword, "these roles have no password, so they cannot log in: %s. "+
-		"Give them one on the source, or a rule in postgres.hba")
+		"Set their passwords on the source, or add a rule for them to postgres.hba")
 }
 
 func (s *Source) copiedRoles() (described []role) {
@@ -93,10 +93,10 @@ func (s *Source) copiedRoles() (described []role) {
 		"scram-sha-256: %s. Before the switchover, set the same passwords again on the source, in psql: "+
 		`SET password_encryption = 'scram-sha-256'; and then \password ROLE`)
 	s.addWarning(taken, "the source has roles that pgrun reserves for itself: %s. pgrun will overwrite their "+
-		"attributes, and set their passwords from the files in secrets/. To keep a password, write it to its file before "+
-		"you run site.yml; the file for replicator is secrets/replication")
+		"attributes, and set their passwords from the files in secrets/. To keep a role's password, "+
+		"save it in that role's file before you run site.yml; the file for replicator is secrets/replication")
 	if !slices.ContainsFunc(s.Roles, func(r role) bool { return r.Name == superuser && r.Superuser && !r.NoLogin }) {
-		s.addWarning([]string{superuser}, "the source has no superuser %[1]s that can log in, and Patroni needs it: "+
+		s.addWarning([]string{superuser}, "the source has no superuser %[1]s that can log in, but Patroni needs that role: "+
 			"before site.yml, run CREATE ROLE %[1]s SUPERUSER LOGIN on the source (ALTER ROLE if the role exists)")
 	}
 	return described
@@ -141,8 +141,8 @@ func normalizeLocale(locale string) string {
 	return strings.ToLower(strings.ReplaceAll(locale, "-", ""))
 }
 
-// joinNames joins names and quotes those with spaces or control characters, because any user of the source may have
-// chosen them.
+// joinNames joins names for a message, and quotes those with spaces or control characters. The names are untrusted,
+// because any user of the source server may have chosen them.
 func joinNames(names []string) string {
 	names = sortedUnique(names)
 	for i, name := range names {

@@ -42,8 +42,8 @@ var (
 		`locks_per_transaction|replication_slots)$`)
 )
 
-// shouldCopy reports whether to copy the setting. String values that may be secrets or paths are not copied; pgrun's
-// messages hide the same values.
+// shouldCopy reports whether to copy the setting into the new inventory. It excludes string values that may be secrets
+// or paths.
 func (s setting) shouldCopy() bool {
 	public := postgres.Shown(s.Name, s.Type) || booleans.MatchString(s.Value)
 	return alwaysCopied.MatchString(s.Name) || portable.MatchString(s.Category) && !local.MatchString(s.Name) && public
@@ -74,16 +74,16 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 			left = append(left, one.Name)
 		}
 	}
-	s.addWarning(left, "these settings of the source are not carried over, since they depend on its machine, are "+
-		"managed by pgrun, or may be secret: %s. Write those that you need in postgres.parameters")
+	s.addWarning(left, "these settings of the source are not carried over, since they depend on its machine, "+
+		"are managed by pgrun, or may be secret: %s. Add the ones you need to postgres.parameters")
 	if slices.Contains(libraries, "pg_cron") {
 		runCronInWorkers(carried)
 	}
 	return carried, libraries
 }
 
-// runCronInWorkers makes pg_cron run its jobs in background workers. Otherwise it connects without a password, which
-// pgrun's pg_hba.conf does not allow.
+// runCronInWorkers makes pg_cron run its jobs in background workers. By default pg_cron connects without a password,
+// and pgrun's pg_hba.conf rejects such connections.
 func runCronInWorkers(parameters map[string]string) {
 	const key = "cron.use_background_workers"
 	if !slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(parameters[key])) {

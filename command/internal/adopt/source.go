@@ -65,7 +65,8 @@ type Source struct {
 	warnings   []string
 }
 
-// Read reads the first host that responds. A replica has the same catalogs as its primary.
+// Read reads the source server's catalogs from the first host that responds. That host may be a replica, which has the
+// same catalogs as its primary.
 func Read(ctx context.Context, a Address) (*Source, error) {
 	s := &Source{address: a}
 	var failures []string
@@ -88,13 +89,13 @@ func (s *Source) majorVersion() int { return s.Version / 10000 }
 
 func (s *Source) checkSupported(login pgclient.Login) error {
 	if s.majorVersion() < cluster.OldestPostgres || s.majorVersion() > cluster.NewestPostgres {
-		return fmt.Errorf("%s runs PostgreSQL %d, pgrun supports %d to %d, and a standby needs the same version as its "+
+		return fmt.Errorf("%s runs PostgreSQL %d, but pgrun supports %d to %d. A standby needs the same version as its "+
 			"source: move the source to a supported version, or dump it and restore it into a new cluster",
 			login.Host, s.majorVersion(), cluster.OldestPostgres, cluster.NewestPostgres)
 	}
 	if !s.Superuser {
-		return fmt.Errorf("%s is not a superuser on %s, and only superusers see all settings and roles: "+
-			"log in as one, such as postgres", login.User, login.Host)
+		return fmt.Errorf("%s is not a superuser on %s, but only superusers see all settings and roles: "+
+			"log in as a superuser, such as postgres", login.User, login.Host)
 	}
 	return nil
 }
@@ -140,20 +141,20 @@ func queryJSON[T any](ctx context.Context, login pgclient.Login, sql string, int
 
 // explainError describes a connection failure and what to do about it.
 func (a Address) explainError(l pgclient.Login, err error) string {
-	next := "check the URI and the password, and that the source's listen_addresses and pg_hba.conf " +
-		"let this machine into all databases"
+	next := "check the URI and the password; " +
+		"also check that the source's listen_addresses and pg_hba.conf allow this machine to connect to all databases"
 	switch {
 	case errors.Is(err, pgclient.ErrNoPassword):
 		next = "put the password in ~/.pgpass, PGPASSWORD or the URI"
 	case errors.Is(err, pgclient.ErrNoTLS):
-		next = "set `ssl = on` on the source, or write sslmode=prefer in the URI"
+		next = "set `ssl = on` on the source, or use sslmode=prefer in the URI"
 	case errors.Is(err, pgclient.ErrNoCA):
 		next = "put the source's CA certificate in " + a.caPath + ", or name its file with sslrootcert"
 	}
 	return fmt.Sprintf("  %s, port %d, database %q: %v\n  next: %s", l.Host, l.Port, l.Database, err, next)
 }
 
-// addWarning records a warning about the given names, unless there are none.
+// addWarning records a warning about the given names. It does nothing if the list is empty.
 func (s *Source) addWarning(names []string, what string) {
 	if len(names) > 0 {
 		s.warnings = append(s.warnings, fmt.Sprintf(what, joinNames(names)))

@@ -32,8 +32,8 @@ var uriForm = regexp.MustCompile(
 func Parse(uri string) (Address, error) {
 	parts := uriForm.FindStringSubmatch(uri)
 	if parts == nil {
-		return Address{}, errors.New("write postgresql://USER:PASSWORD@HOST:PORT/DATABASE; " +
-			"in a password, write @ as %40, / as %2F and ? as %3F, or set PGPASSWORD")
+		return Address{}, errors.New("expected postgresql://USER:PASSWORD@HOST:PORT/DATABASE; in a password, " +
+			"encode @ as %40, / as %2F and ? as %3F, or set PGPASSWORD")
 	}
 	given, err := optionsOf(parts)
 	if err != nil {
@@ -93,7 +93,7 @@ func (a Address) loginFor(host string) pgclient.Login {
 	return login
 }
 
-// clusterKeys returns the lines of the cluster section that point to the source.
+// clusterKeys returns the YAML lines, for the inventory's "cluster" section, that say how to reach the source server.
 func (a Address) clusterKeys() []string {
 	var hosts []string
 	for _, host := range a.source.Hosts {

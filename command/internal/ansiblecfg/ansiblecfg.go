@@ -26,7 +26,7 @@ type Config struct {
 
 type name struct{ section, key string }
 
-// Load reads the first file that exists, in Ansible's order.
+// Load reads the first ansible.cfg that exists, in Ansible's search order.
 func Load() Config {
 	var c Config
 	named := expandPath(".", os.Getenv("ANSIBLE_CONFIG"))
@@ -88,7 +88,7 @@ func (c *Config) parse(text string) {
 			at.key, depth = strings.ToLower(pair[1]), indent
 			c.values[at] = pair[2]
 		default:
-			c.addWarning("%s:%d is ignored: write name = value, below a line such as [defaults]", c.path, i+1)
+			c.addWarning("%s:%d is ignored: expected \"name = value\" below a section header such as [defaults]", c.path, i+1)
 		}
 	}
 }

@@ -112,11 +112,11 @@ func (a *Archive) Pack() ([]byte, error) {
 func Read(packed []byte) (*Archive, error) {
 	files, err := readTarGz(packed)
 	if err != nil {
-		return nil, fmt.Errorf("not an archive of `pgrun user-data --archive`: %w", err)
+		return nil, fmt.Errorf("not an archive created by `pgrun user-data --archive`: %w", err)
 	}
 	a := &Archive{Files: files}
 	if err := json.Unmarshal(files[manifestName], &a.Manifest); err != nil {
-		return nil, fmt.Errorf("not an archive of `pgrun user-data --archive`: it has no valid %s", manifestName)
+		return nil, fmt.Errorf("not an archive created by `pgrun user-data --archive`: it has no valid %s", manifestName)
 	}
 	if a.Format != format {
 		return nil, fmt.Errorf("the archive has format %d, but this pgrun reads format %d: create it with the pgrun "+
@@ -137,7 +137,7 @@ func readTarGz(packed []byte) (map[string][]byte, error) {
 		return nil, err
 	}
 	if len(plain) > maxUnpacked {
-		return nil, fmt.Errorf("it has more than %d MiB", maxUnpacked>>20)
+		return nil, fmt.Errorf("its content is larger than %d MiB", maxUnpacked>>20)
 	}
 	files, r := map[string][]byte{}, tar.NewReader(bytes.NewReader(plain))
 	for {

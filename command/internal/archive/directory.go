@@ -22,8 +22,9 @@ type Folder string
 
 func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
 
-// Offer replaces the current archive, unless validate rejects the new one. The new archive is unpacked into f before it
-// is validated, because its inventory may need other files in f: those from the machine image, and the EC2 cache.
+// Offer replaces the current archive, unless validate rejects the new one. The new archive is unpacked into f before
+// validation, because its inventory may depend on files that are already there, such as the EC2 cache or files from the
+// machine image.
 func (f Folder) Offer(packed []byte, validate func(*Archive) error) error {
 	next, err := Read(packed)
 	if err != nil {
@@ -52,7 +53,8 @@ func (f Folder) Offer(packed []byte, validate func(*Archive) error) error {
 	return os.Rename(f.path(nextName), f.path(Name))
 }
 
-// Open returns the accepted archive and restores its files, which a rejected offer or a crash may have changed.
+// Open returns the last archive that Offer accepted. It unpacks the archive again, because a crash or a rejected
+// archive may have changed the files.
 func (f Folder) Open() (*Archive, error) {
 	present, err := f.readArchive(Name)
 	if err != nil {
@@ -71,8 +73,8 @@ func (f Folder) Open() (*Archive, error) {
 	return present, os.Remove(f.path(nextName))
 }
 
-// replaceFiles replaces the files of one archive with those of another. It keeps files that are in neither, because the
-// machine image may provide secrets.
+// replaceFiles replaces the files of one archive with those of another. Files that belong to neither archive are kept,
+// because they may be secrets from the machine image.
 func (f Folder) replaceFiles(from, to *Archive) error {
 	for name := range from.Files {
 		if _, stays := to.Files[name]; stays {
@@ -93,8 +95,8 @@ func (f Folder) readArchive(name string) (*Archive, error) {
 	return Read(packed)
 }
 
-// removeFile removes a file and any parent directories that become empty, because an empty group_vars/all/ would hide a
-// new all.yml.
+// removeFile removes a file and any parent directories that become empty. An empty group_vars/all/ directory would
+// otherwise take precedence over a new group_vars/all.yml.
 func (f Folder) removeFile(name string) error {
 	// After a crash, a parent directory in the path may be a regular file.
 	if err := os.RemoveAll(f.path(name)); err != nil && !errors.Is(err, syscall.ENOTDIR) {

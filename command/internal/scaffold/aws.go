@@ -59,8 +59,8 @@ func NewAWSCluster(name, regions string) (AWSCluster, error) {
 	}
 	names, layouts := strings.FieldsFunc(regions, func(r rune) bool { return r == ',' || r == ' ' }), awsLayouts()
 	if len(names) == 0 || len(names) > len(layouts) {
-		return c, usagef("--regions: the topology aws needs one to three regions, not %d, "+
-			"such as --regions eu-west-1,eu-central-1", len(names))
+		return c, usagef("--regions: --topology aws needs one to three regions, not %d; for example, "+
+			"--regions eu-west-1,eu-central-1", len(names))
 	}
 	for i, region := range names {
 		if err := aws.CheckRegion(region); err != nil {
@@ -88,7 +88,7 @@ func (c AWSCluster) WithStandby(name string) (AWSCluster, error) {
 		return c, usagef("--standby needs two regions, not %d: the source's and then the standby's", len(c.Regions))
 	}
 	if name == c.Name {
-		return c, usagef("--standby: %s is the name of the source: choose another, such as %[1]s-dr", name)
+		return c, usagef("--standby: %s is the name of the source cluster: choose another name, such as %[1]s-dr", name)
 	}
 	db, lb := []string{"etcd", "postgres"}, []string{"balancers"}
 	c.Standby, c.Regions = name, slices.Clone(c.Regions)
@@ -118,7 +118,8 @@ func (c AWSCluster) Count(group string) (n int) {
 	return n
 }
 
-// BucketRegion returns the last region, so that the backups survive the loss of the leader's region.
+// BucketRegion returns the region for the S3 buckets. It picks the last region in the list, so that the backups survive
+// the loss of the leader's region.
 func (c AWSCluster) BucketRegion() string { return c.Regions[len(c.Regions)-1].Name }
 
 // Bucket returns a bucket name within S3's limit of 63 characters.
@@ -211,11 +212,11 @@ func (c AWSCluster) renderTemplate(name string) ([]byte, error) {
 	parsed, err := template.New(path.Base(name)).Funcs(template.FuncMap{"join": strings.Join}).
 		ParseFS(awsTemplates, "aws/"+name)
 	if err != nil {
-		return nil, fmt.Errorf("parse the template: %w", err)
+		return nil, fmt.Errorf("cannot parse the template: %w", err)
 	}
 	var text bytes.Buffer
 	if err := parsed.Execute(&text, c); err != nil {
-		return nil, fmt.Errorf("fill in the template: %w", err)
+		return nil, fmt.Errorf("cannot render the template: %w", err)
 	}
 	return text.Bytes(), nil
 }

@@ -27,7 +27,7 @@ func ensureCA(out io.Writer, dir, name string) error {
 			"cluster could access the etcd of another\n", certificate)
 		return err
 	case noCertificate == nil || noKey == nil:
-		return usagef("%s and %s belong together, and one of them is missing: restore it, or move the other one away",
+		return usagef("%s and %s belong together, but one of them is missing: restore it, or move the other one away",
 			certificate, key)
 	}
 	return createCA(certificate, key)
@@ -49,7 +49,7 @@ func NextAuthority(out io.Writer, dir string) error {
 
 1. Clients that verify the server need a file with both certificates: this one and the one in
    pki.ca_certificate. Clients that have only the old one cannot connect after step 3.
-2. Write into the section pki of the inventory:
+2. Add these keys to the pki section of the inventory:
 
      next_certificate: !file next.crt
      next_key: !file secrets/next.key
@@ -62,7 +62,7 @@ func NextAuthority(out io.Writer, dir string) error {
 func createCA(certificate, key string) error {
 	public, private, err := pki.NewAuthority("pgrun's authority")
 	if err != nil {
-		return fmt.Errorf("create a CA: %w", err)
+		return fmt.Errorf("cannot create a CA: %w", err)
 	}
 	if err := os.Mkdir(filepath.Dir(key), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return usagef("init: %v", err)
@@ -76,7 +76,7 @@ func createCA(certificate, key string) error {
 // passwordFile matches each reference to a password file in a new inventory.
 var passwordFile = regexp.MustCompile(`!file secrets/([a-z]+)\b[^.]`)
 
-// makeSecrets generates the password files that an inventory refers to, unless they exist.
+// makeSecrets generates the missing password files that an inventory refers to.
 func makeSecrets(dir string, password *regexp.Regexp, text []byte) error {
 	for _, found := range password.FindAllSubmatch(text, -1) {
 		path := filepath.Join(dir, "secrets", string(found[1]))
@@ -109,7 +109,7 @@ func createFile(path string, text []byte, mode fs.FileMode) error {
 		err = f.Close()
 	}
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	return nil
 }

@@ -141,7 +141,7 @@ func (q *prompter) ask(question, fallback string) string {
 	return answer
 }
 
-// Ask prompts for the values that init needs. If all answers are empty, the result is the example of the default
+// Ask prompts for the values that `pgrun init` needs. Accepting every default gives the example cluster of the default
 // topology.
 func Ask(in io.Reader, out io.Writer) (Cluster, error) {
 	q := &prompter{in: bufio.NewReader(in), out: out}

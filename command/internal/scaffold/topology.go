@@ -51,7 +51,7 @@ func openTopology(name string) (*topology, error) {
 	return t, problems.Err()
 }
 
-// assignHosts gives the topology's hosts the addresses, and the optional names, that the user listed.
+// assignHosts parses the value of --hosts, and assigns its addresses and optional names to the topology's hosts.
 func (t *topology) assignHosts(list string) ([]newHost, error) {
 	entries := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 	if len(entries) != len(t.hosts) {
@@ -68,25 +68,27 @@ func (t *topology) assignHosts(list string) ([]newHost, error) {
 		}
 		var err error
 		if hosts[i].address, err = netip.ParseAddr(address); err != nil {
-			return nil, usagef("--hosts: %q is not an IP address, and the hosts need one to reach each other: write the address, such as %s=%s", address, hosts[i].name, t.hosts[i].address)
+			return nil, usagef("--hosts: %q is not an IP address, but the hosts reach each other by IP address: "+
+				"give the address, such as %s=%s", address, hosts[i].name, t.hosts[i].address)
 		}
 	}
 	return hosts, nil
 }
 
-// checkShared requires a shared address if the topology uses one, and rejects it otherwise.
+// checkShared validates --address. The flag is required if the topology's balancers share a virtual IP address, and
+// rejected otherwise.
 func (t *topology) checkShared(address string) error {
 	switch {
 	case t.shared == "" && address != "":
 		return usagef("--address: no hosts of the topology %s share an address: leave the flag out", t.name)
 	case t.shared != "" && address == "":
-		return usagef("--address is missing: the balancers of the topology %s share an address, so name a free one in "+
-			"their network", t.name)
+		return usagef("--address is missing: the balancers of the topology %s share an address, "+
+			"so give an unused IP address in their network", t.name)
 	}
 	return nil
 }
 
-// summary returns the example's first comment up to the colon.
+// summary returns a short description of the topology: the first comment in its example inventory, up to the colon.
 func (t *topology) summary() string {
 	text, _, _ := strings.Cut(strings.TrimPrefix(t.text, "# "), ":")
 	return text

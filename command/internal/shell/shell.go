@@ -24,8 +24,8 @@ func Names() []string { return []string{"bash", "zsh", "fish"} }
 
 var plainName = regexp.MustCompile(`^\w[\w-]*$`)
 
-// Script returns a shell's completion script for the named program, which may be one that embeds pgrun. A release
-// binary named pgrun-OS-ARCH counts as pgrun, because it is installed under that name.
+// Script returns the completion script for the named shell. The program is pgrun or a binary that embeds it. A release
+// binary named pgrun-OS-ARCH is treated as "pgrun", the name that it gets when installed.
 func Script(name, program string) ([]byte, bool) {
 	text, err := scripts.ReadFile("pgrun." + name)
 	if plainName.MatchString(program) && !strings.HasPrefix(program, "pgrun-"+runtime.GOOS+"-") {

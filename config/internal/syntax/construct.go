@@ -24,7 +24,7 @@ func (c *scanner) setError(at int, what string) bool {
 	return true
 }
 
-// scan reports whether it found an error.
+// scan searches the text for a syntax error, and reports whether it found one.
 func (c *scanner) scan() bool {
 	for c.at < len(c.lines) {
 		if c.readLine() {
@@ -127,9 +127,9 @@ func (c *scanner) notClosed() bool {
 	return c.setError(at, "the mapping that begins here is not closed: write } after its last value")
 }
 
-// endsAbove is called at the start of a line. It reports whether the innermost open bracket should already have been
-// closed, which is the case if this line is indented no deeper than the bracket's line. It returns false if the bracket
-// is the last thing on its line.
+// endsAbove reports whether the innermost open bracket should have been closed before the current line. It assumes so
+// if the current line is indented no deeper than the bracket's line, unless the bracket ends its line. The scanner must
+// be at the start of a line.
 func (c *scanner) endsAbove() bool {
 	at := c.open[len(c.open)-1]
 	if strings.TrimSpace(comment.ReplaceAllString(c.lineFrom(at+1), "")) == "" {
@@ -207,8 +207,8 @@ func (c *scanner) quoteOpen(from int) bool {
 	return c.setError(from, "the quote that begins here is not closed: write "+string(c.lines[from])+" after the value")
 }
 
-// afterQuote checks what follows a closing quote. If unexpected text follows and the quote is on a later line than the
-// opening one, the quote probably starts another string, so the first string is reported as unclosed.
+// afterQuote checks the text after a closing quote. If a multi-line string is followed by unexpected text, it is
+// reported as unclosed: what looks like its closing quote probably opens another string.
 func (c *scanner) afterQuote(from int) bool {
 	rest := strings.TrimLeft(comment.ReplaceAllString(c.lineFrom(c.at), ""), " \t")
 	lines := strings.Contains(string(c.lines[from:c.at]), "\n")
@@ -222,9 +222,9 @@ func (c *scanner) afterQuote(from int) bool {
 	case strings.IndexByte("]}", rest[0]) >= 0:
 		return false // scanClosingBracket reports it
 	case c.lines[from] == '\'':
-		return c.setError(c.at-1, "the value ends with this quote: write '' for a quote in it")
+		return c.setError(c.at-1, "the value ends with this quote: write '' for a quote inside the value")
 	}
-	return c.setError(c.at-1, "the value ends with this quote: write \\\" for a quote in it")
+	return c.setError(c.at-1, "the value ends with this quote: write \\\" for a quote inside the value")
 }
 
 var tagName = regexp.MustCompile(`^[!&][^\s,\[\]{}]*`)

@@ -25,7 +25,7 @@ func (t lines) lineFrom(at int) string {
 	return string(line)
 }
 
-// startBefore returns the start of the line that contains the byte before an offset.
+// startBefore returns the start of the line that contains the byte at offset at-1.
 func (t lines) startBefore(at int) int {
 	return bytes.LastIndexByte(t[:max(at-1, 0)], '\n') + 1
 }
@@ -95,8 +95,7 @@ func (m *mistake) findMissingColon() (at int, what string) {
 	return at, missingColon
 }
 
-// tooDeep finds a key that is indented deeper than the previous line, although that line has a value and so cannot have
-// children.
+// tooDeep finds a key that is indented as a child of the previous line, although that line already has a value.
 func (m *mistake) tooDeep() (at int, what string) {
 	from := m.nextNonBlank(m.from)
 	above, ok := m.prevNonBlank(from)
@@ -119,8 +118,8 @@ func (m *mistake) findMisaligned() (at int, what string) {
 	for line, ok := m.prevNonBlank(from); ok; line, ok = m.prevNonBlank(line) {
 		switch other := len(listItem.FindString(m.lineFrom(line))); {
 		case other == column+1 || other == column-1:
-			return from + column, fmt.Sprintf("this line begins in column %d, and line %d in column %d: begin both in the "+
-				"same column",
+			return from + column, fmt.Sprintf("this line begins in column %d, but line %d begins in column %d: "+
+				"indent both lines equally",
 				column+1, bytes.Count(m.lines[:line], []byte("\n"))+1, other+1)
 		case other < column:
 			return 0, ""

@@ -164,8 +164,8 @@ func (m *mistake) diagnose() (at int, what string) {
 	return m.findRejectedToken(from, from+len(line)), adviceFor(m.message)
 }
 
-// findRejectedToken returns the start of the token that the parser rejected in a line. It shortens the line from its
-// end for as long as parsing still fails.
+// findRejectedToken returns the start of the token that the parser rejected in a line. To find the token, it shortens
+// the line from the end until parsing no longer fails.
 func (m *mistake) findRejectedToken(from, end int) int {
 	budget := 2 << 20 // budget of bytes to parse; each attempt parses everything before the line too
 	for ; end > from && !m.parsesUpTo(end-1); end-- {
@@ -212,7 +212,7 @@ func adviceFor(message string) string {
 		{"tab character", "a tab: indent with spaces"},
 		{"control characters", "a control character: delete it, or write it as \"\\e\" in double quotes"},
 		{"unknown escape character", "an unknown escape in double quotes: use single quotes, or write \\\\"},
-		{"hexdecimal number", "an escape in double quotes that is not complete: use single quotes, or write \\\\"},
+		{"hexdecimal number", "an incomplete escape in double quotes: use single quotes, or write \\\\"},
 		{"could not find expected ':'", missingColon},
 		{"unknown anchor", "an alias to an unknown anchor: quote a value that begins with *"},
 		{"undefined tag handle", UnknownTag},

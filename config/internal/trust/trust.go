@@ -51,9 +51,9 @@ func uncheckedMessage(err error) string {
 	return "it cannot be checked: " + cmp.Or(errors.Unwrap(err), err).Error()
 }
 
-// Fault describes who else could change or replace a file, and how to fix that. It returns "" if nobody could, or if
-// the file does not exist. Like OpenSSH, it checks every parent directory, because write access to one allows replacing
-// anything below it.
+// Fault returns a message if an untrusted user could change or replace the file. The message says who could, and how to
+// prevent it. The result is "" if the file is safe or does not exist. Like OpenSSH, Fault checks every parent
+// directory, because write access to a directory allows replacing anything below it.
 func (t Policy) Fault(path string) string {
 	file, err := filepath.Abs(path)
 	if err != nil {
@@ -149,8 +149,8 @@ func ReadableByAll(path string) bool {
 	}
 }
 
-// isPrivateGroup reports whether the group gid has the user's name and no other members. It reads both /etc/group and
-// /etc/passwd, because a user can be listed as a member in the first, or have the group as primary group in the second.
+// isPrivateGroup reports whether the group gid is named after the user and has no other members. It reads /etc/group
+// for supplementary members, and /etc/passwd for users whose primary group is gid.
 func isPrivateGroup(groups, users, name, gid string) bool {
 	found := false
 	for _, fields := range readEntries(groups, 4) {
@@ -205,8 +205,8 @@ type pathComponent struct {
 	fs.FileInfo
 }
 
-// walkPath returns everything visited while resolving a path from /: each directory, each link and the directories
-// leading to its target, and the file itself. It stops at the first component that does not exist.
+// walkPath resolves a path from /, following symlinks, and returns every directory, link and file that it visits. It
+// stops at the first component that does not exist.
 func walkPath(path string) ([]pathComponent, error) {
 	const maxLinks = 40 // the kernel's limit
 	var components []pathComponent

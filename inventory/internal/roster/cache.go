@@ -33,7 +33,7 @@ func NewCache(file string, o aws.Options) Cache {
 
 func (c Cache) regionPath(region string) string { return filepath.Join(c.dir, c.prefix+region+".json") }
 
-// Regions returns the regions that have a cached answer.
+// Regions returns the regions that have a cached EC2 response.
 func (c Cache) Regions() []string {
 	var regions []string
 	entries, _ := os.ReadDir(c.dir) // Read and Write report any error
@@ -45,7 +45,7 @@ func (c Cache) Regions() []string {
 	return regions
 }
 
-// Read returns the last answer of a region, and the zero value if there is none.
+// Read returns the cached EC2 response for a region, or the zero value if there is none.
 func (c Cache) Read(region string) (Answer, error) {
 	if c.err != nil {
 		return Answer{}, nil // Write reports the error
@@ -64,7 +64,7 @@ func (c Cache) Read(region string) (Answer, error) {
 	return answer, nil
 }
 
-// Write replaces the answer of a region atomically.
+// Write atomically replaces the cached EC2 response for a region.
 func (c Cache) Write(region string, answer Answer) error {
 	if c.err != nil {
 		return c.err

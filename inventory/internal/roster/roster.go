@@ -50,7 +50,8 @@ func (r Roster) Current(ctx context.Context, region string) (Answer, error) {
 	return r.newAnswer(records, nil), err
 }
 
-// Next returns what EC2 lists now, plus the instances from the last answer that are not terminated.
+// Next returns the instances that EC2 lists now. It also keeps each instance from the previous response until that
+// instance is terminated.
 func (r Roster) Next(ctx context.Context, region string, last Answer) (Answer, error) {
 	records, err := r.Query.fetchRecords(ctx, r.Session, region)
 	if err != nil {
@@ -79,12 +80,14 @@ func (r Roster) Next(ctx context.Context, region string, last Answer) (Answer, e
 	return r.newAnswer(records, r.buryTerminated(records, gone)), nil
 }
 
-// dropsOut reports whether an instance was a host in the last answer, but would not be one in the new answer.
+// dropsOut reports whether an instance was an inventory host according to its old record, but is not one according to
+// its new record.
 func (r Roster) dropsOut(old, now Record) bool {
 	return old.Listed && r.Name(old.Instance) != "" && (!now.Listed || r.Name(now.Instance) == "")
 }
 
-// refreshRecord looks up what happened to an instance. It returns its last record, updated with the current state.
+// refreshRecord finds out why an instance would drop out of the inventory. It returns the old record, updated with the
+// instance's current state.
 func (r Roster) refreshRecord(ctx context.Context, region string, old, now Record) Record {
 	if now.ID != "" {
 		old.State, old.Absent, old.Seen = now.State, "it is "+now.State, time.Now()
@@ -109,7 +112,8 @@ func (r Roster) refreshRecord(ctx context.Context, region string, old, now Recor
 	return old
 }
 
-// buryTerminated removes the terminated instances from records, and returns gone with their tombstones added.
+// buryTerminated removes the terminated instances from records. It adds a tombstone for each to the "gone" list, and
+// returns that list.
 func (r Roster) buryTerminated(records map[string]Record, gone []Tombstone) []Tombstone {
 	for _, id := range slices.Sorted(maps.Keys(records)) {
 		record := records[id]
@@ -135,8 +139,8 @@ func (r Roster) newAnswer(records map[string]Record, gone []Tombstone) Answer {
 	return Answer{Asked: time.Now(), Query: r.Query.digest(), Records: sorted, Gone: gone}
 }
 
-// Outage reports whether an error comes from EC2 or the network, so that the user cannot fix it. ctx is the context of
-// the failed call.
+// Outage reports whether an error is a failure of EC2 or the network, as opposed to a mistake that the user can fix.
+// ctx is the context of the failed call.
 func Outage(ctx context.Context, err error) bool {
 	if refusal, ok := errors.AsType[*aws.Refusal](err); ok {
 		return refusal.Passing()
