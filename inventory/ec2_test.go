@@ -279,7 +279,8 @@ func TestEC2TagsThatFail(t *testing.T) {
 	c.expect(Ask, allThree, `error: aws_ec2.yml:10:...mean "postgres"...db1 (instance i-3, pgrun:groups="etcd,postgress")`)
 	var shown config.Problems
 	inv, _ := c.load(Current)
-	if inv.WarnStrays(&shown); !strings.Contains(fmt.Sprint(shown.Warnings()), `"postgress" of db1 (instance i-3`) {
+	if inv.WarnStrays(&shown); !strings.Contains(fmt.Sprint(shown.Warnings()),
+		`"postgress", which contains db1 (instance i-3`) {
 		t.Error(shown.Warnings())
 	}
 	c.Change("i-3", func(i *awstest.Instance) { i.Tags["pgrun:groups"] = "database" })

@@ -56,7 +56,7 @@ func withRegions(catalog Catalog) Catalog {
 	actions := map[string]string{
 		"pgbackrest": "archive", "etcd": "refound", "haproxy": "route",
 		"patroni": "switchable prepare demote promote follow lost fence force settle rejoinable begin halt set-aside " +
-			"reseed close",
+			"reseed close verify",
 	}
 	for i, role := range catalog {
 		for name := range strings.FieldsSeq(actions[role.Name]) {

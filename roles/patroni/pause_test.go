@@ -12,7 +12,7 @@ import (
 
 // A pause applies to the members that confirm it. An unreachable member is reported.
 func TestPauseNamesUnreachableMembers(t *testing.T) {
-	for name, want := range map[string]string{"": "", "db3": "not confirmed by db3,"} {
+	for name, want := range map[string]string{"": "", "db3": "the change was not confirmed by db3,"} {
 		synctest.Test(t, func(t *testing.T) {
 			m, c := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, c, "db1", m, false)

@@ -48,7 +48,7 @@ func launchWorker(t *testing.T, hash string) (first string, stderr string) {
 // stream and receives no secrets.
 func TestTheWorkerKnowsItsHash(t *testing.T) {
 	sum := strings.Repeat("0", 64)
-	if first, stderr := launchWorker(t, sum); first != "" || !strings.Contains(stderr, "named "+sum) ||
+	if first, stderr := launchWorker(t, sum); first != "" || !strings.Contains(stderr, "should be "+sum) ||
 		!strings.Contains(stderr, os.Args[0]) {
 		t.Errorf("another hash: %q, stderr %q", first, stderr)
 	}

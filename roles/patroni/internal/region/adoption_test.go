@@ -30,7 +30,7 @@ func TestSourceIsCheckedBeforeTheCopy(t *testing.T) {
 		"one database":    {func(a *adopter) { a.denied = "app" }, []string{"connect to the database app"}},
 		"another version": {func(a *adopter) { a.server.Major = 16 }, []string{"postgres_version: 16"}},
 		"musl":            {func(a *adopter) { a.locales["en_US.UTF-8"] = "" }, []string{"such as musl", withReindex}},
-		"another glibc":   {func(a *adopter) { a.locales["de_DE.utf8"] = "2.17" }, []string{"de_DE.utf8 by glibc 2.17"}},
+		"another glibc":   {func(a *adopter) { a.locales["de_DE.utf8"] = "2.17" }, []string{"de_DE.utf8 with glibc 2.17"}},
 		"musl, reindexed": {func(a *adopter) { a.locales["en_US.UTF-8"], a.keys = "", withReindex }, nil},
 		"a lost slot":     {func(a *adopter) { a.server.Slot = "lost" }, []string{"pg_drop_replication_slot"}},
 		"all at once": {func(a *adopter) {

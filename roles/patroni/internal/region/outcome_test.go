@@ -66,7 +66,7 @@ func TestAStandbyWithUnreadableCatalogsIsNotPromoted(t *testing.T) {
 			}
 			return true
 		}
-		w.runPlaybook(switchover, "to=milan").wantFailure("aborted with no data loss", "census of the database postgres")
+		w.runPlaybook(switchover, "to=milan").wantFailure("aborted with no data loss", "invalid page")
 		w.wantSettled(w.paris)
 	})
 }
