@@ -67,8 +67,8 @@ func (s *Stores) read(ctx context.Context, name string, read readFunc) (string, 
 	return value, err
 }
 
-// defaultRegion returns the region for a secret whose name has no region. Secrets are stored in the inventory's
-// regions. If the operator's default region is not among them, the inventory's first region is used.
+// defaultRegion returns the AWS region for a secret whose name specifies none. That is the operator's default region if
+// the inventory uses it, and otherwise the inventory's first region.
 func (s *Session) defaultRegion(ctx context.Context, d Defaults) (string, error) {
 	if d.OnInstance && len(d.Regions) > 0 {
 		me, err := s.Identity(ctx)
@@ -116,7 +116,7 @@ func (s *Session) Get(ctx context.Context, o Object, region string) ([]byte, err
 	return content, err
 }
 
-// getObject uses a path-style URL, which also works for bucket names with dots.
+// getObject downloads an S3 object. It uses a path-style URL, which also works for bucket names with dots.
 func (s *Session) getObject(ctx context.Context, o Object, region string) ([]byte, error) {
 	service := Service{name: "s3", id: "S3"}
 	return s.sendWithRetry(ctx, request{

@@ -48,7 +48,7 @@ func (l *Login) Session(ctx context.Context, work func(*Conn) error) error {
 // connect tries TLS first, then plain text if the mode allows it, because pg_hba.conf may use hostnossl.
 func (l *Login) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	if l.Port < 1 || l.Port > math.MaxUint16 {
-		return nil, fmt.Errorf("%d is not a port", l.Port)
+		return nil, fmt.Errorf("%d is not a port number", l.Port)
 	}
 	config, err := l.buildConfig()
 	if err != nil {
@@ -72,8 +72,7 @@ func (l *Login) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	return nil, fmt.Errorf("%w; without TLS: %w", err, plain)
 }
 
-// authenticate logs in, which may take two attempts. SCRAM needs the SASLprep-normalized password, and other methods
-// need the raw one. pgconn accepts only one password per attempt, and its own normalization differs from PostgreSQL's.
+// authenticate connects to the server and logs in.
 func (l *Login) authenticate(ctx context.Context, base *pgconn.Config, encrypted *tls.Config) (*pgconn.PgConn, error) {
 	attempt := func(password, methods string) (*pgconn.PgConn, error) {
 		config := base.Copy()
@@ -91,6 +90,8 @@ func (l *Login) authenticate(ctx context.Context, base *pgconn.Config, encrypted
 		}
 		return conn, err
 	}
+	// SCRAM needs the SASLprep-normalized password, but other methods need the raw one, so try each in turn. pgconn
+	// accepts only one password per attempt, and its own normalization differs from PostgreSQL's.
 	if prepared := saslPrep(l.Password); prepared != l.Password {
 		if conn, err := attempt(prepared, "none,scram-sha-256"); !errors.Is(err, errOtherMethod) {
 			return conn, err

@@ -46,7 +46,7 @@ func TestTaskOutput(t *testing.T) {
 		"a template in a condition's quotes": {tasks: `- {debug: {msg: x}, when: "'n{{ n }}' == 'n2'"}`, b: "x"},
 		"a condition in a variable": {tasks: "- {debug: {}, when: [n == 1, '{{ x }}'], vars: {x: n == 4}}",
 			a: `!site.yml:4:5: the condition "{{ x }}" yields a string, not true or false: ` +
-				"put {{ }} around the expression in the variable"},
+				"put {{ }} around the expression in the variable's definition"},
 		"the hosts that are left": {tasks: "- {fail: {msg: x}, when: n == 1}\n- debug: msg={{ ansible_play_hosts | join }}",
 			a: "!site.yml:4:5: x", b: "bc"},
 		"all of a host's variables": {tasks: "- debug: msg={{ hostvars.c | dict2items | map(attribute='key') | max }}",
@@ -93,7 +93,7 @@ func TestTaskOutput(t *testing.T) {
 - {command: "echo {{ n }}", register: r}
 - {include_tasks: "on-{{ r.stdout }}.yml", when: n < 3}`,
 			files: []string{"tasks/on-1.yml", "- debug: msg=one", "tasks/on-2.yml", "- yum: name=x"},
-			a:     "one", b: `!tasks/on-2.yml:1:3: pgrun has no module "yum": it manages Debian and Ubuntu, ` +
+			a:     "one", b: `!tasks/on-2.yml:1:3: pgrun has no module "yum": pgrun manages Debian and Ubuntu, ` +
 				"so remove the tasks for other systems"},
 		"a variable that no task names": {tasks: `
 - {command: echo hidden, register: r}

@@ -65,7 +65,7 @@ func hashFilter(c *call) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// passwordHash uses the same default rounds as passlib, which Ansible uses.
+// passwordHash implements the password_hash filter. The default number of rounds is the same as in Ansible.
 func passwordHash(c *call) string {
 	const maxRounds, maxHashes, maxLength = 1_000_000, 20, 256
 	name := strings.TrimSuffix(c.stringArg(0, "sha512"), "_crypt")

@@ -55,7 +55,7 @@ type DebugArgs struct {
 // Validate rejects mutually exclusive parameters.
 func (a *DebugArgs) Validate() error {
 	if a.Msg != nil && a.Var != "" {
-		return errors.New("debug accepts msg or var, not both")
+		return errors.New(`debug accepts "msg" or "var", not both`)
 	}
 	return nil
 }
@@ -140,7 +140,7 @@ func (c Catalog) Find(name string) (module.Spec, bool) {
 	return c[at], true
 }
 
-// Names returns the short names.
+// Names returns the short names of all modules, such as "copy".
 func (c Catalog) Names() []string {
 	var names []string
 	for _, s := range c {

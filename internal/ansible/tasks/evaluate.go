@@ -63,8 +63,8 @@ func Unmet(s *variables.Scope, conditions []*yaml.Node) (*yaml.Node, error) {
 	return nil, nil
 }
 
-// conditionValue converts the result of a condition to a boolean. Python treats every non-empty string as true, even
-// "false" and "n == 4". A playbook's author never intends that, so strings like these cause an error.
+// conditionValue converts the result of a condition to a boolean. It rejects strings such as "false" and "n == 4",
+// which Python would misleadingly treat as true.
 func conditionValue(condition, n *yaml.Node) (bool, error) {
 	yes, boolean := value.Boolean(n)
 	switch braces := variables.ExpressionForm(condition) == jinja.InValue; {
@@ -73,7 +73,7 @@ func conditionValue(condition, n *yaml.Node) (bool, error) {
 		return yes, nil
 	case braces:
 		return false, fmt.Errorf("the condition %q yields a string, not true or false: "+
-			"put {{ }} around the expression in the variable", condition.Value)
+			"put {{ }} around the expression in the variable's definition", condition.Value)
 	case boolean && !yes:
 		return false, fmt.Errorf("the condition %q yields the string %q, not true or false: add | bool",
 			condition.Value, n.Value)

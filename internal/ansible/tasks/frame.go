@@ -54,7 +54,8 @@ func (f Frame) Enter(t *Task) Frame {
 	return f
 }
 
-// Include returns the context for the tasks that t includes. Of t's keywords, they inherit only those under "apply".
+// Include returns the context for the tasks that t includes. Those tasks inherit the keywords in t's "apply" parameter,
+// but not t's own keywords.
 func (f Frame) Include(t *Task) Frame {
 	f.Keywords, f.Params = f.mergeInner(t.Apply), appendNonZero(f.Params, t.Params)
 	return f

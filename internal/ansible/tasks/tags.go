@@ -22,8 +22,7 @@ func (s Selection) Selects(tags []string) bool {
 	return s.isWanted(tags) && !s.isSkipped(tags)
 }
 
-// Reaches reports whether the task, or any task in the block, is selected. Meta tasks, such as handler flushes, do not
-// count.
+// Reaches reports whether the tags select t or any task nested in t. It ignores meta tasks, such as handler flushes.
 func (s Selection) Reaches(t *Task, inherited []string) bool {
 	tags := slices.Concat(inherited, t.Tags)
 	if t.Module != "" {

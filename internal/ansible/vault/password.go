@@ -64,7 +64,7 @@ func runScript(ctx context.Context, path, label string) (string, error) {
 	case errors.As(err, &exit):
 		return "", fmt.Errorf("the script failed: %w", err)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // an agent started by the script may keep stdout open
-		return "", fmt.Errorf("the file is executable, so it was run as a script (for a plain file, run chmod -x): %w", err)
+		return "", fmt.Errorf("the file is executable, so it was run as a script (use chmod -x to prevent that): %w", err)
 	}
 	return strings.Trim(string(out), "\r\n"), nil
 }
@@ -88,7 +88,7 @@ func Ask(question string) (string, error) {
 	}
 	line, err := term.NewTerminal(keyboard{in, io.Discard}, "").ReadPassword("")
 	if errors.Is(err, io.EOF) {
-		err = errors.New("nothing was typed")
+		err = errors.New("no password was entered")
 	}
 	return strings.Trim(line, blanks), errors.Join(err, term.Restore(int(in.Fd()), before))
 }

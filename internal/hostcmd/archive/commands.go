@@ -87,11 +87,11 @@ func Inherited() helper.Command {
 	return withSettings("archive-inherited", (*archiver).archiveInherited)
 }
 
-// Vacant returns the command that checks that no backup repository belongs to another cluster. The command exits with 6
-// if it finds such a repository. Otherwise it exits with 1 if a repository cannot be read.
+// Vacant returns the command that looks for another cluster's backups in the repositories. The command exits with 6 if
+// it finds any, and with 1 if it finds none but cannot read a repository.
 func Vacant() helper.Command { return withSettings("vacant", (*archiver).checkVacant) }
 
-// CopyReplica is Patroni's method to create a replica from a backup.
+// CopyReplica returns the command that Patroni runs to create a replica from a backup.
 func CopyReplica() helper.Command { return withSettings("copy-replica", (*archiver).copyReplica) }
 
 // GetWAL returns the restore_command of a restored server. Its arguments are STANZA REPOSITORIES NAME FILE. Run it with

@@ -100,7 +100,7 @@ func dataOf(file string) (data string, absolute bool) {
 	return file[:max(i, 0)], i > 0 && file[0] == '/'
 }
 
-// systemIdentifier reads the beginning of pg_control.
+// systemIdentifier reads the cluster's system identifier from a pg_control file.
 func systemIdentifier(control string) (string, error) {
 	text, err := os.ReadFile(control)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
 )
 
-// isReachable reports whether the repository accepts a connection. pgBackRest itself would retry for a long time.
+// isReachable reports whether the repository accepts a connection. Checking first avoids pgBackRest's long retries.
 func (r Repository) isReachable(timeout time.Duration) bool {
 	return r.Host == "" || slices.ContainsFunc(resolveHost(r.Host), func(address string) bool {
 		c, err := net.DialTimeout("tcp", net.JoinHostPort(address, r.Port), timeout)
@@ -78,15 +78,15 @@ func (a *archiver) archiveGet(r Repository, limit bool, name, to string) int {
 	return runCommand(argv...)
 }
 
-// getFile implements restore_command. It uses short timeouts, because a slow call delays a promotion, during which no
-// client can write. Calls from pg_rewind are exempt, because a timeout would make the rewind fail permanently. They are
-// recognized by an absolute destination path.
+// getFile implements restore_command: it fetches a WAL file from the first repository that has it.
 func (a *archiver) getFile(name, to string) error {
 	// a standby cluster reads the source's archive: its own has no WAL since it last accepted writes
 	if a.Source != nil && region.IsStandby(a.Data) {
 		a.Stanza, a.Repositories, a.Locks = a.Source.Stanza, a.Source.Repositories, a.Locks+"-source"
 		a.options = []string{"--config=" + SourceConfig}
 	}
+	// Use short timeouts, because a slow call delays a promotion, and no client can write meanwhile. The exception is
+	// pg_rewind, which passes an absolute path: a timeout would make the rewind fail permanently.
 	hurry := !strings.HasPrefix(to, "/")
 	var failed []Repository
 	for _, r := range a.listReachable(hurry) {

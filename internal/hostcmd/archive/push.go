@@ -82,8 +82,7 @@ func (a *archiver) archivePush(args ...string) error {
 	}
 }
 
-// diskFull reports whether the disk is nearly full and WAL has been queued for ten minutes. In that state, PostgreSQL
-// would run out of space before the queue reaches its limit.
+// diskFull reports whether the WAL disk is nearly full and a file has waited ten minutes to be archived.
 func (a *archiver) diskFull() bool {
 	queued, _ := listUnarchived()
 	if !slices.ContainsFunc(queued, func(name string) bool {
@@ -92,14 +91,13 @@ func (a *archiver) diskFull() bool {
 	}) {
 		return false
 	}
+	// On such a disk, PostgreSQL would run out of space before the archive queue reaches its limit.
 	free, all, known := diskSpace()
 	return known && free < all/20 && free < 10240
 }
 
-// longerQueue returns an option that doubles archive-push-queue-max, or nil if that is unnecessary or unsafe. Above the
-// limit, pgBackRest drops all queued WAL, even if the backup host is back after an outage and would soon catch up. The
-// disk must have room for the queue to keep growing, because pgBackRest checks the limit only when it starts to process
-// the queue.
+// longerQueue returns a pgBackRest option that doubles archive-push-queue-max, so that a backup host can catch up after
+// an outage before pgBackRest drops the queued WAL. It returns nil if a higher limit is unnecessary or unsafe.
 func (a *archiver) longerQueue() []string {
 	if a.Repositories[0].Host == "" {
 		return nil
@@ -112,6 +110,7 @@ func (a *archiver) longerQueue() []string {
 	if mib <= float64(a.QueueMB)/2 {
 		return nil
 	}
+	// The queue needs room to keep growing: pgBackRest checks the limit only when it starts to process the queue.
 	if free, _, known := diskSpace(); !known || free <= 2*mib || len(a.listReachable(false)) == 0 {
 		return nil
 	}

@@ -88,12 +88,12 @@ func (a *archiver) newFanOut(file string) (*fanOut, error) {
 // failure, and its atime records the last attempt.
 func (f *fanOut) failingMarker(r Repository) string { return f.Locks + "/failing-" + r.Name }
 
-// failureTimes returns when a failing repository was last tried and when it first failed. If the last attempt was long
-// ago, it returns the current time for both: this server may have been a replica since then, so the record is stale.
+// failureTimes returns when a failing repository was last tried and when it first failed.
 func (f *fanOut) failureTimes(r Repository) (tried, since int64) {
 	if s, found := statFile(f.failingMarker(r)); found && f.now-s.Atim.Sec < downAfter {
 		return s.Atim.Sec, s.Mtim.Sec
 	}
+	// An old marker is ignored, because this server may have been a replica since the marker was written.
 	return f.now, f.now
 }
 
@@ -111,27 +111,28 @@ func (f *fanOut) recordResult(r Repository, has bool) {
 	}
 }
 
-// isDue reports whether to try a repository now. Normally the answer is yes. On a former leader, or when the archive
-// queue exceeds its limit, a repository that is down is tried only once per retryPause.
+// isDue reports whether the next attempt to archive to a repository is due.
 func (f *fanOut) isDue(r Repository) bool {
 	tried, _ := f.failureTimes(r)
+	// On a former leader, or when the archive queue exceeds its limit, wait retryPause between attempts on a repository
+	// that is down.
 	return !f.former && f.queueRatio <= 1 || !f.isDown(r) || f.now-tried >= retryPause
 }
 
-// shouldTry reports whether to run pgBackRest for a repository. A futile attempt would delay the other repositories, or
-// PostgreSQL's shutdown. During a shutdown PostgreSQL calls archive_command six times, but only one of those calls
-// tries a failing repository.
+// shouldTry reports whether archiving to a repository has a chance of success. A futile attempt would delay the other
+// repositories or PostgreSQL's shutdown.
 func (f *fanOut) shouldTry(r Repository) bool {
 	s, fails := statFile(f.failingMarker(r))
 	if f.stoppingSince == 0 {
 		return !fails || r.isReachable(2*time.Second)
 	}
+	// During a shutdown PostgreSQL calls archive_command six times. Try a failing repository in just one of those calls.
 	return r.isReachable(2*time.Second) && (f.former || s.Atim.Sec < f.stoppingSince)
 }
 
-// spoolPath returns pgBackRest's spool directory for a repository. The path is chosen so that a restore empties the
-// spool: status files from before the restore may describe a different WAL history.
+// spoolPath returns pgBackRest's spool directory for a repository.
 func (f *fanOut) spoolPath(r Repository) string {
+	// A restore empties this path. That is intended: older status files may describe a different WAL history.
 	return f.Spool + "/archive/" + f.Stanza + "/" + r.Name + "/" + f.system
 }
 
@@ -156,8 +157,8 @@ func (f *fanOut) pushTo(file string, asked ...Repository) []Repository {
 	return filter(asked, func(r Repository) bool { return took[slices.Index(asked, r)] })
 }
 
-// pushNext keeps the healthy repository r up to date while a failing repository makes PostgreSQL retry the oldest
-// segment. It pushes the first segment that r lacks. pgBackRest then archives the rest of the queue to r as well.
+// pushNext archives the first queued segment that repository r lacks; pgBackRest then sends the later ones too. This
+// keeps r up to date while PostgreSQL is stuck on an older segment because another repository is failing.
 func (f *fanOut) pushNext(r Repository) {
 	for _, name := range f.segments {
 		if !fileExists(f.spoolPath(r) + "/archive/" + f.Stanza + "/out/" + name + ".ok") {

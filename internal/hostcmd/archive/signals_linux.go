@@ -6,11 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dieOfSignals lets the signals of an immediate shutdown kill this process. By default, Go would print its stacks to
-// the server's log and exit with 2, which PostgreSQL treats as an ordinary failure. A raw system call is needed,
-// because os/signal cannot restore the default action.
+// dieOfSignals restores the default action of SIGQUIT and SIGABRT, so that an immediate shutdown of PostgreSQL kills
+// this process.
 func dieOfSignals() {
 	var byDefault [4]uint64 // a struct sigaction
+	// Go's handler would print stacks to the server's log and exit with 2, which PostgreSQL treats as an ordinary failure.
+	// A raw system call is needed, because os/signal cannot restore the default action.
 	for _, signal := range []unix.Signal{unix.SIGQUIT, unix.SIGABRT} {
 		_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(signal), uintptr(unsafe.Pointer(&byDefault)), 0, 8, 0, 0)
 	}

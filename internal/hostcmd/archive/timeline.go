@@ -47,9 +47,7 @@ func (a *archiver) queryLeadership() (leadership, error) {
 	return leadership{answered: members != nil}, nil
 }
 
-// refuseStray refuses to archive a timeline history file while another member is the leader. If Patroni does not
-// respond, an earlier refusal still applies. PostgreSQL retries many times, and a single timeout on a busy host must
-// not let the file through.
+// refuseStray refuses to archive a timeline history file while another member is the leader.
 func (a *archiver) refuseStray(history string) error {
 	refused := a.Locks + "-refused-" + path.Base(history)
 	l, err := a.queryLeadership()
@@ -61,15 +59,15 @@ func (a *archiver) refuseStray(history string) error {
 		return errStray
 	case l.answered:
 		_ = os.Remove(refused)
+	// Patroni did not respond, so repeat the earlier refusal. PostgreSQL retries many times, and a single timeout on a
+	// busy host must not let the file through.
 	case fileExists(refused):
 		return errStray
 	}
 	return nil
 }
 
-// refuseDiverged refuses to archive a former leader's WAL file unless the file is on the current leader's timeline or
-// an ancestor of it. The current leader may have reused the number of any other timeline. Patroni archives such files
-// before the former leader rejoins.
+// refuseDiverged refuses to archive a former leader's WAL file whose timeline is not in the current leader's history.
 func (a *archiver) refuseDiverged(file string) error {
 	leaders, err := a.leadersLineage()
 	if err != nil {
@@ -80,6 +78,8 @@ func (a *archiver) refuseDiverged(file string) error {
 		return leaders != "" && !strings.HasPrefix(leaders, readLineage("pg_wal/"+timeline+".history",
 			int(parseHex(timeline))))
 	}
+	// Patroni archives these files before the former leader rejoins. By then, the current leader may have reused the
+	// number of a diverged timeline.
 	if diverged(path.Base(file)) {
 		return errStray
 	}

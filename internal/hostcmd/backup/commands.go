@@ -58,7 +58,7 @@ const exitBroken = 255
 func withSettings(name string, run func(host, context.Context, []string) (int, error)) helper.Command {
 	return helper.Command{Name: name, Run: func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		if len(args) == 0 {
-			return exitBroken, errors.New(name + " needs its settings file")
+			return exitBroken, errors.New(name + " needs its settings file as the first argument")
 		}
 		h := host{Stdio: std}
 		if err := loadJSON(args[0], &h.Settings); err != nil {

@@ -59,9 +59,9 @@ func (r rowCounts) sum() (sum int64) {
 	return sum
 }
 
-// sessionEnv returns the environment for psql, including the settings that protect against a hostile database owner. It
-// disables event triggers, because they may need libraries that this host lacks, such as pgaudit.
+// sessionEnv returns the environment for psql, including the settings that protect against a hostile database owner.
 func sessionEnv(major int) []string {
+	// session_replication_role disables event triggers, which may need libraries that this host lacks, such as pgaudit.
 	options := modules.SessionOptions(major,
 		"session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
 	// Disable encoding conversion: names are read from psql and passed back to it, and a conversion could turn a character
@@ -170,8 +170,8 @@ func (t *restoreTest) countDatabase(ctx context.Context, database string, into r
 	return err
 }
 
-// compareRows records the tables that have shrunk since the previous restore test. A valid backup is of no use if rows
-// were deleted before it was taken. Without this check, nobody might notice until the older backups have expired.
+// compareRows reports the tables that have lost more than half of their rows since the previous restore test. This
+// reveals an accidental deletion while older backups still contain the rows.
 func (t *restoreTest) compareRows(now rowCounts) {
 	const named = 5
 	var before rowCounts

@@ -20,7 +20,8 @@ func Verbs() []helper.Command {
 	return []helper.Command{Command(), SaveState(), Check(), Agent(), Hear()}
 }
 
-// Command takes SOCKET COMMANDS. It sends the commands to HAProxy's socket, and prints the response.
+// Command returns the helper command that sends commands to HAProxy and prints the response. Its arguments are SOCKET
+// COMMANDS.
 func Command() helper.Command {
 	return helper.Command{Name: "haproxy-command", Needs: 2, Run: printAnswer}
 }

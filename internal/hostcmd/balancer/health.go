@@ -33,7 +33,7 @@ func isHealthy(socket string, others []string) bool {
 		(strings.HasPrefix(status, "200 ") || strings.HasPrefix(status, "503 ") && !anyReachesServer(others))
 }
 
-// anyReachesServer reports whether one of the write ports routes to a server.
+// anyReachesServer reports whether a database server is reachable through any of the given load balancer ports.
 func anyReachesServer(ports []string) bool {
 	// Any PostgreSQL server replies to an SSLRequest with one letter. Nothing else is sent, so the server logs nothing.
 	const sslRequest = "\x00\x00\x00\x08\x04\xd2\x16\x2f"

@@ -26,7 +26,7 @@ func listenForVRRP(_ context.Context, args []string, _ helper.Stdio) (int, error
 	}
 	c, err := net.ListenPacket("ip"+args[1]+":112", "")
 	if err != nil {
-		return 2, fmt.Errorf("listening for VRRP: %w", err)
+		return 2, fmt.Errorf("cannot listen for VRRP: %w", err)
 	}
 	defer c.Close()
 	return awaitVRRP(c, timeout, args[2:])
@@ -45,5 +45,5 @@ func awaitVRRP(c net.PacketConn, timeout time.Duration, others []string) (int, e
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return Silence, nil
 	}
-	return 2, fmt.Errorf("listening for VRRP: %w", err)
+	return 2, fmt.Errorf("cannot listen for VRRP: %w", err)
 }

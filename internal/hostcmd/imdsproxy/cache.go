@@ -50,7 +50,7 @@ func (p *Proxy) getCredentials() (aws.Temporary, error) {
 	return aws.Temporary{}, p.failure
 }
 
-// readCache returns the zero value if the cache is missing, truncated or for another role.
+// readCache returns the cached credentials, or the zero value if they are missing, truncated or for another IAM role.
 func (p *Proxy) readCache() aws.Temporary {
 	var known cacheFile
 	text, _ := os.ReadFile(p.Cache)

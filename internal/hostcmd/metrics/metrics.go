@@ -21,8 +21,8 @@ import (
 // Verbs lists the helper commands of this package.
 func Verbs() []helper.Command { return []helper.Command{Kernel(), Databases()} }
 
-// Kernel takes DIRECTORY RELEASE, where RELEASE is the running kernel's release. It writes a metric file to DIRECTORY.
-// The metric shows whether the host booted an older kernel than the newest installed one.
+// Kernel returns the command that writes a metric showing whether the host booted an outdated kernel although a newer
+// one was installed. Its arguments are the output directory and the running kernel's release.
 func Kernel() helper.Command {
 	return helper.Command{Name: "kernel-metrics", Needs: 2, Run: olderKernel}
 }
@@ -73,9 +73,9 @@ pgrun_kernel_older{running=%q,newest=%q} %d
 `, running, newest, older))
 }
 
-// Databases takes PSQL FILE, and connects using libpq's environment variables. On the leader it runs the file's query
-// in each database and prints the sorted rows. Failures go to standard error and are skipped, so that the remaining
-// metrics are still exported.
+// Databases returns the command that runs a query in each database of the leader and prints the sorted rows. Its
+// arguments are the paths of psql and of the query file. It connects using libpq's environment variables. If the query
+// fails in a database, the command prints the error and continues with the next database.
 func Databases() helper.Command {
 	return helper.Command{Name: "database-metrics", Needs: 2, Run: queryDatabases}
 }

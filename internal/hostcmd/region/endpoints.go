@@ -73,7 +73,7 @@ func UpdateEndpoints() helper.Command {
 	return helper.Command{Name: "update-endpoints", Needs: 1, Run: run}
 }
 
-// updatePorts returns the ports that are closed afterwards.
+// updatePorts closes or reopens the load balancer's ports as needed, and returns the ports that are now closed.
 func (e Endpoints) updatePorts(ctx context.Context, now bool) ([]int, error) {
 	// Without the table, no port is closed. If nft itself is broken, the change below reports it.
 	listed, _ := exec.CommandContext(ctx, "nft", "--stateless", "--numeric-protocol", "list", "table", "inet",

@@ -76,13 +76,14 @@ func (f Fencing) isMarked() bool {
 }
 
 // isSuperseded reports whether the cluster in the other region has taken over: both clusters are primaries, but the
-// other has a higher epoch (the time of its latest failover). A standby cluster is never superseded, because its
-// epoch may be a stale value restored from a backup.
+// other one was promoted more recently.
 func (f Fencing) isSuperseded(ctx context.Context) bool {
 	own, err := readSide(f.Data)
 	if err != nil {
 		return false // it has no data yet
 	}
+	// The epoch is the time of a cluster's latest failover. A standby cluster is never superseded, because its epoch may
+	// be a stale value restored from a backup.
 	return own.Follows == nil && anyMemberMatches(ctx, f.Authority, f.Partner, func(other side) bool {
 		return other.Follows == nil && other.Own.Region.Partner == f.Cluster &&
 			other.Own.Region.Epoch > own.Own.Region.Epoch

@@ -30,15 +30,15 @@ func (e Endpoints) holdsClients(ctx context.Context) bool {
 	return unit != "" && exec.CommandContext(ctx, "systemctl", "is-active", "--quiet", unit).Run() == nil
 }
 
-// resetPooler drops all of PgBouncer's pools, so that clients do not wait indefinitely for a server. This also clears
-// failed logins, which would make a pool reject its first client after the ports reopen. Errors are ignored: a stopped
-// PgBouncer has no pools, and a paused one is reset when it is resumed.
+// resetPooler drops all of PgBouncer's pools, so that clients do not wait indefinitely for a server.
 func (e Endpoints) resetPooler(ctx context.Context) {
 	for _, console := range e.readPooler().Consoles {
+		// Errors are ignored: a stopped PgBouncer has no pools, and a paused one is reset when it is resumed.
 		listed, _ := runAtConsole(ctx, console, "SHOW DATABASES")
 		rows, _ := csv.NewReader(strings.NewReader(listed)).ReadAll()
 		for _, row := range rows[min(1, len(rows)):] {
 			name := `"` + strings.ReplaceAll(row[0], `"`, `""`) + `"`
+			// KILL also clears a cached login failure, which would reject the first client after the ports reopen.
 			if _, err := runAtConsole(ctx, console, "KILL "+name); err == nil {
 				// if this fails, pgrun status reports the pause
 				_, _ = runAtConsole(context.WithoutCancel(ctx), console, "RESUME "+name)

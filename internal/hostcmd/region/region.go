@@ -98,14 +98,14 @@ func fetchSide(ctx context.Context, client *http.Client, url string) (s side, er
 	return s, err
 }
 
-// Primary is `primary-side CA URL...`, a condition for systemd units. It queries the members' URLs, and exits with 1 if
-// any member reports that the cluster is a standby cluster. If no member responds, the unit runs and reports the
-// problem itself.
+// Primary returns the command `primary-side CA URL...`, a systemd condition that skips a unit on a standby cluster.
+// Each URL belongs to the Patroni API of a member.
 func Primary() helper.Command {
 	run := func(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 		if anyMemberMatches(ctx, args[0], args[1:], func(s side) bool { return s.Follows != nil }) {
 			return 1, nil
 		}
+		// If no member responds, the unit also runs, and reports the problem itself.
 		return 0, nil
 	}
 	return helper.Command{Name: "primary-side", Needs: 2, Run: run}

@@ -129,8 +129,8 @@ func (b bundler) isUnlogged(name string) bool {
 	return err == nil
 }
 
-// usedSize returns the size of a file without its trailing zero pages. A server extends a table by several pages at
-// once, but its replicas receive only the pages that get used.
+// usedSize returns the size of a file without its trailing zero pages. A replica's copy may lack those pages, because
+// the primary allocates pages in advance but replicates only the ones that it uses.
 func usedSize(file io.ReaderAt, size int64) (int64, error) {
 	var page [pageSize]byte
 	for ; size >= pageSize; size -= pageSize {

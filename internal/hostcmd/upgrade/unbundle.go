@@ -138,9 +138,7 @@ func (u *unbundler) makeDir(name string, mode fs.FileMode) (err error) {
 	return os.Symlink(target, path)
 }
 
-// linkFile hard-links a file from this member's old data directory into the new one. It compares only the file's size
-// with the leader's copy, because hint bits make the contents differ even between healthy members. The real proof of
-// identical data is that both members have the same shutdown checkpoint.
+// linkFile hard-links a file from this member's old data directory into the new one.
 func (u *unbundler) linkFile(header *tar.Header) error {
 	old, path := filepath.Join(u.old, header.Linkname), filepath.Join(u.data, header.Name)
 	minSize, _ := strconv.ParseInt(header.PAXRecords[minSizeKey], 10, 64)
@@ -155,6 +153,8 @@ func (u *unbundler) linkFile(header *tar.Header) error {
 		return os.WriteFile(path, nil, fs.FileMode(header.Mode).Perm())
 	case err != nil:
 		return err
+	// Compare sizes only, because hint bits make the contents differ even between healthy members. The real proof of
+	// identical data is that this member and the leader have the same shutdown checkpoint.
 	case !isMap && (info.Size() < minSize || info.Size() > maxSize):
 		return fmt.Errorf("file %s has %d bytes, but %d on the leader", old, info.Size(), maxSize)
 	}

@@ -138,8 +138,7 @@ func (a *archive) scratchName(segment uint64) string {
 	return a.scratch + "/" + a.segmentFileName(1, segment)
 }
 
-// readRecords fetches one segment at a time. A record may continue in the next segment, so each pg_waldump call starts
-// at the last record already read.
+// readRecords visits the WAL records from segment number "from" up to, but excluding, segment number "limit".
 func (a *archive) readRecords(ctx context.Context, from, limit uint64, visit func(record) bool) error {
 	oldest, next := from, from
 	removeBefore := func(segment uint64) {
@@ -158,6 +157,7 @@ func (a *archive) readRecords(ctx context.Context, from, limit uint64, visit fun
 			return nil
 		}
 		next++
+		// A record may continue in the next segment, so each pg_waldump call starts at the last record already read.
 		start := max(last, controldata.LSN(from*a.segmentBytes))
 		err = a.dumpRecords(ctx, start, controldata.LSN(next*a.segmentBytes), func(r record) bool {
 			if r.lsn > last {

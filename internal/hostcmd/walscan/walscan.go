@@ -72,10 +72,9 @@ func parseArgs(args []string) (s Search, err error) {
 	return s, err
 }
 
-// StopBefore returns the postgres options that end a recovery just before the given LSN. They clear all other recovery
-// targets first, and set recovery_target_lsn last. In any other order, PostgreSQL would count an empty setting as a
-// second target.
+// StopBefore returns the postgres options that end a recovery just before the given LSN.
 func StopBefore(stop controldata.LSN) (options []string) {
+	// recovery_target_lsn must come last: PostgreSQL would count a later empty setting as a second target.
 	for _, setting := range []string{"=", "_name=", "_time=", "_xid=", "_inclusive=off", "_lsn=" + stop.String()} {
 		options = append(options, "-c", "recovery_target"+setting)
 	}

@@ -83,8 +83,7 @@ func (f facts) describeDevice(o object, device modules.Interface) {
 	}
 }
 
-// describeRoute adds the facts about a route's source address. It uses the device's first address in the gateway's
-// network, and falls back to the device's first address in any network.
+// describeRoute adds the facts about a route's source address to o.
 func (f facts) describeRoute(o object, devices []modules.Interface, r route) {
 	at := slices.IndexFunc(devices, func(d modules.Interface) bool { return d.Name == r.device })
 	if at < 0 {
@@ -96,6 +95,7 @@ func (f facts) describeRoute(o object, devices []modules.Interface, r route) {
 	if len(own) == 0 {
 		return
 	}
+	// Prefer an address in the gateway's network, and fall back to the device's first address.
 	near := slices.IndexFunc(own, func(p netip.Prefix) bool { return p.Contains(r.gateway) })
 	o.setAddress(own[max(near, 0)]).setString("interface", r.device).setString("alias", r.device).setLink(devices[at])
 	if !r.gateway.IsUnspecified() {

@@ -121,7 +121,8 @@ func redirectRequest(r modules.Request, status int, from, to *url.URL) modules.R
 	return r
 }
 
-// sendOnce sends a request to one URL. Unless eager is set, the password is sent only after a 401 response.
+// sendOnce sends a request to one URL. If eager is set, the password is sent at once; otherwise it is sent after a 401
+// response.
 func (m *client) sendOnce(ctx context.Context, c *module.Call, r modules.Request, at *url.URL, eager bool) httpResult {
 	if r.URL = at.String(); m.UseProxy && r.Socket == "" {
 		r.Proxy = c.Proxy(at)

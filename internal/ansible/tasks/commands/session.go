@@ -58,13 +58,13 @@ func taskEnvironment(c *module.Call) environ {
 	return env.add(c.Env)
 }
 
-// absolutePath resolves a path against the task's working directory. That is the login session's directory, or the home
-// of the task's user if that user cannot read the session's directory.
+// absolutePath resolves a path against the task's working directory.
 func absolutePath(ctx context.Context, c *module.Call, name module.Path) string {
 	if path.IsAbs(string(name)) {
 		return path.Clean(string(name))
 	}
 	_, login := loginSession(c)
+	// Prefer the login session's directory. If the task's user cannot read it, use that user's home.
 	for _, dir := range []string{login, c.User.Home} {
 		if _, err := c.Host.ReadDir(ctx, dir); err == nil && dir != "" {
 			return path.Join(dir, string(name))

@@ -95,7 +95,7 @@ func (p copyParams) copyTo(ctx context.Context, j job, dest string, from sourceF
 	return j.ensureContent(ctx, dest, from.content, p.Writing, &out.Written)
 }
 
-// controllerFile returns a file on the controller, which is fetched at most once.
+// controllerFile returns a copy source for a file on the controller. The file's content is fetched at most once.
 func (j job) controllerFile(ctx context.Context, source module.Source) sourceFile {
 	fetch := sync.OnceValues(func() ([]byte, error) {
 		data, err := j.Sources.Read(ctx, source)
@@ -111,7 +111,7 @@ func (j job) controllerFile(ctx context.Context, source module.Source) sourceFil
 	return sourceFile{content{source.SHA1, source.Size, source.Vaulted, open}, source.Path, source.Mode}
 }
 
-// hostFile returns a file on the host.
+// hostFile returns a copy source for a file that is already on the host.
 func (j job) hostFile(ctx context.Context, name string, inode *modules.Inode) (from sourceFile, err error) {
 	from = sourceFile{j.hostContent(ctx, name, inode.Size), name, inode.Mode}
 	from.sha1, err = hexChecksum(from.content, sha1.New())
@@ -127,7 +127,7 @@ type copyFile struct {
 
 func (m *copyFile) Validate() error {
 	if (m.Src == "") == (m.Content == nil) {
-		return errors.New("copy needs either src or content")
+		return errors.New(`copy needs either "src" or "content"`)
 	}
 	return nil
 }

@@ -101,9 +101,10 @@ func (j job) forEachEntry(ctx context.Context, dir string, visit func(name strin
 	return nil
 }
 
-// expandHome expands ~ in the src parameter. Other paths are expanded when the parameters are decoded, but src is a
-// path on the host only if remote_src is set.
+// expandHome expands ~ in a path on the host.
 func (j job) expandHome(ctx context.Context, name string) string {
+	// Most paths are expanded when the parameters are decoded. The "src" parameter is not, because it may be a path on the
+	// controller.
 	return module.ExpandHome(name, func(user string) string {
 		if user == "" {
 			return j.User.Home

@@ -43,5 +43,5 @@ func downloadURL(ctx context.Context, c *module.Call, address string, verify boo
 			return nil, fmt.Errorf("downloading %s: HTTP Error %d: %s", &plain, response.Status, response.Reason)
 		}
 	}
-	return nil, fmt.Errorf("src redirects more than %d times", maxRedirects)
+	return nil, fmt.Errorf("the URL in src redirects more than %d times", maxRedirects)
 }

@@ -171,7 +171,7 @@ func (m *file) touchFile(ctx context.Context, j job, name string, _ *modules.Ino
 
 func (m *file) ensureSymlink(ctx context.Context, j job, name string, old *modules.Inode) error {
 	if m.Src == "" && !isLink(old) {
-		return errors.New("src is needed for a new link")
+		return errors.New(`creating a link requires the "src" parameter`)
 	}
 	if m.Src != "" {
 		if err := m.createSymlink(ctx, j, name, old); err != nil {
@@ -226,7 +226,7 @@ func (m *file) replaceWithSymlink(ctx context.Context, j job, name string, old *
 
 func (m *file) ensureHardLink(ctx context.Context, j job, name string, old *modules.Inode) error {
 	if m.Src == "" && stateOf(old) != "hard" {
-		return errors.New("src is needed for a new link")
+		return errors.New(`creating a link requires the "src" parameter`)
 	}
 	src, target, err := j.resolvePath(ctx, cmp.Or(string(m.Src), name), m.Follow)
 	switch {

@@ -246,7 +246,7 @@ func TestEdits(t *testing.T) {
 
 func TestErrorsChangeNothing(t *testing.T) {
 	for task, want := range map[string]string{
-		`copy dest: x`:                                   "either src or content",
+		`copy dest: x`:                                   `either "src" or "content"`,
 		`copy dest: d, content: a`:                       "dir as dest",
 		`copy dest: none/x, content: a`:                  "none does not exist",
 		`copy dest: x, content: a, mode: rw`:             "octal",

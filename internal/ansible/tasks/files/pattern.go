@@ -15,13 +15,13 @@ var (
 	escape      = regexp.MustCompile(`(?s)\\(?:g<[^>]*>|0[0-7]{0,2}|[0-3][0-7]{2}|\d\d?|.|$)`)
 )
 
-// compilePython compiles a Python regular expression. Unlike Go's $, Python's $ also matches before a trailing newline,
-// so each $ is replaced with the pattern in the argument "end".
+// compilePython compiles a Python regular expression. Each $ anchor is replaced with the pattern in "end".
 func compilePython(pattern, end string) (*regexp.Regexp, error) {
 	var unsupported string
 	translated := patternPart.ReplaceAllStringFunc(pattern, func(part string) string {
 		switch {
 		case part == "$":
+			// Unlike Go's $, Python's $ also matches before a trailing newline.
 			return end
 		case part == `\Z`:
 			return `\z`

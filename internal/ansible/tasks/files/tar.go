@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// extractTar unpacks an archive with the host's tar, unless tar --diff finds no difference. It returns the member
-// names.
+// extractTar unpacks an archive with the host's tar if the files on disk differ from it. It returns the names of the
+// archive's entries.
 func (m *unarchive) extractTar(ctx context.Context, j job, archive, dest string) ([]string, error) {
 	archive, err := j.disk.Resolve(ctx, archive)
 	if err != nil {

@@ -191,8 +191,7 @@ func (j job) removeTemp(ctx context.Context, name string) {
 	_ = j.disk.Remove(context.WithoutCancel(ctx), name)
 }
 
-// inheritOwnership sets the owner, group and mode of a new file. Any that o does not specify are copied from the old
-// file.
+// inheritOwnership applies the owner, group and mode in o to a new file. Unset values are copied from the old file.
 func (j job) inheritOwnership(ctx context.Context, name string, old *modules.Inode, o Ownership) error {
 	umask := j.disk.Umask()
 	bits := 0o666 &^ umask

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// extractZip unpacks the entries that differ from the files on disk, and returns the member names.
+// extractZip unpacks the entries that differ from the files on disk. It returns the names of the archive's entries.
 func (m *unarchive) extractZip(ctx context.Context, j job, archive *zip.Reader, dest string) ([]string, error) {
 	if slices.ContainsFunc(m.Options, func(option string) bool { return option != "-j" }) {
 		return nil, errors.New("pgrun unpacks zip archives itself, so extra_opts supports only -j for a zip archive")

@@ -100,8 +100,7 @@ func (a *Assignment) resolveChain(w *walker, d *tasks.Delegation) (t *tasks.Task
 	return t, at, item, nil
 }
 
-// itemOf returns the variables of a loop item. The item sent by the host is used only if the controller cannot compute
-// the items itself.
+// itemOf returns the loop variables for one item of a delegated task.
 func (r *taskScan) itemOf(link tasks.Link) (*yaml.Node, error) {
 	if r.task.Loop == nil {
 		return nil, nil
@@ -109,6 +108,7 @@ func (r *taskScan) itemOf(link tasks.Link) (*yaml.Node, error) {
 	items := r.knownItems()
 	switch {
 	case items == nil:
+		// The controller cannot compute the items itself, so it has to trust the item that the host sent.
 		own := unknownItem(r.task.Loop)
 		return value.Only(link.Item.Node, func(name string) bool { return value.Get(own, name) != nil }), nil
 	case link.Index < 0 || link.Index >= len(items.Content):

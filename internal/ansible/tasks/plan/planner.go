@@ -102,10 +102,10 @@ func (a *Assignment) progressCount() int {
 	return extent
 }
 
-// Finish ends planning, and returns the variables that tasks reference. It reports missing files as problems, unless a
-// task runs on the controller and could create them.
+// Finish ends the analysis of the playbook, and returns the names of the variables that tasks reference.
 func (p *Planner) Finish() []string {
 	for _, problem := range p.missing {
+		// Missing files are tolerated if a task runs on the controller, because that task could create them.
 		if !p.local {
 			p.Library.Problems.Add(problem.Pos, "", "%s", problem.Message)
 		}
@@ -147,8 +147,7 @@ func (a *Assignment) Bundle(ctx context.Context, part Part) ([]byte, error) {
 	return tasks.Encode(b)
 }
 
-// sharedVariables returns the variables that the host must report to the controller. The candidates in Planner.shares
-// include string literals that may not be variable names, so names that this host never sets are dropped.
+// sharedVariables returns the names of the variables that the host must report to the controller.
 func (a *Assignment) sharedVariables() []string {
 	all := a.planner.shares
 	switch {
@@ -157,6 +156,7 @@ func (a *Assignment) sharedVariables() []string {
 	case a.host.anySet || all[tasks.ShareAll]:
 		return []string{tasks.ShareAll}
 	}
+	// The candidates include string literals that may not be variable names, so keep only the names that this host sets.
 	return append(slices.DeleteFunc(all.sorted(), func(name string) bool { return !a.host.set[name] }), tasks.VarFacts)
 }
 
@@ -175,12 +175,13 @@ func (a *Assignment) Told(state tasks.State) {
 	a.host.state, a.planner.views = a.host.sanitizeState(state), nil
 }
 
-// Met completes and encodes the reply to a host that is waiting for the other hosts. It adds the hostvars that the task
-// needs. If files on the controller may have changed, it also resends the host's variables and files.
+// Met encodes the controller's reply to a host that has waited for the other hosts at a task. The reply includes the
+// hostvars that the task needs.
 func (a *Assignment) Met(ctx context.Context, m *tasks.Meeting, met *tasks.Met) ([]byte, error) {
 	p := a.planner
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Resend the host's variables and files if files on the controller may have changed.
 	if a.replanIfStale(ctx) {
 		met.Supplies = a.walked.buildSupplies()
 	}

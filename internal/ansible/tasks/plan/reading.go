@@ -157,8 +157,7 @@ func (r *taskScan) scanParsed(t *jinja.Template, source string) {
 	}
 }
 
-// scanVariable records the definition that a variable has for this task. It also records the variable's definitions in
-// include_vars files, because those may take precedence at run time.
+// scanVariable records that the host needs the definition of a variable that the task uses.
 func (r *taskScan) scanVariable(path value.Path) {
 	id := strings.Join(path, "\x00")
 	if r.seen[id] {
@@ -168,6 +167,7 @@ func (r *taskScan) scanVariable(path value.Path) {
 	if _, layer := r.scope.Defined(path[0]); r.ids[layer] != 0 && layer != nil {
 		r.requireVariable(r.ids[layer], path)
 	}
+	// A definition in an include_vars file may take precedence at run time, so the host needs those too.
 	for _, layer := range r.host.included {
 		r.requireVariable(layer, path)
 	}

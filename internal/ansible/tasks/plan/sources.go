@@ -64,9 +64,7 @@ func (r *taskScan) resolvePaths(f tasks.Frame, name string, exact, uncertain boo
 	return []string{path}
 }
 
-// matchFiles returns the files that a pattern may match. A pattern made only of wildcards is confined to the module's
-// subdirectories, such as templates/. Without that limit, a host could request private keys stored next to the
-// playbook.
+// matchFiles returns the files on the controller that a pattern may match.
 func (w *walker) matchFiles(files variables.Files, dir, pattern string) []string {
 	var paths []string
 	for _, base := range slices.Compact(slices.Clone(files.Search)) {
@@ -79,6 +77,8 @@ func (w *walker) matchFiles(files variables.Files, dir, pattern string) []string
 			return nil
 		})
 	}
+	// A pattern made only of wildcards is confined to the module's subdirectories, such as templates/. Without that limit,
+	// a host could request private keys stored next to the playbook.
 	if strings.Trim(pattern, "*/.") != "" {
 		for _, place := range files.Places(dir, pattern) {
 			paths = append(paths, variables.Disk{}.Glob(place)...)

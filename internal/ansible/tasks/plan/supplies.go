@@ -160,9 +160,7 @@ func (p *Planner) secretsIn(data *yaml.Node) []string {
 	return found.sorted()
 }
 
-// buildSupplies returns the variables and files to send to the host. A variable that no task references is sent without
-// its value. If a template builds that variable's name at run time, the host can then report an error instead of
-// treating the variable as undefined.
+// buildSupplies returns the variables and files to send to the host.
 func (w *walker) buildSupplies() *tasks.Supplies {
 	s := w.supplies
 	s.Layers, s.Hidden = map[tasks.Layer]*yaml.Node{}, w.hidden.sorted()
@@ -177,6 +175,8 @@ func (w *walker) buildSupplies() *tasks.Supplies {
 		}
 		named, layer := value.Prune(whole, w.needs[id]), value.Map()
 		for key := range value.Pairs(whole) {
+			// A variable that no task references is sent without its value. If a template builds that variable's name at run
+			// time, the host can then report an error instead of treating the variable as undefined.
 			n := &yaml.Node{Kind: yaml.ScalarNode, Tag: variables.TagSource, Value: tasks.Withheld + key.Value}
 			if kept := value.Get(named, key.Value); kept != nil {
 				n = w.copyForHost(kept)

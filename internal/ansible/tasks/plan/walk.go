@@ -149,10 +149,10 @@ func (r *taskScan) scanAction(f tasks.Frame, inner location) {
 	}
 }
 
-// visitBody walks the tasks of an include. If the include is recursive, visitBody walks it one extra time without
-// evaluating templates, and then stops.
+// visitBody walks the tasks of an include.
 func (w *walker) visitBody(key string, body *tasks.Task, at location) {
 	w.supplies.Bodies[key] = body
+	// A recursive include is walked one extra time, without evaluating templates.
 	if at.unevaluated = at.unevaluated || slices.Contains(w.visiting, body) || w.visits > maxVisits; at.unevaluated {
 		w.inside[[2]int{at.parent.ID, body.ID}] = true
 		if slices.Contains(w.unevaluated, at.parent) && slices.Contains(w.unevaluated, body) {

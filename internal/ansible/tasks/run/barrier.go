@@ -100,7 +100,7 @@ func (s *step) adoptResult(met *tasks.Met) error {
 	case met.Failed != "":
 		return s.reportRemoteFailure(failedOutcome(met.Failed + " ran this run_once task for all hosts, and it failed"))
 	case !value.IsMap(result):
-		return s.reportRemoteFailure(failedOutcome("the host that ran this run_once task has left the run"))
+		return s.reportRemoteFailure(failedOutcome("the host that ran this run_once task left the run without a result"))
 	case s.task.Module == tasks.Meta && !hasFlag(result, "skipped"):
 		return metaExit(tasks.MetaEndPlay)
 	}

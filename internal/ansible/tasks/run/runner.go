@@ -183,8 +183,8 @@ type leaderFact struct {
 	err      error // reported when the fact is used
 }
 
-// gatherLeaderFact sets the pgrun_leader fact. The fact is not refreshed afterwards, so a block can stop Patroni on the
-// leader and start it again on the same host.
+// gatherLeaderFact sets the pgrun_leader fact, which is true on the Patroni leader. The fact is not refreshed, so it
+// still selects the same host after a task has stopped Patroni there.
 func (p *play) gatherLeaderFact(ctx context.Context) {
 	if p.Elects {
 		p.leaderFact.isLeader, p.leaderFact.err = p.Leads(ctx)

@@ -132,15 +132,15 @@ func evalString(scope *variables.Scope, keyword *yaml.Node) (string, error) {
 	return n.Value, nil
 }
 
-// effectiveUser returns the user that the step runs as. As in Ansible, the variables ansible_become and
-// ansible_become_user override the keywords "become" and "become_user". For a delegated task the keywords win, because
-// the variables describe the delegating host, not the target.
+// effectiveUser returns the operating system user that the step runs as.
 func (s *step) effectiveUser(scope *variables.Scope) (string, error) {
 	setting := func(name string, keyword *yaml.Node) *yaml.Node {
 		variable, _ := scope.Defined(name)
 		if s.Delegated != nil {
+			// The keyword wins, because the variable describes the delegating host, not the target.
 			return cmp.Or(keyword, variable)
 		}
+		// As in Ansible, a variable such as ansible_become overrides the keyword.
 		return cmp.Or(variable, keyword)
 	}
 	becomes, err := evalBool(scope, setting("ansible_become", s.frame.Become), s.Settings.Become)

@@ -118,17 +118,17 @@ func fetchKey(ctx context.Context, r modules.Reader, address string) (string, er
 	for range maxHops {
 		response, err := r.Get(ctx, modules.Request{URL: at.String()})
 		if err != nil {
-			return "", fmt.Errorf("fetching the key: %w", err)
+			return "", fmt.Errorf("cannot fetch the key: %w", err)
 		}
 		if response.Status == 200 {
 			return string(response.Body), nil
 		}
 		if response.Status/100 != 3 {
-			return "", fmt.Errorf("fetching the key: %s returned status %d", at.Redacted(), response.Status)
+			return "", fmt.Errorf("cannot fetch the key: %s returned status %d", at.Redacted(), response.Status)
 		}
 		if at, err = at.Parse(response.Header["Location"]); err != nil {
 			return "", err
 		}
 	}
-	return "", fmt.Errorf("fetching the key: too many redirects (the last one was to %s)", at.Redacted())
+	return "", fmt.Errorf("cannot fetch the key: too many redirects (the last one was to %s)", at.Redacted())
 }

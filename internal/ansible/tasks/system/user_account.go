@@ -121,10 +121,10 @@ func (m *user) groupOptions(groups []modules.AccountGroup, wanted []string) []st
 	return appendIf([]string{"--groups", strings.Join(wanted, ",")}, m.Append, "--append")
 }
 
-// ensureShadow sets the password and its ageing. Only root can read /etc/shadow, so the file is read only if the task
-// has a password, lock or expiry parameter.
+// ensureShadow sets the account's password and its expiry settings.
 func (m *user) ensureShadow(ctx context.Context, c *module.Call, r *userResult, created bool) error {
 	fields := make([]string, shadowFields)
+	// Avoid reading /etc/shadow needlessly, because that requires root.
 	if m.Password == nil && m.Lock == nil && m.Expires == nil && cmp.Or(m.ExpireMin, m.ExpireMax, m.ExpireWarn) == nil {
 		return nil
 	}

@@ -70,7 +70,7 @@ func (k *keyPair) writeKeyFiles(ctx context.Context, h modules.Host, file string
 	private, public, err := k.newEncodedKey(*cmp.Or(k.KeyComment,
 		new("ansible-generated on "+strings.TrimSpace(hostname))))
 	if err != nil {
-		return "", fmt.Errorf("generating an SSH key: %w", err)
+		return "", fmt.Errorf("cannot generate an SSH key: %w", err)
 	}
 	dir, err := modules.Lookup(ctx, h, path.Dir(file))
 	if err != nil {

@@ -64,7 +64,7 @@ func (p *Play) checkArguments(t *tasks.Task, spec module.Spec, key *yaml.Node) {
 		return
 	case tasks.Meta:
 		if module.Computed(t.Args) || t.MoreArgs != nil {
-			p.addProblem(key, "meta does not accept templates")
+			p.addProblem(key, "the meta module does not accept templates")
 		}
 	}
 	for _, fault := range spec.Check(t.Args, t.MoreArgs == nil) {

@@ -71,8 +71,8 @@ func (l *Library) addLayer(vars *yaml.Node) tasks.Layer {
 	return tasks.Layer(len(l.layers))
 }
 
-// Source takes a secret reference or its placeholder. It returns the key that identifies the secret on hosts, and the
-// original reference.
+// Source returns the key that identifies a secret on hosts, and the secret's reference as the user wrote it. n is
+// either that reference or the placeholder that hosts receive for it.
 func (l *Library) Source(n *yaml.Node) (key string, source *yaml.Node) {
 	if n.Tag == variables.TagSource {
 		at, _ := strconv.Atoi(n.Value) // StandIn wrote this number
@@ -143,10 +143,11 @@ func (l *Library) addProblemAt(pos config.Pos, format string, args ...any) {
 }
 
 // failIfFaulty replaces t with a call of the fail module if loading t caused errors. The argument "before" is the error
-// count before t was loaded. Load errors normally prevent the whole run. They are only warnings in a file that a
-// templated include might never select, so the task must fail if it is reached.
+// count before t was loaded.
 func (l *Library) failIfFaulty(t *tasks.Task, before int) {
 	if len(l.faults) > before {
+		// Load errors normally prevent the whole run. But in a file that a templated include might never select, they are
+		// only warnings, so the task must fail if it is reached.
 		*t = tasks.Task{
 			ID: t.ID, At: t.At, Dir: t.Dir, Keywords: tasks.Keywords{When: t.When, Tags: t.Tags},
 			Module: tasks.Fail, Args: value.Set(value.Map(), "msg", value.Text(l.faults[before])),

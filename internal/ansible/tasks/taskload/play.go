@@ -148,7 +148,7 @@ func (p *Play) Selected(only, skip []string) bool {
 // Steps returns how many steps the play has so far.
 func (p *Play) Steps() int { return len(p.Root.Block) }
 
-// End loads the rest of the play, and reports whether it has tasks.
+// End loads the parts of a play that come after its roles, and reports whether the play has tasks.
 func (p *Play) End() bool {
 	p.addSection("tasks")
 	p.addSection("post_tasks")

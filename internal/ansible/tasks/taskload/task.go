@@ -71,7 +71,7 @@ func (p *Play) parseBlock(n *yaml.Node, f tasks.Frame) *tasks.Task {
 func moduleAlternative(name string) string {
 	for _, known := range []struct{ names, instead string }{
 		{"apk dnf dnf5 pacman rpm_key seboolean sefcontext selinux yum yum_repository zypper",
-			"it manages Debian and Ubuntu, so remove the tasks for other systems"},
+			"pgrun manages Debian and Ubuntu, so remove the tasks for other systems"},
 		{"add_host group_by", "define groups in the inventory; the fact pgrun_leader is true on the leader"},
 		{"apt_key apt_repository", "use deb822_repository"},
 		{"postgresql_db postgresql_ext postgresql_pg_hba postgresql_privs postgresql_schema postgresql_set " +
