@@ -139,14 +139,15 @@ func Update(ctx context.Context, h modules.Host) (closed []int, err error) {
 // settleTimeout is longer than the time that HAProxy needs to detect a lost server with its slowest health checks.
 const settleTimeout = 15 * time.Second
 
-// Settle calls Update until the given port is open or closed, as requested. A timeout is not an error, because the
-// ports stay open in a cluster that is only temporarily without a primary.
+// Settle updates the firewall rules repeatedly until the given port is open or closed, as requested. It returns nil on
+// a timeout.
 func Settle(ctx context.Context, h modules.Host, port int, open bool) error {
 	for end := time.Now().Add(settleTimeout); ; {
 		closed, err := Update(ctx, h)
 		if err != nil {
 			return err
 		}
+		// The port may never close: ports stay open in a cluster that is only temporarily without a primary.
 		if slices.Contains(closed, port) != open || time.Now().After(end) {
 			return nil
 		}

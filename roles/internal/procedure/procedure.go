@@ -27,8 +27,8 @@ func Always(name string, apply func(context.Context, modules.Host) error) module
 	return modules.Always(name, modules.Change{Deadline: LongDeadline, Apply: apply})
 }
 
-// WouldChange reports the plan as a change in check mode and ends the run, because later plays depend on that change
-// having been made. In a real run it does nothing.
+// WouldChange ends a run in check mode, after reporting the named procedure as a pending change. Later plays cannot be
+// checked, because they depend on that change. Outside check mode it does nothing.
 func WouldChange(ctx context.Context, t *runner.Target, name string) error {
 	if !t.Check {
 		return nil

@@ -8,12 +8,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// OrReturn records a step's failure in the procedure state, which starts a rollback. It returns the failure only if a
-// rollback is no longer possible, because a host that returns an error leaves the run and cannot roll back.
+// OrReturn starts a rollback of the upgrade if failure is not nil. If it is too late to roll back, it returns failure.
 func (p *Plan) OrReturn(ctx context.Context, t *runner.Target, failure error) error {
 	if failure == nil || ctx.Err() != nil || !p.Returns() {
 		return failure
 	}
+	// Record the failure instead of returning it: a host that returns an error leaves the run and cannot roll back.
 	return p.GiveUp(ctx, t, t.Host.Name+": "+failure.Error())
 }
 

@@ -157,7 +157,7 @@ func (p Plan) Left() string {
 	return p.OldSystem
 }
 
-// Read returns the plan in etcd; nil if there is none, or if another procedure is in progress.
+// Read returns the state of the major upgrade from etcd, or nil if no major upgrade is in progress.
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	j, err := journal.Read(ctx, api.Of(v, send), v)
 	if err != nil {

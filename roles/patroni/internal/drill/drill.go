@@ -61,8 +61,7 @@ func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 			}}))
 }
 
-// drillDue selects a host that will not be killed. That host writes during the drill, and asks another host to perform
-// the kill.
+// drillDue selects the host that runs the drill's test writes. The drill never kills anything on that host.
 func drillDue(ctx context.Context, o *runner.Observer) (string, error) {
 	killed, err := false, error(nil)
 	switch what := service.Killed(o); what {
@@ -75,7 +74,7 @@ func drillDue(ctx context.Context, o *runner.Observer) (string, error) {
 		killed, err = isEtcdLeader(ctx, o)
 		if err == nil && killed && len(o.Group("postgres")) == 1 {
 			err = runner.Refusing("%s is etcd's leader and the only database host", o.Host.Name).
-				Because("no other host could write meanwhile")
+				Because("the drill needs another database host to make the test writes")
 		}
 	}
 	if err != nil || killed {
@@ -248,13 +247,13 @@ func (d Drill) describeOutage(what string, outage time.Duration) string {
 		formatLimit(promised), by)
 }
 
-// brokenPromises describes the guarantees that the drill found violated. Without a synchronous replica, the last
-// commits may be lost when the leader fails.
+// brokenPromises describes how the drill's result violates the limits on outage and data loss.
 func (d Drill) brokenPromises(what string, outage time.Duration, lost int, v *runner.View) string {
 	var list []string
 	if promised, _ := d.promisedOutage(what); outage > promised {
 		list = append(list, d.describeOutage(what, outage))
 	}
+	// Without synchronous replication, losing the last commits of a killed leader is not a violation.
 	if lost > 0 && (what != service.Leader || d.Gate(v).Synchronous) {
 		list = append(list, fmt.Sprintf("%d acknowledged rows are lost", lost))
 	}

@@ -16,8 +16,8 @@ import (
 // aptArchives is the directory where apt caches downloaded packages.
 const aptArchives = "/var/cache/apt/archives"
 
-// refuseDroppedFiles refuses to upgrade a package in postgres.packages if its new version lacks a file that a database
-// needs. For example, the file name of TimescaleDB's library contains the version.
+// refuseDroppedFiles refuses a package upgrade that would remove a file that a database needs. For example, a
+// TimescaleDB upgrade can remove the library in use, because each version has its own file name.
 func refuseDroppedFiles(ctx context.Context, t *runner.Target) error {
 	names := runner.Section[*postgres.Role](t.View).Packages
 	if len(names) == 0 || t.Check {

@@ -235,15 +235,15 @@ func (w Work) reportSiteDue(ctx context.Context, t *runner.Target) error {
 // probeTimeout allows for load balancers that were just reloaded: they need two health checks to find the leader.
 const probeTimeout = 30 * time.Second
 
-// proveWritable implements the "prove" action. The leader writes through every load balancer, because clients may be
-// unable to connect even though every host is configured correctly. Load balancers excluded by --limit are skipped,
-// since they may be down.
+// proveWritable checks that a test write succeeds through each load balancer. Clients may be unable to connect even
+// though every host is configured correctly.
 func (w Work) proveWritable(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil || c.Leader() != t.Host.Name || c.Standby() {
 		return err
 	}
 	p := w.Probe(t)
+	// Skip the load balancers that --limit excludes, since they may be down.
 	p.Endpoints = probe.Endpoints(t.View, t.LeftOut...)
 	if len(p.Endpoints) == 0 {
 		return nil

@@ -85,8 +85,7 @@ func restartRequested(given map[string]string, n rest.Node) (string, error) {
 	return "requested (since): PostgreSQL has been running since " + n.Started, nil
 }
 
-// runRestart implements the "restart" action. The leader switches over first, unless no replica can take over or the
-// leader must restart before the replicas.
+// runRestart implements the "restart" action on one member. A leader first switches over to a replica, where possible.
 func (w Work) runRestart(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	_, stale, err := conf.Service().Stale(ctx, t)
 	if err != nil {
@@ -188,9 +187,8 @@ func isOnlyCandidate(o *runner.Observer, c rest.Cluster) bool {
 	})
 }
 
-// handOverFirst switches over if this host is the leader, unless no replica can take over or the leader must restart
-// first. It reports whether this host is the leader afterwards, and whether Patroni may be restarted along with
-// PostgreSQL.
+// handOverFirst switches over to a replica, where possible, before the leader is restarted. isLeader reports whether
+// this host is the leader afterwards. allowed reports whether Patroni may be restarted along with PostgreSQL.
 func (w Work) handOverFirst(
 	ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor,
 ) (isLeader, allowed bool, err error) {

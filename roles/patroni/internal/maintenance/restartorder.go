@@ -53,10 +53,8 @@ func warnOfRestarts(ctx context.Context, t *runner.Target) {
 	}
 }
 
-// deferLeaderRestart reports whether the leader's restart is left to a later run. There are two such cases. If every
-// failover candidate also needs a restart, the new leader would soon be down again. If a replica still has lower
-// settings than the successor, that replica could not follow the new leader. Neither case arises in a run on all hosts,
-// where the replicas restart first.
+// deferLeaderRestart reports whether the leader's restart must wait for a later run, because replicas outside this run
+// have to restart first.
 func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, choice health.Successor) (bool, error) {
 	if !isLeader || len(t.Group("postgres")) < 2 {
 		return false, nil
@@ -73,8 +71,10 @@ func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, ch
 	why := t.Host.Name + " is the leader and needs a restart, and "
 	switch outruns := health.Outruns(names[0], snapshot); {
 	case choice.RestartDue(rest.Member{Name: names[0]}, snapshot):
+		// After a switchover, the new leader would soon be down for its own restart.
 		why += "so does every replica that could take over"
 	case outruns != "" && !t.Check: // check mode has not restarted any replica
+		// A replica cannot follow a leader that has higher shared memory settings.
 		why += "not all replicas could follow its successor (" + outruns + ")"
 	default:
 		return false, nil
@@ -84,9 +84,8 @@ func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, ch
 	return true, nil
 }
 
-// waitForLowered applies when a shared memory setting is being lowered. It waits until this replica has replayed the
-// WAL in which the leader restarted with the lower value. Until then pg_control holds the old value, so Patroni would
-// start the replica with that value and the restart would have no effect.
+// waitForLowered waits until this replica has replayed the WAL record in which the leader lowered its shared memory
+// settings.
 func waitForLowered(ctx context.Context, t *runner.Target) error {
 	memory, err := settings.PendingMemory(ctx, t.Observer)
 	if err != nil || len(memory.Lower) == 0 {
@@ -103,12 +102,13 @@ func waitForLowered(ctx context.Context, t *runner.Target) error {
 			if err := health.RefuseBeforeLeader(memory.Lower, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))); err != nil {
 				return "", err
 			}
+			// While pg_control holds the old value, a restart is useless: Patroni would start the replica with that value.
 			return memory.StillHigher(ctx, reader, t.View)
 		}})
 }
 
-// refuseLowered refuses an upgrade while the leader waits for a restart with lower
-// settings, since an upgrade restarts the replicas first.
+// refuseLowered refuses an upgrade if the leader has a pending restart that lowers shared memory settings. The leader
+// would have to restart first, but an upgrade begins with the replicas.
 func refuseLowered(ctx context.Context, o *runner.Observer) error {
 	isLeader, err := member.HoldsLock(ctx, o)
 	if err != nil || !isLeader || len(o.Group("postgres")) < 2 {
@@ -144,9 +144,8 @@ func memberRank(ctx context.Context, o *runner.Observer) (int, error) {
 	return 0, nil
 }
 
-// onlyAwaitsReplay reports whether restarting this host would apply none of the named settings. That is the case on a
-// delayed replica if all the settings are being lowered, because the replica must keep the old values until it has
-// replayed the leader's restart. The names list is empty with Patroni 3, which does not report the pending settings.
+// onlyAwaitsReplay reports whether this host is a delayed replica that must replay more WAL before a restart can apply
+// any of the named settings.
 func (w Work) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.Node, names []string) (bool, error) {
 	if !w.Delayed || !n.Up() || n.TakesWrites() {
 		return false, nil
@@ -155,9 +154,11 @@ func (w Work) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.N
 	if err != nil || len(memory.Lower) == 0 || len(memory.Higher) > 0 {
 		return false, err
 	}
+	// The names list is empty with Patroni 3, which does not report the pending settings.
 	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(memory.Lower, name) }) {
 		return false, nil
 	}
+	// A replica cannot lower a shared memory setting until it has replayed the leader's restart.
 	still, err := memory.StillHigher(ctx, o, o.View)
 	return still != "", err
 }

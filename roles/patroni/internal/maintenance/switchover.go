@@ -43,7 +43,7 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 		return "", runner.Refusing("there is no leader that could hand over").
 			Next("see `patronictl list`")
 	case slices.Contains(o.LeftOut, leader):
-		return "", runner.Refuse("%s is the leader but is not in this run (--limit), and only the leader can hand over",
+		return "", runner.Refuse("%s is the leader but is not in this run (--limit), and a switchover must run on the leader",
 			leader)
 	}
 	return "", nil

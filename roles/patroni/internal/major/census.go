@@ -19,9 +19,10 @@ import (
 // shutdown checkpoint.
 func (j *job) censusFile() string { return census.File(j.View, upgrading.Name) }
 
-// planUpgrade returns the changes that pg_upgrade is allowed to make. Settings are exempt here, because the data is
-// inspected on a server that runs without Patroni's configuration. compareSettings checks the settings later.
+// planUpgrade returns the differences that are allowed between the old and the upgraded data.
 func (j *job) planUpgrade(c *census.Census) census.Plan {
+	// Any setting may differ, because the data is inspected on a server that runs without Patroni's configuration.
+	// compareSettings checks the settings later.
 	return census.Plan{c.LoseSlots(j.upgrade.LoseSlots), {Kind: census.KindSetting}}
 }
 
@@ -41,7 +42,7 @@ func (j *job) announceUpgrade(s *source) {
 	}
 	if j.plan.From < 16 && len(creators) > 0 {
 		census.Plan{{Text: "from PostgreSQL 16 on, CREATEROLE manages only roles that were granted WITH ADMIN OPTION: " +
-			"grant the roles that they manage to " + census.List(creators)}}.Announce(j.Target)
+			"grant the managed roles with that option to " + census.List(creators)}}.Announce(j.Target)
 	}
 }
 
@@ -60,11 +61,11 @@ type oldState struct {
 	replication replication
 }
 
-// readOld lists the objects in the old data after the shutdown. An earlier list would miss the final position of the
-// subscriptions. It could also contain a role that was dropped before the shutdown, which would cause a needless
-// rollback.
+// readOld lists the database objects and subscription positions in the old version's data, after the shutdown.
 func (j *job) readOld(ctx context.Context, h modules.Host) (oldState, error) {
 	var state oldState
+	// A list made before the shutdown would miss the subscriptions' final positions. It could also contain a database role
+	// that a client then drops, which would cause a needless rollback.
 	err := j.withOffline(ctx, h, j.old, func() (err error) {
 		if state.census, err = census.Take(ctx, h, j.old.Server()); err != nil {
 			return err
@@ -117,8 +118,7 @@ func (j *job) compareSettings(ctx context.Context) error {
 	return nil
 }
 
-// saveReplicaCensus records the state that a rollback would restore. A failure is fatal only on the replica that stays
-// on the old version for a rollback.
+// saveReplicaCensus saves a snapshot of this replica's catalogs, for verifying a later rollback.
 func (j *job) saveReplicaCensus(ctx context.Context, h modules.Host) error {
 	if rest.Delay(j.Host) > 0 {
 		return &modules.LeftError{Why: "a delayed replica has an earlier state"}
@@ -127,15 +127,15 @@ func (j *job) saveReplicaCensus(ctx context.Context, h modules.Host) error {
 	if err == nil {
 		return c.Save(ctx, h, j.censusFile())
 	}
+	// The snapshot is essential only on the replica that stays on the old version.
 	if j.isRollbackReplica() {
 		return err
 	}
 	return &modules.LeftError{Why: err.Error()}
 }
 
-// announceRollback adds to the plan what will be lost when the rollback replica takes over. It refuses if this member
-// could not run on the old data. The saved list of the old data's objects is missing if an earlier pgrun release began
-// the upgrade.
+// announceRollback tells the operator what a rollback to the old version will lose. It refuses if this host lacks
+// extension or dictionary files that the old data needs.
 func (j *job) announceRollback(ctx context.Context) error {
 	saved, err := census.Load(ctx, j, j.censusFile())
 	if err != nil {
@@ -144,6 +144,7 @@ func (j *job) announceRollback(ctx context.Context) error {
 	if j.plan.Serves() && j.plan.Phase != upgrading.Undone && rest.Of(j.Host).TakesWrites(ctx, j) {
 		j.announceLosses(ctx, saved)
 	}
+	// There may be no snapshot if an earlier pgrun release began the upgrade.
 	if saved == nil {
 		return nil
 	}

@@ -146,8 +146,8 @@ func (j *job) convertData(ctx context.Context) error {
 	return j.applyChange(ctx, "pg_upgrade --link", j.convertLeader)
 }
 
-// convertLeader upgrades the leader's data. Call it within a single change, because a host finishes a change even if
-// the run is killed. That way no temporary server is left running.
+// convertLeader upgrades the leader's data. Call it within a single modules.Change: a host completes a Change even if
+// the run is killed, so the temporary servers are always stopped.
 func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	if err := j.makeWorkDir(ctx, h); err != nil {
 		return err
@@ -187,8 +187,9 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	return j.plan.Write(ctx, h, j.Observer)
 }
 
-// syncData flushes what pg_upgrade wrote. A temporary server flushes its own writes when it stops.
+// syncData flushes the files that pg_upgrade wrote to disk.
 func syncData(ctx context.Context, h modules.Host, i postgres.Installation) error {
+	// Later writes need no such flush: a temporary server flushes its own writes when it stops.
 	argv := []string{i.Bin + "/initdb", "--sync-only", "--pgdata=" + i.Data}
 	if i.Major >= 17 {
 		argv = append(argv, "--sync-method=syncfs") // otherwise it opens and syncs the file of every table

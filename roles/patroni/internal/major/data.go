@@ -19,7 +19,7 @@ import (
 // sparePort is the port of the servers that pg_upgrade and the rehearsal start. They listen only on a Unix socket.
 const sparePort = "50432"
 
-// workDir is the directory for the scratch server, the bundle and pg_upgrade's files. It is on the data disk.
+// workDir returns the directory for the upgrade's temporary files. It is on the data disk.
 func (j *job) workDir() string { return j.new.Data + ".upgrade" }
 
 // configBackup is the path of the tar file with this host's configuration for the old version. It contains passwords.
@@ -161,8 +161,7 @@ func (j *job) backUpConfig(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// restoreConfig restores the saved files, but only if one differs: extracting them needlessly would make a restart
-// appear to be pending.
+// restoreConfig restores the configuration files that were saved before the upgrade.
 func (j *job) restoreConfig(ctx context.Context, h modules.Host) error {
 	info, err := modules.Lookup(ctx, h, j.configBackup())
 	if info == nil {
@@ -173,6 +172,7 @@ func (j *job) restoreConfig(ctx context.Context, h modules.Host) error {
 			"--file=" + j.configBackup()}})
 		return err
 	}
+	// Leave identical files alone: rewriting them would make a restart appear to be pending.
 	if tar("--compare") == nil {
 		return nil
 	}

@@ -31,8 +31,8 @@ func (j *job) countFollowers() int {
 	return rest.Undelayed(j.View) - 1
 }
 
-// offerBundle offers the replicas a bundle of the files that they cannot hard-link from their old data. It does so only
-// if their old files still match the leader's.
+// offerBundle packs the upgraded files that replicas cannot hard-link from their old data, and makes that bundle
+// available to the replicas.
 func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdownState) error {
 	if j.countFollowers() == 0 {
 		return nil
@@ -41,6 +41,7 @@ func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdownS
 	if err != nil {
 		return err
 	}
+	// If a file has changed since the shutdown, the replicas' copies no longer match, so offer nothing.
 	if last.Modified.After(stopped.time) {
 		j.plan.Changed = last.File
 		return nil
@@ -61,7 +62,7 @@ func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdownS
 	return nil
 }
 
-// writeBundle writes the bundle and returns its number of parts.
+// writeBundle packs the new catalogs for the replicas, and returns the number of files that the archive is split into.
 func (j *job) writeBundle(ctx context.Context, h modules.Host, from, to postgres.Installation) (int, error) {
 	argv := program.ArgvNow(ctx, h, upgrade.Bundle(), from.Data, to.Data, j.workDir(), strconv.Itoa(runner.MostRelayed))
 	result, err := h.Exec(ctx, postgresCommand(argv...))
@@ -119,8 +120,8 @@ func (j *job) checkMatchesLeader(ctx context.Context, r modules.Reader) error {
 // finished linking its files.
 func (j *job) pendingLinkFile() string { return j.workDir() + "/pending-link" }
 
-// prepareLink copies the bundle to a replica. This must happen before the upgrade is committed, because a later run
-// could not relay the bundle.
+// prepareLink copies the leader's new catalogs to a replica. Only the run that ran pg_upgrade can transfer them, so the
+// copy is made before the upgrade is committed.
 func (j *job) prepareLink(ctx context.Context) error {
 	if j.isLeader() || j.isRollbackReplica() {
 		return nil
@@ -153,9 +154,9 @@ func (j *job) linkReplica(ctx context.Context) error {
 	})
 }
 
-// hasNewServerRun reports whether a server has run on this host's new data directory. The phase alone does not show
-// that, because an aborted rollback returns to an earlier phase.
+// hasNewServerRun reports whether a server has run on this host's new data directory.
 func (j *job) hasNewServerRun(ctx context.Context) bool {
+	// The upgrade's recorded phase cannot answer this, because an aborted rollback returns to an earlier phase.
 	c, err := readControl(ctx, j, j.new)
 	if err != nil {
 		return false
@@ -163,8 +164,7 @@ func (j *job) hasNewServerRun(ctx context.Context) bool {
 	return !isAt(c, j.plan.NewSystem, controldata.ShutDown, j.plan.Converted)
 }
 
-// abandonLink cleans up on a replica that missed the end of the upgrade. It never deletes a complete data directory:
-// other runs have been allowed since the upgrade, so the directory may hold a fresh clone or even the primary's data.
+// abandonLink cleans up on a replica that was interrupted while hard-linking its new data directory.
 func (j *job) abandonLink(ctx context.Context, h modules.Host) error {
 	for _, file := range []string{controlFile, "/postgresql.conf"} {
 		info, err := modules.Lookup(ctx, h, j.new.Data+file)
@@ -172,9 +172,11 @@ func (j *job) abandonLink(ctx context.Context, h modules.Host) error {
 			return err
 		}
 		if info == nil {
-			return j.fallBackToClone(ctx, h, errors.New("it left the run before it had finished"))
+			return j.fallBackToClone(ctx, h, errors.New("the host left the run before linking was complete"))
 		}
 	}
+	// Keep a complete data directory. Other runs have been allowed since the upgrade, so the directory may hold a fresh
+	// clone or even the primary's data.
 	return j.clearPendingLink(ctx, h)
 }
 

@@ -95,11 +95,11 @@ func (u Upgrade) newJob(t *runner.Target, plan *upgrading.Plan) *job {
 	return &job{Target: t, upgrade: u, plan: plan, old: postgres.Of(t.View, plan.From), new: postgres.Of(t.View, plan.To)}
 }
 
-// inPhases returns an action that runs a step only in the given phases. The action does nothing in check mode, where
-// the rehearsal step prints the plan instead. It also does nothing with -e rehearse=true, because the operator has not
-// consented to a real upgrade.
+// inPhases returns an action that runs a step only if the upgrade is in one of the given phases.
 func (u Upgrade) inPhases(do step, phases ...upgrading.Phase) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
+		// In check mode, the rehearsal step prints the plan instead. With -e rehearse=true, the operator has not consented to
+		// a real upgrade.
 		if t.Check || isRehearsal(t) {
 			return nil
 		}

@@ -71,7 +71,8 @@ func (u Upgrade) checkOpenProcedure(ctx context.Context, t *runner.Target, open 
 	case err != nil:
 		return err
 	case plan == nil:
-		return runner.Refusing("%s is open: %s", open.Procedure, open.What).Next("complete it first by running it again")
+		return runner.Refusing("%s is unfinished: %s", open.Procedure, open.What).
+			Next("complete it first by running it again")
 	case isRehearsal(t):
 		return refuseRehearsal(t, plan, open)
 	case isUndoLost(t, plan):
@@ -90,7 +91,7 @@ func isUndoLost(t *runner.Target, plan *upgrading.Plan) bool {
 
 // refuseRehearsal refuses a rehearsal while an upgrade is unfinished, and explains how to complete that upgrade first.
 func refuseRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journal) error {
-	refusal := runner.Refusing("cannot rehearse while an upgrade is open").Because("%s", open.What)
+	refusal := runner.Refusing("cannot rehearse while an upgrade is unfinished").Because("%s", open.What)
 	upgrade := "`pgrun major-upgrade.yml -e consent=" + t.Cluster + "`"
 	undo := "`pgrun major-upgrade-undo.yml -e consent=" + t.Cluster + "`"
 	switch {
@@ -237,9 +238,9 @@ func (j *job) checkCluster(s *source, found *problems) {
 // maxUnreplayed is the amount of WAL, in bytes, that a replica can easily replay within replayTimeout.
 const maxUnreplayed = 64 << 20
 
-// checkReplayLag records a problem if this replica would not reach the leader's last checkpoint in time. The lag that
-// Patroni reports covers received WAL, not replayed WAL.
+// checkReplayLag records a problem if this replica has too much WAL left to replay for an upgrade.
 func (j *job) checkReplayLag(s *source, found *problems) {
+	// Patroni's lag figure is of no use here: it covers received WAL, not replayed WAL.
 	if s.Unreplayed > maxUnreplayed && !j.isLeader() && rest.Delay(j.Host) == 0 {
 		found.add("this replica has %d MiB of WAL to replay: wait until it has caught up", s.Unreplayed>>20)
 	}

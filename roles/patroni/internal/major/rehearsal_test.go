@@ -107,7 +107,8 @@ func TestThePlanNamesWhatChanges(t *testing.T) {
 	})
 	w.runPlaybook("major-upgrade.yml", &run{check: true}).expectSuccess().expectOutput(
 		"db3: stays stopped on PostgreSQL 15",
-		"slots lose their position", "keep their tables, position and state: feed in app", "that they manage to auditor")
+		"slots lose their position", "keep their tables, position and state: feed in app",
+		"managed roles with that option to auditor")
 	for _, m := range w.members {
 		if strings.TrimSpace(m.Log()) != "" {
 			t.Errorf("%s was changed:\n%s", m.name, m.Log())

@@ -133,7 +133,7 @@ func (u Upgrade) checkUndo(ctx context.Context, t *runner.Target) error {
 	case err != nil:
 		return err
 	case plan == nil:
-		t.Warn("no major upgrade is open, so there is nothing to undo")
+		t.Warn("no major upgrade is in progress, so there is nothing to undo")
 		return nil
 	case plan.Returns():
 		t.Plan(0, "rolls back to PostgreSQL %d with no data loss", plan.From)
@@ -243,10 +243,11 @@ func (j *job) wipeForReinit(ctx context.Context) error {
 	return nil
 }
 
-// abortUndo cancels an undo and continues with the new version. It is used when the rollback replica was lost before
-// the other members deleted their data. Any of those members may have been the last leader, so all start at once and
-// Patroni elects one.
+// abortUndo restarts the cluster on the new version after a rollback has failed because the replica with the old data
+// was lost.
 func (j *job) abortUndo(ctx context.Context) error {
+	// The remaining members still have their new data. Any of them may have been the last leader, so all start at once and
+	// Patroni elects one.
 	j.Plan(0, "starts with PostgreSQL %d again, because %s is gone", j.plan.To, j.plan.Kept)
 	if j.Check || !procedure.IsJournalWriter(j.Target) {
 		return nil

@@ -57,7 +57,7 @@ func (j *job) tryScratch(ctx context.Context, h modules.Host, s *source, found *
 	}
 	defer func() { err = errors.Join(err, j.removeTempFiles(ctx, h)) }()
 	if err := s.runInitdb(ctx, h, j.scratchNew()); err != nil {
-		found.add("initdb fails with the locale and the checksums of the cluster: %v", err)
+		found.add("initdb failed with the cluster's locale and checksum settings: %v", err)
 		return nil
 	}
 	// Run pg_upgrade --check only if it can log in (only postgres needs no password) and no blocker is known, since it
@@ -137,9 +137,10 @@ func (j *job) predictLinking(ctx context.Context, h modules.Host) (time.Duration
 	return time.Since(began), nil
 }
 
-// compareCopy finds, before the outage, differences that would make the real upgrade fail its census check. It ignores
-// objects that clients create or drop meanwhile. It also ignores passwords, rows and settings, which the copy lacks.
+// compareCopy checks that the rehearsal's upgraded copy of the schema matches the live server.
 func (j *job) compareCopy(ctx context.Context, r modules.Reader, live *census.Census) error {
+	// Objects that clients create or drop meanwhile are ignored. So are passwords, rows and settings, which the copy
+	// lacks.
 	upgraded, err := census.Take(ctx, r, j.scratchNew().Server())
 	if err != nil {
 		return err

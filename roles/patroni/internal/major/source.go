@@ -146,10 +146,10 @@ func (s *source) runInitdb(ctx context.Context, h modules.Host, i postgres.Insta
 	return writePrivate(ctx, h, i.Data+"/postgresql.auto.conf", []byte(text.String()))
 }
 
-// settingsFor returns the settings for a temporary server that runs without Patroni. It omits preloaded libraries that
-// are not installed for the given version, so that the server can start and the rehearsal can find other problems. If
-// the inventory still lists such a library, the rehearsal reports it separately.
+// settingsFor returns the settings for a temporary server that runs without Patroni.
 func (s *source) settingsFor(ctx context.Context, r modules.Reader, major int) (map[string]string, error) {
+	// Omit preloaded libraries that are not installed for this version, so that the server starts and the rehearsal can
+	// find other problems. The rehearsal separately reports missing libraries that the inventory lists.
 	const preloaded = "shared_preload_libraries"
 	settings := map[string]string{}
 	maps.Copy(settings, s.Settings)

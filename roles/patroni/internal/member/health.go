@@ -60,9 +60,10 @@ func modeIsOff(ctx context.Context, reader modules.Reader, p runner.Peer) bool {
 // maxReloadTime is how long Patroni's port may be closed while it reloads its certificates.
 const maxReloadTime = 4 * time.Second
 
-// InspectForGate is like Inspect, but if a member's port is closed, it retries for the duration of a reload. Patroni
-// reloads in its next HA loop, which may be after the run that requested the reload has ended.
+// InspectForGate queries all members for a health check. It briefly retries if a member's REST port is closed, because
+// Patroni may be reloading.
 func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (health.Gate, rest.Snapshot) {
+	// Patroni reloads in its next HA loop, which may be after the run that requested the reload has ended.
 	for end := time.Now().Add(maxReloadTime); ; {
 		g, snapshot := m.Inspect(ctx, o.Reader, o.View)
 		if !snapshot.PortClosed() || time.Now().After(end) {
@@ -74,8 +75,8 @@ func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (health.
 	}
 }
 
-// Healthy is the health check before every action that temporarily takes a member out of service. It also runs as a
-// separate action before steps that change all members at once.
+// Healthy checks the cluster's health before an action that takes a member out of service or changes all members at
+// once.
 func (m Member) Healthy(ctx context.Context, o *runner.Observer) error {
 	g, snapshot := m.InspectForGate(ctx, o)
 	return g.Refuse(snapshot)

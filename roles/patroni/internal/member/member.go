@@ -75,7 +75,8 @@ func (m Member) Probe(t *runner.Target) *probe.Probe {
 	return p
 }
 
-// ProbePassword returns the password of the probe's role, which a cluster shares with its standby cluster.
+// ProbePassword returns the password of the database role that makes test writes. A cluster and its standby cluster use
+// the same password.
 func ProbePassword(superuser config.Secret, v *runner.View) config.Secret {
 	return probe.Password(superuser, min(v.Cluster, cmp.Or(v.Partner().Name, v.Cluster)))
 }

@@ -51,10 +51,11 @@ func Stopped() modules.Service {
 	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
 }
 
-// StopBoth stops Patroni and then PostgreSQL, which a paused Patroni leaves running. Call it within a single change,
-// because a host finishes a change even if the connection to the controller is lost. If only Patroni were stopped, the
-// primary would keep running alongside the next leader.
+// StopBoth stops Patroni and then PostgreSQL. Call it within a single modules.Change, which a host completes even if it
+// loses the connection to the controller.
 func StopBoth(ctx context.Context, h modules.Host, i postgres.Installation) error {
+	// A paused Patroni leaves PostgreSQL running. If only Patroni were stopped, the primary would keep running alongside
+	// the next leader.
 	change, err := Stopped().Check(ctx, h)
 	if change != nil {
 		err = change.Apply(ctx, h)

@@ -100,8 +100,8 @@ func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string
 	return time.Duration(out.allowed) * time.Second
 }
 
-// Remember stores the outage's duration in etcd, as an estimate for later runs. If the write fails, they estimate from
-// the patroni.rto preset.
+// Remember stores the outage's duration in etcd, so that later runs can predict their outage. Without a stored
+// duration, later runs use the patroni.rto preset.
 func (out *Outage) Remember(v *runner.View) modules.Module {
 	return modules.Func{Name: "record the duration of the write outage",
 		Find: func(context.Context, modules.Reader) (*modules.Change, error) {

@@ -133,9 +133,10 @@ func (a *adoption) compareFiles(ctx context.Context) error {
 	return err
 }
 
-// querySource runs a script on the source. It logs in the same way as the standby will, possibly with MD5. It overrides
-// the session's settings, because a hostile database owner could have changed their defaults.
+// querySource runs an SQL script on the source server.
 func (a *adoption) querySource(ctx context.Context, options string, script modules.Script) ([]byte, error) {
+	// Log in the same way as the standby will, possibly with MD5. Override the session's settings, because a hostile
+	// database owner could have changed their defaults.
 	s := sourceServers(a.View)
 	script.Bin = member.Server(a.View).Bin + "/psql"
 	script.Remote = fmt.Sprintf("host=%s port=%d user=%s passfile=%s sslmode=%s connect_timeout=5 %s",

@@ -184,9 +184,9 @@ func (g Region) declaresSlot(s census.Slot) bool {
 		member.LiveSlot{Name: s.Name, Type: member.Logical, Database: s.Database, Plugin: s.Plugin})
 }
 
-// reviewSlots returns the logical slots that will be recreated. A connected client loses nothing, because a clean
-// shutdown waits until the client has confirmed all changes.
+// reviewSlots returns the source's logical slots that will be recreated after the switchover.
 func (r *adoptionReview) reviewSlots() (carried []census.Slot) {
+	// A slot's client loses nothing if it is connected: a clean shutdown waits until it has confirmed all changes.
 	for _, slot := range r.source.Slots {
 		declared := r.region.declaresSlot(slot)
 		if declared {
@@ -278,8 +278,8 @@ func (r *adoptionReview) reviewSettings() {
 	there, here := &census.Census{Settings: r.source.Settings}, &census.Census{Settings: r.own.Settings}
 	for _, d := range census.Compare(there, here) {
 		if !slices.Contains(ofMachine, d.Name) {
-			r.announceChange("%s is %s on the source, and %s here: set it in postgres.parameters to keep it", d.Name, d.Before,
-				d.After)
+			r.announceChange("%s is %s on the source, and %s here: set it in postgres.parameters to keep the source's value",
+				d.Name, d.Before, d.After)
 		}
 	}
 }

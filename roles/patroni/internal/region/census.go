@@ -55,7 +55,7 @@ func (j *job) refuseSlotLoss(now *census.Census) error {
 	}
 	return runner.Refusing("a standby cluster has no logical slots, so the switchover loses %s",
 		strings.Join(names, ", ")).Because("their clients would miss unread changes").
-		Next("stop the writes that they need, let them catch up, and add -e '{patroni: {lose_slots: [%s]}}'",
+		Next("stop the writes, let the slots' clients catch up, and add -e '{patroni: {lose_slots: [%s]}}'",
 			strings.Join(names, ", "))
 }
 
@@ -70,7 +70,8 @@ func enabledSubscriptions(c *census.Census) (labels []string) {
 	return labels
 }
 
-// refuseUnannounced is the last check before the source stops. Clients may have made changes since the plan was made.
+// refuseUnannounced refuses to stop the source if clients have made changes that the switchover's earlier checks did
+// not cover, such as creating a logical slot.
 func (j *job) refuseUnannounced(ctx context.Context, h modules.Host) error {
 	before := j.region.Run.announced
 	if before == nil {
@@ -125,8 +126,8 @@ func (j *job) findMissingFiles(ctx context.Context, own *census.Census) ([]strin
 	return needs.MissingFiles(ctx, j, member.Major(j.View))
 }
 
-// checkPrerequisites runs on every member of the standby cluster, because any of them may become the primary in the
-// next failover.
+// checkPrerequisites checks that this member of the standby cluster could serve the databases as the primary. Every
+// member is checked, because a later failover may promote any of them.
 func (j *job) checkPrerequisites(ctx context.Context) error {
 	if err := j.refuseCollations(ctx); err != nil {
 		return err
@@ -142,7 +143,7 @@ func (j *job) checkPrerequisites(ctx context.Context) error {
 	if problems = append(problems, j.tryPublishers(ctx, own)...); len(problems) == 0 {
 		return nil
 	}
-	return &runner.Refusal{What: fmt.Errorf("a member of %s lacks what the databases need", j.Cluster),
+	return &runner.Refusal{What: fmt.Errorf("a member of %s is not ready to serve the databases", j.Cluster),
 		Why: "replication copies only the data directory", Steps: problems}
 }
 
@@ -156,7 +157,7 @@ func (j *job) announceSettings(ctx context.Context) error {
 	}
 	own, err := readSettings(ctx, j.Observer)
 	if err != nil {
-		return fmt.Errorf("read the settings: %w", err)
+		return fmt.Errorf("cannot read the server's settings: %w", err)
 	}
 	var differences []string
 	for _, name := range member.SortedNames(source) {
@@ -172,11 +173,12 @@ func (j *job) announceSettings(ctx context.Context) error {
 	return nil
 }
 
-// announceFailover only warns and never refuses: the source is lost, and only this cluster remains.
+// announceFailover warns about what a failover to this cluster will lose. It never refuses, because no other cluster is
+// left.
 func (j *job) announceFailover(ctx context.Context, isLeader bool) {
 	own, err := j.takeCensus(ctx, j)
 	if err != nil {
-		j.Warn("%s could not be checked for what the databases need: %v", j.Host.Name, err)
+		j.Warn("%s could not be checked for missing extension and dictionary files: %v", j.Host.Name, err)
 		return
 	}
 	j.region.Run.outcome.before = *own
@@ -185,7 +187,7 @@ func (j *job) announceFailover(ctx context.Context, isLeader bool) {
 		missing = []string{err.Error()}
 	}
 	for _, advice := range missing {
-		j.Warn("a member of %s lacks what the databases need: %s", j.Cluster, advice)
+		j.Warn("a member of %s is not ready to serve the databases: %s", j.Cluster, advice)
 	}
 	if isLeader {
 		j.planFailover(own).Announce(j.Target)

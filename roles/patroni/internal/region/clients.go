@@ -28,8 +28,7 @@ func hbaPath(v *runner.View) string { return member.Paths(v).Data + "/pg_hba.con
 
 func (j *job) mustBlockClients() bool { return len(j.region.LogicalSlots) > 0 || mayReindex(j.View) }
 
-// blockClients keeps clients out of the server. Unless indexes have to be rebuilt, a failure is only a warning, because
-// the source is stopping or lost and clients are waiting for the promotion.
+// blockClients keeps clients out of the server during a promotion.
 func (j *job) blockClients(ctx context.Context) error {
 	if !j.mustBlockClients() {
 		return nil
@@ -40,13 +39,14 @@ func (j *job) blockClients(ctx context.Context) error {
 			return err // a write to a wrongly sorted index is worse than a longer outage
 		}
 		if err != nil {
+			// Only warn: the source is stopping or lost, and clients are waiting for the promotion.
 			j.Warn("clients of %s may write before its logical slots exist: %v", j.Host.Name, err)
 		}
 		return nil
 	}))
 }
 
-// suspendRules disables all rules except those for Patroni's roles, and terminates the sessions of all other roles.
+// suspendRules disables the pg_hba.conf rules and terminates the sessions of all database roles except Patroni's.
 func suspendRules(ctx context.Context, h modules.Host, v *runner.View) error {
 	text, err := h.ReadFile(ctx, hbaPath(v), 0)
 	if err != nil {

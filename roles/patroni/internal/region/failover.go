@@ -24,7 +24,7 @@ func (g Region) checkFailover(ctx context.Context, t *runner.Target) error {
 	case regions.SiteTakesOver(t.View):
 		return checkSiteFailover(ctx, t)
 	case consent != "" && consent != to:
-		return runner.Refusing("the consent is for %s, but the failover is to %s", consent, to).Next("pass -e consent=%s", to)
+		return runner.Refusing("-e consent names %s, but the failover is to %s", consent, to).Next("pass -e consent=%s", to)
 	case to == t.Cluster:
 		return g.readAction((*job).checkSourceLost)(ctx, t)
 	}
@@ -92,8 +92,8 @@ func (j *job) checkAlreadyPromoted(ctx context.Context) error {
 	return wouldChange(ctx, j.Target)
 }
 
-// refuseLeaderless refuses a failover to a cluster that has no standby leader, unless a switchover stopped that
-// cluster. The check runs before the source is fenced.
+// refuseLeaderless refuses a failover to a cluster that has no standby leader. A cluster that a switchover has stopped
+// is accepted without one. Call it before fencing the source.
 func (j *job) refuseLeaderless(ctx context.Context) error {
 	_, hasLeader := rest.OwnSide(ctx, j, j.View).Find(func(t rest.Told) bool { return t.Node.HoldsLock() && t.Node.Up() })
 	switch {
@@ -181,10 +181,10 @@ func (g Region) forceFailover(ctx context.Context, t *runner.Target) error {
 	return g.writeAction((*job).forcePromotion)(ctx, t)
 }
 
-// forcePromotion promotes the standby cluster. It can run on any member; the standby leader reports the data loss. The
-// failover is recorded as in progress only at the moment of promotion, so that nothing has to be aborted if the source
-// comes back before then.
+// forcePromotion promotes the standby cluster in a failover. It can run on any member.
 func (j *job) forcePromotion(ctx context.Context) error {
+	// The failover is not recorded until the promotion itself, so there is nothing to abort if the source comes back
+	// earlier.
 	if !j.side.Standby() && !j.isOpen(regions.Failover) {
 		return nil
 	}

@@ -105,5 +105,5 @@ func refuseFenced(ctx context.Context, o *runner.Observer) error {
 	}
 	return runner.Refusing("%s is fenced, because the other region has taken over by a failover", o.Cluster).
 		Next("make this cluster the standby: `pgrun region-rejoin.yml -e consent=%s`", o.Cluster).
-		Next("until then, exclude its hosts with --limit")
+		Next("until this cluster has rejoined, exclude its hosts with --limit")
 }

@@ -30,8 +30,8 @@ func (j *job) takeCensusInOutage(ctx context.Context, r modules.Reader) (*census
 	return j.takeCensus(ctx, r)
 }
 
-// recordFinalState takes a census of the standby leader after it has replayed the source's last WAL. An earlier census
-// would miss the last changes of the source's clients.
+// recordFinalState takes a snapshot of the standby leader's catalogs. Call it after the source's last WAL has been
+// replayed, so that the snapshot includes all changes by clients.
 func (j *job) recordFinalState(ctx context.Context, r modules.Reader) error {
 	before, err := j.takeCensusInOutage(ctx, r)
 	if err != nil {
@@ -52,12 +52,13 @@ func (j *job) compareOutcome(ctx context.Context) error {
 	return census.Plan{}.Verify(&expected, after)
 }
 
-// reportOutcome fails on the new primary if compareOutcome failed there.
+// reportOutcome reports the result of comparing the new primary's catalogs before and after the promotion. It returns
+// an error if that comparison failed.
 func (g Region) reportOutcome(_ context.Context, t *runner.Target) error {
 	outcome := g.Run.outcome
 	if outcome.failure != nil {
 		return modules.Hint(fmt.Errorf("%s is promoted and accepts writes, but %w", t.Cluster, outcome.failure),
-			"do not repeat the promotion: see PostgreSQL's log on %s, and repair what no client has changed on purpose. "+
+			"do not repeat the promotion: see PostgreSQL's log on %s, and repair any unintended differences. "+
 				"The client of a missing slot must copy its tables again", t.Host.Name)
 	}
 	if outcome.isCompared {

@@ -200,7 +200,7 @@ func (j *job) refuseOpen(but ...string) error {
 			return p.Refusal(j.View, *j.open)
 		}
 	}
-	return runner.Refusing("%s is open in %s: %s", j.open.Procedure, j.Cluster,
+	return runner.Refusing("%s is unfinished in %s: %s", j.open.Procedure, j.Cluster,
 		j.open.What).Next("complete that procedure first")
 }
 
@@ -208,10 +208,11 @@ func wouldChange(ctx context.Context, t *runner.Target) error {
 	return procedure.WouldChange(ctx, t, "the region change")
 }
 
-// finishProcedure marks the procedure as finished. After a switchover it does so in both clusters. Otherwise it skips
-// the cluster that -e consent does not name, because that cluster may have lost its etcd. A running standby cluster is
-// never skipped: it may still record an unfinished switchover that the failover has ended.
+// finishProcedure records in etcd that the switchover, failover or rejoin has finished.
 func (g Region) finishProcedure(ctx context.Context, t *runner.Target) error {
+	// A switchover is finished in both clusters. Other procedures skip the cluster that -e consent does not name, because
+	// that cluster may have lost its etcd. A running standby cluster is never skipped: it may still record an unfinished
+	// switchover that the failover has ended.
 	if t.Check || regions.SiteTakesOver(t.View) {
 		return nil
 	}

@@ -64,7 +64,7 @@ func (j *job) promoteStandby(ctx context.Context) error {
 	return j.finishPromotion(ctx)
 }
 
-// reportSwitchover runs after the load balancers have opened their ports.
+// reportSwitchover reports the result of the switchover. Call it after the load balancers have opened their ports.
 func (j *job) reportSwitchover(ctx context.Context) error {
 	if !j.region.Run.promoted {
 		return nil
@@ -75,7 +75,8 @@ func (j *job) reportSwitchover(ctx context.Context) error {
 	return j.awaitSubscriptions(ctx)
 }
 
-// commitPromotion is the point of no return. The same change adds the slot for the former source.
+// commitPromotion tells Patroni to promote this standby cluster and to add a replication slot for the former source.
+// The promotion cannot be undone.
 func (j *job) commitPromotion(ctx context.Context, h modules.Host, epoch int64) error {
 	promoted := settings.Map{"promoted": time.Now().Unix(), "epoch": max(epoch, j.side.Own.Epoch)}
 	patch := settings.Map{standbyKey: nil}.With(partnerSlotPatch(j.View)).With(recordPatch(j.View, promoted))

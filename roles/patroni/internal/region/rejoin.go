@@ -17,10 +17,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// isRejoining reports whether this is the cluster that discards its data. Normally -e consent names that cluster.
-// Without that variable, as in check mode, this cluster rejoins if the other cluster accepts writes and has an equal or
-// higher failover epoch.
+// isRejoining reports whether this is the cluster that gives up its data to become the standby.
 func (j *job) isRejoining(ctx context.Context) bool {
+	// Normally -e consent names that cluster. Without that variable, as in check mode, this cluster rejoins if the other
+	// cluster accepts writes and has an equal or higher failover epoch.
 	if consent := j.Given["consent"]; consent != "" {
 		return consent == j.Cluster
 	}
@@ -50,7 +50,7 @@ func (j *job) checkRejoin(ctx context.Context) error {
 	if j.open == nil && isStreaming(ctx, j, j.View) {
 		return nil
 	}
-	j.Plan(0, "its data is set aside, and %s is cloned, which needs the same disk space again", partnerName(j.View))
+	j.Plan(0, "its data is set aside, and %s is cloned, which needs disk space for a second copy", partnerName(j.View))
 	return wouldChange(ctx, j.Target)
 }
 

@@ -62,10 +62,11 @@ func validCheckpoint(v *runner.View, value string) error {
 	return nil
 }
 
-// refuseUnproven refuses unless the standby's WAL ends at the source's final checkpoint. The operator must read that
-// checkpoint's location on the source itself. A shutdown checkpoint in the standby's WAL is not proof: it may come from
-// an earlier restart of the source, after which the standby failed to reconnect.
+// refuseUnproven checks that the standby's WAL ends at the source's final checkpoint, whose location the operator
+// supplies.
 func (j *job) refuseUnproven(ctx context.Context) error {
+	// A shutdown checkpoint in the standby's WAL is not proof: it may come from an earlier restart of the source, after
+	// which the standby failed to reconnect.
 	if err := j.refuseRunningSource(ctx, j); err != nil {
 		return err
 	}

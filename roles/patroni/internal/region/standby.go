@@ -19,7 +19,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Refuse refuses a run of site.yml if the inventory conflicts with the cluster's recorded role.
+// Refuse stops site.yml if the inventory conflicts with the cluster's recorded state as a primary or standby cluster.
 func (g Region) Refuse(ctx context.Context, t *runner.Target) error {
 	if err := refuseFenced(ctx, t.Observer); err != nil {
 		return err
@@ -119,11 +119,11 @@ func refuseBootstrap(v *runner.View, others rest.Answers) error {
 	}
 	return runner.Refusing("%s has no data, and %s has the data of the former %[1]s but accepts no writes", v.Cluster,
 		partnerName(v)).
-		Because("Patroni would bootstrap an empty cluster next to it").
+		Because("Patroni would bootstrap an empty cluster as the primary").
 		Next("promote the cluster that has the data: `pgrun region-failover.yml -e to=%s -e consent=%[1]s -l GROUP`, where "+
 			"GROUP is the group of its hosts",
 			partnerName(v)).
-		Next("run this again, which makes %s its standby", v.Cluster)
+		Next("run this again, which makes %s the standby of the promoted cluster", v.Cluster)
 }
 
 // writeSeedConfig writes the dynamic configuration of a new standby cluster to etcd, where it overrides Patroni's file.

@@ -79,9 +79,9 @@ func (g Region) promoteAtSite(ctx context.Context, t *runner.Target) error {
 	return awaitWriter(ctx, t, "the former leader")
 }
 
-// tryFailover makes one failover attempt. It first deletes the lost members' keys. Restarting etcd has renewed their
-// leases, so the keys would otherwise last for another ttl.
+// tryFailover deletes the lost members' keys from etcd and makes one failover attempt.
 func (g Region) tryFailover(ctx context.Context, h modules.Host, t *runner.Target) (missing string, err error) {
+	// Restarting etcd has renewed the keys' leases, so waiting for them to expire would take another ttl.
 	etcd, prefix := api.Of(t.View, h.Send), g.Prefix(t.View)
 	leader, _, err := etcd.Get(ctx, []byte(prefix+"leader"))
 	if err != nil {

@@ -163,8 +163,7 @@ func (j *job) patchStep(name string, patch settings.Map) modules.Module {
 	})
 }
 
-// demoteSource stops the source's leader, and then records that the cluster is a standby as of its shutdown checkpoint.
-// pgrun stops the server itself because Patroni 4.0 would do an immediate shutdown, without sending the last WAL.
+// demoteSource stops the source cluster's primary and reconfigures that cluster as a standby.
 func (j *job) demoteSource(ctx context.Context) error {
 	if !j.needsSwitch() || j.plan.Leader != j.Host.Name {
 		return nil
@@ -182,6 +181,7 @@ func (j *job) demoteSource(ctx context.Context) error {
 			if j.region.Run.releasePoolers, err = j.Hold(ctx); err != nil {
 				j.Warn("transactions of PgBouncer's clients may have been cut off: %v", err)
 			}
+			// Do not leave this to Patroni: version 4.0 would do an immediate shutdown, without sending the last WAL.
 			checkpoint, err := j.stopPrimary(ctx, h)
 			if err != nil {
 				return j.recordFailure(ctx, h, err) // PgBouncer is resumed automatically

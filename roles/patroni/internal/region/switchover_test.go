@@ -123,7 +123,7 @@ func TestSwitchoverIsRefused(t *testing.T) {
 			"no pg_hba"},
 		"a restore is open": {func(w *world) {
 			w.paris.etcd.Put("/pgrun/paris/restore", `{"journal": {"procedure": "restore", "what": "it is restored"}}`, 0)
-		}, "restore is open in paris"},
+		}, "restore is unfinished in paris"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {

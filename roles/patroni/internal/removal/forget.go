@@ -15,9 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// runForget implements the "forget" action. Once the departing host is stopped or lost, the leader deletes that host's
-// member key from etcd. The host's slot is left for Patroni to drop: Patroni 3 does so immediately, and Patroni 4 after
-// member_slots_ttl (30 minutes). Patroni 4 would recreate a slot that was dropped earlier.
+// runForget deletes the departing host's member key from etcd, once that host is stopped or lost.
 func (r Removal) runForget(ctx context.Context, t *runner.Target) error {
 	if !isRemaining(t.Observer) {
 		return nil
@@ -35,6 +33,8 @@ func (r Removal) runForget(ctx context.Context, t *runner.Target) error {
 	if err != nil || leader != t.Host.Name {
 		return err
 	}
+	// Leave the host's slot for Patroni to drop. Patroni 3 does so immediately. Patroni 4 waits for member_slots_ttl (30
+	// minutes), and would recreate a slot that was dropped earlier.
 	if noHost == "" {
 		err = t.Ensure(ctx, r.dropKey(t, departing, "its Patroni is stopped"))
 	} else {
@@ -84,9 +84,8 @@ func (r Removal) awaitOtherLeader(ctx context.Context, t *runner.Target, departi
 	return leader, err
 }
 
-// waitForExpiry waits until the departing member's key has expired. It refuses if the host keeps renewing the key,
-// since Patroni is then still running on it. If the key is being renewed but no matching host responds, the noHost
-// result describes what was found instead.
+// waitForExpiry waits until the departing member's key in etcd has expired, and refuses if that member's Patroni is
+// still running. If the key is renewed but its host does not seem to exist, noHost holds the evidence.
 func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing string) (noHost string, err error) {
 	lives := time.Duration(r.Timing.TTL)*time.Second + 10*time.Second
 	for end := time.Now().Add(lives); ; {

@@ -54,15 +54,15 @@ func (r Removal) observeCluster(ctx context.Context, o *runner.Observer) health.
 	return d
 }
 
-// queryDeparting queries the departing member for its replicas, if it is the leader. Before Patroni 3.0.4, only the
-// leader knows which replicas are streaming. The member may no longer be in the inventory, so the address it registered
-// in etcd is used.
+// queryDeparting adds the departing member's status to d.Snapshot, if that member is the leader.
 func (r Removal) queryDeparting(ctx context.Context, o *runner.Observer, d health.Removal) {
+	// The leader's status is needed because, before Patroni 3.0.4, no other member knows which replicas are streaming.
 	if d.Leader() != d.Departing {
 		return
 	}
 	c, _ := d.Cluster()
 	m, _ := c.Member(d.Departing)
+	// The member may no longer be in the inventory, so use the address that it registered in etcd.
 	ip, why := hostOf(o.View, d.Departing, m.API)
 	if why != "" {
 		return
@@ -106,8 +106,8 @@ func (r Removal) refuseIfInUse(ctx context.Context, o *runner.Observer) error {
 	return r.Unused(ctx, o)
 }
 
-// refuseNonMember refuses a host that is not a Patroni member. Exceptions are etcd members, hosts that an earlier run
-// may have removed, and hosts with a client certificate for etcd, such as balancers.
+// refuseNonMember handles the removal of a host that Patroni does not know. It refuses if the host is in the inventory
+// but has no part in Patroni or etcd.
 func refuseNonMember(ctx context.Context, t *runner.Target, name, members string) error {
 	i := slices.IndexFunc(t.Peers(), func(p runner.Peer) bool { return p.Name == name })
 	if i < 0 {
@@ -124,6 +124,7 @@ func refuseNonMember(ctx context.Context, t *runner.Target, name, members string
 	if slices.ContainsFunc(list, func(m api.Member) bool { return m.Name == name }) {
 		return nil
 	}
+	// A client of etcd, such as a load balancer, can be removed too.
 	if slices.ContainsFunc(t.Peers()[i].Certificates(), func(c runner.Certificate) bool { return c.Client }) {
 		t.Warn("%s is not a member of Patroni or etcd: it loses its access to etcd, and its services keep running until "+
 			"you stop them",

@@ -47,7 +47,7 @@ func (s Map) With(others Map) Map {
 	return merged
 }
 
-// WithoutRemoved returns s without the keys that are marked for removal. A new cluster has nothing to remove.
+// WithoutRemoved returns s without the keys that are marked for removal, for use in a new cluster.
 func (s Map) WithoutRemoved() Map {
 	kept := Map{}
 	for key, value := range s {
