@@ -27,9 +27,10 @@ const (
 	updateDeadline = 5 * time.Minute
 )
 
-// aptRun runs apt or dpkg in a transient unit, so that dpkg keeps running if pgrun or its SSH session ends. The next
-// run waits for that unit. The output goes to a file, and an error includes its last lines.
+// aptRun runs apt or dpkg in a transient systemd unit, so that dpkg keeps running if pgrun or its SSH session ends. If
+// the command fails, the error includes the last lines of its output.
 func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) error {
+	// If pgrun is interrupted, its next run waits for this unit to finish.
 	if err := MakeMissingDir(ctx, h, path.Dir(aptLog)); err != nil {
 		return err
 	}
@@ -120,8 +121,8 @@ func updateLists(ctx context.Context, h Host, env ...string) error {
 	return writeRoot(ctx, h, aptStamp, nil, 0o644)
 }
 
-// aptUpdate fetches the package lists and fails if any of them cannot be fetched; by default apt-get only warns. Unlike
-// apt-get, it waits for the lock on the lists.
+// aptUpdate runs apt-get update, waiting if another process has locked the package lists. A list that cannot be fetched
+// is an error, not just a warning.
 func aptUpdate(ctx context.Context, h Host, env []string, options ...string) error {
 	argv := append([]string{
 		"apt-get", "update", "-q", "-o", "Acquire::Retries=2", "-o", "APT::Update::Error-Mode=any",
@@ -144,7 +145,8 @@ func aptUpdate(ctx context.Context, h Host, env []string, options ...string) err
 	return err
 }
 
-// hasFreshLists reports whether package lists exist and at least one of the stamp files is younger than age.
+// hasFreshLists reports whether apt's package lists exist and are recent. They are recent if any of the files named in
+// stamps is younger than age.
 func hasFreshLists(ctx context.Context, r Reader, age time.Duration, stamps ...string) (bool, error) {
 	names, err := r.ReadDir(ctx, aptLists)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -175,8 +177,8 @@ type PackageLists struct {
 
 func (m PackageLists) String() string { return "package lists" }
 
-// Check judges the age of the package lists by pgrun's last successful apt-get update. The lists' own modification
-// times do not show whether every list was fetched.
+// Check returns a change if the package lists are missing or too old. Their age counts from pgrun's last successful
+// apt-get update, because an incomplete update also changes their modification times.
 func (m PackageLists) Check(ctx context.Context, r Reader) (*Change, error) {
 	age := cmp.Or(m.MaxAge, listsMaxAge)
 	fresh, err := hasFreshLists(ctx, r, age, aptStamp)

@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// applyChanges brings the packages to the wanted state. It recomputes the plan after every wait, because another
-// package manager, a repair or newer lists may have changed the state.
+// applyChanges brings the packages to the wanted state.
 func (m Packages) applyChanges(ctx context.Context, h Host) error {
 	if err := prepareApt(ctx, h, m.lockWait()); err != nil {
 		return err
 	}
+	// Compare again: another package manager or a repair of dpkg may have changed the packages since Check.
 	p, err := m.buildPlan(ctx, h)
 	if err != nil {
 		return err

@@ -83,7 +83,7 @@ func (p *packagePlan) listReasons() []string {
 	return p.collectField(func(l packageDiff) string { return l.reason })
 }
 
-// Check reads dpkg's status file without starting a process. It queries apt only if m.Latest or m.Fetch is set.
+// Check compares the wanted packages with dpkg's status file. It queries apt only if m.Latest or m.Fetch is set.
 func (m Packages) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := m.checkValues(); err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (m Packages) checkValues() error {
 			return fmt.Errorf("a version is given for %s, which is not one of the packages to install", name)
 		}
 		if version != "" && !packageVersion.MatchString(version) {
-			return fmt.Errorf("%q is not a valid Debian package version (%s)", version, name)
+			return fmt.Errorf("%q is not a valid Debian package version (for package %s)", version, name)
 		}
 	}
 	return nil
@@ -219,7 +219,7 @@ func (m Packages) addDiff(p *packagePlan, name, wanted string, have Package, can
 	p.held = p.held || (m.Hold || m.Fetch) && have.Selection == "hold"
 }
 
-// dropFetched removes from the plan the packages that are already in apt's cache.
+// dropFetched removes the packages that are already in apt's cache from the list of packages to download.
 func (p *packagePlan) dropFetched(ctx context.Context, r Reader, candidates map[string]string) error {
 	files, err := r.ReadDir(ctx, "/var/cache/apt/archives")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

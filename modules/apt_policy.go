@@ -21,8 +21,8 @@ const (
 	policyDeny = "exit 101\n"
 )
 
-// policyText returns a policy-rc.d script that denies the given services, or all services if the list is empty. dpkg's
-// helpers may call it with --quiet as the first argument, and with a unit name instead of a service name.
+// policyText returns a policy-rc.d script that keeps the given services from starting; an empty list means all
+// services. The script accepts a leading --quiet and systemd unit names, because package scripts may pass either.
 func policyText(services []string) string {
 	if len(services) == 0 {
 		return policyHead + policyDeny
@@ -97,9 +97,8 @@ func movePolicyAside(ctx context.Context, h Host) error {
 	return h.WriteFile(ctx, Content{Path: policyAside, Data: theirs, Attributes: attributes})
 }
 
-// dropPolicy removes pgrun's policy-rc.d and restores the administrator's, no matter where a run was interrupted. The
-// replacement is atomic, so a policy is always in place. If the administrator has since installed a newer policy, that
-// policy is kept and the saved copy is discarded.
+// dropPolicy removes pgrun's policy-rc.d and restores the administrator's original, if one was saved. It also works
+// after an interrupted run.
 func dropPolicy(ctx context.Context, h Host) error {
 	ours, err := isOwnPolicy(ctx, h)
 	if err != nil {
@@ -118,10 +117,12 @@ func dropPolicy(ctx context.Context, h Host) error {
 	case aside == nil:
 		return nil
 	case ours || there == nil:
+		// The replacement is atomic, so a policy is always in place.
 		if err := restorePolicy(ctx, h, aside); err != nil {
 			return err
 		}
 	}
+	// The saved copy is obsolete: either it was restored, or the administrator has installed a newer policy.
 	return h.Remove(ctx, policyAside)
 }
 

@@ -32,8 +32,8 @@ type AptRepository struct {
 
 func (m AptRepository) String() string { return "apt repository " + m.Name }
 
-// Check verifies the key's fingerprint, compares the files, and checks that the lists were fetched after the files were
-// written.
+// Check returns a change if the repository's files in /etc/apt differ, or if its package lists have not been fetched
+// since those files were written. A signing key with the wrong fingerprint is an error.
 func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := m.checkValues(); err != nil {
 		return nil, err
@@ -94,9 +94,7 @@ func (m AptRepository) applyChanges(ctx context.Context, h Host) error {
 	return writeRoot(ctx, h, m.stampPath(), []byte(m.digestFiles()), 0o644)
 }
 
-// fetchLists fetches this source's package lists. That makes the other sources' lists look fresh too, so fetchLists
-// also fetches those if they were stale. The exception is a source in a local directory: a host that uses one may be
-// unable to reach the other sources.
+// fetchLists fetches this repository's package lists.
 func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
 	fresh, err := hasFreshLists(ctx, h, listsMaxAge, aptLists, aptStamp)
 	if err != nil {
@@ -107,6 +105,8 @@ func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
 	if err != nil {
 		return fmt.Errorf("cannot fetch the package lists of source %s: %w", m.Name, err)
 	}
+	// The update above makes all lists look fresh, so fetch the other sources too if they were stale. Skip them if this
+	// repository is a local directory, because the host may then be offline.
 	if !fresh && !m.Trusted {
 		_ = updateLists(ctx, h) // ignore errors: an installation that needs a broken source fetches the lists again
 	}
@@ -119,7 +119,8 @@ func (m AptRepository) stampPath() string { return "/var/lib/pgrun/apt/" + m.Nam
 
 func (m AptRepository) keyPath() string { return "/etc/apt/keyrings/" + m.Name + ".asc" }
 
-// keyText returns the key file for apt. It contains only bytes that were parsed and checked.
+// keyText returns the signing key to install for apt. The key is re-encoded, so that apt sees only data that pgrun has
+// checked.
 func (m AptRepository) keyText() string {
 	key, err := openpgp.Parse(m.Key)
 	if err != nil {
@@ -183,7 +184,8 @@ func (m AptRepository) digestFiles() string {
 
 var sourceWord = regexp.MustCompile(`^[!-~]+$`)
 
-// checkValues rejects values that would inject a field or a source into the file, and checks the key.
+// checkValues validates the repository's fields and signing key. It rejects values that could inject text into apt's
+// sources file.
 func (m AptRepository) checkValues() error {
 	if !plainName.MatchString(m.Name) {
 		return fmt.Errorf("%q is not a valid package source name", m.Name)

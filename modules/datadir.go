@@ -11,9 +11,10 @@ import (
 	"strings"
 )
 
-// SystemFolder returns the reason why a service must not use a directory for its data, or "". System directories and
-// their parents must belong to root, because the owner of a directory can replace everything in it.
+// SystemFolder returns an error message if dir is reserved for the operating system and so cannot hold a service's
+// data. Otherwise it returns "".
 func SystemFolder(dir string) string {
+	// System directories and their parents must belong to root: a directory's owner can replace everything in it.
 	for _, system := range systemDirs() {
 		if dir == system || isBelow(system, dir) {
 			return fmt.Sprintf("%s contains system files: use a dedicated data directory, such as /data/NAME", dir)
@@ -79,9 +80,8 @@ func SomebodyElses(ctx context.Context, r Reader, dir, service string, own ...st
 	return "", nil
 }
 
-// Unmounted returns the reason why a directory must not be used yet, or "". A directory is unusable if systemd knows a
-// mount point above it (from /etc/fstab, for example) and that file system is not mounted. Files would be written to
-// the wrong disk and be hidden once the right one is mounted.
+// Unmounted returns an error message if systemd expects a file system to be mounted for dir, but it is not mounted.
+// Files written to dir would then end up on the wrong disk. Otherwise Unmounted returns "".
 func Unmounted(ctx context.Context, r Reader, dir string) (why string, err error) {
 	for place := dir; place != "/"; place = path.Dir(place) {
 		mount, err := loadedUnit(ctx, r, place, "mount")

@@ -119,8 +119,8 @@ func (p *Preview) Get(ctx context.Context, r Request) (*Response, error) {
 	return p.timeouts.get(ctx, p.Reader, r)
 }
 
-// AskAgain forgets which requests have timed out, so that they can be sent again. Otherwise a Preview does not repeat
-// such a request, because it would wait for the full timeout again.
+// AskAgain lets the Preview retry HTTP requests that have timed out. By default such a request fails immediately when
+// repeated, to avoid a second wait.
 func (p *Preview) AskAgain() { p.timeouts.reset() }
 
 // Answers returns the predicted response to a GET of a URL, if a change provides one.

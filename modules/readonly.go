@@ -71,13 +71,13 @@ func allowOnlyArg(option string) commandRule {
 	return func(_ Command, args []string) bool { return len(args) == 1 && args[0] == option }
 }
 
-// ipRead allows listing addresses and neighbours.
+// ipRead reports whether an ip(8) command only lists addresses or neighbours.
 func ipRead(_ Command, args []string) bool {
 	return slices.Equal(args, []string{"-json", "address"}) || len(args) == 5 && slices.Equal(args[:4], []string{"-json", "neigh", "show", "to"})
 }
 
-// nftRead allows listing a table. It rejects separators, because nft accepts several commands on one line, even within
-// one argument.
+// nftRead reports whether an nft command only lists a table. It rejects command separators, because they could hide a
+// second command in an argument.
 func nftRead(_ Command, args []string) bool {
 	return len(args) == 6 && slices.Equal(args[:4], []string{"--stateless", "--numeric-protocol", "list", "table"}) && !strings.ContainsAny(args[4]+args[5], "; \n{")
 }
@@ -101,8 +101,7 @@ func consoleRead(args []string) bool {
 		slices.Equal(args[8:11], []string{"-d", "pgbouncer", "-c"}) && !strings.ContainsAny(show, "; \n\\")
 }
 
-// isConsoleSocket reports whether dir is the socket directory of the first PgBouncer process or of an additional,
-// numbered one.
+// isConsoleSocket reports whether dir is the socket directory of one of the host's PgBouncer processes.
 func isConsoleSocket(dir string) bool {
 	number, another := strings.CutPrefix(dir, "/run/pgbouncer-process-")
 	return dir == "/run/pgbouncer" || another && number != "" && strings.Trim(number, "0123456789") == ""

@@ -25,7 +25,7 @@ func WithRound(ctx context.Context) context.Context {
 	return context.WithValue(ctx, roundKey{}, &round{})
 }
 
-// EndRound discards the cached results of the context's round, if any, and closes its connections.
+// EndRound discards the cache that [WithRound] added to ctx, if any, and closes the cached connections.
 func EndRound(ctx context.Context) {
 	r, _ := ctx.Value(roundKey{}).(*round)
 	if r == nil {
@@ -40,9 +40,9 @@ func EndRound(ctx context.Context) {
 	}
 }
 
-// Keep returns the value cached under key in the current round (see [WithRound]). The first call runs open, which
-// returns the value and a cleanup function for the end of the round. Outside a round, the boolean result is false. The
-// key should have a type private to the caller.
+// Keep returns the value stored under key in the context's cache (see [WithRound]), calling open to create it on first
+// use. open also returns a cleanup function, which [EndRound] calls. If ctx has no cache, kept is false. The key should
+// have a type private to the caller.
 func Keep[K comparable, T any](ctx context.Context, key K, open func() (value T, end func())) (value T, kept bool) {
 	r, _ := ctx.Value(roundKey{}).(*round)
 	if r == nil {
@@ -70,9 +70,11 @@ type cachedResult[T any] struct {
 	at    time.Time
 }
 
-// Recall calls ask and caches its result under key for one second within the current round (see [WithRound]). Errors
-// are not cached. Callers share the result and must not modify it. Only Reader implementations may call Recall. Other
-// code may hold either a Preview or the real machine, and would cache the results of both under one key.
+// Recall calls ask and stores a successful result under key in the context's cache (see [WithRound]) for one second.
+// Callers must not modify the result.
+//
+// Recall is for Reader implementations only. In other code, one key could mix up results from the real machine with the
+// predictions of check mode.
 func Recall[K comparable, T any](ctx context.Context, key K, ask func() (T, error)) (T, error) {
 	last, kept := Keep(ctx, key, func() (*cachedResult[T], func()) { return &cachedResult[T]{}, func() {} })
 	if !kept || ctx.Err() != nil {

@@ -20,7 +20,7 @@ type Run struct {
 
 func (m Run) String() string { return cmp.Or(m.Name, "run "+strings.Join(m.Command.Argv, " ")) }
 
-// Check calls Needed.
+// Check returns a change that runs the command. If m.Needed is set, it decides whether the command must run.
 func (m Run) Check(ctx context.Context, r Reader) (*Change, error) {
 	why := "run every time"
 	if m.Needed != nil {

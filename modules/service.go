@@ -133,9 +133,10 @@ func loadJobs(unit *Unit) []unitJob {
 	return jobs
 }
 
-// bootJobs returns the job that enables or disables the unit. A unit without an [Install] section (static, generated,
-// indirect) cannot be enabled or disabled. For a masked unit, systemd does not report whether it is enabled.
+// bootJobs returns the job that enables or disables the unit, if one is needed.
 func (m Service) bootJobs(unit *Unit) []unitJob {
+	// A unit without an [Install] section (static, generated, indirect) cannot be enabled or disabled. A masked unit
+	// always gets a job, because systemd does not report whether it is enabled.
 	switch state := unit.UnitFileState; {
 	case m.Disabled && (state == "enabled" || state == "enabled-runtime" || state == "masked"):
 		return []unitJob{{"disable", "it starts at boot"}}
@@ -218,19 +219,19 @@ func (m Service) runJob(ctx context.Context, h Host, verb string) error {
 	return nil
 }
 
-// verifyStarted checks that the unit is running after a start job, because systemd also reports success if a condition
-// of the unit is not met. It then records the files that the unit has read. It records nothing if systemd merged the
-// job with a start already in progress, because that start may have read older files.
+// verifyStarted checks that the unit is running after a start job, and records which versions of its files it has read.
 func (m Service) verifyStarted(ctx context.Context, h Host, before *Unit, files unitRecord) error {
 	unit, err := h.Unit(ctx, m.Name)
 	if err != nil {
 		return err
 	}
+	// systemd also reports success if it skipped the start because a condition of the unit was not met.
 	if unit.ActiveState == "inactive" || unit.ActiveState == "failed" {
-		return Hint(fmt.Errorf("%s is %s after its start", unit.Name, unit.ActiveState),
+		return Hint(fmt.Errorf("unit %s is %s after its start", unit.Name, unit.ActiveState),
 			"the unit exited immediately, or one of its conditions is not met: see systemctl status %s", unit.Name)
 	}
 	if unit.InvocationID == before.InvocationID {
+		// systemd merged the job with a start already in progress. That start may have read older files, so record nothing.
 		return nil
 	}
 	return m.writeRecord(ctx, h, files)

@@ -44,8 +44,9 @@ func (m Service) staleSince(ctx context.Context, r Reader, unit *Unit) (reload, 
 // fileTimeFunc selects one of a file's timestamps.
 type fileTimeFunc func(*Stat) time.Time
 
-// changeTime returns the ctime, which also changes if a file is restored with its old mtime. It is used for reloads,
-// where a false positive is harmless. An unneeded restart is not harmless, so restarts use modTime.
+// changeTime returns a file's ctime, which decides whether a service needs a reload. Unlike the mtime, the ctime
+// reveals a file restored from a backup. It can also give false positives, which are acceptable for reloads but not for
+// restarts.
 func changeTime(s *Stat) time.Time { return s.Changed }
 
 func modTime(s *Stat) time.Time { return s.ModTime }
@@ -53,7 +54,7 @@ func modTime(s *Stat) time.Time { return s.ModTime }
 // dpkgInfoDir holds files whose mtime is the package's build time, not its installation time.
 const dpkgInfoDir = "/var/lib/dpkg/info/"
 
-// findStaleFiles compares the digests of the files and, if recorded, their timestamps.
+// findStaleFiles returns the paths that have changed since the unit read them.
 func findStaleFiles(ctx context.Context, r Reader, paths []string, known map[string]string, times map[string]int64,
 	started time.Time, of fileTimeFunc) ([]string, error) {
 	var list []string
@@ -207,8 +208,8 @@ func (m Service) snapshotFiles(ctx context.Context, r Reader) (unitRecord, error
 	return now, nil
 }
 
-// recordReload records the files that the unit read during a reload. It keeps the old digests for m.Restart, because a
-// reload does not apply changes to those files.
+// recordReload records which versions of its files the unit has just reloaded. Files that require a restart keep their
+// old digests, so the restart stays pending.
 func (m Service) recordReload(ctx context.Context, h Host, now unitRecord) error {
 	unit, err := h.Unit(ctx, m.Name)
 	if err != nil {

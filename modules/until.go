@@ -71,8 +71,8 @@ func (m Until) checkCondition(ctx context.Context, r Reader) (string, error) {
 	return missing, nil
 }
 
-// stillMissing describes what the wait still lacks, followed by any error from m.Failed. It returns "" once the
-// condition holds.
+// stillMissing returns why the awaited condition does not hold yet, or "" if it holds. Any error from m.Failed is
+// appended to the reason.
 func (m Until) stillMissing(ctx context.Context, r Reader) (string, error) {
 	missing, err := m.checkCondition(ctx, r)
 	if err != nil || missing == "" || m.Failed == nil {

@@ -136,7 +136,7 @@ func (m *membership) changeIdentity(t *testing.T) {
 	m.wantRefused(t, "site.yml", m.editInventory(t, "renamed.yml", "cluster: {name: "+m.Name, "cluster: {name: other"),
 		"cluster.name cannot be changed once the cluster exists")
 	m.wantRefused(t, "site.yml", m.editInventory(t, "major.yml", "postgres_version: "+m.Postgres(),
-		"postgres_version: 16"), "cluster.postgres_version is 16, and this host's data in ")
+		"postgres_version: 16"), "cluster.postgres_version is 16, but this host's data in ")
 }
 
 func (m *membership) omitMember(t *testing.T) {

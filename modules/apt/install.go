@@ -25,7 +25,7 @@ type Packages struct {
 
 func (m Packages) String() string { return modules.Packages(m).String() }
 
-// Check reads dpkg's status file without starting a process. It queries apt only if m.Latest or m.Fetch is set.
+// Check compares the wanted packages with dpkg's status file. It queries apt only if m.Latest or m.Fetch is set.
 func (m Packages) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	return modules.Packages(m).Check(ctx, r)
 }

@@ -24,8 +24,8 @@ type Repository struct {
 
 func (m Repository) String() string { return modules.AptRepository(m).String() }
 
-// Check verifies the key's fingerprint, compares the files, and checks that the lists were fetched after the files were
-// written.
+// Check returns a change if the repository's files in /etc/apt differ, or if its package lists have not been fetched
+// since those files were written. A signing key with the wrong fingerprint is an error.
 func (m Repository) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	return modules.AptRepository(m).Check(ctx, r)
 }
@@ -38,8 +38,8 @@ type Lists struct {
 
 func (m Lists) String() string { return modules.PackageLists(m).String() }
 
-// Check judges the age of the package lists by pgrun's last successful apt-get update. The lists' own modification
-// times do not show whether every list was fetched.
+// Check returns a change if the package lists are missing or too old. Their age counts from pgrun's last successful
+// apt-get update, because an incomplete update also changes their modification times.
 func (m Lists) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	return modules.PackageLists(m).Check(ctx, r)
 }

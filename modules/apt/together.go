@@ -33,8 +33,8 @@ func (m Together) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 	return change, err
 }
 
-// mergeMissing merges the missing packages into one installation. It also merges their Services lists, so that the
-// installation starts none of those services.
+// mergeMissing combines all missing packages into one installation. A service that one of the original installations
+// must not start is not started by the combined one either.
 func (m Together) mergeMissing(installed map[string]Package) Packages {
 	one := Packages{Hold: true, Versions: map[string]string{}, Preseed: map[string]string{}}
 	all := false // true if the services of some package are unknown

@@ -23,10 +23,10 @@ type identity struct {
 	other  bool // not the user of this process
 }
 
-// As returns a host that runs tasks as a user, given by name or ID; "" is the user of this process. Files are accessed
-// with that user's permissions, new files get their mode from the umask, and commands run as that user. The host
-// accepts relative paths and follows symbolic links. As root, it follows another user's link only if the link and its
-// target have the same owner.
+// As returns a Host that accesses files and runs commands as the given user (a name or ID; "" is the current user).
+//
+// The returned Host applies the umask to new files, accepts relative paths, and follows symbolic links. For safety,
+// root follows another user's link only if that user also owns the target.
 func (h *Host) As(ctx context.Context, user string) (modules.Host, modules.Account, error) {
 	if err := checkContext(ctx); err != nil {
 		return nil, modules.Account{}, err
@@ -92,13 +92,13 @@ func (who *identity) runAs(act func() error) error {
 // setThreadCredentials sets the credentials of the calling thread only. Package syscall would change all threads.
 func setThreadCredentials(uid, gid int, groups []int) error {
 	if err := errors.Join(unix.Setgroups(groups), unix.Setfsgid(gid), unix.Setfsuid(uid)); err != nil {
-		return fmt.Errorf("switching to user %d: %w", uid, err)
+		return fmt.Errorf("cannot switch to user %d: %w", uid, err)
 	}
 	// These calls do not report failure. Called with -1, they return the current value.
 	user, _ := unix.SetfsuidRetUid(-1)
 	group, _ := unix.SetfsgidRetGid(-1)
 	if user != uid || group != gid {
-		return fmt.Errorf("switching to user %d: %w", uid, unix.EPERM)
+		return fmt.Errorf("cannot switch to user %d: %w", uid, unix.EPERM)
 	}
 	return nil
 }

@@ -64,10 +64,11 @@ func (h *Host) Exec(ctx context.Context, c modules.Command) (*modules.Result, er
 	return h.runCommand(ctx, c)
 }
 
-// runCommand runs a command in its own process group, which is stopped when ctx ends. The kernel also kills the command
-// if this process exits. Output goes to in-memory files rather than pipes, so that a daemon started by the command
-// cannot keep runCommand waiting and does not get a broken pipe.
+// runCommand runs a command in its own process group, and stops the group when ctx ends. The kernel kills the command
+// if pgrun exits.
 func (h *Host) runCommand(ctx context.Context, c modules.Command) (*modules.Result, error) {
+	// Output goes to in-memory files. With pipes, a daemon started by the command could keep runCommand waiting, or get a
+	// broken pipe.
 	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}

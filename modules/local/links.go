@@ -79,7 +79,8 @@ func (d dirHandle) readLink(base string) (target string, owner uint32) {
 	return target, stat.Uid
 }
 
-// followTaskLink locates the target of a link. It prevents a user's link from redirecting root to another user's files.
+// followTaskLink returns the parent directory and base name of a symbolic link's target. When acting as root, it
+// refuses a link that leads from one non-root user to another user's files.
 func (h *Host) followTaskLink(link, target string, owner uint32, links *int) (dirHandle, string, error) {
 	if *links++; *links > maxLinks {
 		return dirHandle{}, "", newPathError("open", link, unix.ELOOP)

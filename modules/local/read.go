@@ -79,7 +79,7 @@ func fileMode(bits uint32) fs.FileMode {
 	return mode
 }
 
-// ReadFile implements modules.Reader. It follows a final symbolic link only in a directory that no other user can write
+// ReadFile implements modules.Reader. It refuses to follow a symbolic link in a directory that other users can write
 // to.
 func (h *Host) ReadFile(ctx context.Context, name string, limit int64) ([]byte, error) {
 	if err := checkContext(ctx); err != nil {

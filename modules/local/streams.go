@@ -69,7 +69,7 @@ func createMemFile(name string) (*os.File, error) {
 		fd, err = unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("creating an in-memory file: %w", err)
+		return nil, fmt.Errorf("cannot create an in-memory file: %w", err)
 	}
 	return os.NewFile(uintptr(fd), name), nil
 }

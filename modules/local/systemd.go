@@ -161,8 +161,8 @@ func (h *Host) readUnit(ctx context.Context, name string) (*modules.Unit, error)
 	return unit, err
 }
 
-// unitStartTime returns when a unit began to start, not when it became active. A process may read its files and then
-// wait for its cluster before it becomes active; files written during that wait must count as unread.
+// unitStartTime returns when systemd began to start a unit. The time at which the unit became active would be too late
+// for detecting changed files: a service may read its configuration long before then.
 func unitStartTime(properties map[string]any) time.Time {
 	micros, _ := properties["InactiveExitTimestamp"].(uint64)
 	since, _ := properties["InactiveExitTimestampMonotonic"].(uint64)

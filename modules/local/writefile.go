@@ -137,7 +137,7 @@ func (d dirHandle) writeTemp(name string, o ownership, data io.Reader) error {
 	defer file.Close()
 	if o.uid >= 0 || o.gid >= 0 {
 		if err := unix.Fchown(fd, o.uid, o.gid); err != nil {
-			return fmt.Errorf("setting its owner: %w", err)
+			return fmt.Errorf("cannot set the file's owner: %w", err)
 		}
 	}
 	if err := unix.Fchmod(fd, o.mode); err != nil {

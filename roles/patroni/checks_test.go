@@ -59,7 +59,7 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 		"another major version": {arrange: func(_ *store,
 			m *machine) {
 			m.Put("/var/lib/postgresql/16/orders/global/pg_control", "x")
-		}, want: "cluster.postgres_version is 17, and this host's data in /var/lib/postgresql/16/orders is from " +
+		}, want: "cluster.postgres_version is 17, but this host's data in /var/lib/postgresql/16/orders is from " +
 			"PostgreSQL 16"},
 		"both major versions": {arrange: func(_ *store, m *machine) {
 			m.Put("/var/lib/postgresql/16/orders/global/pg_control", "x")

@@ -52,7 +52,7 @@ func TestDelayAsAParameterNamesOnlyTheKey(t *testing.T) {
 	c := threeMembers(nil)
 	c.Hosts[2].Sections = map[string]string{"postgres": "parameters: {recovery_min_apply_delay: 1h}"}
 	got := append(c.Validate(t, "db3", "postgres").Lines(), c.Validate(t, "db3", "patroni").Lines()...)
-	if len(got) != 1 || !strings.Contains(got[0], "write patroni.recovery_min_apply_delay for that host") {
+	if len(got) != 1 || !strings.Contains(got[0], "set patroni.recovery_min_apply_delay for that host") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -172,8 +172,8 @@ func (r Rule) Line() string {
 	return strings.Join(words, " ")
 }
 
-// Unnamed returns those of the given roles that the rule may admit implicitly, through "all", a group or a regular
-// expression. PostgreSQL recognizes a regular expression even inside quotes.
+// Unnamed returns the database roles, among those given, that the rule may match without naming them: through "all", a
+// group or a regular expression. A quoted regular expression counts too, as it does in PostgreSQL.
 func (r Rule) Unnamed(roles ...string) []string {
 	named, open := map[string]bool{}, r.User == ""
 	for word := range strings.SplitSeq(r.User, ",") {
@@ -214,7 +214,8 @@ func hbaWords(list string) string {
 
 // One invalid line invalidates the whole file: a reload keeps the old rules, and the next start fails.
 
-// methodsForOption returns the methods that accept an option. The TLS options depend on the connection type instead.
+// methodsForOption returns the authentication methods that accept a pg_hba.conf option. It does not cover the TLS
+// options, which depend on the connection type.
 func methodsForOption(option string) []string {
 	switch {
 	case option == "map":

@@ -93,7 +93,7 @@ func (r *Role) RefuseOtherMajor(ctx context.Context, o modules.Reader, version i
 	if running.Major == 0 || running.Major == version {
 		return nil
 	}
-	refusal := runner.Refusing("cluster.postgres_version is %d, and this host's data in %s is from PostgreSQL %d",
+	refusal := runner.Refusing("cluster.postgres_version is %d, but this host's data in %s is from PostgreSQL %d",
 		version, running.Data, running.Major)
 	if version > running.Major {
 		refusal = refusal.Because("only major-upgrade.yml changes the major version").
@@ -111,7 +111,8 @@ func Of(v *runner.View, major int) Installation {
 	return runner.Section[*Role](v).installationFor(major, v.Cluster)
 }
 
-// Prepare installs the inventory's version next to the running one, and creates the parents of its data directory.
+// Prepare installs the PostgreSQL major version that the inventory requests, next to the running version. It also
+// creates the parents of the new data directory.
 func (r *Role) Prepare(ctx context.Context, t *runner.Target) error {
 	wanted := r.wantedInstallation(t.View)
 	if err := t.Ensure(ctx, r.Install(wanted.Major)); err != nil {
@@ -120,7 +121,7 @@ func (r *Role) Prepare(ctx context.Context, t *runner.Target) error {
 	return r.storageLayout(wanted.Paths).EnsureFolders(ctx, t)
 }
 
-// RefuseSettings refuses postgres.parameters if the inventory's version would not start with them.
+// RefuseSettings returns an error if the requested PostgreSQL version would not start with postgres.parameters.
 func (r *Role) RefuseSettings(ctx context.Context, t *runner.Target) error {
 	wanted := r.wantedInstallation(t.View)
 	// Run both checks and report both refusals. The settings check loads no libraries, so a missing library does not
@@ -144,8 +145,8 @@ func InstalledLibraries(ctx context.Context, r modules.Reader, major int, value 
 	return strings.Join(installed, ","), nil
 }
 
-// Installation returns the server's packages. It refuses if existing data or another server on the host conflicts with
-// them.
+// Installation returns the step that installs the PostgreSQL packages. It refuses a host that has conflicting data or a
+// conflicting server.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	wanted := r.wantedInstallation(o.View)
 	if err := r.RefuseOtherMajor(ctx, o, wanted.Major, o.Cluster); err != nil {
@@ -163,8 +164,8 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 	return r.Install(wanted.Major), nil
 }
 
-// Install returns the server's packages, put on hold. It preconfigures postgresql-common, because Debian's packages
-// would otherwise create and start a default cluster during installation.
+// Install returns the step that installs the PostgreSQL packages and puts them on hold. The step keeps Debian's
+// packages from creating their default cluster.
 func (r *Role) Install(version int) apt.Packages {
 	return apt.Packages{
 		Names:    r.PackageNames(version),

@@ -173,11 +173,12 @@ func (d Database) toObject() objects.Database {
 // Admission reports whether a cluster may get its first roles and databases for applications.
 type Admission func(context.Context, *runner.Target) bool
 
-// Objects converges roles, databases and extensions to the state that the inventory describes. It runs only on the
-// leader, and refuses impossible changes before changing anything. The "own" argument lists the roles that Patroni and
-// pgrun use. If report is true, Objects warns about settings that the inventory does not describe. Before it creates
-// the first application role or database, Objects calls admits, and skips the inventory's objects if the result is
-// false.
+// Objects makes the database roles, databases and extensions match the inventory. It must run on the leader. It refuses
+// impossible changes before changing anything.
+//
+// "own" lists the database roles that Patroni and pgrun use. "report" enables warnings about settings that are not in
+// the inventory. "admits" decides whether the cluster may get its first application role or database; if it returns
+// false, the inventory's objects are skipped.
 func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole, report bool,
 	admits Admission,
 ) error {
@@ -202,13 +203,13 @@ func (s Server) UpdateExtensions(ctx context.Context, h modules.Host, database s
 	return objects.UpdateExtensions(ctx, h, s, database)
 }
 
-// Admitted returns the steps that set the passwords of Patroni's roles. The steps are for an isolated server that runs
-// on restored data.
+// Admitted returns the steps that let Patroni log in to a server restored from a backup. The steps set the passwords of
+// Patroni's database roles while the server is still isolated.
 func Admitted(t *runner.Target, s Server, own []DatabaseRole) []modules.Module {
 	return objects.Admitted(t, s, mapSlice(own, DatabaseRole.toObject))
 }
 
-// Claimed returns the database roles and objects that pgrun's components on the cluster's hosts need.
+// Claimed returns the database roles and SQL objects needed by the services that pgrun installs, such as PgBouncer.
 func Claimed(v *runner.View) ([]DatabaseRole, []runner.Object) {
 	roles, claimed := objects.Claimed(v)
 	return mapSlice(roles, func(role objects.Role) DatabaseRole { return DatabaseRole(role) }), claimed
@@ -220,8 +221,8 @@ func Encodable(password string) bool { return objects.Encodable(password) }
 // Verifies reports whether a stored verifier matches the password.
 func Verifies(stored, password string) bool { return objects.Verifies(stored, password) }
 
-// Own returns the roles that Patroni creates at bootstrap, with the attributes that Patroni gives them. The roles may
-// be missing in a cluster that Patroni took over.
+// Own returns Patroni's superuser, replication and rewind roles, with the attributes that Patroni gives them at
+// bootstrap. pgrun needs these definitions because a cluster that Patroni took over may lack the roles.
 func Own(superuser, replication, rewind config.Secret) []DatabaseRole {
 	return []DatabaseRole{
 		{Name: Superuser, Password: superuser, Superuser: true,

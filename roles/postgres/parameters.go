@@ -27,7 +27,7 @@ func (r *Role) tuningServer(i Installation) tuning.Server {
 }
 
 // Settings returns the cluster-wide settings: pgrun's defaults, overridden by postgres.parameters. It also returns the
-// names of the settings that postgres.parameters removes. Local returns the settings that depend on a host's size.
+// names of the settings that postgres.parameters removes. For per-host settings, see [Role.Local].
 func (r *Role) Settings() (set map[string]string, removed []string) {
 	return r.tuningParameters().Settings()
 }

@@ -80,7 +80,7 @@ type Told struct {
 	Databases      []string `json:"databases"`
 }
 
-// Publish returns the connection limit and the database names for the cluster's other hosts.
+// Publish returns the values that this host makes known to the other hosts: max_connections and the database names.
 func (r *Role) Publish(*runner.View) any { return Told{r.MaxConnections(), r.DatabaseNames()} }
 
 // Claims returns the host resources that the server uses. The server process itself is run by Patroni.
@@ -101,7 +101,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	}
 }
 
-// Apply installs the packages and creates the directories. Patroni starts the server.
+// Apply installs the packages and creates the directories. It leaves starting the server to Patroni.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	wanted := r.wantedInstallation(t.View)
 	layout := r.storageLayout(wanted.Paths)

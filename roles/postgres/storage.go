@@ -195,7 +195,7 @@ func (s Tablespace) locationProblem(taken []string) string {
 	}
 	for _, other := range taken {
 		if storage.Overlap(s.Location, other) {
-			return fmt.Sprintf("%s overlaps %s, which has other data: choose a directory outside it", s.Location, other)
+			return fmt.Sprintf("%s overlaps %s, which has other data: choose a separate directory", s.Location, other)
 		}
 	}
 	return ""

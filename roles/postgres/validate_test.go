@@ -49,7 +49,12 @@ func TestValidate(t *testing.T) {
 			"first run with `state: absent` on " +
 			"this " +
 			"grant only; then remove the grant and set `state: absent` on the role"},
-		{"a grant beside one to a role that goes", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: public, create: true}, {to: r, create: true}]}]}", "problem: databases[0].grants[1]: the role r has"},
+		{
+			"a grant beside one to a role that goes",
+			"{roles: [{name: r, state: absent}], " +
+				"databases: [{name: a, grants: [{to: public, create: true}, {to: r, create: true}]}]}",
+			"problem: databases[0].grants[1]: the role r has",
+		},
 		{"a grant that goes with its role", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: r, create: true, state: absent}]}]}",
 			"problem: databases[0].grants[0]: the role r has state: absent: " +
 				"first run with `state: absent` on this grant only; then " +

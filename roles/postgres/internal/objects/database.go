@@ -163,8 +163,8 @@ const readServerInventory = `SELECT pg_catalog.json_build_object(
   WHERE collprovider OPERATOR(pg_catalog.=) 'i'));
 `
 
-// RefuseUncreatable refuses new databases whose tablespace or ICU locale the leader does not have. PostgreSQL accepts
-// any language, and falls back to ICU's root collation for an unknown one.
+// RefuseUncreatable refuses new databases whose tablespace or ICU locale the leader does not have. PostgreSQL itself
+// would not catch a misspelled ICU language: it would fall back to the root collation.
 func (w *Wanted) RefuseUncreatable(ctx context.Context, reader modules.Reader, leader Server) error {
 	if !slices.ContainsFunc(w.Databases, func(d Database) bool { return d.Tablespace+d.ICULocale != "" }) {
 		return nil

@@ -78,8 +78,8 @@ func (h roleDependency) describeObjects(names []string) string {
 	return text
 }
 
-// refuseUnsafeDrops refuses impossible or unsafe drops before anything is changed. A role's objects are never dropped
-// with the role, since they may hold data.
+// refuseUnsafeDrops checks that the roles and databases with `state: absent` can be dropped safely. It refuses to drop
+// a role that still owns objects, since they may hold data.
 func (w *Wanted) refuseUnsafeDrops(ctx context.Context, reader modules.Reader, v *catalogCache,
 	live *liveCluster) error {
 	databases := []string{}
@@ -135,8 +135,8 @@ func refuseDependencies(ctx context.Context, reader modules.Reader, v *catalogCa
 		Next("or set `nologin: true` instead of `state: absent`")
 }
 
-// checkDrop refuses to drop a database unless its drop_data key repeats its name, so that one wrong line in the
-// inventory cannot delete data.
+// checkDrop returns an error if the database must not be dropped. The operator must confirm the drop by setting
+// drop_data to the database's name, so that one wrong line in the inventory cannot delete data.
 func (d Database) checkDrop(live *liveDatabase) error {
 	switch {
 	case d.DropData != d.Name:

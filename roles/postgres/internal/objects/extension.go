@@ -152,7 +152,7 @@ func (e Extension) refuseWrongSchema(database string, live liveExtension) error 
 	}
 	return runner.Refusing("the extension %s of the database %s is in the schema %s, but the inventory says %s",
 		e.Name, database, live.Lies, e.Schema).
-		Next("set the extension's current schema in the inventory").Next(
+		Next("change the inventory to match the extension's current schema").Next(
 		"or move it with ALTER EXTENSION ... SET SCHEMA, if nothing relies on its schema")
 }
 
@@ -162,13 +162,14 @@ const (
 	newSchema = "CREATE SCHEMA :\"schema\";\nGRANT USAGE ON SCHEMA :\"schema\" TO PUBLIC;\n"
 )
 
-// createSQL returns the SQL that creates an extension. The extension's script runs as a superuser, with the target
-// schema and then the schemas of required extensions on its search path. Anyone who can create objects in these schemas
-// could plant a function that the script calls. PostgreSQL guarantees that trusted extensions are safe from this, so
-// they are created as the database owner, who gains no privileges through pgrun. An untrusted extension is created in a
-// schema that only superusers can write to. If the target schema does not qualify, the extension is created in a
-// temporary schema and moved in the same transaction.
+// createSQL returns SQL that creates an extension without letting other database roles gain superuser privileges.
 func (e Extension) createSQL(database string, live liveExtension) (string, error) {
+	// The extension's script runs as a superuser. Its search path has the target schema and the schemas of required
+	// extensions. Anyone who can create objects there could plant a function that the script calls.
+	//
+	// Trusted extensions are safe from this attack. They are created as the database owner, who thus gains no privileges
+	// through pgrun. An untrusted extension needs a schema that only superusers can write to. If others can write to the
+	// target schema, the extension is created in a temporary schema and moved in the same transaction.
 	const moved = "BEGIN;\nCREATE SCHEMA :\"clean\";\nCREATE EXTENSION :\"name\" SCHEMA :\"clean\";\n" +
 		"ALTER EXTENSION :\"name\" SET SCHEMA :\"schema\";\nDROP SCHEMA :\"clean\";\nCOMMIT;\n"
 	switch {
@@ -178,8 +179,8 @@ func (e Extension) createSQL(database string, live liveExtension) (string, error
 		return e.createAsOwnerSQL(live), nil
 	case live.Beside != "":
 		return "", e.refuseOpenDependency(database, live).
-			Next("first move that extension to a schema owned by postgres, such as extensions").Next("or create %s by hand",
-			e.Name)
+			Next("first move the required extension to a schema owned by postgres, such as extensions").
+			Next("or create %s by hand", e.Name)
 	case live.Fixed != "" && live.FixedOpen:
 		return "", e.refuseCreation(database, live.Fixed, "which the extension requires")
 	case live.Fixed != "" || !live.Open:

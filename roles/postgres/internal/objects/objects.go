@@ -52,7 +52,8 @@ func sqlChange(s Server, summary, before, after, database, text string, values m
 	}
 }
 
-// Ensure implements postgres.Role.Objects.
+// Ensure makes the database roles, databases and extensions match the inventory. See postgres.Role.Objects for the
+// arguments.
 func (w *Wanted) Ensure(ctx context.Context, t *runner.Target, s Server, own []Role, report bool,
 	admits func(context.Context, *runner.Target) bool,
 ) error {
@@ -139,8 +140,7 @@ func (w *Wanted) allSteps(t *runner.Target, v *catalogCache, own []Role) []modul
 	return append(steps, w.dropSteps(v)...)
 }
 
-// Claimed returns the database roles and objects that pgrun's components on the cluster's hosts need, without
-// duplicates.
+// Claimed returns the database roles and SQL objects needed by the services that pgrun installs, without duplicates.
 func Claimed(v *runner.View) (roles []Role, objects []runner.Object) {
 	for _, p := range append(v.Peers(), v.Partner().Hosts...) { // include the partner: a standby cluster is read-only
 		for _, c := range p.Claims {
@@ -159,13 +159,14 @@ func Claimed(v *runner.View) (roles []Role, objects []runner.Object) {
 	return roles, objects
 }
 
-// claimedObjectStep creates an object that one of pgrun's roles needs.
+// claimedObjectStep returns the step that creates an SQL object for one of the services that pgrun installs.
 func claimedObjectStep(v *catalogCache, object runner.Object) modules.Module {
 	return changeUnless(v.Server, object.Name, object.Is, nil,
 		v.scriptChange("does not exist, or differs", "", object.Name+"\n", object.Make, nil))
 }
 
-// changeUnless returns a step that applies a change unless a query in the postgres database returns true.
+// changeUnless returns a step that runs query in the postgres database. If the result is true, the step does nothing;
+// otherwise it applies c.
 func changeUnless(s Server, name, query string, values map[string]string, c *modules.Change) modules.Module {
 	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		var is bool
@@ -219,7 +220,7 @@ func (w *Wanted) extensionsOf(db Database) []Extension {
 // joinLines formats an object's properties for a diff.
 func joinLines(list ...string) string { return strings.Join(list, "\n") + "\n" }
 
-// Admitted implements postgres.Admitted.
+// Admitted returns the steps that let Patroni's database roles log in to a server restored from a backup.
 func Admitted(t *runner.Target, s Server, own []Role) []modules.Module {
 	v := (&Wanted{}).newCatalogCache(s, own)
 	steps := make([]modules.Module, 0, len(own)+1)

@@ -6,7 +6,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// EnsureOwn implements postgres.EnsureOwn.
+// EnsureOwn creates the database roles and SQL objects that Patroni and pgrun need. It skips the inventory's objects.
 func EnsureOwn(ctx context.Context, t *runner.Target, s Server, own []Role) error {
 	roles, objects := Claimed(t.View)
 	for _, role := range roles {

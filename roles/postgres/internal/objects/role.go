@@ -185,12 +185,12 @@ func parseExpiry(text string) int64 {
 	return -1
 }
 
-// membershipStep makes a role a member of another, with the INHERIT and SET options. A NOINHERIT role gets only a plain
-// GRANT, as in PostgreSQL 15, and its existing memberships keep their options.
+// membershipStep returns the step that makes one database role a member of another.
 func membershipStep(v *catalogCache, member, group string) modules.Module {
 	return v.newStep("role "+member+" in "+group, func(live *liveCluster) (*modules.Change, error) {
 		why, before, text := "is not a member", "", `GRANT :"group" TO :"member"`
 		same := func(m liveMember) bool { return m.Group == group && m.Member == member }
+		// A NOINHERIT role gets a plain GRANT, as in PostgreSQL 15, and its existing memberships keep their options.
 		inherits := live.Roles[member] == nil || !live.Roles[member].NoInherit
 		if i := slices.IndexFunc(live.Members, same); i >= 0 {
 			if !live.Members[i].Partial || !inherits {

@@ -194,7 +194,7 @@ func validateSettings(v *runner.View, key string, settings map[string]any) {
 		case err != nil:
 			v.Problem(key+"."+name, "%v", err)
 		case value == nil || text == "":
-			v.Problem(key+"."+name, "has no value; leave a setting out to reset it")
+			v.Problem(key+"."+name, "has no value; to reset the setting, remove it from the inventory")
 		case slices.Contains([]string{"role", "session_authorization"}, strings.ToLower(name)):
 			v.Problem(key+"."+name, "would run every session as another role")
 		}

@@ -50,8 +50,8 @@ func (e Extension) runUpdate(ctx context.Context, h modules.Host, s Server, data
 	return nil
 }
 
-// updateSQL returns the SQL that updates an extension, by the same rules as createSQL. Even trusted extensions are
-// updated as the superuser, since pg_upgrade has made the superuser the owner of all extensions.
+// updateSQL returns SQL that updates an extension. It refuses if the update script could call a function planted by a
+// non-superuser.
 func (e Extension) updateSQL(database string, live liveExtension) (string, error) {
 	const (
 		inPlace = "ALTER EXTENSION :\"name\" UPDATE;\n"
@@ -62,6 +62,7 @@ func (e Extension) updateSQL(database string, live liveExtension) (string, error
 	)
 	switch {
 	case live.Trusted && live.Elevated:
+		// Even a trusted extension is updated as the superuser, who owns all extensions after pg_upgrade.
 		return inPlace, nil
 	case live.Beside != "":
 		return "", e.refuseOpenDependency(database, live).Next(byHand)

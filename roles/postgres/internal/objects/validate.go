@@ -28,7 +28,7 @@ func whyReserved(name string) string {
 		Superuser:  "is the superuser that Patroni uses; its password is patroni.superuser_password",
 		Replicator: "is the role that replicas use for streaming; its password is patroni.replication_password",
 		RewindUser: "is the role that pg_rewind uses; its password is patroni.rewind_password",
-		Probe:      "is the role that pgrun uses to write through the balancers",
+		Probe:      "is the role that pgrun uses for test writes through the load balancers",
 	}[name]
 }
 
@@ -66,7 +66,7 @@ func (w *Wanted) validateRoles(v *runner.View) {
 			w.ValidateNamed(v, fmt.Sprintf("%s.member_of[%d]", key, j), group)
 		}
 		if role.ConnectionLimit < -1 {
-			v.Problem(key+".connection_limit", "%d is too low; -1 means no limit", role.ConnectionLimit)
+			v.Problem(key+".connection_limit", "%d is too low; use 0 or more, or -1 for no limit", role.ConnectionLimit)
 		}
 		if parseExpiry(role.ValidUntil) < 0 {
 			v.Problem(key+".valid_until", "%q is not a time; use a value such as 2026-12-31 or "+
@@ -155,9 +155,8 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 	validateExtensions(v, "extensions", w.Extensions)
 }
 
-// ValidateNamed warns about a role name that looks like a misspelling of a role in postgres.roles. This is only a
-// warning, because the role may exist in the cluster. If the role does not exist there, postgres.Role.Objects later
-// refuses the name.
+// ValidateNamed warns about a role name that looks like a misspelling of an entry in postgres.roles. This is not an
+// error, because the role may have been created outside pgrun.
 func (w *Wanted) ValidateNamed(v *runner.View, key, name string) {
 	var names []string
 	for _, role := range w.Roles {

@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// unmanagedRolesWarning lists the roles that are not in the inventory. Otherwise the operator might not notice that
-// they can still log in.
+// unmanagedRolesWarning returns a warning about database roles that are not in the inventory, so that forgotten logins
+// get noticed.
 func unmanagedRolesWarning(live *liveCluster) string {
 	var list []string
 	for _, other := range live.Others {
@@ -35,8 +35,9 @@ func unmanagedRolesWarning(live *liveCluster) string {
 type unmanagedSetting struct{ of, name string }
 
 // canBreakGuarantee reports whether a setting can make commits skip the synchronous replica, or keep clients from
-// writing. readLive lists the same settings.
+// writing.
 func canBreakGuarantee(name string) bool {
+	// Keep these names in sync with the readLive query.
 	return name == "synchronous_commit" || name == "default_transaction_read_only"
 }
 

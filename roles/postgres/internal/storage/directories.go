@@ -75,8 +75,8 @@ func (l Layout) EnsureFolders(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, slices.Concat(parent, data, wal, logs)...)
 }
 
-// logDirSteps sets up the log directory as Debian's packages do, since the server does not start if it cannot write
-// there. A link, or a directory that postgres can write to, is left as the administrator set it up.
+// logDirSteps returns the steps that make the log directory writable by postgres; otherwise the server would not start.
+// A symbolic link or an already writable directory is left unchanged.
 func logDirSteps(ctx context.Context, r modules.Reader) ([]modules.Module, error) {
 	stat, err := modules.Lookup(ctx, r, LogDirectory)
 	if err != nil {

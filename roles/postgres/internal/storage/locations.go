@@ -117,7 +117,7 @@ func (l Layout) checkWAL(ctx context.Context, o *runner.Observer) error {
 	}
 	return runner.Refusing("postgres.wal_dir puts the WAL in %s, but %s has it in %s", l.WAL, o.Host.Name, actual).
 		Because("pgrun does not move WAL").
-		Next("revert the change").
+		Next("set postgres.wal_dir back to its previous value").
 		Next("or move the WAL with this command, one host at a time (on the leader, run switchover.yml first), and then "+
 			"run again: "+
 			"`systemctl stop patroni && install -d -o postgres -g postgres %[3]s && mv -T %[2]s %[1]s && "+
@@ -125,9 +125,7 @@ func (l Layout) checkWAL(ctx context.Context, o *runner.Observer) error {
 			l.WAL, actual, path.Dir(l.WAL), l.Data)
 }
 
-// walDirSteps sets up the parent of the WAL directory, and the directory itself if it exists. To reinitialize a
-// replica, Patroni deletes the WAL directory, and the program that copies the data then recreates it as the postgres
-// user.
+// walDirSteps returns the steps that set up the WAL directory's parent, and the WAL directory itself if it exists.
 func (l Layout) walDirSteps(ctx context.Context, o *runner.Observer) ([]modules.Module, error) {
 	if l.WAL == "" {
 		return nil, nil
@@ -140,6 +138,7 @@ func (l Layout) walDirSteps(ctx context.Context, o *runner.Observer) ([]modules.
 	if owner != "" {
 		return nil, refuseForeignDir(o, version, owner).Next("set postgres.wal_dir to a directory used only for the WAL")
 	}
+	// postgres must own the parent, because reinitializing a replica deletes and recreates the WAL directory.
 	parent := modules.Attributes{Owner: Account, Group: Account, Mode: 0o755}
 	steps := []modules.Module{modules.Directory{Path: version, Attributes: parent}}
 	if there, err := modules.Lookup(ctx, o, l.WAL); err != nil || there == nil {
@@ -239,8 +238,8 @@ func findAncestor(ctx context.Context, r modules.Reader, dir string, match func(
 	return "", nil
 }
 
-// refuseOccupied refuses a non-empty directory that the data directory does not link to yet. The files in it would make
-// a clone of the leader fail, and Patroni would later delete them. A clone in progress is not refused.
+// refuseOccupied refuses a new WAL or tablespace directory that already contains files. Those files would make cloning
+// the leader fail, and Patroni would later delete them.
 func refuseOccupied(ctx context.Context, o *runner.Observer, data, dir string) error {
 	names, err := listDir(ctx, o, dir)
 	if err != nil || len(names) == 0 {
@@ -250,6 +249,7 @@ func refuseOccupied(ctx context.Context, o *runner.Observer, data, dir string) e
 	if err != nil {
 		return err
 	}
+	// An incomplete data directory means that a clone is in progress, so files in dir are expected.
 	if whole, err := HoldsData(ctx, o, data); err != nil || len(begun) > 0 && !whole {
 		return err
 	}

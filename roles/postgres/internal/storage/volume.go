@@ -37,8 +37,8 @@ func ToolsOf(filesystem string) string {
 	return map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs"}[filesystem]
 }
 
-// findChange compares what is mounted with postgres.volume. A disk without a file system is formatted only if it is
-// completely empty.
+// findChange returns the change that mounts the disk named in postgres.volume. The change formats the disk only if it
+// is completely empty.
 func (v *Volume) findChange(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 	disk, err := probeDevice(ctx, reader, v.Device)
 	if err != nil {
@@ -57,7 +57,8 @@ func (v *Volume) findChange(ctx context.Context, reader modules.Reader) (*module
 	case "":
 	default:
 		return nil, runner.Refusing("postgres.volume.device is %s, but another disk is mounted at %s", v.Device, v.At).
-			Next("set postgres.volume.device to the mounted disk (see `findmnt %s`)", v.At).Next("or move the data first")
+			Next("set postgres.volume.device to the mounted disk (see `findmnt %s`)", v.At).
+			Next("or first move the data to the new disk and unmount the old one")
 	}
 	if err := v.checkMountable(ctx, reader, disk); err != nil {
 		return nil, err
@@ -233,7 +234,7 @@ func (d device) refuseNonEmpty(ctx context.Context, r modules.Reader, name strin
 		return nil
 	}
 	return runner.Refusing("postgres.volume: %s has no file system but is not empty: %s", name, why).
-		Because("pgrun overwrites nothing").Next("choose another disk").
+		Because("formatting the disk could destroy data").Next("choose another disk").
 		Next("or, if nothing on this disk is needed, clear it yourself: run `wipefs --all`, then zero its first and last MiB")
 }
 
@@ -273,9 +274,7 @@ func (v *Volume) mountAndPersist(ctx context.Context, h modules.Host) error {
 	return change.Apply(ctx, h)
 }
 
-// fstabChange returns the change that mounts the disk at boot. If an administrator's line in fstab names the disk
-// differently, that line is kept. pgrun's line omits nofail, so the host does not boot if the disk is missing.
-// Otherwise a service could mistake the empty mount point for the data.
+// fstabChange returns the change that adds the data disk to /etc/fstab, or nil if it is already listed.
 func (v *Volume) fstabChange(ctx context.Context, reader modules.Reader, uuid string) (*modules.Change, error) {
 	text, err := reader.ReadFile(ctx, fstab, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -283,11 +282,14 @@ func (v *Volume) fstabChange(ctx context.Context, reader modules.Reader, uuid st
 	}
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
+		// An administrator's line that names the disk in another way than by UUID is kept too.
 		if len(fields) > 1 && fields[1] == v.At &&
 			(fields[0] == "UUID="+uuid || !strings.HasPrefix(fields[0], "UUID=") && fields[0][0] != '#') {
 			return nil, nil
 		}
 	}
+	// The line omits nofail on purpose. If the host booted without the disk, a service could mistake the empty mount point
+	// for the data.
 	change, err := modules.LineInFile{
 		Path: fstab, Line: fmt.Sprintf("UUID=%s %s %s %s 0 2", uuid, v.At, v.Filesystem, mountOptions),
 		Regexp: `^UUID=\S+\s+` + regexp.QuoteMeta(v.At) + `\s`, Attributes: modules.Root(0o644),

@@ -240,8 +240,8 @@ func (c settingError) settingName(values map[string]string) string {
 	return ""
 }
 
-// formatMessage renders the error for the operator. It omits a value that may be secret. It then omits PostgreSQL's
-// details too, since they quote the value.
+// formatMessage renders the error for the operator. If the value may be secret, the message omits both the value and
+// PostgreSQL's details, which quote it.
 func (c settingError) formatMessage(name, value, vartype string) string {
 	if !Shown(name, vartype) {
 		message, _, _ := strings.Cut(c.message, `": `)

@@ -19,10 +19,7 @@ const (
 	hugePagesLive = "/proc/sys/vm/nr_hugepages"
 )
 
-// ReserveHugePages reserves huge pages for shared_buffers. With 4 kB pages, the page tables take a few MB per
-// connection. PostgreSQL uses huge pages if there are enough, and otherwise starts without them. The kernel reserves
-// them at boot, before memory is fragmented. pgrun reserves them immediately only if PostgreSQL is not running. A
-// running server has already allocated its shared memory, so new huge pages would only reduce the free memory.
+// ReserveHugePages reserves huge pages for shared_buffers, which saves a few MB of page tables per connection.
 func (p Parameters) ReserveHugePages(ctx context.Context, t *runner.Target, server Server) error {
 	if t.Facts.Container {
 		return nil // a container shares its kernel with others
@@ -44,10 +41,13 @@ func (p Parameters) ReserveHugePages(ctx context.Context, t *runner.Target, serv
 		return releaseHugePages(ctx, t)
 	}
 	const text = "# Written by pgrun: PostgreSQL's shared memory, in pages of %d MB.\nvm.nr_hugepages = %d\n"
+	// The file makes the kernel reserve the pages at boot, before memory is fragmented. If there are too few, PostgreSQL
+	// by default starts without them.
 	file := modules.File{
 		Path: hugePagesFile, Attributes: modules.Root(0o644), Content: fmt.Sprintf(text, size/megabyte, pages),
 	}
 	if running {
+		// The server has already allocated its shared memory, so reserving pages now would only waste memory.
 		return t.Ensure(ctx, file)
 	}
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
@@ -126,9 +126,6 @@ func (s *checker) checkHugePages(ctx context.Context) error {
 
 // neededPages returns how many huge pages to reserve for the server's shared memory. It returns 0 if they are not
 // worthwhile, or would leave too little other memory.
-//
-// A running server reports how many pages it needs. For a stopped server, neededPages uses the number that an earlier
-// run saved. The result is never below estimatedPages, so it does not drop when a new server first reports its need.
 func (p Parameters) neededPages(ctx context.Context, t *runner.Target, server Server, running bool, size int64,
 ) (int64, error) {
 	pages := p.estimatedPages(t.Facts.Memory, size)
@@ -140,6 +137,7 @@ func (p Parameters) neededPages(ctx context.Context, t *runner.Target, server Se
 		needed = server.neededPages(ctx, t, size)
 	}
 	if needed == 0 {
+		// The server reported nothing, so use the number that an earlier run saved.
 		text, err := t.ReadFile(ctx, hugePagesFile, 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return 0, err
@@ -149,6 +147,7 @@ func (p Parameters) neededPages(ctx context.Context, t *runner.Target, server Se
 	if needed*size > t.Facts.Memory/2 {
 		return 0, nil
 	}
+	// Never go below the estimate, so that the reservation does not shrink when a new server first reports its need.
 	return max(pages, needed), nil
 }
 

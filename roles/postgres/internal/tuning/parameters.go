@@ -135,15 +135,16 @@ func logDefaults() []Default {
 	}
 }
 
-// Logs returns the glob of the server's log files, but only for JSON logs, which have exactly one message per line. It
-// returns nil if the log directory is inside the data directory, where only postgres can read it. It also returns nil
-// if the path contains characters that are special to the log collector.
+// Logs returns a glob for the server's JSON log files, or nil if there are none that a log shipper can read.
 func (p Parameters) Logs() []string {
 	set, _ := p.Settings()
 	collects := slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(set["logging_collector"]))
+	// Only JSON logs have exactly one message per line.
 	if !collects || !strings.Contains(strings.ToLower(set["log_destination"]), "jsonlog") {
 		return nil
 	}
+	// A relative path is inside the data directory, where only postgres can read it. Unusual characters may have a special
+	// meaning to the log shipper.
 	if !storage.FolderName.MatchString(set["log_directory"]) {
 		return nil
 	}

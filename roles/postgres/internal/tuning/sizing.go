@@ -89,17 +89,17 @@ func (p Parameters) MaxConnections() int {
 	return n
 }
 
-// memorySettings divides memory as the PostgreSQL manual recommends. shared_buffers gets a quarter, up to 16 GB;
-// anything higher should be based on measurements. effective_cache_size is three quarters. maintenance_work_mem is
-// 1/32, so that several vacuums or index builds at once still use little. work_mem is set so that all connections
-// together use a quarter if each runs a sort. The values are rounded to 64, 16 or 4 MB, which avoids a restart when the
-// kernel reports a few megabytes more or less.
+// memorySettings derives the memory settings from the host's RAM, as the PostgreSQL manual recommends.
 func memorySettings(memory, connections int64) map[string]string {
+	// Rounding avoids a restart when the kernel reports a few megabytes more or less.
 	return map[string]string{
+		// More than 16 GB should be based on measurements.
 		"shared_buffers":       clampSize(memory/4, 64*megabyte, 128*megabyte, 16*gigabyte),
 		"effective_cache_size": clampSize(memory/4*3, 64*megabyte, 256*megabyte, memory),
+		// Small enough for several vacuums or index builds at once.
 		"maintenance_work_mem": clampSize(memory/32, 16*megabyte, 64*megabyte, 2*gigabyte),
-		"work_mem":             clampSize(memory/4/connections, 4*megabyte, 4*megabyte, 64*megabyte),
+		// If every connection runs a sort, together they use a quarter of the memory.
+		"work_mem": clampSize(memory/4/connections, 4*megabyte, 4*megabyte, 64*megabyte),
 	}
 }
 

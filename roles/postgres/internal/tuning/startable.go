@@ -144,7 +144,7 @@ func (p Parameters) RefuseMissingLibraries(ctx context.Context, t *runner.Target
 		return runner.Refusing("postgres.parameters.shared_preload_libraries has %s, but there is no %s.so in %s",
 			strings.Join(missing, " and "), strings.Join(missing, ".so or "), libraryDir(major)).
 			Because("PostgreSQL would not start again").
-			Next("add its package to postgres.packages").Next("or remove it from the list")
+			Next("add its package to postgres.packages").Next("or remove the library from shared_preload_libraries")
 	})
 	return err
 }

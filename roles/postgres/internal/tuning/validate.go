@@ -54,7 +54,7 @@ func (p Parameters) Validate(v *runner.View) {
 			v.Problem(key, "%v", err)
 		case lower == "recovery_min_apply_delay" && strings.ContainsAny(text, "123456789"):
 			v.Problem(key, "cannot be set here: every replica would lag by that delay, including the one that has to take "+
-				"over. For a delayed replica, write patroni.recovery_min_apply_delay for that host")
+				"over. For a delayed replica, set patroni.recovery_min_apply_delay for that host")
 		case patroniProblem(lower, value != nil, text) != "":
 			v.Problem(key, "%s", patroniProblem(lower, value != nil, text))
 		case dataLossWarning(lower, strings.ToLower(text), v.Size("postgres")) != "":
