@@ -55,9 +55,9 @@ func (m *member) apply(ctx context.Context, t *runner.Target) error {
 	return m.awaitQuorum(ctx, t)
 }
 
-// installPackages installs etcd and checks its version. A check before the installation is not enough, because apt may
-// have had no package lists then.
+// installPackages installs etcd and checks the installed version.
 func (m *member) installPackages(ctx context.Context, t *runner.Target) error {
+	// The version is not always known before the installation, because apt may have no package lists yet.
 	if err := m.checkHost(ctx, t.Observer); err != nil {
 		return err
 	}
@@ -213,7 +213,8 @@ func (m *member) refuseOtherData(ctx context.Context, t *runner.Target) error {
 	}
 	return runner.Refusing("etcd runs on %s, but not with the data in %s", m.me.Name, m.data).
 		Because("pgrun did not set up this etcd, or its data was removed while it ran").
-		Next("if nobody needs it, run `systemctl disable --now etcd` there and rerun pgrun, which re-adds the member").
+		Next("if that etcd is not needed, run `systemctl disable --now etcd` there and rerun pgrun, " +
+			"which re-adds the member").
 		Next("or set etcd.data_dir to where its data is")
 }
 
@@ -322,9 +323,8 @@ func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id str
 		Next("if not, stop etcd and move its data away")
 }
 
-// untilServing waits until this member has a quorum. If etcd keeps exiting at startup, the wait fails after a sixth of
-// the timeout, with etcd's log message. It does not fail at once, because at boot etcd may start before the host has
-// its IP address.
+// untilServing waits until this member has a quorum. If etcd keeps exiting at startup, the wait fails early with the
+// error that etcd logged.
 func (m *member) untilServing(name string, timeout time.Duration) modules.Until {
 	var since time.Time
 	return modules.Until{Name: name, Deadline: timeout, Met: func(ctx context.Context, r modules.Reader) (string, error) {
@@ -340,6 +340,7 @@ func (m *member) untilServing(name string, timeout time.Duration) modules.Until 
 		case since.IsZero():
 			since = time.Now()
 		}
+		// Tolerate exits for a while: at boot, etcd may start before the host has its IP address.
 		if time.Since(since) < timeout/6 {
 			return "etcd exited with: " + message + "; " + missing, nil
 		}
@@ -348,9 +349,9 @@ func (m *member) untilServing(name string, timeout time.Duration) modules.Until 
 	}}
 }
 
-// fatalMessage returns the fatal error with which etcd has just exited, or "" if there is none. systemd restarts etcd
-// after two seconds.
+// fatalMessage returns the fatal error with which etcd has just exited, or "" if there is none.
 func fatalMessage(ctx context.Context, r modules.Reader) string {
+	// systemd restarts a failed etcd after two seconds, so a recurring error is in the last ten seconds of the log.
 	journal, err := r.Query(ctx, modules.Command{Argv: []string{"journalctl", "--no-pager", "--output=cat",
 		"--unit=" + unit, "--since=-10s", "--lines=200"}})
 	if err != nil {

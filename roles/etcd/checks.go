@@ -64,8 +64,8 @@ func mergeMemberLists(evidence map[string]founding.Evidence) []api.Member {
 	return all
 }
 
-// refuseExtraMembersOnceKnown reads the member list and calls refuseExtraMembers. etcd must be running by now, so a
-// failure to read the list is an error.
+// refuseExtraMembersOnceKnown fails if etcd's member list contradicts the inventory or cannot be read. Call it only
+// after etcd has started.
 func (m *member) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
 	var listed []api.Member
 	known, err := t.Known(ctx, "the members of etcd", func(ctx context.Context) (err error) {
@@ -78,8 +78,8 @@ func (m *member) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Targ
 	return m.refuseExtraMembers(listed, t.Given[naming.Departing])
 }
 
-// refuseExtraMembers fails if the member list contradicts the inventory. The list may include the member that is being
-// removed.
+// refuseExtraMembers fails if the member list contradicts the inventory. It ignores the departing member, which is
+// about to be removed.
 func (m *member) refuseExtraMembers(listed []api.Member, departing string) error {
 	var refusals []*runner.Refusal
 	for _, l := range listed {

@@ -87,10 +87,10 @@ func (h dataCheck) checkClusterID() error {
 	return nil
 }
 
-// checkMembership checks that the other members still list this member, at the right address. They must be queried,
-// because the local data does not show that the member was removed. A removed member can never rejoin, and a member at
-// an unlisted address is unreachable.
+// checkMembership checks that the other members still list this member, at the right address.
 func (h dataCheck) checkMembership() error {
+	// Only the other members know whether this member was removed; the local data does not show it. A removed member can
+	// never rejoin, and a member at an unlisted address is unreachable.
 	listed, quorum, responded := h.findOwnEntry()
 	switch {
 	case listed != nil && listed.At(h.me.Peer):

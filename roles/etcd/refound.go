@@ -18,8 +18,8 @@ const (
 	maxElectionTime = 10 * time.Second
 )
 
-// recoverQuorum is etcd's part of a site failover. If there is no quorum, the first member at the target site restarts
-// with force-new-cluster, keeping its key-value data. Former members that come back are rejected and exit.
+// recoverQuorum restores etcd's quorum during a failover to another site. It restarts the first member at that site
+// with force-new-cluster, unless the cluster still has a quorum.
 func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
 	left := slices.DeleteFunc(t.Group(Name), func(p runner.Peer) bool { return p.Site != t.Given["to"] })
 	if t.Check || !regions.SiteTakesOver(t.View) || len(left) == 0 || left[0].Name != t.Host.Name {
@@ -38,6 +38,7 @@ func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
 				return nil, err
 			}
 		}
+		// force-new-cluster keeps the key-value data. Former members that come back are rejected and exit.
 		return &modules.Change{Summary: "it has no quorum", Deadline: 2 * settleTimeout, Apply: m.forceNewCluster}, nil
 	}
 	return t.Ensure(ctx, modules.Func{Name: "etcd is restarted with force-new-cluster on " + t.Host.Name, Find: find},

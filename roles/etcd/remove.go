@@ -34,7 +34,7 @@ func (r *Role) planRemoval(ctx context.Context, o *runner.Observer) (*removal, e
 	m.departing = host
 	c, err := m.inspectCluster(ctx, o.Get)
 	if err != nil {
-		return nil, runner.Refuse("etcd: a member is removed only while there is a quorum: %w", err)
+		return nil, runner.Refuse("etcd: cannot remove a member without a quorum: %w", err)
 	}
 	d := &removal{member: m, cluster: c}
 	i := slices.IndexFunc(c.listed, func(l api.Member) bool { return m.matchesHost(l, host) })
@@ -202,8 +202,8 @@ func (r *Role) leaveCluster(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseWhileListed refuses to stop etcd unless the member is confirmed to be gone from the member list. A listed
-// member still counts toward the quorum.
+// refuseWhileListed allows etcd to be stopped only after the other members confirm that this member was removed. A
+// member that is still listed counts toward the quorum.
 func (r *Role) refuseWhileListed(ctx context.Context, t *runner.Target) error {
 	m := newMember(r, t.View)
 	c, err := m.inspectPeers(ctx, t.Get)
@@ -258,8 +258,8 @@ func (m *member) isAlive(ctx context.Context, get api.Sender, l api.Member) bool
 	})
 }
 
-// removeStaleStep removes an outdated entry from the member list. A member at this host's address is known to be
-// stopped. A member at another address is removed only after it has been unreachable for the duration goneAfter.
+// removeStaleStep returns a step that removes the outdated entry l from the member list. The boolean argument is true
+// if l has this host's address.
 func (m *member) removeStaleStep(l api.Member, here bool) modules.Module {
 	return modules.Func{Name: "remove etcd member " + nameOf(l),
 		Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
@@ -268,7 +268,7 @@ func (m *member) removeStaleStep(l api.Member, here bool) modules.Module {
 				return nil, err
 			}
 			if err := c.checkQuorum(); err != nil {
-				return nil, runner.Refuse("etcd: %w; a member is removed only while the others have a quorum", err)
+				return nil, runner.Refuse("etcd: %w; removing a member requires a quorum of the other members", err)
 			}
 			if c.isHealthy(l.ID) {
 				return nil, refuseToRemove(l)
@@ -279,6 +279,8 @@ func (m *member) removeStaleStep(l api.Member, here bool) modules.Module {
 			}
 			return &modules.Change{Summary: fmt.Sprintf("%s (id %x)", why, l.ID),
 				Apply: func(ctx context.Context, h modules.Host) error {
+					// etcd on this host is known to be stopped. A member elsewhere may be down only briefly, so check that it stays
+					// unreachable.
 					if !here {
 						if err := m.confirmUnreachable(ctx, h.Get, l); err != nil {
 							return err

@@ -59,14 +59,15 @@ func (m *member) inspectPeers(ctx context.Context, get api.Sender) (*cluster, er
 	return alone.inspectCluster(ctx, get)
 }
 
-// replaceMember makes this host a member. It removes the host's old member before adding the new one, since each member
-// raises the quorum size. The new member starts as a learner, which has no vote until it has caught up.
+// replaceMember makes this host a voting etcd member, replacing its old entry in the member list if there is one.
 func (r *Role) replaceMember(ctx context.Context, t *runner.Target) error {
 	m := newMember(r, t.View)
 	data, err := m.hasData(ctx, t)
 	if err != nil {
 		return err
 	}
+	// The old entry is removed first, since an extra voter can raise the quorum size. The host then joins as a learner,
+	// which has no vote until it has caught up.
 	if !data {
 		if err := m.joinAsLearner(ctx, t); err != nil {
 			return err
@@ -298,7 +299,7 @@ func (m *member) awaitPredecessor(ctx context.Context, t *runner.Target) error {
 }
 
 func (m *member) predecessorError(l api.Member) error {
-	return runner.Refusing("the member %s is at %s", m.me.Name, formatPeerURLs(l)).
+	return runner.Refusing("etcd already has a member named %s, at %s", m.me.Name, formatPeerURLs(l)).
 		Because("the other members remove it once EC2 reports its instance as terminated").
 		Next("if the instance is terminated and the member is still listed, see `journalctl -u pgrun-converge` on the "+
 			"other members").

@@ -108,8 +108,8 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return claims
 }
 
-// hasMetricsPort reports whether metrics have their own port. With such a port, monitor hosts need no access to the
-// client port, through which they could change the leader.
+// hasMetricsPort reports whether etcd serves metrics on a separate port. That keeps monitor hosts away from the client
+// port, where they could overwrite Patroni's leader key.
 func hasMetricsPort(v *runner.View) bool {
 	return runner.Section[*pki.Role](v).Between() || v.Related(runner.Watches) != nil
 }
@@ -122,15 +122,15 @@ func (r *Role) metricsAddress(v *runner.View) runner.Address {
 	return runner.HTTP(v.Host.Address, r.ClientPort)
 }
 
-// Installation returns etcd's packages, with a drop-in that keeps etcd from starting until Apply has set it up. Without
-// the drop-in, a reboot before Apply would let the packaged unit bootstrap a separate cluster. An existing installation
-// is left alone, even if pgrun did not make it.
+// Installation returns the module that installs etcd's packages.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	if err := newMember(r, o.View).checkHost(ctx, o); err != nil {
 		return nil, err
 	}
 	installation := aptPackages()
 	u, err := o.Unit(ctx, unit)
+	// On a first installation, a drop-in keeps etcd from starting until Apply has set it up. Otherwise a reboot would let
+	// the packaged unit bootstrap a separate cluster. An existing unit is left alone, whoever installed it.
 	if err == nil && u.LoadState == "not-found" {
 		installation.Preseed = map[string]string{dropIn: "# Written by pgrun, until it sets etcd up.\n[Unit]\nAssertPathExists=!/\n"}
 	}
@@ -266,7 +266,8 @@ func (r *Role) validateMembers(v *runner.View) {
 		return known.Client.IsValid() && known.Client.Port() != mine
 	}) {
 		known, _ := api.PublishedBy(p)
-		v.Problem("client_port", "is %d here but %d on %s", r.ClientPort, known.Client.Port(), p.Name)
+		v.Problem("client_port", "is %d here but %d on %s: use the same port on all members",
+			r.ClientPort, known.Client.Port(), p.Name)
 	}
 }
 

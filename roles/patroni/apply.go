@@ -178,7 +178,7 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 		t.Warn("Patroni is paused: settings that need no restart are applied, nothing is restarted, and a lost leader is not replaced; `patronictl resume` ends the pause")
 	}
 	if what := c.Scheduled(); what != "" {
-		t.Warn("%s, and until then pgrun performs no restart or switchover; "+health.Unschedule+" cancels it", what)
+		t.Warn("%s; while it is pending, pgrun performs no restart or switchover; "+health.Unschedule+" cancels it", what)
 	}
 	if leader := c.Leader(); leader != t.Host.Name {
 		r.predictSettings(ctx, t, leader)
@@ -298,10 +298,11 @@ func (r *Role) verifyMember(ctx context.Context, t *runner.Target) error {
 	return r.asRegion().CheckAdoption(ctx, t)
 }
 
-// reapplyIfLeader applies the cluster-wide changes if the leader changed during the run. In that case two hosts may
-// each have left the changes to the other. It also reapplies the changes if this host chose the synchronous mode before
-// all members were running. clusterErr is the error from fetching c.
+// reapplyIfLeader applies any outstanding cluster-wide changes if this host is the leader. clusterErr is the error from
+// fetching c.
 func (r *Role) reapplyIfLeader(ctx context.Context, t *runner.Target, c rest.Cluster, clusterErr error) error {
+	// Changes can be outstanding for two reasons. If the leader changed during the run, the old and the new leader may
+	// each have left them to the other. Or this host chose the synchronous mode before all members were running.
 	if r.appliedAsLeader && !r.undecided {
 		return nil
 	}
@@ -311,7 +312,8 @@ func (r *Role) reapplyIfLeader(ctx context.Context, t *runner.Target, c rest.Clu
 	return r.applyIfLeader(ctx, t)
 }
 
-// verifyWatchdog checks that the leader's watchdog is active. A paused Patroni does not use the watchdog.
+// verifyWatchdog checks that the leader's watchdog is active. It skips the check while Patroni is paused, since a
+// paused Patroni does not use the watchdog.
 func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil || c.Pause || c.Leader() != t.Host.Name || c.Standby() {
@@ -321,8 +323,9 @@ func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 }
 
 // runComplete implements the "complete" action, which creates the extensions and logical slots that had to wait for a
-// restart. Restarts move the leader, so the action may run on a different host than the one that skipped those objects.
+// restart.
 func (r *Role) runComplete(ctx context.Context, t *runner.Target) error {
+	// Restarts can change the leader, so this may not be the host that postponed those objects.
 	pg := postgresSection(t.View)
 	extended := func(db postgres.Database) bool { return len(db.Extensions) > 0 }
 	if t.Check || len(r.Slots)+len(pg.Extensions) == 0 && !slices.ContainsFunc(pg.Databases, extended) {

@@ -41,9 +41,8 @@ func (a *admission) isAdmitted(ctx context.Context, t *runner.Target) bool {
 	return a.withheld == nil
 }
 
-// runAdmit implements the "admit" action, which opens a new cluster to applications once the archive hosts are set up.
-// A refusal stops the run on all hosts. If the run continued, a new repository would get a backup of the empty cluster,
-// and a restore would prefer that backup.
+// runAdmit implements the "admit" action. It opens a new cluster to applications after checking that the backup archive
+// does not belong to an earlier cluster.
 func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 	if r.admission.withheld == nil {
 		return nil
@@ -51,6 +50,8 @@ func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 	switch err := awaitVacant(ctx, t); {
 	case err == nil:
 	case runner.IsRefused(err):
+		// Stop the run on all hosts. Otherwise a new repository would get a backup of the empty cluster, and a restore would
+		// prefer that backup.
 		return modules.Hint(err, runner.EndsForAll)
 	case runner.IsRefused(r.admission.withheld):
 		return r.admission.withheld
@@ -65,8 +66,8 @@ func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 	return r.applyIfLeader(ctx, t)
 }
 
-// awaitVacant is like checkVacant, but waits for the backup hosts to come up. With --local, those hosts may be set up
-// after this host.
+// awaitVacant waits for the backup hosts, and refuses if their archive belongs to another cluster. The wait is needed
+// with --local, where the backup hosts may be set up after this host.
 func awaitVacant(ctx context.Context, t *runner.Target) error {
 	if hosts := t.Group(runner.Backups); t.Check || len(hosts) == 0 || len(t.Unreached(hosts)) > 0 {
 		return checkVacant(ctx, t)

@@ -187,11 +187,11 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 	return append([]byte(conf.Written), text...), err
 }
 
-// roleChangeCallbacks returns the callback that Patroni runs when this member becomes the leader or a replica. The
-// callback first runs the commands of the host's other services, so that clients reconnect immediately. It then runs
-// the command passed as own.
+// roleChangeCallbacks returns Patroni's on_role_change callback. The own parameter is the shell command that the
+// callback runs last.
 func roleChangeCallbacks(host runner.Peer, own string) map[string]string {
 	var commands []string
+	// The commands of the host's other services come first, so that clients reconnect immediately.
 	for _, c := range host.Claims {
 		commands = append(commands, c.RoleChange...)
 	}
@@ -258,23 +258,23 @@ func freeSpaceCommand(data string) string {
 		minFreeToPromote)
 }
 
-// beforeStop returns the command that Patroni runs before it stops the server. The command stops the server with
-// pg_ctl, which shortens the outage: pg_ctl polls for the shutdown ten times a second, and Patroni only once a second.
-// If the server is still running after a second, Patroni stops it as usual, even if the member has lost the leader key.
-// Patroni 3.0 does not support this setting.
+// beforeStop returns Patroni's before_stop command, which stops PostgreSQL with pg_ctl to shorten the outage. Patroni
+// 3.0 does not support before_stop.
 func beforeStop(p postgres.Paths) string {
+	// pg_ctl polls for the shutdown ten times a second, but Patroni polls only once a second. After the one-second
+	// timeout, Patroni stops the server as usual, even if the member has lost the leader key.
 	return fmt.Sprintf("%s/pg_ctl stop --silent --mode=fast --timeout=1 --pgdata=%s", p.Bin, p.Data)
 }
 
-// allTags returns the inventory's tags plus up to two more. A member at the preferred site gets a failover priority,
-// unless the inventory sets one. Another tag tells the leader which tablespace directories this member has; pgrun
-// creates those directories before Patroni's configuration is written.
+// allTags returns the member's Patroni tags: those from the inventory and those that pgrun adds.
 func (r *Role) allTags(v *runner.View) map[string]any {
 	own := r.effectiveTags()
 	if preferredSite(v) != "" && !isAtOtherSite(v) && !own.NoFailover && own.FailoverPriority == 0 {
 		own.FailoverPriority = preferredPriority
 	}
 	tags := own.toMap()
+	// This tag tells the leader which tablespace directories this member has. pgrun creates the directories before it
+	// writes Patroni's configuration.
 	if locations := postgresSection(v).Locations(); len(locations) > 0 {
 		tags[postgres.FoldersTag] = strings.Join(locations, " ")
 	}

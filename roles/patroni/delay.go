@@ -52,7 +52,7 @@ func (r *Role) configureDelay(pg *postgresql) {
 
 func (r *Role) validateDelay(v *runner.View) {
 	if from := r.Tags.ReplicateFrom; slices.Contains(rest.Delayed(v), from) {
-		v.Problem("tags.replicatefrom", "%s is a delayed replica, which at times receives no WAL for the length of its "+
+		v.Problem("tags.replicatefrom", "%s is a delayed replica, which can stop receiving WAL for as long as its "+
 			"delay: choose another host", from)
 	}
 	switch d := r.RecoveryMinApplyDelay; {

@@ -301,10 +301,10 @@ const rewindOrCopy = `pg_rewind: (error: could not write file|Done!)|replica has
 // noSpace matches the log line of a partial rewind. A failure before pg_rewind starts writing leaves the data intact.
 var noSpace = regexp.MustCompile(`^pg_rewind: error: could not write file .*: No space left on device`)
 
-// isHalfRewound reports whether the last pg_rewind of this data ran out of space. Log lines older than the PG_VERSION
-// file are ignored as belonging to earlier data. That file dates from the last clone, since pg_rewind does not touch
-// it.
+// isHalfRewound reports whether the last pg_rewind of the data directory ran out of disk space.
 func isHalfRewound(ctx context.Context, r modules.Reader, data string) (bool, error) {
+	// PG_VERSION dates from the last clone, since pg_rewind does not touch it. Older log lines concern earlier data, so
+	// the search starts at that file's timestamp.
 	version, err := modules.Lookup(ctx, r, path.Join(data, "PG_VERSION"))
 	if err != nil || version == nil {
 		return false, err

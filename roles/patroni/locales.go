@@ -86,10 +86,10 @@ func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale,
 	return nil
 }
 
-// ensureServerLocales implements the "locales" action. A host with a running server generates the locales in the
-// inventory, plus any others that its server uses. The leader records the extra locales in etcd, for hosts that have no
-// server yet. site.yml runs the action in a separate play, so that all members have a locale before the leader uses it.
+// ensureServerLocales implements the "locales" action. If PostgreSQL is running on this host, it generates the locales
+// that the inventory names or the server uses.
 func (r *Role) ensureServerLocales(ctx context.Context, t *runner.Target) error {
+	// site.yml runs this action in a separate play, so that all members have a locale before the leader uses it.
 	s, named := member.Server(t.View), r.namedLocales(postgresSection(t.View))
 	use, known := s.LocaleUse(ctx, t)
 	if !known {

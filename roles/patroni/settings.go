@@ -149,7 +149,7 @@ func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.R
 	}
 	return runner.Refusing("PostgreSQL %d has no setting %s (postgres.parameters)", clusterSection(t.View).PostgresVersion,
 		strings.Join(unknown, ", ")).
-		Next("correct the name, or remove it if only another version has it")
+		Next("correct the name, or remove the setting if it belongs to another PostgreSQL version")
 }
 
 // predictSettings runs on a replica in check mode. It simulates the cluster-wide changes that the leader would make,

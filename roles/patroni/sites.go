@@ -16,9 +16,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// waitsForSite returns the effective value of synchronous_site. The default is true only if etcd survives the loss of
-// any site, for example thanks to a witness at a third site. Such a layout is meant to fail over between sites. Patroni
-// can do that only if commits wait for the other site.
+// waitsForSite reports whether commits must wait for a replica at another site (the synchronous_site option).
 func (r *Role) waitsForSite(v *runner.View) bool {
 	layout := sites.Of(v)
 	switch {
@@ -27,6 +25,8 @@ func (r *Role) waitsForSite(v *runner.View) bool {
 	case r.SynchronousSite != nil:
 		return *r.SynchronousSite
 	}
+	// If etcd survives the loss of any site, for example thanks to a witness at a third site, the cluster is meant to fail
+	// over between sites. Patroni can do that only if commits wait for another site.
 	return r.SynchronousNodeCount == 0 && layout.KeepsQuorum()
 }
 

@@ -142,7 +142,7 @@ func (r *Role) refuseOtherSlot(live member.LiveSlots) error {
 		if declared && s.State != slotAbsent && s.withDefaults().String() != has.Declaration() {
 			return runner.Refusing("patroni.slots.%s is %s, but the existing slot is %s", has.Name, s.withDefaults(),
 				has.Declaration()).
-				Because("Patroni would drop it").
+				Because("Patroni would drop the existing slot").
 				Next("declare the slot as it exists, or drop it first with \"state: absent\"")
 		}
 	}
@@ -167,8 +167,8 @@ func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live member.
 	return possible
 }
 
-// planSlotRestarts handles new logical slots, for which Patroni has to restart the replicas. Normally it adds those
-// restarts to the plan. While restarts are postponed, it deletes the new slots from the map named possible instead.
+// planSlotRestarts announces, in check mode, the replica restarts that Patroni needs to copy new logical slots. If
+// restarts are postponed, it postpones the new slots too, by deleting them from the given map.
 func (r *Role) planSlotRestarts(ctx context.Context, t *runner.Target, possible map[string]Slot) error {
 	postponed := t.NoRestart || clusterSection(t.View).PostponesRestarts()
 	if !postponed && !t.Check || rest.Undelayed(t.View) < 2 {

@@ -121,7 +121,8 @@ func (r *Role) serverFaults(ctx context.Context, o *runner.Observer, node rest.N
 	return all, nil
 }
 
-// restoreFaults returns a fault if a restore is unfinished. An unreachable etcd is reported by etcd's own status.
+// restoreFaults returns a fault if a restore is unfinished. It ignores an unreachable etcd, which the status of the
+// etcd hosts already shows.
 func restoreFaults(ctx context.Context, o *runner.Observer) []string {
 	if err := restoring.Look(ctx, o.Get, o.View); runner.IsRefused(err) {
 		return []string{err.Error()}

@@ -33,9 +33,7 @@ func (f *configFile) setWALDir(dir string) {
 	}
 }
 
-// ensureStorage creates the directories of the inventory's tablespaces. If the member is not running, it also creates
-// the directories of the leader's other tablespaces. A new member needs them for its clone, and a stopped member may
-// have failed because one was missing.
+// ensureStorage creates the tablespace directories that this member needs.
 func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 	paths, declared := member.Paths(t.View), postgresSection(t.View).Locations()
 	if err := postgres.RefuseLocations(ctx, t.Observer, paths.Data, declared); err != nil {
@@ -50,6 +48,8 @@ func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 	if err := requireDisks(ctx, t, declared); err != nil {
 		return err
 	}
+	// A member that is not running also needs the directories of tablespaces that only the leader knows. A new member
+	// clones into them, and a stopped member may have failed because one was missing.
 	if n, err := rest.Of(t.Host).Node(ctx, t); err == nil && n.Up() {
 		return nil
 	}

@@ -47,7 +47,7 @@ func delayedNote(v *runner.View) string {
 	return ": no commit waits for a delayed replica (" + strings.Join(names, ", ") + ")"
 }
 
-// withMode returns a copy of the role with the given mode and the resolved synchronous_node_count.
+// withMode returns a copy of r with the given synchronous mode and the effective synchronous_node_count.
 func (r *Role) withMode(v *runner.View, mode string) *Role {
 	decided := *r
 	decided.SynchronousMode, decided.SynchronousNodeCount = mode, r.nodeCount(v)
@@ -66,8 +66,8 @@ func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, erro
 	return r.withMode(o.View, modeOf(packages["patroni"].Version)), nil
 }
 
-// withCommonMode resolves the mode "auto" from the Patroni versions of all members. An unreachable member might run an
-// older Patroni. In that case the mode is left unchanged, and is resolved again once all hosts are configured.
+// withCommonMode returns a copy of r in which synchronous_mode "auto" is resolved to the best mode that every member's
+// Patroni supports.
 func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
 	if r.SynchronousMode != synchronousAuto || !r.isSynchronous(o.View) {
 		return r.withMode(o.View, r.publishedMode(o.View)), nil
@@ -76,6 +76,8 @@ func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, e
 	if len(seen.Silent) == 0 {
 		return r.withMode(o.View, commonMode(seen)), nil
 	}
+	// An unreachable member might run an older Patroni, so do not switch to quorum mode now. The mode is resolved again
+	// once all hosts are configured.
 	live, err := rest.Of(o.Host).Config(ctx, o)
 	if err != nil {
 		return nil, err
@@ -87,7 +89,7 @@ func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, e
 	return r.withMode(o.View, synchronousOn), nil
 }
 
-// commonMode returns the best mode that every member supports.
+// commonMode returns the best synchronous mode that every member supports.
 func commonMode(snapshot rest.Snapshot) string {
 	for _, n := range snapshot.Nodes {
 		if mode := modeOf(n.Patroni.Version); mode != synchronousQuorum {
@@ -97,7 +99,7 @@ func commonMode(snapshot rest.Snapshot) string {
 	return synchronousQuorum
 }
 
-// modeOf returns the best mode that a version of Patroni supports.
+// modeOf returns the best synchronous mode that a version of Patroni supports.
 func modeOf(version string) string {
 	major, _, _ := strings.Cut(apt.Upstream(version), ".")
 	if n, err := strconv.Atoi(major); err == nil && n >= quorumSince {

@@ -103,11 +103,11 @@ func setServerTLS(local map[string]string, v *runner.View) {
 	}
 }
 
-// upstreamLogin returns the credentials with which Patroni and PostgreSQL log in to the upstream server. Host name
-// verification succeeds because the server's certificate lists the address that Patroni advertises for it.
+// upstreamLogin returns the credentials with which Patroni and PostgreSQL log in to the upstream server.
 func (r *Role) upstreamLogin(user string, password config.Secret) credentials {
 	c := credentials{Username: user, Password: quotedString(password.Reveal())}
 	if r.verifies {
+		// The host name can be verified: each server's certificate lists the address that Patroni advertises.
 		c.SSLMode, c.Authority = conf.Verify, pki.AuthorityPath
 	}
 	return c
@@ -122,8 +122,8 @@ func allHaveCerts(v *runner.View) bool {
 	})
 }
 
-// refuseUncertified refuses to remove certificates while a member is not in the run. That member would keep verifying
-// its upstream server and could no longer connect.
+// refuseUncertified allows server certificates to be removed only if the run includes every member. An excluded member
+// would keep verifying its upstream server's certificate and could no longer connect.
 func (own installedConfig) refuseUncertified(_ context.Context, t *runner.Target) error {
 	if !own.Verifies() || allHaveCerts(t.View) {
 		return nil

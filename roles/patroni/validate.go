@@ -183,7 +183,7 @@ func (r *Role) validateSynchronous(v *runner.View) {
 
 func (r *Role) validateTags(v *runner.View) {
 	if r.Tags.NoFailover && r.Tags.FailoverPriority != 0 {
-		v.Problem("tags.failover_priority", "has no effect with nofailover")
+		v.Problem("tags.failover_priority", "has no effect with nofailover: remove one of the two tags")
 	}
 	if r.Tags.FailoverPriority < 0 {
 		v.Problem("tags.failover_priority", "cannot be negative; set \"nofailover: true\" for a host that must never "+
@@ -196,7 +196,7 @@ func (r *Role) validateTags(v *runner.View) {
 		if !tagForm.MatchString(name) {
 			v.Problem("tags.custom", "%q is not the name of a tag", name)
 		} else if slices.Contains([]string{"nofailover", "noloadbalance", "nosync", "clonefrom", "replicatefrom", "failover_priority", "nostream"}, name) {
-			v.Problem("tags.custom."+name, "is one of Patroni's own tags")
+			v.Problem("tags.custom."+name, "is one of Patroni's own tags, so it cannot be a custom tag")
 		}
 	}
 }

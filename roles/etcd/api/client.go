@@ -128,8 +128,8 @@ func Ctl(member runner.Address) string {
 // AnswerWithin is how long etcd may take to respond while a service that needs it is running.
 const AnswerWithin = 15 * time.Second
 
-// Known queries etcd before a run changes anything, and reports whether etcd responded. It retries for a while if the
-// unit is running. Getting no response is not an error, because the role repeats the query later in the run.
+// Known runs the etcd query ask for a preflight check, and reports whether the query succeeded. It retries for a while
+// if the systemd unit is running.
 func Known(ctx context.Context, t *runner.Target, what, unit string, ask func(ctx context.Context, now modules.Reader) error) (bool, error) {
 	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
 	for end := time.Now().Add(AnswerWithin); ; {
@@ -139,6 +139,7 @@ func Known(ctx context.Context, t *runner.Target, what, unit string, ask func(ct
 		}
 		u, unitErr := t.Unit(ctx, unit)
 		if ctx.Err() == nil && (unitErr != nil || !u.Running() || u.SubState == "auto-restart" || time.Now().After(end)) {
+			// This is not an error, because the query is repeated later in the run.
 			t.Skip(ctx, what, "not known before etcd runs: "+errors.Join(err, unitErr).Error())
 			return false, nil
 		}

@@ -100,9 +100,9 @@ func (c Client) Create(ctx context.Context, key, value []byte, lease Lease) (boo
 	return done || lease != 0 && now.Lease == lease, err
 }
 
-// Swap is a compare-and-swap: it writes a key, or deletes it if value is nil, provided that its mod revision equals
-// revision (0 for a missing key). It returns the new revision. A key that already has the value counts as swapped,
-// since an earlier response may have been lost.
+// Swap sets a key to value if the key's mod revision equals revision, and returns the new revision. A nil value deletes
+// the key. Revision 0 matches a missing key. Swap also succeeds if the key already has the value, so it is safe to
+// retry after a lost response.
 func (c Client) Swap(ctx context.Context, key []byte, revision int64, value []byte) (int64, bool, error) {
 	change := operation{Put: &putRequest{Key: key, Value: value}}
 	if value == nil {

@@ -91,7 +91,7 @@ func (q Question) twoClusters() (Decision, bool) {
 	return Decision{}, false
 }
 
-// runningCluster returns a decision if another member has a quorum. There is nothing to bootstrap in that case.
+// runningCluster decides how this host joins an existing cluster. It returns false if no other member has a quorum.
 func (q Question) runningCluster() (Decision, bool) {
 	for _, m := range q.otherMembers() {
 		e := q.evidence[m.Name]
@@ -156,7 +156,8 @@ func (q Question) unknownPeerURL(listed []api.Member) string {
 	return ""
 }
 
-// isGone reports whether an initial member has failed, so that this run can no longer learn whether it has data.
+// isGone reports whether m is needed for the bootstrap, but is unreachable and its host has failed in this run. Such a
+// member will never report whether it has data.
 func (q Question) isGone(m Member) bool {
 	return q.evidence[m.Name].Condition == unreachable && slices.Contains(q.Failed, m.Name) &&
 		!slices.Contains(q.Without, m.Name)

@@ -89,8 +89,8 @@ func Write(ctx context.Context, h modules.Host, v *runner.View, j *runner.Journa
 	return swapState(ctx, h, v, j, text)
 }
 
-// Close deletes the procedure state unless it has changed since it was read. Several hosts may close the same
-// procedure.
+// Close deletes the procedure state from etcd, provided that the state is unchanged since j was read. It is safe for
+// several hosts to close the same procedure.
 func Close(ctx context.Context, h modules.Host, v *runner.View, j *runner.Journal) error {
 	return swapState(ctx, h, v, j, nil)
 }

@@ -71,7 +71,8 @@ func (q queue) tryLock(ctx context.Context) (before string, err error) {
 // host, a killed run left the lock behind.
 func (q queue) describeHolder(now holder) string {
 	if now.Host == q.me.Host {
-		return fmt.Sprintf("an earlier run on %s holds the maintenance lock (%s), for %s at most", now.Host, now.What, ttl)
+		return fmt.Sprintf("an earlier run on %s holds the maintenance lock (%s), which expires within %s",
+			now.Host, now.What, ttl)
 	}
 	return fmt.Sprintf("%s holds the maintenance lock (%s)", now.Host, now.What)
 }

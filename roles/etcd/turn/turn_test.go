@@ -218,7 +218,7 @@ func TestLockIsGivenUpBeforeTheLeaseExpires(t *testing.T) {
 // the lease expires and report who holds the lock.
 func TestLockOfADeadWorker(t *testing.T) {
 	for host, want := range map[string]string{
-		"db1": "waits: an earlier run on db1 holds the maintenance lock (etcd restart), for 1m0s at most",
+		"db1": "waits: an earlier run on db1 holds the maintenance lock (etcd restart), which expires within 1m0s",
 		"db2": "waits: db1 holds the maintenance lock (etcd restart)",
 	} {
 		t.Run(host, func(t *testing.T) {

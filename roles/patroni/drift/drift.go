@@ -30,10 +30,8 @@ type Asked struct {
 	Before    []string // lower-case names of the member's local settings at the start of the run
 }
 
-// Converge makes the running configuration match the inventory, regardless of what the files contain. It reverts ALTER
-// SYSTEM settings as well as manual edits to pg_hba.conf or postgresql.conf. It also makes Patroni load any missed
-// changes. In check mode, the loads callback reports whether Patroni would have a new configuration to load. Setting
-// the again parameter suppresses warnings that this run has already printed.
+// Converge makes the running configuration match the inventory. It reverts ALTER SYSTEM settings and manual edits to
+// pg_hba.conf or postgresql.conf, and makes Patroni load any missed changes.
 func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool, again bool) error {
 	var x memberState
 	known, err := t.Known(ctx, "running configuration", func(ctx context.Context) (err error) {
@@ -46,12 +44,14 @@ func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool
 	if !known {
 		return nil
 	}
+	// On a repeated call, the warnings have already been printed.
 	if !again {
 		a.warnOfUnmanaged(t, x.findUnmanaged())
 	}
 	if err := a.revertUnmanaged(ctx, t, x); err != nil {
 		return err
 	}
+	// The loads callback reports whether Patroni would have a new configuration to load.
 	if t.Check && loads() {
 		if err := t.Ensure(ctx, editedRules(x)); err != nil {
 			return err

@@ -83,13 +83,13 @@ func (x *memberState) keepNewer(ctx context.Context, reader modules.Reader) erro
 	return nil
 }
 
-// unloadedFiles reports the files that changed after the server last loaded them. Such a file may look right and still
-// differ from what is running, if someone loaded another version and then restored the original. Files with unmanaged
-// settings are skipped, because a reload would activate settings that may be meant for later.
+// unloadedFiles returns a message for each configuration file that changed after PostgreSQL last loaded it.
 func (x memberState) unloadedFiles() []string {
+	// Even a correct file can differ from what is running: someone may have loaded an edit and then undone it.
 	settings := x.findUnmanaged()
 	var list []string
 	for _, file := range x.Newer {
+		// Skip files with unmanaged settings: a reload would activate settings that may be meant for later.
 		if !slices.ContainsFunc(settings, func(s unmanagedSetting) bool { return s.file == file }) {
 			list = append(list, path.Base(file)+" was changed after PostgreSQL last loaded it")
 		}
@@ -101,11 +101,10 @@ func (x memberState) unloadedFiles() []string {
 // rewriteMark is a dummy setting. PostgreSQL accepts any name with a dot.
 const rewriteMark = "pgrun.rewrite"
 
-// forceRewrite makes Patroni rewrite postgresql.conf, which drops lines that others added. Patroni rewrites the file
-// only when its own settings change, not on a plain reload, so forceRewrite temporarily adds a dummy setting. pgrun
-// does not edit the file directly, because an edit could restore an old synchronous_standby_names or primary_conninfo
-// without Patroni noticing.
+// forceRewrite makes Patroni rewrite postgresql.conf, which drops any manually added lines.
 func (x memberState) forceRewrite(ctx context.Context, h modules.Host) error {
+	// Patroni rewrites the file only when its own settings change, so add a dummy setting temporarily. Editing the file
+	// directly could restore an old synchronous_standby_names or primary_conninfo without Patroni noticing.
 	before, err := h.ReadFile(ctx, conf.Path, 0)
 	if err != nil {
 		return err

@@ -195,11 +195,11 @@ func (x memberState) isPending(s postgres.Setting, wanted string) bool {
 	return ok && entry.Text == wanted
 }
 
-// diffTags compares tags. Patroni omits tags that are off, and briefly adds nosync to a member that stops being
-// synchronous.
+// diffTags describes the differences between the wanted tags and those that Patroni reports.
 func diffTags(wanted, reported map[string]any) []string {
 	names := slices.Collect(maps.Keys(wanted))
 	for name := range reported {
+		// Ignore an extra nosync tag: Patroni briefly adds it to a member that stops being synchronous.
 		if _, ok := wanted[name]; !ok && name != "nosync" {
 			names = append(names, name)
 		}
@@ -207,6 +207,7 @@ func diffTags(wanted, reported map[string]any) []string {
 	slices.Sort(names)
 	var list []string
 	for _, name := range names {
+		// A missing tag counts as off, because Patroni omits tags that are off.
 		want, have := tagValue(wanted[name]), tagValue(reported[name])
 		if want != have {
 			list = append(list, "the tag "+name+" is "+have+" in Patroni, and should be "+want)

@@ -185,7 +185,7 @@ func commentOut(ctx context.Context, h modules.Host, file string, list []unmanag
 	lines := strings.SplitAfter(string(content), "\n")
 	for _, s := range list {
 		if s.line < 1 || s.line > len(lines) || !strings.HasPrefix(strings.TrimSpace(strings.ToLower(lines[s.line-1])), strings.ToLower(s.name)) {
-			return fmt.Errorf("%s has changed: line %d does not set %s", file, s.line, s.name)
+			return fmt.Errorf("file %s has changed: line %d no longer sets %s", file, s.line, s.name)
 		}
 		lines[s.line-1] = "# " + lines[s.line-1]
 	}

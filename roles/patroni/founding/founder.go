@@ -55,14 +55,14 @@ func (f bootstrapper) findChange(ctx context.Context, r modules.Reader) (*module
 	return &modules.Change{Summary: why, Waits: true, Deadline: f.timeout + time.Minute, Apply: f.awaitDecision}, nil
 }
 
-// gatherEvidence reads the current state from etcd. The joins result is true if the cluster exists or is being
-// bootstrapped. The hosts' announcements of their data are read before the cluster's key, so that a "no cluster" result
-// is never older than the announcements.
+// gatherEvidence reads from etcd which hosts hold data. The joins result is true if the cluster exists or is being
+// bootstrapped.
 func (f bootstrapper) gatherEvidence(ctx context.Context, r modules.Reader) (joins bool, e evidence, err error) {
 	e = evidence{others: f.otherHosts(), without: f.Without}
 	if e.announced, err = f.readAnnouncements(ctx, r, f.view); err != nil {
 		return false, e, err
 	}
+	// Read the cluster's key last, so that a "no cluster" result is never older than the hosts' announcements.
 	_, joins, err = f.clusterID(ctx, r.Get, f.view)
 	return joins, e, err
 }

@@ -60,9 +60,8 @@ func Versions(snapshot rest.Snapshot) []string {
 	return refusals
 }
 
-// Unsynchronized returns a message if a replica is eligible to be synchronous but none is, and "" otherwise. Only
-// replicas that stream directly from the leader count, because a cascading replica, or one that is catching up, cannot
-// confirm commits. If no replica streams, the leader continues alone, as far as its settings allow.
+// Unsynchronized returns a message if the cluster could have a synchronous replica but has none. Otherwise it returns
+// "".
 func Unsynchronized(c rest.Cluster, snapshot rest.Snapshot) string {
 	if c.Standby() { // a standby cluster has no commits of its own
 		return ""
@@ -76,10 +75,12 @@ func Unsynchronized(c rest.Cluster, snapshot rest.Snapshot) string {
 		if m.Synchronous() {
 			return ""
 		}
+		// A cascading replica, or one that is catching up, cannot confirm commits.
 		if leader.SendsTo(m.Name) && !m.HoldsLock() && !rest.On(m.Tags["nosync"]) {
 			could = append(could, m.Name)
 		}
 	}
+	// Without an eligible replica the leader continues alone, as far as its settings allow.
 	if len(could) == 0 {
 		return ""
 	}

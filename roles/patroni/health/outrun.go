@@ -9,9 +9,8 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-// Outruns describes a setting that is higher on the named replica than on another member, or returns "". After a
-// switchover to that replica, the other member would pause replay, as PostgreSQL does when a replica's value is lower
-// than its leader's. The check works only if the members report which settings are pending a restart.
+// Outruns describes a setting, such as max_connections, that is higher on the named replica than on another member. It
+// returns "" if there is none, or if Patroni does not report which settings are pending a restart.
 func Outruns(name string, snapshot rest.Snapshot) string {
 	for _, setting := range []string{
 		"max_connections", "max_locks_per_transaction", "max_prepared_transactions", "max_wal_senders",
@@ -19,6 +18,7 @@ func Outruns(name string, snapshot rest.Snapshot) string {
 	} {
 		values := afterSwitchover(setting, snapshot)
 		for _, other := range slices.Sorted(maps.Keys(values)) {
+			// After a switchover the other member would pause replay, because its value is below the new leader's.
 			if values[name] > values[other] {
 				return fmt.Sprintf("%s runs with %s = %d, but %s runs with %d",
 					name, setting, values[name], other, values[other])

@@ -9,8 +9,8 @@ import (
 // Sites maps each member to its site, in a cluster whose commits must wait for another site.
 type Sites map[string]string
 
-// Unconfirmed returns a message if a replica outside the leader's site is eligible to be synchronous but none is, and
-// "" otherwise. A replica that does not stream from the leader is reported as a separate fault.
+// Unconfirmed returns a message if the leader could have a synchronous replica at another site but has none. Otherwise
+// it returns "".
 func (s Sites) Unconfirmed(c rest.Cluster, snapshot rest.Snapshot) string {
 	leader := c.Leader()
 	var could []string
@@ -23,6 +23,7 @@ func (s Sites) Unconfirmed(c rest.Cluster, snapshot rest.Snapshot) string {
 			could = append(could, m.Name)
 		}
 	}
+	// Replicas that do not stream from the leader are reported by another check.
 	if len(could) == 0 {
 		return ""
 	}

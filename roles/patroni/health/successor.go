@@ -25,11 +25,12 @@ type Successor struct {
 	Level bool
 }
 
-// Choose returns the replica that takes over. It picks a synchronous replica if commits are synchronous, and prefers
-// one that will not soon need a restart itself. If all the replicas that Patroni could pick are equally good, Choose
-// returns them all, and Patroni promotes the first that is ready. Naming a single candidate is slower: the other
-// replicas wait 2 s before following it, and synchronous commits block meanwhile.
+// Choose returns the best candidates for a switchover. It picks a synchronous replica if commits are synchronous, and
+// prefers a replica that needs no restart.
 func (s Successor) Choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, error) {
+	// If all eligible replicas are equally good, all are returned, and Patroni promotes the first that is ready. Naming a
+	// single candidate is slower: the other replicas wait 2 s before following it, and synchronous commits block
+	// meanwhile.
 	names, err := s.chooseCandidates(c, snapshot)
 	if err != nil {
 		return nil, err
@@ -37,7 +38,7 @@ func (s Successor) Choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, err
 	for _, name := range names {
 		if why := Outruns(name, snapshot); s.Level && why != "" {
 			return nil, runner.Refusing("%s cannot take over: %s", name, why).
-				Because("a replica with a lower value than its leader pauses its replay").
+				Because("a replica pauses WAL replay if this setting is lower than on its leader").
 				Next("run `pgrun restart.yml` on all database hosts first")
 		}
 	}

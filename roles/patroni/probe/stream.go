@@ -194,14 +194,13 @@ func parseCommitTimes(result *modules.Result) []float64 {
 	return list
 }
 
-// persistentGap returns the longest gap between two writes over the persistent connection. The result is valid (ok)
-// only if that connection survived and no new connection was refused. In that case no client saw an outage, no matter
-// how long psql took to start. Writes over new connections cover the time before and after the persistent connection
-// was in use.
+// persistentGap returns the longest gap between two test writes over the persistent connection. ok is false if that
+// connection was lost or a new connection was refused.
 func (s *stream) persistentGap() (longest time.Duration, ok bool) {
 	if len(s.steady) == 0 {
 		return 0, false
 	}
+	// Writes over new connections cover the time before and after the persistent connection was in use.
 	first, newest := s.steady[0], 0.0
 	list := slices.Clone(s.steady)
 	if s.before > 0 { // clients may be blocked from the very start of the change
@@ -216,6 +215,7 @@ func (s *stream) persistentGap() (longest time.Duration, ok bool) {
 		}
 		newest = max(newest, a.at)
 	}
+	// No connection was lost or refused, so no client saw an outage, however long psql took to start.
 	list = append(list, max(newest, first))
 	slices.Sort(list)
 	for i := 1; i < len(list); i++ {

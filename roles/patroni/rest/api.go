@@ -200,10 +200,10 @@ func Undelayed(v *runner.View) int { return v.Size("postgres") - len(Delayed(v))
 // SurvivesLoss reports whether a synchronous replica remains after the loss of one member.
 func SurvivesLoss(v *runner.View) bool { return Undelayed(v) >= 3 }
 
-// SynchronousMode returns the synchronous mode of the view's host. It corrects the mode from Publish, which runs before
-// the host knows which other members are delayed.
+// SynchronousMode returns this host's effective synchronous_mode.
 func SynchronousMode(v *runner.View) string {
 	published, _ := PublishedBy(v.Host)
+	// Publish resolved "auto" before it was known which members are delayed, so correct its result.
 	if published.Auto && !SurvivesLoss(v) {
 		return "off"
 	}

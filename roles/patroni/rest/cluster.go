@@ -161,10 +161,10 @@ func (m Member) Scheduled() string {
 
 func isSet(value json.RawMessage) bool { return len(value) > 0 && string(value) != "null" }
 
-// RefuseMoved refuses a new port while members listen on the old one. Members would switch ports one at a time as they
-// restart; meanwhile a balancer would reach only some servers, and for a while would not reach the leader. The same
-// applies to turning TLS on or off. If no Patroni responds, there is no running cluster to protect.
+// RefuseMoved refuses to change the PostgreSQL port of a running cluster, or to turn TLS on or off for its REST API.
 func RefuseMoved(ctx context.Context, r modules.Reader, v *runner.View) error {
+	// Members would switch one at a time as they restart. Meanwhile a balancer would reach only some servers, and for a
+	// while would not reach the leader.
 	for _, p := range append([]runner.Peer{v.Host}, v.Group("postgres")...) {
 		api := Of(p)
 		api.Deadline = 2 * time.Second // short, because the members are queried sequentially
@@ -176,6 +176,7 @@ func RefuseMoved(ctx context.Context, r modules.Reader, v *runner.View) error {
 			return identity.Compare(identity.Identity{Rest: api.Address}, identity.Identity{Name: p.Name, Rest: Of(p).Address})
 		}
 	}
+	// No Patroni responds, so there is no running cluster to protect.
 	return nil
 }
 

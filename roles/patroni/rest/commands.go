@@ -112,13 +112,14 @@ func (a API) postCommand(ctx context.Context, h modules.Host, what, path string,
 	return newRefusal(what, response)
 }
 
-// Switchover makes one of the candidates the leader. With several candidates, the first request names none and lets
-// Patroni choose, so the list must include every replica that Patroni could choose. If Patroni rejects that request
-// because a replica is unfit, the retries name each candidate in turn. Any member can receive the request.
+// Switchover makes one of the candidates the leader. It can be sent to any member. Pass either a single candidate or
+// every replica that Patroni could choose.
 func (a API) Switchover(ctx context.Context, h modules.Host, leader string, candidates []string) error {
 	body := map[string]string{"leader": leader}
 	var response *modules.Response
 	for try := range switchoverTries {
+		// With several candidates, the first request lets Patroni choose. Patroni may reject that request because one replica
+		// is unfit, so the retries name each candidate in turn.
 		if try > 0 || len(candidates) == 1 {
 			body["candidate"] = candidates[max(0, try-1)%len(candidates)]
 		}

@@ -198,7 +198,7 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() b
 		Next("when site.yml no longer warns about the watchdog, set patroni.watchdog to \"required\"")
 }
 
-// Verify warns if the leader has a watchdog but does not use it. Patroni is given the timeout to notice a new watchdog.
+// Verify waits up to timeout for the leader's Patroni to open the watchdog device, and warns if Patroni does not.
 func (a Asked) Verify(ctx context.Context, t *runner.Target, timeout time.Duration) error {
 	if a.Mode == Off || a.Identity(ctx, t) == "" {
 		return nil // Ensure has reported this
