@@ -128,7 +128,7 @@ func (p *program) runSudoScript(c *cli.Context, path string) ([]byte, error) {
 	script.Stdin, script.Stderr = os.Stdin, p.stderr
 	text, err := script.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s is executable, so it was run: %w", path, err)
+		return nil, fmt.Errorf("%s is executable, so it was run as a script, which failed: %w", path, err)
 	}
 	return text, nil
 }

@@ -79,9 +79,9 @@ func (p *program) runLogged(c *cli.Context, event string, attempt func(*cli.Cont
 	return errors.Join(err, log.Close())
 }
 
-// bootInstance configures the instance at boot. It fails if the latest inventory cannot be fetched, because the
-// inventory in the user data may be years old.
+// bootInstance configures this EC2 instance at boot, using the latest inventory.
 func bootInstance(c *cli.Context, i *instance) error {
+	// A failed download is fatal here, because the fallback, the inventory in the user data, may be years old.
 	for end := time.Now().Add(bootTimeout); ; time.Sleep(pollInterval) {
 		if err := i.fetchUpdate(c.Context, func(*archive.Archive) error { return nil }); err != nil {
 			return err
@@ -103,7 +103,8 @@ func bootInstance(c *cli.Context, i *instance) error {
 	}
 }
 
-// switchToTimer starts the converge timer, if the user data installed one, and disables the boot unit.
+// switchToTimer disables the systemd unit that runs `pgrun boot`. It starts the timer for `pgrun converge`, if that
+// timer is installed.
 func switchToTimer() error {
 	steps := [][]string{{"enable", "--now", convergeUnit}, {"disable", buildUnit}}
 	if _, err := os.Stat("/etc/systemd/system/" + convergeUnit); err != nil {
@@ -117,9 +118,9 @@ func switchToTimer() error {
 	return nil
 }
 
-// convergeInstance runs site.yml if a run is due. If S3 is unreachable or holds an invalid inventory, the run still
-// goes ahead with the current inventory, because a new instance may be waiting for it.
+// convergeInstance runs site.yml on this instance if a run is due.
 func convergeInstance(c *cli.Context, i *instance) error {
+	// If the update from S3 fails, go on with the current inventory: a new instance may be waiting for this run.
 	i.stale = i.fetchUpdate(c.Context, func(a *archive.Archive) error { return i.validateArchive(c.Context, a) })
 	snap, err := i.takeSnapshot(c.Context)
 	switch {

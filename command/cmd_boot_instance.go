@@ -73,7 +73,8 @@ func openInstanceSession(ctx context.Context) (*aws.Session, aws.Identity, error
 	return session, me, err
 }
 
-// fetchUpdate downloads the inventory from S3. The object may not exist until the first update.
+// fetchUpdate downloads the inventory from S3. A missing object is not an error, because no update may have been
+// uploaded yet.
 func (i *instance) fetchUpdate(ctx context.Context, validate func(*archive.Archive) error) error {
 	if i.updates == "" {
 		return nil
@@ -152,8 +153,8 @@ func (i *instance) loadSnapshot(ctx context.Context, a *archive.Archive) (snapsh
 	return snap, nil
 }
 
-// findSelf looks up this instance in the inventory. It returns a description of the instances that EC2 does not list
-// yet.
+// findSelf sets i.name to this instance's host name in the inventory. If EC2 does not yet list all instances of the
+// cluster, findSelf returns a message that says what is missing.
 func (i *instance) findSelf(snap snapshot, me aws.Identity) (missing string) {
 	inv := snap.inventory
 	at := slices.IndexFunc(inv.Hosts, func(h *inventory.Host) bool {
@@ -184,7 +185,7 @@ func (i *instance) findSelf(snap snapshot, me aws.Identity) (missing string) {
 	return missing + " (cluster.expected)" + warningsOf(snap.problems)
 }
 
-// warningsOf returns the warnings as text. They may explain why an instance is missing.
+// warningsOf formats the inventory's warnings, for appending to a message about a missing instance.
 func warningsOf(problems *config.Problems) string {
 	var text strings.Builder
 	for _, warning := range problems.Warnings() {

@@ -66,8 +66,8 @@ type completer struct {
 	command *cli.Command // has no name if the line runs a playbook
 }
 
-// completeLine parses the line as a real run would. The choices depend on whether the word at the cursor is an
-// argument, a flag or a flag's value.
+// completeLine returns the shell completions for the word at the cursor, which may be an argument, a flag or a flag's
+// value.
 func (p *program) completeLine(line shell.Line) []shell.Choice {
 	app, args := p.newApp(), slices.Concat(line.Before, []string{line.Word + cursor}, line.After)
 	t := completer{program: p, command: findSubcommand(app, args)}

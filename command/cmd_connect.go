@@ -146,7 +146,7 @@ func caFile(inv *inventory.Inventory, caCert string) string {
 	return "ca.crt"
 }
 
-// execLine returns this command line with --exec.
+// execLine returns the current `pgrun connect` command line with --exec added.
 func execLine(c *cli.Context) string {
 	words := []string{"pgrun", "connect"}
 	for _, path := range c.StringSlice("inventory") {
@@ -187,8 +187,8 @@ func chooseCluster(clusters []control.Access, name string) (control.Access, erro
 	return control.Access{}, usagef("the inventory has no cluster %q%s", name, config.DidYouMean(name, names))
 }
 
-// chooseLogin returns the login for a role and a database. The role need not be in the inventory, because it may have
-// been created by hand.
+// chooseLogin returns the login for a database role and a database. It also accepts a role that the inventory does not
+// list, such as one created by hand.
 func chooseLogin(access control.Access, role, database string) (runner.Login, error) {
 	login, known := access.Login(role)
 	if !known && role == "" {
@@ -250,8 +250,8 @@ type connInfo struct {
 	bundled []string
 }
 
-// isDirect reports whether the client must pick the right server itself. That is the case if the endpoints are database
-// hosts, or if they belong to two clusters.
+// isDirect reports whether the client, rather than a balancer, must find the leader or a replica. This is true if the
+// endpoints are database hosts or belong to two clusters.
 func (w connInfo) isDirect() bool {
 	return w.endpoints[0].Purpose == runner.DoorServer || w.bothClusters
 }
@@ -284,8 +284,8 @@ func (w connInfo) describe(cluster, execLine string) string {
 	return text + "\nThe inventory has no password for this role.\n"
 }
 
-// bundleCommand returns the end of the hint about the CA bundle: a shell command that concatenates both CA files into
-// w.caPath. If the CA files are unknown, it returns only a period.
+// bundleCommand returns the end of a sentence that tells the user to combine two CA files. It is a `cat` command if the
+// files are known, and just a period otherwise.
 func (w connInfo) bundleCommand() string {
 	if len(w.bundled) == 0 {
 		return "."
@@ -340,9 +340,8 @@ func dotnetValue(value string) string {
 	return `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
 }
 
-// targetOptions returns a driver's connection options. The arguments give the driver's syntax for selecting the leader,
-// selecting a replica, and setting a connect timeout. A client behind a balancer gets only the timeout, which every
-// client needs because connecting can hang during a failover.
+// targetOptions returns the driver options that select a server and set the connect timeout. Each argument is an option
+// in the driver's own syntax.
 func (w connInfo) targetOptions(leader, replica, timeout string) []string {
 	var options []string
 	switch {
@@ -352,6 +351,7 @@ func (w connInfo) targetOptions(leader, replica, timeout string) []string {
 	default:
 		options = append(options, leader)
 	}
+	// Every client needs a timeout, because connecting can hang during a failover.
 	if len(w.endpoints) > 1 { // an unreachable host must not delay the next one
 		return append(options, timeout+"3")
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/pgrun/pgrun/roles/imds"
 )
 
-// imdsCommand is the socket-activated service that the imds role installs. Its arguments are ROLE and CACHE.
+// imdsCommand returns the subcommand that runs the proxy for the EC2 instance metadata service. systemd starts it by
+// socket activation, with the arguments ROLE and CACHE.
 func (p *program) imdsCommand() *cli.Command {
 	return &cli.Command{Name: imds.Verb, Hidden: true, Action: p.serveIMDS}
 }

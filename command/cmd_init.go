@@ -92,7 +92,7 @@ func (p *program) runInit(c *cli.Context) error {
 	return p.initFile(c, path)
 }
 
-// initFile writes an inventory that lists its hosts.
+// initFile writes a static inventory, as opposed to one that gets its hosts from EC2.
 func (p *program) initFile(c *cli.Context, path string) error {
 	if _, err := os.Lstat(path); err == nil { // check before prompting
 		return scaffold.ExistsAlready(path)
@@ -146,8 +146,8 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 	return nil
 }
 
-// buildInventory returns the text of the new inventory. If there are no flags and no terminal to prompt on, it returns
-// starter.yml unchanged.
+// buildInventory returns the text of the new inventory, based on the flags or on the user's answers. With neither flags
+// nor a terminal, it returns the example starter.yml.
 func (p *program) buildInventory(c *cli.Context, path string) ([]byte, error) {
 	wanted := scaffold.Cluster{
 		Topology: c.String("topology"), Hosts: c.String("hosts"), User: c.String("user"),
@@ -165,9 +165,9 @@ func (p *program) buildInventory(c *cli.Context, path string) ([]byte, error) {
 	return wanted.Inventory(path)
 }
 
-// validateInventory runs the checks of site.yml before any file is written. It uses a temporary CA, because ca.crt does
-// not exist yet.
+// validateInventory checks the text of a new inventory as site.yml would.
 func (p *program) validateInventory(ctx context.Context, path string, text []byte) error {
+	// ca.crt is not written yet, so substitute a temporary CA.
 	certificate, _, err := pki.NewAuthority("a trial")
 	if err != nil {
 		return fmt.Errorf("cannot create a CA: %w", err)

@@ -169,7 +169,7 @@ func TestInitFromWritesNothingForAnUnsuitableSource(t *testing.T) {
 	}{
 		{"host=db password=s3cr", "expected postgresql://", report.ExitInvalid},
 		{"postgresql://postgres:" + sourcePassword + "@" + good, "encode @ as %40", report.ExitInvalid},
-		{"postgresql://postgres:s3cr%t@" + good, "write it as %25", report.ExitInvalid},
+		{"postgresql://postgres:s3cr%t@" + good, "encode a literal % as %25", report.ExitInvalid},
 		{sourceLogin + good + "?s3cr=1", "has an unknown option", report.ExitInvalid},
 		{sourceLogin + good + "?sslmode=yes", "sslmode must be", report.ExitInvalid},
 		{sourceLogin + good + ",127.0.0.1:1", "the same port", report.ExitInvalid},

@@ -216,9 +216,9 @@ func (p *program) executePlan(ctx context.Context, o control.Options, plan *cont
 	return nil
 }
 
-// processorCount returns how many CPU cores a run uses. A run with few hosts uses few cores, because waking an idle
-// core for a network packet costs more than processing the packet.
+// processorCount returns how many CPU cores to use for a run on the given number of hosts.
 func processorCount(hosts, available int) int {
+	// Use few cores: waking an idle core for a network packet costs more than processing the packet.
 	const each = 16 // hosts per additional core
 	return min(available, 1+hosts/each)
 }
@@ -275,9 +275,8 @@ func (p *program) newTransport(c *cli.Context, emit func(runner.Event)) (control
 	})}, nil
 }
 
-// handleSignals handles SIGINT, SIGTERM and SIGHUP. The first signal closes the stop channel, so that no new step
-// begins. The second signal cancels the context and so closes the connections, but each host still finishes its step.
-// The third signal kills the process. emit is called in its own goroutine, because it may block.
+// handleSignals stops a run on SIGINT, SIGTERM or SIGHUP. The first signal closes the stop channel, the second cancels
+// the returned context, and the third kills the process.
 func handleSignals(
 	ctx context.Context, stop chan<- struct{}, emit func(runner.Event),
 ) (listening context.Context, release func()) {
@@ -291,6 +290,7 @@ func handleSignals(
 	}
 	signal.Notify(signals, handled...)
 	done := make(chan struct{})
+	// emit may block, so it gets its own goroutine.
 	note := func(why string) { go emit(runner.Event{Event: runner.EventNote, Why: why}) }
 	go func() {
 		select {

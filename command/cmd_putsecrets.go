@@ -91,8 +91,8 @@ func openPutSession(c *cli.Context, inv *inventory.Inventory) (*aws.Session, []s
 	return session, regions, err
 }
 
-// applyPuts uploads the planned parameters to Parameter Store. It uploads nothing if that would change an existing
-// parameter that --overwrite does not name.
+// applyPuts uploads parameters to Parameter Store. Changing an existing parameter requires --overwrite; without that
+// permission, nothing is uploaded.
 func (p *program) applyPuts(c *cli.Context, session *aws.Session, plan []putAction) error {
 	if p.refusePuts(plan) {
 		return exitCode(report.ExitRefused)
@@ -107,7 +107,7 @@ func (p *program) applyPuts(c *cli.Context, session *aws.Session, plan []putActi
 		default:
 			err := session.PutParameter(c.Context, step.region, step.name, step.value.Reveal(), step.state == putOverwritten)
 			if aws.Code(err) == "ParameterAlreadyExists" {
-				fmt.Fprintf(p.stderr, "pgrun: %s in %s was created meanwhile and was not overwritten: "+
+				fmt.Fprintf(p.stderr, "pgrun: %s in %s was just created by someone else and was not overwritten: "+
 					"run put-secrets again to compare it with its file\n", step.name, step.region)
 				return exitCode(report.ExitRefused)
 			}
@@ -120,8 +120,8 @@ func (p *program) applyPuts(c *cli.Context, session *aws.Session, plan []putActi
 	return pending
 }
 
-// refusePuts reports whether the plan would change existing parameters that --overwrite does not name. It prints those
-// parameters.
+// refusePuts prints the existing parameters that would be changed without permission from --overwrite, and reports
+// whether there are any.
 func (p *program) refusePuts(plan []putAction) bool {
 	refused := false
 	for _, step := range plan {
@@ -196,7 +196,7 @@ func (a *parameter) readValue(others []parameter) (err error) {
 		return nil // the parameter may already exist
 	}
 	if at := slices.IndexFunc(others, func(b parameter) bool { return b.file == a.file }); at >= 0 {
-		return fmt.Errorf("%s is also the file of parameter %s: "+
+		return fmt.Errorf("file %s would also be uploaded as parameter %s: "+
 			"give the two parameters different last path components", a.file,
 			others[at].name)
 	}

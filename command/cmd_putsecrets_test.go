@@ -85,7 +85,7 @@ func TestPutSecrets(t *testing.T) {
 		"another named": {has: "hush-other", flags: "--overwrite /p/a", code: 6, says: "nothing was written"},
 		"overwritten":   {has: "hush-other", flags: "--overwrite /p/b", says: last + ": overwritten", written: 4},
 		"unknown name":  {flags: "--overwrite b", code: 4, says: "such as /p/a"},
-		"a race":        {has: "late", code: 6, says: "was created meanwhile", written: 3},
+		"a race":        {has: "late", code: 6, says: "was just created by someone else", written: 3},
 		"no right":      {has: "shut", code: 1, says: "ssm:GetParameter on /p/b in eu-west-2 is not allowed"},
 		"no region":     {flags: "--regions europe", code: 4, says: `"europe" is not an AWS region`},
 		"no file":       {files: files{"secrets/b": ""}, code: 4, says: "there is no file secrets/b"},
@@ -97,7 +97,7 @@ func TestPutSecrets(t *testing.T) {
 		},
 		"one file for two": {
 			files: files{"inventory/host_vars/db1.yml": "patroni: {rewind_password: !ssm /q/b}"},
-			code:  4, says: "secrets/b is also the file of parameter /p/b",
+			code:  4, says: "secrets/b would also be uploaded as parameter /p/b",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -96,13 +96,13 @@ func checkStatusFlags(c *cli.Context) error {
 	case err != nil:
 		return err
 	case c.Bool("watch") && c.Bool("drift"):
-		return usagef("--watch refreshes every five seconds, and --drift takes longer: leave one out")
+		return usagef("--watch refreshes every five seconds, but --drift takes longer: use only one of them")
 	}
 	return nil
 }
 
-// checkStatus queries all hosts and reports whether everything is healthy. If the site plan is not nil, checkStatus
-// also runs that plan to detect configuration drift.
+// checkStatus queries all hosts and reports whether everything is healthy. If the "site" argument is not nil, it also
+// reports configuration drift.
 func checkStatus(c *cli.Context, plan, site *control.Plan, shown *eventRelay, reporter report.Reporter) (healthy bool,
 	err error) {
 	shown.reporter, healthy = reporter, true

@@ -99,8 +99,8 @@ func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
 	return nil
 }
 
-// refuseVault rejects vault-encrypted files, and !vault values in the settings of pgrun's roles: an instance has no
-// password to decrypt them. Other !vault values are shipped encrypted.
+// refuseVault returns an error if an EC2 instance would need a vault password to use the inventory. Instances have no
+// such password.
 func (p *program) refuseVault(inv *inventory.Inventory) error {
 	const refusal = "%s is encrypted by ansible-vault, but an instance has no vault password: " +
 		"replace the secrets with !ssm NAME, !secretsmanager NAME or !command [...], so that instances fetch them"
@@ -116,6 +116,7 @@ func (p *program) refuseVault(inv *inventory.Inventory) error {
 			}
 		}
 	}
+	// !vault values outside the settings of pgrun's roles are allowed, and stay encrypted.
 	if len(inv.Files.Named("!vault")) > 0 {
 		fmt.Fprintln(p.stderr, "note: the !vault values stay encrypted, and instances cannot use them: instances have no "+
 			"vault password")

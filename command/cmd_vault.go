@@ -95,8 +95,8 @@ func vaultArgument(place int, word string) []shell.Choice {
 	return fileNames(word, anyFile)
 }
 
-// isEncryptOnly reports whether the command encrypts without decrypting anything. Such a command cannot detect a
-// mistyped password.
+// isEncryptOnly reports whether the command only encrypts. Such a command has no encrypted data against which to verify
+// the password.
 func isEncryptOnly(c *cli.Context) bool {
 	return c.Command.Name == "vault" && slices.Contains([]string{"encrypt", "encrypt_string", "create"}, c.Args().First())
 }

@@ -93,8 +93,7 @@ func rescueEdits(encrypted []byte, failure error) error {
 	return fmt.Errorf("%w; your changes are in %s, encrypted", failure, file.Name())
 }
 
-// runEditor returns the edited text, even after an error. The editor's swap and backup files are removed along with the
-// private temporary directory.
+// runEditor opens the text in $EDITOR and returns the edited text, even if the editor fails.
 func (v vaultCall) runEditor(name string, plain []byte) ([]byte, error) {
 	// A signal must not kill pgrun while the plain text is on disk. The editor handles ^C.
 	keys := make(chan os.Signal, 1)
@@ -106,6 +105,7 @@ func (v vaultCall) runEditor(name string, plain []byte) ([]byte, error) {
 	if err != nil {
 		return plain, err
 	}
+	// This also removes the editor's swap and backup files.
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, name)
 	if err := os.WriteFile(path, plain, 0o600); err != nil {

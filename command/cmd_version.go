@@ -28,7 +28,8 @@ func (p *program) versionCommand() *cli.Command {
 	}
 }
 
-// formatVersion returns the line that pgrun version prints. The release tool reads its second word.
+// formatVersion returns the line that `pgrun version` prints. The version must stay the second word, because the
+// release tool parses the line.
 func formatVersion() string {
 	return fmt.Sprintf("pgrun %s (%s) %s %s/%s", releaseNumber, describeCommit(buildInfo()), runtime.Version(),
 		runtime.GOOS, runtime.GOARCH)

@@ -120,9 +120,9 @@ func TestNormalizeArgs(t *testing.T) {
 		"site.yml --C":     "unknown flag --C (pgrun --help lists them)",
 		"site.yml -i":      "-i needs a value",
 		"site.yml --limit": "--limit needs a value",
-		"site.yml --log-file --check": "--log-file needs a value; --check is a flag (a value that begins with a dash " +
-			"is written --log-file=--check)",
-		"site.yml -u -C":                 "-u needs a value; -C is a flag (a value that begins with a dash is written -u=-C)",
+		"site.yml --log-file --check": "--log-file needs a value; --check is a flag (to pass it as the value, " +
+			"use --log-file=--check)",
+		"site.yml -u -C":                 "-u needs a value; -C is a flag (to pass it as the value, use -u=-C)",
 		"site.yml --limit=":              "--limit needs a value, but got an empty string",
 		"site.yml -l a -l b":             "--limit is given twice, but takes only one value: combine the values",
 		"site.yml -l a --limit=a":        "--limit is given twice, but takes only one value: combine the values",

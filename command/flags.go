@@ -75,7 +75,7 @@ func refusedFlag(name string) string {
 		{"m module-name a args", "use pgrun exec PATTERN -m MODULE -a ARGS"},
 		{"start-at-task step", "choose tasks with --tags; pgrun's own roles are safe to rerun from the start"},
 		{"force-handlers", "set `force_handlers: true` in the play"},
-		{"flush-cache M module-path", "pgrun has nothing like it: leave it out"},
+		{"flush-cache M module-path", "pgrun has no equivalent of this flag: leave it out"},
 		{"T timeout", "set ansible_timeout (in seconds) in the inventory"},
 		{"list-tags", "--list-tasks shows the tags of each role"},
 		{"yes", "only pgrun drill has this flag; for a playbook such as restore.yml, use -e consent=NAME"},
@@ -94,10 +94,11 @@ func refusedFlag(name string) string {
 	return ""
 }
 
-// normalizeArgs orders the command line as subcommand, flags, arguments, because package cli stops parsing flags at the
-// first argument. Short flags may be combined (-CD) or have their value attached (-f5). Each flag is rewritten as
-// --name or --name=value.
+// normalizeArgs rewrites a command line into the form that package cli can parse: the subcommand, then the flags as
+// --name or --name=value, then the arguments.
 func normalizeArgs(app *cli.App, args []string) ([]string, error) {
+	// Package cli stops parsing flags at the first argument. Users may also combine short flags (-CD) or attach a value
+	// (-f5).
 	if len(args) == 0 {
 		return args, nil
 	}
@@ -206,7 +207,7 @@ func (a *argParser) parseValue(f flag, shown string, rest []string) ([]string, e
 	case len(rest) == 0:
 		return rest, a.usageErrorf("%s needs a value", shown)
 	case len(rest[0]) > 1 && rest[0][0] == '-':
-		return rest, a.usageErrorf("%s needs a value; %s is a flag (a value that begins with a dash is written %s=%s)",
+		return rest, a.usageErrorf("%s needs a value; %s is a flag (to pass it as the value, use %s=%s)",
 			shown, rest[0], shown, rest[0])
 	}
 	return rest[1:], a.addFlag(f, rest[0], true)
@@ -233,13 +234,13 @@ func (a *argParser) parseShort(text string, rest []string) ([]string, error) {
 	return rest, nil
 }
 
-// addFlag records a flag. It rejects a second value for a single-valued flag. It also rejects an empty value, because
-// an unset shell variable (-l "$HOST") must not select all hosts.
+// addFlag validates a flag and its value, and appends the flag to a.flags.
 func (a *argParser) addFlag(f flag, value string, has bool) error {
 	text := "--" + f.name
 	if f.value {
 		switch given := func(other string) bool { return strings.HasPrefix(other, text+"=") }; {
 		case strings.Trim(value, " \t\n,") == "" && f.name != "extra-vars":
+			// An unset shell variable, as in -l "$HOST", must not select all hosts.
 			return a.usageErrorf("%s needs a value, but got an empty string", text)
 		case !f.many && slices.ContainsFunc(a.flags, given):
 			return a.usageErrorf("%s is given twice, but takes only one value: combine the values", text)

@@ -32,17 +32,17 @@ func inventorySources(c *cli.Context) ([]string, error) {
 		return nil, usagef("no inventory: name one with -i, or write one with pgrun init")
 	}
 	if ignored != "" {
-		warnf(c, "%s is ignored, because there is an %s here: choose one with -i", ignored, defaultInventory)
+		warnf(c, "%s is ignored, because there is an %s here: choose the inventory with -i", ignored, defaultInventory)
 	}
 	return paths, nil
 }
 
-// defaultSources returns inventory.yml if that file exists, and otherwise the inventories from Ansible's settings. The
-// file takes precedence so that a setting cannot redirect a command to other hosts. The second result names the setting
-// that was overridden, if any.
+// defaultSources returns the inventories to use without -i: inventory.yml if it exists, or else those from Ansible's
+// settings. If inventory.yml overrides a setting, the second result names that setting.
 func defaultSources(cfg ansiblecfg.Config) (paths []string, ignored string) {
 	setting := cfg.Get("defaults", "inventory", "ANSIBLE_INVENTORY")
 	paths = setting.Paths(",")
+	// inventory.yml takes precedence, so that a setting cannot redirect a command to other hosts.
 	own, err := os.Stat(defaultInventory)
 	if errors.Is(err, fs.ErrNotExist) {
 		return paths, ""
@@ -82,7 +82,8 @@ func playbookName(c *cli.Context) (string, error) {
 		}
 		return name, nil
 	}
-	return "", usagef("one playbook at a time: %s (import_playbook joins several)", strings.Join(c.Args().Slice(), ", "))
+	return "", usagef("one playbook at a time: %s (to run several, combine them with import_playbook)",
+		strings.Join(c.Args().Slice(), ", "))
 }
 
 // missingCommandHint suggests an alternative for a subcommand that Ansible users may expect but pgrun lacks.
@@ -117,7 +118,7 @@ const (
 `
 )
 
-// withTrust adds --trust-files to a subcommand that calls checkTrust, and lists it in the help after -e.
+// withTrust adds the flag --trust-files to a subcommand and to its help.
 func withTrust(cmd *cli.Command) *cli.Command {
 	const extraHelp = "variables that override all others\n"
 	cmd.Flags = append(cmd.Flags, &cli.BoolFlag{Name: trustFlag})

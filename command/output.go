@@ -60,8 +60,7 @@ func shouldColor(f *os.File) bool {
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
-// isInteractive reports whether a user can answer a prompt. Without a terminal, as in cron or CI, a prompt requested by
-// an Ansible setting is skipped.
+// isInteractive reports whether stdin is a terminal, so that a user can answer a prompt.
 func isInteractive() bool { return isTerminal(os.Stdin) }
 
 func terminalSize(f *os.File) (columns, rows int) {

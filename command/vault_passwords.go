@@ -125,8 +125,8 @@ func promptKey(label string, isNew bool) *vault.Key {
 	})
 }
 
-// checkScript checks a vault password script that ansible.cfg names. It returns an error if other users could change
-// either file.
+// checkScript returns an error if other users could change a vault password script, or the ansible.cfg that names the
+// script.
 func checkScript(c *cli.Context, file ansiblecfg.Setting) error {
 	if file.File == "" || trustsAll(c) || !vault.IsScript(file.Path()) {
 		return nil

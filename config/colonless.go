@@ -101,9 +101,9 @@ func (f *Files) CheckComma(key *yaml.Node, path string, p *Problems) bool {
 	return true
 }
 
-// checkMisreadKey detects a value, or part of a value, that YAML has parsed as a map key. For such a key, it adds a
-// problem and returns true. No other check would notice, because a map accepts any key.
+// checkMisreadKey reports whether YAML has parsed a value, or part of one, as a map key. If so, it adds a problem.
 func (d *decoder) checkMisreadKey(key *yaml.Node, path string) bool {
+	// A map accepts any key, so no other check would notice this mistake.
 	if _, ok := d.files.lookupColonless(key); !ok {
 		return false
 	}

@@ -211,7 +211,7 @@ func (d *decoder) decodeList(n *yaml.Node, out reflect.Value, path string) {
 	out.Set(items)
 }
 
-// isPlainTag reports whether a tag only names a type.
+// isPlainTag reports whether a node's tag only gives its type, like !!str.
 func isPlainTag(n *yaml.Node) bool {
 	switch n.ShortTag() {
 	case "!!str", "!!int", "!!float", "!!bool", "!!timestamp", "!!map", "!!seq", "!!merge", "!!null", "!unsafe", "!":

@@ -232,8 +232,8 @@ func (f *Files) LoadText(path string, p *Problems) (string, Placer) {
 	return string(s.text), f.newPlacer(s)
 }
 
-// Unwritten returns a Placer, which assigns positions to nodes, for text that is not in a file, such as a program's
-// output. Messages show no excerpt of that text.
+// Unwritten returns a Placer that assigns positions to nodes parsed from something other than a file, such as a
+// program's output. Messages never quote that input.
 func (f *Files) Unwritten(name string, p *Problems) Placer {
 	return f.newPlacer(&source{name: name, problems: p, closed: true})
 }

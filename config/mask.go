@@ -172,10 +172,11 @@ func shellEscape(value string) string {
 	return strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(value)
 }
 
-// base64Forms returns the base64 encodings of a value, both alone and embedded in a longer string such as
-// user:password. An embedded value has three encodings, one for each offset in a 3-byte group. The first encoded
-// characters also depend on the preceding text.
+// base64Forms returns the ways in which a value can appear in base64, alone or inside a longer string such as
+// user:password.
 func base64Forms(value string) []string {
+	// An embedded value has three encodings, one for each offset in a 3-byte group. Its first encoded characters also
+	// depend on the preceding text.
 	var list []string
 	for _, encoding := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
 		list = append(list, encoding.EncodeToString([]byte(value)))

@@ -241,7 +241,7 @@ func (w *walk) checkTag(n *yaml.Node) {
 // checkKeyTag rejects tags on keys.
 func (w *walk) checkKeyTag(key *yaml.Node) {
 	if key.Kind == yaml.ScalarNode && !isPlainTag(key) {
-		w.addProblem(key, "a key takes no tag: quote a key that begins with !")
+		w.addProblem(key, "a key cannot have a YAML tag: quote a key that begins with !")
 		key.Tag = "!!str"
 	}
 }
@@ -283,7 +283,7 @@ func (w *walk) mergeKeys(n *yaml.Node) {
 		}
 		for _, m := range from {
 			if m.Kind != yaml.MappingNode {
-				w.addProblem(m, "<< merges mappings, not %s", describeNode(m))
+				w.addProblem(m, "the merge key << accepts only mappings, not %s", describeNode(m))
 				continue
 			}
 			brought = append(brought, m.Content...)

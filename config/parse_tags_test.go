@@ -38,7 +38,8 @@ func TestUnknownTagsAreNeverValues(t *testing.T) {
 			t.Errorf("%q: %d problems\n%v", text, n, err)
 		}
 	}
-	if got := roleError("!env ttl: 3"); !strings.HasPrefix(got, "f.yml:1:1: a key takes no tag: quote a key that begins with !") {
+	if got := roleError("!env ttl: 3"); !strings.HasPrefix(got,
+		"f.yml:1:1: a key cannot have a YAML tag: quote a key that begins with !") {
 		t.Errorf("a tagged key: %s", got)
 	}
 }

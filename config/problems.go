@@ -208,8 +208,8 @@ func (p *Problems) Explain(path string) {
 	}
 }
 
-// rootCauses returns either the errors or the warnings. It omits the "missing value" problems that Explain suppressed,
-// unless nothing else would remain.
+// rootCauses returns the warnings if the argument is true, and the errors otherwise. It omits "missing value" problems
+// that follow from another mistake, but keeps them if they are the only problems.
 func (p *Problems) rootCauses(warnings bool) []Problem {
 	var list, follow []Problem
 	for _, problem := range p.list {

@@ -87,9 +87,9 @@ func IsSource(n *yaml.Node) bool {
 	return isSource(n) && sourceFault(n) == ""
 }
 
-// decodeSecret decodes a Secret. A reference such as !env NAME counts as set, but has no value until Resolve is called.
-// A malformed secret also counts as set, so that it is not additionally reported as missing.
+// decodeSecret decodes a Secret without fetching its value from a source such as !env NAME.
 func (d *decoder) decodeSecret(n *yaml.Node, out reflect.Value, path string) {
+	// A malformed secret counts as set, so that it is not also reported as missing.
 	if n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode {
 		out.Set(reflect.ValueOf(NewSecret(n.Value)))
 		return
@@ -179,10 +179,10 @@ func cleanSecret(pos Pos, what, value string) (string, error) {
 	return value, nil
 }
 
-// trimSecret strips a byte order mark and trailing empty lines. It keeps leading and trailing spaces, which may be part
-// of a password in use. It returns a warning for each of these three cases, because other programs may read the same
-// file differently.
+// trimSecret strips a byte order mark and trailing empty lines from a secret. It returns warnings about anything that
+// other programs may read differently.
 func trimSecret(value string) (secret string, remarks []string) {
+	// Leading and trailing spaces cause a warning but are kept: they may be part of a password in use.
 	value, marked := strings.CutPrefix(value, bom)
 	if marked {
 		remarks = append(remarks, "begins with a byte order mark, which pgrun leaves out: save it as UTF-8 without BOM")

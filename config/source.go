@@ -51,8 +51,8 @@ func (s *source) secretsOf(line int) []int {
 	return slices.Clone(s.secrets[line])
 }
 
-// hasYAMLName reports whether the file's name marks it as YAML. An inventory or variables directory may also hold other
-// files, which may contain secrets.
+// hasYAMLName reports whether the file's name marks it as YAML. Any other file in an inventory directory must be
+// treated as a possible secret.
 func (s *source) hasYAMLName() bool {
 	return s.name == "-e" || slices.Contains([]string{".yml", ".yaml", ".json"}, filepath.Ext(s.name))
 }

@@ -176,9 +176,9 @@ func (s *source) findPrivate(n *yaml.Node) {
 	}
 }
 
-// hideVaultValues redacts a message about position p, hiding the values of the encrypted file that p is in. A short
-// value could also be an ordinary word of the message, so it is hidden only if it occurs on p's line.
+// hideVaultValues removes from a message the values of the vault-encrypted file that contains p.
 func (p Pos) hideVaultValues(message string) string {
+	// A short value could also be an ordinary word of the message, so it is hidden only if it occurs on p's line.
 	if !p.isVaulted() {
 		return message
 	}

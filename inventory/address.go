@@ -170,14 +170,14 @@ func (i *Inventory) dnsName(h *Host) string {
 	return name
 }
 
-// resolveName returns the address of a DNS name. On a cache miss, it also prefetches the addresses of the next batch of
-// hosts in the run. It does not prefetch all hosts, because the run may stop early if many lookups fail.
+// resolveName returns the address of a DNS name, and caches it.
 func (i *Inventory) resolveName(name string) (netip.Addr, error) {
 	d := &i.dns
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.answers[name] == nil {
 		names := []string{name}
+		// Prefetch one batch of hosts. Prefetching all could be wasted: the run stops early if many lookups fail.
 		for ; d.next < len(i.Hosts) && len(names) < dnsAtOnce; d.next++ {
 			if other := i.dnsName(i.Hosts[d.next]); other != "" {
 				names = append(names, other)

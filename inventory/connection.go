@@ -249,8 +249,8 @@ func (r connReader) oneOf(why string, yes, no []string, names ...string) bool {
 	return false
 }
 
-// checkProgram rejects a variable that selects a replacement for sudo or ssh. pgrun never runs such a replacement, so
-// it would not connect the way the inventory specifies.
+// checkProgram reports a problem if a variable names a custom program to use in place of sudo or ssh. pgrun does not
+// support such programs.
 func (r connReader) checkProgram(why, usual string, names ...string) {
 	name, n := r.readNonSecret(names...)
 	if n != nil && n.Value != "" && path.Base(n.Value) != usual {

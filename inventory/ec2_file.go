@@ -147,8 +147,8 @@ func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
 	return own
 }
 
-// isEC2List reports whether an aws_ec2 option is decoded as a raw yaml.Node. The caller must drop such an option if it
-// is null, because a null node would count as set.
+// isEC2List reports whether an aws_ec2 option is decoded as a raw yaml.Node. Such an option looks set even when it is
+// null, so the caller must drop null values.
 func isEC2List(name string) bool {
 	return slices.Contains([]string{"regions", "filters", "hostnames", "compose", "groups"}, name)
 }

@@ -174,8 +174,8 @@ type ec2Host struct {
 	instance Instance
 }
 
-// selectHosts returns the instances that become hosts. They are sorted by name, so that a replacement instance takes
-// its predecessor's place in every list. If listing is Current, they are sorted by ID, as in Ansible.
+// selectHosts returns the instances that become inventory hosts. They are sorted by instance ID if listing is Current,
+// as in Ansible, and by name otherwise.
 func (f *ec2File) selectHosts(regions []ec2Region, listing Listing) []ec2Host {
 	var all, hosts []ec2Host
 	for _, region := range regions {
@@ -196,13 +196,14 @@ func (f *ec2File) selectHosts(regions []ec2Region, listing Listing) []ec2Host {
 		}
 	}
 	if listing != Current {
+		// Sorting by name gives a replacement instance its predecessor's place in every list.
 		slices.SortFunc(hosts, func(a, b ec2Host) int { return cmp.Compare(a.name, b.name) })
 	}
 	return hosts
 }
 
-// hasValidName reports whether an instance has a valid host name, and warns if not. It also warns about an instance
-// that is kept although EC2 no longer lists it.
+// hasValidName reports whether an instance has a valid host name. It warns if the name is invalid, or if EC2 no longer
+// lists the instance.
 func (f *ec2File) hasValidName(h ec2Host) bool {
 	switch {
 	case h.name == "":
@@ -216,7 +217,8 @@ func (f *ec2File) hasValidName(h ec2Host) bool {
 		return false
 	case h.instance.Absent:
 		f.addWarning(f.Filters, "", "%s (instance %s) is no longer listed: %s; it stays in the inventory, since it may "+
-			"still be running. To drop it, terminate it, or %s", h.name, h.record.ID, h.record.Absent, excludeHint(h.record.ID))
+			"still be running. To drop it, either terminate it or %s",
+			h.name, h.record.ID, h.record.Absent, excludeHint(h.record.ID))
 	}
 	return true
 }

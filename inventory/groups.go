@@ -114,7 +114,7 @@ func (l *loader) addChild(parent, child *group, pos config.Pos) {
 	child.parents = append(child.parents, parent)
 	if !parent.raiseHeight(child.height + 1) {
 		l.reportLimit(pos, parent.name+".children",
-			"groups are nested more than %d levels deep: list %s in a group further up", maxLevels, child.name)
+			"groups are nested more than %d levels deep: move the group %s closer to the top level", maxLevels, child.name)
 	}
 }
 

@@ -26,11 +26,14 @@ func TestOddHosts(t *testing.T) {
 		`all: {hosts: {db1: {ansible_port: !command [a]}}}`:          `ansible_port: !command is for secrets`,
 		`all: {hosts: {all: {}}}`: "" +
 			`i.yml:1:15: all.hosts: "all" is the group of all hosts and cannot be the name of a host`,
-		`all: {hosts: {"fd00::11": {}}}`:                                        `i.yml:1:15: all.hosts: "fd00::11" is an IPv6 address, not a name: write db1: {ansible_host: "fd00::11"}`,
-		`all: {hosts: {"[fd00::11]:22": {}}}`:                                   `write db1: {ansible_host: "fd00::11", ansible_port: 22}`,
-		`all: {hosts: {db1: {ansible_host: $(id)}}}`:                            `i.yml:1:35: ansible_host: "$(id)" contains '$', which is not allowed in the address`,
-		"all: {hosts: {db1: {ansible_host: \"db1\\e[2J\"}}}":                    "which is not allowed in the address",
-		`all: {hosts: {db1: {ansible_user: "a;b"}}}`:                            `ansible_user: "a;b" contains ';', which is not allowed in the user name`,
+		`all: {hosts: {"fd00::11": {}}}`: `i.yml:1:15: all.hosts: "fd00::11" is an IPv6 address, ` +
+			`not a name: write db1: {ansible_host: "fd00::11"}`,
+		`all: {hosts: {"[fd00::11]:22": {}}}`: `write db1: {ansible_host: "fd00::11", ansible_port: 22}`,
+		`all: {hosts: {db1: {ansible_host: $(id)}}}`: `i.yml:1:35: ansible_host: "$(id)" ` +
+			`contains '$', which is not allowed in the address`,
+		"all: {hosts: {db1: {ansible_host: \"db1\\e[2J\"}}}": "which is not allowed in the address",
+		`all: {hosts: {db1: {ansible_user: "a;b"}}}`: `ansible_user: "a;b" ` +
+			`contains ';', which is not allowed in the user name`,
 		`all: {hosts: {db1: {ansible_host: "fe80::1%eth0", address: 1.2.3.4}}}`: "",
 		`all: {hosts: {db1: {ansible_user: "DOM\\an.user@x.org"}}}`:             "",
 	} {

@@ -193,7 +193,7 @@ func TestBadInventories(t *testing.T) {
 		{`all: {hosts: {"db[1:999999999]": {}}}`, "more than 100000 hosts"},
 		{`all: {hosts: {"a[1:999][1:999][1:999]": {}}}`, "more than 100000 hosts"},
 		{`all: {hosts: {"db[01:100]": {}}}`, "equally long"},
-		{`all: {hosts: {"db[1:]": {}}}`, "a range is written"},
+		{`all: {hosts: {"db[1:]": {}}}`, "a range must have the form"},
 		{`all: {hosts: {"db[1:x]": {}}}`, "two numbers or two letters"},
 		{`all: {hosts: {"db[1:5:0]": {}}}`, "the step of a range"},
 		{"all: {hosts: {db1: {}}, vars: {patronni: {}}}", `i.yml:1:32: unknown variable "patronni" (did you mean "patroni"?)`},

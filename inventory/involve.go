@@ -42,8 +42,8 @@ func (i *Inventory) forgetOthers(chosen func(*Host) bool, p *config.Problems) ma
 // Involved reports whether a host takes part in the run.
 func (i *Inventory) Involved(h *Host) bool { return i.involved == nil || i.involved[h] }
 
-// Unread returns the path of a variable file that could not be read, or "". It considers only the files of hosts in the
-// groups that pgrun's roles use. A run without those hosts ignores the file.
+// Unread returns the path of an unreadable variable file that applies to a host in one of pgrun's groups, such as
+// postgres or etcd. It returns "" if there is no such file.
 func (i *Inventory) Unread() string {
 	for _, file := range i.files {
 		if !file.read && slices.ContainsFunc(file.hosts(), i.InKnownGroup) {

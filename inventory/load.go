@@ -179,8 +179,8 @@ func isBinary(head []byte) bool {
 	return slices.Contains([]string{"\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe"}, string(head))
 }
 
-// isINI reports whether a text is an INI inventory, which may be just a list of host names. A single word could also be
-// a password, so it counts as INI only if the file name suggests INI. The "likely" argument says whether it does.
+// isINI reports whether a text is an INI inventory, which may be just a list of host names. Set "likely" if the file
+// name suggests INI.
 func isINI(text string, likely bool) bool {
 	names := 0
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
@@ -194,6 +194,7 @@ func isINI(text string, likely bool) bool {
 			names++
 		}
 	}
+	// A file with a single word could hold a password, so its name must suggest INI too.
 	return names > 1 || names == 1 && likely
 }
 

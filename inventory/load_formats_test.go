@@ -82,7 +82,7 @@ func TestBadScripts(t *testing.T) {
 		want    string
 	}{
 		{"echo no token >&2; exit 3", 0o700, inventory.Ask, "the script fails when run with --list: exit status 3: no token"},
-		{"echo hunter2", 0o700, inventory.Ask, "the script prints no JSON for --list"},
+		{"echo hunter2", 0o700, inventory.Ask, "the script prints no JSON when run with --list"},
 		{"echo []", 0o700, inventory.Ask, "no JSON object"},
 		{`[ $1 = --list ] && echo '{"a": ["b"]}'`, 0o700, inventory.Ask, "fails when run with --host b"},
 		{`echo '{"a": 1, "_meta": {"hostvars": {}}}'; exit 1`, 0o600, inventory.Ask, "chmod +x"},

@@ -27,7 +27,7 @@ func (i *Inventory) matchTerm(term string) ([]*Host, error) {
 	}
 	from, to, err := parseSubscript(parts, len(hosts))
 	if err != nil || from < 0 || from >= len(hosts) {
-		return nil, fmt.Errorf("%q: %s has %d hosts, counted from 0", term, parts[1], len(hosts))
+		return nil, fmt.Errorf("%q: %s has %d hosts, and subscripts start at 0", term, parts[1], len(hosts))
 	}
 	return hosts[from : min(to, len(hosts)-1)+1], nil
 }
@@ -83,8 +83,8 @@ func (i *Inventory) matchName(expression string) ([]*Host, error) {
 	return hosts, nil
 }
 
-// mayLack reports whether a name in a host pattern may match nothing. This is always allowed for a group that the roles
-// use. After a cloud source has failed, it is allowed for any name.
+// mayLack reports whether a name in a host pattern may match nothing without causing an error. This is true for pgrun's
+// own groups, such as etcd, and for every name after a cloud query has failed.
 func (i *Inventory) mayLack(name string) bool {
 	return i.dynamic && i.broken || slices.Contains(i.roleGroups(), name)
 }

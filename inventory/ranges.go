@@ -53,7 +53,7 @@ func expandRange(entry string, limit int) ([]string, error) {
 func rangeItems(text string, limit int) ([]string, error) {
 	bounds := strings.Split(text, ":")
 	if len(bounds) > 3 || bounds[1] == "" {
-		return nil, fmt.Errorf("a range is written [begin:end] or [begin:end:step]")
+		return nil, fmt.Errorf("a range must have the form [begin:end] or [begin:end:step]")
 	}
 	step := 1
 	if len(bounds) == 3 {
@@ -100,7 +100,7 @@ func parseRangeEnds(begin, end string) (from, to int, format func(int) string, e
 		return from, to, strconv.Itoa, nil
 	}
 	if len(begin) != len(end) {
-		return 0, 0, nil, fmt.Errorf("the ends of a range with leading zeros must be equally long: [01:10]")
+		return 0, 0, nil, fmt.Errorf("the ends of a range with leading zeros must be equally long, as in [01:10]")
 	}
 	return from, to, func(i int) string { return fmt.Sprintf("%0*d", len(begin), i) }, nil
 }

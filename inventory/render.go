@@ -88,8 +88,8 @@ func (r *renderer) renderNode(n *yaml.Node) *yaml.Node {
 	return r.internNode(made, n, n)
 }
 
-// internNode deduplicates rendered nodes. It returns a cached node equal to "made" if there is one. Otherwise it gives
-// "made" the position of "place", caches it, and returns it.
+// internNode returns the cached node that equals "made", so that hosts share identical results. On a cache miss, it
+// caches and returns "made" itself.
 func (r *renderer) internNode(made, of, place *yaml.Node) *yaml.Node {
 	text := []byte(made.Value + made.FootComment)
 	for _, child := range made.Content {
@@ -118,9 +118,8 @@ func (r *renderer) renderTemplate(n *yaml.Node) *yaml.Node {
 	return r.internNode(&marked, n, place)
 }
 
-// templateValue returns the result of template n, and the node whose source position the result should take. That node
-// is usually n. For a plain reference such as "{{ x }}", it can be the referenced node instead. This keeps a !file path
-// relative to its own YAML file, and keeps a value from a vault file marked as encrypted.
+// templateValue evaluates template n. It returns the result, and the node from which the result takes its source
+// position.
 func (r *renderer) templateValue(n *yaml.Node) (made, place *yaml.Node, err error) {
 	named := r.resolveReference(n, 0)
 	switch {
@@ -139,6 +138,8 @@ func (r *renderer) templateValue(n *yaml.Node) (made, place *yaml.Node, err erro
 	if r.Files.Pos(named).File == "" { // the referenced node is generated, like the magic variable "groups"
 		return r.copyResult(made, n, n), n, nil
 	}
+	// Use the position of the referenced node. A !file path then stays relative to its own YAML file, and a value from a
+	// vault file stays marked as encrypted.
 	return made, named, nil
 }
 
@@ -175,10 +176,11 @@ func (r *renderer) followReference(n *yaml.Node, depth int) *yaml.Node {
 	return n
 }
 
-// computeValue evaluates a template without fetching secrets, which may be unneeded or come from an untrusted source.
-// It renders the template twice, with different placeholders for the secrets. Any part that differs between the two
-// results depends on a secret, and so becomes a secret itself.
+// computeValue evaluates a template without fetching secrets. Parts of the result that depend on a secret become
+// secrets that are computed later.
 func (r *renderer) computeValue(n *yaml.Node) (made, place *yaml.Node, err error) {
+	// Secrets may be unneeded or come from an untrusted source, so render twice with different placeholders. Any part that
+	// differs between the two results depends on a secret.
 	first := r.evalNode(context.Background(), n, "one-stand-in")
 	place = cmp.Or(first.vaulted, n)
 	switch {

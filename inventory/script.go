@@ -119,10 +119,10 @@ func (s script) runScript(ctx context.Context, arguments ...string) (*yaml.Node,
 	}
 	n, err := value.FromJSON([]byte(text))
 	if err != nil {
-		return nil, fmt.Errorf("the script prints no JSON for %s: %w", asked, err)
+		return nil, fmt.Errorf("the script prints no JSON when run with %s: %w", asked, err)
 	}
 	if !value.IsMap(n) {
-		return nil, fmt.Errorf("the script prints no JSON object for %s", asked)
+		return nil, fmt.Errorf("the script prints no JSON object when run with %s", asked)
 	}
 	value.Walk(n, func(n *yaml.Node) {
 		if value.IsText(n) {

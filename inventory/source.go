@@ -96,8 +96,8 @@ func (l *loader) readSources(ctx context.Context, listing Listing) {
 	l.inv.unlisted = l.inv.dynamic && listing == Unlisted
 }
 
-// addYield adds the groups and hosts of a source. A machine's facts have lower precedence than the variables that the
-// source sets.
+// addYield adds the groups and hosts that an inventory source returned. Variables set by the source override the facts
+// of a cloud instance.
 func (l *loader) addYield(y Yield) {
 	before := map[string]int{}
 	for name := range y.Machines {
@@ -125,8 +125,8 @@ func (l *loader) addYield(y Yield) {
 	}
 }
 
-// prepareYield marks values from a cloud so that they are never rendered as templates. It also checks that every group
-// referenced in y exists.
+// prepareYield checks that every group to which an inventory source refers exists. If the source is a cloud, it also
+// marks the source's values as !unsafe.
 func (l *loader) prepareYield(y Yield) {
 	if y.Dynamic {
 		neverRender(y.Groups)

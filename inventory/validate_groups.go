@@ -122,8 +122,8 @@ func (l *loader) findStrays(dir varsDir, kind string, known func(name string) bo
 	}
 }
 
-// readSpare reads the variables of a group or host that is not in the inventory, but may exist in the cloud. It does so
-// only in Unlisted mode, where the cloud is not queried.
+// readSpare reads the variable files of a group or host that may exist only in the cloud. It does nothing if the cloud
+// was queried.
 func (l *loader) readSpare(dir varsDir, kind, name string) {
 	if !l.inv.unlisted {
 		return

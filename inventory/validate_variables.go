@@ -119,8 +119,8 @@ func joinNames(names map[string]bool) string {
 	return strings.Join(list, ", ")
 }
 
-// CheckMisplaced reports hosts that are listed as groups. Also, if a variable looks like a mistyped role name, it
-// suppresses the follow-up errors about that role's missing settings. The "known" argument lists the role names.
+// CheckMisplaced reports hosts that are mistakenly listed as groups. It also suppresses "missing value" errors caused
+// by a mistyped pgrun role name; "known" lists the correct names.
 func (i *Inventory) CheckMisplaced(known []string, p *config.Problems) {
 	for _, g := range i.groups {
 		switch h := i.hosts[g.name]; {
@@ -242,10 +242,10 @@ func unsupportedVars() []string {
 
 var interpreter = regexp.MustCompile(`^ansible_\w+_interpreter$`)
 
-// findTypoTarget returns the known name for a mistyped one, or "". It is stricter than config.Nearest, because a match
-// causes an error. The edit distance may be 1, or 2 for a long name. It must be 0 for a name of up to three letters,
-// because too many words are one edit away from such a name.
+// findTypoTarget returns the known name that a mistyped name was meant to be, or "".
 func findTypoTarget(name string, known []string) string {
+	// A match causes an error, so this is stricter than config.Nearest. It allows one edit, or two in a long name. A name
+	// of up to three letters allows none, because too many words are one edit away.
 	written := normalizeName(name)
 	best, lowest := "", 3
 	for _, candidate := range known {

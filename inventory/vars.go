@@ -14,8 +14,7 @@ import (
 )
 
 // varsRoots returns the directories that may contain group_vars and host_vars, lowest precedence first: the directory
-// of each inventory source, then that of the playbook. If a directory occurs twice, only the last occurrence is kept,
-// which gives the same precedence as in Ansible.
+// of each inventory source, then that of the playbook.
 func (l *loader) varsRoots(paths []string, playbook string) []string {
 	var dirs []string
 	for _, path := range paths {
@@ -30,6 +29,7 @@ func (l *loader) varsRoots(paths []string, playbook string) []string {
 	if playbook != "" {
 		dirs = append(dirs, playbook)
 	}
+	// Keep only the last occurrence of each directory, to get the same precedence as Ansible.
 	var last []string
 	for at, dirPath := range dirs {
 		if !slices.ContainsFunc(dirs[at+1:], func(later string) bool { return sameFile(dirPath, later) }) {
@@ -177,7 +177,7 @@ func (i *Inventory) inheritingHosts(g *group) []*Host {
 	return i.hostsOf(g)
 }
 
-// finishAll calls finishHost for each host with its host_vars, and records which variables contain templates.
+// finishAll computes the groups and merged variables of every host, and records which variables contain templates.
 func (l *loader) finishAll(files map[string][]layer) {
 	seen := map[*yaml.Node]bool{}
 	l.inv.templates.recordTemplates(slices.Concat(l.inv.allLayers()...), seen)

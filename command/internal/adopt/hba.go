@@ -53,7 +53,7 @@ func (r rule) isGeneral() bool {
 	return slices.Contains(r.Databases, all) && slices.Contains(r.Users, all)
 }
 
-// isLikeOurs reports whether this rule is covered by the rule that pgrun writes for cluster.networks.
+// isLikeOurs reports whether pgrun's own pg_hba.conf rule for cluster.networks already covers r.
 func (r rule) isLikeOurs() bool {
 	return r.isGeneral() && !r.ClientCert && slices.Contains([]string{"scram-sha-256", "md5", "password"}, r.Method)
 }

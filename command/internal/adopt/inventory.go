@@ -104,9 +104,10 @@ func encodeYAML[T any](comment string, described T) ([]string, error) {
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"), nil
 }
 
-// formatNode puts each list item on one line. It also tags names that look like templates as !unsafe. Such names must
-// not be evaluated, because any user who can create a database on the source server can choose them.
+// formatNode prepares generated YAML for printing: it puts each list item on one line, and tags template-like names as
+// !unsafe.
 func formatNode(n *yaml.Node) {
+	// Names must never be evaluated as templates: any user who can create a database on the source can choose one.
 	if config.IsTemplate(n) {
 		n.Tag, n.Style = "!unsafe", yaml.DoubleQuotedStyle
 	}
@@ -152,7 +153,7 @@ func (s *Source) warnOfData() {
 	}
 }
 
-// Tell prints the next steps for the inventory that Fill produced, followed by the warnings.
+// Tell prints what the user should do after `pgrun init --from`, followed by the warnings.
 func (s *Source) Tell(out, warnings io.Writer, path, cluster string) {
 	fmt.Fprintf(out, nextSteps, s.address.source, path, cluster)
 	s.warnOfLogins()

@@ -72,7 +72,7 @@ func optionsOf(parts []string) (map[string]string, error) {
 		}
 		value, err := url.PathUnescape(escaped)
 		if err != nil {
-			return nil, fmt.Errorf("%s has a %% without two hexadecimal digits: write it as %%25", name)
+			return nil, fmt.Errorf("%s has a %% without two hexadecimal digits: encode a literal %% as %%25", name)
 		}
 		given[name] = cmp.Or(value, given[name])
 	}

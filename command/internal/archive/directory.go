@@ -22,10 +22,10 @@ type Folder string
 
 func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
 
-// Offer replaces the current archive, unless validate rejects the new one. The new archive is unpacked into f before
-// validation, because its inventory may depend on files that are already there, such as the EC2 cache or files from the
-// machine image.
+// Offer makes "packed" the current archive if validate accepts it.
 func (f Folder) Offer(packed []byte, validate func(*Archive) error) error {
+	// Unpack before validating: the inventory may need files that are already in this directory, such as the EC2 cache or
+	// files from the machine image.
 	next, err := Read(packed)
 	if err != nil {
 		return err

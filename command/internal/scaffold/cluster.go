@@ -77,8 +77,8 @@ func (n Cluster) Inventory(path string) ([]byte, error) {
 	return []byte(strings.NewReplacer(values...).Replace(text)), nil
 }
 
-// networksOf returns the networks of the hosts. It omits public networks, whose other addresses may belong to
-// strangers.
+// networksOf returns the networks of the hosts, as the default for --networks. It omits public networks, which could
+// admit strangers.
 func networksOf(hosts []newHost) string {
 	var networks []string
 	for _, h := range hosts {

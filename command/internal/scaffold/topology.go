@@ -80,7 +80,7 @@ func (t *topology) assignHosts(list string) ([]newHost, error) {
 func (t *topology) checkShared(address string) error {
 	switch {
 	case t.shared == "" && address != "":
-		return usagef("--address: no hosts of the topology %s share an address: leave the flag out", t.name)
+		return usagef("--address: the topology %s has no virtual IP address: leave the flag out", t.name)
 	case t.shared != "" && address == "":
 		return usagef("--address is missing: the balancers of the topology %s share an address, "+
 			"so give an unused IP address in their network", t.name)

@@ -127,9 +127,8 @@ func (c *scanner) notClosed() bool {
 	return c.setError(at, "the mapping that begins here is not closed: write } after its last value")
 }
 
-// endsAbove reports whether the innermost open bracket should have been closed before the current line. It assumes so
-// if the current line is indented no deeper than the bracket's line, unless the bracket ends its line. The scanner must
-// be at the start of a line.
+// endsAbove guesses from the indentation whether the innermost open bracket should have been closed on an earlier line.
+// The scanner must be at the start of a line.
 func (c *scanner) endsAbove() bool {
 	at := c.open[len(c.open)-1]
 	if strings.TrimSpace(comment.ReplaceAllString(c.lineFrom(at+1), "")) == "" {
@@ -207,9 +206,10 @@ func (c *scanner) quoteOpen(from int) bool {
 	return c.setError(from, "the quote that begins here is not closed: write "+string(c.lines[from])+" after the value")
 }
 
-// afterQuote checks the text after a closing quote. If a multi-line string is followed by unexpected text, it is
-// reported as unclosed: what looks like its closing quote probably opens another string.
+// afterQuote checks the text after a closing quote.
 func (c *scanner) afterQuote(from int) bool {
+	// Unexpected text after a multi-line string suggests that the string was never closed, and that this quote opens
+	// another string.
 	rest := strings.TrimLeft(comment.ReplaceAllString(c.lineFrom(c.at), ""), " \t")
 	lines := strings.Contains(string(c.lines[from:c.at]), "\n")
 	switch {
@@ -272,7 +272,7 @@ func (c *scanner) scanPlain() bool {
 			if c.spaceBefore() {
 				return c.setError(c.at, noColon+", or a comma")
 			}
-			return c.setError(from, "a name or value with a bracket in it: write quotes around it")
+			return c.setError(from, "this name or value contains a bracket: put it in quotes")
 		}
 	}
 	return false

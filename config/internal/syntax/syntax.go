@@ -219,7 +219,7 @@ func adviceFor(message string) string {
 		{"URI", "a tag that cannot be read: quote a value that begins with !"},
 		{"while parsing a tag", "a tag that cannot be read: quote a value that begins with !"},
 		{"indentation indicator", "an indentation of 0 after | or >: leave the number out"},
-		{"%", "a line that begins with %: quote it, or indent it"},
+		{"%", "a line cannot begin with %: quote it, or indent it"},
 	} {
 		if strings.Contains(message, known[0]) {
 			return known[1]

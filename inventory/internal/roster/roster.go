@@ -50,8 +50,8 @@ func (r Roster) Current(ctx context.Context, region string) (Answer, error) {
 	return r.newAnswer(records, nil), err
 }
 
-// Next returns the instances that EC2 lists now. It also keeps each instance from the previous response until that
-// instance is terminated.
+// Next returns the instances that EC2 lists now, plus those from the previous response that are no longer listed but
+// may still exist.
 func (r Roster) Next(ctx context.Context, region string, last Answer) (Answer, error) {
 	records, err := r.Query.fetchRecords(ctx, r.Session, region)
 	if err != nil {
