@@ -204,14 +204,14 @@ func TestMistakesInPlaybooks(t *testing.T) {
 			`etcd, postgres, balancers)`,
 		"- hosts all\n  roles: [os]\n": "" +
 			`play.yml:1:3: a key without a colon: write "name: value", or "name:" followed by indented lines`,
-		"- include_tasks: x.yml\n": "play.yml:1:3: include_tasks: is a task: write it below \"tasks\"",
+		"- include_tasks: x.yml\n": "play.yml:1:3: include_tasks: is a task: move it under \"tasks\"",
 		"empty": "" +
 			`play.yml: is empty: a playbook is a list of plays, each "- hosts: etcd" with "roles: [...]" below it`,
 		"- hosts: all\n  roles:\n    - {name: os}\n": "" +
 			`play.yml:3:8: roles[0].name: write "role: NAME": the key for a role's name is "role"`,
 		"- hosts: all\n  roles: [os]\n- include: x.yml\n": "play.yml:3:3: include: write import_playbook: FILE, as an entry of its own",
 		"- ansible.builtin.include_tasks: x.yml\n": "play.yml:1:3: ansible.builtin.include_tasks: " +
-			"is a task: write it below \"tasks\"",
+			"is a task: move it under \"tasks\"",
 		"- hosts: \"{{ target }}\"\n  roles: [os]\n": `play.yml:1:10: hosts: "target" is undefined ` +
 			"while the playbook is read: only -e and the play's variables are available here",
 		"- hosts: {{ target }}\n  roles: [os]\n": "play.yml:1:11: a value that begins with {{ " +

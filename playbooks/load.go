@@ -102,7 +102,7 @@ func (l *loader) reportMissing(s source, from config.Pos) {
 	near := config.Nearest(base, BuiltIns())
 	switch {
 	case near == base:
-		hint = "; the built-in one is named without a directory: " + base
+		hint = "; to use the built-in playbook, omit the directory: " + base
 	case near != "":
 		hint = " (did you mean the built-in " + near + "?)"
 	}

@@ -91,7 +91,8 @@ func TestProblems(t *testing.T) {
 	}{
 		{"empty", "", []string{"p.yml: is empty: a playbook is a list of plays, each \"- hosts: etcd\" with \"roles: [...]\" below it"}},
 		{"no plays", "[]", []string{"p.yml:1:1: the playbook has no plays; write a list of them, each with hosts and roles"}},
-		{"an inventory", "all: {hosts: {db1: }}", []string{`p.yml:1:1: a playbook is a list of plays ("- hosts: ..."); if this file is an inventory, pass it with -i`}},
+		{"an inventory", "all: {hosts: {db1: }}", []string{
+			`p.yml:1:1: a playbook is a list of plays ("- hosts: ..."); if this file is an inventory, pass it with -i`}},
 		{"a text", "- etcd",
 			[]string{`p.yml:1:3: a play must be a mapping with "hosts" and "roles", or an import_playbook entry`}},
 		{"nothing in it", "- {}", []string{`p.yml:1:3: the play has no hosts; write "hosts: all" or another pattern`,
@@ -132,10 +133,11 @@ func TestProblems(t *testing.T) {
 		{"import of nothing", "- import_playbook: nowhere.yml\n- import_playbook:\n- import_playbook: sub/site.yml", []string{
 			`p.yml:1:20: there is no playbook "nowhere.yml"; the built-in playbooks are ` + strings.Join(BuiltIns(), ", "),
 			"p.yml:2:19: import_playbook: must be the name of a playbook",
-			`p.yml:3:20: there is no playbook "sub/site.yml"; the built-in one is named without a directory: site.yml`}},
+			`p.yml:3:20: there is no playbook "sub/site.yml"; to use the built-in playbook, omit the directory: site.yml`}},
 		{"imports itself", "- import_playbook: ./p.yml", []string{"p.yml:1:20: import_playbook: the playbook imports itself: p.yml imports p.yml"}},
 		{"what a terminal would obey", "- {hosts: all, roles: [os], name: \"\\e[2J\"}\n- {hosts: all, roles: [os], name: \"a\\nb\"}", []string{
-			`p.yml:1:35: name: has the character '\x1b' in it`, `p.yml:2:35: name: has the character '\n' in it`}},
+			`p.yml:1:35: name: must not contain the character '\x1b'`,
+			`p.yml:2:35: name: must not contain the character '\n'`}},
 		{"tags of the inventory", "- {hosts: !env X, roles: [!file os]}", []string{
 			"p.yml:1:11: hosts: !env is not supported in a playbook: use a literal value",
 			"p.yml:1:27: roles[0]: !file is not supported in a playbook: use a literal value"}},
@@ -214,7 +216,7 @@ func TestNoSuchPlaybook(t *testing.T) {
 		"elsewhere.yml": `elsewhere.yml: there is no playbook "elsewhere.yml"; the built-in playbooks are ` +
 			strings.Join(BuiltIns(), ", "),
 		"./site.yml": `./site.yml: there is no playbook "./site.yml"; ` +
-			`the built-in one is named without a directory: site.yml`,
+			`to use the built-in playbook, omit the directory: site.yml`,
 		"folder": "folder: is a directory, not a file",
 	} {
 		var problems config.Problems

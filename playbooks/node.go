@@ -69,7 +69,7 @@ func (l *loader) readString(n *yaml.Node, path, what string) (string, bool) {
 	}
 	for _, c := range text {
 		if unicode.IsControl(c) {
-			l.addProblem(n, path, "has the character %q in it", c)
+			l.addProblem(n, path, "must not contain the character %q", c)
 			return "", false
 		}
 	}

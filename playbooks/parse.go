@@ -79,7 +79,8 @@ func (l *loader) parsePlay(n *yaml.Node, s source, inherited []string) {
 	l.plays = append(l.plays, play)
 }
 
-// checkForRoles reports play keywords that only affect tasks. Roles written in Go would silently ignore them.
+// checkForRoles reports a problem if a play with roles written in Go uses a keyword that affects only tasks. Those
+// roles would silently ignore the keyword.
 func (l *loader) checkForRoles(play Play, known []pair) {
 	for _, p := range known {
 		forTasks := slices.Contains([]string{"check_mode", "connection", "ignore_errors", "run_once", "timeout"}, p.name)
@@ -212,7 +213,7 @@ func roleKeys() []string { return []string{"role", "action", "with", "tags", "be
 func refusedPlayKey(key string) string {
 	key = strings.TrimPrefix(key, "ansible.builtin.")
 	for _, refused := range []struct{ keys, why string }{
-		{"include_tasks import_tasks include_role import_role block", "is a task: write it below \"tasks\""},
+		{"include_tasks import_tasks include_role import_role block", "is a task: move it under \"tasks\""},
 		{"include import include_playbook", "write import_playbook: FILE, as an entry of its own"},
 		{"vars_prompt", "give the variables with -e, or from a vault"},
 		{"remote_user port", "set connection options in the inventory (ansible_user, ansible_port, ...) or with -u and " +
@@ -222,7 +223,7 @@ func refusedPlayKey(key string) string {
 			"\"args\""},
 		{"max_fail_percentage", "use \"any_errors_fatal\", or use \"serial\", which ends the run if a whole batch fails"},
 		{"become_exe become_flags debugger fact_path gather_timeout ignore_unreachable order throttle " +
-			"validate_argspec", "pgrun has nothing like it: leave it out"},
+			"validate_argspec", "pgrun has no equivalent of this keyword: remove it"},
 	} {
 		if slices.Contains(strings.Fields(refused.keys), key) {
 			return refused.why
@@ -235,7 +236,7 @@ func refusedPlayKey(key string) string {
 func refusedRoleKey(key string) string {
 	switch key {
 	case "delegate_to", "delegate_facts":
-		return "a role touches only its own host"
+		return "a role cannot be delegated: it changes only the host that it runs on"
 	case "when", "run_once":
 		return "a role decides by itself what to change; choose hosts with a pattern, and choose roles with tags"
 	case "vars":

@@ -72,7 +72,7 @@ func (c Catalog) expandPhase(play Play) []Play {
 	return plays
 }
 
-// findAction returns the role's action for a phase.
+// findAction returns the role's action that a playbook entry selects when it gives an action name but no role.
 func (r CatalogRole) findAction(phase string) (CatalogAction, bool) {
 	if phase == applyPhase {
 		return CatalogAction{}, true

@@ -59,8 +59,10 @@ func TestInvalidPhases(t *testing.T) {
 	var problems config.Problems
 	Load(dir+"/p.yml", &config.Files{}, &problems).Validate(builtInCatalog(), &problems)
 	want := `p.yml:2:33: roles: no role has an action "redy" (did you mean "ready"?)
-p.yml:3:37: roles: an action without a role runs for every role that has the action; give the action a play of its own, or name the role
-p.yml:4:24: serial: an action without a role acts on as many hosts at a time as each role allows; remove "serial" from the play
+p.yml:3:37: roles: an action without a role runs for every role that has the action; ` +
+		`give the action a play of its own, or name the role
+p.yml:4:24: serial: an action without a role acts on as many hosts at a time as each role allows; ` +
+		`remove "serial" from the play
 p.yml:5:48: with: restart takes no variable "to" (known: force, since)
 p.yml:6:24: roles[0]: the entry names neither a role nor an action; write {role: patroni, action: restart}`
 	if got := strings.Join(problemLines(&problems, dir), "\n"); got != want {

@@ -66,8 +66,7 @@ func ParseAddress(text string) (Address, error) {
 	return Address{Scheme: u.Scheme, Host: host}, nil
 }
 
-// CheckPorts reports a problem for each port of the role that is invalid or already used on the host. TCP and UDP ports
-// are checked separately. If two roles conflict, only the later role in the registry reports the problem.
+// CheckPorts reports a problem for each of the role's ports that is invalid or already used on the host.
 func CheckPorts(v *View, role string) {
 	taken := map[string]string{}
 	for _, c := range v.Host.Claims {
@@ -76,6 +75,7 @@ func CheckPorts(v *View, role string) {
 				continue
 			}
 			protocol := strings.ToUpper(cmp.Or(p.Protocol, "tcp"))
+			// TCP and UDP ports do not conflict with each other.
 			place := fmt.Sprint(protocol, p.Number)
 			other, is := taken[place]
 			switch {
@@ -85,6 +85,7 @@ func CheckPorts(v *View, role string) {
 				}
 			case !is:
 				taken[place] = p.What + " (" + c.Role + "." + p.Key + ")"
+			// Of two conflicting roles, the later one in the registry reports the problem.
 			case c.Role == role:
 				v.Problem(p.Key, "%d is the port of %s on this host too", p.Number, other)
 			}

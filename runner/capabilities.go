@@ -18,8 +18,8 @@ type Installer interface {
 	Installation(ctx context.Context, o *Observer) (modules.Module, error)
 }
 
-// Installations returns the packages of all Installer roles in registry order, or the first error. It calls observer to
-// get each role's Observer.
+// Installations returns the packages that the roles install, in registry order. It stops at the first error. The
+// observer argument supplies the Observer for each role.
 func (r Registry) Installations(
 	ctx context.Context, roles map[string]Role, asked []string, observer func(role string) *Observer,
 ) ([]modules.Module, error) {

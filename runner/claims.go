@@ -135,7 +135,7 @@ type Door struct {
 	Plain bool `json:"plain,omitempty"`
 }
 
-// Doors returns all endpoints of a peer for a purpose.
+// Doors returns the peer's client endpoints that serve a purpose, such as writes.
 func (p Peer) Doors(purpose string) []Door {
 	var endpoints []Door
 	for _, c := range p.Claims {

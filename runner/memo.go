@@ -27,7 +27,7 @@ func PerCluster[K comparable, T any](v *View, key K, compute func() T) T {
 // maxUnlike is the maximum number of peers that Unlike returns.
 const maxUnlike = 10
 
-// Unlike returns the first ten peers for which differs(peer) is true. The result is cached by key, as in PerCluster.
+// Unlike returns the first ten peers for which differs(peer) is true. The result is computed once per cluster and key.
 func Unlike[K comparable](v *View, key K, differs func(Peer) bool) []Peer {
 	return PerCluster(v, key, func() []Peer {
 		var found []Peer
@@ -43,7 +43,8 @@ func Unlike[K comparable](v *View, key K, differs func(Peer) bool) []Peer {
 	})
 }
 
-// ServersUnlike returns up to ten database hosts on which the role publishes different data than on this host.
+// ServersUnlike compares the data that a pgrun role publishes on each database host. It returns up to ten hosts whose
+// data differs from this host's.
 func (v *View) ServersUnlike(role string) []Peer {
 	type published struct{ role, text string }
 	own := string(v.Host.Told[role])

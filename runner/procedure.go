@@ -115,8 +115,8 @@ func (r Registry) Procedures() []Procedure {
 	return all
 }
 
-// Scope returns an action's scope flags. It combines the flags of every procedure that contains the action with the
-// action's own deprecated fields, such as Together.
+// Scope returns the scope flags that apply to an action. An action inherits the flags of every procedure that contains
+// it. Deprecated fields of the action, such as Together, also set flags.
 func (r Registry) Scope(role string, a Action) (scope Scope) {
 	for flag, set := range map[Scope]bool{
 		AllHosts: a.Together, OneCluster: a.Single, OnWatchers: a.Watchers,
@@ -159,8 +159,8 @@ func (p Procedure) Admits(run []Step, hosts []Peer) bool {
 	return own || allowed || applies && !occupied
 }
 
-// Refusal returns the error that other runs get while the procedure is unfinished, with advice on how to resume or roll
-// back. It returns nil once the cluster is fully usable again.
+// Refusal returns the error for a run that is blocked by this unfinished procedure. The error explains how to resume or
+// roll back the procedure. Refusal returns nil once the cluster is fully usable again.
 func (p Procedure) Refusal(v *View, j Journal) *Refusal {
 	taken := p.Steps[:slices.IndexFunc(p.Steps, func(s Step) bool { return s.Action == j.Step })+1]
 	if slices.ContainsFunc(taken, func(s Step) bool { return s.Whole }) {

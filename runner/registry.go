@@ -47,8 +47,8 @@ func (r Registry) Names() []string {
 	return names
 }
 
-// Groups maps each inventory group that the roles use to its likely wrong names. For example, a user might name a group
-// after one of its roles.
+// Groups maps each of pgrun's inventory groups to the names that a user might give it by mistake, such as the name of a
+// role that runs in the group.
 func (r Registry) Groups() map[string][]string {
 	groups := map[string][]string{}
 	for _, e := range r {
@@ -73,9 +73,10 @@ func (r Registry) View(role, cluster string, host Peer, peers Peers, sections ma
 		report: report}
 }
 
-// Tell returns host with two fields filled in from its roles: Told (data published to other hosts) and Claims (ports
-// and other resources). It calls view to get each role's View, in which those fields are not set yet.
+// Tell returns a copy of host with the fields Told and Claims filled in by the host's roles. Told is the data published
+// to other hosts, and Claims lists resources such as ports. The view argument supplies each role's View.
 func (r Registry) Tell(host Peer, sections map[string]Role, view func(role string) *View) Peer {
+	// The roles cannot read Told or Claims from these Views, because both are still being computed.
 	host.Told, host.Claims = map[string]json.RawMessage{}, nil
 	for _, entry := range r {
 		section := sections[entry.Name]

@@ -87,8 +87,8 @@ type Replicator interface {
 	Replicated() []string
 }
 
-// Machine returns the name of the inventory host that owns this machine. That is the current host, unless
-// cluster.guest_of names another.
+// Machine returns the name of the inventory host that owns this machine: the value of cluster.guest_of if it is set,
+// and otherwise the current host's name.
 func (v *View) Machine() string { return append(v.RelatedHosts(OwnsMachine), v.Host)[0].Name }
 
 // guestClusters returns one entry for each guest of p. A guest is a host of another cluster that uses p's machine.

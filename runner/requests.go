@@ -23,9 +23,8 @@ const HoldLimit = 30 * time.Second
 // ErrNobodyHolds is returned by Target.Hold with --local, where no other host is reachable.
 var ErrNobodyHolds = errors.New("with --local no other host can be contacted")
 
-// Hold makes the cluster's poolers pause their clients until release is called, so that clients see no errors while the
-// leader is down. Call it only while applying a change. If Hold fails, clients may not be paused, but the caller can
-// still proceed.
+// Hold pauses the clients of the cluster's poolers until release is called, so that they see no errors while the leader
+// is down. Call it only while applying a change. An error is not fatal: the caller may proceed without the pause.
 func (t *Target) Hold(ctx context.Context) (release func(context.Context) error, err error) {
 	if !slices.ContainsFunc(t.Peers(), Peer.Holds) {
 		return func(context.Context) error { return nil }, nil
@@ -42,8 +41,9 @@ func (p Peer) Holds() bool {
 // with MayStrike may request it.
 const ActionStrike = "strike"
 
-// Strike kills a service on another host of the cluster to simulate a crash. It picks the lowest-ranked host on which
-// ActionStrike is due. If nothing was killed, the error says why. Call it only while applying a change.
+// Strike simulates a crash by killing a service on another host of the cluster. Of the hosts that qualify for
+// ActionStrike, it picks the one with the lowest rank. It returns an error if nothing was killed. Call it only while
+// applying a change.
 func (t *Target) Strike(ctx context.Context) error { return t.engine.Hold(ctx, ActionStrike) }
 
 // ErrNobodyOutside is returned by Target.Reach with --local, where reachability from outside cannot be tested.

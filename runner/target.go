@@ -142,8 +142,8 @@ func (t *Target) Skip(ctx context.Context, step, why string) { t.engine.Skip(ctx
 // Values of config.Secret in the host's sections are hidden already.
 func (t *Target) Hide(values ...string) { t.engine.Hide(values...) }
 
-// Report adds the line done to the report that is printed at the end of the run. outage is the longest gap between two
-// successful client writes during the step, or 0 if it was not measured.
+// Report adds a line, given in done, to the run's final report. outage is the longest time that clients could not write
+// during the step, or 0 if it was not measured.
 func (t *Target) Report(done string, outage time.Duration) { t.engine.Report(done, outage) }
 
 // Measured adds a line to the report at the end of the run, with figures in machine-readable form.
@@ -156,8 +156,8 @@ func (t *Target) Warn(format string, args ...any) { t.engine.Warn(fmt.Sprintf(fo
 // ActionComplete names the action that runs after the restarts and finishes the work that depended on them.
 const ActionComplete = "complete"
 
-// AfterRestart reports that a step has to wait for a restart. If this run will retry the step after its restarts, the
-// step is shown as skipped. Otherwise, and in check mode, it is shown as a warning.
+// AfterRestart reports that a step cannot run until a service has restarted. The step is shown as skipped if this run
+// will retry it later. If there will be no retry, or in check mode, a warning is shown instead.
 func (t *Target) AfterRestart(ctx context.Context, step, why string) {
 	switch {
 	case !t.Completes:
@@ -169,8 +169,8 @@ func (t *Target) AfterRestart(ctx context.Context, step, why string) {
 	}
 }
 
-// Foresee is for check mode, where no change is applied. It records the effect that another host's change would have on
-// this host, so that later steps see that effect.
+// Foresee simulates, in check mode, how a change on another host would affect this host. Later steps then see the
+// simulated state.
 func (t *Target) Foresee(f modules.Foreseen) { t.engine.Foresee(f) }
 
 // Again requests that the current action run again on this host after it has run on all other hosts.
@@ -184,8 +184,8 @@ func (t *Target) Plan(outage time.Duration, format string, args ...any) {
 	}
 }
 
-// Known calls read and reports whether it succeeded. In check mode, read may fail only because an earlier change was
-// not applied. Such a failure is shown as a skipped step and is not an error.
+// Known calls read and reports whether it succeeded. In check mode, read can fail because it depends on an earlier
+// change that was not applied. Known then reports a skipped step and returns false with no error.
 func (t *Target) Known(ctx context.Context, what string, read func(ctx context.Context) error) (bool, error) {
 	err := read(ctx)
 	if err == nil {

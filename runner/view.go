@@ -34,8 +34,8 @@ type Peer struct {
 // In reports whether the peer is in a group.
 func (p Peer) In(group string) bool { return slices.Contains(p.Groups, group) }
 
-// SecondIn returns p.Second, the peer's SSH address. The bool is true if networks contains p.Second but not p.Address.
-// Clients in those networks may then be unable to reach p.Address.
+// SecondIn returns the peer's SSH address, p.Second, and reports whether clients in the given networks should use it.
+// They should if the networks contain the SSH address but not the peer's main address.
 func (p Peer) SecondIn(networks []netip.Prefix) (netip.Addr, bool) {
 	in := func(address netip.Addr) bool {
 		return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(address) })

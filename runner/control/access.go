@@ -76,8 +76,8 @@ func (f *fleet) bestEndpoints(m *member, purpose string) []runner.Door {
 	return slices.DeleteFunc(doors, func(d runner.Door) bool { return d.Compare(best) < 0 })
 }
 
-// isSeparateNetwork reports whether clients must use the peer's second address (see Peer.SecondIn). That is the case if
-// they connect directly to the database server and its main address is outside their networks.
+// isSeparateNetwork reports whether clients must connect to the database server's SSH address, because its main address
+// is outside their networks.
 func isSeparateNetwork(p runner.Peer, writes []runner.Door) bool {
 	door, serves := p.Door(runner.DoorServer)
 	if !serves || len(writes) == 0 || writes[0].Purpose != runner.DoorServer {

@@ -51,7 +51,7 @@ func (s *replyValidator) validate(play *string, r *wire.Reply) error {
 		}
 	}
 	if r.Surveyed != nil && len(r.Surveyed.Alike) > maxAlikeValues {
-		return protocolError("%d values to compare between hosts", len(r.Surveyed.Alike))
+		return protocolError("too many values (%d) to compare between hosts", len(r.Surveyed.Alike))
 	}
 	if r.Event == nil {
 		return nil
@@ -79,7 +79,7 @@ func (s *replyValidator) validateEvent(e *runner.Event) error {
 		return protocolError("an event of type %.20q", e.Event)
 	}
 	if fault := e.Event == runner.EventStatus && e.State == runner.Failed; e.State != "" && !fault {
-		return protocolError("an event %s in state %.20q", e.Event, string(e.State))
+		return protocolError("an event of type %s in state %.20q", e.Event, string(e.State))
 	}
 	return nil
 }

@@ -175,7 +175,7 @@ func (p *Plan) reportNoHosts(allowed []string) {
 			"the inventory has no hosts: list them under the \"hosts\" key")
 	case len(allowed) == 0 && o.Local:
 		self, _ := identifyLocalHost(o.Inventory, o.As)
-		o.Problems.Add(config.Pos{}, "--limit", "this machine is %s, which %q excludes", self, o.Limit)
+		o.Problems.Add(config.Pos{}, "--limit", "this machine is host %s, but the pattern %q excludes it", self, o.Limit)
 	case len(allowed) == 0:
 		o.Problems.Add(config.Pos{}, "--limit", "no host matches the pattern %q", o.Limit)
 	default:
@@ -202,10 +202,10 @@ func (p *Plan) reportNoPlay(allowed []string) {
 	case o.Limit != "":
 		o.Problems.Add(config.Pos{}, "--limit", "no play matches the hosts of %q", o.Limit)
 	case o.Local:
-		o.Problems.Add(config.Pos{}, "--local", "this machine is %s, and no play matches it", allowed[0])
+		o.Problems.Add(config.Pos{}, "--local", "no play matches this machine, which is host %s", allowed[0])
 	default:
 		play := p.Plays[0].Play
-		o.Problems.Add(play.HostsPos, "hosts", "no play has any hosts: the inventory has none in %q", play.Hosts)
+		o.Problems.Add(play.HostsPos, "hosts", "no play has any hosts: no inventory host matches the pattern %q", play.Hosts)
 	}
 }
 

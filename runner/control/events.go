@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// forwardEvent passes a worker's event to the operator. host and play come from the controller's own connection state,
-// never from the worker.
+// forwardEvent passes a worker's event to the operator. A worker could forge its host or play name, so the controller
+// supplies both.
 func (r *run) forwardEvent(host, play string, e runner.Event) {
 	e.Host, e.Play = host, play
 	e.OK, e.Check, e.Hosts, e.Failure = nil, nil, nil, sanitizeFailure(e.Failure)
@@ -59,17 +59,17 @@ func (r *run) countStep(host string, e runner.Event) {
 	}
 }
 
-// sanitizeFailure returns a normalized copy of a worker's failure. If f.Kind is reserved for the controller, it becomes
-// KindFailed. Only a refusal keeps f.What, f.Why and f.Next. If a refusal has no f.What, then f.Error and f.Hint fill
-// in f.What and f.Next.
+// sanitizeFailure returns a normalized copy of a failure that a worker reported.
 func sanitizeFailure(f *runner.Failure) *runner.Failure {
 	if f == nil {
 		return nil
 	}
 	known := *f
+	// Some kinds are reserved for the controller.
 	if !isWorkerKind(f.Kind) {
 		known.Kind = runner.KindFailed
 	}
+	// Only a refusal has What, Why and Next.
 	switch {
 	case f.Kind != runner.KindRefused:
 		known.What, known.Why, known.Next = "", "", nil

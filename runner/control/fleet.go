@@ -47,9 +47,8 @@ type member struct {
 	watch    runner.Watch
 }
 
-// resolveFleet decodes the role settings of all hosts. It also collects the data that each role publishes and the
-// resources that it uses. Problems are reported only for the involved hosts. The result is nil if there are too many
-// problems.
+// resolveFleet builds the model of all hosts: their decoded role settings, published data and resources. It reports
+// inventory problems only for the hosts listed in involved, and returns nil if there are too many problems.
 func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved []*inventory.Host,
 	problems *config.Problems) *fleet {
 	f := &fleet{
@@ -78,8 +77,7 @@ func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved [
 	return f
 }
 
-// collectClaims collects each host's published data and claimed resources, such as ports. To save memory, consecutive
-// hosts share the values that are equal.
+// collectClaims records the data that each host publishes and the resources, such as ports, that it uses.
 func (f *fleet) collectClaims() {
 	var before runner.Peer
 	for _, m := range f.members {
@@ -89,7 +87,8 @@ func (f *fleet) collectClaims() {
 	}
 }
 
-// shareMemory saves memory by making p point to other's published data and Claims wherever they equal its own.
+// shareMemory saves memory by deduplicating two peers: p reuses any published data and Claims of other that equal its
+// own.
 func shareMemory(p *runner.Peer, other runner.Peer) {
 	if reflect.DeepEqual(p.Told, other.Told) && reflect.DeepEqual(p.Claims, other.Claims) {
 		p.Told, p.Claims = other.Told, slices.Clip(other.Claims)
@@ -235,8 +234,8 @@ func (f *fleet) roleView(m *member, role string) *runner.View {
 	return v
 }
 
-// involvedHosts returns the hosts of the run and the other hosts of their clusters. Only inventory problems of these
-// hosts abort the run. Problems of hosts that pgrun cannot reach are ignored.
+// involvedHosts returns the hosts whose inventory problems abort the run: the hosts of the plays, and the other hosts
+// of the affected clusters.
 func involvedHosts(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
 	chosen, clusters := map[string]bool{}, map[string]bool{}
 	// include clusters that share a machine: an error in a guest's cluster would close the guest's ports on the owner
@@ -282,10 +281,11 @@ type addressKey struct {
 	address netip.Addr
 }
 
-// decodeAll decodes the role settings of all hosts, and returns false if there are too many problems. Settings that
-// hosts share report their problems only once, so the hosts involved in the run are decoded first.
+// decodeAll decodes the role settings of all hosts. It returns false if there are too many problems.
 func (f *fleet) decodeAll() bool {
 	taken := map[addressKey]bool{}
+	// A problem in shared settings is reported only for the first host that decodes them, so start with the hosts that are
+	// involved in the run.
 	if !f.decodeInvolved(taken) {
 		return false
 	}

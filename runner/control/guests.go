@@ -13,8 +13,8 @@ import (
 // guestKey is the key in a guest's cluster section that names the owner of its machine.
 const guestKey = "guest_of"
 
-// mergeGuestClaims handles guests, which are hosts that use another host's machine. It adds each guest's resources,
-// such as ports and packages, to the machine's owner. The owner then opens those ports and installs those packages.
+// mergeGuestClaims makes the owner of each shared machine open the ports and install the packages that its guests need.
+// A guest is a host of another cluster that uses the owner's machine.
 func (f *fleet) mergeGuestClaims() {
 	f.checkUndeclaredGuests()
 	for _, guest := range f.members {
@@ -82,9 +82,9 @@ func (f *fleet) checkOwner(guest *member) bool {
 	return false
 }
 
-// requiresClientCerts reports whether a host's cluster authenticates its members by certificate. Only in such a cluster
-// does the signing role request a client certificate for pgrun.
+// requiresClientCerts reports whether the hosts of m's cluster authenticate each other with client certificates.
 func requiresClientCerts(m *member) bool {
+	// The signing role requests a certificate of its own only in such a cluster.
 	return slices.ContainsFunc(m.peer.Claims, func(c runner.Claims) bool {
 		_, signs := m.roles[c.Role].(runner.Signer)
 		return signs && len(c.Certificates) > 0
@@ -97,7 +97,8 @@ func (f *fleet) isBackupOnly(m *member) bool {
 	})
 }
 
-// checkClaims reports the packages, ports and directories that guest needs but cannot have on owner's machine.
+// checkClaims reports conflicts between two hosts that share a machine: guest needs a port or directory that is already
+// in use, or a package that owner does not install.
 func (f *fleet) checkClaims(guest, owner *member, c runner.Claims) {
 	v := f.roleView(guest, c.Role)
 	if len(c.Packages) > 0 && !runner.Wants(owner.roles[c.Role], f.roleView(owner, c.Role)) {
@@ -178,8 +179,8 @@ func (p *Plan) byClusterSet(hosts []string) map[string][]string {
 	return sets
 }
 
-// validateShared is for actions that must run on all clusters that share a machine. It reports a problem if the run
-// excludes a host of those clusters.
+// validateShared reports a problem if an action must run on all clusters that share a machine, but the run excludes
+// some of their hosts.
 func (p *Plan) validateShared(role, action string, hosts []string) {
 	s, inRun := clusterSetsOf(p.options.Inventory), p.byClusterSet(hosts)
 	for _, guest := range p.fleet.members {

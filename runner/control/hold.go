@@ -57,8 +57,8 @@ func (p *Plan) mayHold(host string) bool {
 	})
 }
 
-// addPoolerRoles adds the pooler roles to the run even if no play lists them. It does so only for clusters in which the
-// run may need to pause clients.
+// addPoolerRoles adds the connection pooler's role to each cluster whose clients the run may need to pause, even if no
+// play lists that role.
 func (p *Plan) addPoolerRoles() {
 	asks := map[string]bool{} // by cluster
 	for _, host := range p.Hosts {
@@ -119,8 +119,8 @@ func (r *run) runActionFor(from, host string, turn wire.Action) error {
 	return nil
 }
 
-// callIdleHost sends a request to an idle host on behalf of another host. It works even after the run was stopped,
-// because the requesting host still finishes its step. A failure does not remove the host from the run.
+// callIdleHost sends a request to an idle host on behalf of the host named by from. A failed request does not remove
+// the idle host from the run.
 func (r *run) callIdleHost(from, host string, request wire.Request) (wire.Reply, error) {
 	links := r.activeLinks([]string{host})
 	if len(links) == 0 {
@@ -134,6 +134,7 @@ func (r *run) callIdleHost(from, host string, request wire.Request) (wire.Reply,
 	if asking := r.activeLinks([]string{from}); len(asking) > 0 {
 		l.play.Store(asking[0].play.Load())
 	}
+	// Do not use the run's context: after the run is stopped, the requesting host must still finish its step.
 	ctx, cancel := context.WithTimeoutCause(context.Background(), runner.HoldLimit, errHoldTimeout)
 	defer cancel()
 	reply, err := l.callLocked(ctx, r.withClusterState(host, request))
@@ -173,14 +174,14 @@ type victim struct {
 	rank       int
 }
 
-// killService runs ActionStrike on the lowest-ranked host on which that action is due.
+// killService kills a service for a failover drill. Of the hosts that qualify, it picks the one with the lowest rank.
 func (r *run) killService(from string) error {
 	due, err := r.findVictims(from)
 	if err != nil {
 		return err
 	}
 	if len(due) == 0 {
-		return errors.New("no other host of this run runs the service to kill")
+		return errors.New("the service to kill is not running on any other host of this run")
 	}
 	v := slices.MinFunc(due, func(a, b victim) int { return cmp.Compare(a.rank, b.rank) })
 	before := r.changedCount(v.host)

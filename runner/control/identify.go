@@ -14,9 +14,8 @@ import (
 	"github.com/pgrun/pgrun/inventory"
 )
 
-// identifyLocalHost returns the inventory name of this machine. It tries, in order: the host named by --as, the only
-// host with a local address, and the host with this machine's hostname. A host with cluster.guest_of has no address of
-// its own, so it needs --as.
+// identifyLocalHost returns the inventory name of this machine. It uses --as if given, and otherwise searches the
+// inventory by IP address and then by hostname.
 func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 	if as != "" {
 		if inv.Host(as) == nil {
@@ -25,6 +24,7 @@ func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 		return as, nil
 	}
 	mine := localAddresses()
+	// This never finds a host with cluster.guest_of, which has no address of its own. Such a host needs --as.
 	found := hostsWithAddress(inv, mine)
 	hostname, _ := os.Hostname()
 	short, _, _ := strings.Cut(hostname, ".")

@@ -71,8 +71,7 @@ func (l *link) abort(why error) {
 	_ = l.stream.Close()
 }
 
-// receiveLoop reads the worker's replies and forwards their events to the operator. The worker's response timeout is
-// paused during forwarding, which can block on the controller's own output.
+// receiveLoop reads the worker's replies and forwards their events to the operator.
 func (l *link) receiveLoop() {
 	timer := time.AfterFunc(silenceTimeout, func() { l.abort(fmt.Errorf("no response for %s", silenceTimeout)) })
 	defer timer.Stop()
@@ -102,6 +101,7 @@ func (l *link) receiveLoop() {
 			}
 			began := time.Now()
 			l.report(l.host, play, *reply.Event)
+			// Forwarding can block on the controller's output. Do not count that time against the worker.
 			l.progress.extendDeadlines(began)
 		default:
 			select {
@@ -241,7 +241,7 @@ func (l *link) unreachableError(err error) error {
 // errHelloTimeout is the error for a worker that does not start in time.
 var errHelloTimeout = fmt.Errorf("the worker did not respond within %s", helloTimeout)
 
-// sendSetup sends the peers and the setup to the worker, which replies only to the last frame.
+// sendSetup sends the peer list and the setup message to the worker, and waits for a single reply.
 func (l *link) sendSetup(ctx context.Context, peers [][]runner.Peer, setup wire.Setup) error {
 	bounded, cancel := context.WithTimeoutCause(ctx, helloTimeout, errHelloTimeout)
 	defer cancel()
@@ -280,13 +280,13 @@ type workerFailure struct{ failure *runner.Failure }
 
 func (e *workerFailure) Error() string { return e.failure.Error }
 
-// fitsInFrame reports whether a setup fits into one frame. It skips the encoding for small setups, which always fit
-// because JSON expands each byte to at most six bytes.
+// fitsInFrame reports whether a setup message fits into one frame.
 func fitsInFrame(setup *wire.Setup) bool {
 	sum := 0
 	for _, text := range setup.Sections {
 		sum += len(text)
 	}
+	// A small setup always fits, because JSON expands each byte to at most six bytes.
 	if sum < wire.MaxFrame/8 && len(setup.Watch.Clusters) == 0 && setup.Watch.Partner == nil {
 		return true
 	}

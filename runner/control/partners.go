@@ -39,9 +39,10 @@ func findPartners(inv *inventory.Inventory) map[string]string {
 	return other
 }
 
-// setPartners gives each host a description of its cluster's standby or source cluster. It is called twice. The first
-// call provides the addresses that the roles' Publish and Claims methods need. The second adds those methods' results.
+// setPartners gives each host a description of its cluster's standby or source cluster.
 func (f *fleet) setPartners() {
+	// This runs twice: before the roles' Publish and Claims methods, which need the other cluster's addresses, and after
+	// them, to add their results to the description.
 	described := map[string]*runner.Related{}
 	for _, cluster := range f.partners {
 		side := f.outlineCluster(cluster)

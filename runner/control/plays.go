@@ -207,8 +207,8 @@ func (r *run) runRollingStep(ctx context.Context, l *link, play playbooks.Play, 
 	return true, err
 }
 
-// failHost drops a host from the run and reports err. It skips the report if a step has already made it, or if err only
-// means that the run was stopped.
+// failHost drops a host from the run and reports err. It stays silent if a step has already reported err, or if err
+// merely says that the run was stopped.
 func (r *run) failHost(l *link, play playbooks.Play, err error) {
 	var reported *workerFailure
 	if !errors.As(err, &reported) || !r.isAlreadyReported(l.host, reported.failure) {
@@ -264,8 +264,8 @@ func (r *run) forEach(links []*link, do func(*link)) {
 	group.Wait()
 }
 
-// splitBatches splits the hosts of a play according to its serial key. A rolling play is never split, because its order
-// depends on all hosts.
+// splitBatches splits the hosts of a play into batches according to the "serial" keyword. A rolling play stays in one
+// batch, because all of its hosts must be compared to choose their order.
 func (r *run) splitBatches(planned PlannedPlay, parts []playPart) [][]string {
 	if slices.ContainsFunc(parts, func(p playPart) bool { return p.oneByOne }) {
 		return [][]string{planned.Hosts}

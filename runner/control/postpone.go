@@ -8,19 +8,20 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// isPostponed reports whether --no-restart or the inventory postpones restarts. The inventory setting is ignored in a
-// playbook that contains only actions, because the operator runs such a playbook specifically to restart.
+// isPostponed reports whether --no-restart or the inventory postpones the restarts in this part of a play.
 func (r *run) isPostponed(p playPart, hosts []string) bool {
+	// The inventory setting counts only if the playbook applies roles. A playbook that has nothing but actions, such as
+	// restart.yml, is an explicit request to restart.
 	return p.restarts && (r.options.NoRestart || r.appliesRoles() && slices.ContainsFunc(hosts, r.postponesRestarts))
 }
 
-// Interrupts reports whether the playbook interrupts services even with --no-restart, as an upgrade does. It is false
-// for any playbook with restarts that can be postponed.
+// Interrupts reports whether the playbook interrupts services even with --no-restart, as an upgrade does.
 func (p *Plan) Interrupts() bool {
 	interrupts := false
 	for _, planned := range p.Plays {
 		for _, entry := range planned.Play.Roles {
 			action, _ := findAction(p.options.Registry, entry)
+			// --no-restart can postpone this playbook's restarts.
 			if action.Restarts {
 				return false
 			}

@@ -127,14 +127,14 @@ func (p *Plan) buildFleet(plays []PlannedPlay) *fleet {
 }
 
 // validateSections validates every inventory section that is sent to a host, even if the section's role does not run
-// there. It skips validation if a host of the cluster has no address or the inventory was only partly read. Most
-// problems would then be follow-up errors.
+// there.
 func (p *Plan) validateSections() {
 	for _, name := range p.Hosts {
 		if p.fleet.shouldGiveUp() {
 			return
 		}
 		m := p.fleet.byName[name]
+		// A missing address or a partly read inventory would cause mostly follow-up errors.
 		if p.fleet.missingAddress[m.cluster] || p.options.Inventory.Broken() {
 			continue
 		}
@@ -229,8 +229,8 @@ func (p *Plan) remoteUser(host string) (user string) {
 			continue
 		}
 		if user != "" && user != named {
-			p.options.Problems.Add(planned.Play.Pos, "remote_user", "pgrun logs in to %s only once, but an earlier play "+
-				"already uses the user %s: use become_user, or split the playbook in two", host, user)
+			p.options.Problems.Add(planned.Play.Pos, "remote_user", "pgrun logs in to %s only once, so all plays need "+
+				"the same user; an earlier play uses %s: use become_user, or split the playbook in two", host, user)
 		}
 		user = named
 	}

@@ -47,8 +47,7 @@ func (p *Plan) intentFor(cluster string) (run wire.Intent) {
 	return run
 }
 
-// stateReaders picks one host per cluster to read the procedure state from etcd. It prefers an etcd member for speed.
-// It skips hosts with cluster.guest_of, which cannot reach etcd.
+// stateReaders picks one host per cluster to read the procedure state from etcd.
 func (r *run) stateReaders() []*link {
 	registry := r.options.Registry
 	i := slices.IndexFunc(registry, func(entry runner.Entry) bool {
@@ -60,9 +59,11 @@ func (r *run) stateReaders() []*link {
 	}
 	var readers []*link
 	for _, hosts := range r.byCluster(r.plan.Hosts) {
+		// Hosts with cluster.guest_of cannot reach etcd.
 		links := slices.DeleteFunc(r.activeLinks(hosts), func(l *link) bool {
 			return r.plan.setups[l.host].TasksOnly || r.plan.isInvited(l.host) || r.plan.fleet.byName[l.host].peer.Guest()
 		})
+		// Prefer an etcd member, which reads fastest.
 		near := slices.IndexFunc(links, func(l *link) bool { return registry[i].On(r.plan.fleet.byName[l.host].peer) })
 		if len(links) > 0 {
 			readers = append(readers, links[max(near, 0)])
@@ -111,12 +112,12 @@ func (r *run) afterPlay(ctx context.Context, play playbooks.Play) bool {
 	return !r.endRequested
 }
 
-// noteEndRequest records a host's request to end the run. Only steps with the scope OneCluster or BothSides may end a
-// run. Any other step could cut short the work on an unrelated cluster.
+// noteEndRequest records a host's request to end the run early.
 func (r *run) noteEndRequest(request wire.Request, done *wire.Done) {
 	if !done.Last || request.Turn == nil {
 		return
 	}
+	// Ignore requests from steps with other scopes: they could cut short the work on an unrelated cluster.
 	if r.plan.entryHasScope(playbooks.RoleEntry{Role: request.Turn.Role, Action: request.Turn.Name},
 		runner.OneCluster|runner.BothSides) {
 		r.mu.Lock()

@@ -48,8 +48,8 @@ func (p *progress) finish() {
 	p.due = time.Time{}
 }
 
-// stop is called when the worker was asked to stop. The request's deadline then shrinks to cover only the current step
-// and the cleanup.
+// stop shortens the pending request's deadline after the worker was asked to stop. The new deadline allows time for the
+// current step and the cleanup.
 func (p *progress) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

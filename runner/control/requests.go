@@ -60,7 +60,7 @@ type signer struct {
 // If the signing role refuses, the host's step fails.
 func (s *signer) handle(body []byte) (response, error) {
 	if s == nil {
-		return nil, protocolError("a request for a certificate")
+		return nil, protocolError("an unexpected request for a certificate")
 	}
 	var request runner.SigningRequest
 	if err := json.Unmarshal(body, &request); err != nil {

@@ -24,8 +24,8 @@ type candidate struct {
 	refused *runner.Failure
 }
 
-// runRolling runs an action on the hosts of each cluster, one host at a time. After each host it recomputes the order
-// of the rest, because the leader may have changed.
+// runRolling runs an action on the hosts of each cluster, one host at a time. After each host it reorders the remaining
+// hosts, because the leader may have changed.
 func (r *run) runRolling(ctx context.Context, play playbooks.Play, p playPart, hosts []string) {
 	var group sync.WaitGroup
 	for _, members := range r.byCluster(hosts) {
@@ -88,8 +88,7 @@ func (r *run) rollCluster(ctx context.Context, play playbooks.Play, p playPart, 
 	return true
 }
 
-// markActed records that a rolling step has run in the host's cluster. It returns false the first time for each
-// cluster.
+// markActed records that a rolling step has run in the host's cluster, and reports whether one had run there before.
 func (r *run) markActed(host string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,18 +110,17 @@ func (r *run) nothingToDo(due []candidate, waiting []*link, play playbooks.Play,
 	return true
 }
 
-// refuseIfUnsafe refuses a rolling step if a host of the play has left the run. Before the first step, it also refuses
-// if a precondition fails on any host. It returns true if it refused.
+// refuseIfUnsafe refuses to start a rolling step that is unsafe, and reports whether it refused.
 func (r *run) refuseIfUnsafe(due []candidate, play playbooks.Play, p playPart, hosts []string, first bool) bool {
 	if missing := r.missingHosts(hosts); len(missing) > 0 {
 		r.refuseForMissing(due[0].link, play, p, missing)
 		return true
 	}
+	// Before the first step, check the preconditions of all hosts that need the action.
 	return first && r.reportRefusals(due, play, p)
 }
 
-// reportStoppedAt prints where a rolling action stopped, which hosts are done, and how to continue. A refusal has its
-// own advice, so in that case the instructions are added only if resuming needs different -e variables.
+// reportStoppedAt prints where a rolling action stopped, which hosts are done, and how to continue.
 func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p playPart, done map[string]bool,
 	rest []candidate) {
 	waiting := make([]string, len(rest))
@@ -134,6 +132,7 @@ func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p pla
 	var reported *workerFailure
 	refused := errors.As(err, &reported) && reported.failure.Kind == runner.KindRefused
 	switch again := " the same command again" + r.resumeHint(p) + ": it continues from there"; {
+	// A refusal has its own advice. Add to it only if resuming needs different -e variables.
 	case refused && r.resumeHint(p) == "":
 	case refused || r.isStopped():
 		why += ". Run" + again
@@ -237,7 +236,7 @@ func (r *run) missingHosts(hosts []string) []string {
 func (r *run) refuseForMissing(l *link, play playbooks.Play, p playPart, missing []string) {
 	why, hint := "is unreachable", "bring that host back or remove it from the inventory, then run pgrun again"
 	if r.allFailed(missing) {
-		why, hint = "failed earlier in this run", "fix the error that it reported, then run pgrun again"
+		why, hint = "failed earlier in this run", "fix the error on that host, then run pgrun again"
 	}
 	r.forwardEvent(l.host, play.Name, runner.Event{
 		Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: p.action.Name, State: runner.Failed,

@@ -13,8 +13,8 @@ import (
 // maxSettingsBytes limits the settings that a host reports, so that they fit in a frame to another host.
 const maxSettingsBytes = 128 << 10
 
-// sideReporters returns the hosts to ask whether their cluster accepts writes. A cluster is asked only if its standby
-// or source is also in the run. All of its database hosts are picked or, if there are none, one other host.
+// sideReporters picks the hosts that report whether their cluster accepts writes. It covers each pair of source and
+// standby clusters that are both in the run.
 func (r *run) sideReporters() (reporters []*link) {
 	clusters := r.byCluster(r.plan.Hosts)
 	for cluster, hosts := range clusters {
@@ -24,6 +24,7 @@ func (r *run) sideReporters() (reporters []*link) {
 		links := slices.DeleteFunc(r.activeLinks(hosts), func(l *link) bool {
 			return r.plan.setups[l.host].TasksOnly || r.plan.isInvited(l.host)
 		})
+		// Query all database hosts. If there are none, query one other host.
 		members := slices.DeleteFunc(slices.Clone(links), func(l *link) bool {
 			return !r.plan.fleet.byName[l.host].peer.In("postgres")
 		})
@@ -100,19 +101,20 @@ func (r *run) reportSplitBrain() {
 	}
 }
 
-// guardSplitBrain ends the run before its first play if a source cluster and its standby both accept writes. It allows
-// runs that resolve the split brain. It also allows task-only runs, which the operator may need for the repair.
+// guardSplitBrain ends the run before its first play if a source cluster and its standby both accept writes.
 func (r *run) guardSplitBrain(ctx context.Context) {
 	if r.isStopped() {
 		return
 	}
 	r.querySides(ctx)
+	// Allow a run that resolves the split brain.
 	if r.plan.hasScope(runner.EndsTwoPrimaries) {
 		return
 	}
 	for _, l := range r.sideReporters() {
 		cluster := r.plan.Cluster(l.host)
 		refusal := r.splitBrainRefusal(cluster)
+		// Allow a run that has only tasks: the operator may need it for the repair.
 		if refusal == nil || len(r.plan.intentFor(cluster).Actions) == 0 {
 			continue
 		}

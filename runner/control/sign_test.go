@@ -112,7 +112,7 @@ func TestRequestsForCertificatesAreBounded(t *testing.T) {
 		"not claimed":  {signing, applied, []string{other}, `"failed":"not claimed"`, ""},
 		"too many":     {signing, applied, []string{ask, ask}, `{"kind":"sign"},"body":`, "more than 1 requests"},
 		"long":         {signing, applied, []string{long}, "", "a request for a certificate of"},
-		"nobody signs": {oneHost, onePlay, []string{ask}, "", "a request for a certificate"},
+		"nobody signs": {oneHost, onePlay, []string{ask}, "", "an unexpected request for a certificate"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)

@@ -80,7 +80,7 @@ func TestADrillKillsOneHost(t *testing.T) {
 	}{
 		"the first by rank": {killableRole{ranks: map[string]int{"lb1": 1, "lb2": -1, "lb3": 0}}, "lb2 is killed"},
 		"the first of all":  {killableRole{ranks: map[string]int{"lb3": 0, "lb2": 0}}, "lb2 is killed"},
-		"none is due":       {killableRole{}, "not: no other host of this run runs the service to kill"},
+		"none is due":       {killableRole{}, "not: the service to kill is not running on any other host of this run"},
 		"one may not": {killableRole{ranks: map[string]int{"lb1": 0},
 			early: runner.Refuse("a long transaction is open")}, "not: lb1: gate before strike: a long transaction is open"},
 	} {

@@ -95,13 +95,13 @@ func (r *run) runTasks(ctx context.Context, planned PlannedPlay, p playPart, bat
 	return ends
 }
 
-// stopIfAllFailed ends the run if a play with tasks has failed on all of its hosts. Ansible does the same, because the
-// first play is often a precondition for the others. Unreachable hosts count as failed in the first play that includes
-// them.
+// stopIfAllFailed ends the run if a play with tasks has failed on all of its hosts.
 func (r *run) stopIfAllFailed(planned PlannedPlay, left int, earlier, later []PlannedPlay) {
+	// Ansible also stops here, because an early play is often a precondition for the later ones.
 	if planned.Play.Tasks == nil || len(later) == 0 || r.isStopped() || len(r.activeLinks(planned.Hosts)) > 0 {
 		return
 	}
+	// An unreachable host counts as failed in the first play that includes it.
 	first := slices.ContainsFunc(planned.Hosts, func(host string) bool {
 		return !slices.ContainsFunc(earlier, func(p PlannedPlay) bool { return slices.Contains(p.Hosts, host) })
 	})

@@ -165,8 +165,8 @@ func (r *run) noteUnreachable(host string, failure *runner.Failure) {
 // canSkipHost reports whether the run continues without a host.
 func (r *run) canSkipHost(host string) bool { return slices.Contains(r.gone, host) }
 
-// excludedPeers returns the hosts of m's cluster that --limit excludes from the run. It returns none with --local, and
-// ignores hosts outside the roles' groups.
+// excludedPeers returns the pgrun-managed hosts of m's cluster that --limit excludes from the run. With --local it
+// returns nil.
 func (p *Plan) excludedPeers(m *member) []string {
 	if p.options.Limit == "" || p.options.Local {
 		return nil

@@ -71,8 +71,7 @@ func (f *fleet) setWatchers() {
 	}
 }
 
-// setWatchedClusters tells each monitor host which other clusters it monitors, regardless of --limit. A monitor host
-// that this run does not configure gets only the cluster names, because the details have not been validated.
+// setWatchedClusters tells each monitor host which other clusters it monitors, regardless of --limit.
 func (p *Plan) setWatchedClusters(plays []PlannedPlay) {
 	f := p.fleet
 	inRun := map[string]bool{}
@@ -84,6 +83,7 @@ func (p *Plan) setWatchedClusters(plays []PlannedPlay) {
 	for _, cluster := range slices.Sorted(maps.Keys(f.watchers)) {
 		for _, monitor := range f.externalMonitors(cluster) {
 			watched, m := runner.Watched{Name: cluster}, f.byName[monitor.Name]
+			// The details were validated only for the monitor hosts that this run configures. The others get just the name.
 			if p.monitoring[monitor.Name] {
 				watched = f.outlineCluster(cluster)
 			}
@@ -190,8 +190,9 @@ func (f *fleet) checkWatchers() {
 				v.Problem(watchedKey, "is %s for other hosts of %s, but not for %s: set it once, in the group \"all\" or in "+
 					"another group with all hosts of the cluster", by, cluster, m.host.Name)
 			case lost >= 0:
-				v.Problem(watchedKey, "the monitor host %s of %s has no address of its own, so %s cannot allow it to connect: "+
-					"run without --limit to see what is wrong", f.members[lost].host.Name, by, cluster)
+				v.Problem(watchedKey, "the monitor host %s of %s has no address of its own, "+
+					"so cluster %s cannot allow it to connect: run without --limit to see the inventory errors of that host",
+					f.members[lost].host.Name, by, cluster)
 			case len(m.watch.By) == 0:
 				v.Problem(watchedKey, "the inventory has no cluster %q with a host in the group %s: use the cluster.name of the "+
 					"cluster that contains the monitor hosts", by, runner.Monitors)
@@ -216,8 +217,8 @@ func (p *Plan) checkMonitorPasswords(ctx context.Context) {
 	}
 }
 
-// secretsDiffer compares one secret of two hosts. It reads only that secret, and only if the hosts define it in
-// different places.
+// secretsDiffer reports whether a secret option has different values on two hosts. If both hosts get the option from
+// the same definition, the secret is not read.
 func (f *fleet) secretsDiffer(ctx context.Context, a, b *inventory.Host, role, key string) bool {
 	_, one := config.Get(a.Section(role), key)
 	_, other := config.Get(b.Section(role), key)
@@ -288,8 +289,8 @@ func (p *Plan) isForWatchers(planned PlannedPlay) bool {
 	})
 }
 
-// inviteWatchers checks that --limit includes the monitor hosts that the run needs from other clusters. If such a host
-// is included without the rest of its own cluster, it is marked as invited and runs only the monitoring plays.
+// inviteWatchers reports a problem if --limit excludes a monitor host that the run needs from another cluster. If
+// --limit includes such a host but not the rest of its cluster, the host is restricted to the monitoring plays.
 func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	o := p.options
 	if o.Limit == "" || o.Local || !slices.ContainsFunc(plays, p.isForWatchers) {
@@ -321,8 +322,8 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	}
 }
 
-// watchersOf returns two sets of cluster names: the clusters that monitor the given hosts (needed), and the clusters
-// that contain them (meant). Monitor hosts in the list are ignored.
+// watchersOf returns two sets of cluster names. The set "needed" holds the clusters that monitor the given hosts, and
+// the set "meant" holds the hosts' own clusters. Monitor hosts among the given hosts are ignored.
 func (p *Plan) watchersOf(hosts []string) (needed, meant map[string]bool) {
 	inv := p.options.Inventory
 	by := findWatchers(inv)

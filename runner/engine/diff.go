@@ -57,8 +57,8 @@ func isWrittenByPgrun(text string) bool {
 	return strings.HasPrefix(first, "#") && strings.Contains(first, "pgrun")
 }
 
-// secretLines masks text and returns the set of its lines as kept. For each line with a secret, starts maps the line's
-// first word to the text around the secret.
+// secretLines masks the secrets in text and indexes its lines. The result "kept" is the set of lines after masking. The
+// result "starts" maps the first word of each line that has a secret to the text around that secret.
 func (e *Engine) secretLines(text string) (kept map[string]bool, starts map[string]secretContext) {
 	kept, starts = map[string]bool{}, map[string]secretContext{}
 	for line := range strings.SplitSeq(text, "\n") {
@@ -94,8 +94,8 @@ func hideSimilarLines(text string, kept map[string]bool, starts map[string]secre
 	return strings.Join(slices.CompactFunc(lines, func(a, b string) bool { return a == anotherValue && b == a }), "\n")
 }
 
-// hideLine masks the value in a line of the old content if the matching new line contains a secret. Lines match if they
-// begin the same way.
+// hideLine masks the value in a line on the old side of a diff, if a line on the new side begins the same way and
+// contains a secret.
 func hideLine(line string, starts map[string]secretContext) (shown string, alike bool) {
 	word := firstWord(line)
 	secret, alike := starts[word]

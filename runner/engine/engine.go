@@ -69,8 +69,8 @@ func (e *Engine) Reader() modules.Reader {
 // Excuses reports whether check mode has skipped a change that could explain why the role failed to read something.
 func (e *Engine) Excuses(role string) bool { return e.pending.mayExplainFailure(role) }
 
-// Look calls the read-only function do with the timeout LookLimit. The argument what names the operation in the timeout
-// error.
+// Look runs a read-only operation with the timeout LookLimit. If it times out, the error names the operation by the
+// "what" argument.
 func (e *Engine) Look(ctx context.Context, what string, do func(ctx context.Context) error) error {
 	defer e.beginOperation(LookLimit)()
 	late := fmt.Errorf("%s timed out after %s", what, LookLimit)

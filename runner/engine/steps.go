@@ -142,13 +142,13 @@ func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Eve
 	return result, err
 }
 
-// wouldWait returns the check-mode result of a step that waits for a condition. The step is normally shown as skipped.
-// It is shown as changed if the condition is unmet and no unapplied change explains why.
+// wouldWait returns the check-mode result of a step that waits for a condition.
 func (s *steps) wouldWait(change *modules.Change) runner.Event {
 	result := runner.Event{State: runner.Skipped, Why: "would wait: " + change.Summary}
 	switch {
 	case s.pending.mayExplainFailure(s.role):
 		s.pending.add(s.role, change)
+	// No pending change would satisfy the condition, so report the step as changed.
 	case change.Unmet:
 		s.pending.add(s.role, change)
 		result.State = runner.Changed

@@ -19,8 +19,9 @@ const (
 	ExitInterrupted = 130
 )
 
-// ExitCode returns the exit code for the most severe of the failure kinds. From most to least severe, the codes are
-// 130, 1, 2, 6, 5, 3. An unknown kind counts as a failed host. Without a failure the code is ExitWouldChange or ExitOK.
+// ExitCode returns the exit code for the most severe kind of failure in kinds. In descending severity, the codes are
+// 130, 1, 2, 6, 5, 3. An unknown kind is treated as a host failure. If nothing failed, the code is ExitWouldChange or
+// ExitOK.
 func ExitCode(kinds map[string]bool, wouldChange bool) int {
 	codes := map[string]int{
 		runner.KindInterrupted: ExitInterrupted, runner.KindInternal: ExitInternal, runner.KindRefused: ExitRefused,

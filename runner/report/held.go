@@ -63,9 +63,10 @@ func (h *lineMerger) add(host string, s lineContent, steps int, took int64, now 
 	return len(h.lines) >= maxPending || h.bytes >= maxPendingBytes
 }
 
-// findOrInsert returns a buffered line with the content s, inserting one if needed. To keep the host's lines in order,
-// it searches only after the host's previous line. Lines that differ only in their diff stay adjacent.
+// findOrInsert returns a buffered line with the content s, inserting one if needed.
 func (h *lineMerger) findOrInsert(host string, s lineContent) *pendingLine {
+	// To keep the host's lines in order, search only after its previous line. Keep lines adjacent if they differ only in
+	// their diff.
 	after := slices.Index(h.lines, h.last[host]) + 1
 	at := after
 	for i, line := range h.lines[after:] {

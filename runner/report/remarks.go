@@ -42,8 +42,8 @@ type remark struct {
 	text  string
 }
 
-// mergeLines returns the remarks as lines. Identical warnings are always merged. Other identical remarks are merged
-// only if they are adjacent and there would otherwise be too many lines.
+// mergeLines converts the remarks to lines, merging identical warnings. If there are too many lines, it also merges
+// other remarks that are identical and adjacent.
 func (r *remarks) mergeLines(text func(runner.Event) string) []remark {
 	var list []remark
 	known := map[string]int{}

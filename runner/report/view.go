@@ -112,13 +112,13 @@ func (v *view) formatStep(e runner.Event) string {
 	return ""
 }
 
-// formatSkipped shows a skipped step. With --check, a step is skipped if its result cannot be predicted. Such steps are
-// shown only after another step has reported a change.
+// formatSkipped returns the output for a skipped step, or "" if there is nothing to show yet.
 func (v *view) formatSkipped(e runner.Event) string {
 	if v.Verbose || v.Check && v.changes || e.Output != "" {
 		return v.queueLine(e, lineContent{state: "skipped", color: cyan, text: stepTitle(e) + inParens(e.Why),
 			below: v.formatOutput(e.Output)})
 	}
+	// --check skips the steps whose result it cannot predict. Hold them back until another step reports a change.
 	if v.Check && len(v.skipped) < maxPending {
 		v.skipped = append(v.skipped, e)
 	}

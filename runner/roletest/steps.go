@@ -73,8 +73,8 @@ func (s *Steps) recordEvent(e runner.Event) {
 	}
 }
 
-// isBuiltInRole reports whether a role is part of pgrun. Only built-in roles are checked by strictEngine; a custom role
-// may leave owner, group and mode unset.
+// isBuiltInRole reports whether a role is part of pgrun. Tests require built-in roles to set the owner, group and mode
+// of every file; custom roles are exempt.
 func isBuiltInRole(role runner.Role) bool {
 	kind := reflect.Indirect(reflect.ValueOf(role)).Type()
 	return strings.HasPrefix(kind.PkgPath(), "github.com/pgrun/pgrun/roles/")

@@ -157,14 +157,15 @@ type limits struct {
 	perServer    int           // concurrent handshakes with one sshd
 }
 
-// defaultLimits returns the limits used outside tests. By default, sshd drops connections when more than 10 are waiting
-// to log in (MaxStartups). perServer is 8 rather than 10, because sshd also counts some closed connections.
+// defaultLimits returns the timeouts and connection limits used outside tests.
 func defaultLimits() limits {
 	return limits{
 		dial: 10 * time.Second, handshake: 15 * time.Second,
 		keepalive: 15 * time.Second, silence: 45 * time.Second,
 		start: 30 * time.Second, install: 2 * time.Minute, stall: 30 * time.Second,
-		lock:  5 * time.Second, // other runs hold this lock for only milliseconds
+		lock: 5 * time.Second, // other runs hold this lock for only milliseconds
+		// By default, sshd drops connections when more than 10 are waiting to log in (MaxStartups). perServer stays below 10,
+		// because sshd also counts some closed connections.
 		retry: 300 * time.Millisecond, maxRetryWait: 10 * time.Second, retries: 4, perServer: 8,
 	}
 }

@@ -30,8 +30,7 @@ type outcome struct {
 	err    error
 }
 
-// runHandshake exchanges keys and logs in. This can block indefinitely, for example while an agent waits for a security
-// key, and x/crypto/ssh has no timeout. The login therefore runs in a goroutine that is abandoned on timeout.
+// runHandshake exchanges keys and logs in, with a timeout.
 func (d *Dialer) runHandshake(ctx context.Context, raw net.Conn, t *openssh.Target) (client *ssh.Client, cut bool,
 	err error) {
 	limit := d.limits.handshake
@@ -44,6 +43,8 @@ func (d *Dialer) runHandshake(ctx context.Context, raw net.Conn, t *openssh.Targ
 	defer stop()
 	l := &login{target: t}
 	done := make(chan outcome, 1)
+	// x/crypto/ssh has no timeout and can block forever, for example while an agent waits for a security key. Log in from
+	// a goroutine that can be abandoned.
 	go func() { done <- d.logIn(l, raw) }()
 	var result outcome
 	select {

@@ -119,7 +119,7 @@ func (h *hostKeys) explainError(t *openssh.Target, key ssh.PublicKey, err error)
 	case errors.As(err, &typed):
 		return typed
 	case errors.As(err, &revoked):
-		return unreachableError("the key must not be used any more: find out why the host still has it",
+		return unreachableError("find out why the host still uses a revoked key, and replace the key",
 			"%s presents a revoked host key: %s (%s:%d)", t.KeyName, formatFingerprint(key), h.origin(revoked.Revoked.Filename),
 			revoked.Revoked.Line)
 	case errors.As(err, &keyError) && len(keyError.Want) > 0:

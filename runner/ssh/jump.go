@@ -29,8 +29,8 @@ type jump struct {
 	err    error
 }
 
-// lastJumpHost returns the connection to the last jump host on the way to t, or nil if t is dialled directly. The
-// result server identifies the sshd that this login counts against (MaxStartups).
+// lastJumpHost returns the connection to the last jump host on the way to t, or nil if t is dialled directly. It also
+// returns a key for the sshd, which the caller uses to limit concurrent logins (MaxStartups).
 func (d *Dialer) lastJumpHost(ctx context.Context, t *openssh.Target) (client *ssh.Client, server string, err error) {
 	if len(t.Via) == 0 {
 		return nil, t.Address(), nil

@@ -121,13 +121,13 @@ func stampOf(path string) stamp {
 	return stamp{size: info.Size(), modified: info.ModTime().UnixNano()}
 }
 
-// acceptKey adds the key of an unknown host to known_hosts. Another run may be adding the same host, so acceptKey locks
-// the file and rereads it if it has changed. Connections to known hosts do not wait for this lock.
+// acceptKey adds the key of an unknown host to known_hosts.
 func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
 	if err := checkKnownHostsFile(h.files[0]); err != nil {
 		return unreachableError("set UserKnownHostsFile to a file named known_hosts, or add the key yourself",
 			"cannot save the host key of %s: %w", t.KeyName, err)
 	}
+	// Connections to known hosts do not wait for this lock.
 	h.accepting.Lock()
 	defer h.accepting.Unlock()
 	file, err := h.openLocked()
@@ -137,6 +137,7 @@ func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicK
 			err)
 	}
 	defer file.Close()
+	// Another run may have added the same host before this run locked the file.
 	if err := h.recheckKey(t, remote, key); !skeema.IsHostUnknown(err) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -249,7 +250,8 @@ func checkKnownHostsFile(path string) error {
 		return err
 	}
 	if !hasOnlyHostKeys(text) {
-		return fmt.Errorf("%s does not look like a known_hosts file: it has another name and holds more than host keys", path)
+		return fmt.Errorf("%s does not look like a known_hosts file: it has an unusual name and lines that are not host keys",
+			path)
 	}
 	return nil
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// sudoOptions returns the options for sudo. The password prompt is set to token + "%%:", which sudo prints with a
-// single %. An echo of the command line therefore cannot be mistaken for the prompt.
+// sudoOptions returns the command-line options for sudo.
 func (c *Client) sudoOptions(token string) []string {
 	if !c.password.IsSet() {
 		return []string{"-n"}
 	}
+	// sudo prints %% as a single %, so an echo of the command line cannot be mistaken for the prompt.
 	return []string{"-S", "-p", token + "%%:"}
 }
 
@@ -50,12 +50,12 @@ func (p *prompter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// finish stops answering prompts, and reports whether sudo rejected the password. A rejection does not always cause a
-// second prompt: sudoers may set passwd_tries=1.
+// finish stops answering prompts, and reports whether sudo rejected the password.
 func (p *prompter) finish() (rejected bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.over = true
+	// With passwd_tries=1 in sudoers, sudo does not prompt again after a wrong password, so check stderr too.
 	return p.prompts > 1 || p.prompts == 1 && strings.Contains(p.stream.Stderr(), "incorrect password")
 }
 

@@ -31,7 +31,7 @@ func (c *Client) uploadFile(ctx context.Context, content []byte, path string) er
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(context.Cause(stalled), errStalled):
-		return unreachableError("the host's disk or the network may be blocked",
+		return unreachableError("check the host for a hung disk or a stalled network",
 			"%s: the upload of the worker made no progress for %s", c.target, watch.limit)
 	case err == nil:
 		return nil
@@ -72,9 +72,9 @@ func (c *Client) uploadSFTP(content io.Reader, path string) error {
 
 const maxInFlight = 64 // packets of 32 KiB: the window of OpenSSH
 
-// inFlight returns how many SFTP packets to send concurrently: just enough to fill a 64 MB/s link. On a low-latency
-// link, more packets would cost half a second while sshd grows its buffers.
+// inFlight returns how many SFTP packets to send concurrently: just enough to fill a 64 MB/s link.
 func inFlight(roundTrip time.Duration) int {
+	// On a low-latency link, more packets would delay the upload by half a second while sshd grows its buffers.
 	return min(max(int(2*roundTrip/time.Millisecond), 8), maxInFlight)
 }
 

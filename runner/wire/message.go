@@ -261,8 +261,8 @@ type Pieces struct {
 	buffered []byte
 }
 
-// Take reassembles a body that was split across frames. It buffers the chunk passed as more. A non-empty *body is the
-// last chunk, and Take replaces it with the complete body.
+// Take reassembles a body that was split across frames. Call it with each frame's More and Body fields. On the last
+// frame, which has a non-empty body, it replaces *body with the complete content.
 func (p *Pieces) Take(more []byte, body *[]byte) error {
 	if p.Most > 0 && len(p.buffered)+len(more)+len(*body) > p.Most {
 		return fmt.Errorf("%w: a body of more than %d MiB", ErrFrame, p.Most>>20)

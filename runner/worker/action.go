@@ -73,13 +73,13 @@ func (s *session) surveyAction(ctx context.Context, a wire.Action) wire.Surveyed
 	return result
 }
 
-// failedSurvey returns the reply for when the host cannot determine whether it needs an action. If a change that check
-// mode did not apply may be the cause, the action is shown as skipped.
+// failedSurvey returns the reply to send when the host cannot determine whether it needs an action.
 func (s *session) failedSurvey(ctx context.Context, a wire.Action, result wire.Surveyed, err error) wire.Surveyed {
 	if !s.engine.Excuses(a.Role) || ctx.Err() != nil {
 		result.Failure = s.engine.Fail(ctx, a.Role, a.Name, "check whether "+a.Name+" is due", err)
 		return result
 	}
+	// The cause may be a change that check mode did not apply, so show the action as skipped.
 	s.engine.Tell(runner.Event{
 		Event: runner.EventStep, Role: a.Role, Action: a.Name, Step: a.Name, State: runner.Skipped,
 		Why: "unknown until the steps above are applied",
@@ -87,12 +87,12 @@ func (s *session) failedSurvey(ctx context.Context, a wire.Action, result wire.S
 	return wire.Surveyed{}
 }
 
-// checkEarlyGate runs the action's precondition check (Action.Early) and returns its failure, if any. With --local it
-// returns nil, because the action then waits for its preconditions instead of failing.
+// checkEarlyGate runs the action's precondition check (Action.Early) and returns its failure, if any.
 func (s *session) checkEarlyGate(ctx context.Context, a wire.Action) *runner.Failure {
 	var err error
 	_ = engine.Guard(func() error {
 		action, target, notFound := s.prepareAction(a)
+		// With --local (setup.Wait), skip the check: the action waits for its preconditions instead of failing.
 		if notFound != nil || action.Early == nil || s.setup.Wait {
 			return notFound
 		}
@@ -244,7 +244,7 @@ func (s *session) reportUnchanged(a wire.Action, why string) {
 // that died during another host's rolling step.
 const hostDownTimeout = time.Minute
 
-// waitForGate repeats the safety check gate until it passes or limit expires. The check runs at least once.
+// waitForGate repeats a safety check until it passes or the time limit expires. The check runs at least once.
 func (s *session) waitForGate(ctx context.Context, step string, limit time.Duration, a wire.Action, gate gateFunc,
 	t *runner.Target) error {
 	began, reported := time.Now(), ""

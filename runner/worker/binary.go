@@ -96,8 +96,8 @@ func howToBuild(this *debug.BuildInfo, goos, goarch, path string) string {
 		env, this.Path, this.Main.Version, goos, goarch, name, path)
 }
 
-// otherVersion returns the version of the binary at path if it is known to differ from the running binary's version.
-// The wire protocol would not detect the mismatch.
+// otherVersion returns the version of the binary at path if it differs from the running binary's version. It returns ""
+// if the versions are equal or unknown. This check is needed because the wire protocol does not detect a mismatch.
 func otherVersion(this *debug.BuildInfo, path string) string {
 	other, err := buildinfo.ReadFile(path)
 	if err != nil || versionOf(this) == "" || versionOf(other) == versionOf(this) {

@@ -28,8 +28,8 @@ func lockedError(f *os.File) error {
 		readOwner(f))}
 }
 
-// takeLock takes the host lock. Runs in check mode set shared, and can hold the lock together. If another run holds the
-// lock, takeLock fails at once, unless wait is set: then it retries until ctx is canceled.
+// takeLock takes the host lock. Several runs in check mode can hold it at once by passing shared. If the lock is busy
+// and wait is true, takeLock retries until ctx is canceled. If wait is false, it fails at once.
 func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Closer, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("cannot create the lock directory: %w", err)

@@ -128,7 +128,7 @@ func (b *outbox) trySend(reply wire.Reply) {
 // abandon drops all further replies, because the controller no longer reads them.
 func (b *outbox) abandon() { b.once.Do(func() { close(b.gone) }) }
 
-// close waits until all replies are written, unless the controller no longer reads them.
+// close waits until all replies are written or the controller stops reading them.
 func (b *outbox) close() {
 	close(b.closing)
 	select {

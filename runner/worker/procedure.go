@@ -124,7 +124,8 @@ func (s *session) checkRunAllowed(ctx context.Context, j *runner.Journal, run wi
 	return refusal
 }
 
-// reportProcedure reports a procedure in progress. It counts as a fault until the cluster is fully usable again.
+// reportProcedure adds an unfinished procedure, such as a restore, to the cluster's status. The procedure is shown as a
+// fault until the cluster is fully usable again.
 func (s *session) reportProcedure(j *runner.Journal) {
 	if j == nil {
 		return

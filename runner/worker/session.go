@@ -116,7 +116,7 @@ func (s *session) handleWork(ctx context.Context, r wire.Request) {
 	}
 }
 
-// replyWithDone is like runAndReply, for work that is answered with Done.
+// replyWithDone runs work and sends its result to the controller in a Done reply.
 func (s *session) replyWithDone(ctx context.Context, work func() *runner.Failure) {
 	s.runAndReply(ctx, func() wire.Reply { return wire.Reply{Done: &wire.Done{Failure: work()}} })
 }
@@ -229,7 +229,7 @@ func (s *session) findPeer(name string) runner.Peer {
 	return runner.Peer{}
 }
 
-var errNoOtherHost = errors.New("with --local a run reaches no other host")
+var errNoOtherHost = errors.New("with --local no other host can be contacted")
 
 // runTasks runs the tasks in the body of a request.
 func (s *session) runTasks(ctx context.Context, body []byte) wire.Reply {

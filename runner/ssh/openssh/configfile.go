@@ -83,14 +83,14 @@ func checkSource(path string, before, after *proxy) error {
 	return nil
 }
 
-// applyKeyword applies one ssh_config line from a block that matches the host. Unknown keywords are ignored. So is
-// StrictHostKeyChecking=accept-new, because pgrun has its own flag for that. An unsupported ProxyCommand is an error.
+// applyKeyword applies one ssh_config line if its block matches the host.
 func (c configFiles) applyKeyword(s *settings, where, key string, values []string, active bool) error {
 	if !active {
 		return nil
 	}
 	err := s.set(key, values)
 	switch {
+	// Ignore unknown keywords. Also ignore StrictHostKeyChecking=accept-new: pgrun has its own flag for that.
 	case err == nil || errors.Is(err, errOption) || errors.Is(err, errAcceptNew):
 		return nil
 	case strings.EqualFold(key, "StrictHostKeyChecking"), strings.EqualFold(key, "UserKnownHostsFile"),

@@ -127,7 +127,7 @@ func (p *proxy) parseProxyCommand(value string) error {
 // it logs in to.
 func (a *arguments) jumpChain() ([]hop, error) {
 	if a.forwards != "%h:%p" && a.forwards != "[%h]:%p" {
-		return nil, errors.New("no -W %h:%p")
+		return nil, errors.New("the option -W %h:%p is missing")
 	}
 	if len(a.operands) != 1 {
 		return nil, errors.New("expected exactly one host")
@@ -143,7 +143,7 @@ func (a *arguments) jumpChain() ([]hop, error) {
 		return []hop{last}, nil
 	}
 	if a.proxy.command != "" {
-		return nil, errors.New("a nested ProxyCommand, which belongs in ~/.ssh/config")
+		return nil, errors.New("move the nested ProxyCommand to ~/.ssh/config")
 	}
 	last.with.proxy = nil
 	return append(a.proxy.hops, last), nil

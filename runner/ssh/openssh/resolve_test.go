@@ -176,14 +176,14 @@ func TestUnsupportedOptionsAreNamed(t *testing.T) {
 		"port":            {[]string{"-p", "70000"}, `"70000" is not a port`},
 		"timeout":         {[]string{"-o", "ConnectTimeout=soon"}, "not a number of seconds"},
 		"other command":   {[]string{"-o", "ProxyCommand=nc %h %p"}, ""},
-		"unforwarded":     {[]string{"-o", "ProxyCommand=ssh -W db1:22 bastion"}, "no -W %h:%p"},
+		"unforwarded":     {[]string{"-o", "ProxyCommand=ssh -W db1:22 bastion"}, "the option -W %h:%p is missing"},
 		"two hosts":       {[]string{"-o", "ProxyCommand=ssh -W %h:%p a b"}, "expected exactly one host"},
 		"no check at hop": {[]string{"-o", `ProxyCommand="ssh -o StrictHostKeyChecking=no -W %h:%p a"`}, "always checks host keys"},
 		"shell":           {[]string{"-o", "ProxyCommand=ssh -W %h:%p a; reboot"}, "ProxyCommand"},
 		"open quote":      {[]string{"-o", "ProxyCommand=nc '%h"}, "a quote is not closed"},
 		"token":           {[]string{"-o", "ProxyCommand=nc %x"}, `"%x" is not a valid token`},
 		"last percent":    {[]string{"-o", "ProxyCommand=nc %"}, `"%" is not a valid token`},
-		"hop by command":  {[]string{"-o", "ProxyCommand=ssh -W %h:%p -oProxyCommand=nc a"}, "a nested ProxyCommand"},
+		"hop by command":  {[]string{"-o", "ProxyCommand=ssh -W %h:%p -oProxyCommand=nc a"}, "move the nested ProxyCommand"},
 		"bad hop":         {[]string{"-J", "a,@"}, "[user@]host[:port]"},
 	}
 	r := Resolver{Machine: home(t, nil)}

@@ -63,8 +63,8 @@ func (s *settings) set(key string, values []string) error {
 	return checkIgnorable(key, value)
 }
 
-// stringField returns the field that stores a keyword's value, or nil unless the value is a plain string that needs no
-// validation.
+// stringField returns the field that stores a keyword's value, if that value is a plain string that needs no
+// validation. For other keywords it returns nil.
 func (s *settings) stringField(key string) *string {
 	switch strings.ToLower(key) {
 	case "hostname":
