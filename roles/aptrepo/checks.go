@@ -122,7 +122,7 @@ func validateURI(v *runner.View, uri string) {
 	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
 		v.Problem("uris", "%q is not an http or https address", uri)
 	case u.User != nil:
-		v.Problem("uris", "must not hold a password: put it into /etc/apt/auth.conf.d on the hosts")
+		v.Problem("uris", "must not hold a password: put the password into /etc/apt/auth.conf.d on the hosts")
 	}
 }
 

@@ -52,7 +52,7 @@ type permissionWalker struct {
 	entries int
 }
 
-// checkParents checks the directory and all its parents. A missing one is harmless.
+// checkParents checks that only root can modify dir and its parents. It ignores directories that do not exist.
 func (w *permissionWalker) checkParents(ctx context.Context, dir string) (string, error) {
 	place := "/"
 	for _, part := range strings.Split(path.Clean(dir), "/") {
@@ -108,10 +108,11 @@ func (w *permissionWalker) checkContents(ctx context.Context, dir string) (strin
 // plainPath matches paths that need no shell quoting.
 var plainPath = regexp.MustCompile(`^/[A-Za-z0-9/._+~:=@%-]*$`)
 
-// whyInsecure returns how a user other than root could change a path, and how to fix that. The suggested command never
-// contains an unusual file name: an attacker could have chosen the name, and operators paste the command into a shell.
+// whyInsecure describes how a user other than root could modify the path, and how to prevent that.
 func whyInsecure(place string, stat *modules.Stat) string {
 	own, shut := "chown root:root "+place, "chmod go-w "+place
+	// Keep unusual file names out of the suggested command: an attacker could have chosen the name, and operators paste
+	// the command into a shell.
 	if !plainPath.MatchString(place) {
 		place, own, shut = fmt.Sprintf("%+q", place), "remove it", "remove it"
 	}

@@ -166,10 +166,10 @@ func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
 // pgdgURI is the default repository URL for the source "pgdg".
 const pgdgURI = "https://apt.postgresql.org/pub/repos/apt"
 
-// Offered returns the version of a package that apt would install. It returns "" if that is not known yet, because apt
-// has no package lists or is not yet configured with the inventory's source. It also returns "" on a guest (a host on
-// another cluster's machine), where the other cluster manages the packages.
+// Offered returns the version of a package that apt would install, or "" if unknown. The version is unknown until apt
+// has the inventory's package source and its package lists.
 func Offered(ctx context.Context, o *runner.Observer, name string) (string, error) {
+	// A guest runs on another cluster's machine, and that cluster manages the packages.
 	if o.Host.Guest() {
 		return "", nil
 	}

@@ -135,9 +135,7 @@ func parseStanzas(text string) []source {
 	return list
 }
 
-// installAll installs, in one step, the packages of all roles that this run applies to the host. If any role rejects
-// the host, installAll does nothing and leaves the installation to the individual roles. The run then fails at the role
-// that rejects the host.
+// installAll installs, in one step, the packages of all roles that this run applies to the host.
 func installAll(ctx context.Context, t *runner.Target) error {
 	list, err := t.Installations(ctx)
 	var together apt.Together
@@ -145,6 +143,7 @@ func installAll(ctx context.Context, t *runner.Target) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil:
+		// A role rejects the host. Let each role install its own packages, so that the run fails at that role.
 		t.Skip(ctx, together.String(), "each role installs its own, since one cannot: "+err.Error())
 		return nil
 	}

@@ -154,7 +154,8 @@ func (r *Role) validatePeers(v *runner.View) {
 			continue
 		}
 		if other.PostgresVersion != r.PostgresVersion {
-			v.Problem("postgres_version", "is %d here and %d on %s: all members of a cluster run one major version", r.PostgresVersion, other.PostgresVersion, p.Name)
+			v.Problem("postgres_version", "is %d here and %d on %s: all database hosts must run the same major version",
+				r.PostgresVersion, other.PostgresVersion, p.Name)
 		}
 		if networks := r.sortedNetworks(); !slices.Equal(networks, other.Networks) {
 			v.Problem("networks", "is %v here and %v on %s: some clients would be rejected after a leader change",

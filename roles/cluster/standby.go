@@ -64,7 +64,7 @@ func (s *Source) addHost(host string) error {
 	if address, _ := netip.ParseAddr(strings.Trim(host, "[]")); address.Is6() && host[0] == '[' {
 		host = address.WithZone("").String()
 	} else if !sourceHost.MatchString(host) {
-		return errors.New("a host is neither a name nor an address; an IPv6 address needs brackets")
+		return errors.New("the URI has an invalid host name or address; an IPv6 address needs brackets")
 	}
 	s.Hosts = append(s.Hosts, host)
 	return nil

@@ -28,13 +28,13 @@ func TestParseSource(t *testing.T) {
 func TestParseSourceRefuses(t *testing.T) {
 	for uri, want := range map[string]string{
 		"host=old":                         "postgresql://HOST",
-		"postgresql://":                    "neither a name nor an address",
+		"postgresql://":                    "invalid host name or address",
 		"postgresql://me:hush@old":         "leave out the user",
 		"postgresql://old?password=hush":   "only option",
 		"postgresql://a:1,b:2":             "same port",
 		"postgresql://old:99999":           "port",
 		"postgresql://fd00::1":             "brackets",
-		"postgresql://old user=x":          "neither a name nor an address",
+		"postgresql://old user=x":          "invalid host name or address",
 		"postgresql://old?sslmode=disable": `is not supported: use "prefer"`,
 	} {
 		_, err := cluster.ParseSource(uri)

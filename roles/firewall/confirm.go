@@ -24,9 +24,8 @@ const (
 	rollbackPath = "/run/pgrun/firewall-before.nft"
 )
 
-// loadWithRollback loads rules and returns the kernel's listing of them. It rolls back unless confirm returns nil in
-// time. The rollback timer runs from before the load until the confirmation, so unconfirmed rules never stay, even if
-// this process dies.
+// loadWithRollback loads the rules in text and returns the kernel's listing of them. If confirm fails or times out, the
+// previous rules are restored.
 func loadWithRollback(ctx context.Context, h modules.Host, text string,
 	confirm func(context.Context) error) (listed string, err error) {
 	if err := rollBackLeftover(ctx, h); err != nil {
@@ -36,6 +35,7 @@ func loadWithRollback(ctx context.Context, h modules.Host, text string,
 	if err != nil {
 		return "", err
 	}
+	// Start the timer first, so that unconfirmed rules are rolled back even if this process dies.
 	if err := startRollbackTimer(ctx, h, deleteTable+before); err != nil {
 		return "", err
 	}
@@ -108,14 +108,15 @@ func rollBackNow(ctx context.Context, h modules.Host) error {
 // rollbackCommand returns the command that loads the previous rules.
 func rollbackCommand() []string { return []string{"/usr/sbin/nft", "--file", rollbackPath} }
 
-// connectivityCheck returns a function that verifies that the controller can reconnect to the host and that the other
-// hosts still respond. Both tests are needed, since the controller and the other hosts may use different routes.
-// connectivityCheck also runs both tests once before any change, as a baseline. With --local, inbound access is not
-// tested.
+// connectivityCheck returns a function to call after the rules change. That function verifies that the controller can
+// still connect to this host, and that this host can still reach the other hosts.
 func (m loadStep) connectivityCheck(ctx context.Context, h modules.Host) (func(context.Context) error, error) {
+	// Run both tests before any change, as a baseline. Both are needed, since the controller and the other hosts may use
+	// different routes.
 	bounded, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	err := m.target.Reach(bounded)
+	// With --local, inbound access cannot be tested.
 	alone := errors.Is(err, runner.ErrNobodyOutside)
 	if err != nil && !alone {
 		return nil, modules.Hint(fmt.Errorf("pgrun cannot connect to this host a second time, "+

@@ -17,10 +17,10 @@ import (
 // deleteTable removes the table, and succeeds even if it does not exist.
 const deleteTable = "table inet pgrun\ndelete table inet pgrun\n"
 
-// listTable returns the table as the kernel has it, or "" if there is none. The format differs between nftables
-// versions. Protocols are listed by number, so that the listing does not change if the host learns the protocol names
-// later.
+// listTable returns the kernel's listing of pgrun's nftables table, or "" if the table does not exist. The format
+// differs between nftables versions.
 func listTable(ctx context.Context, r modules.Reader) (string, error) {
+	// List protocols by number, so that the listing does not change if the host learns their names later.
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"nft", "--stateless", "--numeric-protocol", "list", "table", "inet", "pgrun"}})
 	var exit *modules.ExitError
 	switch {
@@ -81,9 +81,7 @@ type loadStep struct {
 
 func (m loadStep) String() string { return "firewall " + rulesPath }
 
-// Check compares the rules file with the desired rules, and uses a checksum in that file to detect changes to the
-// kernel's rules. It takes the earlier rules from the file, because the kernel may hold unconfirmed rules from a killed
-// run.
+// Check returns a change if the rules file or the kernel's rules differ from the desired rules.
 func (m loadStep) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	now, err := listTable(ctx, r)
 	if err != nil {
@@ -93,12 +91,14 @@ func (m loadStep) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	// Take the earlier rules from the file, because the kernel may hold unconfirmed rules from a killed run.
 	before, intact := stripSeal(string(file))
 	ruleset := m.ruleset
 	if intact {
 		ruleset = ruleset.mergeEarlier(before, m.keep)
 	}
 	text := ruleset.renderTable()
+	// The file includes a checksum of the kernel's listing, so this also detects changes in the kernel.
 	if string(file) == addSeal(text, now) {
 		return nil, nil
 	}

@@ -159,7 +159,7 @@ func (r *Role) Validate(v *runner.View) {
 			v.Problem(key+".port", "%d is not a port: use a number between 1 and 65535", o.Port)
 		}
 		if o.Protocol != "" && o.Protocol != "tcp" && o.Protocol != "udp" {
-			v.Problem(key+".protocol", "%q is neither tcp nor udp", o.Protocol)
+			v.Problem(key+".protocol", "%q is not a supported protocol: use \"tcp\" or \"udp\"", o.Protocol)
 		}
 		if len(o.Networks) == 0 {
 			v.Problem(key+".networks", "lists no networks that may reach port %d: set networks: [10.0.0.0/16], or [0.0.0.0/0, "+

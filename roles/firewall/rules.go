@@ -150,10 +150,8 @@ func (l rules) renderTable() string {
 // sourcesPattern matches a rule's source addresses. A rule without them admits everyone.
 var sourcesPattern = regexp.MustCompile(`saddr \{ (.*?) \}`)
 
-// keepLockedOut narrows an earlier rule to the inventory hosts that the new rules would lock out, or returns "" if
-// there are none. A host that has left a group needs this access because its services keep running: a former balancer's
-// HAProxy, for example, still routes to the database hosts. If partial is true, addresses outside the inventory are
-// kept too, since a host that this run skips may still use its old address.
+// keepLockedOut narrows an earlier accept rule to the inventory hosts that the new rules would block. It returns "" if
+// there are no such hosts. partial means that this run skips some hosts.
 func (l rules) keepLockedOut(v *runner.View, rule string, partial bool) string {
 	found := sourcesPattern.FindStringSubmatch(rule)
 	if found == nil {
@@ -165,7 +163,10 @@ func (l rules) keepLockedOut(v *runner.View, rule string, partial bool) string {
 		if err != nil { // not a single address but a network, which the operator manages
 			continue
 		}
+		// A host that has left a group still needs access, because its services keep running. A former balancer's HAProxy,
+		// for example, still routes to the database hosts.
 		known := slices.ContainsFunc(v.Peers(), func(p runner.Peer) bool { return p.Address.Unmap().WithZone("") == address })
+		// A partial run also keeps addresses outside the inventory: a skipped host may still use its old address.
 		if (known || partial) && !l.isAllowed(address, ruleTarget(rule)) {
 			out = append(out, source)
 		}
@@ -196,8 +197,8 @@ func (l rules) isAllowed(address netip.Addr, to string) bool {
 // acceptLine matches the accept rules with a comment in pgrun's rules file.
 var acceptLine = regexp.MustCompile(`(?m)^\t\t(.* accept comment ".*")$`)
 
-// mergeEarlier returns l plus the earlier rules. It parses those from the argument before, and passes each through the
-// function keep. All are accept rules, so their order does not matter.
+// mergeEarlier returns l plus the accept rules of the previous rules file. The keep callback may narrow each of those
+// rules, or return "" to drop it.
 func (l rules) mergeEarlier(before string, keep func(rule string) string) rules {
 	var more rules
 	for _, found := range acceptLine.FindAllStringSubmatch(before, -1) {
@@ -211,6 +212,7 @@ func (l rules) mergeEarlier(before string, keep func(rule string) string) rules 
 	if len(more) == 0 {
 		return l
 	}
+	// The order of accept rules does not matter.
 	return slices.Concat(l, rules{"# From before. They end when no service needs them any more."}, more)
 }
 
@@ -234,10 +236,8 @@ func ruleTarget(rule string) string {
 	return name
 }
 
-// stillNeeded returns a filter that reduces an earlier rule to the part still needed at the end of a run. There are
-// three reasons to keep a rule. A service that was removed from the inventory runs until someone stops it. A service
-// whose restart was postponed still uses its old port. And a host that this run did not move to its new address still
-// connects from the old one.
+// stillNeeded returns a filter for the previous firewall rules. The filter returns the part of a rule that is still
+// needed after this run, or "" to drop the rule.
 func (l rules) stillNeeded(ctx context.Context, o *runner.Observer) (func(rule string) string, error) {
 	listening := map[string]map[int]service.Socket{}
 	for what, protocol := range map[string]string{"tcp dport": "tcp", "udp dport": "udp", "meta l4proto": "raw"} {
@@ -266,6 +266,8 @@ func (l rules) stillNeeded(ctx context.Context, o *runner.Observer) (func(rule s
 		case here:
 			return l.keepLockedOut(o.View, rule, partial)
 		case partial, listens:
+			// The port may still be in use. A service that was removed from the inventory runs until someone stops it, and a
+			// service whose restart was postponed keeps its old port.
 			return rule
 		}
 		return ""

@@ -30,7 +30,8 @@ func (r *Role) isSSHUntested(ssh sshAccess) bool {
 	return len(r.SSHNetworks) > 0 && !ssh.from.IsValid()
 }
 
-// buildRuleset returns the desired rules and the SSH access. It refuses rules that would lock the operator out.
+// buildRuleset returns the desired firewall rules, and a description of how the host is reached by SSH. It fails if the
+// rules would lock the operator out.
 func (r *Role) buildRuleset(ctx context.Context, o *runner.Observer) (rules, sshAccess, error) {
 	ssh, err := findAccess(ctx, o)
 	if err != nil {
@@ -101,11 +102,11 @@ func parseConnection(value string) (sshAccess, error) {
 	return sshAccess{ports: []int{port}, from: from.Unmap().WithZone("")}, err
 }
 
-// configuredPorts queries sshd's configuration. `sshd -T` needs the runtime state of a running sshd, which a
-// socket-activated sshd lacks before its first connection. `sshd -G` works without that state, but exists only in newer
-// versions.
+// configuredPorts returns the ports that sshd is configured to listen on.
 func configuredPorts(ctx context.Context, r modules.Reader) ([]int, error) {
 	var failed error
+	// `sshd -T` needs runtime state, which a socket-activated sshd lacks before its first connection. `sshd -G` works
+	// without that state, but exists only in newer versions.
 	for _, option := range []string{"-T", "-G"} {
 		result, err := r.Query(ctx, modules.Command{Argv: []string{"sshd", option, "-C", "user=root,host=localhost,addr=127.0.0.1"}})
 		if err != nil {
@@ -196,8 +197,7 @@ func probeAll(ctx context.Context, all []neighbour) (responding, unreachable []n
 	return responding, unreachable
 }
 
-// peerNeighbours returns the other inventory hosts that this host must reach. Each is probed on a port that this host
-// needs. A refused connection counts as a response: the service may not be running yet.
+// peerNeighbours returns a TCP probe for each other inventory host that this host must reach.
 func peerNeighbours(v *runner.View, h modules.Reader) (list []neighbour) {
 	in := func(group string) bool { return group == "all" || v.Host.In(group) }
 	for _, p := range v.Peers() {
@@ -211,14 +211,14 @@ func peerNeighbours(v *runner.View, h modules.Reader) (list []neighbour) {
 		at := netip.AddrPortFrom(p.Address, uint16(ports[i].Number))
 		list = append(list, neighbour{p.Name, func(ctx context.Context) bool {
 			_, err := h.Get(ctx, modules.Request{URL: "tcp://" + at.String(), Deadline: 3 * time.Second})
+			// A refused connection counts as a response: the service may not be running yet.
 			return err == nil || errors.Is(err, syscall.ECONNREFUSED)
 		}})
 	}
 	return list
 }
 
-// gatewayNeighbours returns the gateways of the default routes. If ping is not installed, none of them counts as
-// responding.
+// gatewayNeighbours returns a ping probe for each default gateway. The probes fail if ping is not installed.
 func gatewayNeighbours(ctx context.Context, h modules.Host) (list []neighbour) {
 	for _, family := range []string{"-4", "-6"} {
 		var routes []struct {

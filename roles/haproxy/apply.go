@@ -39,7 +39,7 @@ ProtectKernelModules=yes
 ProtectControlGroups=yes
 `
 
-// Apply installs and configures HAProxy, and waits until the writes port routes to exactly one server.
+// Apply installs and configures HAProxy, and waits until HAProxy sends writes to exactly one server.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return r.awaitPrimary(ctx, t)
 }
 
-// awaitPrimary waits until the writes port routes to exactly one server. It skips the wait if all database hosts have
+// awaitPrimary waits until HAProxy sends writes to exactly one server. It skips the wait if all database hosts have
 // dropped out of the run.
 func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 	members := t.Group("postgres")
@@ -176,7 +176,7 @@ func (r *Role) Actions() []runner.Action {
 	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction())
 }
 
-// gateOneWriter returns nil if the writes port routes to exactly one server.
+// gateOneWriter returns nil if HAProxy sends writes to exactly one server.
 func (r *Role) gateOneWriter(ctx context.Context, o *runner.Observer) error {
 	missing, err := r.explainNoWriter(ctx, o.Reader, o.View)
 	if err != nil {

@@ -64,8 +64,7 @@ func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromo
 	}))
 }
 
-// routeAction returns the action that updates the balancers' ports during a region change. The action also installs the
-// timer that closes ports with no backend, in case an earlier release did not.
+// routeAction returns the action that opens and closes the balancers' ports during a region switchover or failover.
 func (r *Role) routeAction() runner.Action {
 	return runner.Action{Name: regions.Route, Wanted: cluster.Replicates,
 		Do: func(ctx context.Context, t *runner.Target) error {
@@ -73,6 +72,7 @@ func (r *Role) routeAction() runner.Action {
 			if err != nil {
 				return err
 			}
+			// An earlier pgrun release may not have installed the timer that closes ports without a backend.
 			if installed == nil && !t.Check {
 				if err := r.ensureEndpoints(ctx, t); err != nil {
 					return err

@@ -42,7 +42,7 @@ func checkLeaderRoutable(ctx context.Context, r modules.Reader, v *runner.View, 
 			return refuseDisabledLeader(ctx, r, states, leader, v.Host.Name)
 		default:
 			return runner.Refusing("%s is the leader, but is not in the inventory", naming.Shown(leader)).
-				Because("the writes port routes to no server").
+				Because("HAProxy has no server to send writes to").
 				Next("bring %s back into the group postgres", naming.Shown(leader)).
 				Next("or take it out of the cluster: %s", naming.Removal(naming.Handle(leader)))
 		}
@@ -50,9 +50,9 @@ func checkLeaderRoutable(ctx context.Context, r modules.Reader, v *runner.View, 
 	return nil
 }
 
-// isDisabled reports whether an operator set the server to MAINT or DRAIN through HAProxy's admin socket. HAProxy never
-// does that itself, and does not check a server in MAINT.
+// isDisabled reports whether an operator set the server to MAINT or DRAIN through HAProxy's admin socket.
 func (s serverState) isDisabled() bool {
+	// HAProxy never sets these states itself, and does not check a server in MAINT.
 	return s.status == "MAINT" || s.status == "DRAIN" || strings.HasPrefix(s.status, "DRAIN ")
 }
 
@@ -164,8 +164,8 @@ func waitForPrimary(ctx context.Context, r modules.Reader, v *runner.View) (stri
 	}
 }
 
-// routeCommands returns the socket commands that make the leader the only server of the writes port and then list that
-// port's servers.
+// routeCommands returns the admin socket commands that make HAProxy send all writes to the leader. The last command
+// prints the resulting server states.
 func routeCommands(v *runner.View, leader string) string {
 	var commands []string
 	for _, p := range v.Group("postgres") {

@@ -46,11 +46,11 @@ func TestAServerThatRunsIsNotLost(t *testing.T) {
 			map[string]string{"10.0.0.2": "db2"}, "another", ""},
 		"the others are down": {
 			move("", "10.0.0.222"), map[string]string{"10.0.0.2": "db2"},
-			mine, "restore the old address",
+			mine, "restore the old address in the inventory",
 		},
 		"the address of another member": {
 			move("", "10.0.0.222"), map[string]string{"10.0.0.2": "db2", "10.0.0.222": "db7"},
-			mine, "restore the old address",
+			mine, "restore the old address in the inventory",
 		},
 	} {
 		c, b := newCluster("", "", "", ""), newBalancer()

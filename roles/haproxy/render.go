@@ -106,10 +106,10 @@ func (r *Role) allowedClients(v *runner.View) []string {
 	return append(list, "127.0.0.0/8", "::1")
 }
 
-// allowedCollectors returns the sources that may read the metrics without a password: metrics_networks and the
-// cluster's monitor hosts. These sources do not use the password, since it would travel over plain HTTP if the cluster
-// has no certificates.
+// allowedCollectors returns the networks that may read the metrics without a password: haproxy.metrics_networks and the
+// cluster's monitor hosts.
 func (r *Role) allowedCollectors(v *runner.View) []string {
+	// A password is not required of them, since it would travel over plain HTTP in a cluster without certificates.
 	var list []string
 	for _, network := range r.MetricsNetworks {
 		list = append(list, network.String())
@@ -152,8 +152,8 @@ func (r *Role) listListeners() []listener {
 // such a certificate, an intruder in HAProxy could impersonate the database.
 const statsCertName = "haproxy.invalid"
 
-// usesTLS reports whether the statistics page uses TLS. It does not depend on pki.members: browsers and Prometheus read
-// the page without a client certificate.
+// usesTLS reports whether the statistics page uses TLS, which it does whenever the cluster has certificates. Readers of
+// the page need no client certificate, so the pki.members option has no effect here.
 func usesTLS(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
 
 // certificateClaims returns the statistics certificate. Root owns the key, which HAProxy reads before it drops
@@ -177,18 +177,17 @@ func (r *Role) metricsEndpoints(v *runner.View, at netip.Addr) []runner.Endpoint
 	return []runner.Endpoint{endpoint}
 }
 
-// allowedGroups returns the groups that must reach a port. Another cluster's monitor hosts are not in the group all,
-// and may reach only the statistics port.
+// allowedGroups returns the inventory groups whose hosts may connect to one of HAProxy's ports.
 func (r *Role) allowedGroups(v *runner.View, port int) []string {
+	// Another cluster's monitor hosts are not in the group "all", but they need the statistics port.
 	if port == r.StatisticsPort && v.Related(runner.Watches) != nil {
 		return []string{"all", runner.Monitors}
 	}
 	return []string{"all"}
 }
 
-// clientFacingAddress returns the address that clients outside the cluster's internal network use when HAProxy has
-// `bind: *`. That is the host's SSH address, but only if the client networks include the SSH address and exclude the
-// host's main address.
+// clientFacingAddress returns the host's SSH address if clients must use it to reach HAProxy. That is the case when
+// HAProxy listens on all addresses, and the client networks contain the SSH address but not the host's main address.
 func (r *Role) clientFacingAddress(v *runner.View) (netip.Addr, bool) {
 	if !slices.Contains(r.Bind, "*") {
 		return netip.Addr{}, false

@@ -49,11 +49,11 @@ func findServers(v *runner.View) ([]server, error) {
 	return servers, nil
 }
 
-// checkOptions returns a server's health check options. With TLS, the certificate must belong to that server: a
-// response from another one could route clients to the wrong leader.
+// checkOptions returns the options with which HAProxy checks a server's health through Patroni's REST API.
 func checkOptions(name string, patroni runner.Address) string {
 	options := fmt.Sprintf("check port %d", patroni.Port())
 	if patroni.Scheme == "https" {
+		// Verify the host name: a response from another server could route clients to the wrong leader.
 		options += fmt.Sprintf(" check-ssl verify required ca-file %s verifyhost %s", pki.AuthorityPath, name)
 	}
 	return options
@@ -117,8 +117,7 @@ type binding struct {
 	V6Only bool // IPv4 has a separate binding
 }
 
-// listBindings returns the listen addresses from haproxy.bind. HAProxy's * covers only IPv4. IPv6 is added only if the
-// balancer has an IPv6 address, since HAProxy would not start on a kernel without IPv6.
+// listBindings returns the addresses that HAProxy listens on, according to haproxy.bind.
 func (r *Role) listBindings(v *runner.View) []binding {
 	var list []binding
 	for _, host := range r.Bind {
@@ -132,6 +131,8 @@ func (r *Role) listBindings(v *runner.View) []binding {
 	if second, ok := r.clientFacingAddress(v); ok {
 		promised = append(promised, second)
 	}
+	// HAProxy's * covers only IPv4. Add IPv6 only if the balancer has an IPv6 address, since HAProxy would not start on a
+	// kernel without IPv6.
 	if slices.Contains(r.Bind, "*") && slices.ContainsFunc(promised, netip.Addr.Is6) {
 		list = append(list, binding{Host: "[::]", V6Only: true})
 	}
@@ -178,9 +179,9 @@ func checksFor(rto string) (healthChecks, bool) {
 	return healthChecks{}, false
 }
 
-// checksOf returns the health checks for the RTO preset that all servers share. The patroni role normally validates
-// patroni.rto; the errors here cover runs that exclude the database hosts.
+// checksOf returns the health check timings for the cluster's patroni.rto preset.
 func checksOf(v *runner.View) (healthChecks, error) {
+	// The patroni role validates patroni.rto too, but not in runs that exclude the database hosts.
 	first, rto := "", ""
 	for _, p := range v.Group("postgres") {
 		known, _ := rest.PublishedBy(p)
@@ -202,9 +203,7 @@ func checksOf(v *runner.View) (healthChecks, error) {
 	return times, nil
 }
 
-// refuseLostServers refuses a new configuration that would drop a server which still runs at its old address. That
-// happens when the inventory has a wrong address for a host: pgrun cannot connect to that host, and continues with the
-// others. Keeping the old configuration causes no outage, but dropping the leader would.
+// refuseLostServers fails if the new HAProxy configuration would drop a server that still runs at its old address.
 func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) error {
 	text, err := r.ReadFile(ctx, configPath, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -228,13 +227,16 @@ func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) er
 		node, runs := before.MemberOf(ctx, r, v.Cluster)
 		switch {
 		case runs && i >= 0:
+			// The inventory has a wrong address for this server, so the run has continued without it. Keeping the old
+			// configuration causes no outage, but dropping the leader would.
 			return runner.Refusing("Patroni of %s responds at %s, but not at its inventory address %s",
 				before.Member, old, servers[i].Address).
-				Because("clients of %s would lose that server", v.Host.Name).Next("restore the old address")
+				Because("clients of %s would lose access to that server", v.Host.Name).
+				Next("restore the old address in the inventory")
 		case runs && node.TakesWrites():
 			return runner.Refusing("%s (%s) is the leader, but is not in the inventory", before.Member, old).
 				Because("clients of %s could not write any more", v.Host.Name).
-				Next("bring it back into the group postgres").
+				Next("add that host back to the group postgres").
 				Next("or take it out of the cluster: %s", naming.Removal(naming.Handle(before.Member)))
 		}
 	}

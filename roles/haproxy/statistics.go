@@ -21,8 +21,8 @@ import (
 
 const oneWriter = "the writes port routes to one server"
 
-// explainNoWriter returns "" if exactly one server of the writes port is up, and otherwise describes the port's state.
-// It returns an error if waiting cannot help.
+// explainNoWriter returns "" if HAProxy sends writes to exactly one server, and otherwise describes the problem. It
+// returns an error for a problem that will not resolve by itself.
 func (r *Role) explainNoWriter(ctx context.Context, o modules.Reader, v *runner.View) (string, error) {
 	text, err := r.fetchStats(ctx, o, "/;csv")
 	if err != nil {
@@ -39,9 +39,7 @@ func (r *Role) explainNoWriter(ctx context.Context, o modules.Reader, v *runner.
 	return missing, checkLeaderRoutable(ctx, o, v, states)
 }
 
-// whyNotOneUp returns "" if exactly one server is up and all have been checked. The second condition matters just after
-// a start, because HAProxy counts a server as up until its first check. Disabled servers are never checked and are
-// exempt.
+// whyNotOneUp returns "" if HAProxy's health checks show exactly one server up, and otherwise describes the problem.
 func whyNotOneUp(states []serverState) string {
 	var up int
 	var entries, unchecked []string
@@ -49,6 +47,7 @@ func whyNotOneUp(states []serverState) string {
 		if s.isUp() {
 			up++
 		}
+		// After a start, HAProxy counts a server as up until its first check. Disabled servers are never checked.
 		if !s.isChecked() && !s.isDisabled() {
 			unchecked = append(unchecked, s.server)
 		}
@@ -195,9 +194,7 @@ func (p templateData) listFrontends() []frontend {
 	return append(list, frontend{statistics, p.StatisticsMost})
 }
 
-// reopenStep reloads HAProxy if an operator stopped a frontend or lowered its connection limit through the admin
-// socket. A frontend that was shut down cannot be re-enabled without a new process. The step does nothing if a reload
-// is pending anyway.
+// reopenStep returns a step that reloads HAProxy if an operator has stopped a frontend or lowered its connection limit.
 func (r *Role) reopenStep(s service.Service, content templateData) modules.Func {
 	return modules.Func{Name: "frontends", Find: func(ctx context.Context, o modules.Reader) (*modules.Change, error) {
 		wrong, err := r.whyNotOpen(ctx, o, content)
@@ -209,9 +206,11 @@ func (r *Role) reopenStep(s service.Service, content templateData) modules.Func 
 		if wrong == "" {
 			return nil, nil
 		}
+		// Do nothing if a reload is pending anyway.
 		if stale, _, err := s.Running().Stale(ctx, o); err != nil || len(stale) > 0 {
 			return nil, err
 		}
+		// Only a new process can re-enable a frontend that was shut down through the admin socket.
 		return &modules.Change{
 			Summary: wrong,
 			Apply:   func(ctx context.Context, h modules.Host) error { return h.Job(ctx, unit, "reload") },

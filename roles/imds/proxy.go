@@ -74,9 +74,7 @@ func findLeftovers(ctx context.Context, r modules.Reader) (*modules.Change, erro
 	}}, nil
 }
 
-// findProgram returns the change that writes the proxy's script. It does not use a File step, because earlier releases
-// put a binary at this path. The change also stops any proxy that an older pgrun started, since a busy proxy never
-// exits by itself. The next request starts the new proxy.
+// findProgram returns the change that installs the proxy's start script and stops an outdated proxy.
 func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	const script = "#!/bin/sh\nexec " + program.Path + ` "$@"` + "\n"
 	unit, err := r.Unit(ctx, proxyService)
@@ -93,6 +91,7 @@ func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error)
 	}
 	return &modules.Change{Summary: "differs from the running pgrun", Apply: func(ctx context.Context,
 		h modules.Host) error {
+		// This is not a File step, because earlier releases put a binary at this path.
 		content := modules.Content{Path: programPath, Data: []byte(script), Attributes: modules.Root(0o755)}
 		if err := h.WriteFile(ctx, content); err != nil {
 			return err
@@ -100,6 +99,7 @@ func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error)
 		if !unit.Running() {
 			return nil
 		}
+		// A busy proxy never exits by itself. The next request starts the new proxy.
 		return h.Job(ctx, proxyService, "stop")
 	}}, nil
 }

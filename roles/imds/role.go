@@ -50,7 +50,7 @@ type published struct {
 	Rejects bool `json:"rejects,omitempty"`
 }
 
-// Publish shares the result of RejectsUsers with the other hosts.
+// Publish tells the other hosts whether this host denies metadata service credentials to its non-root users.
 func (r *Role) Publish(*runner.View) any {
 	return published{Rejects: r.isEnabled() && r.UserRole == ""}
 }
@@ -90,9 +90,9 @@ func (r *Role) parseEndpoint() netip.AddrPort {
 	return at
 }
 
-// Apply starts the proxy before loading the rules that redirect to it, and removes the proxy only after those rules are
-// gone.
+// Apply installs or removes the nftables rules and the proxy that restrict access to the EC2 metadata service.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
+	// The order of the steps matters: the proxy must be available for as long as any rule redirects to it.
 	switch {
 	case r.RootOnly == nil:
 		return nil

@@ -179,9 +179,7 @@ func holderClaim(ctx context.Context, o *runner.Observer) (map[string]string, er
 // formerPeer matches a peer in the configuration on the host.
 var formerPeer = regexp.MustCompile(`(?m)^ +(\S+) min_ttl 255$`)
 
-// checkAddresses implements the "check" action. Before any host is changed, it rejects virtual IPs that this host
-// cannot hold or that another machine uses. It also refuses to drop a balancer that is still serving: that balancer
-// would stop receiving advertisements and take the addresses too.
+// checkAddresses verifies, before any host is changed, that this host can hold the virtual IPs without a conflict.
 func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
@@ -203,6 +201,7 @@ func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 			former = append(former, address)
 		}
 	}
+	// A running balancer that is dropped from the peer list would get no advertisements, and take the addresses too.
 	if err := virtual.RefuseFormer(ctx, t, former, Name); err != nil {
 		return err
 	}

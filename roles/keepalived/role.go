@@ -47,13 +47,13 @@ func (r *Role) Wanted(*runner.View) bool { return len(r.VirtualIPs) > 0 }
 // maxPriority is the first balancer's priority. VRRP reserves 255 for the address owner.
 const maxPriority = 254
 
-// vrrpPriority returns this balancer's priority. The default is unique per balancer, and does not change when another
-// balancer is appended to the inventory. It counts down from maxPriority, because a lower priority means a longer
-// takeover delay.
+// vrrpPriority returns this balancer's VRRP priority. The default depends on its position in the inventory.
 func (r *Role) vrrpPriority(v *runner.View) int {
 	if r.Priority != 0 {
 		return r.Priority
 	}
+	// The default is unique, and stays the same when a balancer is appended to the inventory. It counts down from the
+	// maximum, because a lower priority means a longer takeover delay.
 	return maxPriority - r.inventoryIndex(v)
 }
 

@@ -124,10 +124,10 @@ func (r *Role) ensureForwarding(ctx context.Context, t *runner.Target) error {
 	)
 }
 
-// validateCommand returns the command that checks a configuration. The command runs without AppArmor confinement, as
-// the unit does, because Ubuntu's profile lets rsyslogd read only the system's configuration. On hosts without
-// AppArmor, systemd ignores that setting.
+// validateCommand returns the command that checks an rsyslog configuration file.
 func validateCommand() []string {
+	// Run without AppArmor confinement, as the unit does: Ubuntu's profile lets rsyslogd read only the system's
+	// configuration. On hosts without AppArmor, systemd ignores the property.
 	return []string{
 		"systemd-run", "--wait", "--pipe", "--collect", "--quiet", "--property=AppArmorProfile=-unconfined",
 		"--", "/usr/sbin/rsyslogd", "-N1", "-f", "{}",

@@ -144,7 +144,7 @@ func TestValidate(t *testing.T) {
 		"forward: 'tcp://logs'":          `problem: forward: "tcp://logs" is not the name of a host`,
 		"forward: 'logs:x'":              `problem: forward: "x" is not a port`,
 		"journal_max_mb: 1":              "problem: journal_max_mb: 1 is too little",
-		"queue_max_mb: 0":                "problem: queue_max_mb: 0 is too little",
+		"queue_max_mb: 0":                "problem: queue_max_mb: 0 MB is too small",
 		"ca_certificate: x":              "problem: ca_certificate: contains no PEM certificate",
 	} {
 		got := strings.Join(newCluster(section, "", logs).Validate(t, "db1", logging.Name).Lines(), "\n")

@@ -22,7 +22,7 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("journal_max_mb", "%d is too little for one day of journald's logs: use 64 or more", r.JournalMaxMB)
 	}
 	if r.QueueMaxMB < 64 {
-		v.Problem("queue_max_mb", "%d is too little: use 64 or more", r.QueueMaxMB)
+		v.Problem("queue_max_mb", "%d MB is too small: use 64 or more", r.QueueMaxMB)
 	}
 	if r.CACertificate != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(r.CACertificate)) {
 		v.Problem("ca_certificate", "contains no PEM certificate: use `!file PATH` with the path of a certificate")

@@ -76,8 +76,7 @@ func daemonSteps(unit, file, text string) []modules.Module {
 	}
 }
 
-// removeTimeServers removes the time servers that an earlier run configured. It deletes the drop-in file last: after an
-// interruption, the file tells the next run that the daemon may still use the old servers.
+// removeTimeServers removes the time servers that an earlier run configured.
 func removeTimeServers(ctx context.Context, t *runner.Target) error {
 	for file, name := range map[string]string{chronySources: chrony, timesyncdFile: timesyncd} {
 		stat, err := modules.Lookup(ctx, t, file)
@@ -95,6 +94,7 @@ func removeTimeServers(ctx context.Context, t *runner.Target) error {
 		if unit.Running() {
 			steps = daemonSteps(name, file, "")
 		}
+		// Delete the file last. After an interruption, it tells the next run that the old servers may still be in use.
 		if err := t.Ensure(ctx, append(steps, modules.File{Path: file, Absent: true})...); err != nil {
 			return err
 		}

@@ -152,10 +152,8 @@ const (
 	overcommitRatio = "vm.overcommit_ratio"
 )
 
-// dropOvercommit removes pgrun's strict overcommit setting from values in two cases. One is that programs have already
-// committed more memory than the setting would allow: every fork would fail at once, including the login needed to
-// repair the host. The other is a Patroni version that may hang under strict overcommit. A value set by the operator is
-// always kept.
+// dropOvercommit removes pgrun's default of strict memory overcommit from values if enabling it would be unsafe on this
+// host. A value that the operator set is always kept.
 func (r *Role) dropOvercommit(ctx context.Context, t *runner.Target, values map[string]string) error {
 	if values[overcommit] != "2" || r.mergeSysctl(nil)[overcommit] != "" {
 		return nil
@@ -177,6 +175,8 @@ func (r *Role) dropOvercommit(ctx context.Context, t *runner.Target, values map[
 	}
 	why := patroniHangs + ". Upgrade Patroni"
 	if !hangs {
+		// If programs have already committed more memory than the new limit, every fork would fail at once, including the
+		// login needed to repair the host.
 		if fits, err := commitmentFits(ctx, t, values[overcommitRatio]); err != nil || fits {
 			return err
 		}

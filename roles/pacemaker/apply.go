@@ -130,9 +130,7 @@ func refuseForeign(ctx context.Context, o *runner.Observer) error {
 // formerNode matches a node in the configuration on the host.
 var formerNode = regexp.MustCompile(`(?m)^ +ring0_addr: (\S+)$`)
 
-// checkAddresses implements the "check" action. Before any host is changed, it rejects virtual IPs that this host
-// cannot hold or that another machine uses. It also refuses to drop a balancer that is still serving, since the other
-// balancers would consider it lost.
+// checkAddresses verifies, before any host is changed, that this host can hold the virtual IPs without a conflict.
 func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
@@ -154,6 +152,7 @@ func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 			former = append(former, address)
 		}
 	}
+	// If a running balancer were dropped from the configuration, the other balancers would consider it lost.
 	if err := virtual.RefuseFormer(ctx, t, former, "pacemaker corosync"); err != nil {
 		return err
 	}

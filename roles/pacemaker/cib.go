@@ -16,9 +16,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// loadResources implements the "verify" action. Once the role is applied to all balancers, it configures the cluster's
-// resources and waits until one balancer holds the addresses. It runs on every balancer, and skips whatever another
-// balancer has already configured.
+// loadResources configures Pacemaker's resources and waits until one balancer holds the virtual IPs. All balancers must
+// already be set up.
 func (r *Role) loadResources(ctx context.Context, t *runner.Target) error {
 	if err := r.reloadCorosync(ctx, t); err != nil {
 		return err
@@ -30,6 +29,7 @@ func (r *Role) loadResources(ctx context.Context, t *runner.Target) error {
 		}}); err != nil {
 		return err
 	}
+	// Every balancer runs this step, and skips whatever another balancer has already configured.
 	if err := t.Ensure(ctx, modules.Func{Name: "resources of the cluster",
 		Find: func(ctx context.Context, o modules.Reader) (*modules.Change, error) {
 			return r.diffCIB(ctx, o, t.View)

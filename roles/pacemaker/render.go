@@ -44,8 +44,7 @@ func nodeID(p runner.Peer) int {
 	return max(1, int(end[14])<<8+int(end[15]))
 }
 
-// agentScript returns the resource agent. The script contains the path of the check script, because virtual.Former
-// looks for that path to recognize pgrun's agent.
+// agentScript returns the script of the Pacemaker resource agent that monitors HAProxy.
 func agentScript(v *runner.View) string {
 	args := []string{`"$1"`, virtual.Socket}
 	for _, p := range virtual.Others(v) {
@@ -53,6 +52,7 @@ func agentScript(v *runner.View) string {
 			args = append(args, "'"+endpoint+"'") // an IPv6 address has brackets
 		}
 	}
+	// Keep the path in the script's last line: virtual.Former recognizes pgrun's agent by that path.
 	return program.Script(balancer.Agent(), args...) +
 		"# To ask HAProxy as this agent does: " + virtual.Pacemaker().Check + "\n"
 }

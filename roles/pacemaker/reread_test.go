@@ -15,9 +15,13 @@ func TestAllBalancersGetANewKeyOrNone(t *testing.T) {
 		leftOut, failed []string
 		check, verify   string
 	}{
-		"all":              {section: another},
-		"one is left out":  {section: another, leftOut: []string{"lb3"}, check: "pacemaker.secret has changed, but this run does not reach lb3", verify: "corosync keeps its former settings, since this run does not reach lb3"},
-		"one has failed":   {section: another, failed: []string{"lb2"}, check: "pacemaker.secret has changed, but this run does not reach lb2", verify: "corosync keeps its former settings, since this run does not reach lb2"},
+		"all": {section: another},
+		"one is left out": {section: another, leftOut: []string{"lb3"},
+			check:  "pacemaker.secret has changed, but this run does not reach lb3",
+			verify: "corosync keeps its former settings, since this run does not reach lb3"},
+		"one has failed": {section: another, failed: []string{"lb2"},
+			check:  "pacemaker.secret has changed, but this run does not reach lb2",
+			verify: "corosync keeps its former settings, since this run does not reach lb2"},
 		"the same secret":  {section: unfenced, leftOut: []string{"lb3"}},
 		"a database's out": {section: another, leftOut: []string{"db1"}},
 	} {

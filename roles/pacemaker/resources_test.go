@@ -92,7 +92,8 @@ func TestInterruptionNeedsASpareMajority(t *testing.T) {
 		want   string
 	}{
 		{"true", []string{"lb1", "lb2", "lb3"}, ""},
-		{"true", []string{"lb1", "lb2"}, "only 2 of 3 balancers are online (lb1, lb2): if one more fails, no balancer will hold the virtual IPs"},
+		{"true", []string{"lb1", "lb2"},
+			"only 2 of 3 balancers are online (lb1, lb2): if one more fails, no balancer will hold the virtual IPs"},
 		{"true", []string{"lb2", "lb3"}, "lb1 does not take part in the cluster"},
 		{"false", []string{"lb1"}, "the balancers have no majority, so none has the addresses (online: lb1)"},
 	} {

@@ -150,7 +150,7 @@ func (r *Role) validateFencing(v *runner.View) {
 	f := r.Fencing
 	switch {
 	case f.Agent == "" && !r.AcceptSplitBrain:
-		v.Problem("fencing", "is missing: without it, a balancer that hangs and recovers can hold the addresses at the "+
+		v.Problem("fencing", "is missing: without fencing, a balancer that hangs and recovers can hold the addresses at the "+
 			"same time as another. Configure how to switch %s off, as in {agent: fence_redfish, options: {ip: 10.0.9.21, "+
 			"username: pgrun}, secrets: {password: !file secrets/board}}, or accept the risk with i_accept_split_brain: true",
 			v.Host.Name)
@@ -191,7 +191,7 @@ func (r *Role) validateOthers(v *runner.View) {
 				other.Interface, p.Name)
 		}
 		if other, has := virtual.Of(p); has && other.Fenced != (r.Fencing.Agent != "") {
-			v.Problem("fencing", "only one of %s and %s can be switched off: configure fencing for all balancers, or for none",
+			v.Problem("fencing", "only one of %s and %s has a fencing device: configure fencing for all balancers, or for none",
 				p.Name,
 				v.Host.Name)
 		}

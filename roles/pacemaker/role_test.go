@@ -104,9 +104,10 @@ func TestValidate(t *testing.T) {
 		{[]string{"", "", ""}, ""},
 		{[]string{unfenced, unfenced}, "problem: virtual_ips: 2 balancers are too few, since no majority is left when one " +
 			"fails: use 3 or more, or choose keepalived"},
-		{three(address), "problem: fencing: is missing: without it, a balancer that hangs and recovers"},
-		{three(fenced), "problem: fencing: only one of lb1 and lb3 can be switched off"},
-		{[]string{fenced, fenced, fenced + "i_accept_split_brain: true"}, "problem: i_accept_split_brain: is true, but a fencing device is configured"},
+		{three(address), "problem: fencing: is missing: without fencing, a balancer that hangs and recovers"},
+		{three(fenced), "problem: fencing: only one of lb1 and lb3 has a fencing device"},
+		{[]string{fenced, fenced, fenced + "i_accept_split_brain: true"},
+			"problem: i_accept_split_brain: is true, but a fencing device is configured"},
 		{[]string{fenced, fenced, strings.Replace(fenced, "fence_ipmilan", "ipmilan", 1)},
 			`problem: fencing.agent: "ipmilan" is not a fence agent`},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{password: x, ip:", 1)},

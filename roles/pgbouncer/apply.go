@@ -226,9 +226,9 @@ func refuseLostTLS(ctx context.Context, t *runner.Target) error {
 // again to start.
 const restartTimeout = 4 * time.Minute
 
-// restartProcesses restarts one process at a time, so that the port stays open. It begins by stopping any processes
-// beyond the configured number, since the first process may need exclusive use of the port.
+// restartProcesses restarts one PgBouncer process at a time, so that the port stays open.
 func (r *Role) restartProcesses(ctx context.Context, t *runner.Target, unit modules.Restart) error {
+	// Begin by stopping processes beyond the configured number: the first process may need the port exclusively.
 	surplus, err := r.stopSurplusSteps(ctx, t)
 	if err != nil {
 		return err
@@ -257,8 +257,8 @@ func (r *Role) restartProcesses(ctx context.Context, t *runner.Target, unit modu
 	return nil
 }
 
-// clearPort stops any processes beyond the configured number if the first process is down. Otherwise they would hold
-// the port, and the first process might be unable to start.
+// clearPort frees the port for the first PgBouncer process if that process is down. It does so by stopping any
+// processes beyond the configured number.
 func (r *Role) clearPort(ctx context.Context, t *runner.Target) error {
 	u, err := t.Unit(ctx, unit)
 	if err != nil || u.LoadState != "loaded" || u.Running() {

@@ -99,8 +99,7 @@ func clientNetworks(v *runner.View) []netip.Prefix {
 	return runner.Section[*cluster.Role](v).Networks
 }
 
-// LeftOut returns the hosts that share this host's pgbouncer.password but are excluded by --limit. It considers the
-// balancers that run PgBouncer. If this host is one of those balancers, it considers the database hosts too.
+// LeftOut returns the hosts that need the same pgbouncer.password as this host, but are excluded by --limit.
 func LeftOut(o *runner.Observer) []string {
 	if !InFront(o.View) {
 		return nil
@@ -132,7 +131,7 @@ func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	return runner.Refusing("pgbouncer.password differs from the one that PgBouncer on %s uses, and --limit leaves out %s",
+	return runner.Refusing("pgbouncer.password differs from the one that PgBouncer on %s uses, but --limit leaves out %s",
 		t.Host.Name, strings.Join(left, ", ")).
 		Because("new clients would be rejected until all hosts have the new password").
 		Next("run on all hosts, without --limit")
@@ -150,7 +149,7 @@ func (r *Role) renderUserlist(v *runner.View) string {
 	return text
 }
 
-// authUserLine returns the userlist.txt line for the pooler's own role.
+// authUserLine returns the userlist.txt line for PgBouncer's own database role.
 func (r *Role) authUserLine() string {
 	return fmt.Sprintf("\"%s\" \"%s\"\n", Name,
 		strings.ReplaceAll(r.Password.Reveal(), `"`, `""`)) // backslashes need no escaping there

@@ -11,10 +11,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// ensureEndpoints makes the pooler's port close while it has no backend. This is needed only in a primary/standby pair
-// of clusters. On a balancer, the haproxy role closes the port instead. A pooler behind a balancer can keep its port
-// open.
+// ensureEndpoints arranges for PgBouncer's port to be closed while there is no server to route to. It applies only to
+// the clusters of a primary/standby pair.
 func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
+	// On a balancer, the haproxy role closes the port. A pooler behind a balancer can keep its port open.
 	isBalancer := t.Host.In("balancers")
 	if !cluster.Replicates(t.View) || !isOnBalancer(t.View) && t.Size("balancers") > 0 {
 		if isBalancer {

@@ -72,9 +72,10 @@ func TestValidateOnDatabaseHosts(t *testing.T) {
 		poolers       bool
 		section, want string
 	}{
-		"no poolers":            {false, "", ""},
-		"poolers on balancers":  {true, password, ""},
-		"the balancers know it": {true, "", "problem: password: is missing: poolers on balancers log in to the leader with this password"},
+		"no poolers":           {false, "", ""},
+		"poolers on balancers": {true, password, ""},
+		"the balancers know it": {true, "",
+			"problem: password: is missing: poolers on balancers log in to the leader with this password"},
 	} {
 		cluster := inFront(t, password)
 		cluster.Hosts[0].Sections["postgres"], cluster.Hosts[0].Sections["pgbouncer"] = few, c.section
@@ -112,7 +113,8 @@ func TestValidateInFront(t *testing.T) {
 	}
 	plain := inFront(t, password)
 	delete(plain.Hosts[1].Sections, "pki")
-	if got := strings.Join(plain.Validate(t, "lb1", "pgbouncer").Lines(), "\n"); !strings.Contains(got, "that needs TLS, so add a pki section") {
+	if got := strings.Join(plain.Validate(t, "lb1", "pgbouncer").Lines(), "\n"); !strings.Contains(got,
+		"that needs TLS, so add a pki section") {
 		t.Error(got)
 	}
 	both := inFront(t, password)

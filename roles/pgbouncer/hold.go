@@ -50,8 +50,7 @@ var errForeignPause = errors.New("somebody else has paused this PgBouncer")
 // alreadyPaused matches PgBouncer's response to a second PAUSE. Since 1.26 the response omits "suspended/".
 var alreadyPaused = regexp.MustCompile(`already (suspended/)?paused`)
 
-// pauseAll pauses all processes. If someone else has already paused one of them, pauseAll resumes the rest and fails.
-// Otherwise pgrun's timer, which resumes all processes, would end that person's pause too.
+// pauseAll pauses all PgBouncer processes. It fails if someone else has already paused one of them.
 func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all []process) error {
 	var each sync.WaitGroup
 	results := make([]error, len(all))
@@ -69,6 +68,7 @@ func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all
 	if len(ours) == len(all) {
 		return failed
 	}
+	// Undo pgrun's own pauses now. The resume timer resumes all processes, so it would end the other pause too.
 	return errors.Join(failed, resumeProcesses(context.WithoutCancel(ctx), h, ours))
 }
 

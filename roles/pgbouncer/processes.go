@@ -61,9 +61,9 @@ func unitNames(all []process) []string {
 	return names
 }
 
-// runningProcesses returns the running processes, and always includes the first. A process's socket directory exists
-// only while it runs.
+// runningProcesses returns the first PgBouncer process, running or not, plus all others that are running.
 func runningProcesses(ctx context.Context, r modules.Reader) ([]process, error) {
+	// A process's socket directory exists only while the process runs.
 	all, err := processesWith(ctx, r, process.Sockets)
 	return slices.Compact(append([]process{first}, all...)), err
 }
@@ -83,15 +83,15 @@ func processesWith(ctx context.Context, r modules.Reader, place func(process) st
 	return list, err
 }
 
-// reconnectCommand returns a shell command that sends RECONNECT to every process. It finds the processes by their
-// socket directories, because more processes may be running than are configured. The command discards its output, which
-// would otherwise go to Patroni's log and could be mistaken for pg_rewind's.
+// reconnectCommand returns a shell command that sends RECONNECT to every PgBouncer process.
 func (r *Role) reconnectCommand() string {
+	// Any output would go to Patroni's log, where it could be mistaken for pg_rewind's.
 	const silent = " >/dev/null 2>&1"
 	const command = "PGPASSFILE=/nonexistent timeout 10 psql -X -q -w -h %s -p %d -U postgres -d pgbouncer -c RECONNECT"
 	if r.Processes == 1 {
 		return fmt.Sprintf(command, first.Sockets(), r.Port) + silent
 	}
+	// Find the processes by their socket directories, because more may be running than are configured.
 	return "for sockets in " + first.Sockets() + "*; do " + fmt.Sprintf(command, "$sockets", r.Port) + "; done" + silent
 }
 
@@ -103,21 +103,20 @@ var siblingText string
 //go:embed process.ini.tmpl
 var processText string
 
-// dropInHeader returns the start of the systemd drop-in. With several processes, the drop-in gives the first process
-// its own configuration file, so that the peer settings take effect only at a restart. If a reload applied them,
-// clients that are already connected would not know the peer_id, and their cancel requests would be lost.
+// dropInHeader returns the opening lines of PgBouncer's systemd drop-in.
 func (r *Role) dropInHeader() string {
 	others := r.wantedProcesses()[1:]
 	if len(others) == 0 {
 		return "# Written by pgrun.\n[Service]\n"
 	}
+	// The first process gets its own configuration file, so that the peer settings take effect only at a restart. After a
+	// mere reload, connected clients would not know the peer_id, and their cancel requests would be lost.
 	return "# Written by pgrun.\n[Unit]\nWants=" + strings.Join(unitNames(others), " ") +
 		"\n\n[Service]\nExecStart=\nExecStart=/usr/sbin/pgbouncer " + first.Config() + "\n"
 }
 
-// processFiles returns the steps that write the per-process files, and the steps that remove the files of processes
-// beyond the configured number. Those surplus processes keep running until PgBouncer is next restarted. Until then, the
-// first process keeps its multi-process configuration, and no connections are lost.
+// processFiles returns two lists of steps. The first writes the files of each configured PgBouncer process. The second
+// removes the files of processes that are no longer configured.
 func (r *Role) processFiles(ctx context.Context, t *runner.Target) (files, surplus []modules.Module, err error) {
 	configured, err := processesWith(ctx, t, process.Config)
 	if err != nil || r.Processes == 1 && len(configured) == 0 {
@@ -127,6 +126,8 @@ func (r *Role) processFiles(ctx context.Context, t *runner.Target) (files, surpl
 	if err != nil {
 		return nil, nil, err
 	}
+	// Surplus processes run until the next restart, so no connections are lost. While they run, the first process keeps
+	// its multi-process configuration.
 	n := max(r.Processes, len(now))
 	if n == 1 {
 		surplus = append(surplus, modules.File{Path: siblingPath, Absent: true})
@@ -166,7 +167,8 @@ type sibling struct {
 	first modules.Service
 }
 
-// Check checks the service, unless a restart of the first process is pending.
+// Check returns the change that this additional PgBouncer process needs. It returns nil while a restart of the first
+// process is pending, because the port may not be shared yet.
 func (m sibling) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	if _, due, err := m.first.Stale(ctx, r); err != nil || len(due) > 0 {
 		return nil, err

@@ -23,10 +23,7 @@ const (
 	passfile = "/run/pgrun/pgbouncer-passfile"
 )
 
-// reconnectIfChanged implements the "reconnect" action. A reload is not enough to apply new server settings: a server
-// connection keeps the settings that it started with, and PgBouncer passes some settings of its first connection to all
-// later clients. The action reads the settings from the server rather than the inventory, because the leader and the
-// pooler may be updated in different runs.
+// reconnectIfChanged makes PgBouncer reopen its server connections if PostgreSQL's settings have changed.
 func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil // no setting has changed
@@ -35,6 +32,7 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	if err != nil || len(consoles) == 0 {
 		return err
 	}
+	// Read the settings from the server, not the inventory: the leader and the pooler may be updated in different runs.
 	var digest string
 	var unknown error
 	ask := modules.Change{Summary: "the server is queried", Waits: true}
@@ -48,6 +46,8 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	if unknown != nil { // a replica may still be cloning
 		t.Skip(ctx, "comparison of the settings", fmt.Sprint("PgBouncer reconnects in any case: ", unknown))
 	}
+	// A reload is not enough. A server connection keeps the settings that it started with, and PgBouncer passes some
+	// settings of its first connection to all later clients.
 	return t.Ensure(ctx, reconnectStep(consoles, digest))
 }
 

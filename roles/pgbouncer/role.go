@@ -97,14 +97,14 @@ func validateNames(v *runner.View) {
 	}
 }
 
-// validateSizes reports pools that exceed the server's max_connections. Earlier releases counted only the databases
-// whose names need no quoting. A pool size that fits when counted that way gets only a warning.
+// validateSizes reports pools that exceed the server's max_connections.
 func (r *Role) validateSizes(v *runner.View) {
 	if n := r.Processes; n < 1 || n > int(maxProcesses) {
 		v.Problem("processes", "%d is out of range: use a value from 1 to %d", n, maxProcesses)
 		return
 	}
 	key, why, refused := r.checkPoolFit(v, databaseCount(v))
+	// Earlier releases counted only databases whose names need no quoting. A size that they accepted gets a warning.
 	if _, _, formerly := r.checkPoolFit(v, legacyDatabaseCount(v)); refused && formerly {
 		v.Problem(key, "%s", why)
 	} else if why != "" {
@@ -124,7 +124,7 @@ func (r *Role) checkPoolFit(v *runner.View, count int) (key, why string, refused
 		return "pool_size", fmt.Sprintf("postgres.parameters.max_connections is too low to give a connection to each of %d "+
 			"databases: raise it to %d or more", count, minConnections(v, count)), true
 	case r.PoolSize > limit && r.PoolSize <= legacyMaxPoolSize(v, count):
-		why = "leave too few for operators when the pools are full"
+		why = "leave too few connections for operators when the pools are full"
 	case r.PoolSize < 0 || r.PoolSize > limit:
 		why, refused = "are more than postgres.parameters.max_connections has room for", true
 	default:
@@ -168,7 +168,7 @@ func certificateClaims(v *runner.View) []runner.Certificate {
 	return []runner.Certificate{{Purpose: Name, Owner: Name, Through: runner.DoorWrites}}
 }
 
-// Installation returns PgBouncer's package, unless its version is too old.
+// Installation returns the step that installs PgBouncer. It fails if the installed or available version is too old.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	return aptPackages(o.View), r.serviceSpec(o.View).RefuseOld(ctx, o)
 }
@@ -262,7 +262,7 @@ func (r *Role) validatePlace(v *runner.View) {
 		v.Problem("", "%s is in the group poolers, but neither in balancers nor in postgres: "+
 			"PgBouncer must run on a balancer or on a database host", v.Host.Name)
 	case hasPooler(v, true):
-		v.Problem("", "%s and database hosts are both in the group poolers: clients would go through two poolers, "+
+		v.Problem("", "the group poolers has both balancer %s and database hosts: clients would go through two poolers, "+
 			"so take either the balancers or the database hosts out of that group", v.Host.Name)
 	case !usesTLS(v):
 		v.Problem("", "%s is a pooler in front of HAProxy, and fetches password verifiers from the leader: that needs TLS, "+
@@ -302,10 +302,11 @@ func (r *Role) claimsInFront(v *runner.View) runner.Claims {
 	}
 }
 
-// serverConninfo returns where the pooler connects to: the server's socket or, on a balancer, the local HAProxy. For
-// HAProxy it uses the address that the servers' certificates contain.
+// serverConninfo returns the host and port that PgBouncer connects to: the local HAProxy on a balancer, and
+// PostgreSQL's Unix socket elsewhere.
 func serverConninfo(v *runner.View) string {
 	for _, endpoint := range v.Host.Doors(runner.DoorWrites) {
+		// Pick the HAProxy address that the servers' certificates contain.
 		if isOnBalancer(v) && endpoint.Rank == 0 && !endpoint.Shared {
 			return fmt.Sprintf("host=%s port=%d", endpoint.Address, endpoint.Port)
 		}

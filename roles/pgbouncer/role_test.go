@@ -141,7 +141,8 @@ func TestThePortStaysWhileBalancersRouteToIt(t *testing.T) {
 
 func TestOldVersionsAreRefused(t *testing.T) {
 	_, err := newInventory("", "").Apply(t, "db1", "pgbouncer", newMachine("1.18.0-1+deb12u2"), false)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "PgBouncer on db1 is 1.18.0-1+deb12u2, but pgrun needs 1.21 or later") {
+	if !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "PgBouncer on db1 is 1.18.0-1+deb12u2, but pgrun needs 1.21 or later") {
 		t.Error(err)
 	}
 }
@@ -155,7 +156,9 @@ func TestValidate(t *testing.T) {
 		{"pool_size: 85", "databases: [{name: a}, {name: b}]", ""},
 		{"pool_size: 86", "databases: [{name: a}, {name: b}]", "problem: pool_size: 86 connections for each of 2 databases"},
 		{"pool_size: 86", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 300}}", ""},
-		{"", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 31}}", "problem: pool_size: postgres.parameters.max_connections is too low to give a connection to each of 2 databases: raise it to 32 or more"},
+		{"", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 31}}",
+			"problem: pool_size: postgres.parameters.max_connections is too low to give " +
+				"a connection to each of 2 databases: raise it to 32 or more"},
 		{"", "hba: [{user: +staff, address: 0.0.0.0/0, method: reject}]", "problem: : postgres.hba[0] rejects a group"},
 		{"", "hba: [{user: +staff, address: 10.9.0.0/16}]", ""},
 	} {

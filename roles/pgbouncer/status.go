@@ -116,9 +116,10 @@ func (r *Role) showTable(ctx context.Context, o *runner.Observer, p process, tab
 	return rows, nil
 }
 
-// consoleCommand returns the psql call that runs a command on a process's console and prints CSV with a header. It uses
-// psql's full path, because the psql in the PATH is Debian's wrapper, which takes longer than the command itself.
+// consoleCommand returns a psql command that runs command on the admin console of process p. The output is CSV with a
+// header.
 func (r *Role) consoleCommand(v *runner.View, p process, command string) modules.Command {
+	// The psql in the PATH is Debian's wrapper, which takes longer than the command itself.
 	psql := fmt.Sprintf("/usr/lib/postgresql/%d/bin/psql", runner.Section[*cluster.Role](v).PostgresVersion)
 	return modules.Command{
 		Argv: []string{psql, "-X", "-q", "-w", "--csv", "-h", p.Sockets(), "-p", strconv.Itoa(r.Port), "-d", "pgbouncer", "-c", command},

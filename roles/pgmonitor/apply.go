@@ -238,10 +238,10 @@ func (r *Role) expectedExporters(ctx context.Context, o *runner.Observer) ([]exp
 	return r.neededExporters(o.View), nil
 }
 
-// decidePooler reports whether PgBouncer's exporter can run here. If not, decidePooler warns the operator and sets a
-// metric that marks the exporter as missing. It runs after the node exporter is installed, so apt has its package
-// lists.
+// decidePooler reports whether a usable version of PgBouncer's exporter is available, and records the result in a
+// metric. It warns if there is no usable version.
 func decidePooler(ctx context.Context, t *runner.Target) (bool, error) {
+	// The node exporter was installed earlier in the run, so apt has its package lists.
 	version, installed, err := poolerVersion(ctx, t)
 	if err != nil {
 		return false, err

@@ -197,11 +197,10 @@ var databasesService string
 //go:embed databases.timer
 var databasesTimer string
 
-// ensureTextMetrics installs two helpers for metrics that no exporter provides. One checks at each boot whether the
-// kernel is the newest. The other collects per-database metrics every ten minutes. An exporter cannot do that, since it
-// would keep a session open in each database and so block DROP DATABASE.
+// ensureTextMetrics installs the scripts that write kernel and per-database metrics for the textfile collector.
 func ensureTextMetrics(ctx context.Context, t *runner.Target) error {
 	if !t.Facts.Container && !t.Host.Guest() { // containers and guests use another host's kernel
+		// At each boot, this script checks whether the running kernel is the newest.
 		script := program.Script(metrics.Kernel(), TextFiles, `"$(uname -r)"`)
 		if err := t.Ensure(ctx,
 			program.Install(),
@@ -220,6 +219,7 @@ func ensureTextMetrics(ctx context.Context, t *runner.Target) error {
 	paths := pg.Paths(runner.Section[*cluster.Role](t.View).PostgresVersion, t.Cluster)
 	data := map[string]any{"Folder": configDir, "TextFiles": TextFiles, "Bin": paths.Bin, "Socket": paths.Socket,
 		"Port": pg.Port}
+	// This script runs every ten minutes. An exporter would keep a session in each database, and block DROP DATABASE.
 	script := program.Script(metrics.Databases(), `"$PSQL"`, configDir+"/databases.sql")
 	return t.Ensure(ctx,
 		program.Install(),

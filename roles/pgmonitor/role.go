@@ -267,7 +267,7 @@ func (m *Mail) validate(v *runner.View) {
 			"is missing: user %s needs a password to log in to %s; set one, as in `password: "+
 				"!file secrets/mail`", m.User, m.Server)
 	case m.User == "" && m.Password.IsSet():
-		v.Problem("receivers.mail.user", "is missing: a password needs a user")
+		v.Problem("receivers.mail.user", "is missing: a mail password is set, so a user name is required too")
 	}
 }
 

@@ -198,7 +198,7 @@ type target struct{ Labels targetLabels }
 
 type targetLabels struct{ Cluster, Job, Instance string }
 
-// countTargets counts a cluster's targets that are up, and returns a fault for the rest.
+// countTargets counts a cluster's scrape targets that are up, and returns a fault for those that are down.
 func countTargets(cluster string, targets []sample) (count string, faults []string) {
 	var down []string
 	for _, s := range targets {
@@ -224,10 +224,10 @@ func owningCluster(v *runner.View, labels map[string]string) string {
 	return v.Cluster
 }
 
-// clusterPrefix returns a prefix that names the cluster of a target or alert, if the status lists it under a different
-// cluster. That happens when a cluster has left the inventory, since Prometheus keeps watching it until site.yml runs.
+// clusterPrefix returns "(cluster NAME) " if the labels name a cluster other than the given one, and "" otherwise.
 func clusterPrefix(cluster string, labels map[string]string) string {
 	if other := labels["cluster"]; other != "" && other != cluster {
+		// That cluster has left the inventory, but Prometheus keeps watching it until site.yml runs.
 		return "(cluster " + other + ") "
 	}
 	return ""

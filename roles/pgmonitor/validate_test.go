@@ -23,7 +23,8 @@ func TestValidate(t *testing.T) {
 		"password: p, receivers: {slack: {}}":                                             "problem: receivers.slack.url: is missing",
 		"password: p, receivers: {webhook: {}}":                                           "problem: receivers.webhook.url: is missing",
 		"password: p, receivers: {mail: {to: [a@b], from: a@b, server: 'c:25', user: a}}": "problem: receivers.mail.password: is missing",
-		"password: p, receivers: {mail: {to: [a], from: b, server: c}}": `problem: receivers.mail.to[0]: "a" is not a single email address: use the form dba@example.com
+		"password: p, receivers: {mail: {to: [a], from: b, server: c}}": `problem: receivers.mail.to[0]: ` +
+			`"a" is not a single email address: use the form dba@example.com
 problem: receivers.mail.from: "b" is not an email address: use the form pgrun@example.com
 problem: receivers.mail.server: "c" is not a host and port`,
 	} {

@@ -40,7 +40,7 @@ func checkAddress(_ context.Context, o *runner.Observer) (string, error) {
 			have = append(have, a.String())
 		}
 	}
-	return "", runner.Refusing("the inventory says that %s is at %s, but the host has %s",
+	return "", runner.Refusing("the inventory says that %s is at %s, but the host's addresses are %s",
 		o.Host.Name, o.Host.Address, strings.Join(have, ", ")).
 		Next("set `address` to the address at which cluster members reach the host")
 }
@@ -78,7 +78,7 @@ func (r *Role) noteClock(ctx context.Context, t *runner.Target) error {
 	case err != nil:
 		t.Skip(ctx, "clock is synchronised", "timedatectl gives no result")
 	case strings.TrimSpace(string(result.Stdout)) != "yes":
-		t.Warn("the clock is not synchronised, or not yet: install chrony or systemd-timesyncd, and see `timedatectl`; " +
+		t.Warn("the clock is not synchronised yet: install chrony or systemd-timesyncd, and see `timedatectl`; " +
 			"the cluster's leases and logs depend on synchronised clocks")
 	}
 	return nil

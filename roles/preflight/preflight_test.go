@@ -78,7 +78,7 @@ func TestRefusalsNameEverything(t *testing.T) {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	for _, want := range []string{
-		"db1 runs debian 11", "process 1 is init", "db1 is at 10.0.0.1, but the host has 10.0.0.7", "C.UTF-8",
+		"db1 runs debian 11", "process 1 is init", "db1 is at 10.0.0.1, but the host's addresses are 10.0.0.7", "C.UTF-8",
 		"256 MiB of memory", "/ on db1 has 0 MiB free",
 	} {
 		if !strings.Contains(err.Error(), want) {

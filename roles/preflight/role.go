@@ -84,9 +84,9 @@ func (r *Role) machineChecks() []check {
 	}
 }
 
-// runChecks refuses what Apply would refuse, but before any host is changed. It does nothing if --tags is given: tags
-// do not filter actions, so the checks would otherwise run even when the tags exclude this role.
+// runChecks runs the machine and disk checks before any host is changed. It does nothing if --tags is given.
 func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
+	// Tags do not filter actions, so the checks would otherwise run even when the tags exclude this role.
 	if t.Tagged {
 		return nil
 	}
@@ -136,10 +136,10 @@ func (c check) asModule(o *runner.Observer) modules.Module {
 // attempt removes it.
 const FailedAttempt = "/run/pgrun/converged.failed"
 
-// statusWithTimer returns the disk status, plus a fault if the instance's last attempt to configure itself failed.
-// Otherwise that could go unnoticed: the services may be healthy although they receive no changes.
+// statusWithTimer returns the disk status. It adds a fault if the host's last unattended pgrun run failed.
 func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	status, diskErr := r.diskStatus(ctx, o)
+	// Such a failure could go unnoticed: the services may be healthy although they receive no changes.
 	text, err := o.ReadFile(ctx, FailedAttempt, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return status, diskErr

@@ -140,8 +140,8 @@ func pendingUpdates(answer map[string]apt.Offer) []string {
 // qualify.
 const listsAge = 30 * time.Second
 
-// prepareUpgrade refuses an upgrade on a host that might not survive it. It then updates apt's lists, so that all hosts
-// see the newest versions.
+// prepareUpgrade checks that the host has enough disk space for an upgrade. It then updates apt's package lists, so
+// that all hosts see the newest versions.
 func (r *Role) prepareUpgrade(ctx context.Context, t *runner.Target) error {
 	if err := runAll(ctx, t, check{"enough disk space for an upgrade", r.checkUpgradeSpace}); err != nil {
 		return err

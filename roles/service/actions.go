@@ -90,13 +90,13 @@ func (s Service) checkReady(ctx context.Context, t *runner.Target) error {
 }
 
 func (s Service) refuseUpgrade(t *runner.Target, err error) error {
-	return runner.Refusing("%s on %s is not fit for an upgrade: %w", s.Title, t.Host.Name, err).
+	return runner.Refusing("cannot upgrade %s on %s while it is unhealthy: %w", s.Title, t.Host.Name, err).
 		Next("see `systemctl status %s` there", strings.TrimSuffix(s.Unit.Name, ".service")).
 		Next("or run site.yml to repair it")
 }
 
-// candidateVersions returns the package versions that an upgrade would install. They are compared across hosts, since
-// all hosts must get the same version. A version pinned in the inventory is not compared.
+// candidateVersions returns the package versions that an upgrade would install, so that the caller can check that all
+// hosts get the same ones. It returns nil if the inventory pins a version.
 func (s Service) candidateVersions(ctx context.Context, o *runner.Observer) (map[string]string, error) {
 	if len(s.Packages.Versions) > 0 {
 		return nil, nil

@@ -171,7 +171,7 @@ func (w Wanted) validateOthers(v *runner.View) {
 					"set them in the vars of the group balancers", p.Name, mine)
 		case !before:
 		case other.By != mine.By:
-			v.Problem("virtual_ips", "%s manages the addresses of %s, but %s manages those of %s: choose one for all balancers",
+			v.Problem("virtual_ips", "%s manages the virtual IPs on %s, but %s manages them on %s: choose one for all balancers",
 				other.By, p.Name, mine.By, v.Host.Name)
 		case !slices.Equal(other.Addresses, mine.Addresses):
 			v.Problem("virtual_ips", "%s has %s, but %s has %s: set the virtual IPs once, in the vars of the group balancers",

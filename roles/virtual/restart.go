@@ -33,15 +33,16 @@ func Rank(ctx context.Context, o *runner.Observer) (int, error) {
 	return 0, err
 }
 
-// Restart restarts a service that clients reach through the virtual IPs. If this host holds them, it hands them to
-// another balancer first, which is faster than a failover. The handover and the restart form one step, because a step
-// always runs to completion: an interrupted run must not leave keepalived or Pacemaker stopped.
+// Restart restarts a service that clients reach through the virtual IPs. If this host holds the virtual IPs, Restart
+// first moves them to another balancer, which is faster than a failover.
 func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error {
 	published, has := Of(t.Host)
 	others := Others(t.View)
 	if !has || len(others) == 0 {
 		return t.Ensure(ctx, unit)
 	}
+	// The handover and the restart form one step, because a step always runs to completion. An interrupted run therefore
+	// cannot leave keepalived or Pacemaker stopped.
 	return t.Ensure(ctx, modules.Func{Name: unit.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		change, err := unit.Check(ctx, r)
 		if err != nil || change == nil {
@@ -69,7 +70,7 @@ func (t Told) withHandover(ctx context.Context, h modules.Host, others []runner.
 		return other.Serves(ctx, h, p.Address)
 	}
 	if !slices.ContainsFunc(others, answers) {
-		return modules.Hint(fmt.Errorf("no other balancer responds, so none could take %s", t),
+		return modules.Hint(fmt.Errorf("no other balancer responds, so none could take over the virtual IPs %s", t),
 			"repair one of the other balancers, then run the same command again")
 	}
 	if err := h.Job(ctx, t.Mover().Unit, "stop"); err != nil {

@@ -23,8 +23,9 @@ func (w Wanted) Device(v *runner.View, interfaces []Interface, address netip.Add
 	case i < 0:
 		return "", runner.Refusing("%s is in none of the networks of %s (%s)", address, v.Host.Name,
 			formatNetworks(interfaces)).
-			Because("no client could reach it there").Next("use an address from one of those networks in %s.virtual_ips",
-			w.By.Role)
+			Because("clients could not reach the virtual IP on that host").
+			Next("use an address from one of those networks in %s.virtual_ips",
+				w.By.Role)
 	case w.Interface == "":
 		return interfaces[i].Name, nil
 	case !slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Name == w.Interface }):
@@ -74,14 +75,14 @@ func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
 			return runner.Refusing("%s still runs on %s and manages virtual IPs, which would conflict with %s", m.Role,
 				t.Host.Name, w.By.Role).
 				Next("run `systemctl disable --now %s` on all balancers", m.Role).
-				Next("run this command again; until then, no balancer holds the virtual IPs")
+				Next("then run pgrun again; the virtual IPs are unreachable between these two steps")
 		}
 	}
 	return nil
 }
 
-// RefuseFormer refuses to drop balancers that are still serving. The argument known lists the balancers' addresses in
-// the current configuration, and units names their systemd units, for the message.
+// RefuseFormer fails if a balancer is still running but is no longer in the inventory. The "known" argument lists the
+// previously configured balancers. The error tells the operator to disable the given systemd units.
 func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, units string) error {
 	published, _ := Of(t.Host)
 	for _, address := range known {

@@ -95,14 +95,15 @@ func Facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
 // Address is a virtual IP as written in a section.
 type Address struct{ netip.Addr }
 
-// UnmarshalText parses 10.0.0.20, and also 10.0.0.20/24 as in keepalived's own syntax. It drops the prefix length: the
-// host already knows its network, and an IPv6 address assigned with that prefix length could become the source address
-// of the host's own connections.
+// UnmarshalText parses an IP address such as 10.0.0.20. It accepts but ignores a prefix length, as in keepalived's
+// 10.0.0.20/24.
 func (a *Address) UnmarshalText(text []byte) error {
 	prefix, err := netip.ParsePrefix(string(text))
 	if err == nil && !prefix.IsSingleIP() && prefix == prefix.Masked() {
 		return fmt.Errorf("%s is a network: use a single free address from that network, such as 10.0.0.20", text)
 	}
+	// The host already knows its network. With the prefix length, an IPv6 virtual IP could become the source address of
+	// the host's own connections.
 	a.Addr = prefix.Addr()
 	if err != nil {
 		a.Addr, err = netip.ParseAddr(string(text))
@@ -136,9 +137,9 @@ type Mover struct {
 	Config string
 }
 
-// Keepalived describes keepalived, which moves the virtual IPs by VRRP. By default keepalived runs scripts as the user
-// keepalived_script, if there is one.
+// Keepalived describes the keepalived service, which moves the virtual IPs by VRRP.
 func Keepalived() Mover {
+	// By default, keepalived runs scripts as the user keepalived_script, if that user exists.
 	return Mover{Role: "keepalived", Unit: "keepalived.service", Check: "/etc/keepalived/check",
 		User: "keepalived_script", Config: "/etc/keepalived/keepalived.conf"}
 }

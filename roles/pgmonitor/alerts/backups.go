@@ -31,10 +31,10 @@ func (c Cluster) dropAgeAlert(list []Alert) []Alert {
 	return slices.DeleteFunc(list, func(a Alert) bool { return c.BackupMaxAge == 0 && a.Name == tooOld })
 }
 
-// backupsOfHosts returns separate alerts for each backup host, since each host's backups must suffice if the other
-// hosts are lost. It ignores database hosts, which may have stale metrics from when they took the backups.
+// backupsOfHosts returns separate backup alerts for each backup host, since each host must have usable backups.
 func (c Cluster) backupsOfHosts() []Alert {
 	const on = " on {{ $labels.instance }}"
+	// Ignore database hosts, which may have stale metrics from when they took the backups.
 	hosts := c.joinMatchers(fmt.Sprintf(`instance=~"%s"`, strings.Join(c.BackupHosts, "|")))
 	var list []Alert
 	for _, host := range c.BackupHosts {

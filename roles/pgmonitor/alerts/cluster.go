@@ -81,11 +81,10 @@ func leaderAlerts() []Alert {
 	}
 }
 
-// synchronousAlerts returns the alert for a missing synchronous replica. It uses the metrics of the leader's
-// PostgreSQL, since that server decides whether a commit waits. Without a leader, the expression has no value. The
-// alert does not fire while Patroni is paused: that is planned maintenance, during which Patroni picks no synchronous
-// replica.
+// synchronousAlerts returns the alert for a missing synchronous replica.
 func synchronousAlerts() []Alert {
+	// Use the metrics of the leader's PostgreSQL, which decides whether a commit waits. Without a leader, the expression
+	// has no value. A paused Patroni picks no synchronous replica, so a pause suppresses the alert.
 	const (
 		standbys = `count by (cluster) (pg_replication_lag_bytes{state="streaming", sync_state=~"sync|quorum"})`
 		none     = `max by (cluster) (pg_server_in_recovery == 0)`
