@@ -10,10 +10,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions returns the role's actions. All hosts restart and upgrade pgBackRest at the same time, because different
-// versions cannot talk to each other. Database clients do not wait for this service. The "archive" and "backup" actions
-// take backups; "try" runs a restore test of the newest backup.
+// Actions returns the actions of the pgbackrest role.
 func (r *Role) Actions() []runner.Action {
+	// All hosts restart and upgrade pgBackRest at once, because different versions cannot talk to each other. The restart
+	// does not affect database clients.
 	actions := service.AtOnce(service.Actions(r.serviceSpec))
 	for i := range actions {
 		wanted := r.Wanted

@@ -115,8 +115,7 @@ func (r *Role) installPackages(ctx context.Context, t *runner.Target) error {
 	return r.S3.checkInstalledVersion(ctx, t.Observer) // apt may have had no package lists earlier
 }
 
-// refuseForeignConfig refuses to replace a configuration that pgrun did not write, since backups may depend on it. The
-// file at pgBackRest's legacy path is checked too, because pgBackRest ignores it once pgrun's configuration exists.
+// refuseForeignConfig refuses to replace a configuration that pgrun did not write, since backups may depend on it.
 func refuseForeignConfig(ctx context.Context, o *runner.Observer) error {
 	configPath := layoutOf(o.View).Config()
 	text, err := o.ReadFile(ctx, configPath, modules.MaxFile)
@@ -127,6 +126,7 @@ func refuseForeignConfig(ctx context.Context, o *runner.Observer) error {
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	// Check the legacy path too: pgBackRest stops reading that file once pgrun's configuration exists.
 	const packaged = "/etc/pgbackrest.conf"
 	if stat, err := modules.Lookup(ctx, o, packaged); err != nil || stat == nil {
 		return err
@@ -135,7 +135,7 @@ func refuseForeignConfig(ctx context.Context, o *runner.Observer) error {
 	if err != nil || pristine {
 		return err
 	}
-	return runner.Refuse("%s on %s has local changes, and pgBackRest would no longer read it: move it away if it is no "+
+	return runner.Refuse("%s on %s has local changes, but pgBackRest would no longer read it: move it away if it is no "+
 		"longer needed, and run again", packaged, o.Host.Name)
 }
 

@@ -49,7 +49,8 @@ func (r *Role) ensureArchive(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, backupMetricsStep(t.View))
 }
 
-// takeUrgentBackups takes the backups that cannot wait for the schedule.
+// takeUrgentBackups takes the backups that cannot wait for the schedule: the first one in a repository, one after a
+// standby cluster is promoted, and one after a tablespace is added.
 func (r *Role) takeUrgentBackups(ctx context.Context, t *runner.Target) error {
 	for _, p := range r.backupTargets(t.View) {
 		if err := r.takeFirstBackup(ctx, t, p); err != nil {
@@ -62,16 +63,17 @@ func (r *Role) takeUrgentBackups(ctx context.Context, t *runner.Target) error {
 	return r.coverTablespaces(ctx, t)
 }
 
-// canQueryRepo reports whether the repository can be queried. It returns false only in check mode: pgBackRest may not
-// be installed yet, and a simulated restore has no restored data to compare with the repository.
+// canQueryRepo reports whether the repository can be queried. Outside check mode, it always returns true.
 func canQueryRepo(ctx context.Context, t *runner.Target) (bool, error) {
 	if !t.Check {
 		return true, nil
 	}
+	// A simulated restore has no restored data to compare with the repository.
 	if slices.ContainsFunc(restore.Variables(), func(v runner.Variable) bool { return t.Given[v.Name] != "" }) {
 		t.Skip(ctx, "the repository", "not known before the data is restored")
 		return false, nil
 	}
+	// pgBackRest may not be installed yet.
 	return t.Known(ctx, "the repository", func(ctx context.Context) error {
 		_, err := repo.Read(ctx, t, repo.Of(t.View))
 		return err
@@ -196,17 +198,17 @@ func (r *Role) checkArchivable(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refusePartialRun refuses to create a repository while another backup host is missing from the run. The cluster may
-// first have to be restored from that host. A run that includes the leader and is not restricted by tags is accepted,
-// because the leader then detects the need for a restore.
+// refusePartialRun refuses to create a repository if the run omits another backup host, because the cluster may first
+// have to be restored from that host.
 func refusePartialRun(ctx context.Context, t *runner.Target, p repository) error {
 	others := t.Unreached(t.Group(group))
+	// A run on the leader without tags is safe: the leader itself detects whether a restore is needed.
 	if len(others) == 0 || !t.Tagged && reachesLeader(ctx, t.Observer) {
 		return nil
 	}
 	return runner.Refusing("%s is new, but the cluster may have to be restored from %s first", p,
 		strings.Join(others, ", ")).
-		Because("only a complete run on the leader can determine whether a restore is needed").
+		Because("to determine whether a restore is needed, pgrun must run the whole playbook on the leader").
 		Next("run site.yml without --tags and --skip-tags, and include the database hosts")
 }
 

@@ -32,9 +32,10 @@ func runPrechecks(ctx context.Context, t *runner.Target, list []precheck) error 
 	return nil
 }
 
-// runPreflight implements the "check" action. Before anything is changed, it refuses a run that would break WAL
-// archiving. If the run is not restricted by tags, runPreflight also runs Apply's read-only checks.
+// runPreflight implements the "check" action. It refuses a run that would break WAL archiving, before anything is
+// changed.
 func (r *Role) runPreflight(ctx context.Context, t *runner.Target) error {
+	// A run with tags may skip Apply, so it also skips the checks that only Apply needs.
 	backups, applied := t.Host.In(group), !t.Tagged
 	return runPrechecks(ctx, t, []precheck{
 		{true, func(ctx context.Context, t *runner.Target) error { return r.S3.checkInstalledVersion(ctx, t.Observer) }},
@@ -62,7 +63,7 @@ func (r *Role) refuseLoss(ctx context.Context, t *runner.Target) error {
 	})
 }
 
-// checkRepoDir runs the checks of ensureRepoDir without changing anything.
+// checkRepoDir checks that the repository's directory can be used or created. It changes nothing.
 func (r *Role) checkRepoDir(ctx context.Context, t *runner.Target) error {
 	accounts, err := modules.Accounts(ctx, t)
 	if err != nil {
@@ -116,8 +117,8 @@ func refuseShared(ctx context.Context, t *runner.Target) error {
 			t.Host.Name)
 }
 
-// refuseUnknownGuests refuses to run if this backup host also serves a second (guest) cluster that is missing from the
-// inventory. The run would close the guest's port, or upgrade pgBackRest here but not on the guest's database hosts.
+// refuseUnknownGuests refuses to run if this backup host also serves a second cluster that is missing from the
+// inventory. The run could close that cluster's port, or leave that cluster with mismatched pgBackRest versions.
 func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
 	if !t.Host.In(group) || t.Host.Guest() {
 		return nil

@@ -46,8 +46,8 @@ func (r *Role) refuseForeignDir(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseWritableParents protects the repository of a guest, a cluster that shares another cluster's backup host. It
-// refuses if the other cluster's OS user could move the repository away.
+// refuseWritableParents refuses a repository path on a shared backup host if the other cluster's OS user could move the
+// repository away.
 func (r *Role) refuseWritableParents(ctx context.Context, t *runner.Target) error {
 	for dir := path.Dir(r.Folder); t.Host.Guest() && dir != "/"; dir = path.Dir(dir) {
 		there, err := modules.Lookup(ctx, t, dir)
@@ -69,8 +69,7 @@ func (r *Role) refuseWritableParents(ctx context.Context, t *runner.Target) erro
 }
 
 // missingBackupDirs returns the backup directories to create in a new repository. It refuses to recreate a repository
-// that has disappeared from this host: database hosts would take the empty directory as proof that there are no
-// backups.
+// that has disappeared.
 func (r *Role) missingBackupDirs(ctx context.Context, t *runner.Target) ([]string, error) {
 	var missing []string
 	for _, dir := range []string{r.Folder + "/backup", r.Folder + "/backup/" + t.Cluster} {
@@ -85,6 +84,7 @@ func (r *Role) missingBackupDirs(ctx context.Context, t *runner.Target) ([]strin
 	if len(missing) == 0 {
 		return nil, nil
 	}
+	// Database hosts would take a recreated, empty directory as proof that there are no backups.
 	return missing, r.refuseVanished(ctx, t, r.backupTargets(t.View)[0], t.Host.Name)
 }
 

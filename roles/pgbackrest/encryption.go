@@ -58,8 +58,8 @@ func (r *Role) refusePasswordChange(ctx context.Context, t *runner.Target) error
 	return r.refuseIfReadable(ctx, t, string(text))
 }
 
-// refuseUnlessWrong refuses a password change, unless the old password cannot decrypt the repository. In that case the
-// old password is wrong, and the operator may correct it.
+// refuseUnlessWrong refuses a change of the encryption password. It allows the change if the old password fails to
+// decrypt the repository, so that the operator can correct a wrong password.
 func (r *Role) refuseUnlessWrong(ctx context.Context, t *runner.Target, p repository) error {
 	if _, err := repo.Read(ctx, t, repo.Of(t.View)); runner.IsRefused(err) {
 		return nil
@@ -103,8 +103,8 @@ func (r *Role) sharedRepos(v *runner.View) []repository {
 	})
 }
 
-// refuseIfReadable refuses a new password if a shared repository is readable with the old password, which is still in
-// the configuration file.
+// refuseIfReadable refuses a new encryption password if the old one, which is still in the configuration file, decrypts
+// a repository that other hosts also use.
 func (r *Role) refuseIfReadable(ctx context.Context, t *runner.Target, configuration string) error {
 	for _, p := range r.sharedRepos(t.View) {
 		number := r.repoNumberIn(configuration, p)
@@ -127,10 +127,10 @@ func (r *Role) refuseIfReadable(ctx context.Context, t *runner.Target, configura
 	return nil
 }
 
-// refuseUnreadable refuses a password that cannot decrypt the WAL already in a repository. The check matters when
-// --limit excludes the existing hosts, which would otherwise notice the changed password. It needs pgBackRest to be
+// refuseUnreadable refuses an encryption password that cannot decrypt an existing repository. pgBackRest must be
 // installed.
 func (r *Role) refuseUnreadable(ctx context.Context, t *runner.Target) error {
+	// Without --limit, the existing hosts are in the run and notice a changed password themselves.
 	if t.Check || len(t.LeftOut) == 0 {
 		return nil
 	}

@@ -20,9 +20,8 @@ func (r *Role) upgradeActions() []runner.Action {
 	}
 }
 
-// switchDataPath points pgBackRest at the target version's data directory before a server starts there. Otherwise
-// pgBackRest would archive the old directory's WAL files, which have the same names as the new ones. The leader commits
-// the upgrade only after all members have switched.
+// switchDataPath points pgBackRest at the data directory of the target major version. It must run before a server
+// starts there; otherwise pgBackRest would archive WAL files of the same name from the old directory.
 func (r *Role) switchDataPath(ctx context.Context, t *runner.Target) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	if err != nil {
@@ -31,6 +30,7 @@ func (r *Role) switchDataPath(ctx context.Context, t *runner.Target) error {
 	if plan == nil || !plan.Switches(t.Host.Name) {
 		return nil
 	}
+	// A rollback is still possible: the leader commits the upgrade only after all members have switched.
 	return plan.OrReturn(ctx, t, r.applyConfig(ctx, t))
 }
 

@@ -18,7 +18,8 @@ import (
 // earlier releases still use it, including any that are in the middle of a backup.
 func (l layout) scriptPath(v helper.Command) string { return l.Dir() + "/" + v.Name }
 
-// backupScripts returns the scripts that the timers run. They must be written after program.Install.
+// backupScripts returns the steps that write the scripts for the systemd timers. The scripts call the pgrun binary, so
+// install the binary first.
 func (r *Role) backupScripts(v *runner.View) (files []modules.Module) {
 	l := layoutOf(v)
 	add := func(of helper.Command, args ...string) {

@@ -70,11 +70,11 @@ func TestRestoreArchivesTheLastWAL(t *testing.T) {
 func TestRestoreAfterAFailover(t *testing.T) {
 	for _, x := range []struct{ leads, plan, want string }{
 		{"10.0.0.11", `"led":true`, ""},
-		{"10.0.0.12", `"led":true`, "db2 has taken over since"},
+		{"10.0.0.12", `"led":true`, "db2 has taken over as the leader since"},
 		{"nobody", `"led":true`, "db1, which runs the restore, is no longer the leader"},
 		{"nobody", `"led":true,"halted":true`, ""},
 		{"nobody", `"led":false`, ""},
-		{"10.0.0.12", `"led":false`, "db2 has taken over since"},
+		{"10.0.0.12", `"led":false`, "db2 has taken over as the leader since"},
 	} {
 		c, _, h := restoreFixture(t, `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z",`+x.plan+
 			`}`)

@@ -17,14 +17,12 @@ import (
 // restoreTestDeadline allows for restoring and checking a large database.
 const restoreTestDeadline = 24 * time.Hour
 
-// restoredDataSandbox returns the systemd settings for a unit that runs PostgreSQL on restored data. The unit gets one
-// CPU and idle I/O priority.
-//
-// The data may contain code written by the cluster's superuser, so the unit is not allowed to change backups or WAL. It
-// uses separate locks and writes no pgBackRest log files, because a backup would follow a symlink planted in a shared
-// lock or log directory. It runs in a different group, so the kernel denies it access to backup processes and to their
-// files through /proc. It cannot escape its mounts through a new namespace or through systemd.
+// restoredDataSandbox returns systemd settings that confine a PostgreSQL server running on restored data. The data may
+// contain code written by the cluster's superuser, so the server must not be able to change backups or WAL.
 func (r *Role) restoredDataSandbox(l layout) string {
+	// The unit has its own locks and writes no pgBackRest logs, because a backup would follow a symlink planted in a
+	// shared lock or log directory. The different group keeps the unit from accessing backup processes and their files
+	// through /proc. The unit cannot escape its mounts through a new namespace or through systemd.
 	return `User=` + l.User() + `
 Group=nogroup
 SupplementaryGroups=` + l.User() + `

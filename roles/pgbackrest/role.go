@@ -152,11 +152,11 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return claims
 }
 
-// runsTLSServer reports whether other hosts connect to pgBackRest on this host. Without a backup host, the TLS server
-// is needed only to take backups from a replica. It then runs only if the cluster's CA issues no certificates to
-// outsiders.
+// runsTLSServer reports whether this host runs pgBackRest's TLS server, which other hosts connect to.
 func (r *Role) runsTLSServer(v *runner.View) bool {
 	certificates := runner.Section[*pki.Role](v)
+	// Without a backup host, the server's only use is to take backups from a replica. In that case, run it only if the CA
+	// is dedicated to this cluster, so that outsiders cannot have a valid certificate.
 	return certificates.On() && (v.Size(group) > 0 || v.Size("postgres") > 1 && certificates.Own())
 }
 

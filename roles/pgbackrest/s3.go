@@ -165,7 +165,7 @@ func (s *S3) validateKey(v *runner.View) {
 		}
 		if imds.RejectsUsers(v.Host) {
 			v.Problem("s3.key_type", "is auto, and imds.root_only blocks pgBackRest's access to the instance's IAM role: "+
-				"set imds.user_role to a role that may use the bucket")
+				"set imds.user_role to an IAM role that may use the bucket")
 		}
 	case "", "shared":
 		if !s.Key.IsSet() || !s.KeySecret.IsSet() {
@@ -203,8 +203,8 @@ func (s *S3) checkInstalledVersion(ctx context.Context, o *runner.Observer) erro
 		"set apt_repo to a source that has a newer version, such as pgdg, and run site.yml and rolling-upgrade.yml")
 }
 
-// checkCandidateVersion is like checkInstalledVersion, but checks the version that apt would install. That version is
-// known once apt_repo is applied.
+// checkCandidateVersion refuses a bucket name if apt would install a pgBackRest version that does not support the name.
+// The apt_repo role must have run.
 func (s *S3) checkCandidateVersion(ctx context.Context, o *runner.Observer) error {
 	if !s.hasDottedBucket() {
 		return nil

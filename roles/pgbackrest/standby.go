@@ -31,9 +31,8 @@ func (s *S3) toLocation() *bucketLocation {
 	return &bucketLocation{s.Bucket, s.Endpoint, s.Region, s.Folder, s.Style}
 }
 
-// sourceArchive returns the pgBackRest configuration and the repositories for reading the archive of the partner, the
-// other cluster of a primary/standby pair. A database host reads the partner's bucket with its own S3 key and
-// cipher_pass.
+// sourceArchive returns the pgBackRest configuration and the repositories for reading the WAL archive of the other
+// cluster in a primary/standby pair.
 func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repository) {
 	partner, f := v.Partner(), &configFile{}
 	members := partner.Group("postgres")
@@ -49,6 +48,7 @@ func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repo
 			list = append(list, r.helperRepo(p))
 		}
 	}
+	// This host uses its own S3 key and cipher_pass to read the other cluster's bucket.
 	if at := hostInfoOf(members[0]).Bucket; at != nil && r.S3 != nil {
 		s3, there, p := *r.S3, *r, repository{number: len(list) + 1, s3: true}
 		s3.Bucket, s3.Endpoint, s3.Region, s3.Folder, s3.Style = at.Bucket, at.Endpoint, at.Region, at.Folder, at.Style
@@ -61,8 +61,8 @@ func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repo
 	return f.String(), list
 }
 
-// sourceFiles returns the step that writes the configuration from sourceArchive. If this cluster is no longer part of a
-// primary/standby pair, the step removes the file, which contains the encryption password.
+// sourceFiles returns the step that configures access to the WAL archive of the other cluster in a primary/standby
+// pair. If the pair no longer exists, the step removes the configuration, because it contains the encryption password.
 func (r *Role) sourceFiles(ctx context.Context, t *runner.Target) []modules.Module {
 	text, _ := r.sourceArchive(t.View)
 	if there, _ := modules.Lookup(ctx, t, archive.SourceConfig); text == "" && there == nil || t.Host.Guest() {

@@ -21,8 +21,7 @@ import (
 var servedHost = regexp.MustCompile(`(?m)^pg\d+-host=(.+)\n(?:pg\d+-host-type=.*\n)?pg\d+-host-port=(\d+)$`)
 
 // refuseTakeover refuses to assign a backup host to new database hosts while its current database hosts are still
-// running. The check passes if the inventory still lists one of the current hosts, because the cluster is then only
-// replacing hosts.
+// running.
 func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	config := layoutOf(t.View).Config()
 	text, err := t.ReadFile(ctx, config, modules.MaxFile)
@@ -39,6 +38,7 @@ func refuseTakeover(ctx context.Context, t *runner.Target) error {
 			served = append(served, host)
 		}
 	}
+	// If the inventory still lists one of the current hosts, the cluster is just replacing hosts, which is allowed.
 	if len(served) == 0 || t.Host.In("postgres") || len(owner.Outside(t.View, served)) < len(served) {
 		return nil
 	}

@@ -23,7 +23,7 @@ func (r *Role) Validate(v *runner.View) {
 		return
 	}
 	if r.Encrypt && !r.CipherPass.IsSet() {
-		v.Problem("cipher_pass", "is missing: it encrypts the backups. Generate a password with `openssl rand -base64 "+
+		v.Problem("cipher_pass", "is missing: this password encrypts the backups. Generate it with `openssl rand -base64 "+
 			"48`, keep a copy outside the cluster, and set `cipher_pass: !file secrets/cipher_pass`")
 	}
 	if r.KeepDays < 1 {

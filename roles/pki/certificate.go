@@ -164,13 +164,13 @@ func describeNames(content []byte) []byte {
 	return []byte("for " + namesIn(list[0]).String() + "\n")
 }
 
-// Ensure creates or renews the certificates that a role needs on this host. Call it after creating the users that own
-// the keys and before starting the service. With pki.members, it also covers pgrun's own client certificate, since a
-// run may skip the pki role.
+// Ensure creates or renews the certificates that a pgrun role needs on this host. Call it before the service starts.
+// The OS users that own the keys must exist.
 func Ensure(ctx context.Context, t *runner.Target, role string) error {
 	r := runner.Section[*Role](t.View)
 	var list []runner.Certificate
 	for _, claims := range t.Host.Claims {
+		// Include pgrun's own client certificate, since a run may skip the pki role.
 		if claims.Role == role || claims.Role == Name {
 			list = append(list, claims.Certificates...)
 		}
@@ -259,9 +259,7 @@ type altNames struct {
 var dnsName = regexp.MustCompile(
 	`^[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
 
-// namesOf returns the subject alternative names for a certificate. By default these are the host's name and address. If
-// clients reach the service through other hosts, those hosts' names are added, along with the pki.names option. If
-// c.Name is set, it is the only name.
+// namesOf returns the subject alternative names for a certificate.
 func (r *Role) namesOf(v *runner.View, c runner.Certificate) altNames {
 	if c.Name != "" {
 		return altNames{hosts: []string{c.Name}}
@@ -277,6 +275,7 @@ func (r *Role) namesOf(v *runner.View, c runner.Certificate) altNames {
 	if c.Through == "" {
 		return n.sorted()
 	}
+	// Clients also reach this service through other hosts, so add those hosts and the names in the pki.names option.
 	for _, name := range r.Names {
 		a, _ := netip.ParseAddr(name)
 		n.addHost(name, a)

@@ -211,7 +211,7 @@ func TestSignRefuses(t *testing.T) {
 		"a URI": {"postgres", newRequest(t,
 			x509.CertificateRequest{URIs: []*url.URL{{Scheme: "spiffe", Host: "x"}}}, good), "not host names or addresses"},
 		"another purpose": {"etcd", newRequest(t, x509.CertificateRequest{}, good),
-			`no role of db1 needs a certificate "etcd"`},
+			`no role of db1 needs a certificate named "etcd"`},
 		"another's key": {"postgres", forged, "signature"},
 		"a long key":    {"postgres", newRequest(t, x509.CertificateRequest{}, long), "kind"},
 		"an RSA key":    {"postgres", newRequest(t, x509.CertificateRequest{}, other), "kind"},

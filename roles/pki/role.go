@@ -150,11 +150,8 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{Certificates: []runner.Certificate{{Purpose: pgrunPurpose, Owner: "root", Client: true}}}
 }
 
-// Apply creates pgrun's client certificate. On a host that no longer runs a cluster service, it deletes the key
-// instead. Other roles create their own certificates through Ensure.
-//
-// Apply also replaces server certificates that wrongly allow client authentication. That can fail until the operator
-// reconfigures the CA, so it is done here, before any service is interrupted.
+// Apply maintains pgrun's own client certificate and replaces server certificates that have the wrong key usage. Other
+// pgrun roles create their certificates by calling Ensure.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if r.Between() && !runsService(t.Host) {
 		return t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(pgrunPurpose), Absent: true})
@@ -165,14 +162,15 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.trustPartner(ctx, t); err != nil {
 		return err
 	}
+	// The replacement can fail until the operator reconfigures the CA, so try it before any service is interrupted.
 	return r.fixKeyUsage(ctx, t)
 }
 
 // certDir holds the certificates and keys of a host that is not a guest.
 const certDir = "/etc/ssl/pgrun"
 
-// CertificatePath returns the path of the certificate for a purpose. Services reload the file when it changes. Roles
-// that support cluster.guest_of must use FolderOf instead.
+// CertificatePath returns the path of the certificate for a purpose, such as "etcd", in the default directory. Services
+// reload the file when it changes. On a host with cluster.guest_of, the directory differs: use FolderOf.
 func CertificatePath(purpose string) string { return Folder(certDir).Certificate(purpose) }
 
 // KeyPath returns the path of the private key for a purpose.
@@ -234,7 +232,7 @@ func TLS(service runner.Address) modules.TLS {
 // With an intermediate CA, the hosts would also trust every other certificate under the same root.
 func (r *Role) Own() bool { return allRoots(r.Authority()) }
 
-// WillBeOwn is like Own, but for the state after a pending CA rotation.
+// WillBeOwn reports whether all trusted CAs will be root CAs once any pending CA rotation has finished.
 func (r *Role) WillBeOwn() bool {
 	return allRoots(cmp.Or(string(r.NextCertificate), string(r.CACertificate)))
 }

@@ -162,9 +162,7 @@ type signer struct {
 
 func (s signer) hasSigned(c *x509.Certificate) bool { return c.CheckSignatureFrom(s.ca) == nil }
 
-// detectStage infers the stage of a CA rotation from a host's files. The next CA starts signing only after all hosts
-// trust it. So if it has signed one of this host's certificates, it can safely sign the rest. Otherwise all hosts still
-// trust the old CA.
+// detectStage infers the stage of a CA rotation from a host's certificate files.
 func (r *Role) detectStage(ctx context.Context, v *runner.View, h modules.Reader) (rotationStage, error) {
 	current, err := parseCertificates(string(r.CACertificate))
 	if err != nil {
@@ -186,6 +184,8 @@ func (r *Role) detectStage(ctx context.Context, v *runner.View, h modules.Reader
 	if err != nil {
 		return rotationStage{}, err
 	}
+	// The next CA starts signing only after all hosts trust it. So if it has signed one of this host's certificates, it
+	// can safely sign the others. Otherwise the old CA signs, since all hosts still trust it.
 	began := slices.ContainsFunc(own, next.hasSigned)
 	if containsCert(list, next.ca) {
 		now.trusted = text

@@ -37,7 +37,7 @@ const (
 func (r *Role) Sign(ctx context.Context, v *runner.View, request runner.SigningRequest) ([]byte, error) {
 	at := slices.IndexFunc(v.Host.Certificates(), func(c runner.Certificate) bool { return c.Purpose == request.Purpose })
 	if at < 0 {
-		return nil, fmt.Errorf("no role of %s needs a certificate %.40q", v.Host.Name, request.Purpose)
+		return nil, fmt.Errorf("no role of %s needs a certificate named %.40q", v.Host.Name, request.Purpose)
 	}
 	by := r.currentCA()
 	if request.Next {
@@ -117,7 +117,7 @@ func verifyRequest(der []byte, own altNames) (*ecdsa.PublicKey, error) {
 		return nil, errors.New("its key is not of the kind that pgrun makes (ECDSA P-256)")
 	}
 	if request.CheckSignature() != nil {
-		return nil, errors.New("its signature is wrong")
+		return nil, errors.New("its signature is invalid")
 	}
 	if len(request.EmailAddresses)+len(request.URIs) > 0 {
 		return nil, errors.New("it asks for names that are not host names or addresses")
@@ -229,19 +229,21 @@ func extKeyUsage(c runner.Certificate) []x509.ExtKeyUsage {
 const wrongUsage = "it has the wrong key usage"
 
 // usesClientAuth reports whether the cluster has a service that authenticates clients by certificate: pgBackRest, or
-// etcd if pki.members is set. pgBackRest checks only the host name, so it cannot tell a host's certificates apart.
+// etcd if pki.members is set.
 func usesClientAuth(v *runner.View) bool {
+	// pgBackRest checks only the host name, so it accepts any certificate of a host that allows client authentication.
 	return slices.ContainsFunc(v.Peers(), func(p runner.Peer) bool {
 		return slices.ContainsFunc(p.Certificates(), func(c runner.Certificate) bool { return c.Client })
 	})
 }
 
-// hasRightUsage reports whether a certificate's key usage suits its service. An external CA may make every certificate
-// valid for clients too, which matters only if a service authenticates clients by certificate.
+// hasRightUsage reports whether a certificate's key usage suits its service.
 func (w certSpec) hasRightUsage(c *x509.Certificate) bool {
 	if c.IsCA || c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageDigitalSignature == 0 {
 		return false
 	}
+	// An external CA may allow client authentication in every certificate. Reject that extra usage only if some service
+	// authenticates clients by certificate.
 	if w.clientAuth && !w.Client {
 		return slices.Equal(c.ExtKeyUsage, extKeyUsage(w.Certificate))
 	}
@@ -260,9 +262,10 @@ func (w certSpec) describeUsage() string {
 	return "servers"
 }
 
-// fixKeyUsage replaces this host's certificates that have the wrong key usage. They date from a time when the cluster
-// did not use client certificates. In check mode it does nothing, because each service's role reports the change.
+// fixKeyUsage replaces this host's certificates that have the wrong key usage. Such certificates were issued before the
+// cluster began to use client certificates.
 func (r *Role) fixKeyUsage(ctx context.Context, t *runner.Target) error {
+	// In check mode, the pgrun role of each service reports the change.
 	if t.Check {
 		return nil
 	}

@@ -50,7 +50,7 @@ func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, 
 		what := "run site.yml, which renews it"
 		if authority, err := parseCertificates(string(runner.Section[*Role](o.View).CACertificate)); err == nil &&
 			!authority[0].NotAfter.After(end) {
-			what = "replace the CA, which expires then too"
+			what = "replace the CA, which expires on the same date"
 		}
 		s.Faults = append(s.Faults, fmt.Sprintf("the certificate of %s expires on %s: %s", c.Purpose,
 			end.Format(time.DateOnly), what))

@@ -174,10 +174,11 @@ func (a *archive) parseHistory(history string, timeline int) error {
 	return nil
 }
 
-// RefuseLostHistory refuses an archive in which a missing history file hides a timeline from PostgreSQL. Whatever the
-// recovery target, the restored server would reuse the hidden timeline's number, and the members would mix the WAL of
-// both timelines. The last argument is the timeline that the restore follows, or 0 for the newest.
+// RefuseLostHistory refuses an archive in which a missing history file hides a timeline from PostgreSQL. The last
+// argument is the timeline that the restore follows, or 0 for the newest.
 func (s Stanza) RefuseLostHistory(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) error {
+	// The check applies to every recovery target: the restored server would reuse the hidden timeline's number, and the
+	// members would mix the WAL of both timelines.
 	if len(from.Archive.Start) < 8 {
 		return nil // pgBackRest refuses such a backup
 	}

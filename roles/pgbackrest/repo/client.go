@@ -32,7 +32,7 @@ type Client struct {
 	Suffix string // see runner.View.Suffix
 }
 
-// Of returns the client of this host.
+// Of returns the pgBackRest client for this host.
 func Of(v *runner.View) Client { return Client{Stanza: v.Cluster, Suffix: v.Suffix()} }
 
 // User returns the OS user that runs pgBackRest. Its group has the same name.
@@ -157,7 +157,7 @@ func refusePassword(output string) error {
 	output, _, _ = strings.Cut(output, " at line 1: ") // the rest is encrypted data
 	return runner.Refusing("the repository cannot be read with pgbackrest.cipher_pass").
 		Because("pgBackRest reported: %s", output).
-		Next("set the password that the repository was created with")
+		Next("set that option to the password that the repository was created with")
 }
 
 // Readable refuses if any repository is unreachable or unreadable, because that repository may hold the only copy of

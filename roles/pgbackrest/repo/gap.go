@@ -131,10 +131,10 @@ func (s Stanza) systemID(at Place) string {
 	return ""
 }
 
-// segmentBits returns log2 of a cluster's WAL segment size, or 0 if it is unknown. It derives the size from a backup's
-// start LSN and segment name: if 0/5000028 is in segment 5, the result is 24. This does not work for the first segment
-// of a 4 GB block, so all backups are examined.
+// segmentBits returns log2 of a cluster's WAL segment size, or 0 if the size is unknown.
 func (s Stanza) segmentBits(of Place) int {
+	// Derive the size from a backup's start LSN and segment name: if 0/5000028 is in segment 5, the result is 24. A backup
+	// that starts in the first segment of a 4 GB block does not reveal the size, so try all backups.
 	for _, b := range s.Backups {
 		if b.Database != of || len(b.Archive.Start) != nameLength || nameField(b.Archive.Start, 2) == 0 {
 			continue
@@ -195,7 +195,7 @@ func (s Stanza) Missing(list string, now time.Time, get func(file string) (strin
 		return &Missing{a.countMissing(starts[0], arrived, now), a.countMissing(starts[len(starts)-1], arrived, now)}, nil
 	}
 	if newest > 1 && !hasHistory {
-		return nil, fmt.Errorf("%s is missing, and there is no backup on that timeline: run backup.yml", file)
+		return nil, fmt.Errorf("history file %s is missing, and there is no backup on that timeline: run backup.yml", file)
 	}
 	return nil, nil
 }

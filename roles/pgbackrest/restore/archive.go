@@ -227,9 +227,10 @@ func (j *job) pushAll(ctx context.Context, h modules.Host, segments []string) er
 // backup is from this cluster.
 func (j *job) canDetectTruncation() bool { return j.target.kind != "default" || j.needsAllWAL() }
 
-// shouldKeepUnlistedCopy reports whether to keep a restored copy although no repository lists its backup. The backup
-// may be in an unreachable repository, and copying another backup would keep the members down for longer.
+// shouldKeepUnlistedCopy reports whether to keep the restored files even though no repository lists the backup that
+// they came from.
 func (j *job) shouldKeepUnlistedCopy(ctx context.Context) bool {
+	// The backup may be in an unreachable repository, and copying another backup would prolong the downtime.
 	return j.stanza.Failure() != nil && j.plan.Halted && j.canDetectTruncation() && Leader(ctx, j, j.View) == ""
 }
 
@@ -297,10 +298,11 @@ func (j *job) timelineIn(ctx context.Context, r modules.Reader, data string) (in
 
 var lastSwitchPoint = regexp.MustCompile(`(?m)^[0-9]+\t([0-9A-F]+/[0-9A-F]+)\t[^\n]*\n*\z`)
 
-// refuseTruncated refuses restored data that ends before the old data does. PostgreSQL reports no error in that case,
-// because it treats missing WAL as the end of the archive. The restored data must reach the segment of the old leader's
-// shutdown checkpoint, since a clean shutdown archives all earlier segments.
+// refuseTruncated returns a step that refuses if the restored data's WAL ends before the old data's WAL. PostgreSQL
+// would not report the loss, because it treats missing WAL as the end of the archive.
 func (j *job) refuseTruncated() modules.Module {
+	// The restored data must reach the segment of the old leader's shutdown checkpoint, since a clean shutdown archives
+	// all earlier segments.
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		restored, err := modules.Lookup(ctx, r, j.restoredDir())
 		if err != nil {
@@ -352,7 +354,7 @@ func (j *job) restoredEndLSN(ctx context.Context, r modules.Reader) (controldata
 	}
 	last := lastSwitchPoint.FindSubmatch(text)
 	if last == nil {
-		return 0, fmt.Errorf("%s does not end with a timeline: %.200q", path, text)
+		return 0, fmt.Errorf("history file %s does not end with a timeline entry: %.200q", path, text)
 	}
 	return controldata.ParseLSN(string(last[1]))
 }

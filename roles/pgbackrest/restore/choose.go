@@ -44,19 +44,20 @@ func (t target) namedBackup(has repo.Stanza) (repo.Backup, error) {
 	}
 	if t.kind != "immediate" && !t.descendsFrom(has.Backups[i]) {
 		return repo.Backup{}, runner.Refusing("after the backup %s, the cluster was restored to an earlier point, so this "+
-			"backup does not lead to %s", t.set, t.text).Next("omit -e set, or use it without another target")
+			"backup does not lead to %s", t.set, t.text).
+			Next("omit `-e set`, or omit the target to restore to the end of that backup")
 	}
 	if !t.isAfterBackup(has.Backups[i]) {
 		return repo.Backup{}, runner.Refusing("the backup %s ended after the target", t.set).
-			Next("name an older backup, or omit -e set")
+			Next("name an older backup, or omit -e set=LABEL")
 	}
 	return has.Backups[i], nil
 }
 
-// isAfterBackup reports whether the target is after the end of a backup. The position of an xid or a restore point is
-// unknown until the WAL is replayed, so for those targets it only checks that the backup ended before the restore
-// began.
+// isAfterBackup reports whether the recovery target is after the end of backup b.
 func (t target) isAfterBackup(b repo.Backup) bool {
+	// The position of an xid or a restore point is unknown until the WAL is replayed. For those targets, accept any backup
+	// that ended before the restore began.
 	switch t.kind {
 	case "time":
 		return b.End().Before(t.at)
@@ -181,13 +182,12 @@ func (j *job) refuseLateGap(ctx context.Context) error {
 	return err
 }
 
-// refuseGap refuses a restore to the end of the archive if segments are missing, because PostgreSQL would silently stop
-// at the gap. It also refuses a target time after the gap, because that restore would fail only after the whole backup
-// was copied. Other kinds of target are accepted, since they may lie before the gap; if they do not, the restore fails
-// later.
+// refuseGap refuses a restore if WAL segments are known to be missing between the backup and the recovery target.
 func (t target) refuseGap(
 	ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup,
 ) error {
+	// A restore to the end of the archive would silently stop at the gap. A restore to a time after the gap would fail,
+	// but only after copying the whole backup. Other kinds of target may lie before the gap, so they are accepted.
 	if t.kind != "default" && t.kind != "time" || t.incomplete {
 		return nil
 	}
@@ -209,7 +209,7 @@ func (t target) refuseGap(
 		}
 		return runner.Refusing("the archive lacks the segment %s, so the backup %s can be restored only to a time before %s",
 			gap, from.Label, until.UTC().Format(time.RFC3339)).
-			Next("name an earlier time, or one after the end of a later backup")
+			Next("name an earlier time, or a time after the end of a later backup")
 	}
 	return runner.Refusing("the archive lacks the segment %s, but has later ones", gap).
 		Because("the restored data would end at the gap, and all later writes would be lost").

@@ -98,8 +98,7 @@ func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) {
 	}, err
 }
 
-// RefuseFull refuses a copy that does not fit in a directory. The repository on the same disk also needs room for the
-// next backup.
+// RefuseFull refuses if the disk that holds dir lacks room for both the point-in-time copy and the next backup.
 func (c Copy) RefuseFull(ctx context.Context, r modules.Reader, dir string) error {
 	free, err := freeBytesAt(ctx, r, dir)
 	need := c.From.Info.Size + c.From.Info.Size/10 + c.From.Info.Repository.Size + 1e9

@@ -62,10 +62,10 @@ const (
 	electionTimeout = time.Minute
 )
 
-// waitLeaderOrReplica waits until there is a leader, or until the local server has run as a replica for a while. In the
-// second case Patroni cannot promote this server, so the other members must start. Starting them sooner is unsafe:
-// until this server reports its WAL position, a member with less WAL could become the leader.
+// waitLeaderOrReplica waits until the other members can start safely: either there is a leader, or the local server has
+// stayed a replica for a while, which means that Patroni cannot promote it.
 func (j *job) waitLeaderOrReplica() modules.Until {
+	// If the others started before this server reports its WAL position, a member with less WAL could become the leader.
 	return j.waitLeaderOr(regainTimeout, func(ctx context.Context, r modules.Reader) bool {
 		n, err := rest.Of(j.Host).Node(ctx, r)
 		return err == nil && n.Up()
@@ -197,9 +197,10 @@ func (j *job) readWALEnd(ctx context.Context, h modules.Host) (end restoring.End
 }
 
 // lastReceivedLSN returns a position inside the last WAL record that was received but not replayed. If there is no such
-// record, it returns the replayed position. pg_waldump always fails at the end of the WAL, so its exit code is ignored.
+// record, it returns the replayed position.
 func (j *job) lastReceivedLSN(ctx context.Context, h modules.Host, timeline int, replayed controldata.LSN) (uint64,
 	error) {
+	// pg_waldump always fails at the end of the WAL, so its exit code is ignored.
 	result, err := h.Exec(ctx, modules.Command{Argv: []string{
 		"sh", "-c", `"$@" | tail -n 1`, "sh", j.server.Bin + "/pg_waldump",
 		"--path=" + j.server.Data + "/pg_wal", "--timeline=" + strconv.Itoa(timeline), "--start=" + replayed.String(),

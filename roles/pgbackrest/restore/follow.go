@@ -14,7 +14,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// readPlan returns the restore's plan, or nil if there is none or the replicas have already copied the restored data.
+// readPlan reads the state of the current restore from etcd. It returns nil if no restore is in progress, or if the
+// replicas have already copied the restored data.
 func readPlan(ctx context.Context, o *runner.Observer) (*restoring.Plan, error) {
 	plan, err := restoring.Read(ctx, o.Get, o.View)
 	if plan != nil && plan.Followed {
@@ -75,8 +76,8 @@ func (j *job) startReplica(ctx context.Context) error {
 	return err
 }
 
-// waitForLeader waits until there is a leader. Until then, this host must keep its old data: it may be the last copy,
-// and Patroni would bootstrap an empty cluster on a host without data.
+// waitForLeader waits until there is a leader, so that this host can safely give up its old data. Without a leader,
+// that data may be the last copy, and Patroni would bootstrap an empty cluster on a host without data.
 func (j *job) waitForLeader() modules.Until {
 	return modules.Until{Name: "the cluster has a leader", Deadline: leaderTimeout, Met: func(ctx context.Context,
 		r modules.Reader) (string, error) {
@@ -127,10 +128,10 @@ func (j *job) retireOldData() modules.Module {
 	}}
 }
 
-// Finish records that all members have the restored data, which allows other runs to start members again. The restore
-// plan stays in etcd until the final backup is taken. A rerun therefore takes only that backup, instead of restoring
-// again and losing new writes.
+// Finish records in etcd that all members have the restored data, which allows other runs to start members again.
 func Finish(ctx context.Context, t *runner.Target) error {
+	// The restore plan stays in etcd until the final backup is taken. A rerun therefore takes only that backup, instead of
+	// restoring again and losing new writes.
 	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err

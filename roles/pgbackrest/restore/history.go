@@ -20,10 +20,11 @@ import (
 //nolint:gochecknoglobals // the public API has it as a variable
 var GetWAL = "#!/bin/sh\n" + archive.Crash + " exec " + program.Line(archive.GetWAL(), `"$@"`) + "\n"
 
-// restoreCommand returns the restore_command that the restored server uses until Patroni replaces it. program.Install
-// must have run. Data restored by an earlier pgrun release calls the script at markerPath("get-wal") instead, so that
-// script is kept until the restore is over.
+// restoreCommand returns the restore_command that the restored server uses until Patroni sets its own. The pgrun binary
+// must be installed on the host.
 func (j *job) restoreCommand() string {
+	// Data restored by an earlier pgrun release calls the script at markerPath("get-wal") instead, so that script is kept
+	// until the restore is over.
 	return archive.Crash + " " + program.Line(archive.GetWAL(), `"`+j.Cluster+`"`, `"`+j.repoList()+`"`, "%f", `"%p"`)
 }
 
@@ -58,9 +59,10 @@ func (j *job) fetchFromArchive(ctx context.Context, h modules.Host, name, to str
 	return err == nil, err
 }
 
-// waitHistoryArchived waits until the archive has this server's history files. A member that started sooner would treat
-// a skipped timeline as the newest and stay on it forever. That risk does not exist while the archive is unreadable.
+// waitHistoryArchived waits until the archive has this server's timeline history files.
 func (j *job) waitHistoryArchived() modules.Until {
+	// A member that started sooner would treat a skipped timeline as the newest and stay on it forever. An unreadable
+	// archive cannot mislead a member, so -e without=archive skips the wait in that case.
 	return j.waitOrWarn("the archive has the new timeline", "the archive does not have the new timeline yet: if a "+
 		"member stays in the state \"starting\", restart Patroni there",
 		func(ctx context.Context, r modules.Reader) bool {
@@ -84,7 +86,7 @@ func (j *job) waitHistoryArchived() modules.Until {
 // waitServerUp waits until the local server is up.
 func (j *job) waitServerUp() modules.Until {
 	return j.waitOrWarn("PostgreSQL is running", "PostgreSQL is not running here yet: see `pgrun status`. If it does "+
-		"not start, `pgrun reinit.yml -e host="+j.Host.Name+"` copies the leader's data",
+		"not start, `pgrun reinit.yml -e host="+j.Host.Name+"` reinitializes it from the leader",
 		func(ctx context.Context, r modules.Reader) bool {
 			n, err := rest.Of(j.Host).Node(ctx, r)
 			return err == nil && n.Up()

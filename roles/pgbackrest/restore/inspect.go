@@ -52,7 +52,7 @@ func (j *job) readInspection(ctx context.Context) (*inspection, error) {
 	}
 	var found inspection
 	if err := json.Unmarshal(kv.Value, &found); err != nil {
-		return nil, fmt.Errorf("%s in etcd: %w", kv.Key, err)
+		return nil, fmt.Errorf("cannot parse the key %s in etcd: %w", kv.Key, err)
 	}
 	if !found.Began.Equal(j.plan.Began) {
 		return nil, nil
@@ -150,9 +150,10 @@ func (j *job) findHalfDropped(ctx context.Context, h modules.Host, restored *cen
 	return faults, nil
 }
 
-// previewStep starts a replica with paused recovery on the restored data and inspects it, to find faults while the
-// cluster is still up. If this step fails, the data is still inspected at the end of the recovery.
+// previewStep looks for faults in the restored data while the cluster is still up. To query the data, it starts a
+// server with recovery paused.
 func (j *job) previewStep() modules.Module {
+	// A failure to inspect the data is only a warning, because the data is inspected again at the end of the recovery.
 	apply := func(ctx context.Context, h modules.Host) error {
 		if err := j.inspectPaused(ctx, h); err != nil {
 			j.Warn("the restored data can be checked only after the members have stopped: %v", err)

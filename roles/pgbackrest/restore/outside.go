@@ -137,9 +137,10 @@ func (j *job) moveExternalAside(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// preserveDir renames an old WAL or tablespace directory DIR to DIR.before-TIME, unless the destination exists, even if
-// empty. It then creates an empty DIR, since the postgres user may lack the permission to do so.
+// preserveDir renames an old WAL or tablespace directory DIR to DIR.before-TIME and creates an empty DIR. It skips the
+// rename if DIR.before-TIME exists.
 func (j *job) preserveDir(ctx context.Context, h modules.Host, dir string) error {
+	// The empty directory is created here because the postgres user may lack the permission to create it.
 	kept, err := modules.Lookup(ctx, h, j.plan.Former(dir))
 	if err != nil {
 		return err
@@ -206,8 +207,9 @@ func (j *job) deleteOldData(ctx context.Context, h modules.Host) error {
 	return j.removeWithExternal(ctx, h, former, j.plan.Former, former)
 }
 
-// removeWithExternal deletes WAL and tablespace directories, and then a data directory. It passes the variadic
-// arguments to externalDirs and deletes named(dir) for each result.
+// removeWithExternal deletes a data directory after deleting its WAL and tablespace directories. It finds those in the
+// inventory and through the links in the data directories given last. The function "named" maps each directory found to
+// the path to delete.
 func (j *job) removeWithExternal(ctx context.Context, h modules.Host, data string, named func(string) string,
 	of ...string,
 ) error {

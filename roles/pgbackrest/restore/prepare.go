@@ -105,8 +105,8 @@ func (j *job) createPlan() modules.Module {
 	}}
 }
 
-// archiveCurrentWAL makes the leader archive all WAL written so far. A recovery to a target time fails unless there is
-// a transaction after that time.
+// archiveCurrentWAL makes the leader archive all WAL written so far, because a recovery to a target time succeeds only
+// if the archive has a transaction after that time.
 func (j *job) archiveCurrentWAL(ctx context.Context) error {
 	pid, err := modules.Lookup(ctx, j, j.server.Data+"/postmaster.pid")
 	if err != nil || pid == nil || j.isOtherCluster || j.target.kind == "immediate" {
@@ -218,7 +218,7 @@ func (j *job) resetCopy(ctx context.Context, h modules.Host) error {
 	return h.MakeDir(ctx, j.restoredDir(), dataDirAttributes())
 }
 
-// repoList returns the repository numbers in the format that get-wal expects.
+// repoList formats the repository numbers as an argument for pgrun's get-wal command, which fetches archived WAL.
 func (j *job) repoList() string {
 	return strings.Trim(strings.ReplaceAll(fmt.Sprint(j.archives), " ", ","), "[]")
 }

@@ -176,9 +176,8 @@ func (j *job) checkCleanShutdown(ctx context.Context, r modules.Reader, data str
 	return nil
 }
 
-// resetPatroniState removes from etcd the state that Patroni recorded for the old data, since that state would keep a
-// member with less WAL from becoming the leader. The cluster's settings are kept. The step then records in the plan
-// whether the restored data has replaced the old data.
+// resetPatroniState returns a step that removes Patroni's state from etcd but keeps the cluster's settings. The old
+// state would prevent a member with less WAL from becoming the leader.
 func (j *job) resetPatroniState(replaced bool) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		own, err := conf.Read(ctx, h)

@@ -34,9 +34,9 @@ func (j *job) recoverySteps() []modules.Module {
 	return []modules.Module{program.Install(), j.archiveLastWAL(), j.promoteStep(), j.refuseTruncated()}
 }
 
-// replaceData swaps in the restored data, which is the point of no return. It first repeats the preceding steps, since
-// a playbook may have skipped them.
+// replaceData replaces the old data with the restored data. This is the restore's point of no return.
 func (j *job) replaceData(ctx context.Context) error {
+	// Repeat the recovery steps, since a playbook may have skipped them.
 	if err := j.Ensure(ctx, j.recoverySteps()...); err != nil {
 		return err
 	}
@@ -108,7 +108,8 @@ func (j *job) swapStep() modules.Module {
 	}}
 }
 
-// refuseMissing refuses to continue without the restored data, unless it is already in place.
+// refuseMissing returns the refusal for a missing directory of restored data. It returns nil if the old data has been
+// moved aside, because the restored data is then already in its place.
 func (j *job) refuseMissing(ctx context.Context, r modules.Reader) error {
 	former, err := modules.Lookup(ctx, r, j.plan.Former(j.server.Data))
 	if err != nil || former != nil {

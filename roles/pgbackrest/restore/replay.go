@@ -51,9 +51,8 @@ func stopAtOptions(position string) (options []string) {
 	return options
 }
 
-// replayToTarget replays WAL up to a target that lies before the end of the archive. It runs only once, since a second
-// replay would not stop at the same point. For a time target, the step's marker file records the LSN at which the
-// recovery stops.
+// replayToTarget returns a step that replays WAL up to a target before the end of the archive. The step runs only once,
+// since a second replay would not stop at the same point.
 func (j *job) replayToTarget() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		var location string
@@ -68,6 +67,7 @@ func (j *job) replayToTarget() modules.Module {
 		if err := j.runRecovery(ctx, h, options...); err != nil {
 			return err
 		}
+		// For a time target, the marker file records the LSN at which the recovery stops.
 		return j.writeMarker(ctx, h, "replayed", location)
 	}
 	return j.unlessMarked("replayed", "WAL of the restored data",
@@ -211,7 +211,8 @@ func (j *job) mapExternalDirs(ctx context.Context, h modules.Host) (options []st
 	return options, nil
 }
 
-// clearRestoredDirs deletes what an earlier copy or replay has left, unless pgBackRest can reuse it.
+// clearRestoredDirs deletes the WAL and tablespace directories left by an earlier restore attempt. It keeps those that
+// pgBackRest can reuse.
 func (j *job) clearRestoredDirs(ctx context.Context, h modules.Host, wanted []string) error {
 	continued, err := hasEntries(ctx, h, j.restoredDir())
 	if err != nil {
@@ -254,9 +255,8 @@ func (j *job) bindMountOptions(ctx context.Context, h modules.Host, data string)
 	return options, nil
 }
 
-// prepareBindMount reports whether a bind mount must hide a directory from the restored server. If so, it creates the
-// mount's source and target. A directory stays visible if only the restored data uses it, for a tablespace that an
-// earlier replay created.
+// prepareBindMount reports whether a bind mount must hide dir from the restored server. If so, it creates the mount's
+// source and target.
 func (j *job) prepareBindMount(ctx context.Context, h modules.Host, dir string) (bool, error) {
 	used, err := j.externalDirs(ctx, h, j.server.Data)
 	if err != nil {
@@ -266,6 +266,7 @@ func (j *job) prepareBindMount(ctx context.Context, h modules.Host, dir string) 
 	if err != nil {
 		return false, err
 	}
+	// A tablespace that an earlier replay created needs no hiding, because the live data does not use it.
 	if own == nil && !slices.Contains(used, dir) {
 		return false, nil
 	}

@@ -98,9 +98,10 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 	return j.announcePlan(ctx)
 }
 
-// refuseOrphaned refuses to continue a restore if the restoring host is gone, unless another member has the restored
-// data and is the leader. Continuing would stop the other members, or remove their data, for nothing.
+// refuseOrphaned refuses to continue a restore if the restored data was lost with the host that ran the restore.
+// Continuing would stop the other members, or remove their data, for nothing.
 func (j *job) refuseOrphaned(ctx context.Context) error {
+	// If another member is already the leader on the restored data, the restore can continue.
 	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && Leader(ctx, j, j.View) != "" {
 		return nil
 	}

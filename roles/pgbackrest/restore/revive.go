@@ -58,12 +58,12 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 // one each time it became the leader.
 const skippedTimelines = 8
 
-// skipTimelines makes this server pick a higher timeline number than any that the lost restoring host may have used.
-// With the same number, that host could return as a replica whose data differs from the leader's. Each skipped timeline
-// gets a history file, because members and restores request the file of every intermediate timeline.
+// skipTimelines makes this server skip the timeline numbers that a lost host may have used for its restore. If both
+// used the same number, that host could return as a replica whose data differs from the leader's.
 func (j *job) skipTimelines(on int) modules.Module {
 	summary := fmt.Sprintf("the %d numbers after %d are skipped, since that host may have used them", skippedTimelines, on)
 	apply := func(ctx context.Context, h modules.Host) error {
+		// Members and restores request the history file of every intermediate timeline, so write one for each.
 		for i := 1; i <= skippedTimelines; i++ {
 			if err := j.reserveTimeline(ctx, h, fmt.Sprintf("%08X.history", on+i)); err != nil {
 				return err

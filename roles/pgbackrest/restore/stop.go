@@ -65,22 +65,23 @@ func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.
 			plan.Host).Next("check `pgrun status` in a minute").Next("if there is a leader by then, run restore.yml again").
 			Next("if there is none, run restore-undo.yml, which starts all members")
 	}
-	return runner.Refusing("%s has taken over since the restore began", leader).
+	return runner.Refusing("%s has taken over as the leader since the restore began", leader).
 		Next("to continue with the copy on %s, run `pgrun switchover.yml -e to=%[1]s` and then restore.yml again", plan.Host).
 		Next("or, if %s can no longer be the leader, run restore-undo.yml and then restore.yml again, which copies the "+
 			"backup to %s", plan.Host, leader)
 }
 
-// HaltRank orders the shutdown. The restoring member, which is the leader if there is one, stops last so that no
-// replica takes over. Failover candidates stop after the other replicas, in case the restoring member is lost.
+// HaltRank returns this member's position in the shutdown order of a restore. Higher ranks stop later.
 func HaltRank(ctx context.Context, o *runner.Observer) (int, error) {
 	plan, err := readPlan(ctx, o)
 	switch {
 	case err != nil:
 		return 0, err
 	case plan != nil && plan.Host == o.Host.Name:
+		// This host runs the restore and is normally the leader. It stops last so that no replica takes over.
 		return 2, nil
 	case isFailoverCandidate(ctx, o):
+		// Stay up longer than other replicas, in case the host that runs the restore is lost.
 		return 1, nil
 	}
 	return 0, nil
@@ -92,8 +93,7 @@ func isFailoverCandidate(ctx context.Context, o *runner.Observer) bool {
 	return err == nil && n.Up() && !rest.On(n.Tags["nofailover"]) && !rest.On(n.Tags["nosync"])
 }
 
-// Halt stops Patroni and its server on a member. If the member is a failover candidate, Halt first records it in the
-// plan as the candidate with the newest data.
+// Halt stops Patroni and PostgreSQL on this member.
 func Halt(ctx context.Context, t *runner.Target) error {
 	if err := refusePaused(ctx, t.Observer); err != nil {
 		return err
@@ -103,6 +103,7 @@ func Halt(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	var steps []modules.Module
+	// A failover candidate first records in etcd that it is the candidate with the newest data.
 	if plan != nil && recordHalt(ctx, t.Observer, plan) {
 		apply := func(ctx context.Context, h modules.Host) error {
 			return plan.Write(ctx, h, t.View)
@@ -164,8 +165,7 @@ func withoutPause(settings []byte) (without []byte, paused bool) {
 	return without, err == nil
 }
 
-// isServerRunning reports whether a server is running on a data directory. The server can outlive Patroni's unit, and a
-// killed server leaves a stale PID file.
+// isServerRunning reports whether PostgreSQL is running on a data directory.
 func isServerRunning(ctx context.Context, r modules.Reader, data string) (bool, error) {
 	path := data + "/postmaster.pid"
 	text, err := r.ReadFile(ctx, path, 0)
@@ -180,6 +180,7 @@ func isServerRunning(ctx context.Context, r modules.Reader, data string) (bool, 
 	if err != nil {
 		return false, fmt.Errorf("%s contains no valid PID: remove it if PostgreSQL is not running there", path)
 	}
+	// Check the process itself: the server can outlive Patroni's unit, and a killed server leaves a stale PID file.
 	name, err := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/comm", max(pid, -pid)), 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) { // the process has just exited
 		return false, nil

@@ -64,7 +64,8 @@ const dataFaults, formerHosts = "faults", "former-hosts"
 func validIgnore(_ *runner.View, value string) error {
 	for check := range strings.SplitSeq(value, ",") {
 		if check != dataFaults && check != formerHosts {
-			return fmt.Errorf("%q is neither %s nor %s: use the value from the refusal message", check, dataFaults, formerHosts)
+			return fmt.Errorf("%q is neither %s nor %s: use the value that pgrun suggested when it refused",
+				check, dataFaults, formerHosts)
 		}
 	}
 	return nil
@@ -236,8 +237,8 @@ func (t target) withTimeline(past []restoring.Past) (target, error) {
 	return t, nil
 }
 
-// descendsFrom reports whether a backup is in the target's history. If that is uncertain, it returns false: an older
-// backup gives the same data, with more WAL to replay.
+// descendsFrom reports whether backup b is certain to be in the recovery target's timeline history. A false negative is
+// safe: the restore then uses an older backup and replays more WAL.
 func (t target) descendsFrom(b repo.Backup) bool {
 	if !t.until.IsZero() && !b.End().Before(t.until) {
 		return false
@@ -274,13 +275,13 @@ func (j *job) recordRestore(ctx context.Context, h modules.Host) error {
 	return j.plan.Remember(ctx, h, j.View, &done)
 }
 
-// refuseFutureLSN refuses an LSN that the leader has not reached, since the recovery would fail only after the whole
-// backup was copied. It checks the leader rather than the archive, because the newest WAL is archived only when the
-// restore starts.
+// refuseFutureLSN refuses a target LSN beyond the leader's current position. Otherwise the restore would copy the whole
+// backup and then fail.
 func (j *job) refuseFutureLSN(ctx context.Context) error {
 	if j.isOtherCluster { // the local WAL belongs to a different cluster
 		return nil
 	}
+	// Query the leader, not the archive: the newest WAL is not archived until the restore starts.
 	j.leaderLSN = j.currentLSN(ctx)
 	usual := j.target.timeline == "" || j.target.timeline == latest
 	if j.target.kind != "lsn" || !usual || j.leaderLSN == "" ||

@@ -18,7 +18,7 @@ import (
 func UndoVariables() []runner.Variable {
 	return []runner.Variable{{
 		Name: "without", What: "\"archive\" continues even if no repository can be read; transactions that only the " +
-			"archive has are lost", Valid: acceptOnly("archive", "leave the variable out to wait for the archive"),
+			"archive has are lost", Valid: acceptOnly("archive", "leave the variable out to require a readable archive"),
 	}}
 }
 
@@ -110,14 +110,14 @@ func (j *job) checkUndoable(ctx context.Context) error {
 	return j.refuseWithoutArchive(err)
 }
 
-// refuseMissingMembers refuses to continue while an unreachable member may have the latest writes. It makes an
-// exception if Patroni's sync state in etcd prevents the promotion of members that lack those writes.
+// refuseMissingMembers refuses a rollback that could lose writes which only an unreachable member has.
 func (j *job) refuseMissingMembers(ctx context.Context) error {
 	missing := j.Unreached(j.Group("postgres"))
 	if len(missing) == 0 {
 		return nil
 	}
 	if !j.plan.Replaced {
+		// Patroni's sync state makes the rollback safe: it prevents the promotion of members that lack those writes.
 		guarded, err := j.hasSyncState(ctx)
 		// plan.Host was the leader until it stopped
 		complete := j.plan.Led && j.plan.Halted && !slices.Contains(missing, j.plan.Host)
@@ -129,7 +129,8 @@ func (j *job) refuseMissingMembers(ctx context.Context) error {
 		Next("bring it back, or, if it is lost for good, remove it from the inventory").Next("then run this again")
 }
 
-// refuseWithoutArchive refuses to continue while no repository is readable, unless the operator overrides it.
+// refuseWithoutArchive returns the refusal for an unreadable WAL archive, or nil if the operator passed -e
+// without=archive.
 func (j *job) refuseWithoutArchive(err error) error {
 	if err == nil || j.Given["without"] == "archive" {
 		return nil
@@ -252,8 +253,8 @@ func (j *job) warnOfLosses(ctx context.Context) error {
 		return nil
 	}
 	if j.plan.Led { // it accepted writes while the others stopped
-		j.Warn("the latest writes of %s to the old data are lost, unless another member received them or they are in a "+
-			"readable repository", j.plan.Host)
+		j.Warn("the last writes of %s before the restore are lost, unless another member received them or "+
+			"they are in a readable repository", j.plan.Host)
 	}
 	lost, err := j.describeUndoLoss(ctx)
 	if lost != "" {
@@ -274,10 +275,10 @@ func (j *job) adviseUndo(ctx context.Context, format string, args ...any) error 
 	return runner.Refuse("%s%s", fmt.Sprintf(format, args...), lost)
 }
 
-// describeUndoLoss describes the writes that only the restored data has, or returns "" if the restored data never
-// replaced the old data. It reads the list of past restores, because after an interrupted undo the plan no longer
-// records the replacement.
+// describeUndoLoss describes the writes that a rollback of the restore would lose. It returns "" if the restored data
+// never replaced the old data.
 func (j *job) describeUndoLoss(ctx context.Context) (string, error) {
+	// Use the list of past restores: after an interrupted rollback, the plan no longer records the replacement.
 	past, err := restoring.ReadPast(ctx, j.Get, j.View)
 	for _, p := range past {
 		if p.Began.Equal(j.plan.Began) {

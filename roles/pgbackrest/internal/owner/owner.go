@@ -82,7 +82,8 @@ func (c *Cluster) Stopped(t *runner.Target) modules.Until {
 	}
 }
 
-// RefuseRunning runs the check of Stopped once, without waiting.
+// RefuseRunning refuses if the cluster that owns the repository still responds or archives WAL. It checks once, without
+// waiting.
 func (c *Cluster) RefuseRunning(ctx context.Context, r modules.Reader, t *runner.Target) error {
 	_, err := c.checkActivity(ctx, r, t)
 	return err

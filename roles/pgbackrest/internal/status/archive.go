@@ -90,7 +90,8 @@ func newestTimeline(info repo.Stanza) (timeline int) {
 	return timeline
 }
 
-// droppedWAL reports the same condition as the WALDropped alert, for clusters without a monitor host.
+// droppedWAL reports a fault if WAL was dropped instead of archived and no backup has been taken since. It stands in
+// for the WALDropped alert in clusters without a monitor host.
 func (h Host) droppedWAL(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 	if o.HasMonitor() || !o.Host.In("postgres") {
 		return status, nil
@@ -110,9 +111,10 @@ func (h Host) droppedWAL(ctx context.Context, o *runner.Observer) (status runner
 	return status, err
 }
 
-// faultsSinceDrop reports each repository that has had no backup since WAL was dropped. Only a later backup can be
-// restored past the gap. A host that takes backups skips unreachable repositories, because another check reports them.
+// faultsSinceDrop reports each repository that has had no backup since WAL was dropped. Without such a backup, a
+// restore cannot get past the gap.
 func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.Time) (faults []string) {
+	// A host that takes backups skips unreachable repositories here, because another check reports them.
 	info, failed := repo.Read(ctx, o, repo.Of(o.View))
 	for _, p := range h.Repositories {
 		unread := failed
