@@ -228,7 +228,7 @@ func TestUnsupportedLoginVariablesAreReported(t *testing.T) {
 		"ansible_become_exe: doas": `ansible_become_exe: pgrun becomes root through sudo: ` +
 			`pgrun does not use "doas"`,
 		"ansible_sudo_exe: /usr/bin/sudo -i": "ansible_sudo_exe: pgrun becomes root through sudo",
-		"ansible_ssh_private_key: !env K": "ansible_ssh_private_key: is not supported: write " +
+		"ansible_ssh_private_key: !env K": "ansible_ssh_private_key: is not supported: set " +
 			"ansible_ssh_private_key_file",
 		"ansible_private_key_passphrase: x":          "or load the key into the agent (ssh-add)",
 		"ansible_ssh_pkcs11_provider: /usr/lib/x.so": "load the token into the agent",
