@@ -263,9 +263,8 @@ func (m *member) refuseNewCA(ctx context.Context, r modules.Reader) error {
 	if !known {
 		return runner.Refusing("etcd of %s does not trust the first CA in pki.ca_certificate", m.me.Name).
 			Because("with that CA's certificates the members would reject each other").
-			Next("set pki.ca_certificate and pki.ca_key to the CA that etcd trusts (%s), then replace that CA with "+
-				"rotate-ca.yml",
-				pki.AuthorityPath).
+			Next("set pki.ca_certificate and pki.ca_key back to the CA that etcd trusts (%s); to change to a new CA, "+
+				"use rotate-ca.yml", pki.AuthorityPath).
 			Next("or, if %s was down while all others switched to the new CA, stop etcd there, move its etcd data away (%s) "+
 				"and run site.yml on all hosts, which re-adds the member", m.me.Name, m.data)
 	}

@@ -24,9 +24,8 @@ func Bundle() helper.Command {
 	return helper.Command{Name: "upgrade-bundle", Needs: 4, Run: runBundle}
 }
 
-// Unbundle takes the arguments OLD NEW WAL DIRECTORY. It builds a replica's data directory NEW from OLD and from the
-// output of [Bundle] in DIRECTORY. It modifies no file in OLD. WAL is the separate WAL directory, or "" if there is
-// none.
+// Unbundle returns the helper command that builds a replica's new data directory, without modifying the old one. Its
+// four arguments are directories: the old data, the new data, the separate WAL (or ""), and the output of [Bundle].
 func Unbundle() helper.Command {
 	return helper.Command{Name: "upgrade-unbundle", Needs: 4, Run: runUnbundle}
 }

@@ -16,8 +16,8 @@ type Removal struct {
 	Strict    int // synchronous replicas that strict mode requires
 }
 
-// Refusals returns why a host cannot be removed now. A second dead member does not block the removal, because the
-// operator may want to remove it next.
+// Refusals returns why a host cannot be removed now. Another member being down is no reason, so that two dead members
+// can be removed one after the other.
 func (d Removal) Refusals() []string {
 	if len(d.Stay) == 0 {
 		return []string{d.Departing + " is the only database host of the cluster"}

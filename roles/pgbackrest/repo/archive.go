@@ -207,6 +207,6 @@ func (a *archive) newestTimeline(timeline int) (int, error) {
 		Because("a restore could not get past timeline %d, and would reuse the next timeline number", timeline).
 		Next("find a database host that has the missing file in pg_wal, and run there "+
 			"as postgres: `pgbackrest --stanza=%s archive-push --no-archive-async DATA/pg_wal/%s`", a.client.Stanza, lost).
-		Next("or, if no host has it, move the files and directories of all timelines after %d (%08X* and others) out of "+
-			"archive/%s/* in the repository; the writes on those timelines are then lost", timeline, found, a.client.Stanza)
+		Next("or, if no host has that file, give up the writes on all timelines after %d: move their files and "+
+			"directories (such as %08X*) out of archive/%s/* in the repository", timeline, found, a.client.Stanza)
 }

@@ -44,7 +44,7 @@ type Member struct {
 	Replays int
 }
 
-// New returns a cluster. Members that have started before are running, and the last of them is the leader.
+// New returns a fake etcd cluster. Members that are marked as started are up, and the last of them is the leader.
 func New(members ...api.Member) *Cluster {
 	c := &Cluster{ID: 0xc1, keys: map[string]api.KeyValue{}, leases: map[api.Lease]lease{}}
 	for _, m := range members {
