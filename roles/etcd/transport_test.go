@@ -139,7 +139,7 @@ func TestNewCA(t *testing.T) {
 	}
 	h.Put(pki.AuthorityPath, old)
 	check(inventoryWithCA(old, oldKey), "")
-	check(inventoryWithCA(next, nextKey), "replace that CA with rotate-ca.yml")
+	check(inventoryWithCA(next, nextKey), "to change to a new CA, use rotate-ca.yml")
 	check(inventoryWithCA(old+next, oldKey), "")
 	h.Put(pki.AuthorityPath, old+next)
 	check(inventoryWithCA(next+old, nextKey), "")
