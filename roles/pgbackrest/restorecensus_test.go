@@ -253,3 +253,13 @@ func TestRestoreReportsItsOutcome(t *testing.T) {
 		t.Errorf("left over: %q", left)
 	}
 }
+
+func TestTablesThatWereUnloggedAtTheTargetAreNamedBeforeTheStop(t *testing.T) {
+	r := newRestoreHost(t, anHourAgo())
+	r.present.Databases[0].Unlogged = []census.Unlogged{{Name: "announced", HasData: true}, {Name: "truncated"}}
+	r.restored.Databases[0].Unlogged = []census.Unlogged{{Name: "announced"}, {Name: "logged_since"}, {Name: "truncated"}}
+	if err := r.runActions("prepare"); err != nil {
+		t.Fatal(err)
+	}
+	r.wantReported("unlogged at the recovery target: logged_since in shop, truncated in shop")
+}

@@ -111,6 +111,9 @@ func (j *job) inspectRestored(ctx context.Context, h modules.Host) (restored *ce
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := j.warnOfUnlogged(ctx, h, restored); err != nil {
+		return nil, nil, err
+	}
 	dropped, err := j.findHalfDropped(ctx, h, restored)
 	return restored, append(faults, dropped...), err
 }

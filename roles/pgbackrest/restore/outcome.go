@@ -81,6 +81,30 @@ func (j *job) expectedLosses(present *census.Census) census.Plan {
 	return plan
 }
 
+// warnOfUnlogged names the unlogged tables of the restored data, except those whose loss was already announced.
+func (j *job) warnOfUnlogged(ctx context.Context, r modules.Reader, restored *census.Census) error {
+	present, err := census.Load(ctx, r, j.currentCensusPath())
+	if err != nil {
+		return err
+	}
+	var announced, empty []string
+	if present != nil {
+		announced = present.UnloggedWithData()
+	}
+	for _, d := range restored.Databases {
+		for _, u := range d.Unlogged {
+			if label := (census.Object{Database: d.Name, Name: u.Name}).Label(); !slices.Contains(announced, label) {
+				empty = append(empty, label)
+			}
+		}
+	}
+	if len(empty) > 0 {
+		j.Warn("these tables are empty in the restored data, because they were unlogged at the recovery target: %s",
+			census.List(empty))
+	}
+	return nil
+}
+
 // notInWAL returns the differences to expect between two servers that have replayed the same WAL.
 func notInWAL() census.Plan {
 	return census.Plan{{Kind: census.KindUnlogged}, {Kind: census.KindSlot}, {Kind: census.KindSetting}}
