@@ -175,7 +175,8 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if c.Pause {
-		t.Warn("Patroni is paused: settings that need no restart are applied, nothing is restarted, and a lost leader is not replaced; `patronictl resume` ends the pause")
+		t.Warn("Patroni is paused: settings that need no restart are applied, nothing is restarted, and a lost leader " +
+			"is not replaced; `pgrun resume.yml` ends the pause")
 	}
 	if what := c.Scheduled(); what != "" {
 		t.Warn("%s; while it is pending, pgrun performs no restart or switchover; "+health.Unschedule+" cancels it", what)

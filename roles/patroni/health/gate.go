@@ -136,7 +136,7 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 func Quiet(cluster rest.Cluster) []string {
 	var refusals []string
 	if cluster.Pause {
-		refusals = append(refusals, "Patroni is paused: find out who paused it and why, then run `patronictl resume`")
+		refusals = append(refusals, "Patroni is paused: find out who paused it and why, then run `pgrun resume.yml`")
 	}
 	if what := cluster.Scheduled(); what != "" {
 		refusals = append(refusals, what+": wait for it, or cancel it with "+Unschedule)
