@@ -199,8 +199,8 @@ func (t *Target) Known(ctx context.Context, what string, read func(ctx context.C
 }
 
 // EndsForAll is the hint shown when a Unanimous action refuses in the middle of site.yml.
-const EndsForAll = "the run stops here on all hosts: if the inventory has other clusters, run site.yml for them " +
-	"with --limit"
+const EndsForAll = "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for " +
+	"them with --limit"
 
 // FailureError is an error with a failure kind.
 type FailureError struct {
