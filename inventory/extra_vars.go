@@ -69,7 +69,8 @@ func (l *loader) parseAssignments(text string) *yaml.Node {
 func (l *loader) reportNonAssignment(at int, word string) {
 	pos := config.Pos{File: "-e"}
 	if at > 0 {
-		l.problems.Add(pos, "", "word %d is not a variable: write name=value, with quotes around a value that has spaces", at+1)
+		l.problems.Add(pos, "", "word %d is not a variable: write name=value, with quotes around a value that has spaces",
+			at+1)
 		return
 	}
 	l.problems.Add(pos, "", "%q is not a variable: write name=value, {name: value} or @file", word)
