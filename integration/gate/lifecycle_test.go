@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/integration/internal/brokenlab"
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/internal/scenario"
 	"github.com/pgrun/pgrun/integration/lab"
@@ -32,6 +33,7 @@ func TestLifecycle(t *testing.T) {
 		{"rolling upgrade", upgradeUnderLoad},
 		{"failover", scenario.FailoverUnderLoad},
 		{"backup and restore", scenario.BackupAndRestore},
+		{"broken", brokenlab.CheckGateRows},
 		{"final run changes nothing", scenario.CheckSecondRun},
 		{"status", func(t *testing.T, c *harness.Cluster) { c.CheckHealthy(t) }},
 	} {

@@ -1,0 +1,135 @@
+//go:build integration
+
+package brokenlab
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+)
+
+const (
+	diagnosisBudget = 30 * time.Second
+	silenceTimeout  = 90 * time.Second // for a run that has changed nothing
+	repairTimeout   = 4 * time.Minute
+)
+
+// timedEvent is an event with the time since its run began.
+type timedEvent struct {
+	harness.Event
+	after time.Duration
+}
+
+// eventLog decodes the events of a run as they are printed.
+type eventLog struct {
+	begun      time.Time
+	pending    []byte
+	problems   []timedEvent // failures and warnings
+	hasChanged atomic.Bool
+}
+
+func (l *eventLog) Write(data []byte) (int, error) {
+	lines := bytes.Split(append(l.pending, data...), []byte("\n"))
+	l.pending = lines[len(lines)-1]
+	for _, line := range lines[:len(lines)-1] {
+		var e harness.Event
+		if err := json.Unmarshal(line, &e); err != nil {
+			return 0, fmt.Errorf("decoding %q: %w", line, err)
+		}
+		if e.State == "changed" {
+			l.hasChanged.Store(true)
+		}
+		if e.State == "failed" || (e.Event == "warning" && !harness.LabWarnings.MatchString(e.Why)) {
+			l.problems = append(l.problems, timedEvent{e, time.Since(l.begun)})
+		}
+	}
+	return len(data), nil
+}
+
+func formatEvent(e harness.Event) string { return e.Host + " " + e.Role + ": " + e.Why }
+
+// observe runs pgrun, and logs and returns its failures and warnings.
+func (s *scene) observe(command string) (harness.Result, []timedEvent) {
+	ctx, kill := context.WithTimeout(s.t.Context(), repairTimeout)
+	defer kill()
+	log := &eventLog{begun: time.Now()}
+	timer := time.AfterFunc(silenceTimeout, func() {
+		if !log.hasChanged.Load() {
+			kill()
+		}
+	})
+	defer timer.Stop()
+	p := harness.Prepare(ctx, s.t, command, "-i", s.Inventory(), "--output", "json")
+	p.Cmd.Stdout = io.MultiWriter(p.Cmd.Stdout, log)
+	result := p.Start(s.t).Wait(s.t)
+	s.t.Logf("%s: exit %d after %.1f s, changed %q %s", command, result.Code, result.Took.Seconds(), result.Changes(),
+		result.Stderr)
+	for _, e := range log.problems {
+		s.t.Logf("  %.1f s, %s: %s", e.after.Seconds(), e.Event.Event, formatEvent(e.Event))
+	}
+	return result, log.problems
+}
+
+func (e timedEvent) isFailure() bool { return e.State == "failed" }
+
+func (e timedEvent) isDiagnosis() bool { return e.Event.Event == "status" || e.Step == "diagnosis" }
+
+// checkStatus returns the first fault of status, which must be the row's cause.
+func (r Row) checkStatus(s *scene) harness.Event {
+	result, problems := s.observe("status")
+	first := slices.IndexFunc(problems, timedEvent.isFailure)
+	if result.Code != harness.ExitRefused || first < 0 {
+		s.t.Fatalf("status exited with %d, want %d and a fault", result.Code, harness.ExitRefused)
+	}
+	if !r.isCause(s, problems[first].Event) {
+		s.t.Fatalf("the first fault of status does not match %q", r.facts)
+	}
+	harness.CheckBudget(s.t, "status names the cause", result.Took, diagnosisBudget)
+	return problems[first].Event
+}
+
+// checkSite checks that site.yml names the row's cause first, unless it repairs the fault.
+func (r Row) checkSite(s *scene) (repaired bool) {
+	result, problems := s.observe("site.yml")
+	if result.Code == 0 && len(result.Changes()) > 0 {
+		if status, _ := s.observe("status"); status.Code == 0 {
+			s.t.Logf("measured: site.yml repaired the fault in %.1f s", result.Took.Seconds())
+			return true
+		}
+	}
+	if result.Code < 0 {
+		s.t.Error("site.yml did not end, and was killed")
+	}
+	if r.failsRun && result.Code == 0 {
+		s.t.Error("site.yml exited with 0 although a promise of the inventory is broken")
+	}
+	for _, e := range selectFirstCauses(problems) {
+		if r.isCause(s, e.Event) {
+			s.t.Logf("measured: site.yml named the cause after %.1f s", e.after.Seconds())
+			harness.CheckBudget(s.t, "site.yml names the cause", e.after, diagnosisBudget)
+			return false
+		}
+	}
+	s.t.Errorf("the first cause of site.yml does not match %q", r.facts)
+	return false
+}
+
+// selectFirstCauses returns the first fault of a run's diagnosis. Earlier releases print no diagnosis: for them it
+// returns the first failure and all warnings.
+func selectFirstCauses(problems []timedEvent) []timedEvent {
+	if i := slices.IndexFunc(problems, timedEvent.isDiagnosis); i >= 0 {
+		return problems[i : i+1]
+	}
+	causes := slices.DeleteFunc(slices.Clone(problems), timedEvent.isFailure)
+	if i := slices.IndexFunc(problems, timedEvent.isFailure); i >= 0 {
+		causes = append(causes, problems[i])
+	}
+	return causes
+}

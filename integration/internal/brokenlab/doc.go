@@ -1,0 +1,9 @@
+// Package brokenlab is a table of ways to break a cluster, and the test that every row must pass: status and site.yml
+// name the same first cause, and the printed advice makes the cluster healthy with no acknowledged row lost.
+//
+// PGRUN_LAB=DIR keeps the lab after the test, with its inventory in DIR, and a later test with the same DIR reuses it.
+// The lab is named after the last element of DIR:
+//
+//	PGRUN_LAB=/tmp/mine go test -v -parallel 1 -tags integration -run 'TestBroken/slot_lost' ./integration/broken
+//	go run ./integration/cmd/lab -name mine down
+package brokenlab

@@ -1,0 +1,52 @@
+//go:build integration
+
+package brokenlab
+
+import (
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+const (
+	poolerConsole = "as_postgres psql -X -h /run/pgbouncer -p 6432 pgbouncer -c "
+	poolerUsers   = "/etc/pgbouncer/userlist.txt"
+	blockedPort   = `block|firewall|time(d )?out|reach|cannot connect`
+	openAdvice    = `\b(open|allow|unblock)\b|firewall`
+)
+
+var clientRows = []Row{
+	{
+		name: "api_port_blocked", source: "https://github.com/patroni/patroni/issues/2263",
+		facts: []string{"lb1", "8008", blockedPort}, failsRun: true,
+		inject: func(s *scene) {
+			s.blockLeaderPort(s.balancer, "8008")
+			s.awaitWriteFailure()
+		},
+		actAdvice: openAdvice, act: (*scene).openLeaderPorts,
+	},
+	{
+		name: "pooler_paused", source: "https://github.com/pgbouncer/pgbouncer/issues/1145",
+		facts: []string{"lb1", "pgbouncer", "pause"}, failsRun: true,
+		inject: func(s *scene) {
+			s.shell(s.balancer, poolerConsole+"'PAUSE app'")
+			s.awaitWriteFailure()
+		},
+		undo: func(s *scene) { s.shell(s.balancer, "systemctl restart pgbouncer") },
+	},
+	{
+		name: "pooler_userlist_deleted", source: "https://github.com/pgbouncer/pgbouncer/issues/967",
+		facts: []string{"lb1", `userlist\.txt|auth_file`}, failsRun: true,
+		inject: func(s *scene) {
+			s.shell(s.balancer, "discard "+poolerUsers+"; systemctl restart pgbouncer")
+			s.awaitWriteFailure()
+		},
+		undo: func(s *scene) { s.shell(s.balancer, "restore "+poolerUsers+"; systemctl restart pgbouncer") },
+	},
+}
+
+func (s *scene) blockLeaderPort(from *lab.Host, port string) {
+	harness.Must(s.t, s.leader.Iptables(s.t.Context(),
+		"-A", "INPUT", "-s", from.Address.String(), "-p", "tcp", "--dport", port, "-j", "DROP"))
+}
+
+func (s *scene) openLeaderPorts() { harness.Must(s.t, s.leader.Iptables(s.t.Context(), "-F", "INPUT")) }

@@ -1,0 +1,89 @@
+//go:build integration
+
+package brokenlab
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+)
+
+const (
+	etcdCertificate = "/etc/ssl/pgrun/etcd.crt"
+	etcdMemberDir   = etcdDisk + "/production/member"
+	putMegabyte     = "yes | head -c 1000000 | etcdctl put /ballast"
+	smallQuota      = "quota_mb: 32"
+	raisedQuota     = "quota_mb: 512"
+	stoppedUnit     = `stopped|inactive|not running|does not run`
+)
+
+var etcdMasked = Row{
+	name: "etcd_masked", source: "https://github.com/etcd-io/etcd/issues/3211",
+	facts:  []string{"REPLICA", "etcd", "masked"},
+	inject: func(s *scene) { s.shell(s.replica, "systemctl stop etcd; systemctl mask etcd") },
+	undo:   func(s *scene) { s.shell(s.replica, "systemctl unmask etcd; systemctl start --no-block etcd") },
+}
+
+var etcdRows = []Row{
+	etcdMasked,
+	{
+		name: "etcd_certificate_expired", source: "https://github.com/etcd-io/etcd/issues/15740",
+		facts: []string{"REPLICA", "etcd", `certificate|\.crt`, "expired"},
+		inject: func(s *scene) {
+			expired := harness.AgeCertificate(s.t, s.Dir, s.shell(s.replica, "cat "+etcdCertificate),
+				time.Now().Add(-time.Hour))
+			s.shell(s.replica, "save "+etcdCertificate+"; printf %s '"+expired+"' >"+etcdCertificate)
+			s.awaitShell(s.replica, "etcdctl --command-timeout=1s endpoint status 2>&1 | grep expired")
+		},
+		undo: func(s *scene) { s.shell(s.replica, "restore "+etcdCertificate) },
+	},
+	{
+		name: "etcd_data_deleted", source: "https://github.com/etcd-io/etcd/issues/11410",
+		facts: []string{"REPLICA", "etcd", "data|" + etcdDisk, `empty|missing|lost|gone|deleted|nothing in|has no`},
+		inject: func(s *scene) {
+			s.shell(s.replica, "systemctl stop etcd; discard "+etcdMemberDir+"; ! timeout 10 systemctl start etcd")
+		},
+		undo: func(s *scene) {
+			s.shell(s.replica, "systemctl is-active etcd || { systemctl stop etcd; restore "+etcdMemberDir+
+				"; systemctl start --no-block etcd; }")
+		},
+	},
+	{
+		name: "etcd_majority_stopped", source: "https://github.com/patroni/patroni/issues/1124",
+		facts: []string{"etcd", stoppedUnit},
+		inject: func(s *scene) {
+			s.shell(s.replica, "systemctl stop etcd")
+			s.shell(s.otherReplica, "systemctl stop etcd")
+			s.awaitShell(s.leader, "etcdctl endpoint status | grep 'no leader'")
+		},
+		undo: func(s *scene) {
+			s.shell(s.replica, "systemctl start --no-block etcd")
+			s.shell(s.otherReplica, "systemctl start --no-block etcd")
+		},
+	},
+	{
+		name:  "etcd_quota_exceeded",
+		facts: []string{"etcd", "NOSPACE|quota|space exceeded"},
+		inject: func(s *scene) {
+			if bytes.Contains(harness.ReadFile(s.t, s.Inventory()), []byte(raisedQuota)) { // in a reused lab
+				s.shrinkEtcd()
+				s.RewriteInventory(s.t, raisedQuota, smallQuota)
+				s.Site(s.t).Want(s.t, 0)
+			}
+			s.awaitShell(s.leader, "for i in $(seq 8); do "+putMegabyte+" || break; done; etcdctl alarm list | grep NOSPACE")
+		},
+		actAdvice: `quota_mb`, act: func(s *scene) { s.RewriteInventory(s.t, smallQuota, raisedQuota) },
+		undo: func(s *scene) {
+			s.shrinkEtcd()
+			s.AwaitMembers(s.t, time.Minute)
+			s.Site(s.t).Want(s.t, 0)
+		},
+	},
+}
+
+func (s *scene) shrinkEtcd() {
+	s.shell(s.leader, `etcdctl compact --physical $(etcdctl del /ballast -w fields | sed -n 's/"Revision" : //p')
+etcdctl defrag --cluster
+etcdctl alarm disarm`)
+}

@@ -1,0 +1,134 @@
+//go:build integration
+
+package brokenlab
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+)
+
+// Row is one way to break a cluster.
+type Row struct {
+	name   string
+	source string // the public thread in which a user met the fault, if there is one
+	// facts are regular expressions that the first fault must all match, in any case. REPLICA and LEADER stand for the
+	// names of these hosts.
+	facts []string
+	// failsRun is set if the fault breaks a promise of the inventory: site.yml must then repair it or fail.
+	failsRun bool
+	// inject returns once the services themselves show the fault.
+	inject func(*scene)
+	// act is the step that is left to a person. It is taken only if the advice matches actAdvice.
+	act       func(*scene)
+	actAdvice string
+	// undo runs only after a failure, at any stage. The default is act.
+	undo func(*scene)
+}
+
+// Shares returns the table in parts, each for one lab.
+func Shares() [3][]Row {
+	return [3][]Row{
+		slices.Concat(diskRows, etcdRows),
+		slices.Concat(backupRows, clientRows),
+		slices.Concat(replicationRows, serverRows),
+	}
+}
+
+// CheckGateRows runs two quick rows that work on the production example.
+func CheckGateRows(t *testing.T, c *harness.Cluster) {
+	Check(t, c, []Row{pgBackRestStopped, etcdMasked})
+}
+
+// Check runs each row as a subtest. It stops if the cluster cannot be made healthy after a failed row.
+func Check(t *testing.T, c *harness.Cluster, rows []Row) {
+	t.Helper()
+	for _, row := range rows {
+		var s *scene
+		passed := t.Run(row.name, func(t *testing.T) {
+			s = newScene(t, c)
+			row.check(s)
+		})
+		if passed {
+			continue
+		}
+		if s == nil {
+			t.Fatalf("the cluster was unusable before %s", row.name)
+		}
+		s.t = t
+		row.rollBack(s)
+	}
+}
+
+func (r Row) check(s *scene) {
+	s.t.Logf("leader %s, replica %s %s", s.leader.Name, s.replica.Name, r.source)
+	r.inject(s)
+	s.t.Logf("error of a write to the broken cluster: %v", s.writeRow(s.t.Context()))
+	fault := r.checkStatus(s)
+	steps := parseAdvice(fault.Why, fault.Host)
+	if repaired := r.checkSite(s); !repaired {
+		r.followAdvice(s, fault, steps)
+	} else if !slices.ContainsFunc(steps, step.isSite) {
+		s.t.Error("site.yml repaired the fault, but status did not advise it")
+	}
+	s.awaitHealthy()
+	s.checkAcknowledgedRows()
+}
+
+func (r Row) rollBack(s *scene) {
+	s.t.Logf("undoing %s", r.name)
+	if r.undo != nil {
+		r.undo(s)
+	} else {
+		r.act(s)
+	}
+	s.awaitHealthy()
+}
+
+// isCause reports whether an event has all facts of the row. Advised commands do not count.
+func (r Row) isCause(s *scene, e harness.Event) bool {
+	text := advicePattern.ReplaceAllString(formatEvent(e), "")
+	names := strings.NewReplacer("REPLICA", s.replica.Name, "LEADER", s.leader.Name)
+	return !slices.ContainsFunc(r.facts, func(fact string) bool { return !isMatch(names.Replace(fact), text) })
+}
+
+func isMatch(pattern, text string) bool {
+	return regexp.MustCompile("(?is)" + pattern).MatchString(text)
+}
+
+func (r Row) followAdvice(s *scene, fault harness.Event, steps []step) {
+	if r.act != nil && isMatch(r.actAdvice, fault.Why) {
+		s.t.Log("advice: the manual step")
+		r.act(s)
+	} else if len(steps) == 0 {
+		s.t.Fatal("the first fault has no advice that can be followed")
+	}
+	for _, step := range steps {
+		s.t.Logf("advice: %s, on %s", step.command, cmp.Or(step.host, "the controller"))
+		if step.host == "" {
+			s.runOnController(step.command)
+			continue
+		}
+		h := s.Host(step.host)
+		if h == nil {
+			s.t.Fatalf("the advice names %q, which is not a host", step.host)
+		}
+		harness.Exec(s.t, h, "timeout", "300", "runuser", "--login", "admin", "--command", step.command)
+	}
+}
+
+// runOnController passes a pgrun command to a shell, as if it were pasted.
+func (s *scene) runOnController(command string) {
+	args, ok := strings.CutPrefix(command, "pgrun ")
+	if !ok {
+		s.t.Fatalf("the advice names no host for %q", command)
+	}
+	if !slices.Contains(strings.Fields(args), "-i") {
+		args += ` -i "$1"`
+	}
+	harness.RunCommand(s.t, s.t.TempDir(), "timeout", "300", "sh", "-c", `"$0" `+args, harness.Binary(s.t), s.Inventory())
+}
