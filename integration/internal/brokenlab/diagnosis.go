@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -24,7 +25,8 @@ const (
 // timedEvent is an event with the time since its run began.
 type timedEvent struct {
 	harness.Event
-	after time.Duration
+	Failure struct{ Error, Hint, Output string }
+	after   time.Duration
 }
 
 // eventLog decodes the events of a run as they are printed.
@@ -39,15 +41,16 @@ func (l *eventLog) Write(data []byte) (int, error) {
 	lines := bytes.Split(append(l.pending, data...), []byte("\n"))
 	l.pending = lines[len(lines)-1]
 	for _, line := range lines[:len(lines)-1] {
-		var e harness.Event
+		e := timedEvent{after: time.Since(l.begun)}
 		if err := json.Unmarshal(line, &e); err != nil {
 			return 0, fmt.Errorf("decoding %q: %w", line, err)
 		}
 		if e.State == "changed" {
 			l.hasChanged.Store(true)
 		}
-		if e.State == "failed" || (e.Event == "warning" && !harness.LabWarnings.MatchString(e.Why)) {
-			l.problems = append(l.problems, timedEvent{e, time.Since(l.begun)})
+		if e.isFailure() || (e.Event.Event == "warning" && !harness.LabWarnings.MatchString(e.Why)) {
+			e.Why = strings.TrimSpace(strings.Join([]string{e.Why, e.Failure.Error, e.Failure.Hint, e.Failure.Output}, " "))
+			l.problems = append(l.problems, e)
 		}
 	}
 	return len(data), nil
