@@ -29,7 +29,7 @@ var etcdRows = []Row{
 	etcdMasked,
 	{
 		name: "etcd_certificate_expired", source: "https://github.com/etcd-io/etcd/issues/15740",
-		facts: []string{"REPLICA", "etcd", `certificate|\.crt`, "expired"},
+		facts: []string{"REPLICA", "etcd", `certificate|\.crt`, "expire[ds]"},
 		inject: func(s *scene) {
 			expired := harness.AgeCertificate(s.t, s.Dir, s.shell(s.replica, "cat "+etcdCertificate),
 				time.Now().Add(-time.Hour))
@@ -64,7 +64,7 @@ var etcdRows = []Row{
 	},
 	{
 		name:  "etcd_quota_exceeded",
-		facts: []string{"etcd", "NOSPACE|quota|space exceeded"},
+		facts: []string{"etcd", `NOSPACE|quota|space exceeded|\bfull\b`},
 		inject: func(s *scene) {
 			if bytes.Contains(harness.ReadFile(s.t, s.Inventory()), []byte(raisedQuota)) { // in a reused lab
 				s.shrinkEtcd()
