@@ -75,6 +75,9 @@ const (
 	BothSides
 	// EndsTwoPrimaries allows the run during a split brain, when a cluster and its partner both accept writes.
 	EndsTwoPrimaries
+	// OnSurvivors lets the run continue without the hosts that are unreachable at its start, unless all are. The step
+	// finds them in Observer.Failed.
+	OnSurvivors
 )
 
 // Conductor is a role that declares procedures. The procedures must not depend on the role's section.

@@ -147,6 +147,9 @@ func (p *Plan) validatePartners() {
 
 // mayBeLost reports whether the run can continue if the host is unreachable.
 func (p *Plan) mayBeLost(host string) bool {
+	if p.hasScope(runner.OnSurvivors) {
+		return true
+	}
 	m := p.fleet.byName[host]
 	return host == p.removedHost || p.survivor != "" && m.cluster != p.survivor &&
 		(m.peer.Site != p.survivor || p.fleet.partners[m.cluster] == p.survivor)

@@ -225,6 +225,12 @@ func (r *run) connectAll() {
 	group.Wait()
 	r.mu.Lock()
 	held := r.kinds[runner.KindLocked]
+	if len(r.gone) > 0 && len(r.links) == 0 && r.plan.hasScope(runner.OnSurvivors) {
+		r.kinds[runner.KindUnreachable] = true
+		for _, host := range r.gone {
+			r.counts[host].Unreachable = true
+		}
+	}
 	r.mu.Unlock()
 	if held || r.lacksSurvivor() {
 		r.stop()
