@@ -11,7 +11,7 @@ state that the inventory describes, rolling-upgrade.yml installs newer minor
 versions one host at a time. The others are restart, switchover, pause, resume,
 reinit, remove-node, rotate-ca, backup, backup-verify, restore, restore-undo,
 restore-copy, major-upgrade, major-upgrade-undo, region-switchover,
-region-failover, region-rejoin and drill, each with .yml.
+region-failover, region-rejoin, recover-quorum and drill, each with .yml.
 Flags may come before or after PLAYBOOK.
 
   pgrun init                                 write inventory.yml for your hosts

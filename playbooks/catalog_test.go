@@ -67,13 +67,23 @@ func withRegions(catalog Catalog) Catalog {
 	return catalog
 }
 
+func withQuorum(catalog Catalog) Catalog {
+	actions := map[string]string{"etcd": "check force set-aside rejoin", "patroni": "check plan start promote serve"}
+	for i, role := range catalog {
+		for name := range strings.FieldsSeq(actions[role.Name]) {
+			catalog[i].Actions = append(catalog[i].Actions, CatalogAction{Name: "quorum-" + name})
+		}
+	}
+	return catalog
+}
+
 func TestBuiltInPlaybooks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range BuiltIns() {
 		var problems config.Problems
 		book := Load(name, &config.Files{}, &problems)
 		pooler := CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{{Name: "release"}, {Name: "reconnect"}}}
-		book.Validate(append(withMajorUpgrade(append(withRegions(builtInCatalog()), pooler)),
+		book.Validate(append(withMajorUpgrade(append(withRegions(withQuorum(builtInCatalog())), pooler)),
 			CatalogRole{Name: "pgmonitor", Actions: []CatalogAction{{Name: "introduce"}, {Name: "forget"}}}), &problems)
 		if err := problems.Err(); err != nil || !book.BuiltIn || len(book.Plays) == 0 {
 			t.Errorf("%s: %v", name, err)

@@ -24,7 +24,7 @@ const settleTimeout = 2 * time.Minute
 // "replace" adds or re-adds one member at a time. "removable", "remove" and "leave" take a host out of the cluster.
 // "strike" kills the leader in a drill.
 func (r *Role) Actions() []runner.Action {
-	return append(append(service.Actions(r.serviceFor), r.rereadAction()),
+	return append(append(service.Actions(r.serviceFor), r.recoveryActions()...), r.rereadAction(),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},
 		runner.Action{Name: "replace", OneByOne: true, Due: r.replaceDue, Gate: r.gateQuorum, Settle: settleTimeout,
 			Do: r.replaceMember},

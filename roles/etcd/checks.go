@@ -33,8 +33,25 @@ func (r *Role) checkMembers(ctx context.Context, t *runner.Target) error {
 	if err != nil || !known {
 		return err
 	}
-	return m.refuseExtraMembers(listed, t.Given[naming.Departing])
+	return m.refuseMemberList(ctx, t, listed)
 }
+
+// refuseMemberList fails if the member list contradicts the inventory, or if too many members are lost for a quorum.
+func (m *member) refuseMemberList(ctx context.Context, t *runner.Target, listed []api.Member) error {
+	conflict := m.refuseExtraMembers(listed, t.Given[naming.Departing])
+	if conflict == nil && len(t.Failed) == 0 && !slices.ContainsFunc(listed, m.inventoryLacks) {
+		return nil
+	}
+	// The advice for a conflict needs a quorum. Without a conflict, the run goes on to start the stopped members.
+	absent := m.findAbsentVoters(t.Observer, founding.Gather(ctx, t.Get, t.Cluster, m.members))
+	isStuck := absent.preventsQuorum(absent.lost) || conflict != nil && absent.preventsQuorum(absent.lost, absent.stopped)
+	if isStuck && !newSurvivor(m.Role, t.Observer).hasQuorum(ctx, t, 0) {
+		return absent.refuse(t.View)
+	}
+	return conflict
+}
+
+func (m *member) inventoryLacks(l api.Member) bool { return !m.inventoryHas(l) }
 
 // listMembers returns the member list that a quorum agrees on. Without a quorum, it merges the lists of the individual
 // members.
@@ -113,10 +130,7 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 		if !l.At(known.Peer) || l.Name == "" || l.Name == known.Name {
 			continue
 		}
-		return runner.Refusing("the member at %s is %s, but the inventory gives that address to host %s",
-			known.Peer, nameOf(l), known.Name).
-			Because("two hosts have swapped their addresses, or one was renamed").
-			Next("give each host in the inventory its old address or its old name")
+		return m.refuseRenamed(l, known, alone)
 	}
 	if m.inventoryHas(l) || alone ||
 		slices.ContainsFunc(m.members, func(known founding.Member) bool { return known.Name == l.Name }) {
@@ -131,6 +145,21 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 		nameOf(l), formatPeerURLs(l)).
 		Because("it counts toward the quorum").
 		Next("bring %s back into the inventory", nameOf(l)).Next("or take it out of the cluster: %s", removal)
+}
+
+// refuseRenamed returns the refusal for a host that has the address of a member with another name.
+func (m *member) refuseRenamed(l api.Member, host founding.Member, alone bool) *runner.Refusal {
+	refusal := runner.Refusing("the member at %s is %s, but the inventory gives that address to host %s",
+		host.Peer, nameOf(l), host.Name).
+		Because("two hosts have swapped their addresses, or one was renamed").
+		Next("give each host in the inventory its old address or its old name")
+	if alone || m.view.Has(Name, l.Name) {
+		return refusal
+	}
+	published, _ := api.PublishedBy(m.view.Group(Name)[m.view.Place(Name, host.Name)])
+	return refusal.Next("to rename %s after that, run %s", nameOf(l), naming.Removal(memberArg(l))).
+		Next("run `sudo %s` on %s", strings.Join(setAsideArgv(published.DataDir, l.ID), " "), nameOf(l)).
+		Next("name it %s in the inventory, and run `pgrun site.yml`", host.Name)
 }
 
 // memberArg returns the string that identifies a member in an operator's command: its name, or its address if it has

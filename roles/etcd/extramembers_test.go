@@ -58,14 +58,14 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 			s.Members[1] = oldMember()
 			s.Member(
 				"db3").Up = false
-		}, want: "old (http://10.0.0.7:2380) is a member"},
+		}, want: "run `sudo systemctl start --no-block etcd` on db3"},
 		"an extra member that is removed": {arrange: func(s *simulator) { s.Members[1] = oldMember() }, given: "old"},
 		"two addresses were swapped": {arrange: func(s *simulator) {
 			s.Members[1].Name, s.Members[2].Name = "db3",
 				"db2"
 		}, want: "the member at http://10.0.0.2:2380 is db3, but the inventory gives that address to host db2"},
 		"one was renamed": {arrange: func(s *simulator) { s.Members[1].Name = "pg2" },
-			want: "is pg2, but the inventory gives that address to host db2"},
+			want: "to rename pg2 after that, run `pgrun remove-node.yml -e host=pg2`; run `sudo mv "},
 		"the cluster has another name": {host: func(h *fake.Host) {
 			h.Put(configPath, "initial-cluster-token: prod\ndata-dir: /var/lib/etcd/prod\n")
 			h.Put("/var/lib/etcd/prod/member/wal/0.wal", "log")

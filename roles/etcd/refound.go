@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -25,18 +27,41 @@ func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
 	if t.Check || !regions.SiteTakesOver(t.View) || len(left) == 0 || left[0].Name != t.Host.Name {
 		return nil
 	}
-	m := newMember(r, t.View)
+	return newMember(r, t.View).forceQuorum(ctx, t, maxElectionTime)
+}
+
+// servesReads reports whether a linearizable read succeeds, which proves a quorum. The health check would also fail for
+// an alarm, such as that of a full database.
+func servesReads(ctx context.Context, etcd api.Client) bool {
+	_, _, err := etcd.Get(ctx, []byte("health"))
+	return err == nil
+}
+
+// hasQuorum reports whether any member has a quorum, now or within the given time.
+func (m *member) hasQuorum(ctx context.Context, r modules.Reader, within time.Duration) bool {
+	serves := func(known founding.Member) bool { return servesReads(ctx, api.New(r.Get, known.Client)) }
+	for end := time.Now().Add(within); !slices.ContainsFunc(m.members, serves); {
+		if !time.Now().Before(end) || modules.Pause(ctx, pollEvery) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// forceQuorum makes this member the only one, unless the cluster has a quorum within the given time.
+func (m *member) forceQuorum(ctx context.Context, t *runner.Target, within time.Duration) error {
 	quorum := func(ctx context.Context, r modules.Reader) (string, error) {
-		return "", m.localClient(r.Get).Health(ctx)
+		if !servesReads(ctx, m.localClient(r.Get)) {
+			return "etcd on " + m.me.Name + " serves no reads", nil
+		}
+		return "", nil
 	}
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		for end := time.Now().Add(maxElectionTime); time.Now().Before(end); {
-			if m.clusterClient(r.Get).Health(ctx) == nil {
-				return nil, nil
-			}
-			if err := modules.Pause(ctx, pollEvery); err != nil {
-				return nil, err
-			}
+		if m.hasQuorum(ctx, r, within) {
+			return nil, nil
+		}
+		if err := context.Cause(ctx); err != nil {
+			return nil, err
 		}
 		// force-new-cluster keeps the key-value data. Former members that come back are rejected and exit.
 		return &modules.Change{Summary: "it has no quorum", Deadline: 2 * settleTimeout, Apply: m.forceNewCluster}, nil

@@ -34,7 +34,10 @@ func (r *Role) planRemoval(ctx context.Context, o *runner.Observer) (*removal, e
 	m.departing = host
 	c, err := m.inspectCluster(ctx, o.Get)
 	if err != nil {
-		return nil, runner.Refuse("etcd: cannot remove a member without a quorum: %w", err)
+		return nil, m.refuseRemovalWithoutQuorum(ctx, o, err)
+	}
+	if len(c.healthyVoters()) == 0 { // etcd 3.4 lists its members without a quorum
+		return nil, m.refuseRemovalWithoutQuorum(ctx, o, c.checkQuorum())
 	}
 	d := &removal{member: m, cluster: c}
 	i := slices.IndexFunc(c.listed, func(l api.Member) bool { return m.matchesHost(l, host) })
@@ -42,6 +45,14 @@ func (r *Role) planRemoval(ctx context.Context, o *runner.Observer) (*removal, e
 		d.departing = c.listed[i]
 	}
 	return d, nil
+}
+
+func (m *member) refuseRemovalWithoutQuorum(ctx context.Context, o *runner.Observer, cause error) error {
+	absent := m.findAbsentVoters(o, founding.Gather(ctx, o.Get, o.Cluster, m.members))
+	if absent.preventsQuorum(absent.lost, absent.stopped) {
+		return absent.refuse(o.View)
+	}
+	return runner.Refusing("etcd: cannot remove a member without a healthy quorum: %w", cause).Next("see `pgrun status`")
 }
 
 func (r *Role) checkRemoval(ctx context.Context, t *runner.Target) error {

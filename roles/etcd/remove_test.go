@@ -38,7 +38,7 @@ func TestRemove(t *testing.T) {
 		"no quorum": {hosts: 3, host: "db3", arrange: func(s *simulator) {
 			s.Member("db2").Up, s.Member("db3").Up = false,
 				false
-		}, want: "cannot remove a member without a quorum"},
+		}, want: "etcd has no quorum"},
 		"the only one": {hosts: 2, host: "db1", arrange: func(s *simulator) { s.Members, s.Leader = s.Members[:1], 1 },
 			want: "it is the only member"},
 		"an extra member beside another": {hosts: 3, host: "old",

@@ -61,7 +61,10 @@ func (m *member) inspectPeers(ctx context.Context, get api.Sender) (*cluster, er
 
 // replaceMember makes this host a voting etcd member, replacing its old entry in the member list if there is one.
 func (r *Role) replaceMember(ctx context.Context, t *runner.Target) error {
-	m := newMember(r, t.View)
+	return newMember(r, t.View).becomeVoter(ctx, t)
+}
+
+func (m *member) becomeVoter(ctx context.Context, t *runner.Target) error {
 	data, err := m.hasData(ctx, t)
 	if err != nil {
 		return err

@@ -63,6 +63,8 @@ type Role struct {
 	// listing a member you declare that any data on it is not needed. It joins later, through the `replace` action. Remove
 	// the names once the cluster runs.
 	BootstrapWithout []string `yaml:"bootstrap_without"`
+
+	recovery *recovery // kept between the plays of recover-quorum.yml; nil on a host without data
 }
 
 // New returns the etcd role with its default settings.

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
@@ -173,7 +174,8 @@ func (r *Role) serviceSpec(*runner.View) service.Service {
 
 // Actions returns the common service actions, plus actions for certificate reloads, failure drills and region changes.
 func (r *Role) Actions() []runner.Action {
-	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction())
+	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction(),
+		quorum.WitnessAction())
 }
 
 // gateOneWriter returns nil if HAProxy sends writes to exactly one server.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -297,7 +298,7 @@ func (r *Role) resolveTiming() member.Timing {
 // Procedures returns Patroni's multi-step operations: the region procedures, major upgrade, switchover and drill.
 // Switchover and drill do not record their progress, because each of their steps leaves the cluster healthy.
 func (*Role) Procedures() []runner.Procedure {
-	return append(regions.Procedures(), []runner.Procedure{upgrading.Procedure(), {
+	return append(regions.Procedures(), []runner.Procedure{upgrading.Procedure(), quorum.Procedure(), {
 		Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,
 		Steps: []runner.Step{{Role: Name, Action: "switchover"}},
 	}, {

@@ -96,6 +96,24 @@ func PeerMembers(ctx context.Context, get Sender, peer runner.Address) (cluster 
 	return cluster, members, nil
 }
 
+// PeerRevision gets the revision of a member's keys from its peer port, which works without a quorum. etcd hashes all
+// keys for this request, so it can take a while.
+func PeerRevision(ctx context.Context, get Sender, peer runner.Address) (int64, error) {
+	url := peer.URL("/members/hashkv")
+	response, err := get(ctx, modules.Request{URL: url, Body: []byte("{}"), Deadline: AnswerWithin, TLS: pki.TLS(peer)})
+	if err != nil {
+		return 0, err
+	}
+	if response.Status != statusOK {
+		return 0, &Refusal{Status: response.Status, Message: fmt.Sprintf("status %d at %s", response.Status, url)}
+	}
+	var answer struct{ Header struct{ Revision int64 } }
+	if err := json.Unmarshal(response.Body, &answer); err != nil {
+		return 0, fmt.Errorf("cannot decode the response of %s: %w", url, err)
+	}
+	return answer.Header.Revision, nil
+}
+
 func parseClusterID(response *modules.Response) (uint64, error) {
 	for name, value := range response.Header {
 		if strings.EqualFold(name, "X-Etcd-Cluster-Id") {

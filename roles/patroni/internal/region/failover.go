@@ -233,9 +233,13 @@ func awaitWriter(ctx context.Context, t *runner.Target, source string) error {
 	if err != nil {
 		return err
 	}
-	t.Measured(fmt.Sprintf("%s has taken over: %s", t.Given["to"], replay.describeLoss(source)),
-		map[string]int64{"last_commit_us": replay.lastCommit().UnixMicro(), "wal_position": replay.Received})
+	replay.reportTakeover(t, t.Given["to"], source)
 	return nil
+}
+
+func (s replayStatus) reportTakeover(t *runner.Target, successor, source string) {
+	t.Measured(fmt.Sprintf("%s has taken over: %s", successor, s.describeLoss(source)),
+		map[string]int64{"last_commit_us": s.lastCommit().UnixMicro(), "wal_position": s.Received})
 }
 
 // finishFailover runs on the new primary. It creates the objects that a standby cannot have, and waits for the load

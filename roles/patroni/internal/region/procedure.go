@@ -18,7 +18,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions returns the actions of region-switchover.yml, region-failover.yml and region-rejoin.yml.
+// Actions returns the actions of region-switchover.yml, region-failover.yml, region-rejoin.yml and recover-quorum.yml.
 func (g Region) Actions() []runner.Action {
 	to := runner.Variable{Name: "to", What: "the standby cluster that takes over", Required: true, Valid: validSide}
 	survivor := runner.Variable{Name: "to", What: "the standby cluster, or the site, that takes over", Required: true,
@@ -27,7 +27,7 @@ func (g Region) Actions() []runner.Action {
 	consent.Valid = validName
 	ifLost := consent // a switchover requires consent only if it would lose something
 	ifLost.Unless = to.Name
-	return []runner.Action{
+	return append([]runner.Action{
 		{Name: regions.Switchable, Unanimous: true, Do: g.readAction((*job).checkSwitchover), Takes: []runner.Variable{to, {
 			Name: "checkpoint", What: "the latest checkpoint location of a stopped source that pgrun does not manage",
 			Valid: validCheckpoint,
@@ -51,7 +51,7 @@ func (g Region) Actions() []runner.Action {
 
 		{Name: regions.Close, Do: g.finishProcedure},
 		{Name: regions.Verify, Do: g.reportOutcome},
-	}
+	}, g.recoveryActions()...)
 }
 
 func validName(v *runner.View, name string) error {

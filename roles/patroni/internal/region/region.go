@@ -51,6 +51,7 @@ type Run struct {
 	promoted       bool           // this host has become the primary in a switchover
 	source         rest.Region    // the source's record at its shutdown
 	outcome        promotionOutcome
+	survivor       *survivorState // in recover-quorum.yml; nil unless this member takes part
 }
 
 const (

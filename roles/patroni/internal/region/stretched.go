@@ -3,6 +3,7 @@ package region
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -19,20 +20,39 @@ type siteSurvey struct {
 
 func surveySite(ctx context.Context, r modules.Reader, o *runner.Observer) (s siteSurvey) {
 	members := o.Group("postgres")
-	var maxWAL int64
+	var atSite rest.Answers
 	for _, reply := range rest.Ask(ctx, r, members) {
-		p := members[o.Place("postgres", reply.Name)]
-		position := max(reply.Node.WAL.Received, reply.Node.WAL.Replayed)
-		switch {
-		case !reply.Node.Up():
-		case reply.Node.TakesWrites():
+		switch p := members[o.Place("postgres", reply.Name)]; {
+		case reply.Node.Up() && reply.Node.TakesWrites():
 			s.writer = p
-		case p.Site == o.Given["to"] && position > maxWAL && !rest.On(reply.Node.Tags["nofailover"]):
-			s.candidate, maxWAL = p.Name, position
+		case p.Site == o.Given["to"]:
+			atSite = append(atSite, reply)
 		}
 	}
+	s.candidate = chooseCandidate(atSite)
 	return s
 }
+
+// chooseCandidate returns the first of the most advanced replicas that may be promoted, or "" if there is none.
+func chooseCandidate(replicas rest.Answers) string {
+	var best rest.Told
+	for _, reply := range replicas {
+		if reply.Node.Up() && !rest.On(reply.Node.Tags["nofailover"]) && isAhead(reply.Node, best.Node) {
+			best = reply
+		}
+	}
+	return best.Name
+}
+
+// isAhead compares the timelines first, if both are known: further WAL on an older one was abandoned in a failover.
+func isAhead(a, b rest.Node) bool {
+	if a.Timeline != 0 && b.Timeline != 0 && a.Timeline != b.Timeline {
+		return a.Timeline > b.Timeline
+	}
+	return walPosition(a) > walPosition(b)
+}
+
+func walPosition(replica rest.Node) int64 { return max(replica.WAL.Received, replica.WAL.Replayed) }
 
 // checkSiteFailover is checkFailover for a single cluster that spans several sites.
 func checkSiteFailover(ctx context.Context, t *runner.Target) error {
@@ -69,11 +89,8 @@ func (g Region) promoteAtSite(ctx context.Context, t *runner.Target) error {
 	if s := surveySite(ctx, t, t.Observer); s.writer.Name != "" || s.candidate != t.Host.Name {
 		return nil
 	}
-	promote := func(ctx context.Context, h modules.Host) error {
-		return modules.Wait(ctx, h, modules.Until{Name: "Patroni promotes it", Deadline: t.Patience,
-			Met: func(ctx context.Context, _ modules.Reader) (string, error) { return g.tryFailover(ctx, h, t) }})
-	}
-	if err := t.Ensure(ctx, procedure.Always("promotion", promote)); err != nil {
+	try := func(ctx context.Context, h modules.Host) (string, error) { return g.tryFailover(ctx, h, t) }
+	if err := t.Ensure(ctx, promotionStep(t.Patience, try)); err != nil {
 		return err
 	}
 	return awaitWriter(ctx, t, "the former leader")
@@ -103,8 +120,21 @@ func (g Region) tryFailover(ctx context.Context, h modules.Host, t *runner.Targe
 			return "", err
 		}
 	}
-	if err := g.API(t.Host).SetPause(ctx, h, false); err != nil {
-		return "", err
+	return "", g.requestFailover(ctx, h, t.Host)
+}
+
+// promotionStep repeats a failover attempt until it succeeds.
+func promotionStep(timeout time.Duration, try func(context.Context, modules.Host) (string, error)) modules.Module {
+	return procedure.Always("promotion", func(ctx context.Context, h modules.Host) error {
+		return modules.Wait(ctx, h, modules.Until{Name: "Patroni promotes it", Deadline: timeout,
+			Met: func(ctx context.Context, _ modules.Reader) (string, error) { return try(ctx, h) }})
+	})
+}
+
+// requestFailover makes Patroni promote a member, even one that is not a synchronous replica.
+func (g Region) requestFailover(ctx context.Context, h modules.Host, candidate runner.Peer) error {
+	if err := g.API(candidate).SetPause(ctx, h, false); err != nil {
+		return err
 	}
-	return "", g.API(t.Host).Failover(ctx, h, t.Host.Name)
+	return g.API(candidate).Failover(ctx, h, candidate.Name)
 }

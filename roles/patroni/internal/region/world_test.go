@@ -263,6 +263,14 @@ type outcome struct {
 // runPlaybook runs the steps of a playbook's procedure on the reachable members.
 // Each of args is NAME=VALUE, or --check.
 func (w *world) runPlaybook(playbook string, args ...string) outcome {
+	actions := append(regionActions(playbook), regions.Verify)
+	if slices.Contains(args, "--check") {
+		actions = actions[:1]
+	}
+	return w.runActions(actions, args)
+}
+
+func (w *world) runActions(actions, args []string) outcome {
 	given, isCheck := map[string]string{}, slices.Contains(args, "--check")
 	for _, arg := range args {
 		name, value, _ := strings.Cut(arg, "=")
@@ -278,8 +286,8 @@ func (w *world) runPlaybook(playbook string, args ...string) outcome {
 	}
 	w.reportSides(hosts)
 	result := outcome{t: w.t}
-	for i, action := range append(regionActions(playbook), regions.Verify) {
-		if isCheck && i > 0 || w.before != nil && !w.before(action) {
+	for _, action := range actions {
+		if w.before != nil && !w.before(action) {
 			break
 		}
 		if result.err = w.runAction(hosts, action); result.err != nil {

@@ -1,0 +1,109 @@
+package region
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/quorum"
+	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// reportRecovery reports, on the leader, what may be lost and what to do next.
+func (g Region) reportRecovery(ctx context.Context, t *runner.Target) error {
+	replay, err := readReplay(ctx, t, t.View)
+	if err != nil {
+		return err
+	}
+	before, _ := g.Run.survivor.answers.Find(isRunningLeader)
+	hasLostMembers := len(g.Run.survivor.unlisted)+len(t.Unreached(t.Group("postgres"))) > 0
+	switch wasLeader := before.Name == t.Host.Name; {
+	case replay.Received == 0, wasLeader && !hasLostMembers:
+		t.Report(t.Host.Name+" is still the leader, with all its commits", 0)
+	case wasLeader: // an interrupted run has not reported the loss
+		t.Report(t.Host.Name+" is already the leader; if an earlier run promoted it, "+replay.describeLoss(lostLeader), 0)
+	default:
+		replay.reportTakeover(t, t.Host.Name, lostLeader)
+	}
+	t.Report("take any lost hosts out of the inventory, or replace them with empty ones, and run `pgrun site.yml`", 0)
+	if hasLostMembers {
+		t.Warn("keep the lost hosts powered off, or erase them: if most of them start where they cannot reach the " +
+			"survivors, they elect a second primary")
+	}
+	return nil
+}
+
+// relaxStrictMode turns synchronous_mode_strict off if no survivor can become a synchronous replica.
+func (g Region) relaxStrictMode(ctx context.Context, t *runner.Target) error {
+	const key = "synchronous_mode_strict"
+	canConfirm := func(reply rest.Told) bool {
+		return reply.Name != t.Host.Name && !rest.On(reply.Node.Tags["nosync"])
+	}
+	if slices.ContainsFunc(askSurvivors(ctx, t, t.Observer), canConfirm) {
+		return nil
+	}
+	var isStrict bool
+	err := t.Ensure(ctx, modules.Until{Name: "Patroni's settings are known",
+		Met: func(ctx context.Context, r modules.Reader) (string, error) {
+			live, err := rest.Of(t.Host).Config(ctx, r)
+			isStrict = rest.On(live[key])
+			return "", err
+		}})
+	if err != nil {
+		return err
+	}
+	if !isStrict {
+		return nil
+	}
+	t.Warn("%s is turned off until the next site.yml, because no replica is left to confirm commits", key)
+	return t.Ensure(ctx, procedure.Always(key+": false", func(ctx context.Context, h modules.Host) error {
+		return g.API(t.Host).PatchConfig(ctx, h, settings.Map{key: false})
+	}))
+}
+
+// untilKeysExpired waits until etcd has forgotten the lost members. Until then site.yml would refuse to run without
+// them.
+func (g Region) untilKeysExpired(t *runner.Target) modules.Until {
+	prefix, reached := g.Prefix(t.View)+"members/", quorum.Reached(t.Observer, "postgres")
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		keys, err := quorum.Etcd(t.Observer, r.Get).List(ctx, []byte(prefix))
+		if err != nil {
+			return "", err
+		}
+		for _, key := range keys {
+			name := strings.TrimPrefix(string(key.Key), prefix)
+			if key.Lease != 0 && !slices.ContainsFunc(reached, func(p runner.Peer) bool { return p.Name == name }) {
+				return naming.Shown(name) + " still has a key in etcd", nil
+			}
+		}
+		return "", nil
+	}
+	return modules.Until{Name: "the keys of the lost members have expired", Met: met, Deadline: g.expiryTimeout(t)}
+}
+
+// untilCommitsSucceed waits until as many replicas confirm commits as synchronous_standby_names requires.
+func untilCommitsSucceed(t *runner.Target) modules.Until {
+	const read = `SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery() OR names OPERATOR(pg_catalog.=) '' OR
+  (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_replication
+    WHERE sync_state OPERATOR(pg_catalog.~) '^(sync|quorum)$' AND state OPERATOR(pg_catalog.=) 'streaming')
+  OPERATOR(pg_catalog.>=) coalesce(pg_catalog.substring(names, '([0-9]+) *[(]')::pg_catalog.int8, 1))
+FROM pg_catalog.current_setting('synchronous_standby_names') AS names;
+`
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		var isConfirmed bool
+		if err := member.Server(t.View).Query(ctx, r, "postgres", read, nil, &isConfirmed); err != nil {
+			return "", err
+		}
+		if !isConfirmed {
+			return "synchronous_standby_names requires more replicas than are streaming", nil
+		}
+		return "", nil
+	}
+	return modules.Until{Name: "commits wait for no lost replica", Met: met}
+}
