@@ -105,7 +105,7 @@ func checkStatusFlags(c *cli.Context) error {
 // reports configuration drift.
 func checkStatus(c *cli.Context, plan, site *control.Plan, shown *eventRelay, reporter report.Reporter) (healthy bool,
 	err error) {
-	shown.reporter, healthy = reporter, true
+	shown.reporter, healthy = completeAdvice(c, plan, reporter), true
 	emit := func(e runner.Event) {
 		healthy = healthy && !report.Faulty(e)
 		shown.forward(e)

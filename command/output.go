@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/pgrun/pgrun/command/internal/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/playbooks"
@@ -28,6 +29,30 @@ func (p *program) newReporter(c *cli.Context, next string) (report.Reporter, err
 		reporters = append(reporters, log)
 	}
 	return report.Multi(reporters...), nil
+}
+
+// completeAdvice returns a reporter that adds this run's inventory and login to the commands that messages advise.
+func completeAdvice(c *cli.Context, plan *control.Plan, to report.Reporter) report.Reporter {
+	var flags []string
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			if value != "" && (flag != "-e" || strings.HasPrefix(value, "@")) { // other variables may be secrets
+				flags = append(flags, flag, value)
+			}
+		}
+	}
+	add("-i", c.StringSlice("inventory")...)
+	add("-e", c.StringSlice("extra-vars")...)
+	add("-u", c.String("user"))
+	add("--private-key", c.String("private-key"))
+	add("--vault-id", c.StringSlice("vault-id")...)
+	add("--vault-password-file", c.StringSlice("vault-password-file")...)
+	for _, name := range []string{"ask-vault-pass", "ask-become-pass"} {
+		if c.Bool(name) {
+			flags = append(flags, "--"+name)
+		}
+	}
+	return advice.Completer{Reporter: to, Flags: flags, Limit: plan.ClusterLimit}
 }
 
 func (p *program) stdoutReporter(c *cli.Context, next string) report.Reporter {

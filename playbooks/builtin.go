@@ -2,6 +2,7 @@ package playbooks
 
 import (
 	"embed"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
@@ -23,6 +24,11 @@ func BuiltIns() []string {
 		names = append(names, e.Name())
 	}
 	return names
+}
+
+// MayChangeCluster is false for the built-in playbooks that only take or read backups.
+func (b *Playbook) MayChangeCluster() bool {
+	return !b.BuiltIn || !slices.Contains([]string{"backup.yml", "backup-verify.yml", "restore-copy.yml"}, b.Path)
 }
 
 // BuiltIn returns the text of a built-in playbook.

@@ -33,6 +33,9 @@ const (
 	EventConverge = "converge"
 )
 
+// StepDiagnosis is the step of the events with which a run reports its closing diagnosis.
+const StepDiagnosis = "diagnosis"
+
 // Event is one thing that happened in a run. Workers send events, and --output json prints them. The controller always
 // sets host and play itself, ignoring the worker's values.
 type Event struct {
@@ -49,6 +52,8 @@ type Event struct {
 	Output  string   `json:"output,omitempty"` // a task's output: a debug message, or the result of exec
 	MS      int64    `json:"ms,omitempty"`
 	Cause   bool     `json:"cause,omitempty"` // this fault may be the cause of others
+	// Finding classifies a fault on its way to the diagnosis. It is not printed.
+	Finding Finding `json:"finding,omitzero"`
 	// Cluster names the watched cluster when a monitor host reports a fault in it.
 	// `pgrun status --output json` sets it on every event.
 	Cluster string `json:"cluster,omitempty"`

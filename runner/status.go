@@ -8,6 +8,8 @@ type Status struct {
 	Faults []string
 	// Causes are faults that may explain faults of other services and hosts, such as a full disk. They are shown first.
 	Causes []string
+	// Findings classify entries of Faults and Causes; see AddFindings. An entry without a finding is only a warning.
+	Findings []Finding
 	// Others holds the faults of other clusters in the run that this host monitors, by cluster.
 	Others map[string][]string
 	// Notes are information about the whole cluster, not faults. Duplicates are shown once.

@@ -45,6 +45,8 @@ type Observer struct {
 	// Unattended is true if an EC2 instance is configuring itself. In that case no operator has confirmed that an
 	// unresponsive host is really gone.
 	Unattended bool
+	// Local is true if the run has --local.
+	Local bool
 	// Tagged is true if the run has --tags or --skip-tags, so that checks of other roles may not have run.
 	Tagged bool
 	// Failed names the hosts of the cluster that had already failed in this run when the role started. Do not wait for

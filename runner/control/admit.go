@@ -16,6 +16,7 @@ const (
 	maxBytes       = 512 << 20
 	maxReports     = 200  // lines of the final report, per run
 	maxRemarks     = 1000 // notes and warnings, per run
+	maxFaults      = 100  // per diagnosis
 	maxAlikeValues = 100
 	maxRepeats     = 20 // times a host may ask to repeat an action, per run
 	maxFigures     = 20 // per report
@@ -30,6 +31,8 @@ type replyValidator struct {
 	reports int
 	remarks int
 	pieces  wire.Pieces
+
+	inspections int // each one allows for more remarks
 }
 
 // validate checks a reply against the protocol and truncates overlong strings. It returns an error for a reply that a
@@ -71,7 +74,7 @@ func (s *replyValidator) validateEvent(e *runner.Event) error {
 			return protocolError("a report with %d figures", len(e.Figures))
 		}
 	case runner.EventNote, runner.EventWarning, runner.EventStatus:
-		if s.remarks++; s.remarks > maxRemarks {
+		if s.remarks++; s.remarks > maxRemarks+s.inspections*maxFaults {
 			return protocolError("more than %d notes, warnings and facts", maxRemarks)
 		}
 	case runner.EventStart:

@@ -17,6 +17,10 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 	if e.Cluster != "" && !r.plan.mayReportFor(host, e.Cluster) {
 		e.Cluster = ""
 	}
+	if e.Event != runner.EventStatus {
+		e.Finding = runner.Finding{}
+	}
+	e.Finding.Layer = max(e.Finding.Layer, runner.LayerProcedure)
 	maps.DeleteFunc(e.Figures, func(name string, _ int64) bool { return !figureName.MatchString(name) })
 	switch e.Event {
 	case runner.EventStep, runner.EventStart, runner.EventNote, runner.EventWarning, runner.EventReport, runner.EventPlan, runner.EventStatus:

@@ -35,6 +35,8 @@ type link struct {
 	cause       error         // why it ended; set before lost is closed
 	play        atomic.Pointer[string]
 	report      func(host, play string, e runner.Event)
+	lentTo      atomic.Pointer[reporter] // replaces report during a diagnosis
+	inspections atomic.Int32             // how often a diagnosis has queried the host
 	responders  responders
 	sending     chan struct{}               // held while the frames of a body are written
 	taskContext atomic.Pointer[taskContext] // set while the host runs tasks
@@ -100,7 +102,7 @@ func (l *link) receiveLoop() {
 				play = *p
 			}
 			began := time.Now()
-			l.report(l.host, play, *reply.Event)
+			l.currentReporter()(l.host, play, *reply.Event)
 			// Forwarding can block on the controller's output. Do not count that time against the worker.
 			l.progress.extendDeadlines(began)
 		default:
@@ -112,8 +114,16 @@ func (l *link) receiveLoop() {
 	}
 }
 
+func (l *link) currentReporter() reporter {
+	if lent := l.lentTo.Load(); lent != nil {
+		return *lent
+	}
+	return l.report
+}
+
 // handleReply validates a reply and, if it is a request from the worker, starts answering it.
 func (l *link) handleReply(reply *wire.Reply, received *replyValidator) error {
+	received.inspections = int(l.inspections.Load())
 	if err := received.validate(l.play.Load(), reply); err != nil {
 		return err
 	}

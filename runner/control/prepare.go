@@ -22,6 +22,8 @@ type Plan struct {
 
 	options        Options
 	fleet          *fleet
+	within         *Plan    // for the plan of a diagnosis: the plan of its run
+	allowed        []string // the hosts that --limit and --local allow
 	setups         map[string]wire.Setup
 	connections    map[string]inventory.Connection
 	signers        map[string]*signer
@@ -63,6 +65,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	p.collectVariables()
 	o.Inventory.Groups, o.Inventory.Sections = o.Registry.Groups(), o.Registry.Names()
 	allowed := p.allowedHosts()
+	p.allowed = allowed
 	plays := p.selectPlays(allowed)
 	p.inviteWatchers(plays, allowed)
 	p.findMonitoring(plays)
@@ -190,8 +193,8 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 	}
 	for _, role := range p.sectionsFor(m) {
 		section := m.host.Section(role)
-		if section == nil {
-			setup.Sections[role] = ""
+		if sent := p.sentSection(m.host.Name, role); section == nil || sent != "" {
+			setup.Sections[role] = sent
 			continue
 		}
 		if !p.signs[m.host.Name] { // a switchover, for example, does not need the CA key
@@ -219,6 +222,14 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 		connection.User = p.remoteUser(m.host.Name)
 	}
 	p.connections[m.host.Name] = connection
+}
+
+// sentSection returns the section that a host already has when its run comes to the diagnosis, or "".
+func (p *Plan) sentSection(host, role string) string {
+	if p.within == nil {
+		return ""
+	}
+	return p.within.setups[host].Sections[role]
 }
 
 // remoteUser returns the remote_user of a host's plays, or "".

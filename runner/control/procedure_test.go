@@ -137,7 +137,8 @@ func TestOneHostReadsProcedureStateOnce(t *testing.T) {
 	} {
 		l := storeLab(t, func(bool) (*runner.Journal, error) { return nil, nil })
 		l.down = c.down
-		if _, problems := l.run(withStore, c.play, nil); problems != "" || strings.Join(l.log, "; ") != c.want {
+		undiagnosed := func(o *Options) { o.Check = true }
+		if _, problems := l.run(withStore, c.play, undiagnosed); problems != "" || strings.Join(l.log, "; ") != c.want {
 			t.Errorf("%s: %s %q", name, problems, l.log)
 		}
 	}

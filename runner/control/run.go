@@ -41,6 +41,13 @@ type run struct {
 
 	leader leaderSearch // for the current play
 
+	unreachable map[string]*runner.Failure // by host
+	diagnosed   diagnosisResult
+	inspects    bool // this is the status run of another run's diagnosis
+
+	uninterrupted   context.Context // canceled when the operator stops the run
+	markInterrupted context.CancelFunc
+
 	connecting    context.Context // canceled when the run is stopped
 	cancelConnect context.CancelFunc
 
@@ -51,17 +58,8 @@ type run struct {
 // Run executes a plan. When ctx is canceled, connections are closed at once and workers finish only their current step.
 // If a worker runs inside this process, Run waits for that step to end.
 func Run(ctx context.Context, plan *Plan, operator Operator) Summary {
-	r := &run{
-		plan: plan, options: plan.options, operator: operator, began: time.Now(), reporting: make(chan struct{}, 1),
-		links: map[string]*link{}, counts: map[string]*runner.Counts{}, kinds: map[string]bool{}, acted: map[string]bool{},
-		sameVersion: plan.sameVersionRoles(), versions: map[string]map[string]string{}, delegates: map[string]*delegate{},
-		parked: map[string]wire.Parked{}, sides: map[string]runner.Side{},
-	}
-	r.connecting, r.cancelConnect = context.WithCancel(ctx)
-	defer r.cancelConnect()
-	for _, host := range plan.Hosts {
-		r.counts[host] = &runner.Counts{}
-	}
+	r := newRun(ctx, plan, operator)
+	defer r.releaseContexts()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -72,11 +70,29 @@ func Run(ctx context.Context, plan *Plan, operator Operator) Summary {
 	return r.summary()
 }
 
+func newRun(ctx context.Context, plan *Plan, operator Operator) *run {
+	r := &run{
+		plan: plan, options: plan.options, operator: operator, began: time.Now(), reporting: make(chan struct{}, 1),
+		links: map[string]*link{}, counts: map[string]*runner.Counts{}, kinds: map[string]bool{}, acted: map[string]bool{},
+		sameVersion: plan.sameVersionRoles(), versions: map[string]map[string]string{}, delegates: map[string]*delegate{},
+		parked: map[string]wire.Parked{}, sides: map[string]runner.Side{}, unreachable: map[string]*runner.Failure{},
+	}
+	r.connecting, r.cancelConnect = context.WithCancel(ctx)
+	r.uninterrupted, r.markInterrupted = context.WithCancel(ctx)
+	for _, host := range plan.Hosts {
+		r.counts[host] = &runner.Counts{}
+	}
+	return r
+}
+
+func (r *run) releaseContexts() {
+	r.cancelConnect()
+	r.markInterrupted()
+}
+
 func (r *run) executePlan(ctx context.Context) {
-	r.connectAll()
+	r.connectHosts(r.plan.Hosts)
 	if r.options.Shows {
-		r.querySides(ctx)
-		r.reportSplitBrain()
 		r.collectStatus(ctx)
 		r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
 		return
@@ -91,6 +107,10 @@ func (r *run) executePlan(ctx context.Context) {
 		if r.isStopped() {
 			break
 		}
+		// An end-to-end test would only time out on a fault that the diagnosis names at once.
+		if i == len(plays)-1 && r.isProof(planned.Play) {
+			r.diagnoseClusters(ctx)
+		}
 		left := len(r.activeLinks(planned.Hosts))
 		r.runPlay(ctx, planned, runner.Event{Event: runner.EventPlay, Play: planned.Play.Name, Number: i + 1, Of: len(plays)})
 		r.warnIfNoLeader(planned.Play)
@@ -100,6 +120,8 @@ func (r *run) executePlan(ctx context.Context) {
 		}
 	}
 	r.closeDelegates()
+	r.diagnoseClusters(ctx)
+	r.reportDiagnosis()
 	r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
 }
 
@@ -133,6 +155,7 @@ func (r *run) interrupt() {
 	r.mu.Lock()
 	r.kinds[runner.KindInterrupted] = true
 	r.mu.Unlock()
+	r.markInterrupted()
 	r.stop()
 }
 
@@ -170,7 +193,7 @@ func (r *run) dropHost(host, play string, err error) {
 	switch failure.Kind {
 	case runner.KindInterrupted:
 	case runner.KindUnreachable:
-		r.counts[host].Unreachable = true
+		r.counts[host].Unreachable, r.unreachable[host] = true, failure
 	default:
 		r.counts[host].Failed++
 	}
@@ -200,11 +223,11 @@ func failureOf(err error) *runner.Failure {
 	return failure
 }
 
-// connectAll connects to all hosts in parallel. If another run has locked any of them, this run ends before it changes
+// connectHosts connects to hosts in parallel. If another run has locked any of them, this run ends before it changes
 // anything.
-func (r *run) connectAll() {
+func (r *run) connectHosts(hosts []string) {
 	var group sync.WaitGroup
-	for _, host := range r.plan.Hosts {
+	for _, host := range hosts {
 		group.Go(func() {
 			r.emitEvent(runner.Event{Event: runner.EventStart, Host: host, Step: "connect"})
 			l, err := r.openLink(r.connecting, host)

@@ -96,6 +96,7 @@ func (r *run) reportSplitBrain() {
 		if fault := r.splitBrainRefusal(cluster); fault != nil {
 			r.emitEvent(runner.Event{
 				Event: runner.EventStatus, Host: r.sides[cluster].Primary, State: runner.Failed, Why: fault.Error(), Cause: true,
+				Finding: runner.Finding{Layer: runner.LayerProcedure, Kind: runner.FaultCause, Broken: true, Certain: true},
 			})
 		}
 	}

@@ -79,7 +79,7 @@ func runSides(t *testing.T, epochs map[string]int64, play string, adjust func(*O
 	for _, e := range l.events {
 		if e.Failure != nil {
 			reported = append(reported, e.Failure.Error)
-		} else if e.Event == runner.EventStatus && e.State == runner.Failed {
+		} else if e.Event == runner.EventStatus && e.State == runner.Failed && e.Step == "" {
 			reported = append(reported, e.Host+": "+e.Why)
 		}
 	}
@@ -109,8 +109,11 @@ func TestTwoPrimariesRefuseARun(t *testing.T) {
 func TestTheRunThatEndsTwoPrimariesKnowsBoth(t *testing.T) {
 	const play = "- {hosts: postgres, roles: [{role: sided, action: fence}]}\n"
 	l, summary, reported := runSides(t, map[string]int64{"db1": 3, "db4": 7}, play, nil)
-	if slices.Sort(l.log); !summary.OK() || !slices.Equal(l.log, []string{"db1 sees db4 at 7", "db4 sees db1 at 3"}) {
+	if slices.Sort(l.log); len(reported) > 0 || !slices.Equal(l.log, []string{"db1 sees db4 at 7", "db4 sees db1 at 3"}) {
 		t.Errorf("%q, %q", l.log, reported)
+	}
+	if summary.OK() {
+		t.Error("the run succeeded, although it left both primaries")
 	}
 }
 

@@ -11,9 +11,15 @@ import (
 // collectStatus queries all hosts in parallel, with a single request for each host's whole status. A slow host
 // therefore does not delay the others, and a distant host costs only one round trip.
 func (r *run) collectStatus(ctx context.Context) {
+	r.querySides(ctx)
+	r.reportSplitBrain()
 	readers := r.stateReaders()
 	r.forEach(r.activeLinks(r.plan.Hosts), func(l *link) {
 		request := wire.Request{Journal: slices.Contains(readers, l)}
+		if setup := r.plan.setups[l.host]; r.inspects {
+			request.Inspect = &setup
+			l.inspections.Add(1)
+		}
 		for entry, hosts := range r.plan.roleEntries() {
 			if slices.Contains(hosts, l.host) {
 				request.Show = append(request.Show, wire.Action{Role: entry.Role, Name: entry.Action})
@@ -44,7 +50,8 @@ func (r *run) compareVersions() {
 		for _, difference := range findDifferences(members, r.versions) {
 			faults = append(faults, runner.Event{
 				Event: runner.EventStatus, Host: members[0], State: runner.Failed,
-				Why: "different versions of " + difference + ". They are incompatible: run rolling-upgrade.yml",
+				Why:     "different versions of " + difference + ". They are incompatible: run rolling-upgrade.yml",
+				Finding: runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Certain: true},
 			})
 		}
 	}

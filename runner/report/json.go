@@ -69,6 +69,7 @@ type jsonWriter struct {
 }
 
 func (l *jsonWriter) Event(e runner.Event) {
+	e.Finding = runner.Finding{}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stamped := stampedEvent{Event: Clean(e)}

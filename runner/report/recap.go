@@ -121,6 +121,8 @@ func (v *view) closingLine(e runner.Event, check bool) string {
 	switch {
 	case bad > 0:
 		return v.colorize(red, fmt.Sprintf("failed on %s", Count(bad, "host"))) + end + inParens(e.Why)
+	case len(v.faults.list) > 0:
+		return v.colorize(red, "the cluster is unhealthy") + ": " + Count(changed, "step") + " changed" + end
 	case notOK:
 		return v.colorize(red, "stopped") + end + inParens(e.Why)
 	case check && changed > 0:

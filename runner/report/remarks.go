@@ -50,7 +50,8 @@ func (r *remarks) mergeLines(text func(runner.Event) string) []remark {
 	for _, e := range r.list {
 		content := cleanLine(text(e))
 		i, ok := known[content]
-		if ok && (e.Event == runner.EventWarning || len(r.list) > maxRemarks && i == len(list)-1) {
+		unordered := e.Event == runner.EventWarning || e.Event == runner.EventStatus
+		if ok && (unordered || len(r.list) > maxRemarks && i == len(list)-1) {
 			if !slices.Contains(list[i].hosts, e.Host) { // a check and a role may give the same warning
 				list[i].hosts = append(list[i].hosts, e.Host)
 			}

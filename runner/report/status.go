@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/internal/diagnosis"
 )
 
 // Status returns a reporter for a read-only run. On Close it prints each cluster's health and faults, then a table for
@@ -33,7 +34,6 @@ type statusView struct {
 	hosts     []string
 	clusterOf func(host string) string
 	facts     []runner.Event
-	causes    []runner.Event // faults that may explain others
 	faults    []runner.Event
 	notes     []runner.Event
 	format    func(cluster string) string
@@ -41,17 +41,13 @@ type statusView struct {
 }
 
 // Faulty reports whether an event describes a fault.
-func Faulty(e runner.Event) bool {
-	return e.Failure != nil || e.Event == runner.EventStatus && e.State == runner.Failed
-}
+func Faulty(e runner.Event) bool { return diagnosis.IsFault(e) }
 
 func (s *statusView) Event(e runner.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e = Clean(e)
 	switch {
-	case Faulty(e) && (e.Cause || e.Event == runner.EventHost): // an unreachable host causes faults on the others
-		s.causes = append(s.causes, e)
 	case Faulty(e):
 		s.faults = append(s.faults, e)
 	case e.Event == runner.EventStatus:
@@ -141,24 +137,23 @@ func (s *statusView) formatTable(role string, in func(runner.Event) bool) string
 	return out.String()
 }
 
-// faultsOf returns each distinct fault with all hosts that report it. Faults marked as root causes come first.
+// faultsOf returns each distinct fault with all hosts that report it. Causes come before their effects.
 func (s *statusView) faultsOf(in func(runner.Event) bool) []remark {
 	var list []remark
 	known := map[string]int{}
-	for _, e := range slices.Concat(s.inOrder(s.causes), s.inOrder(s.faults)) {
+	for _, e := range diagnosis.Order(s.faults, s.hosts) {
 		if !in(e) {
 			continue
 		}
 		text := faultText(e)
-		if prefix := e.Role + ": "; e.Role != "" && !strings.HasPrefix(text, prefix) { // a refusal already has the prefix
-			text = prefix + text
-		}
 		i, ok := known[text]
 		if !ok {
 			i, list = len(list), append(list, remark{text: text})
 			known[text] = i
 		}
-		list[i].hosts = append(list[i].hosts, e.Host)
+		if !slices.Contains(list[i].hosts, e.Host) {
+			list[i].hosts = append(list[i].hosts, e.Host)
+		}
 	}
 	return list
 }
@@ -214,15 +209,12 @@ func (s *statusView) formatNotes(cluster string) string {
 func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string) Reporter {
 	s := newStatusView(w, Options{}, hosts, clusterOf)
 	s.format = func(cluster string) string {
-		events := slices.Concat(s.inOrder(s.causes), s.inOrder(s.faults), s.inOrder(s.facts), s.notesOf(cluster))
+		events := slices.Concat(diagnosis.Order(s.faults, s.hosts), s.inOrder(s.facts), s.notesOf(cluster))
 		events = slices.DeleteFunc(events, func(e runner.Event) bool { return s.clusterFor(e) != cluster })
 		healthy := !slices.ContainsFunc(events, Faulty)
 		var text strings.Builder
 		out := JSON(&text) // writing to a strings.Builder cannot fail
 		for _, e := range append([]runner.Event{{Event: runner.EventCluster, OK: &healthy}}, events...) {
-			if e.Failure != nil { // a host that could not be queried
-				e = runner.Event{Event: runner.EventStatus, Host: e.Host, Role: e.Role, State: runner.Failed, Why: faultText(e)}
-			}
 			e.Play, e.Cluster = "", cluster
 			out.Event(e)
 		}
@@ -231,12 +223,12 @@ func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string)
 	return s
 }
 
-// faultText returns what is wrong, and what to do.
+// faultText returns the role, what is wrong, and what to do.
 func faultText(e runner.Event) string {
-	if e.Failure == nil {
-		return e.Why
+	if prefix := e.Role + ": "; e.Role != "" && !strings.HasPrefix(e.Why, prefix) { // a refusal already has the prefix
+		return prefix + e.Why
 	}
-	return strings.TrimSuffix(e.Failure.Error+": "+e.Failure.Hint, ": ")
+	return e.Why
 }
 
 // StatusLines is like Status, for logs. It writes a timestamped line for each healthy cluster and for each fault.

@@ -91,16 +91,25 @@ func wrapText(text string, room int) []string {
 }
 
 // breakLine breaks a line at the last space that fits, or in a word if there is
-// none.
+// none. It never breaks a command in backticks, which could then not be pasted.
 func breakLine(line string, room int) (head, tail string) {
 	end := bytesThatFit(line, room)
 	if end == len(line) {
 		return line, ""
 	}
+	gap := 0
 	if at := strings.LastIndexByte(line[:end+1], ' '); at > end/2 {
-		return line[:at], line[at+1:]
+		end, gap = at, 1
 	}
-	return line[:end], line[end:]
+	length := strings.IndexByte(line[end:], '`')
+	if strings.Count(line[:end], "`")%2 == 0 || length < 0 {
+		return line[:end], line[end+gap:]
+	}
+	if begin := strings.LastIndexByte(line[:end], '`'); begin > 0 {
+		return strings.TrimRight(line[:begin], " "), line[begin:]
+	}
+	last, tail, _ := strings.Cut(line[end+length:], " ") // the terminal wraps a command that is wider than a line
+	return line[:end+length] + last, tail
 }
 
 // indentText puts a prefix before each line of text.

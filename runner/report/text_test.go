@@ -69,3 +69,14 @@ func TestNoLineIsWiderThanTheTerminal(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsAreNotWrapped(t *testing.T) {
+	const command = "`sudo -u postgres pgbackrest --stanza=orders start`"
+	for room := minWrapWidth; room < 100; room++ {
+		const text = "when the work is done, run " + command + ", then look again"
+		lines := wrapText(text, room)
+		if !strings.Contains(strings.Join(lines, "\n"), command) {
+			t.Errorf("%d columns: %q", room, lines)
+		}
+	}
+}

@@ -42,6 +42,7 @@ type view struct {
 	reports  remarks
 	warnings remarks
 	plans    remarks
+	faults   remarks // the diagnosis of a run that has failed
 	dues     remarks // postponed restarts
 }
 
@@ -70,10 +71,14 @@ func (v *view) handleEvent(e runner.Event) string {
 	case runner.EventNote:
 		return v.formatRemark(e, "note", dim)
 	case runner.EventWarning:
-		if e.Role == "" {
+		if e.Role == "" && e.Step != runner.StepDiagnosis {
 			return v.formatRemark(e, "warning", yellow)
 		}
 		v.warnings.add(e) // shown at the end, where it is not lost among the steps
+	case runner.EventStatus:
+		if e.Step == runner.StepDiagnosis {
+			v.faults.add(e)
+		}
 	case runner.EventReport:
 		v.reports.add(e)
 	case runner.EventPlan:
@@ -82,7 +87,7 @@ func (v *view) handleEvent(e runner.Event) string {
 		v.dues.add(e)
 	case runner.EventRecap:
 		return v.flushLines() + v.endPlay() + v.reportSection() + v.planSection() + v.dueSection() + v.warningsSection() +
-			v.formatRecap(e)
+			v.formatSection(red, "DIAGNOSIS: causes come first", v.faults, faultText) + v.formatRecap(e)
 	}
 	return ""
 }

@@ -23,6 +23,8 @@ type Request struct {
 
 	Admit   *Intent `json:"admit,omitempty"`   // checks whether the run may start; answered by Done
 	Journal bool    `json:"journal,omitempty"` // with Show: also report a procedure in progress
+	// Inspect, with Show, is a read-only setup that is used in place of the run's. The host then reports only faults.
+	Inspect *Setup `json:"inspect,omitempty"`
 
 	Relay  *Relay `json:"relay,omitempty"` // answered by Done, with the file as the body
 	Parked Parked `json:"parked,omitzero"` // sent with every work request

@@ -249,6 +249,7 @@ func (s *session) waitForGate(ctx context.Context, step string, limit time.Durat
 	t *runner.Target) error {
 	began, reported := time.Now(), ""
 	lastAllUp := began // the last time that no host was known to be down
+	endOnCause := s.watchForCause(a.Role, t.Observer)
 	for {
 		err := s.engine.Look(ctx, step, func(ctx context.Context) error { return gate(ctx, t.Observer) })
 		if err == nil {
@@ -264,6 +265,9 @@ func (s *session) waitForGate(ctx context.Context, step string, limit time.Durat
 		if time.Since(began) >= limit || time.Since(lastAllUp) >= hostDownTimeout {
 			return err
 		}
+		if cause := endOnCause(ctx, t.Reader); cause != nil {
+			return cause
+		}
 		if status := fmt.Sprintf("%v; waiting up to %s", err, limit); status != reported {
 			reported = status
 			s.engine.Tell(runner.Event{
@@ -274,6 +278,15 @@ func (s *session) waitForGate(ctx context.Context, step string, limit time.Durat
 			return err
 		}
 	}
+}
+
+// watchForCause returns a function that fails once the role's status shows that waiting is pointless.
+func (s *session) watchForCause(role string, o *runner.Observer) func(context.Context, modules.Reader) error {
+	status, _ := runner.ActionOf(s.roles[role], runner.ActionStatus)
+	if status.Show == nil {
+		return func(context.Context, modules.Reader) error { return nil }
+	}
+	return o.EndOnCause(status.Show)
 }
 
 // recordTimeout limits the time for recording a run, because the controller waits for the worker.

@@ -139,6 +139,7 @@ func (s *session) reportProcedure(j *runner.Journal) {
 	if _, refusal := s.findProcedure(*j); refusal != nil {
 		s.engine.Tell(runner.Event{
 			Event: runner.EventStatus, Role: j.Procedure, State: runner.Failed, Why: refusal.Error(), Cause: true,
+			Finding: runner.Finding{Layer: runner.LayerProcedure, Kind: runner.FaultCause},
 		})
 	}
 }

@@ -102,6 +102,8 @@ func (s *session) handleWork(ctx context.Context, r wire.Request) {
 			surveyed := s.surveyAction(ctx, *r.Survey)
 			return wire.Reply{Surveyed: &surveyed}
 		})
+	case r.Inspect != nil:
+		s.replyWithDone(ctx, func() *runner.Failure { return s.reportFaults(ctx, r) })
 	case r.Show != nil:
 		s.replyWithDone(ctx, func() *runner.Failure { return s.reportStatuses(ctx, r) })
 	case r.Turn != nil:
@@ -201,7 +203,7 @@ func (s *session) prepareTarget(name, action string) (runner.Role, *runner.Targe
 func (s *session) newObserver(name string) *runner.Observer {
 	return &runner.Observer{
 		View: s.roleView(name), Reader: s.engine.Reader(), Facts: s.facts, Given: s.setup.Given, LeftOut: s.setup.LeftOut,
-		Tagged: s.setup.Tagged, Failed: s.failed,
+		Tagged: s.setup.Tagged, Failed: s.failed, Local: s.setup.Wait,
 		WithoutOwner: s.setup.WithoutOwner, Completes: s.setup.Completes, NoRestart: s.setup.NoRestart,
 		Unattended: s.setup.Unattended, Operator: s.setup.User, PartnerSide: s.partner, LeftMeanwhile: s.leftMeanwhile,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {

@@ -9,6 +9,27 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
+// reportFaults does this host's part of a run's diagnosis. It uses a new session, so that it sees just what
+// `pgrun status` would, whatever the roles have kept from the run. Hosts in r.Inspect.LeftOut have left the cluster.
+func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Failure {
+	w := s.worker
+	w.Facts = func() runner.Facts { return s.facts }
+	fresh := newSession(w, s.box)
+	fresh.partner = s.partner
+	fresh.peers = slices.DeleteFunc(slices.Clone(s.peers), func(p runner.Peer) bool {
+		return slices.Contains(r.Inspect.LeftOut, p.Name)
+	})
+	fresh.engine.Send = func(e runner.Event) {
+		if e.State == runner.Failed || e.Step == runner.FactVersion { // the controller compares the versions
+			s.engine.Tell(e)
+		}
+	}
+	if err := fresh.applySetup(ctx, r.Inspect); err != nil {
+		return s.engine.Failure(err)
+	}
+	return fresh.reportStatuses(ctx, r)
+}
+
 // reportStatuses checks the status of several roles in parallel and reports the results in order.
 func (s *session) reportStatuses(ctx context.Context, r wire.Request) *runner.Failure {
 	s.statusChecks = map[actionName]*statusCheck{}
@@ -45,6 +66,7 @@ type actionName struct{ role, action string }
 type statusCheck struct {
 	done     chan struct{}
 	status   runner.Status
+	findings []runner.Finding
 	panicErr error // a panic
 }
 
@@ -60,9 +82,7 @@ func (s *session) startStatusCheck(ctx context.Context, a wire.Action, action ru
 				l.status, err = action.Show(ctx, o)
 				return err
 			})
-			if err != nil {
-				l.status.Faults = append(l.status.Faults, err.Error())
-			}
+			l.findings = runner.AllFindings(l.status, err)
 			return nil
 		})
 	}()
@@ -90,10 +110,11 @@ func (s *session) reportStatus(ctx context.Context, a wire.Action, action runner
 		})
 	}
 	event.Step, event.State = "", runner.Failed
-	for i, fault := range slices.Concat(status.Causes, status.Faults) {
-		event.Why, event.Cause = fault, i < len(status.Causes)
+	for _, f := range l.findings {
+		event.Why, event.Cause, event.Finding = f.Text, f.Kind == runner.FaultCause, f
 		s.engine.Tell(event)
 	}
+	event.Finding = runner.Finding{Layer: runner.LayerMonitoring}
 	for _, other := range o.Watch.Clusters {
 		for _, fault := range status.Others[other.Name] {
 			event.Why, event.Cause, event.Cluster = fault, false, other.Name

@@ -1,0 +1,83 @@
+// Package advice completes the pgrun commands that messages advise, so that they can be pasted. Hosts write the
+// messages, and do not know with which flags the operator reaches them.
+package advice
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/report"
+)
+
+// Completer is a reporter that completes the commands in events, and passes them on.
+type Completer struct {
+	report.Reporter
+	// Flags are the arguments that select the inventory and the login.
+	Flags []string
+	// Limit returns the hosts of a host's cluster, or nil if the inventory has no other cluster.
+	Limit func(host string) []string
+}
+
+var (
+	command      = regexp.MustCompile("`pgrun (status|[a-z-]+\\.yml)[^`]*`")
+	barePlaybook = regexp.MustCompile(`\b([Rr]un) ([a-z-]+\.yml(?: -e \w+=[\w.-]*\w)*)($|[,;:.]| to )`)
+	plainWord    = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+)
+
+// Event implements report.Reporter.
+func (c Completer) Event(e runner.Event) {
+	if e.Step == runner.StepDiagnosis || e.Event == runner.EventStatus {
+		e.Why = barePlaybook.ReplaceAllString(e.Why, "$1 `pgrun $2`$3")
+	}
+	e.Why = c.completeText(e.Why, e.Host)
+	if e.Failure != nil {
+		f := *e.Failure
+		f.Next = slices.Clone(f.Next)
+		for i, step := range f.Next {
+			f.Next[i] = c.completeText(step, e.Host)
+		}
+		for _, text := range []*string{&f.Error, &f.What, &f.Why, &f.Hint} {
+			*text = c.completeText(*text, e.Host)
+		}
+		e.Failure = &f
+	}
+	c.Reporter.Event(e)
+}
+
+func (c Completer) completeText(text, host string) string {
+	if !strings.Contains(text, "`pgrun ") {
+		return text
+	}
+	return command.ReplaceAllStringFunc(text, func(quoted string) string {
+		words := strings.Fields(strings.Trim(quoted, "`"))
+		if slices.Contains(words, "-i") {
+			return quoted
+		}
+		flags := c.Flags
+		if hosts := c.Limit(host); len(hosts) > 0 && isForOneCluster(words[1]) && !slices.Contains(words, "-l") {
+			flags = append(slices.Clip(flags), "-l", strings.Join(hosts, ","))
+		}
+		var more strings.Builder
+		for _, flag := range flags {
+			more.WriteString(" " + quoteWord(flag))
+		}
+		return strings.TrimSuffix(quoted, "`") + more.String() + "`"
+	})
+}
+
+// isForOneCluster reports whether a playbook must not reach the inventory's other clusters when it repairs one.
+func isForOneCluster(playbook string) bool {
+	return slices.Contains([]string{
+		"backup.yml", "pause.yml", "recover-quorum.yml", "reinit.yml", "restart.yml", "restore-copy.yml", "restore.yml",
+		"resume.yml", "switchover.yml",
+	}, playbook)
+}
+
+func quoteWord(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

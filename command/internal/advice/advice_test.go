@@ -1,0 +1,30 @@
+package advice
+
+import (
+	"testing"
+
+	"github.com/pgrun/pgrun/runner"
+)
+
+type recorder struct{ last runner.Event }
+
+func (r *recorder) Event(e runner.Event) { r.last = e }
+
+func (*recorder) Close() error { return nil }
+
+func TestAdviceCanBePasted(t *testing.T) {
+	for text, want := range map[string]string{
+		"run site.yml, which starts it":        "run `pgrun site.yml -i 'my hosts'`, which starts it",
+		"run reinit.yml -e host=db2.":          "run `pgrun reinit.yml -e host=db2 -i 'my hosts' -l db1,db2`.",
+		"run `pgrun resume.yml -e force=true`": "run `pgrun resume.yml -e force=true -i 'my hosts' -l db1,db2`",
+		"run `pgrun site.yml -i other`":        "run `pgrun site.yml -i other`",
+		"run site.yml without --tags":          "run site.yml without --tags",
+		"see `pgrun role etcd`":                "see `pgrun role etcd`",
+	} {
+		got := &recorder{}
+		c := Completer{got, []string{"-i", "my hosts"}, func(string) []string { return []string{"db1", "db2"} }}
+		if c.Event(runner.Event{Event: runner.EventStatus, Why: text}); got.last.Why != want {
+			t.Errorf("got %q, want %q", got.last.Why, want)
+		}
+	}
+}

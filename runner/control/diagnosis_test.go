@@ -1,0 +1,78 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/runner"
+)
+
+// patient is a role whose status has the findings of a test.
+type patient struct {
+	findings map[string][]runner.Finding // by host
+	heals    bool                        // the findings are reported only once
+	reported *atomic.Bool
+}
+
+func (*patient) Validate(*runner.View) {}
+
+func (*patient) Apply(context.Context, *runner.Target) error { return errors.New("timed out") }
+
+func (p *patient) Actions() []runner.Action {
+	return []runner.Action{{Name: "status", Show: func(_ context.Context, o *runner.Observer) (s runner.Status, _ error) {
+		if found := p.findings[o.Host.Name]; len(found) > 0 && (!p.reported.Swap(true) || !p.heals) {
+			s.AddFindings(found...)
+		}
+		return s, nil
+	}}}
+}
+
+func TestEveryRunEndsWithTheDiagnosis(t *testing.T) {
+	const hosts = `postgres:
+  vars: {cluster: {name: orders}}
+  hosts: {db1: {ansible_host: 10.0.0.1}, db2: {ansible_host: 10.0.0.2}}
+`
+	const change, fail = "{role: thing, action: change}", "patient"
+	effect := runner.Finding{Text: "effect", Layer: runner.LayerReplication, Broken: true, Hosts: []string{"db2"}}
+	broken := map[string][]runner.Finding{"db1": {effect}, "db2": {{Text: "cause", Layer: runner.LayerEtcd}}}
+	effect.Settles = time.Minute
+	for name, c := range map[string]struct {
+		patient
+		role, limit, want string
+		check             bool
+	}{
+		"healthy": {role: change, want: "map[] "},
+		"broken":  {patient: patient{findings: broken}, role: change, want: "map[refused:true] status cause, status effect"},
+		"failed":  {patient: patient{findings: broken}, role: fail, want: "map[failed:true] status cause, status effect"},
+		"limited": {patient: patient{findings: broken}, role: change, limit: "db1", want: "map[] warning effect"},
+		"checked": {patient: patient{findings: broken}, role: change, check: true, want: "map[] "},
+		"minor": {
+			patient: patient{findings: map[string][]runner.Finding{"db2": {{Text: "minor"}}}},
+			role:    change, want: "map[] warning minor",
+		},
+		"passing": {
+			patient: patient{findings: map[string][]runner.Finding{"db1": {effect}}, heals: true}, role: change, want: "map[] ",
+		},
+	} {
+		l := newLab(t)
+		c.reported = &atomic.Bool{}
+		l.more = runner.Registry{{Name: "patient", Group: "postgres", New: func() runner.Role { p := c.patient; return &p }}}
+		summary, problems := l.run(hosts, "- {hosts: db1, roles: ["+c.role+"]}", func(o *Options) {
+			o.Playbook.Plays[0].BuiltIn, o.Limit, o.Check, o.Patience = true, c.limit, c.check, time.Minute
+		})
+		var reported []string
+		for _, e := range l.events {
+			if e.Step == runner.StepDiagnosis && e.Role == "patient" {
+				reported = append(reported, e.Event+" "+e.Why)
+			}
+		}
+		if got := fmt.Sprint(summary.Kinds, " ", strings.Join(reported, ", "), problems); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,182 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+// ActionStatus is the action whose Show function contributes a role's findings to the diagnosis.
+const ActionStatus = "status"
+
+// Finding is a fault, classified for the diagnosis. `pgrun status` shows the findings of all hosts, causes first, and
+// every run ends with them.
+type Finding struct {
+	// Text says what is wrong, and what to do.
+	Text  string    `json:"-"`
+	Layer Layer     `json:"layer,omitempty"`
+	Kind  FaultKind `json:"kind,omitempty"`
+	// Broken is set if the fault breaks a promise of the inventory: one primary, replication, archiving, or that a client
+	// can write. Such a fault fails a run. Any other is a warning.
+	Broken bool `json:"broken,omitempty"`
+	// Certain is set if the role's service cannot work until an operator acts. It ends the role's waits.
+	Certain bool `json:"certain,omitempty"`
+	// Settles is how long the fault may take to pass by itself after a change. A run waits that long before reporting it.
+	Settles time.Duration `json:"settles,omitempty"`
+	// Hosts are the hosts on which the cause may lie. If it is empty, the cause is on the reporting host.
+	Hosts []string `json:"hosts,omitempty"`
+}
+
+// Layer orders the parts of a cluster so that each depends only on those before it.
+type Layer int
+
+// The layers, from the bottom. The zero value is LayerOther.
+const (
+	LayerHost        Layer = iota - 9 // the host cannot be reached
+	LayerProcedure                    // a procedure is unfinished, and blocks other repairs
+	LayerMachine                      // disks, files and certificates
+	LayerNetwork                      // connections between hosts
+	LayerEtcd                         // etcd
+	LayerDatabase                     // Patroni and PostgreSQL run, and there is a leader
+	LayerReplication                  // replicas follow the leader
+	LayerClients                      // poolers and balancers
+	LayerArchive                      // WAL reaches the repositories
+	LayerOther                        // nothing else depends on it
+	LayerMonitoring                   // alerts, which repeat other faults
+)
+
+// FaultKind orders the faults of one layer.
+type FaultKind int
+
+// The kinds of faults. The zero value is FaultSymptom.
+const (
+	// FaultCause explains other faults.
+	FaultCause FaultKind = iota - 4
+	// FaultNotInstalled is a service that site.yml has not set up yet.
+	FaultNotInstalled
+	// FaultDown is a service that is not running.
+	FaultDown
+	// FaultNoConnection is a port of another host that cannot be reached. The diagnosis omits it if that host or one of
+	// its services is down.
+	FaultNoConnection
+	// FaultSymptom is any other fault.
+	FaultSymptom
+)
+
+// With returns the finding with another text.
+func (f Finding) With(text string) Finding {
+	f.Text = text
+	return f
+}
+
+// Each returns a copy of the finding for each text.
+func (f Finding) Each(texts []string) []Finding {
+	var list []Finding
+	for _, text := range texts {
+		list = append(list, f.With(text))
+	}
+	return list
+}
+
+// Wrap classifies an error that Action.Show returns. It leaves nil and classified errors as they are.
+func (f Finding) Wrap(err error) error {
+	if err == nil {
+		return nil
+	}
+	if _, classified := errors.AsType[*findingError](err); classified {
+		return err
+	}
+	return &findingError{err, f}
+}
+
+type findingError struct {
+	error
+	finding Finding
+}
+
+func (e *findingError) Unwrap() error { return e.error }
+
+// AddFindings adds faults to Findings, and their texts to Causes or Faults.
+func (s *Status) AddFindings(list ...Finding) {
+	for _, f := range list {
+		if f.Kind == FaultCause {
+			s.Causes = append(s.Causes, f.Text)
+		} else {
+			s.Faults = append(s.Faults, f.Text)
+		}
+	}
+	s.Findings = append(s.Findings, list...)
+}
+
+// AllFindings returns the result of Action.Show as findings: Causes, Faults, and the error.
+func AllFindings(s Status, err error) []Finding {
+	all := slices.Concat(Finding{Layer: LayerMachine, Kind: FaultCause}.Each(s.Causes), Finding{}.Each(s.Faults))
+	for i, plain := range all {
+		if at := slices.IndexFunc(s.Findings, func(f Finding) bool { return f.Text == plain.Text }); at >= 0 {
+			all[i] = s.Findings[at]
+		}
+	}
+	if err == nil {
+		return all
+	}
+	last := Finding{}
+	if classified, ok := errors.AsType[*findingError](err); ok {
+		last = classified.finding
+	}
+	last.Text = err.Error()
+	if hint, ok := errors.AsType[*modules.HintError](err); ok {
+		last.Text += ": " + hint.Hint
+	}
+	return append(all, last)
+}
+
+const (
+	// diagnoseEvery is the pause between two diagnoses during a wait. Most waits end before the first.
+	diagnoseEvery = 3 * time.Second
+	// confirmAfter is how long a certain fault must last. The run may have repaired it just before the wait.
+	confirmAfter = 5 * time.Second
+)
+
+// EndOnCause returns a function for modules.Until.Failed, which ends a wait once the role's status has a lasting
+// finding that is Certain.
+func (o *Observer) EndOnCause(
+	show func(context.Context, *Observer) (Status, error),
+) func(context.Context, modules.Reader) error {
+	next, seen := time.Now().Add(diagnoseEvery), map[string]time.Time{}
+	return func(ctx context.Context, r modules.Reader) error {
+		began := time.Now()
+		if began.Before(next) {
+			return nil
+		}
+		now, before := *o, seen
+		now.Reader, seen = r, map[string]time.Time{}
+		findings := AllFindings(show(ctx, &now))
+		next = time.Now().Add(diagnoseEvery)
+		for _, f := range findings {
+			// With --local, other hosts may still be booting.
+			if !f.Certain || o.Local && len(f.Hosts) > 0 || ctx.Err() != nil {
+				continue
+			}
+			since, known := before[f.Text]
+			if !known {
+				since = began
+			} else if time.Since(since) >= confirmAfter {
+				return modules.Hopeless(errors.New(f.Text))
+			}
+			seen[f.Text] = since
+		}
+		return nil
+	}
+}
+
+// Names returns the names of the peers.
+func Names(peers []Peer) []string {
+	names := make([]string, len(peers))
+	for i, p := range peers {
+		names[i] = p.Name
+	}
+	return names
+}

@@ -1,0 +1,156 @@
+// Package diagnosis combines the faults that the hosts report: it orders them, causes first, and decides what they
+// mean for a run. It contacts no host.
+package diagnosis
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/runner"
+)
+
+// IsFault reports whether an event describes a fault.
+func IsFault(e runner.Event) bool {
+	return e.Failure != nil || e.Event == runner.EventStatus && e.State == runner.Failed
+}
+
+// Order returns the faults as status events, each cause before its effects. Equal ones follow the order of hosts.
+func Order(events []runner.Event, hosts []string) []runner.Event {
+	places, down := map[string]int{}, map[string]bool{}
+	for i, host := range hosts {
+		places[host] = i
+	}
+	var faults []runner.Event
+	for _, e := range events {
+		if !IsFault(e) {
+			continue
+		}
+		e = toStatusEvent(e)
+		faults = append(faults, e)
+		stopped := e.Finding.Kind == runner.FaultDown || e.Finding.Kind == runner.FaultNotInstalled
+		down[e.Host] = down[e.Host] || stopped && e.Finding.Layer < runner.LayerOther
+	}
+	faults = slices.DeleteFunc(faults, func(e runner.Event) bool {
+		return e.Finding.Kind == runner.FaultNoConnection &&
+			slices.ContainsFunc(e.Finding.Hosts, func(host string) bool { return down[host] })
+	})
+	slices.SortStableFunc(faults, func(a, b runner.Event) int {
+		return cmp.Or(cmp.Compare(a.Finding.Layer, b.Finding.Layer), cmp.Compare(a.Finding.Kind, b.Finding.Kind),
+			cmp.Compare(places[a.Host], places[b.Host]))
+	})
+	return faults
+}
+
+// toStatusEvent turns the failure of a host that could not be queried into a fault.
+func toStatusEvent(e runner.Event) runner.Event {
+	if e.Cause && e.Finding.Kind != runner.FaultCause {
+		e.Finding.Layer, e.Finding.Kind = runner.LayerMachine, runner.FaultCause
+	}
+	if e.Failure == nil {
+		return e
+	}
+	fault := runner.Event{
+		Event: runner.EventStatus, Host: e.Host, Role: e.Role, State: runner.Failed,
+		Why: strings.TrimSuffix(e.Failure.Error+": "+e.Failure.Hint, ": "),
+	}
+	if e.Event == runner.EventHost {
+		fault.Finding = runner.Finding{Layer: runner.LayerHost, Kind: runner.FaultDown}
+	}
+	return fault
+}
+
+// Run describes the run that a diagnosis ends. Its methods take the ordered faults of one cluster.
+type Run struct {
+	// Hosts are the hosts that --limit and --local allow.
+	Hosts []string
+	// Removed are the hosts that the run has taken out of the cluster, or has given up as lost.
+	Removed []string
+	// Partial is set if the run need not leave a complete cluster: it has tags, or is the user's own playbook.
+	Partial bool
+	// Builds is set if the run applies roles, and so may have ended before it wrote their files.
+	Builds bool
+	// Changed is set if the run has changed something.
+	Changed bool
+	// Failed is set if a step has failed.
+	Failed bool
+}
+
+// Relevant returns the faults that the run reports.
+func (r Run) Relevant(faults []runner.Event) []runner.Event {
+	unbuilt := (r.Partial || r.Failed) && slices.ContainsFunc(faults, func(e runner.Event) bool {
+		return e.Finding.Kind == runner.FaultNotInstalled && e.Finding.Layer < runner.LayerOther
+	})
+	relevant := slices.DeleteFunc(slices.Clone(faults), func(e runner.Event) bool { return liesWithin(e, r.Removed) })
+	if !unbuilt {
+		return relevant
+	}
+	// In a cluster that is half built, nearly everything is missing.
+	return slices.DeleteFunc(relevant, func(e runner.Event) bool {
+		isMissingFile := e.Finding.Kind == runner.FaultNotInstalled && e.Finding.Layer == runner.LayerMachine
+		return e.Finding.Kind != runner.FaultCause && (!isMissingFile || r.Builds)
+	})
+}
+
+// Breaches returns the faults that fail the run.
+func (r Run) Breaches(faults []runner.Event) []runner.Event {
+	if hasOpenProcedure(faults) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(faults), func(e runner.Event) bool {
+		return !e.Finding.Broken || !liesWithin(e, r.Hosts) || r.Partial && !e.Finding.Certain
+	})
+}
+
+// recheckFor is how long a run waits for a broken promise that it has not caused. It covers a reload or a reconnect.
+const recheckFor = 4 * time.Second
+
+// SettleTime returns how long the run waits for the faults to pass.
+func (r Run) SettleTime(faults []runner.Event) time.Duration {
+	if r.Failed || hasOpenProcedure(faults) {
+		return 0
+	}
+	var longest time.Duration
+	explained := false // by a lasting fault that comes earlier
+	for _, e := range faults {
+		f := e.Finding
+		switch {
+		case f.Settles == 0 && (f.Broken || f.Certain) && liesWithin(e, r.Hosts):
+			return longest
+		case f.Settles == 0 || !liesWithin(e, r.Hosts):
+			explained = explained || f.Kind != runner.FaultSymptom && f.Layer < runner.LayerOther
+		default:
+			longest = max(longest, r.timeToPass(f, explained))
+		}
+	}
+	return longest
+}
+
+func (r Run) timeToPass(f runner.Finding, explained bool) time.Duration {
+	switch {
+	case r.Changed && !r.Partial && !explained:
+		return f.Settles
+	case r.Changed && !r.Partial && f.Broken:
+		return min(f.Settles, 5*recheckFor)
+	case f.Broken:
+		return min(f.Settles, recheckFor)
+	}
+	return 0
+}
+
+// hasOpenProcedure reports whether a procedure is unfinished. A run that succeeds in this state was admitted by the
+// procedure, and is not expected to leave a working cluster.
+func hasOpenProcedure(faults []runner.Event) bool {
+	return slices.ContainsFunc(faults, func(e runner.Event) bool {
+		return e.Finding.Layer == runner.LayerProcedure && !e.Finding.Broken
+	})
+}
+
+// liesWithin reports whether the cause of a fault must be on one of the hosts.
+func liesWithin(e runner.Event, hosts []string) bool {
+	if len(e.Finding.Hosts) == 0 {
+		return slices.Contains(hosts, e.Host)
+	}
+	return !slices.ContainsFunc(e.Finding.Hosts, func(host string) bool { return !slices.Contains(hosts, host) })
+}
