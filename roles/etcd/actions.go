@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -58,7 +57,9 @@ func (m *member) serviceSpec() service.Service {
 		Unit:   modules.Service{Name: unit, Restart: read, NoBlock: true},
 		DropIn: fmt.Sprintf(dropInText, m.data, m.walDir(), m.startPermitPath(), configPath), Shield: m.unitHardening(),
 		Present: m.hasData, Version: m.runningVersion, Suits: m.refuseCandidate,
-		Facts: m.statusFacts, Left: m.quotaFaults, Well: m.gateAllHealthy, Rank: m.restartRank, Restart: m.restartMember,
+		Facts: m.statusFacts, Well: m.gateAllHealthy, Rank: m.restartRank, Restart: m.restartMember,
+		Causes: m.findCauses, Files: []string{configPath},
+		Fault: runner.Finding{Layer: runner.LayerEtcd, Settles: electionTime, Hosts: runner.Names(m.view.Group(Name))},
 	}
 }
 
@@ -107,28 +108,6 @@ func (m *member) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.
 	}
 	return []runner.Fact{{Name: "role", Value: role},
 		{Name: "data", Value: fmt.Sprintf("%.1f of %.0f MB", float64(s.Size)/1e6, float64(m.quotaBytes())/1e6)}}, nil
-}
-
-// quotaBytes returns the size limit of the database.
-func (m *member) quotaBytes() int64 { return int64(m.QuotaMB) << 20 }
-
-// quotaFaults reports a database that has reached its quota or is close to it.
-func (m *member) quotaFaults(ctx context.Context, o *runner.Observer) ([]string, error) {
-	s, err := m.localClient(o.Get).Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	const advice = "find what fills it (`%s get --prefix --keys-only /`), delete those keys, then compact and " +
-		"defragment etcd"
-	switch ctl := api.Ctl(m.me.Client); {
-	case slices.ContainsFunc(s.Errors, func(text string) bool { return strings.Contains(text, "NOSPACE") }):
-		return []string{fmt.Sprintf("etcd is full and rejects writes, so no replica could take over: "+advice+
-			", and clear the alarm (`%s alarm disarm`)", ctl, ctl)}, nil
-	case s.Size > m.quotaBytes()/5*4:
-		return []string{fmt.Sprintf("etcd has used %d %% of its quota (etcd.quota_mb), and rejects writes once it is full: "+
-			advice, s.Size*100/m.quotaBytes(), ctl)}, nil
-	}
-	return nil, nil
 }
 
 // strikeAction kills the etcd leader for `pgrun drill --kill etcd`.

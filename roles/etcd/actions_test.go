@@ -65,7 +65,7 @@ func TestStatus(t *testing.T) {
 	look := func() string {
 		status, err := newInventory("").Action(t, "db3", Name, "status").Show(t.Context(), newInventory("").Observer(t, "db3",
 			Name, h))
-		return fmt.Sprint(status.Facts, status.Faults, err)
+		return fmt.Sprint(status.Facts, append(status.Causes, status.Faults...), err)
 	}
 	if got := look(); got != "[{role leader} {data 0.0 of 8590 MB} {version 3.5.16}] [] <nil>" {
 		t.Error(got)
@@ -75,8 +75,8 @@ func TestStatus(t *testing.T) {
 		t.Error(got)
 	}
 	s.Member("db3").Errors = []string{"memberID:3 alarm:NOSPACE "}
-	if got := look(); !strings.Contains(got, "etcd is full and rejects writes") ||
-		!strings.Contains(got, "`etcdctl alarm disarm`") {
+	if got := look(); !strings.Contains(got, "etcd is full (alarm NOSPACE) and rejects writes") ||
+		!strings.Contains(got, "run site.yml, which applies etcd.quota_mb") {
 		t.Error(got)
 	}
 	s.Member("db3").Errors, s.Member("db3").Size = nil, 8<<30

@@ -218,9 +218,17 @@ func (m *member) refuseOtherData(ctx context.Context, t *runner.Target) error {
 		Next("or set etcd.data_dir to where its data is")
 }
 
+var errNoQuorum = errors.New("etcd has no quorum")
+
 // awaitQuorum waits until the member has a quorum, then records the cluster's ID.
 func (m *member) awaitQuorum(ctx context.Context, t *runner.Target) error {
-	if err := t.Ensure(ctx, m.untilServing("etcd has a quorum", t.Patience)); err != nil {
+	quorum := m.untilServing("etcd has a quorum", t.Patience)
+	quorum.Failed = t.EndOnCause(func(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+		causes, err := m.findCauses(ctx, o, errNoQuorum)
+		status.AddFindings(causes...)
+		return status, err
+	})
+	if err := t.Ensure(ctx, quorum); err != nil {
 		return err
 	}
 	if err := m.recordCluster(ctx, t); err != nil {
@@ -232,9 +240,11 @@ func (m *member) awaitQuorum(ctx context.Context, t *runner.Target) error {
 	return m.refuseExtraMembersOnceKnown(ctx, t)
 }
 
-// explainNoQuorum returns why this member has no quorum and what the operator can do, or "" if it has one.
-func (m *member) explainNoQuorum(ctx context.Context, r modules.Reader) (string, error) {
-	why := m.localClient(r.Get).Health(ctx)
+// describeNoQuorum returns this member's state if it has no quorum, and "" if it has one.
+func (m *member) describeNoQuorum(ctx context.Context, r modules.Reader) (string, error) {
+	etcd := m.localClient(r.Get)
+	etcd.Deadline = api.ShortDeadline
+	why := etcd.Health(ctx)
 	if why == nil {
 		return "", nil
 	}
@@ -243,24 +253,15 @@ func (m *member) explainNoQuorum(ctx context.Context, r modules.Reader) (string,
 		return "", err
 	}
 	missing := []string{fmt.Sprintf("%s is %s (%s): %s", unit, u.ActiveState, u.SubState, why)}
-	advice := "start etcd on the unreachable members: run pgrun on all of them; if a majority has lost its data " +
-		"permanently, restore a snapshot"
 	all := founding.Gather(ctx, r.Get, m.view.Cluster, m.otherMembers())
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		e := all[name]
-		if e.Condition == founding.Healthy {
-			if isRunning(u) && m.isLearner(e.Listed) {
-				return "", nil // the "replace" action promotes this learner once it has caught up
-			}
-			advice = fmt.Sprintf("see `journalctl -u etcd` on %s; if its data is an old copy (a disk restored from an "+
-				"image), stop etcd, move %s away and run pgrun again, which re-adds the member", m.me.Name, m.data)
+		if e.Condition == founding.Healthy && isRunning(u) && m.isLearner(e.Listed) {
+			return "", nil // the "replace" action promotes this learner once it has caught up
 		}
 		missing = append(missing, name+" "+e.String())
 	}
-	if len(all) == 0 {
-		advice = "see `journalctl -u etcd` on " + m.me.Name
-	}
-	return strings.Join(append(missing, advice), "; "), nil
+	return strings.Join(missing, "; "), nil
 }
 
 func (m *member) isLearner(listed []api.Member) bool {
@@ -270,7 +271,7 @@ func (m *member) isLearner(listed []api.Member) bool {
 }
 
 // recordCluster stores the etcd cluster ID on this host. If the host later loses its data, the record shows that it is
-// not a new host.
+// not a new host. It then makes the repairs that depend on the member's status.
 func (m *member) recordCluster(ctx context.Context, t *runner.Target) error {
 	var (
 		record founding.Record
@@ -287,8 +288,14 @@ func (m *member) recordCluster(ctx context.Context, t *runner.Target) error {
 	if err := m.refuseOtherRecord(ctx, t, record.ClusterID); err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, record.File(t.Cluster)); err != nil || !s.Leads() {
+	if err := t.Ensure(ctx, record.File(t.Cluster)); err != nil {
 		return err
+	}
+	if err := m.relieveFullDatabase(ctx, t, s); err != nil {
+		return err
+	}
+	if !s.Leads() {
+		return nil
 	}
 	return m.updateSoleMember(ctx, t)
 }
@@ -328,7 +335,7 @@ func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id str
 func (m *member) untilServing(name string, timeout time.Duration) modules.Until {
 	var since time.Time
 	return modules.Until{Name: name, Deadline: timeout, Met: func(ctx context.Context, r modules.Reader) (string, error) {
-		missing, err := m.explainNoQuorum(ctx, r)
+		missing, err := m.describeNoQuorum(ctx, r)
 		if err != nil || missing == "" {
 			return "", err
 		}

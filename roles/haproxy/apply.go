@@ -95,7 +95,8 @@ func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 		return r.explainNoWriter(ctx, o, t.View)
 	}
 	if !t.AllLeft(members) {
-		if err := t.Ensure(ctx, modules.Until{Name: oneWriter, Met: met}); err != nil {
+		wait := modules.Until{Name: oneWriter, Met: met, Failed: t.EndOnCause(r.serviceSpec(t.View).Status)}
+		if err := t.Ensure(ctx, wait); err != nil {
 			return err
 		}
 	}
@@ -151,7 +152,7 @@ func (r *Role) aptPackages() apt.Packages {
 
 // serviceSpec describes HAProxy for package service. A reload also starts a newly installed binary, which takes over
 // the old process's listening sockets.
-func (r *Role) serviceSpec(*runner.View) service.Service {
+func (r *Role) serviceSpec(v *runner.View) service.Service {
 	return service.Service{
 		Title:    "HAProxy",
 		Packages: r.aptPackages(),
@@ -164,6 +165,9 @@ func (r *Role) serviceSpec(*runner.View) service.Service {
 		Trial:    []string{binary, "-c", "-f", configPath},
 		Facts:    r.statusFacts,
 		Well:     r.gateOneWriter,
+		Files:    []string{configPath},
+		Fault:    noWriterFault(v),
+		Causes:   r.findBlockedPorts,
 		Left:     r.listFaults,
 		Warn:     r.warnDisabled,
 		Rank:     virtual.Rank,

@@ -36,6 +36,7 @@ type balancer struct {
 
 func newBalancer() *balancer {
 	b := &balancer{Host: fake.New(), states: "UP DOWN DOWN"}
+	b.Serve("GET", "tcp://10.0.0.1:5432", 0, "")
 	b.offer("3.0.11-1")
 	b.Say("Configuration file is valid\n", "/usr/sbin/haproxy", "-c")
 	b.Answer(func(modules.Command) (string, error) {

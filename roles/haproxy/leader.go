@@ -87,7 +87,7 @@ func (r *Role) disabledFaults(ctx context.Context, o *runner.Observer) ([]string
 		return nil, nil
 	}
 	return []string{fmt.Sprintf("on %s somebody took %s out of service at HAProxy's socket, so no clients are routed to "+
-		"those servers, even after a reload. To re-enable them, run as root on that balancer: `%s`",
+		"those servers, even after a reload. To re-enable them, run `sudo %s` on %[1]s",
 		o.Host.Name, strings.Join(entries, ", "), enableCommand(ctx, o.Reader, names...))}, nil
 }
 
@@ -97,7 +97,7 @@ func refuseDisabledLeader(ctx context.Context, r modules.Reader, states []server
 			return runner.Refusing("%s is the leader, but it was disabled for writes through HAProxy's admin socket on %s (%s)",
 				leader, host, s.status).
 				Because("no client can write through that balancer").
-				Next("run there as root: `%s`", enableCommand(ctx, r, writes+"/"+leader))
+				Next("run `sudo %s` there", enableCommand(ctx, r, writes+"/"+leader))
 		}
 	}
 	return nil

@@ -72,6 +72,7 @@ func (r *Role) serviceSpec(*runner.View) service.Service {
 		Shield:  unitHardening,
 		Restart: virtual.Restart,
 		Facts:   virtual.Facts,
+		Fault:   runner.Finding{Layer: runner.LayerClients, Settles: 15 * time.Second},
 		Well:    checkHealthy,
 		Rank:    virtual.Rank,
 		Outage:  time.Second, // clients reconnect at once

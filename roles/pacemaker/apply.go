@@ -75,6 +75,7 @@ func (r *Role) serviceSpec(*runner.View) service.Service {
 		DropIn:  dropInText,
 		Restart: virtual.Restart,
 		Facts:   statusFacts,
+		Fault:   runner.Finding{Layer: runner.LayerClients, Settles: 15 * time.Second},
 		Well:    checkHealthy,
 		Rank:    virtual.Rank,
 		Outage:  5 * time.Second, // clients reconnect once another balancer holds the addresses

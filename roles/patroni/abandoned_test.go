@@ -57,3 +57,28 @@ func TestAbandonedBootstrap(t *testing.T) {
 		})
 	}
 }
+
+// The advice for lost data replaces the cluster, so it is given only if no member has any.
+func TestLostDataIsCertainOnlyIfAllMembersAreEmpty(t *testing.T) {
+	for third, want := range map[string]bool{"uninitialized": true, "replica": false, "": false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStore()
+			m := emptyMember(t, s)
+			s.put("/service/orders/initialize", oldID, "")
+			m.OnJob("patroni.service", func(string) error {
+				for i, role := range []string{"uninitialized", "uninitialized", third} {
+					base := fmt.Sprintf("http://10.0.0.1%d:8008", i+1)
+					m.Serve("GET", base+"/cluster", 200, `{"members":[{"name":"db1","role":"replica","state":"stopped"}]}`)
+					m.Serve("GET", base+"/patroni", 503, fmt.Sprintf(`{"state":"stopped","role":%q}`, role))
+				}
+				return nil
+			})
+			began := time.Now()
+			_, err := withLongTimeout(nil).Apply(t, "db1", "patroni", m, false)
+			named, took := strings.Contains(fmt.Sprint(err), "no member has its data"), time.Since(began)
+			if named != want || named && took > 20*time.Second {
+				t.Errorf("db3 is %q: %v after %s", third, err, took)
+			}
+		})
+	}
+}

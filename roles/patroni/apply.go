@@ -123,6 +123,7 @@ func (r *Role) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
 		return health.Unsynchronized(c, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))), nil
 	}
 	wait := modules.Until{Name: "a replica is synchronous", Met: look, Deadline: t.Patience}
+	wait.Failed = t.EndOnCause(r.collectStatus)
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		change, err := wait.Check(ctx, reader)
 		if change == nil {
@@ -167,7 +168,7 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 	var c rest.Cluster
 	known, err := t.Known(ctx, "current leader", func(ctx context.Context) (err error) {
 		if c, err = rest.Of(t.Host).Cluster(ctx, t); err == nil && c.Leader() == "" {
-			err = modules.Hint(errors.New("there is no leader"), "a failover may be under way: wait and run again, or see `patronictl list`")
+			err = modules.Hint(errors.New("there is no leader"), "a failover may be under way: wait and run again")
 		}
 		return err
 	})
@@ -179,7 +180,8 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 			"is not replaced; `pgrun resume.yml` ends the pause")
 	}
 	if what := c.Scheduled(); what != "" {
-		t.Warn("%s; while it is pending, pgrun performs no restart or switchover; "+health.Unschedule+" cancels it", what)
+		t.Warn("%s; while it is pending, pgrun performs no restart or switchover; %s", what,
+			health.CancelAdvice(t.Cluster, "switchover"))
 	}
 	if leader := c.Leader(); leader != t.Host.Name {
 		r.predictSettings(ctx, t, leader)

@@ -58,6 +58,7 @@ func newMachine(t *testing.T, leader string) *machine {
 	})
 	m.Answer(m.psql, "/usr/lib/postgresql/17/bin/psql")
 	m.Answer(m.server.statFiles, "stat")
+	m.Serve("GET", "tcp://*", 0, "")
 	m.Answer(m.server.printValue, "/usr/lib/postgresql/17/bin/postgres")
 	storeWithNoData("db1", "db2", "db3").serve(m)
 	return m

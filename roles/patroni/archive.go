@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -152,50 +151,4 @@ func hasArchiveSetting(pg *postgres.Role) bool {
 		func(name string) bool { return strings.EqualFold(name, "archive_command") })
 	return written && set["archive_command"] != "" || set["archive_library"] != "" ||
 		rest.Meaning(set["archive_mode"]) == "off"
-}
-
-// archiverFaults returns a fault if the leader cannot archive its WAL. Replicas do not archive.
-func archiverFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
-	if !node.TakesWrites() || !node.Up() {
-		return nil, nil
-	}
-	const read = `SELECT coalesce((SELECT pg_catalog.json_build_object('segment', last_failed_wal,
-  'at', extract(epoch FROM last_failed_time)::pg_catalog.int8)
-  FROM pg_catalog.pg_stat_archiver
-  WHERE last_failed_time OPERATOR(pg_catalog.>) coalesce(last_archived_time, '-infinity')), 'null'::pg_catalog.json);
-`
-	var failed *struct {
-		Segment string
-		At      int64
-	}
-	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &failed); err != nil {
-		return nil, fmt.Errorf("cannot check whether PostgreSQL archives its WAL: %w", err)
-	}
-	if failed == nil {
-		return nil, nil
-	}
-	return []string{fmt.Sprintf("PostgreSQL on %s could not archive its WAL at %s (%s): the backups lack everything "+
-		"written since then, and the unarchived WAL fills the disk. See the output of archive_command in PostgreSQL's log",
-		o.Host.Name, time.Unix(failed.At, 0).UTC().Format("2006-01-02 15:04Z"), failed.Segment)}, nil
-}
-
-// archiveOverrideFaults returns a fault for each archive setting overridden with ALTER SYSTEM. With such an override,
-// the archiver may report success for WAL that never reached a repository.
-func archiveOverrideFaults(ctx context.Context, o *runner.Observer, node rest.Node) (faults []string, err error) {
-	if !node.Up() {
-		return nil, nil
-	}
-	const read = `SELECT coalesce(pg_catalog.json_agg(name), '[]') FROM pg_catalog.pg_settings
-  WHERE name OPERATOR(pg_catalog.=) ANY ('{archive_command,archive_library}')
-  AND sourcefile OPERATOR(pg_catalog.~~) '%/postgresql.auto.conf';
-`
-	var names []string
-	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &names); err != nil {
-		return nil, fmt.Errorf("cannot read PostgreSQL's archive settings: %w", err)
-	}
-	for _, name := range names {
-		faults = append(faults, fmt.Sprintf("%s was set with ALTER SYSTEM, so the backups may lack WAL: reset it on %s, "+
-			"reload PostgreSQL, and then take a backup", name, o.Host.Name))
-	}
-	return faults, nil
 }

@@ -153,7 +153,7 @@ func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target
 		Met: func(ctx context.Context, reader modules.Reader) (_ string, err error) {
 			keys, err = r.asMember().Keys(ctx, reader.Get, t.View)
 			return "", err
-		}}); err != nil {
+		}, Failed: t.EndOnCause(findEtcdCauses)}); err != nil {
 		return err
 	}
 	return refuseExtraMembers(t.Observer, keys)

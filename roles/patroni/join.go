@@ -15,7 +15,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
-	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -26,7 +25,7 @@ import (
 // large database, which continues in the background.
 func (r *Role) joinCluster(ctx context.Context, t *runner.Target) (copying bool, err error) {
 	watch := r.asMember().WatchStart(t.View)
-	watch.Grace = t.Patience / 2
+	watch.Grace, watch.EndOnCause = t.Patience/2, t.EndOnCause(r.collectStatus)
 	founder := founding.Watch{Guard: founding.Guard{Namespace: r.Namespace}, View: t.View,
 		Data: member.Server(t.View).Data}
 	if err := t.Ensure(ctx,
@@ -39,13 +38,9 @@ func (r *Role) joinCluster(ctx context.Context, t *runner.Target) (copying bool,
 				if err := founder.Abandoned(ctx, reader); err != nil {
 					return "", err
 				}
-				return failIfPaused(c, fmt.Sprintf("%d members have registered but none is the leader", len(c.Members)))
+				return fmt.Sprintf("%d members have registered but none is the leader", len(c.Members)), nil
 			}
-			missing, err := whyNotLeader(ctx, reader, t.View, c.Leader())
-			if err != nil {
-				return "", err
-			}
-			return failIfPaused(c, missing)
+			return whyNotLeader(ctx, reader, t.View, c.Leader())
 		}, Failed: watch.FailedToLead}, r.replaceHalfRewound(t)); err != nil {
 		return false, err
 	}
@@ -81,16 +76,6 @@ func awaitMember(ctx context.Context, t *runner.Target, name string, watch *memb
 			"streaming, or why the clone failed", t.Host.Name)
 	}
 	return copying, err
-}
-
-// failIfPaused aborts a wait for a leader while Patroni is paused: a paused Patroni neither starts the leader nor
-// promotes a replica.
-func failIfPaused(c rest.Cluster, missing string) (string, error) {
-	if missing == "" || !c.Pause {
-		return missing, nil
-	}
-	return "", modules.Hopeless(modules.Hint(fmt.Errorf("there is no leader, and Patroni is paused: %s", missing),
-		"start PostgreSQL on the leader, or let a replica take over: %s", maintenance.ResumeByForce))
 }
 
 // whyNotLeader returns why the member that holds the leader key in etcd is not acting as the leader, or "" if it is.
@@ -171,7 +156,7 @@ func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 	}
 	watch := r.asMember().WatchStart(t.View)
 	// short: this run does not reconfigure the leader, so only a restart of the leader is tolerated
-	watch.Grace = t.Patience / 8
+	watch.Grace, watch.EndOnCause = t.Patience/8, t.EndOnCause(r.collectStatus)
 	copying, err := awaitMember(ctx, t, "this host is a member again", watch, begun)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package patroni_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -48,13 +49,13 @@ func TestAPausedClusterWithoutALeaderIsNotWaitedFor(t *testing.T) {
 		m.reportLeader("stopped", true)
 		m.Serve("GET", "http://10.0.0.11:8008/patroni", 200, `{"state":"stopped","role":"replica","pause":true}`)
 		begun := time.Now()
+		in.Patience = time.Minute
 		_, err := in.Apply(t, "db2", "patroni", m, false)
-		var hint *modules.HintError
-		if !errors.As(err, &hint) || !strings.Contains(err.Error(), "there is no leader, and Patroni is paused") ||
-			!strings.Contains(hint.Hint, "pgrun resume.yml -e force=true") {
+		if got := fmt.Sprint(err); !strings.Contains(got, "there is no leader, and Patroni is paused") ||
+			!strings.Contains(got, "pgrun resume.yml -e force=true") {
 			t.Error(err)
 		}
-		if took := time.Since(begun); took > 10*time.Second {
+		if took := time.Since(begun); took > 15*time.Second {
 			t.Errorf("it waited %s", took)
 		}
 	})

@@ -332,7 +332,7 @@ func (r *Role) Actions() []runner.Action {
 		}},
 		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.awaitOtherSite, region.WarnOfSilence)},
 		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},
-		{Name: runner.ActionComplete, Do: r.runComplete},
+		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver)},
 		{Name: "reload", Do: r.runReload},
 	}, work.Actions(), []runner.Action{
 		{

@@ -32,9 +32,9 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 		unfinished = append(restoreFaults(ctx, o), region.Fenced(ctx, o)...)
 		return nil
 	}, func() (err error) {
-		status, err = service.Down(ctx, o, "Patroni", conf.Unit)
+		status, err = service.DownAs(ctx, o, "Patroni", conf.Unit, ownFault(runner.FaultDown))
 		if down = err != nil || len(status.Faults) > 0; down {
-			status.Causes = formatCauses(member.Logs(o.View).WhySilent(ctx, o))
+			status.AddFindings(ownFault(runner.FaultCause).Each(formatCauses(member.Logs(o.View).WhySilent(ctx, o)))...)
 			if open := upgrading.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
 				status.Faults = []string{open.Error()}
 			}
@@ -46,6 +46,12 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 		status.Faults = nil
 	}
 	status.Faults = append(unfinished, status.Faults...)
+	status.Findings = append(status.Findings, runner.Finding{Layer: runner.LayerProcedure}.Each(unfinished)...)
+	if len(unfinished) == 0 && !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool {
+		return f.Kind == runner.FaultNotInstalled
+	}) {
+		status.AddFindings(service.MissingFiles(ctx, o, "Patroni", conf.Path)...)
+	}
 	if sites.Of(o.View).Several() {
 		status.Add("site", o.Host.Site)
 	}
@@ -57,8 +63,8 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *runner.Status) error {
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
-		status.Causes = formatCauses(member.Logs(o.View).WhySilent(ctx, o))
-		return fmt.Errorf("%w: look at `journalctl -u patroni`", err)
+		status.AddFindings(ownFault(runner.FaultCause).Each(formatCauses(member.Logs(o.View).WhySilent(ctx, o)))...)
+		return ownFault(runner.FaultDown).Wrap(fmt.Errorf("%w: see `sudo journalctl -u patroni` there", err))
 	}
 	if runs, wanted := node.ServerVersion/10000, member.Major(o.View); runs != 0 && runs < wanted {
 		status.Add("PostgreSQL", rest.VersionText(node.ServerVersion))
@@ -68,7 +74,8 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	}
 	var gate health.Gate
 	var snapshot rest.Snapshot
-	var ofFiles, ofServer []string
+	var ofFiles []string
+	var ofServer []runner.Finding
 	unanswered := parallel.Do(func() error {
 		gate, snapshot = r.asMember().Inspect(ctx, o.Reader, o.View)
 		return nil
@@ -76,7 +83,7 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		ofFiles, err = staleFaults(ctx, o, node)
 		return err
 	}, func() (err error) {
-		ofServer, err = r.serverFaults(ctx, o, node)
+		ofServer, err = r.serverFindings(ctx, o, node)
 		return err
 	})
 	snapshot.FreshenLags()
@@ -94,31 +101,19 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
 	status.Notes = preferredSiteNotes(o.View, snapshot.Clusters[o.Host.Name])
-	status.Faults = slices.Concat(status.Faults, gate.Faults(snapshot), health.Versions(snapshot))
+	status.AddFindings(gate.Findings(snapshot)...)
+	status.AddFindings(r.findClusterCauses(ctx, o, node, snapshot)...)
+	status.Faults = append(status.Faults, health.Versions(snapshot)...)
 	excused, err := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), status)
 	if err != nil {
 		return err
 	}
 	if !excused {
-		explainFailure(ctx, o, node, snapshot, status)
+		status.AddFindings(explainFailure(ctx, o, node, snapshot)...)
 	}
-	status.Faults = slices.Concat(status.Faults, ofFiles, ofServer)
+	status.Faults = append(status.Faults, ofFiles...)
+	status.AddFindings(ofServer...)
 	return errors.Join(unanswered, region.Status(ctx, o, node, status))
-}
-
-// serverFaults returns the faults of this member's PostgreSQL server. It runs its queries sequentially, because the
-// server may have only one free connection.
-func (r *Role) serverFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
-	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){
-		archiverFaults, archiveOverrideFaults, localeFaults, r.slotFaults,
-	} {
-		faults, err := look(ctx, o, node)
-		all = append(all, faults...)
-		if err != nil {
-			return all, err
-		}
-	}
-	return all, nil
 }
 
 // restoreFaults returns a fault if a restore is unfinished. It ignores an unreachable etcd, which the status of the
@@ -181,34 +176,6 @@ func stateOf(n rest.Node, m rest.Member) string {
 		return m.State
 	}
 	return n.State
-}
-
-// explainFailure adds to the status why this member is not running or not streaming. All members see the fault, but
-// only the failed member has the logs that explain it.
-func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot,
-	status *runner.Status) {
-	cluster := snapshot.Clusters[o.Host.Name]
-	own, known := cluster.Member(o.Host.Name)
-	var logged []string
-	var cause error
-	switch {
-	case !node.Up():
-		cause = member.Logs(o.View).WhyDown(ctx, o, node)
-	case known && !node.HoldsLock() && !own.Streams(snapshot.Senders()):
-		logged, cause = member.Logs(o.View).WhyNoStream(ctx, o)
-	default:
-		return
-	}
-	switch {
-	case cause != nil:
-		status.Causes = append(status.Causes, formatCauses(cause)...)
-	case len(logged) > 0:
-		status.Faults = append(status.Faults,
-			"PostgreSQL of "+o.Host.Name+" recently logged: "+strings.Join(logged, "; ")+": if this persists, fix the cause")
-	case cluster.Leader() != "":
-		status.Faults = append(status.Faults,
-			o.Host.Name+" has logged no persistent failure: wait, or look at `journalctl -u patroni` and the server's log there")
-	}
 }
 
 // formatCauses returns the error's message followed by its hint, or nil if there is no error.

@@ -33,7 +33,7 @@ func TestStatus(t *testing.T) {
 	if err := m.Job(t.Context(), "patroni.service", "stop"); err != nil {
 		t.Fatal(err)
 	}
-	if got := look("db3"); !strings.Contains(got, "Patroni is inactive: look at `journalctl -u patroni`") {
+	if got := look("db3"); !strings.Contains(got, "Patroni is inactive: run site.yml to start it") {
 		t.Errorf("without Patroni: %s", got)
 	}
 }
@@ -79,8 +79,7 @@ func TestStatusWithoutEtcd(t *testing.T) {
 	}
 	s, err := c.Action(t, "db2", "patroni", "status").Show(t.Context(), c.Observer(t, "db2", "patroni", m))
 	const want = "[{role replica} {state running} {lag -} {timeline 1} {PostgreSQL 17.11} {Patroni 4.0.7}] [Patroni on " +
-		"db1, db2, db3 cannot read etcd: look at `journalctl -u etcd` on the etcd hosts, and check the network connection " +
-		"to them] <nil>"
+		"db1, db2, db3 cannot read etcd: see `sudo journalctl -u etcd` on the etcd hosts] <nil>"
 	if got := fmt.Sprint(s.Facts, s.Faults, err); got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}

@@ -27,7 +27,7 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 			RestartAtOnce: true, // the archiver retries
 		},
 		DropIn: l.dropIn(), Shield: r.sandboxSettings(v),
-		Well: r.statusHost(v).Well,
+		Well: r.statusHost(v).Well, Files: []string{l.Config()},
 	}
 }
 

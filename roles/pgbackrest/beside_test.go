@@ -176,7 +176,7 @@ func TestStatusOfTheCopy(t *testing.T) {
 		{"active", 25 * time.Hour, "when it is no longer needed"},
 	} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: '', trial: ''}"), newMachine()
-		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		runServer(h)
 		h.SetUnit(modules.Unit{Name: copyUnit, ActiveState: x.state, InvocationID: "1", Started: time.Now().Add(-x.age)})
 		h.Say(full, "pgbackrest", "info")
 		h.PutDir(copyFolder, modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o700})

@@ -145,5 +145,6 @@ func (r *Role) refuseVanished(ctx context.Context, reader modules.Reader, p repo
 	}
 	return runner.Refusing("%s was initialized earlier, but %s is empty", p, r.repoLocation(p)).
 		Next("check that its disk is mounted").
-		Next("or, if the backups are gone for good, remove %s on %s, and run again", p.markerPath(), host)
+		Next("if it is, and the backups are gone for good, run `sudo rm %s` on %s, then run `pgrun site.yml`",
+			p.markerPath(), host)
 }

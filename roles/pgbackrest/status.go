@@ -24,6 +24,10 @@ func (r *Role) statusHost(v *runner.View) status.Host {
 	h := status.Host{
 		Served: r.runsTLSServer(v), Repositories: described(r.allRepos(v)), Filled: described(r.backupTargets(v)),
 		Calendars: r.Schedule.backupCalendars(), Report: r.reportPath(), Dropped: droppedFile(v), Copy: r.copyOn(v),
+		Locks: l.lockPath(), User: l.User(),
+	}
+	if v.Host.In(group) {
+		h.StanzaDirs = []string{r.archiveDir() + "/" + v.Cluster, r.Folder + "/backup/" + v.Cluster}
 	}
 	for _, t := range r.backupTimers(v) {
 		if t.calendar != "" {

@@ -50,7 +50,7 @@ func TestStatusOfRestoreTest(t *testing.T) {
 			"the last restore test failed, so the backup may be unusable: see `journalctl -u pgrun-backup-trial` on backup1"},
 	} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
-		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		runServer(h)
 		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.service", ActiveState: x.state})
 		h.Say(full, "pgbackrest", "info")
 		if x.report != "" {
@@ -88,7 +88,7 @@ func TestStatusComparesVersions(t *testing.T) {
 func TestStatusOfAFailedBackup(t *testing.T) {
 	for began, want := range map[int64]bool{1797814820 + 60: true, 1797814820 - 60: false} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
-		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		runServer(h)
 		h.SetUnit(modules.Unit{Name: "pgrun-backup@diff.service", ActiveState: "failed", Started: time.Unix(began, 0)})
 		h.Say(full, "pgbackrest", "info")
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
@@ -114,7 +114,7 @@ func TestStatusOfARepositoryThatIsGone(t *testing.T) {
 func TestStatusQueriesOnce(t *testing.T) {
 	for text, repositories := range map[string]int32{"repo1-path=/a\n": 1, "repo1-path=/a\nrepo2-type=s3\n": 2} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
-		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		runServer(h)
 		h.SetUnit(modules.Unit{Name: "pgrun-backup@diff.service", ActiveState: "failed"})
 		h.Put(configuration, text)
 		var asked atomic.Int32
@@ -151,7 +151,7 @@ func TestStatusOfDroppedWAL(t *testing.T) {
 		if x.monitored {
 			c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}})
 		}
-		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		runServer(h)
 		h.Say(x.info, "pgbackrest", "info")
 		if x.noted != "" {
 			h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds "+x.noted+"\n")
@@ -171,7 +171,7 @@ func TestStatusOfDroppedWALWithoutAnswer(t *testing.T) {
 		"be read: timeout"
 	for section, want := range map[string]string{password: unseen, password + storage: ""} {
 		c, h := newInventory(t, section), newMachine()
-		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		runServer(h)
 		h.Say(noAnswer(), "pgbackrest", "info")
 		h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds 1797814821\n")
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
@@ -193,7 +193,7 @@ func TestStatusOfNeglectedBackups(t *testing.T) {
 		{"active", "20261221-010003F\n", `["20261214-010003F"]`, "[the files of the backup 20261214-010003F are gone"},
 	} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
-		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		runServer(h)
 		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.timer", ActiveState: x.timer})
 		h.Say(strings.Replace(full, `"label":`, `"reference":`+x.reference+`,"label":`, 1), "pgbackrest", "info")
 		h.Say(x.folders, listsBackups()...)
@@ -206,4 +206,12 @@ func TestStatusOfNeglectedBackups(t *testing.T) {
 
 func listsBackups() []string {
 	return []string{"pgbackrest", "repo-ls", "--stanza=orders", "--repo=1", "--io-timeout=3", "backup/orders"}
+}
+
+// runServer gives a host a running pgBackRest that has read its configuration.
+func runServer(h *fake.Host) {
+	h.Put("/etc/pgbackrest/pgbackrest.conf", "# Written by pgrun.\n")
+	h.SetUnit(modules.Unit{
+		Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled", Started: time.Now().Add(time.Hour),
+	})
 }

@@ -22,7 +22,7 @@ func TestStrayTimeline(t *testing.T) {
 		for _, host := range c.Hosts {
 			host.Sections["pgbackrest"] = password + "\nschedule: {full: '', diff: '', trial: ''}" // no backup is too old
 		}
-		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		runServer(h)
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
 			body := `{"role":"primary","state":"running","timeline":` + x.timeline + `}`
 			if strings.HasSuffix(r.URL, "/cluster") {

@@ -87,7 +87,7 @@ func TestStatusOfSeveralProcesses(t *testing.T) {
 		t.Error(got)
 	}
 	paused = "yes"
-	if got := look(); !strings.Contains(got, "`systemctl kill --signal=USR2 pgbouncer-process@2.service`") {
+	if got := look(); !strings.Contains(got, "`sudo systemctl kill --signal=USR2 pgbouncer-process@2.service`") {
 		t.Error(got)
 	}
 	h.Delete("/run/pgbouncer-process-2")

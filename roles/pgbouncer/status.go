@@ -37,22 +37,22 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 	return []runner.Fact{{Name: "clients", Value: strconv.Itoa(active + waiting)}, {Name: "waiting", Value: strconv.Itoa(waiting)}}, nil
 }
 
-// listFaults reports missing processes and manual pauses. A pause by pgrun during a leader change is not a fault, and
-// ends by itself.
-func (r *Role) listFaults(ctx context.Context, o *runner.Observer) ([]string, error) {
-	faults, err := r.missingProcesses(ctx, o)
+// findPauses reports manual pauses. A pause by pgrun during a leader change is not a fault, and ends by itself.
+func (r *Role) findPauses(ctx context.Context, o *runner.Observer, _ error) ([]runner.Finding, error) {
+	by, err := releaseDue(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	if by, err := releaseDue(ctx, o); err != nil || by != "" {
-		return faults, err
+	if by != "" {
+		return nil, nil
 	}
+	var faults []string
 	all, err := runningProcesses(ctx, o)
 	for _, p := range all {
 		more, unknown := r.pauseFaults(ctx, o, p)
 		faults, err = append(faults, more...), errors.Join(err, unknown)
 	}
-	return faults, err
+	return runner.Finding{Layer: runner.LayerClients, Broken: true}.Each(faults), err
 }
 
 // pauseFaults reports whether an operator paused a process or any of its databases.
@@ -64,7 +64,7 @@ func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) (
 	for _, row := range state {
 		if row["key"] == "paused" && row["value"] == "yes" {
 			return []string{fmt.Sprintf("somebody paused PgBouncer, so all clients wait: when the work is done, "+
-				"run this as root on that host: `%s`", strings.Join(resumeCommand([]process{p}), " "))}, nil
+				"run `sudo %s` there", strings.Join(resumeCommand([]process{p}), " "))}, nil
 		}
 	}
 	databases, err := r.showTable(ctx, o, p, "DATABASES")
@@ -75,7 +75,7 @@ func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) (
 	for _, database := range databases {
 		if name := database["name"]; database["paused"] == "1" {
 			faults = append(faults, fmt.Sprintf("somebody paused the database %s at PgBouncer, so its clients wait: "+
-				"when the work is done, run this as root on that host: %s", name, r.resumeAdvice(p, name)))
+				"when the work is done, run %s", name, r.resumeAdvice(p, name)))
 		}
 	}
 	return faults, nil
@@ -84,11 +84,11 @@ func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) (
 // resumeAdvice explains how to resume a database. It omits a database name with special characters, since such a name
 // could break out of the quotes and inject a command.
 func (r *Role) resumeAdvice(p process, name string) string {
-	console := fmt.Sprintf("runuser -u postgres -- psql -h %s -p %d -d pgbouncer", p.Sockets(), r.Port)
+	console := fmt.Sprintf("sudo -u postgres psql -h %s -p %d -d pgbouncer", p.Sockets(), r.Port)
 	if !plainName.MatchString(name) {
-		return "`" + console + "`, then run RESUME for that database"
+		return "`" + console + "` there, then run RESUME for that database"
 	}
-	return fmt.Sprintf("`%s -c 'RESUME \"%s\"'`", console, name)
+	return fmt.Sprintf("`%s -c 'RESUME \"%s\"'` there", console, name)
 }
 
 // showTable returns the rows of a console SHOW command, keyed by column name.

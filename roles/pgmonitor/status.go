@@ -139,6 +139,9 @@ func (r *Role) getAPI(ctx context.Context, reader modules.Reader, path string, i
 	return nil
 }
 
+// nextScrape is how long Prometheus may take to notice that a target is back.
+const nextScrape = 20 * time.Second
+
 // addPrometheusStatus adds Prometheus's targets and alerts to the status. It lists each fault under the affected
 // cluster. For clusters outside this run it gives only counts.
 func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, status *runner.Status) error {
@@ -155,7 +158,9 @@ func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, stat
 	count, faults := countTargets(o.Cluster, targets[o.Cluster])
 	status.Add("targets", count)
 	status.Add("alerts", fmt.Sprint(len(firing[o.Cluster])))
-	status.Faults = slices.Concat(status.Faults, faults, firing[o.Cluster])
+	unscraped := runner.Finding{Layer: runner.LayerMonitoring, Settles: nextScrape, Hosts: runner.Names(o.Peers())}
+	status.AddFindings(unscraped.Each(faults)...)
+	status.AddFindings(runner.Finding{Layer: runner.LayerMonitoring}.Each(firing[o.Cluster])...)
 
 	var others []string
 	status.Others = map[string][]string{}

@@ -29,10 +29,11 @@ func (r *Role) Actions() []runner.Action {
 func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	var s runner.Status
 	var expiries []expiry
+	unusable := runner.Finding{Layer: runner.LayerMachine}
 	for _, c := range o.Host.Certificates() {
 		text, err := o.ReadFile(ctx, FolderOf(o.View).Certificate(c.Purpose), modules.MaxFile)
 		if errors.Is(err, fs.ErrNotExist) {
-			s.Faults = append(s.Faults, c.Purpose+" has no certificate yet: run site.yml")
+			s.AddFindings(unusable.With(c.Purpose + " has no certificate yet: run site.yml"))
 			continue
 		}
 		if err != nil {
@@ -42,6 +43,7 @@ func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, 
 		if err != nil {
 			return s, fmt.Errorf("%s %w", FolderOf(o.View).Certificate(c.Purpose), err)
 		}
+		s.AddFindings(unusable.Each(findMissingFiles(ctx, o, c.Purpose))...)
 		end := list[0].NotAfter
 		expiries = append(expiries, expiry{c.Purpose, end})
 		if time.Until(end) >= min(lifetime, end.Sub(list[0].NotBefore))/reserveDivisor {
@@ -52,8 +54,12 @@ func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, 
 			!authority[0].NotAfter.After(end) {
 			what = "replace the CA, which expires on the same date"
 		}
-		s.Faults = append(s.Faults, fmt.Sprintf("the certificate of %s expires on %s: %s", c.Purpose,
-			end.Format(time.DateOnly), what))
+		f, expires := runner.Finding{}, "expires"
+		if time.Now().After(end) {
+			f, expires = unusable, "expired"
+		}
+		s.AddFindings(f.With(fmt.Sprintf("the certificate of %s %s on %s: %s", c.Purpose, expires,
+			end.Format(time.DateOnly), what)))
 	}
 	if len(expiries) > 0 {
 		first := slices.MinFunc(expiries, func(a, b expiry) int { return a.at.Compare(b.at) })
@@ -62,6 +68,17 @@ func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, 
 		s.Add("first to end", first.purpose)
 	}
 	return s, nil
+}
+
+// findMissingFiles reports a certificate that lacks its key or the CA.
+func findMissingFiles(ctx context.Context, o *runner.Observer, purpose string) (faults []string) {
+	files := FolderOf(o.View).TLS(purpose)
+	for _, path := range []string{files.Key, files.Authority} {
+		if _, err := o.Lstat(ctx, path); errors.Is(err, fs.ErrNotExist) {
+			faults = append(faults, path+" is missing: run site.yml")
+		}
+	}
+	return faults
 }
 
 // expiry is the expiry time of the certificate for a purpose.

@@ -2,7 +2,6 @@ package preflight
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -20,6 +18,7 @@ import (
 type filesystem struct {
 	dir, mount      string
 	size, available int64 // bytes
+	noInodes        bool
 }
 
 // String returns the mount point, followed by the directory if that differs.
@@ -31,9 +30,9 @@ func (f filesystem) String() string {
 }
 
 // listFilesystems returns the file systems that hold packages and data, without duplicates.
-func listFilesystems(ctx context.Context, o *runner.Observer) ([]filesystem, error) {
-	argv := []string{"df", "--block-size=1", "--output=size,avail,target"}
-	dirs := append([]string{"/", "/var"}, dataDirs(o.View)...)
+func listFilesystems(ctx context.Context, o *runner.Observer, more ...string) ([]filesystem, error) {
+	argv := []string{"df", "--block-size=1", "--output=size,avail,ipcent,target"}
+	dirs := slices.Concat([]string{"/", "/var"}, dataDirs(o.View), more)
 	for _, dir := range dirs {
 		there, err := nearestExisting(ctx, o, dir)
 		if err != nil {
@@ -90,7 +89,8 @@ func parseDF(text string, dirs []string) ([]filesystem, error) {
 		if err != nil {
 			return nil, fmt.Errorf("unexpected line in df output: %q", line)
 		}
-		f := filesystem{dir: dir, mount: strings.Join(fields[2:], " "), size: size, available: available}
+		_, mount, _ := strings.Cut(line, "/")
+		f := filesystem{dir: dir, mount: "/" + mount, size: size, available: available, noInodes: fields[2] == "100%"}
 		if !slices.ContainsFunc(list, func(other filesystem) bool { return other.mount == f.mount }) {
 			list = append(list, f)
 		}
@@ -192,6 +192,12 @@ const fullMB = 256
 
 // checkFull reports a file system that is full enough to stop a server or keep it from starting.
 func (r *Role) checkFull(f filesystem) string {
+	if f.noInodes {
+		return "has run out of inodes, so it is full"
+	}
+	if f.dir == logDir { // a small disk for logs is in order
+		return lessThan(1, "so it is full")(f)
+	}
 	return lessThan(min(fullMB, r.MinDiskMB), "so it is full")(f)
 }
 
@@ -216,26 +222,14 @@ func (r *Role) refuseFullDisk(ctx context.Context, o *runner.Observer) (string, 
 	return "", err
 }
 
-// diskStatus reports only disks that have a problem. It marks each problem as a possible cause of other faults, since a
-// full disk can bring services down.
-func (r *Role) diskStatus(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
-	tell := r.nearlyFull
-	if o.HasMonitor() { // an alert covers nearly full disks
-		tell = r.checkFull
-	}
-	wrong, err := diskProblems(ctx, o, tell)
-	if wrong != "" {
-		status.Causes = []string{fullDiskRefusal(o.View, wrong).Error()}
-	}
-	unusable, unread := program.Faults(ctx, o)
-	status.Causes = append(status.Causes, unusable...)
-	return status, errors.Join(err, unread)
-}
-
 // fullDiskRefusal explains the consequences of a full disk, and how to free space.
 func fullDiskRefusal(v *runner.View, wrong string) *runner.Refusal {
+	mount, _, _ := strings.Cut(wrong, " ") // see filesystem.String
 	full := runner.Refusing("%s", wrong).
-		Next("free some space: `du -xah MOUNTPOINT | sort -h | tail -n 20` shows what fills it")
+		Next("free some space: `sudo du -xah %s | sort -h | tail -n 20` shows what fills it", mount)
+	if mount == logDir {
+		return full.Because("messages are lost, and a service that cannot open its log does not start")
+	}
 	if v.Host.In("backup") {
 		return full.Because("when the disk of the repository is full, no WAL can be archived, "+
 			"and the disks of the database hosts fill up").

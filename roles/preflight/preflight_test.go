@@ -186,7 +186,7 @@ func TestAFullDataDiskIsNamed(t *testing.T) {
 
 // The status reports the disks that site.yml would refuse, and those that would trigger an alert.
 func TestStatusOfTheDisks(t *testing.T) {
-	const makeRoom = "a full disk stops PostgreSQL and etcd: free some space: `du -xah MOUNTPOINT"
+	const makeRoom = "a full disk stops PostgreSQL and etcd: free some space: `sudo du -xah / "
 	for free, want := range map[int64]string{
 		0:             "/ on db1 has 0 MiB free, so it is full: " + makeRoom,
 		255 << 20:     "/ on db1 has 255 MiB free, so it is full: " + makeRoom,

@@ -138,7 +138,7 @@ const FailedAttempt = "/run/pgrun/converged.failed"
 
 // statusWithTimer returns the disk status. It adds a fault if the host's last unattended pgrun run failed.
 func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.Status, error) {
-	status, diskErr := r.diskStatus(ctx, o)
+	status, diskErr := r.machineStatus(ctx, o)
 	// Such a failure could go unnoticed: the services may be healthy although they receive no changes.
 	text, err := o.ReadFile(ctx, FailedAttempt, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {

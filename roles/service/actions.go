@@ -20,7 +20,7 @@ type Of func(v *runner.View) Service
 // unhealthy, and "recovered" waits until it is healthy.
 func Actions(of Of) []runner.Action {
 	return []runner.Action{
-		{Name: "status", Show: bindQuery(of, Service.collectStatus)},
+		{Name: "status", Show: bindQuery(of, Service.Status)},
 		{Name: "healthy", Do: of.bindAction(Service.refuseUnhealthy)},
 		{Name: "recovered", Do: of.bindAction(Service.awaitHealthy)},
 		{Name: "ready", Do: of.bindAction(Service.checkReady)},

@@ -34,6 +34,8 @@ type Service struct {
 	// Needs lists the files that the drop-in makes the unit depend on. They are written before the drop-in, so that the
 	// unit can still start if the run is interrupted and the host reboots.
 	Needs []modules.Module
+	// Files lists the configuration files. The status reports those that are missing.
+	Files []string
 	// More lists further units of the service. A change to their files also makes a restart due, and the Restart function
 	// must restart them.
 	More []modules.Service
@@ -58,6 +60,10 @@ type Service struct {
 	Restart func(ctx context.Context, t *runner.Target, unit modules.Restart) error
 	// Well is the health check: it passes if the service is healthy and the other hosts could briefly do without this one.
 	Well func(ctx context.Context, o *runner.Observer) error
+	// Fault classifies a failure of Well. Its Layer and Broken also apply while the service is down.
+	Fault runner.Finding
+	// Causes returns what keeps the running service from working. unhealthy is the result of Well.
+	Causes func(ctx context.Context, o *runner.Observer, unhealthy error) ([]runner.Finding, error)
 	// Facts returns the status details to show besides the version.
 	Facts func(ctx context.Context, o *runner.Observer) ([]runner.Fact, error)
 	// Left describes leftovers from manual changes or interrupted work, and how to clean them up. They do not make the
@@ -149,7 +155,7 @@ func (s Service) refuseUnhealthy(ctx context.Context, t *runner.Target) error {
 }
 
 func (s Service) awaitHealthy(ctx context.Context, t *runner.Target) error {
-	return t.Ensure(ctx, modules.Until{Name: s.Title + " is healthy", Deadline: Recovery,
+	return t.Ensure(ctx, modules.Until{Name: s.Title + " is healthy", Deadline: Recovery, Failed: t.EndOnCause(s.Status),
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
 			now := *t.Observer
 			now.Reader = r

@@ -1,41 +1,101 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
+	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// collectStatus reports the running version and the service's health.
-func (s Service) collectStatus(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
-	if status, err = Down(ctx, o, s.Title, s.Unit.Name); err != nil || len(status.Faults) > 0 {
+// Status reports the running version and the service's health.
+func (s Service) Status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	status, err := DownAs(ctx, o, s.Title, s.Unit.Name, s.Fault)
+	if err != nil {
 		return status, err
 	}
+	if len(status.Findings) > 0 {
+		status.AddFindings(s.explainDown(ctx, o, status.Findings[0])...)
+		return status, nil
+	}
+	unhealthy := s.describeRunning(ctx, o, &status)
+	status.AddFindings(MissingFiles(ctx, o, s.Title, s.Files...)...)
+	if s.Causes == nil {
+		return status, s.Fault.Wrap(unhealthy)
+	}
+	causes, err := s.Causes(ctx, o, unhealthy)
+	status.AddFindings(causes...)
+	return status, s.Fault.Wrap(cmp.Or(unhealthy, err))
+}
+
+// explainDown returns why the service is not running, as far as that can be seen.
+func (s Service) explainDown(ctx context.Context, o *runner.Observer, down runner.Finding) []runner.Finding {
+	if down.Kind == runner.FaultNotInstalled {
+		return nil
+	}
+	if missing := MissingFiles(ctx, o, s.Title, s.Files...); len(missing) > 0 {
+		return missing
+	}
+	if present, _ := s.isPresent(ctx, o); !present { // data that cannot be read is as good as none
+		down.Kind = runner.FaultCause
+		return []runner.Finding{down.With(fmt.Sprintf("%s on %s has no data: if its disk is missing, mount it; then run "+
+			"site.yml, which adds the member again", s.Title, o.Host.Name))}
+	}
+	if !s.Unit.NoBlock || s.Causes == nil || down.Settles == 0 {
+		return nil
+	}
+	// Its start waits for other hosts. The error would only repeat that it is not up.
+	causes, _ := s.Causes(ctx, o, errors.New(down.Text))
+	return causes
+}
+
+// MissingFiles reports the files of a service that do not exist. A service that still runs fails at its next start.
+func MissingFiles(ctx context.Context, r modules.Reader, title string, paths ...string) []runner.Finding {
+	var missing []string
+	for _, path := range paths {
+		if _, err := r.Lstat(ctx, path); errors.Is(err, fs.ErrNotExist) {
+			missing = append(missing, path)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return []runner.Finding{{Layer: runner.LayerMachine, Kind: runner.FaultNotInstalled,
+		Text: fmt.Sprintf("%s is missing %s: run site.yml", title, strings.Join(missing, ", "))}}
+}
+
+// describeRunning adds the facts and leftovers of a running service, and returns an error if it is unhealthy.
+func (s Service) describeRunning(ctx context.Context, o *runner.Observer, status *runner.Status) (err error) {
 	if s.Facts != nil {
 		if status.Facts, err = s.Facts(ctx, o); err != nil {
-			return status, err
+			return err
 		}
 	}
 	version, err := s.runningVersion(ctx, o)
 	if err != nil {
-		return status, err
+		return err
 	}
 	status.Add(runner.FactVersion, apt.Upstream(version))
 	due, err := s.restartDue(ctx, o)
 	if err != nil {
-		return status, err
+		return err
 	}
 	status.Add("restart due", due)
-	if status.Faults, err = s.leftoverFaults(ctx, o); err != nil || s.Well == nil {
-		return status, err
+	if status.Faults, err = s.leftoverFaults(ctx, o); err != nil {
+		return err
 	}
-	return status, s.Well(ctx, o)
+	if s.Well == nil {
+		return nil
+	}
+	return s.Well(ctx, o)
 }
 
 // leftoverFaults reports what an interrupted run left behind: files that the service has not reloaded, plus whatever
@@ -61,20 +121,66 @@ func Unread(title string, files []string) string {
 
 // Down returns a status with a fault if the service is not running, and an empty status otherwise.
 func Down(ctx context.Context, o *runner.Observer, title, unit string) (status runner.Status, err error) {
+	return DownAs(ctx, o, title, unit, runner.Finding{})
+}
+
+// DownAs is like Down. The fault gets Layer and Broken from class.
+func DownAs(
+	ctx context.Context, o *runner.Observer, title, unit string, class runner.Finding,
+) (status runner.Status, err error) {
 	u, err := o.Unit(ctx, unit)
-	if err != nil || u.ActiveState == "active" || u.ActiveState == "reloading" {
+	if err != nil {
 		return status, err
 	}
+	if u.ActiveState == "active" || u.ActiveState == "reloading" {
+		return status, nil
+	}
 	status.Add("state", u.ActiveState)
-	fault := fmt.Sprintf("%s is %s: look at `journalctl -u %s`, or run site.yml to start it", title, u.ActiveState, strings.TrimSuffix(unit, ".service"))
-	if later, err := o.Unit(ctx, timerOf(unit)+".timer"); err == nil && later.Running() {
-		fault = fmt.Sprintf("%s is %s: a drill has killed it, and the host starts it again within minutes", title, u.ActiveState)
+	f := runner.Finding{Layer: class.Layer, Kind: runner.FaultDown, Broken: class.Broken}
+	switch {
+	case u.LoadState == "not-found":
+		f.Text, f.Kind = title+" is not installed: run site.yml", runner.FaultNotInstalled
+	case u.LoadState == "masked":
+		f.Text = fmt.Sprintf("%s is %s, and %s is masked: run site.yml to unmask and start it", title, u.ActiveState, unit)
+	case isKilledByDrill(ctx, o, unit):
+		f.Text = fmt.Sprintf("%s is %s: a drill has killed it, and the host starts it again within minutes", title,
+			u.ActiveState)
+	default:
+		f.Text = fmt.Sprintf("%s is %s%s: run site.yml to start it; for details see `sudo journalctl -u %s` there", title,
+			u.ActiveState, quoteLastExit(ctx, o, u, unit), strings.TrimSuffix(unit, ".service"))
 	}
-	if u.LoadState == "not-found" {
-		fault = title + " is not installed: run site.yml"
+	if u.Running() { // it is starting
+		f.Settles = startTime
 	}
-	status.Faults = append(status.Faults, fault)
+	status.AddFindings(f)
 	return status, nil
+}
+
+// startTime is how long a unit that is starting may take to become active.
+const startTime = 10 * time.Second
+
+func isKilledByDrill(ctx context.Context, r modules.Reader, unit string) bool {
+	timer, err := r.Unit(ctx, timerOf(unit)+".timer")
+	if err != nil {
+		return false
+	}
+	return timer.Running()
+}
+
+// exitReason matches the lines in which services log why they exit.
+var exitReason = regexp.MustCompile(`(?i)\b(fatal|panic|alert|critical)\b|\bERROR\b:|No such file|denied|already in use`)
+
+// quoteLastExit returns what a unit logged before it failed, or "" if it has not failed.
+func quoteLastExit(ctx context.Context, r modules.Reader, u *modules.Unit, unit string) string {
+	if u.ActiveState == "inactive" {
+		return ""
+	}
+	_, last := journal.Deaths(journal.Read(ctx, r, unit, u.Started.Add(-time.Minute)), modules.UnitName(unit))
+	reasons := journal.Matching(last, exitReason, 2)
+	if len(reasons) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" after it logged %.400q", strings.Join(reasons, "; "))
 }
 
 // RefuseForeign refuses to overwrite a configuration file that is neither pgrun's nor the package's default, since

@@ -257,8 +257,8 @@ func (c Client) Health(ctx context.Context) error {
 }
 
 func (c Client) checkHealth(ctx context.Context, endpoint runner.Address) error {
-	response, err := c.Send(ctx,
-		modules.Request{URL: endpoint.URL("/health"), Deadline: cmp.Or(c.Deadline, CallDeadline), TLS: pki.TLS(endpoint)})
+	// A full etcd has its quorum, and serves reads. Status reports the alarm.
+	response, err := c.getPage(ctx, endpoint, "/health?exclude=NOSPACE")
 	if err != nil {
 		return err
 	}
@@ -270,4 +270,9 @@ func (c Client) checkHealth(ctx context.Context, endpoint runner.Address) error 
 		return fmt.Errorf("unhealthy %s", answer.Reason)
 	}
 	return nil
+}
+
+func (c Client) getPage(ctx context.Context, endpoint runner.Address, path string) (*modules.Response, error) {
+	return c.Send(ctx,
+		modules.Request{URL: endpoint.URL(path), Deadline: cmp.Or(c.Deadline, CallDeadline), TLS: pki.TLS(endpoint)})
 }

@@ -30,7 +30,7 @@ func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, r
 	}
 	l := newLease(etcd, t.Cluster)
 	if err := l.grant(ctx); err != nil {
-		return nil, runner.Turn{}, runner.Refuse("cannot take the maintenance lock of cluster %s: etcd does not respond, "+
+		return nil, runner.Turn{}, runner.Refuse("cannot take the maintenance lock of cluster %s: etcd grants no lease, "+
 			"and without the lock, hosts might act at the same time: %w", t.Cluster, err)
 	}
 	held, lose := context.WithCancelCause(ctx)

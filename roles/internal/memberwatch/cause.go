@@ -90,7 +90,7 @@ func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, 
 func (m Member) serverLog(ctx context.Context, r modules.Reader, since time.Time) []string {
 	var lines []string
 	for _, dir := range []string{m.Data + "/log", postgres.LogDirectory} {
-		text, written := newestLog(ctx, r, dir)
+		text, written := newestLog(ctx, r, dir, "")
 		lines = append(lines, linesSince(text, written, since)...)
 	}
 	return lines
@@ -98,13 +98,16 @@ func (m Member) serverLog(ctx context.Context, r modules.Reader, since time.Time
 
 // newestLog returns the tail of the newest log in a directory, and its modification time. The whole log may be very
 // large.
-func newestLog(ctx context.Context, r modules.Reader, dir string) (text string, written time.Time) {
+func newestLog(ctx context.Context, r modules.Reader, dir, suffix string) (text string, written time.Time) {
 	names, err := r.ReadDir(ctx, dir)
 	if err != nil {
 		return "", written
 	}
 	var newest string
 	for _, name := range names {
+		if !strings.HasSuffix(name, suffix) {
+			continue
+		}
 		stat, err := r.Lstat(ctx, path.Join(dir, name))
 		if err == nil && stat.Mode.IsRegular() && (newest == "" || stat.ModTime.After(written)) {
 			newest, written = path.Join(dir, name), stat.ModTime
@@ -173,4 +176,19 @@ func fatalIn(text string) []string {
 		}
 	}
 	return messages[max(0, len(messages)-2):]
+}
+
+// backrestError matches an error that pgBackRest prints.
+var backrestError = regexp.MustCompile(`ERROR: \[\d+\]: .*(\n +\S.*)?`)
+
+// LastArchiveError returns the last error of pgBackRest in the server's log, or "". The output of archive_command goes
+// to the text log, even if the server writes JSON or CSV.
+func (m Member) LastArchiveError(ctx context.Context, r modules.Reader) string {
+	for _, dir := range []string{postgres.LogDirectory, m.Data + "/log"} {
+		text, _ := newestLog(ctx, r, dir, ".log")
+		if found := backrestError.FindAllString(text, -1); len(found) > 0 {
+			return fmt.Sprintf("%.500s", strings.Join(strings.Fields(found[len(found)-1]), " "))
+		}
+	}
+	return ""
 }

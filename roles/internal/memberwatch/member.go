@@ -59,7 +59,7 @@ func (m Member) checkPartialCopy(ctx context.Context, r modules.Reader, since ti
 		return nil
 	}
 	return modules.Hint(fmt.Errorf("the data in %s has no valid pg_control, as after an interrupted copy", m.Data),
-		"reinitialize it from the leader: pgrun reinit.yml -e host=%s", m.View.Host.Name)
+		"reinitialize it from the leader: run `pgrun reinit.yml -e host=%s`", m.View.Host.Name)
 }
 
 var errNoStart = errors.New("PostgreSQL does not start")
@@ -84,7 +84,7 @@ func (m Member) walGoneError(line string) error {
 	return modules.Hint(
 		fmt.Errorf("the replica was offline for too long, and no member still has the WAL that it needs: %s",
 			walGone.FindString(line)),
-		"reinitialize it from the leader: pgrun reinit.yml -e host=%s", m.View.Host.Name)
+		"reinitialize it from the leader: run `pgrun reinit.yml -e host=%s`", m.View.Host.Name)
 }
 
 // datedMatches returns the matching log lines that have a timestamp. Other lines may be of any age.

@@ -19,7 +19,7 @@ func TestLogsOfTheServerAreReadAsPostgres(t *testing.T) {
 		user = c.User
 		return "the end", nil
 	}, "tail")
-	if text, _ := newestLog(t.Context(), h, "/log"); text != "the end" || user != postgres.Superuser {
+	if text, _ := newestLog(t.Context(), h, "/log", ""); text != "the end" || user != postgres.Superuser {
 		t.Errorf("%q, read as %q", text, user)
 	}
 }

@@ -21,6 +21,8 @@ type Watch struct {
 	// Grace is how long to tolerate the leader refusing a clone's connections. The same run may be about to configure the
 	// leader with this host's address or a new password.
 	Grace time.Duration
+	// EndOnCause, if set, finds the causes outside this member: see runner.Observer.EndOnCause.
+	EndOnCause func(context.Context, modules.Reader) error
 
 	began time.Time // time of the first check
 	read  time.Time // when the logs were last read
@@ -57,7 +59,7 @@ func (w *Watch) Failed(ctx context.Context, r modules.Reader) error {
 // this host's server as long as another member can still become the leader.
 func (w *Watch) FailedToLead(ctx context.Context, r modules.Reader) error {
 	if _, err := rest.Of(w.View.Host).Node(ctx, r); err == nil && w.canOtherLead(ctx, r) {
-		return nil
+		return w.checkCluster(ctx, r)
 	}
 	return w.Failed(ctx, r)
 }
@@ -77,7 +79,14 @@ func (w *Watch) Hopeless(ctx context.Context, r modules.Reader) error {
 	if err := w.checkMember(ctx, r); err != nil {
 		return modules.Hopeless(err)
 	}
-	return nil
+	return w.checkCluster(ctx, r)
+}
+
+func (w *Watch) checkCluster(ctx context.Context, r modules.Reader) error {
+	if w.EndOnCause == nil {
+		return nil
+	}
+	return w.EndOnCause(ctx, r)
 }
 
 // CopyGoesOn reports whether the member's running clone can be left to finish unattended. It returns an error if the

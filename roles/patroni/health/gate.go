@@ -3,11 +3,13 @@
 package health
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/naming"
@@ -31,44 +33,93 @@ type Gate struct {
 	Sites   Sites // nil unless a synchronous replica at another site is required
 }
 
-// Refusals returns the conditions that a snapshot does not meet, each with advice.
+// Refusals returns the conditions that a snapshot does not meet: the texts of Findings.
 func (g Gate) Refusals(snapshot rest.Snapshot) []string {
-	if len(snapshot.Silent) > 0 {
-		return unreachableRefusals(snapshot)
-	}
-	leader, refused := g.Leader(snapshot)
-	if refused != "" {
-		return []string{refused}
-	}
-	cluster := snapshot.Clusters[leader]
-	refusals := Quiet(cluster)
-	for _, m := range cluster.Members {
-		if !slices.Contains(g.Members, m.Name) {
-			refusals = append(refusals, ExtraMember(m.Name))
-		}
-	}
-	for _, name := range g.Members {
-		refusals = append(refusals, g.memberRefusals(name, cluster, snapshot)...)
-	}
-	if g.LacksStandby(cluster) {
-		refusals = append(refusals, g.noStandby())
-	} else if why := g.Sites.Unconfirmed(cluster, snapshot); why != "" && !cluster.Standby() {
-		refusals = append(refusals, why+": wait until one has caught up; if this persists, run site.yml")
+	var refusals []string
+	for _, f := range g.Findings(snapshot) {
+		refusals = append(refusals, f.Text)
 	}
 	return refusals
 }
 
-// statusAdvice is the advice for an unhealthy member. Only its own logs show whether the problem is temporary.
-const statusAdvice = ": wait, or see whether `pgrun status` reports a persistent cause"
+// CatchUpTime is how long a member may take to start and catch up after a run has changed the cluster.
+const CatchUpTime = 2 * time.Minute
 
-// Faults is like Refusals, but for the output of pgrun status. It omits the advice to run pgrun status.
-func (g Gate) Faults(snapshot rest.Snapshot) []string {
-	faults := g.Refusals(snapshot)
-	for i, fault := range faults {
-		faults[i] = strings.TrimSuffix(fault, statusAdvice)
-	}
-	return faults
+// breachOn classifies a broken promise that may pass by itself.
+func breachOn(layer runner.Layer, hosts ...string) runner.Finding {
+	return runner.Finding{Layer: layer, Broken: true, Settles: CatchUpTime, Hosts: hosts}
 }
+
+// Findings returns the conditions that a snapshot does not meet. Gates and the status both use it.
+func (g Gate) Findings(snapshot rest.Snapshot) []runner.Finding {
+	paused := PausedWithoutLeader(snapshot)
+	if len(snapshot.Silent) > 0 {
+		return append(paused, unreachableFindings(snapshot)...)
+	}
+	leader, refused := g.Leader(snapshot)
+	if refused != "" {
+		return append(paused, breachOn(runner.LayerReplication, g.Members...).With(refused))
+	}
+	cluster := snapshot.Clusters[leader]
+	findings := paused
+	if len(paused) == 0 {
+		findings = runner.Finding{}.Each(whyNotQuiet(cluster, snapshot.Nodes[leader].Patroni.Scope))
+	}
+	for _, m := range cluster.Members {
+		if !slices.Contains(g.Members, m.Name) {
+			findings = append(findings, runner.Finding{Text: ExtraMember(m.Name), Hosts: []string{m.Name}})
+		}
+	}
+	for _, name := range g.Members {
+		findings = append(findings, g.memberFindings(name, cluster, snapshot)...)
+	}
+	return append(findings, g.synchronousFindings(cluster, snapshot)...)
+}
+
+// synchronousFindings reports commits that no replica confirms, or none at another site.
+func (g Gate) synchronousFindings(cluster rest.Cluster, snapshot rest.Snapshot) []runner.Finding {
+	f := runner.Finding{Layer: runner.LayerReplication, Hosts: g.Members}
+	// Patroni chooses none while it is paused, or while no replica is eligible.
+	if !g.ModeOff && !cluster.Pause && Unsynchronized(cluster, snapshot) != "" {
+		f = breachOn(runner.LayerReplication, g.Members...)
+	}
+	if g.LacksStandby(cluster) {
+		return []runner.Finding{f.With(g.noStandby(cluster.Leader()))}
+	}
+	if why := g.Sites.Unconfirmed(cluster, snapshot); why != "" && !cluster.Standby() {
+		f.Settles = CatchUpTime / 4
+		return []runner.Finding{f.With(why + ": wait until one has caught up; if this persists, run site.yml")}
+	}
+	return nil
+}
+
+// ResumeByForce is the command that ends a pause in which the leader was lost.
+const ResumeByForce = "`pgrun resume.yml -e force=true`"
+
+// PausedWithoutLeader reports a pause that keeps the cluster from getting a leader.
+func PausedWithoutLeader(snapshot rest.Snapshot) []runner.Finding {
+	paused := false
+	for name, cluster := range snapshot.Clusters {
+		// A leader that does not respond may still run, as long as it renews its key.
+		if n := snapshot.Nodes[name]; n.HoldsLock() && n.Up() || snapshot.Silent[cluster.Leader()] != nil {
+			return nil
+		}
+		paused = paused || cluster.Pause
+	}
+	if !paused {
+		return nil
+	}
+	return []runner.Finding{{
+		Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true, Certain: true,
+		Text: "there is no leader, and Patroni is paused, so it starts and promotes no server: once the former leader's " +
+			"host is up, or is lost for good, run " + ResumeByForce,
+	}}
+}
+
+// Faults returns the same as Refusals.
+//
+// Deprecated: Use Findings.
+func (g Gate) Faults(snapshot rest.Snapshot) []string { return g.Refusals(snapshot) }
 
 // LacksStandby reports whether a synchronous replica is required but missing.
 func (g Gate) LacksStandby(cluster rest.Cluster) bool {
@@ -76,28 +127,50 @@ func (g Gate) LacksStandby(cluster rest.Cluster) bool {
 		!slices.ContainsFunc(cluster.Members, rest.Member.Synchronous)
 }
 
-func (g Gate) noStandby() string {
+func (g Gate) noStandby(leader string) string {
 	if g.ModeOff {
 		return "synchronous_mode is off, but the inventory enables it: run site.yml"
 	}
-	return "there is no synchronous replica, so a commit would wait or could be lost: wait until one has caught up, " +
-		"see `patronictl list`. If a replica has caught up and this persists, run `systemctl reload patroni` on the leader"
+	return "there is no synchronous replica, so a commit would wait or could be lost: wait until one has caught up. " +
+		"If a replica has caught up and this persists, run `sudo systemctl reload patroni` on " + leader
 }
 
-func (g Gate) memberRefusals(name string, cluster rest.Cluster, snapshot rest.Snapshot) []string {
+func (g Gate) memberFindings(name string, cluster rest.Cluster, snapshot rest.Snapshot) []runner.Finding {
+	down := breachOn(runner.LayerReplication, name)
 	m, ok := cluster.Member(name)
 	if !ok {
-		return []string{name + " is not a member in etcd: run site.yml"}
+		return []runner.Finding{down.With(name + " is not a member in etcd: run site.yml")}
 	}
 	if name == g.Spared && !m.HoldsLock() {
 		return nil
 	}
-	refusals := g.entryRefusals(m, cluster, snapshot.Senders())
-	// The state in etcd dates from the member's last HA loop, so check the live state too.
-	if n := snapshot.Nodes[name]; n.State != "running" {
-		refusals = append(refusals, fmt.Sprintf("PostgreSQL of %s is %s"+statusAdvice, name, n.State))
+	n := snapshot.Nodes[name]
+	if n.Copies() { // a clone may take hours, and goes on by itself
+		down.Broken, down.Settles = false, 0
 	}
-	return refusals
+	findings := runner.Finding{Hosts: []string{name}, Settles: CatchUpTime / 8}.Each(g.entryRefusals(m, n.Patroni.Scope))
+	if why := g.whyBehind(m, cluster, snapshot.Senders()); why != "" {
+		behind := down
+		behind.Broken = down.Broken && !m.Streams(snapshot.Senders())
+		findings = append(findings, behind.With(name+" "+why))
+	}
+	// The state in etcd dates from the member's last HA loop, so check the live state too.
+	if n.State != "running" {
+		findings = append(findings, down.With(fmt.Sprintf("PostgreSQL of %s is %s", name, n.State)))
+	}
+	return findings
+}
+
+// whyBehind returns why a member is neither a running leader nor a replica that has caught up, or "".
+func (g Gate) whyBehind(m rest.Member, cluster rest.Cluster, senders []rest.Sender) string {
+	switch {
+	case slices.Contains(g.Delayed, m.Name), m.HoldsLock() && m.Runs():
+		return ""
+	case m.HoldsLock():
+		return "is the leader, but is " + m.State
+	}
+	leader, _ := cluster.Member(cluster.Leader())
+	return Behind(m, leader, senders)
 }
 
 // Leader returns the leader, provided that every member reads the same leader from etcd and the members' own statuses
@@ -122,7 +195,7 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 		return "", naming.Shown(name) + " is the leader. " + ExtraMember(name)
 	}
 	if _, ok := snapshot.Nodes[name]; !ok {
-		return "", fmt.Sprintf("there is no single leader (%q): see `patronictl list` and the logs of Patroni and etcd", name)
+		return "", fmt.Sprintf("there is no single leader (%q): see `sudo journalctl -u patroni` on the members", name)
 	}
 	for _, other := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
 		if snapshot.Nodes[other].HoldsLock() != (other == name) {
@@ -133,25 +206,38 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 }
 
 // Quiet returns refusals if someone else has paused Patroni or scheduled a switchover.
-func Quiet(cluster rest.Cluster) []string {
+func Quiet(cluster rest.Cluster) []string { return whyNotQuiet(cluster, "") }
+
+func whyNotQuiet(cluster rest.Cluster, name string) []string {
 	var refusals []string
 	if cluster.Pause {
 		refusals = append(refusals, "Patroni is paused: find out who paused it and why, then run `pgrun resume.yml`")
 	}
 	if what := cluster.Scheduled(); what != "" {
-		refusals = append(refusals, what+": wait for it, or cancel it with "+Unschedule)
+		refusals = append(refusals, what+": wait for it, or "+CancelAdvice(name, "switchover"))
 	}
 	return refusals
 }
 
 // Unschedule is the command that cancels a scheduled switchover.
+//
+// Deprecated: Use CancelAdvice, whose command can be pasted.
 const Unschedule = "`patronictl flush <cluster> switchover`"
 
-func (g Gate) entryRefusals(m rest.Member, cluster rest.Cluster, senders []rest.Sender) []string {
+// Patronictl is how an operator calls patronictl on a member.
+const Patronictl = "sudo patronictl -c /etc/patroni/config.yml"
+
+// CancelAdvice says how to cancel a cluster's scheduled "switchover" or "restart".
+func CancelAdvice(cluster, what string) string {
+	return fmt.Sprintf("run `%s flush --force %s %s` there to cancel it", Patronictl,
+		naming.Handle(cmp.Or(cluster, "CLUSTER")), what)
+}
+
+func (g Gate) entryRefusals(m rest.Member, cluster string) []string {
 	var refusals []string
 	add := func(format string, args ...any) { refusals = append(refusals, m.Name+" "+fmt.Sprintf(format, args...)) }
 	if scheduled := m.Scheduled(); scheduled != "" {
-		add("has a restart scheduled (%s): wait for it, or cancel it with `patronictl flush <cluster> restart`", scheduled)
+		add("has a restart scheduled (%s): wait for it, or %s", scheduled, CancelAdvice(cluster, "restart"))
 	}
 	if slices.Contains(g.Delayed, m.Name) {
 		return refusals // skip the tag check too: a leader that is to become delayed gets the tags only after a switchover
@@ -162,16 +248,6 @@ func (g Gate) entryRefusals(m rest.Member, cluster rest.Cluster, senders []rest.
 				"run site.yml", tag, rest.On(m.Tags[tag]), rest.On(wanted[tag]))
 		}
 	}
-	if m.HoldsLock() {
-		if !m.Runs() {
-			add("is the leader, but is %s"+statusAdvice, m.State)
-		}
-		return refusals
-	}
-	leader, _ := cluster.Member(cluster.Leader())
-	if why := Behind(m, leader, senders); why != "" {
-		add("%s", why)
-	}
 	return refusals
 }
 
@@ -179,10 +255,10 @@ func (g Gate) entryRefusals(m rest.Member, cluster rest.Cluster, senders []rest.
 func Behind(m, leader rest.Member, senders []rest.Sender) string {
 	switch {
 	case !m.Streams(senders):
-		return fmt.Sprintf("is %s and does not stream"+statusAdvice, m.State)
+		return fmt.Sprintf("is %s and does not stream", m.State)
 	case m.Timeline != leader.Timeline && m.Timeline != 0:
-		return fmt.Sprintf("is on timeline %d, but the leader is on %d: wait, or reinitialize it with `patronictl reinit`",
-			m.Timeline, leader.Timeline)
+		return fmt.Sprintf("is on timeline %d, but the leader is on %d: wait, or run `pgrun reinit.yml -e host=%s`",
+			m.Timeline, leader.Timeline, m.Name)
 	case m.Lag < 0 || m.Lag > maxLag:
 		return fmt.Sprintf("has a lag %s, but at most %d bytes are allowed: wait until it has caught up", m.Lag, maxLag)
 	}
@@ -223,10 +299,10 @@ func Refuse(refusals []string) error {
 	return runner.Refuse("%s", strings.Join(refusals, "; "))
 }
 
-// unreachableRefusals returns one refusal for the members that did not respond, and another for the members that cannot
+// unreachableFindings returns one finding for the members that did not respond, and another for the members that cannot
 // read etcd. In the second case Patroni itself is healthy, so the advice points to etcd.
-func unreachableRefusals(snapshot rest.Snapshot) []string {
-	var silent, apart, refusals []string
+func unreachableFindings(snapshot rest.Snapshot) (findings []runner.Finding) {
+	var silent, apart []string
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Silent)) {
 		if lost := (*rest.NoEtcdError)(nil); errors.As(snapshot.Silent[name], &lost) {
 			apart = append(apart, name)
@@ -235,12 +311,13 @@ func unreachableRefusals(snapshot rest.Snapshot) []string {
 		}
 	}
 	if len(silent) > 0 {
-		refusals = append(refusals, fmt.Sprintf("the REST API of %s does not respond (%v): look at `journalctl -u "+
-			"patroni` there", strings.Join(silent, ", "), snapshot.Silent[silent[0]]))
+		findings = append(findings, breachOn(runner.LayerReplication, silent...).With(fmt.Sprintf(
+			"the REST API of %s does not respond (%v): see `sudo journalctl -u patroni` on %s",
+			strings.Join(silent, ", "), snapshot.Silent[silent[0]], silent[0])))
 	}
 	if len(apart) > 0 {
-		refusals = append(refusals, fmt.Sprintf("Patroni on %s cannot read etcd: look at `journalctl -u etcd` on the etcd "+
-			"hosts, and check the network connection to them", strings.Join(apart, ", ")))
+		findings = append(findings, breachOn(runner.LayerReplication, apart...).With(fmt.Sprintf(
+			"Patroni on %s cannot read etcd: see `sudo journalctl -u etcd` on the etcd hosts", strings.Join(apart, ", "))))
 	}
-	return refusals
+	return findings
 }

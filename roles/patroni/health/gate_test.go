@@ -75,8 +75,8 @@ func TestGates(t *testing.T) {
 	}{
 		{"healthy", g, healthyScene(), ""},
 		{"silent", g, silent, "the REST API of db3 does not respond (connection refused)"},
-		{"one is silent, one without etcd", g, alone, "the REST API of db3 does not respond (connection refused): look at " +
-			"`journalctl -u patroni` there; Patroni on db2 cannot read etcd"},
+		{"one is silent, one without etcd", g, alone, "the REST API of db3 does not respond (connection refused): see " +
+			"`sudo journalctl -u patroni` on db3; Patroni on db2 cannot read etcd"},
 		{"paused", g, healthyScene().withCluster("db1", func(c *rest.Cluster) { c.Pause = true }), "Patroni is paused"},
 		{"scheduled", g, healthyScene().withCluster("db1", func(c *rest.Cluster) { c.Switchover = []byte(`{"at":"soon"}`) }),
 			"a switchover is scheduled"},
@@ -84,8 +84,8 @@ func TestGates(t *testing.T) {
 			"scheduled with its time", g, healthyScene().withCluster("db1", func(c *rest.Cluster) {
 				c.Switchover = []byte(`{"at":"2026-11-22T03:00:00+00:00","from":"db1","to":"db2"}`)
 			}),
-			"a switchover from db1 to db2 is scheduled for 2026-11-22T03:00:00+00:00: wait for it, or cancel it with " +
-				"`patronictl flush",
+			"a switchover from db1 to db2 is scheduled for 2026-11-22T03:00:00+00:00: wait for it, or run " +
+				"`sudo patronictl -c /etc/patroni/config.yml flush",
 		},
 		{"starts, and etcd has it as it was", g, healthyScene().withNode("db3", func(n *rest.Node) { n.State = "starting" }),
 			"PostgreSQL of db3 is starting"},

@@ -30,7 +30,7 @@ func (d Removal) Refusals() []string {
 	refusals, departing := Quiet(cluster), naming.Shown(d.Departing)
 	leader := cluster.Leader()
 	if leader == "" {
-		return append(refusals, "there is no leader: wait until one is elected, see `patronictl list`")
+		return append(refusals, "there is no leader: wait until one is elected, see `pgrun status`")
 	}
 	standbys, after := d.countReplicas(cluster)
 	if leader == d.Departing && standbys == 0 {

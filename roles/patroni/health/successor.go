@@ -69,7 +69,7 @@ func (s Successor) chooseCandidates(c rest.Cluster, snapshot rest.Snapshot) ([]s
 	}
 	if len(fit) == 0 {
 		return nil, runner.Refusing("there is no replica that could take over (%s)", strings.Join(reasons, "; ")).
-			Next("see `patronictl list`")
+			Next("see `pgrun status`")
 	}
 	return s.bestCandidates(fit, snapshot, open), nil
 }

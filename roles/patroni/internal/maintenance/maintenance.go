@@ -151,7 +151,7 @@ func (w Work) checkWritable(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, w.Probe(t).Everywhere(0, func(failed []string) error {
 		return modules.Hint(health.Refuse(failed),
 			"run site.yml: it starts HAProxy, creates the role %s and allows it to log in; if that does not help, "+
-				"see the statistics page of HAProxy and `patronictl list`", postgres.Probe)
+				"see the statistics page of HAProxy and `pgrun status`", postgres.Probe)
 	}))
 }
 
@@ -274,7 +274,7 @@ func WhereToLook(why string) string {
 		list = append(list, "check the network between the balancer and the members (a firewall), and the balancer itself")
 	}
 	if len(list) == 0 {
-		list = append(list, "see the statistics page of that balancer and `patronictl list`")
+		list = append(list, "see the statistics page of that balancer and `pgrun status`")
 	}
 	return strings.Join(list, "; ")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -73,7 +74,7 @@ func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error 
 		}})
 		if err == nil && len(unreachable) > 0 && !t.Check {
 			t.Warn("the change was not confirmed by %s, because the REST API there does not respond: if Patroni is running "+
-				"there, it reads the change when it reaches etcd; see `patronictl list`", strings.Join(unreachable, ", "))
+				"there, it reads the change when it reaches etcd; see `pgrun status`", strings.Join(unreachable, ", "))
 		}
 		return err
 	}
@@ -93,8 +94,5 @@ func (w Work) checkResumable(ctx context.Context, o *runner.Observer) error {
 		return nil
 	}
 	return runner.Refusing("%s; Patroni would fail over as soon as it is resumed", refused).
-		Next("start the leader first, or let a replica take over: %s", ResumeByForce)
+		Next("start the leader first, or let a replica take over: %s", health.ResumeByForce)
 }
-
-// ResumeByForce is the command that ends a pause in which the leader was lost.
-const ResumeByForce = "`pgrun resume.yml -e force=true`"

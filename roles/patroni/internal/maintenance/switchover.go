@@ -41,7 +41,7 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 		return "it is the leader", nil
 	case leader == "":
 		return "", runner.Refusing("there is no leader that could hand over").
-			Next("see `patronictl list`")
+			Next("see `pgrun status`")
 	case slices.Contains(o.LeftOut, leader):
 		return "", runner.Refuse("%s is the leader but is not in this run (--limit), and a switchover must run on the leader",
 			leader)

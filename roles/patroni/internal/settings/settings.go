@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -233,9 +234,9 @@ func (w Wanted) warnOfUnmanagedKeys(t *runner.Target, wanted Map, live map[strin
 			return
 		}
 		name, advice := strings.Join(path, "."),
-			"pgrun has no option for that setting, and leaves it unchanged; `patronictl edit-config` removes it"
+			"pgrun has no option for that setting, and leaves it unchanged; "+editConfig+" removes it"
 		if strings.HasPrefix(name, "postgresql.parameters.") {
-			advice = "add it to postgres.parameters, or remove it with `patronictl edit-config`"
+			advice = "add it to postgres.parameters, or remove it with " + editConfig
 		}
 		if path[0] == member.SlotsKey {
 			advice = "add it to patroni.slots; to drop the slot, add it with \"state: absent\""
@@ -254,3 +255,5 @@ func (s Map) markRemoved(path []string) {
 	}
 	s[path[0]] = nil
 }
+
+const editConfig = "`" + health.Patronictl + " edit-config`"

@@ -141,7 +141,7 @@ func waitForPropagation(
 	}
 	for _, name := range p.silent {
 		t.Warn("the REST API of %s does not respond: pgrun cannot tell whether that member needs a restart for %s; see "+
-			"`patronictl list` when it responds", name, strings.Join(restart, ", "))
+			"`pgrun status` when it responds", name, strings.Join(restart, ", "))
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status ru
 	if leader, on := Leader(members); on > 0 && newestTimeline(info) > on {
 		status.Faults = []string{fmt.Sprintf("the archive has timeline %d, but the leader %s is on timeline %d: another "+
 			"server was promoted. A member that starts follows the newest timeline and fails, so do not restart any member "+
-			"yet. To fix this, run `patronictl -c /etc/patroni/config.yml switchover` as root on %[2]s, which starts a newer "+
+			"yet. To fix this, run `sudo patronictl -c /etc/patroni/config.yml switchover` on %[2]s, which starts a newer "+
 			"timeline. If no replica is left to take over, move the timeline aside: %08[1]X* in pg_wal on the database "+
 			"hosts, and in archive/%[4]s of the repository",
 			newestTimeline(info), leader, on, o.Cluster)}
@@ -135,4 +135,50 @@ func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.T
 		}
 	}
 	return faults
+}
+
+// findStopFiles reports the files that `pgbackrest stop` leaves. The WAL of an idle cluster would reveal them late.
+func (h Host) findStopFiles(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+	for _, stop := range []struct{ file, option string }{{"all", ""}, {o.Cluster, " --stanza=" + o.Cluster}} {
+		path := h.Locks + "/" + stop.file + ".stop"
+		file, err := modules.Lookup(ctx, o, path)
+		if err != nil {
+			return status, err
+		}
+		if file == nil {
+			continue
+		}
+		status.AddFindings(runner.Finding{
+			Layer: runner.LayerArchive, Kind: runner.FaultCause,
+			Broken: o.Host.In(runner.Backups) || rest.Of(o.Host).TakesWrites(ctx, o),
+			Text: fmt.Sprintf("somebody stopped pgBackRest on %s (stop file %s), so it archives no WAL and takes no "+
+				"backup: when the work is done, run `sudo -u %s pgbackrest --config=%s%s start` on %[1]s, then run site.yml",
+				o.Host.Name, path, h.User, repo.Of(o.View).Config(), stop.option),
+		})
+	}
+	return status, nil
+}
+
+// unusableRepository classifies a fault that keeps WAL from reaching a repository.
+func unusableRepository() runner.Finding {
+	return runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true}
+}
+
+// findFilesOfRoot reports what somebody left in the repository by running pgBackRest as root, or by copying files.
+func (h Host) findFilesOfRoot(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+	for _, dir := range h.StanzaDirs {
+		names, _ := o.ReadDir(ctx, dir) // another check reports a repository that is gone
+		for _, name := range append(names, "") {
+			file, _ := o.Lstat(ctx, dir+"/"+name)
+			if file == nil || file.Owner != "root" || file.Group != "root" || file.Mode&0o006 != 0 {
+				continue
+			}
+			f := unusableRepository()
+			f.Broken = false // the archiver shows whether this file matters
+			status.AddFindings(f.With(fmt.Sprintf("%s/%s belongs to root, so pgBackRest cannot use it: run `sudo chown -R "+
+				"%s: %[1]s` on %[4]s, then run site.yml", dir, name, h.User, o.Host.Name)))
+			break
+		}
+	}
+	return status, nil
 }

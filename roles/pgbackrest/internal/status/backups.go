@@ -93,7 +93,7 @@ func (h Host) Well(ctx context.Context, o *runner.Observer) error {
 	}
 	for _, p := range h.Filled {
 		if err := info.Of(p.Number).Err(); err != nil {
-			return fmt.Errorf("%s: %w", p, err)
+			return unusableRepository().Wrap(fmt.Errorf("%s: %w", p, err))
 		}
 		last, there := info.Last(p.Number)
 		switch {
@@ -114,7 +114,7 @@ func (h Host) Well(ctx context.Context, o *runner.Observer) error {
 func (p Repository) noBackupError(ctx context.Context, o *runner.Observer, state repo.State) error {
 	if state.Empty() {
 		if err := p.RefuseGone(ctx, o); err != nil {
-			return err
+			return unusableRepository().Wrap(err)
 		}
 	}
 	return fmt.Errorf("%s has no backup yet: run site.yml, or backup.yml", p)

@@ -4,7 +4,6 @@ package status
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -26,6 +25,9 @@ type Host struct {
 	Trial        string       // the base name of the restore test's units, or "" if it is not scheduled
 	Report       string       // the report file of the last restore test
 	Dropped      string       // the file that records dropped WAL
+	Locks        string       // pgBackRest's lock-path
+	User         string       // who runs pgBackRest
+	StanzaDirs   []string     // the cluster's directories in this host's repository
 	Copy         Copy
 }
 
@@ -56,6 +58,7 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 		return true,
 			h.Well(ctx, o)
 	})
+	s.Fault.Layer = runner.LayerArchive
 	s.Facts, s.Left = startQuery(ctx, all, h.backupFacts), startQuery(ctx, all, h.scheduleFaults)
 	s.Well = func(ctx context.Context, o *runner.Observer) error {
 		_, err := health(ctx, o)
@@ -65,6 +68,8 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 		answer query[runner.Status]
 		minor  bool // hide this part's faults and error if an earlier part failed, which may be the cause
 	}{
+		{answer: startQuery(ctx, all, h.findStopFiles)},
+		{answer: startQuery(ctx, all, h.findFilesOfRoot)},
 		{answer: startQuery(ctx, all, h.serviceQuery(s))},
 		{answer: startQuery(ctx, all, restoreLeftovers)},
 		{answer: startQuery(ctx, all, h.Copy.readStatus)},
@@ -77,8 +82,12 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 	for _, part := range parts {
 		result, err := part.answer(ctx, o)
 		status.Facts = append(status.Facts, result.Facts...)
-		if len(result.Causes) > 0 { // report only the cause: advice for other faults could destroy the only copy of the data
-			return runner.Status{Facts: status.Facts, Causes: result.Causes}, nil
+		status.Causes = append(status.Causes, result.Causes...)
+		status.Findings = append(status.Findings, result.Findings...)
+		// Report only the cause: advice for other faults could destroy the only copy of the data.
+		if len(result.Causes) > 0 && part.minor {
+			status.Faults = nil
+			return status, nil
 		}
 		if failed == nil || !part.minor {
 			status.Faults, failed = append(status.Faults, result.Faults...), errors.Join(failed, err)
@@ -104,8 +113,7 @@ func startQuery[T any](ctx context.Context, all *queryGroup, run query[T]) query
 // to this host.
 func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 	if h.Served {
-		actions := service.Actions(func(*runner.View) service.Service { return s })
-		return actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == "status" })].Show
+		return s.Status
 	}
 	return func(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 		version, err := apt.InstalledVersion(ctx, o, "pgbackrest")
@@ -113,7 +121,10 @@ func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 			return status, err
 		}
 		if version == "" {
-			return runner.Status{Faults: []string{"pgBackRest is not installed: run site.yml"}}, nil
+			status.AddFindings(runner.Finding{
+				Layer: runner.LayerArchive, Kind: runner.FaultNotInstalled, Text: "pgBackRest is not installed: run site.yml",
+			})
+			return status, nil
 		}
 		if status.Facts, err = s.Facts(ctx, o); err != nil {
 			return status, err

@@ -1,0 +1,138 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// quotaBytes returns the size limit of the database.
+func (m *member) quotaBytes() int64 { return int64(m.QuotaMB) << 20 }
+
+// hasRoom reports whether a database is well below a quota.
+func hasRoom(size, quota int64) bool { return size <= quota/5*4 }
+
+// quotaFindings reports a database that has reached its quota or is close to it.
+func (m *member) quotaFindings(s api.Status) []runner.Finding {
+	advice := fmt.Sprintf("raise etcd.quota_mb to %d, then run site.yml; or delete the keys that fill it, compact and "+
+		"defragment etcd, and do the same with the present quota; see `sudo %s get --prefix --keys-only /` there",
+		2*max(int64(m.QuotaMB), s.Size>>20), api.Ctl(m.me.Client))
+	const text = "etcd is full (alarm NOSPACE) and rejects writes, so no replica could take over: "
+	full := runner.Finding{Layer: runner.LayerEtcd, Kind: runner.FaultCause, Broken: true}
+	switch room := hasRoom(s.Size, m.quotaBytes()); {
+	case s.IsFull() && room:
+		return []runner.Finding{full.With(text + "run site.yml, which applies etcd.quota_mb and disarms the alarm")}
+	case s.IsFull():
+		full.Certain = true
+		return []runner.Finding{full.With(text + advice)}
+	case !room:
+		return []runner.Finding{{Text: fmt.Sprintf("etcd has used %d %% of its quota (etcd.quota_mb), and rejects writes "+
+			"once it is full: %s", s.Size*100/m.quotaBytes(), advice)}}
+	}
+	return nil
+}
+
+// relieveFullDatabase applies a raised quota to an etcd that is full, and disarms the alarm.
+//
+// The action "restart" cannot do that: the maintenance lock is a key, and a full etcd stores none. So the members go in
+// the order of their names. Each one restarts only after those before it are back with room, and so have finished.
+func (m *member) relieveFullDatabase(ctx context.Context, t *runner.Target, s api.Status) error {
+	if !s.IsFull() {
+		return nil
+	}
+	if !hasRoom(s.Size, m.quotaBytes()) {
+		return runner.Refuse("%s", m.quotaFindings(s)[0].Text)
+	}
+	running, err := m.localClient(t.Get).Quota(ctx)
+	if err != nil {
+		return err
+	}
+	if !hasRoom(s.Size, running) {
+		if err := m.restartWithQuota(ctx, t); err != nil {
+			return err
+		}
+	}
+	everyMember := func(string) bool { return true }
+	return t.Ensure(ctx, m.untilRoom(t, "all members have room", everyMember),
+		modules.Always("etcd's alarm NOSPACE", modules.Change{Summary: "disarmed", Apply: m.disarmNoSpace}))
+}
+
+func (m *member) restartWithQuota(ctx context.Context, t *runner.Target) error {
+	const why = "it is full, and etcd.quota_mb was raised"
+	if t.NoRestart {
+		return runner.Refusing("etcd needs a restart: %s", why).Next("run `pgrun site.yml` without --no-restart")
+	}
+	t.Plan(0, "etcd restarts: %s", why)
+	isEarlier := func(name string) bool { return name < m.me.Name }
+	if err := t.Ensure(ctx, m.untilRoom(t, "the members before this one have room", isEarlier)); err != nil {
+		return err
+	}
+	return m.restartMember(ctx, t, modules.Restart{Service: m.serviceSpec().Running(), Why: why})
+}
+
+// untilRoom waits until all members are healthy, and the selected ones run with a quota that leaves them room.
+func (m *member) untilRoom(t *runner.Target, step string, selected func(name string) bool) modules.Until {
+	return modules.Until{Name: step, Met: func(ctx context.Context, r modules.Reader) (string, error) {
+		// In this order: a member that has room does not restart after it was seen healthy.
+		full, err := m.listFullMembers(ctx, r, selected)
+		if err != nil {
+			return "", err
+		}
+		if slices.ContainsFunc(t.Unreached(t.Group(Name)), func(name string) bool { return slices.Contains(full, name) }) {
+			return "", runner.Refusing("etcd is still full on %s", strings.Join(full, ", ")).
+				Next("run `pgrun site.yml` with all etcd hosts")
+		}
+		if len(full) > 0 {
+			return "etcd is still full on " + strings.Join(full, ", "), nil
+		}
+		c, err := m.inspectCluster(ctx, r.Get)
+		if err != nil {
+			return "", err
+		}
+		if healthy, all := len(c.healthyVoters()), len(c.voters()); healthy < all {
+			return fmt.Sprintf("only %d of %d etcd members are healthy", healthy, all), nil
+		}
+		return "", nil
+	}}
+}
+
+func (m *member) listFullMembers(ctx context.Context, r modules.Reader, selected func(string) bool) ([]string, error) {
+	var full []string
+	for _, other := range m.members {
+		if !selected(other.Name) {
+			continue
+		}
+		etcd := api.New(r.Get, other.Client)
+		s, err := etcd.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		quota, err := etcd.Quota(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !hasRoom(s.Size, quota) {
+			full = append(full, other.Name)
+		}
+	}
+	return full, nil
+}
+
+func (m *member) disarmNoSpace(ctx context.Context, h modules.Host) error {
+	etcd := m.localClient(h.Send)
+	_, listed, err := etcd.Members(ctx)
+	if err != nil {
+		return err
+	}
+	for _, l := range listed {
+		if err := etcd.DisarmNoSpace(ctx, l.ID); err != nil {
+			return fmt.Errorf("cannot disarm the alarm of %s: %w", nameOf(l), err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,64 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/etcd/founding"
+	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// electionTime is how long members may take to agree on a leader again.
+const electionTime = 20 * time.Second
+
+// findCauses returns why a running member does not work.
+func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy error) ([]runner.Finding, error) {
+	etcd := m.localClient(o.Get)
+	etcd.Deadline = api.ShortDeadline
+	s, silent := etcd.Status(ctx)
+	findings := m.quotaFindings(s)
+	if unhealthy == nil || s.IsFull() {
+		return findings, nil
+	}
+	others := founding.Gather(ctx, o.Get, o.Cluster, m.otherMembers())
+	var targets []reach.Target
+	for _, p := range o.Group(Name) {
+		targets = append(targets, reach.PortsOf(o.View, Name, len(others[p.Name].Listed) > 0, p)...)
+	}
+	findings = append(findings, reach.Probe(ctx, o, targets...)...)
+	if s.Leader == 0 {
+		findings = append(findings, m.explainNoLeader(o, others)...)
+	}
+	return findings, silent
+}
+
+// explainNoLeader returns why this member has no leader: it is cut off from a quorum, or there is none.
+func (m *member) explainNoLeader(o *runner.Observer, others map[string]founding.Evidence) []runner.Finding {
+	var states, silent []string
+	for _, other := range m.otherMembers() {
+		e := others[other.Name]
+		if e.Condition == founding.Healthy {
+			return []runner.Finding{{Layer: runner.LayerEtcd, Settles: electionTime, Text: fmt.Sprintf("etcd on %s is not "+
+				"part of the quorum that the other members have: see `sudo journalctl -u etcd` there. If its data is an old "+
+				"copy (a disk restored from an image), stop etcd, move %s away and run site.yml, which re-adds the member",
+				m.me.Name, m.data)}}
+		}
+		if states = append(states, other.Name+" "+e.String()); len(e.Listed) == 0 {
+			silent = append(silent, other.Name)
+		}
+	}
+	if len(states) == 0 {
+		states = []string{"the inventory has no other member"}
+	}
+	lost := slices.DeleteFunc(slices.Clone(silent), func(name string) bool { return !slices.Contains(o.Failed, name) })
+	return []runner.Finding{{
+		Layer: runner.LayerEtcd, Broken: true, Certain: 2*len(lost) >= len(m.members), Settles: electionTime, Hosts: silent,
+		Text: fmt.Sprintf("etcd has no quorum (%s): start the missing hosts, then run site.yml; or, if they are lost for "+
+			"good, run `pgrun recover-quorum.yml -e consent=%s`", strings.Join(states, "; "), o.Cluster),
+	}}
+}

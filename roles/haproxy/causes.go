@@ -1,0 +1,47 @@
+package haproxy
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// noWriterFault classifies a balancer that does not send writes to exactly one server.
+func noWriterFault(v *runner.View) runner.Finding {
+	return runner.Finding{
+		Layer: runner.LayerClients, Broken: true, Settles: time.Minute,
+		Hosts: append(runner.Names(v.Group("postgres")), v.Host.Name),
+	}
+}
+
+// findBlockedPorts probes the ports of the health checks if there is no server for writes. Otherwise it probes the port
+// to which writes go, which the checks do not use.
+func (r *Role) findBlockedPorts(ctx context.Context, o *runner.Observer, unhealthy error) ([]runner.Finding, error) {
+	members := o.Group("postgres")
+	if unhealthy != nil {
+		return reach.Probe(ctx, o, reach.PortsOf(o.View, "patroni", false, members...)...), nil
+	}
+	text, err := r.fetchStats(ctx, o.Reader, "/;csv")
+	if err != nil {
+		return nil, err
+	}
+	states, err := serverStates(text, writes)
+	if err != nil {
+		return nil, err
+	}
+	var targets []reach.Target
+	for _, p := range members {
+		endpoint, known := p.Door(runner.DoorServer)
+		if known && slices.ContainsFunc(states, func(s serverState) bool { return s.server == p.Name && s.isUp() }) {
+			targets = append(targets, reach.Target{Peer: p, Port: runner.Port{Number: endpoint.Port, What: "the leader"}})
+		}
+	}
+	findings := reach.Probe(ctx, o, targets...)
+	for i := range findings {
+		findings[i].Broken = true
+	}
+	return findings, nil
+}

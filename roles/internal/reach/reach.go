@@ -1,0 +1,94 @@
+// Package reach finds the ports of other hosts that this host needs and cannot connect to. A status calls it to explain
+// a symptom, since services may log each probe.
+package reach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// timeout allows for one lost SYN.
+const timeout = 2 * time.Second
+
+// Target is a port of another host.
+type Target struct {
+	Peer runner.Peer
+	Port runner.Port
+	// Listens is set if the service is known to run, so that only the network can refuse a connection.
+	Listens bool
+}
+
+// PortsOf returns the TCP ports that a role has on other hosts, and that this host must be able to reach.
+func PortsOf(v *runner.View, role string, listens bool, peers ...runner.Peer) []Target {
+	var targets []Target
+	for _, p := range peers {
+		for _, c := range p.Claims {
+			for _, port := range c.Ports {
+				if c.Role == role && c.Guest == "" && p.Name != v.Host.Name && isOpenTo(port, v.Host) {
+					targets = append(targets, Target{Peer: p, Port: port, Listens: listens})
+				}
+			}
+		}
+	}
+	return targets
+}
+
+func isOpenTo(port runner.Port, host runner.Peer) bool {
+	return port.Protocol == "" && (slices.Contains(port.Groups, "all") || slices.ContainsFunc(port.Groups, host.In))
+}
+
+// Probe returns a finding for each target that accepts no connection.
+func Probe(ctx context.Context, o *runner.Observer, targets ...Target) []runner.Finding {
+	findings := make([]runner.Finding, len(targets))
+	var group sync.WaitGroup
+	for i, target := range targets {
+		group.Go(func() { findings[i] = target.probe(ctx, o) })
+	}
+	group.Wait()
+	return slices.DeleteFunc(findings, func(f runner.Finding) bool { return f.Text == "" })
+}
+
+func (t Target) probe(ctx context.Context, o *runner.Observer) runner.Finding {
+	err := connectTo(ctx, o, t.Peer, t.Port)
+	refused := errors.Is(err, syscall.ECONNREFUSED)
+	if !refused && !modules.HostGone(err) {
+		return runner.Finding{}
+	}
+	f := runner.Finding{Layer: runner.LayerNetwork, Kind: runner.FaultNoConnection, Hosts: []string{t.Peer.Name}}
+	var why string
+	switch {
+	case t.Listens || !refused && t.isHostUp(ctx, o):
+		why, f.Certain = "the host is up, so a firewall blocks the port: open the port", true
+	case refused:
+		why, f.Settles = "the connection is refused: if the service runs, open the port", 15*time.Second
+	default:
+		why = "the host does not respond: if it is up, check the network, and open the port"
+	}
+	return f.With(fmt.Sprintf("%s cannot connect to port %d of %s (%s); %s in the firewalls of both hosts and between "+
+		"them; see `sudo nft list ruleset` on %[3]s", o.Host.Name, t.Port.Number, t.Peer.Name, t.Port.What, why))
+}
+
+// isHostUp reports whether the target's host responds on the port of another service.
+func (t Target) isHostUp(ctx context.Context, o *runner.Observer) bool {
+	for _, port := range t.Peer.Ports() {
+		if port.Unit != t.Port.Unit && isOpenTo(port, o.Host) {
+			return connectTo(ctx, o, t.Peer, port) == nil
+		}
+	}
+	return false
+}
+
+func connectTo(ctx context.Context, r modules.Reader, p runner.Peer, port runner.Port) error {
+	address := netip.AddrPortFrom(p.Address, uint16(port.Number))
+	_, err := r.Get(ctx, modules.Request{URL: "tcp://" + address.String(), Deadline: timeout})
+	return err
+}

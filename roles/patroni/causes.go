@@ -1,0 +1,133 @@
+package patroni
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/roles/patroni/founding"
+	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// ownFault classifies a fault that keeps this host's Patroni or PostgreSQL from running. It is not Certain: the logs
+// may be older than a repair, so waits leave that decision to memberwatch.Watch.
+func ownFault(kind runner.FaultKind) runner.Finding {
+	return runner.Finding{Layer: runner.LayerDatabase, Kind: kind, Broken: true, Settles: health.CatchUpTime}
+}
+
+// findClusterCauses returns the causes that lie outside this member: blocked ports, and data that all members lost.
+func (r *Role) findClusterCauses(
+	ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot,
+) []runner.Finding {
+	cluster := snapshot.Clusters[o.Host.Name]
+	streams := slices.ContainsFunc(snapshot.Senders(), func(s rest.Sender) bool { return s.Name == o.Host.Name })
+	var targets []reach.Target
+	for _, p := range o.Group("postgres") {
+		_, noEtcd := errors.AsType[*rest.NoEtcdError](snapshot.Silent[p.Name])
+		switch {
+		case noEtcd && p.Name == o.Host.Name:
+			targets = append(targets, reach.PortsOf(o.View, "etcd", false, o.Group("etcd")...)...)
+		case noEtcd:
+		case snapshot.Silent[p.Name] != nil:
+			targets = append(targets, reach.PortsOf(o.View, Name, false, p)...)
+		case p.Name == cluster.Leader() && snapshot.Nodes[p.Name].Up() && !streams && !node.HoldsLock():
+			targets = append(targets, reach.PortsOf(o.View, postgres.Name, true, p)...)
+		}
+	}
+	guard := founding.Guard{Namespace: r.Namespace}
+	return append(reach.Probe(ctx, o, targets...), guard.FindLostData(ctx, o, member.Paths(o.View).Data, snapshot)...)
+}
+
+// findEtcdCauses returns why this host cannot read etcd.
+func findEtcdCauses(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+	members := o.Group("etcd")
+	if o.AllLeft(members) {
+		status.AddFindings(runner.Finding{Text: "etcd cannot be read, and all of its hosts have failed", Certain: true})
+	}
+	status.AddFindings(reach.Probe(ctx, o, reach.PortsOf(o.View, "etcd", false, members...)...)...)
+	return status, nil
+}
+
+// explainFailure returns why this member is not running or not streaming. All members see the fault, but only the
+// failed member has the logs that explain it.
+func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot) []runner.Finding {
+	cluster := snapshot.Clusters[o.Host.Name]
+	own, known := cluster.Member(o.Host.Name)
+	leader := snapshot.Nodes[cluster.Leader()]
+	var findings []runner.Finding
+	switch {
+	case !node.Up():
+		findings = explainStoppedServer(ctx, o, node, leader)
+	case known && !node.HoldsLock() && !own.Streams(snapshot.Senders()):
+		findings = explainNoStream(ctx, o, cluster.Leader())
+	default:
+		return nil
+	}
+	if len(findings) > 0 || cluster.Leader() == "" {
+		return findings
+	}
+	return []runner.Finding{{Text: o.Host.Name + " has logged no persistent failure: wait, or see " +
+		"`sudo journalctl -u patroni` and the server's log there"}}
+}
+
+var (
+	// damagedData matches the messages of a server whose files are missing, corrupt or from another history.
+	damagedData = regexp.MustCompile(`could not locate (a valid|required) checkpoint|incorrect checksum|invalid page|` +
+		`could not (open|read) (file|directory) "(global|base|pg_\w+)[/"].*No such file|is not a valid data directory|` +
+		`required WAL directory|not a child of this server's history|not in this server's history|identifier differs`)
+	// rejectedLogin matches the leader's reasons for rejecting a replica.
+	rejectedLogin = regexp.MustCompile(`password authentication failed|no password supplied|pg_hba.conf|` +
+		`not permitted to log in|to start (WAL sender|walsender)|role ".*" does not exist`)
+)
+
+func reinitAdvice(host string) string {
+	return "reinitialize it from the leader: run `pgrun reinit.yml -e host=" + host + "`"
+}
+
+func explainStoppedServer(ctx context.Context, o *runner.Observer, node, leader rest.Node) []runner.Finding {
+	f := ownFault(runner.FaultCause)
+	if node.Pause && leader.Up() && !node.Copies() && node.State != "starting" {
+		f.Certain, f.Settles = true, 0
+		return []runner.Finding{f.With(fmt.Sprintf("PostgreSQL of %s is stopped, and Patroni does not start it while it "+
+			"is paused: find out who paused it and why, then run `pgrun resume.yml`", o.Host.Name))}
+	}
+	cause := member.Logs(o.View).WhyDown(ctx, o, node)
+	if cause == nil {
+		return nil
+	}
+	if leader.Up() && strings.Contains(cause.Error(), "postgresql.base.conf") { // which site.yml does not write
+		return []runner.Finding{f.With(cause.Error() + ": copy that file from the leader, or " + reinitAdvice(o.Host.Name))}
+	}
+	if leader.Up() && damagedData.MatchString(cause.Error()) {
+		return []runner.Finding{f.With(cause.Error() + ": " + reinitAdvice(o.Host.Name))}
+	}
+	return f.Each(formatCauses(cause))
+}
+
+func explainNoStream(ctx context.Context, o *runner.Observer, leader string) []runner.Finding {
+	f := ownFault(runner.FaultCause)
+	f.Layer = runner.LayerReplication
+	logged, cause := member.Logs(o.View).WhyNoStream(ctx, o)
+	if len(logged) == 0 {
+		return f.Each(formatCauses(cause))
+	}
+	f.Hosts = []string{o.Host.Name, leader}
+	text := "PostgreSQL of " + o.Host.Name + " recently logged: " + strings.Join(logged, "; ") + ": "
+	switch {
+	case rejectedLogin.MatchString(text):
+		text += "run site.yml, which sets the replication role, its password and pg_hba.conf on all members"
+	case damagedData.MatchString(text):
+		text += "if this persists, " + reinitAdvice(o.Host.Name)
+	default:
+		text, f.Kind = text+"if this persists, fix the cause", runner.FaultSymptom
+	}
+	return []runner.Finding{f.With(text)}
+}

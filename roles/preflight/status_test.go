@@ -1,0 +1,25 @@
+package preflight
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+func TestStatusOfADiskWithFreeSpace(t *testing.T) {
+	for _, c := range []struct{ inodes, options, want string }{
+		{"100%", "rw", "has run out of inodes"},
+		{"5%", "ro,relatime", "is mounted read-only"},
+		{"-", "rw,errors=remount-ro", "[] <nil>"},
+	} {
+		h, in := healthyHost(), inventory(trixieFacts())
+		h.Answer(func(run modules.Command) (string, error) { return df(run, roomy, c.inodes+" /"), nil }, "df")
+		h.Put("/proc/self/mounts", "/dev/sda1 / ext4 "+c.options+" 0 0\n")
+		s, err := in.Action(t, "db1", Name, "status").Show(t.Context(), in.Observer(t, "db1", Name, h))
+		if got := fmt.Sprint(s.Causes, err); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
