@@ -1,0 +1,24 @@
+//go:build integration
+
+package broken
+
+import (
+	"testing"
+
+	"github.com/pgrun/pgrun/integration/internal/brokenlab"
+)
+
+func TestBrokenDisksAndEtcd(t *testing.T) {
+	t.Parallel()
+	brokenlab.Check(t, brokenlab.Start(t, "broken-disks"), brokenlab.Shares()[0])
+}
+
+func TestBrokenBackupsAndClients(t *testing.T) {
+	t.Parallel()
+	brokenlab.Check(t, brokenlab.Start(t, "broken-backups"), brokenlab.Shares()[1])
+}
+
+func TestBrokenMembers(t *testing.T) {
+	t.Parallel()
+	brokenlab.Check(t, brokenlab.Start(t, "broken-members"), brokenlab.Shares()[2])
+}
