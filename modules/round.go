@@ -25,6 +25,20 @@ func WithRound(ctx context.Context) context.Context {
 	return context.WithValue(ctx, roundKey{}, &round{})
 }
 
+// ContinueRound is like WithRound, but shares the round of an earlier context if that round has not ended.
+func ContinueRound(ctx, earlier context.Context) context.Context {
+	r, _ := earlier.Value(roundKey{}).(*round)
+	if r == nil {
+		return WithRound(ctx)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.over {
+		return WithRound(ctx)
+	}
+	return context.WithValue(ctx, roundKey{}, r)
+}
+
 // EndRound discards the cache that [WithRound] added to ctx, if any, and closes the cached connections.
 func EndRound(ctx context.Context) {
 	r, _ := ctx.Value(roundKey{}).(*round)

@@ -160,6 +160,7 @@ func (r *run) startStatusRun(ctx context.Context, ended diagnosis.Run) *statusRu
 	s.inspects = true
 	var others []string
 	r.mu.Lock()
+	s.quiet = r.quiet
 	for _, host := range s.plan.Hosts {
 		switch l, lost := r.links[host], r.unreachable[host]; {
 		case lost != nil: // another attempt would only time out again

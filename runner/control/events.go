@@ -49,6 +49,7 @@ func (r *run) countStep(host string, e runner.Event) {
 	switch e.State {
 	case runner.Changed:
 		counts.Changed++
+		r.quiet = false
 	case runner.Unchanged:
 		counts.Unchanged++
 	case runner.Skipped:

@@ -214,7 +214,7 @@ func (p *Plan) limitFlag(clusters ...string) string {
 func (r *run) withClusterState(host string, request wire.Request) wire.Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	request.Parked = r.parked[r.plan.Cluster(host)]
+	request.Parked, request.Quiet = r.parked[r.plan.Cluster(host)], r.quiet
 	if partner := r.plan.fleet.partners[r.plan.Cluster(host)]; partner != "" {
 		request.Partner = r.sides[partner]
 	}

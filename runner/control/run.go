@@ -33,6 +33,7 @@ type run struct {
 	parked       map[string]wire.Parked // by cluster
 	sides        map[string]runner.Side // by cluster; only clusters that accept writes and whose partner is in the run
 	stopped      bool
+	quiet        bool     // the run only applies roles, and has had nothing to do so far
 	endRequested bool     // a step has asked for the run to end after its play
 	gone         []string // unreachable hosts that the run continues without
 
@@ -97,6 +98,10 @@ func (r *run) executePlan(ctx context.Context) {
 		r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
 		return
 	}
+	r.mu.Lock()
+	r.quiet = len(r.plan.applies) > 0 && len(r.plan.tasked) == 0 &&
+		!r.plan.hasScope(runner.AllHosts|runner.OneCluster|runner.BothSides)
+	r.mu.Unlock()
 	r.guardSplitBrain(ctx)
 	r.guardProcedures(ctx)
 	plays := slices.DeleteFunc(slices.Clone(r.plan.Plays), func(p PlannedPlay) bool {

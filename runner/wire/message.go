@@ -26,6 +26,9 @@ type Request struct {
 	// Inspect, with Show, is a read-only setup that is used in place of the run's. The host then reports only faults.
 	Inspect *Setup `json:"inspect,omitempty"`
 
+	// Quiet may accompany any work. It is set while no host has changed anything, so reads need not be repeated.
+	Quiet bool `json:"quiet,omitempty"`
+
 	Relay  *Relay `json:"relay,omitempty"` // answered by Done, with the file as the body
 	Parked Parked `json:"parked,omitzero"` // sent with every work request
 

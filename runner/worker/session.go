@@ -25,6 +25,7 @@ type session struct {
 	box          *outbox
 	engine       *engine.Engine
 	answers      answers
+	round        sharedRound
 	tasks        *run.Runner                 // nil until the first task
 	statusChecks map[actionName]*statusCheck // status checks that were started in advance
 
@@ -58,6 +59,7 @@ func newSession(w Worker, box *outbox) *session {
 }
 
 func (s *session) close() {
+	s.round.end()
 	s.recordRun()
 	if s.lock != nil {
 		_ = s.lock.Close()
@@ -68,9 +70,12 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 	ctx = runner.WithBegan(ctx, s.began)
 	s.setParked(r.Parked)
 	s.partner = r.Partner
-	if !r.Tasks {
-		ctx = modules.WithRound(ctx)
-		defer modules.EndRound(ctx)
+	if r.Tasks {
+		s.round.end()
+	} else {
+		var done func()
+		ctx, done = s.round.begin(ctx, r.Quiet)
+		defer done()
 	}
 	switch {
 	case r.Peers != nil:
