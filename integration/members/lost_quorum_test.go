@@ -52,6 +52,7 @@ func quorumInventory(etcd, databases string) string {
   vars:
     cluster: {name: orders}
     pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, members: true}
+    haproxy: {statistics_password: !file secrets/statistics}
     patroni:
       superuser_password: !file secrets/superuser
       replication_password: !file secrets/replication
