@@ -23,11 +23,11 @@ func TestLostQuorum(t *testing.T) {
 		Hosts: []string{"db1", "db2", "db3", "db4", "db5", "vote1", "vote2", "lb1"}})}
 	harness.Must(t, q.Describe(t.Context(), harness.Binary(t), quorumInventory("db1 db2 db3 vote1 vote2", "db1 db2 db3")))
 	q.Site(t).Want(t, 0)
-	_ = t.Run("an asynchronous replica and two of five etcd members survive", q.loseLeaderAndSyncReplica) &&
-		t.Run("the leader survives alone and reboots", q.loseAllButTheLeader) &&
-		t.Run("the lost hosts come back", q.bringBackLostHosts) &&
-		t.Run("a host is renamed", q.renameHost) &&
-		t.Run("a dedicated etcd host and two replicas survive", q.loseLeaderAndEtcdData)
+	q.loseLeaderAndSyncReplica(t)
+	q.loseAllButTheLeader(t)
+	q.bringBackLostHosts(t)
+	q.renameHost(t)
+	q.loseLeaderAndEtcdData(t)
 }
 
 type quorumLab struct {
@@ -71,10 +71,13 @@ func (q *quorumLab) setMembers(t *testing.T, etcd, databases string) {
 	harness.WriteFile(t, q.Inventory(), q.Here(quorumInventory(etcd, databases)))
 }
 
-func (q *quorumLab) run(t *testing.T, args ...string) harness.Result {
+func (q *quorumLab) run(t *testing.T, code int, args ...string) harness.Result {
 	t.Helper()
 	r := harness.Run(t, append(args, "-i", q.Inventory())...)
-	t.Logf("%s: exit %d after %.0f s\n%s", args, r.Code, r.Took.Seconds(), harness.Tail(r.Stdout+r.Stderr, 2500))
+	t.Logf("%s: exit %d after %.0f s\n%s", args, r.Code, r.Took.Seconds(), harness.Tail(r.Stdout+r.Stderr, 4000))
+	if r.Code != code {
+		t.Errorf("%s has exited with %d, want %d", args, r.Code, code)
+	}
 	return r
 }
 
@@ -101,9 +104,9 @@ func (q *quorumLab) powerOff(t *testing.T, names ...string) {
 
 func (q *quorumLab) wantNoChange(t *testing.T, code int, args ...string) harness.Result {
 	t.Helper()
-	r := harness.Run(t, append(args, "-i", q.Inventory(), "--output", "json")...).Want(t, code)
-	if changes := r.Changes(); len(changes) > 0 {
-		t.Errorf("%s has changed %q", args, changes)
+	r := harness.Run(t, append(args, "-i", q.Inventory(), "--output", "json")...)
+	if changes := r.Changes(); len(changes) > 0 || r.Code != code {
+		t.Errorf("%s has changed %q and exited with %d:\n%s", args, changes, r.Code, harness.Tail(r.Stdout, 3000))
 	}
 	return r
 }
@@ -128,10 +131,12 @@ func (q *quorumLab) loseLeaderAndSyncReplica(t *testing.T) {
 	// Commits stop with the synchronous replica, so the other one receives all that were acknowledged.
 	q.powerOff(t, synchronous, leader.Name, "vote2")
 
-	refused := q.run(t, "remove-node.yml", "-e", "host=vote2").WantOutput(t, "etcd has no quorum")
+	refused := q.run(t, harness.ExitRefused, "remove-node.yml", "-e", "host=vote2").
+		WantOutput(t, "etcd has no quorum")
 	recovery := findAdvice(t, refused, "pgrun recover-quorum.yml")
-	q.run(t, append(recovery, "--limit", q.survivor)...).Want(t, harness.ExitBadInput)
-	q.run(t, "recover-quorum.yml", "--check").WantMentions(t, "is promoted", "may be lost", "force-new-cluster")
+	q.run(t, harness.ExitBadInput, append(recovery, "--limit", q.survivor)...)
+	q.run(t, harness.ExitWouldChange, "recover-quorum.yml", "--check").
+		WantMentions(t, "is promoted", "may be lost", "force-new-cluster")
 
 	for _, step := range []string{"force-new-cluster", "promotion"} {
 		killer := harness.Killer{Hit: map[string]bool{}, Only: step}
@@ -142,7 +147,7 @@ func (q *quorumLab) loseLeaderAndSyncReplica(t *testing.T) {
 			harness.Exec(t, q.Host(name), "flock", "--timeout", "600", "/run/pgrun/lock", "true")
 		}
 	}
-	done := q.run(t, recovery...).Want(t, 0).WantMentions(t, "may be lost", "synchronous_mode_strict is turned off")
+	done := q.run(t, 0, recovery...).WantMentions(t, "may be lost", "synchronous_mode_strict is turned off")
 	w.AwaitWrites(t, 30*time.Second)
 	if list := harness.Etcdctl(t, q.Host("vote1"), "member", "list"); strings.Count(list, ", started, ") != 2 {
 		t.Errorf("the members of etcd are:\n%s", list)
@@ -150,7 +155,7 @@ func (q *quorumLab) loseLeaderAndSyncReplica(t *testing.T) {
 	q.wantNoChange(t, 0, recovery...)
 
 	q.setMembers(t, q.survivor+" vote1 db4", q.survivor+" db4 db5")
-	q.run(t, findAdvice(t, done, "pgrun site.yml")...).Want(t, 0)
+	q.run(t, 0, findAdvice(t, done, "pgrun site.yml")...)
 	q.awaitHealthy(t)
 	w.Finish(t, "the leader and its synchronous replica are lost", 5*time.Minute)
 }
@@ -161,16 +166,16 @@ func (q *quorumLab) loseAllButTheLeader(t *testing.T) {
 	w := q.StartWriting(t, "second")
 	q.powerOff(t, "vote1", "db4")
 	q.setMembers(t, q.survivor, q.survivor)
-	refused := q.run(t, "site.yml").Want(t, harness.ExitRefused).WantOutput(t, "etcd has no quorum")
+	refused := q.run(t, harness.ExitRefused, "site.yml").WantOutput(t, "etcd has no quorum")
 	recovery := findAdvice(t, refused, "pgrun recover-quorum.yml")
 	q.wantNoChange(t, harness.ExitRefused, recovery...).WantOutput(t, q.Host("db5").Address.String()+":5432")
 
 	q.powerOff(t, "db5", q.survivor)
 	harness.Must(t, q.Host(q.survivor).PowerOn(t.Context()))
 	q.awaitSSH(t, q.survivor)
-	done := q.run(t, recovery...).Want(t, 0).WantOutput(t, "may be lost")
+	done := q.run(t, 0, recovery...).WantOutput(t, "may be lost")
 	w.AwaitWrites(t, 30*time.Second)
-	q.run(t, findAdvice(t, done, "pgrun site.yml")...).Want(t, 0)
+	q.run(t, 0, findAdvice(t, done, "pgrun site.yml")...)
 	q.awaitHealthy(t)
 	w.Finish(t, "all hosts but the leader are lost", 5*time.Minute)
 }
@@ -192,20 +197,20 @@ func (q *quorumLab) bringBackLostHosts(t *testing.T) {
 		q.awaitSSH(t, name)
 	}
 	q.setMembers(t, q.survivor+" vote1 db4", q.survivor+" db4 db5")
-	done := q.run(t, "recover-quorum.yml", "-e", "consent=orders").Want(t, 0)
-	q.run(t, findAdvice(t, done.WantOutput(t, q.survivor+" is still the leader"), "pgrun site.yml")...).Want(t, 0)
+	done := q.run(t, 0, "recover-quorum.yml", "-e", "consent=orders")
+	q.run(t, 0, findAdvice(t, done.WantOutput(t, q.survivor+" is still the leader"), "pgrun site.yml")...)
 	q.awaitHealthy(t)
 	w.Finish(t, "the lost hosts come back", time.Minute)
 }
 
 func (q *quorumLab) renameHost(t *testing.T) {
 	q.RewriteInventory(t, "db4:", "pg4:")
-	refused := q.run(t, "site.yml").Want(t, harness.ExitRefused)
+	refused := q.run(t, harness.ExitRefused, "site.yml")
 	q.RewriteInventory(t, "pg4:", "db4:")
-	q.run(t, findAdvice(t, refused, "pgrun remove-node.yml")...).Want(t, 0)
+	q.run(t, 0, findAdvice(t, refused, "pgrun remove-node.yml")...)
 	harness.Exec(t, q.Host("db4"), findAdvice(t, refused, "sudo mv")...)
 	q.RewriteInventory(t, "db4:", "pg4:")
-	q.run(t, findAdvice(t, refused, "pgrun site.yml")...).Want(t, 0)
+	q.run(t, 0, findAdvice(t, refused, "pgrun site.yml")...)
 	q.awaitHealthy(t)
 }
 
@@ -214,11 +219,11 @@ func (q *quorumLab) loseLeaderAndEtcdData(t *testing.T) {
 	w := q.StartWriting(t, "fourth")
 	harness.Exec(t, q.Host("db4"), "sh", "-c", "systemctl stop etcd && rm -r /var/lib/etcd/orders")
 	q.powerOff(t, q.survivor)
-	done := q.run(t, "recover-quorum.yml", "-e", "consent=orders").Want(t, 0).WantOutput(t, "has taken over")
+	done := q.run(t, 0, "recover-quorum.yml", "-e", "consent=orders").WantOutput(t, "has taken over")
 	w.AwaitWrites(t, 30*time.Second)
 	q.setMembers(t, "vote1 db4 db5", "db4 db5")
 	q.RewriteInventory(t, "db4:", "pg4:")
-	q.run(t, findAdvice(t, done, "pgrun site.yml")...).Want(t, 0)
+	q.run(t, 0, findAdvice(t, done, "pgrun site.yml")...)
 	q.awaitHealthy(t)
 	w.Finish(t, "the leader and most of etcd are lost", 5*time.Minute)
 }

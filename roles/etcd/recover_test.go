@@ -38,6 +38,7 @@ type outage struct {
 	host      *fake.Host
 	inventory roletest.Cluster
 	isCheck   bool
+	isTagged  bool
 	commands  []string // those that force a cluster or move data
 }
 
@@ -78,6 +79,7 @@ func (o *outage) unlistTwo() {
 func (o *outage) runActions(t *testing.T, names ...string) error {
 	role := o.inventory.Role(t, "db1", Name)
 	target, _ := o.inventory.Target(t, "db1", Name, o.host, o.isCheck)
+	target.Tagged = o.isTagged
 	for _, name := range names {
 		action, _ := runner.ActionOf(role, name)
 		if err := action.Do(t.Context(), target); err != nil {
@@ -96,6 +98,7 @@ func TestRecoverQuorum(t *testing.T) {
 		"two are unreachable": {arrange: (*outage).loseTwo, command: "systemd-run"},
 		"two are unlisted":    {arrange: (*outage).unlistTwo, command: "systemd-run"},
 		"check mode":          {arrange: func(o *outage) { o.loseTwo(); o.isCheck = true }},
+		"with tags":           {arrange: func(o *outage) { o.loseTwo(); o.isTagged = true }, refusal: "--skip-tags"},
 		"an empty host":       {arrange: func(o *outage) { o.loseTwo(); o.host.Delete(walPath) }},
 		"full, with a quorum": {arrange: func(o *outage) {
 			o.inventory.Hosts, o.Members = o.inventory.Hosts[:1], o.Members[:1]

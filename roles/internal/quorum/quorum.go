@@ -126,8 +126,12 @@ func listOpenPorts(ctx context.Context, r modules.Reader, members []Member) (ope
 }
 
 // RefuseVisible refuses while this host can connect to a missing member: one that the run cannot reach, or one of
-// unlisted, which the inventory no longer has.
+// unlisted, which the inventory no longer has. It also refuses a run whose tags may leave out this check elsewhere.
 func RefuseVisible(ctx context.Context, o *runner.Observer, unlisted ...Member) error {
+	if o.Tagged {
+		return runner.Refusing("recover-quorum.yml takes neither --tags nor --skip-tags").
+			Because("every survivor must check that the missing members are gone").Next("run %s", Command(o.View))
+	}
 	open := listOpenPorts(ctx, o, append(Unreached(o), unlisted...))
 	if len(open) == 0 {
 		return context.Cause(ctx)
