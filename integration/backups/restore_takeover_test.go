@@ -71,7 +71,7 @@ func (s staging) checkBackupHostProtected(t *testing.T) {
 	// The backup host accepts the connection, because the host name is the same.
 	s.runPlaybook(t, "", "site.yml", "-l", "db1").Want(t, harness.ExitRefused).WantOutput(t, "backups of another cluster")
 	s.runPlaybook(t, "", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, answers)
-	s.runPlaybook(t, "", "restore-undo.yml").Want(t, 0)
+	wantDoneWithoutArchive(t, s.runPlaybook(t, "", "restore-undo.yml"))
 }
 
 func (s staging) checkBucketProtected(t *testing.T) {
@@ -83,7 +83,7 @@ func (s staging) checkBucketProtected(t *testing.T) {
 		"for i in $(seq 60); do psql -Xc 'SELECT txid_current(), pg_switch_wal()'; sleep 5; done")
 	s.runPlaybook(t, "backup1", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, "its WAL still arrives")
 	harness.Exec(t, s.production, "systemctl", "stop", "writes")
-	s.runPlaybook(t, "backup1", "restore-undo.yml").Want(t, 0)
+	wantDoneWithoutArchive(t, s.runPlaybook(t, "backup1", "restore-undo.yml"))
 }
 
 // recoverFromDisaster follows the advice in the refusals, right after the last segment was archived.

@@ -61,7 +61,7 @@ func TestUndoWithoutTheLeader(t *testing.T) {
 	// Without the archive, only the replica that stopped first has the rows.
 	loseRestoringMember(t, c, leader, replicas[1], "streamed", "Patroni's state of the old data in etcd ends")
 	harness.Exec(t, archive, "systemctl", "stop", "pgbackrest")
-	harness.Run(t, append(undo, "-e", "without=archive")...).Want(t, 0)
+	wantDoneWithoutArchive(t, harness.Run(t, append(undo, "-e", "without=archive", "--output", "json")...))
 	checkLeaderHasTable(t, replicas[0], "streamed")
 	harness.Exec(t, archive, "systemctl", "start", "pgbackrest")
 	c.Site(t).Want(t, 0)

@@ -40,7 +40,7 @@ func TestSeveralBackupHosts(t *testing.T) {
 	// have all WAL.
 	harness.Must(t, lost.Cut(t.Context()))
 	awaitSegment(t, c, other, switchSegment(t, c), 3*time.Minute)
-	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
+	wantDoneWithoutArchive(t, harness.Run(t, "switchover.yml", "-i", c.Inventory(), "--output", "json"))
 	harness.Must(t, lost.Heal(t.Context()))
 	awaitSegment(t, c, lost, switchSegment(t, c), 5*time.Minute)
 	harness.Run(t, "backup-verify.yml", "-i", c.Inventory(), "-l", other.Name).Want(t, 0)
@@ -48,6 +48,23 @@ func TestSeveralBackupHosts(t *testing.T) {
 	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
+}
+
+// wantDoneWithoutArchive checks a run while a repository takes no WAL. No step may fail. The diagnosis fails the run if
+// WAL is already overdue by then, and otherwise the run must succeed.
+func wantDoneWithoutArchive(t *testing.T, r harness.Result) {
+	t.Helper()
+	code := 0
+	for _, e := range r.Events {
+		if e.Event == "status" && e.Step == "diagnosis" && strings.Contains(e.Why, "the unarchived WAL fills the disk") {
+			code = harness.ExitRefused
+		}
+	}
+	for host, n := range r.Want(t, code).Recap(t).Hosts {
+		if n.Failed > 0 || n.Unreachable {
+			t.Fatalf("the run has failed on %s:\n%s", host, harness.Tail(r.Stdout, 4000))
+		}
+	}
 }
 
 // switchSegment closes the current WAL segment and returns its name.

@@ -37,7 +37,7 @@ done`, etcdctl)
 // emptyEtcd follows the runbook, with the command that pgrun status shows.
 func (c *faultLab) emptyEtcd(t *testing.T) {
 	shown := harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).Stdout
-	found := regexp.MustCompile("`(etcdctl[^`]*)\\sget\\s").FindStringSubmatch(shown)
+	found := regexp.MustCompile("`(sudo etcdctl[^`]*)\\sget\\s").FindStringSubmatch(shown)
 	if found == nil {
 		t.Fatalf("no command that lists the keys:\n%s", shown)
 	}

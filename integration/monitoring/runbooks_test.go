@@ -26,7 +26,10 @@ func TestRunbooks(t *testing.T) {
 	c.checkLeaderFaults(t)
 	checkAlertClears(t, c.mon, backup, c.playbookFunc(t, "backup.yml"))
 	c.checkSecondLeader(t)
-	checkAlertClears(t, c.mon, paused, c.playbookFunc(t, "resume.yml"))
+	checkAlertClears(t, c.mon, paused, func() { // the former second leader is still stopped
+		harness.Run(t, "resume.yml", "-i", c.Inventory()).Want(t, harness.ExitRefused).
+			WantMentions(t, "the cluster is unhealthy", "the REST API of "+c.rogue.Name+" does not respond")
+	})
 	c.rebuildRogue(t)
 	c.checkWatchdog(t)
 	c.checkSlowAlerts(t, restart, restoreTest, certificate)

@@ -88,7 +88,8 @@ func TestStandbyOfFormat3(t *testing.T) {
 	stored := storeRows(t, r.Sides["paris"])
 	former.Run(t, r.Cluster, "region-switchover.yml", "-e", "to=milan")
 	// That release's balancers also accept connections in the standby region, where libpq then fails.
-	r.Run(t, "status").Want(t, harness.ExitRefused).WantMentions(t, "pgrun-endpoints.timer is not running", "run site.yml")
+	r.Run(t, "status").Want(t, harness.ExitRefused).WantMentions(t, "pgrun-endpoints.timer is not running",
+		"run `pgrun site.yml -i ")
 
 	w := r.StartWriting(t, "meanwhile")
 	r.Site(t).Want(t, 0)
