@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
@@ -137,7 +138,11 @@ func (i *Inventory) WhereSet(h *Host, names ...string) (pos config.Pos, name str
 const (
 	dnsTimeout = 30 * time.Second
 	dnsAtOnce  = 32
+	// maxDNSFailures ends the lookups, so that a mistyped range does not send thousands of queries.
+	maxDNSFailures = 32
 )
+
+var errTooManyFailures = errors.New("its name was not looked up, since too many others have failed")
 
 // Resolver looks up the addresses of a name. *net.Resolver implements it.
 type Resolver interface {
@@ -151,6 +156,7 @@ type dnsCache struct {
 	answers  map[string]*answer
 	next     int // index of the first host in Inventory.Hosts not yet considered for lookup
 	spent    time.Duration
+	failures atomic.Int32
 }
 
 type answer struct {
@@ -176,10 +182,13 @@ func (i *Inventory) resolveName(name string) (netip.Addr, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.answers[name] == nil {
+		if d.failures.Load() >= maxDNSFailures {
+			return netip.Addr{}, errTooManyFailures
+		}
 		names := []string{name}
 		// Prefetch one batch of hosts. Prefetching all could be wasted: the run stops early if many lookups fail.
 		for ; d.next < len(i.Hosts) && len(names) < dnsAtOnce; d.next++ {
-			if other := i.dnsName(i.Hosts[d.next]); other != "" {
+			if other := i.dnsName(i.Hosts[d.next]); other != "" && other != name {
 				names = append(names, other)
 			}
 		}
@@ -197,7 +206,11 @@ func (d *dnsCache) lookUpAll(names []string) {
 		if d.answers[name] == nil {
 			a := &answer{}
 			d.answers[name] = a
-			wg.Go(func() { a.address, a.err = d.lookUp(ctx, name) })
+			wg.Go(func() {
+				if a.address, a.err = d.lookUp(ctx, name); a.err != nil {
+					d.failures.Add(1)
+				}
+			})
 		}
 	}
 	wg.Wait()

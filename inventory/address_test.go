@@ -57,3 +57,19 @@ func TestAddressesFromDNS(t *testing.T) {
 		t.Errorf("asked for %v", z.asked)
 	}
 }
+
+func TestAMistypedRangeEndsTheLookups(t *testing.T) {
+	z, dirPath := &zone{}, writeFiles(t, map[string]string{"hosts.yml": `all: {hosts: {"n[00001:90000]": {}}}`})
+	inv := inventory.LoadWith(t.Context(), inventory.Options{Paths: []string{dirPath}, Resolver: z}, &config.Problems{})
+	inv.Involve(inv.Hosts, &config.Problems{})
+	inv.CheckAddresses(inv.Hosts, &config.Problems{})
+	for name, want := range map[string]string{"n00001": "cannot be resolved", "n90000": "was not looked up"} {
+		var p config.Problems
+		if inv.ClusterAddress(inv.Host(name), &p); !strings.Contains(fmt.Sprint(p.Err()), want) {
+			t.Errorf("%s: %v, want %s", name, p.Err(), want)
+		}
+	}
+	if len(z.asked) != 32 {
+		t.Errorf("%d names were looked up", len(z.asked))
+	}
+}
