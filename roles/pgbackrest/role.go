@@ -9,6 +9,7 @@ package pgbackrest
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
@@ -98,7 +99,8 @@ type hostInfo struct {
 	// WAL is the directory under postgres.wal_dir. Tablespaces are the directories of postgres.tablespaces.
 	WAL         string          `json:"wal,omitempty"`
 	Tablespaces []string        `json:"tablespaces,omitempty"`
-	Bucket      *bucketLocation `json:"bucket,omitempty"` // for a standby cluster
+	Bucket      *bucketLocation `json:"bucket,omitempty"`   // for a standby cluster
+	Packages    []string        `json:"packages,omitempty"` // postgres.packages
 }
 
 // Publish returns a database host's data paths, pgBackRest's port and the S3 repository.
@@ -108,7 +110,7 @@ func (r *Role) Publish(v *runner.View) any {
 		pg := runner.Section[*postgres.Role](v)
 		paths := pg.Paths(m.Version, v.Cluster)
 		m.Data, m.Socket, m.Port = paths.Data, paths.Socket, pg.Port
-		m.WAL, m.Tablespaces = paths.WAL, pg.Locations()
+		m.WAL, m.Tablespaces, m.Packages = paths.WAL, pg.Locations(), pg.Packages
 	}
 	if v.Partner().Name != "" {
 		m.Bucket = r.S3.toLocation()
@@ -174,13 +176,13 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 	return aptPackages(o.View), refuseForeignConfig(ctx, o)
 }
 
-// aptPackages returns pgBackRest's packages. A backup host also gets the PostgreSQL server, which it runs only to check
-// backups.
+// aptPackages returns pgBackRest's packages. A backup host also gets the PostgreSQL server and its extensions, for
+// restore tests and copies.
 func aptPackages(v *runner.View) apt.Packages {
 	names := []string{"pgbackrest"}
 	p := apt.Packages{Hold: true, Services: []string{"pgbackrest", "postgresql"}}
 	if !v.Host.In("postgres") {
-		server := (&postgres.Role{}).Install(runner.Section[*cluster.Role](v).PostgresVersion)
+		server := (&postgres.Role{Packages: extensionPackages(v)}).Install(runner.Section[*cluster.Role](v).PostgresVersion)
 		names, p.Preseed = append(names, server.Names...), server.Preseed
 	}
 	for _, name := range append(names, v.Host.GuestPackages(Name)...) {
@@ -189,4 +191,34 @@ func aptPackages(v *runner.View) apt.Packages {
 		}
 	}
 	return p
+}
+
+// extensionPackages returns postgres.packages for a backup host: its own if it has that key, else the database hosts'.
+// A guest has only its own, since the machine's owner installs what it claims, and claims cannot depend on other hosts.
+func extensionPackages(v *runner.View) []string {
+	if own := runner.Section[*postgres.Role](v).Packages; own != nil || v.Host.Guest() {
+		return own
+	}
+	return memberPackages(v)
+}
+
+// memberPackages returns postgres.packages of all database hosts.
+func memberPackages(v *runner.View) []string {
+	var names []string
+	for p := range v.Each("postgres") {
+		names = append(names, hostInfoOf(p).Packages...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// warnOfGuestPackages warns if copies on a guest would lack the cluster's extensions.
+func warnOfGuestPackages(v *runner.View) {
+	if !v.Host.Guest() || extensionPackages(v) != nil {
+		return
+	}
+	if names := memberPackages(v); len(names) > 0 {
+		v.Warning("", "copies on %s lack %s, because it is a guest: set postgres.packages for that host too",
+			v.Host.Name, strings.Join(names, ", "))
+	}
 }

@@ -182,3 +182,18 @@ func TestBackupHostNamedS3(t *testing.T) {
 		}
 	}
 }
+
+func TestABackupHostGetsTheExtensions(t *testing.T) {
+	for own, want := range map[string]bool{"": true, "packages: []": false} {
+		c := newInventory(t, password)
+		c.Hosts[1].Sections["postgres"], c.Hosts[2].Sections["postgres"] = "packages: [postgresql-17-pgvector]", own
+		o := c.Observer(t, "backup1", "pgbackrest", newMachine())
+		packages, err := (&pgbackrest.Role{}).Installation(t.Context(), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(fmt.Sprintf("%#v", packages), "pgvector") != want {
+			t.Errorf("with %q: %#v", own, packages)
+		}
+	}
+}

@@ -19,6 +19,7 @@ var (
 
 // Validate reports problems in the inventory's pgbackrest section.
 func (r *Role) Validate(v *runner.View) {
+	warnOfGuestPackages(v)
 	if !r.Wanted(v) {
 		return
 	}
