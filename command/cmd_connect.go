@@ -20,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 )
@@ -76,7 +77,9 @@ func (p *program) runConnect(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	info := connInfo{endpoints: access.Writes, login: login}
+	bypassed := bypassPoolers(inv, p.registry, clusters, login, c.Bool("replica"))
+	access, _ = chooseCluster(clusters, access.Cluster) // its endpoints may have changed
+	info := connInfo{endpoints: access.Writes, login: login, bypassesPooler: slices.Contains(bypassed, access.Cluster)}
 	if c.Bool("replica") {
 		info.endpoints, info.replica = access.Reads, true
 	}
@@ -119,6 +122,12 @@ func (p *program) showOrConnect(c *cli.Context, w connInfo, access control.Acces
 		return p.runPsql(c, w, access.Authority)
 	}
 	text := w.describe(access.Cluster, execLine(c))
+	if w.bypassesPooler {
+		text += bypassNote
+	}
+	if w.login.Role == postgres.Superuser {
+		text += superuserNote
+	}
 	if access.Apart {
 		text += noRouteNote
 	}
@@ -240,10 +249,11 @@ func (p *program) runPsql(c *cli.Context, w connInfo, caCert string) error {
 
 // connInfo describes how one role connects to a cluster.
 type connInfo struct {
-	endpoints    []runner.Door
-	login        runner.Login
-	replica      bool
-	bothClusters bool // the endpoints cover a cluster and its standby cluster
+	endpoints      []runner.Door
+	login          runner.Login
+	replica        bool
+	bothClusters   bool // the endpoints cover a cluster and its standby cluster
+	bypassesPooler bool
 	// caPath is the CA certificate file, or "" without TLS.
 	caPath string
 	// bundled lists the CA files of both clusters, if the inventory names them. The user concatenates them into caPath.

@@ -1,0 +1,64 @@
+package command
+
+import (
+	"slices"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/control"
+)
+
+const bypassNote = `
+These strings name the database hosts, because PgBouncer admits no superuser or replication role, and nobody
+to the database postgres (--database names another).
+`
+
+const superuserNote = `
+The role postgres can log in over the network only if a rule in postgres.hba names it. On a database host,
+` + "`sudo -u postgres psql`" + ` needs no rule.
+`
+
+// bypassPoolers gives each cluster whose PgBouncer would reject a login its database hosts as endpoints. It returns the
+// names of those clusters.
+func bypassPoolers(
+	inv *inventory.Inventory, registry runner.Registry, clusters []control.Access, login runner.Login, replica bool,
+) (bypassed []string) {
+	reported := &config.Problems{} // by control.AccessTo
+	ports := control.Ports(inv, registry, reported)
+	for i, access := range clusters {
+		var servers []runner.Door
+		isPooled, isRejected := false, false
+		for _, port := range ports {
+			if port.Cluster != access.Cluster || port.Process != postgres.Name {
+				isPooled = isPooled || port.Cluster == access.Cluster && isPoolerOnTheWay(inv, port, replica)
+				continue
+			}
+			isRejected = isRejectedByPooler(inv, inv.Host(port.Hosts[0]), login)
+			for _, name := range port.Hosts {
+				address := inv.ClusterAddress(inv.Host(name), reported)
+				servers = append(servers, runner.Door{Purpose: runner.DoorServer, Address: address, Port: port.Number})
+			}
+		}
+		if isPooled && isRejected {
+			clusters[i].Writes, clusters[i].Reads, bypassed = servers, servers, append(bypassed, access.Cluster)
+		}
+	}
+	return bypassed
+}
+
+// isPoolerOnTheWay reports whether a port is that of a PgBouncer which the client would use. On a balancer it pools
+// only writes.
+func isPoolerOnTheWay(inv *inventory.Inventory, port control.OpenPort, replica bool) bool {
+	return port.Unit == "pgbouncer.service" && (!replica || slices.Contains(inv.Host(port.Hosts[0]).Groups, "postgres"))
+}
+
+func isRejectedByPooler(inv *inventory.Inventory, server *inventory.Host, login runner.Login) bool {
+	var section postgres.Role
+	config.Decode(inv.Files, server.Section(postgres.Name), &section, postgres.Name, &config.Problems{})
+	return login.Role == postgres.Superuser || login.Database == "postgres" ||
+		slices.ContainsFunc(section.Roles, func(r postgres.DatabaseRole) bool {
+			return r.Name == login.Role && (r.Superuser || r.Replication)
+		})
+}
