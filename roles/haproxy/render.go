@@ -54,6 +54,10 @@ type listener struct {
 	Single bool // at most one server should be up
 	// Fallback routes to the server of the writes port when no other server is up.
 	Fallback bool
+	// Streaming prefers the replicas that stream, and leaves a replica its sessions when it fails the check.
+	Streaming bool
+	// PartOf names the listener that has all replicas, if this one has only some.
+	PartOf string
 	// Quorum also routes to the servers of the proxy "quorum".
 	Quorum bool
 	// Seldom marks a port whose backend always has some servers down, which are checked less often; see
@@ -133,12 +137,17 @@ func (r *Role) listListeners() []listener {
 	if r.MaxLag != "" {
 		lag = "?lag=" + r.MaxLag
 	}
+	allReplicas := ""
+	if r.ReplicasPort != 0 {
+		allReplicas = "replicas"
+	}
 	var offered []listener
 	for _, l := range []listener{
 		{Name: writes, Port: r.WritesPort, Check: "/primary", Single: true},
-		{Name: "replicas", Port: r.ReplicasPort, Check: "/replica" + lag, Fallback: r.ReplicasFallback},
+		{Name: "replicas", Port: r.ReplicasPort, Check: "/replica" + lag, Fallback: r.ReplicasFallback, Streaming: true},
 		{Name: "synchronous", Port: r.SynchronousPort, Check: "/sync", Quorum: true, Seldom: true},
-		{Name: "asynchronous", Port: r.AsynchronousPort, Check: "/async" + lag, Seldom: true},
+		{Name: "asynchronous", Port: r.AsynchronousPort, Check: "/async" + lag, Seldom: true, Streaming: true,
+			PartOf: allReplicas},
 	} {
 		if l.Port != 0 {
 			offered = append(offered, l)

@@ -65,8 +65,8 @@ type Role struct {
 	// requires the password, and only client_networks can reach it. Hosts in the group monitor need not be listed.
 	MetricsNetworks []netip.Prefix `yaml:"metrics_networks"`
 
-	// How far a replica may lag and still get reads: bytes, or a number with kB, MB or GB; "" means no limit. The default
-	// tolerates a burst of writes and still keeps reads fresh.
+	// How far a replica may lag and still get new connections: bytes, or a number with kB, MB or GB; "" means no limit.
+	// It keeps the connections that it has. The default tolerates a burst of writes and still keeps reads fresh.
 	MaxLag string `yaml:"max_lag"`
 
 	// The maximum number of clients per port, so that a flood of readers leaves room for writers. PostgreSQL accepts far

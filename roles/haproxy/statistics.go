@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -125,7 +126,17 @@ func statisticsLines(text []byte) ([]statsRow, error) {
 			lines = append(lines, statsRow{serverState{fields[1], fields[status], fields[check]}, fields[0], fields[limit]})
 		}
 	}
-	return lines, nil
+	return withoutIdleBackups(lines), nil
+}
+
+// withoutIdleBackups drops the rows of the backup servers NAME:stale while a replica streams. They are up, but get no
+// clients.
+func withoutIdleBackups(rows []statsRow) []statsRow {
+	streams := slices.ContainsFunc(rows, func(r statsRow) bool {
+		isReplica := r.server != "BACKEND" && !strings.Contains(r.server, ":")
+		return (r.proxy == "replicas" || r.proxy == "asynchronous") && isReplica && r.isUp()
+	})
+	return slices.DeleteFunc(rows, func(r statsRow) bool { return streams && strings.HasSuffix(r.server, ":stale") })
 }
 
 // fetchStats returns a statistics page. It uses TLS if HAProxy's configuration file enables TLS. It does not rely on
