@@ -99,6 +99,9 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 	if err != nil {
 		return false, err
 	}
+	if err := ensureClientCA(ctx, t); err != nil {
+		return false, err
+	}
 	return change != nil, t.Ensure(ctx,
 		modules.File{Path: probe.File(t.Cluster), Absent: true},
 		modules.Directory{Path: path.Dir(conf.Path), Attributes: modules.Root(0o755)},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
@@ -106,6 +107,7 @@ type postgresql struct {
 	Authentication map[string]credentials `yaml:"authentication"`
 	Parameters     map[string]string      `yaml:"parameters"`
 	HBA            []string               `yaml:"pg_hba"`
+	Ident          []string               `yaml:"pg_ident,omitempty"`
 	CreateReplica  []string               `yaml:"create_replica_methods"`
 	FromBackup     map[string]any         `yaml:"from_backup,omitempty"`
 	FromSource     *replicaMethod         `yaml:"from_source,omitempty"`
@@ -164,6 +166,7 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 			},
 			Parameters:    local,
 			HBA:           hbaLines(o.View),
+			Ident:         logins.ServerOf(o.View).IdentLines(),
 			CreateReplica: []string{"basebackup"},
 			BaseBackup:    []any{map[string]string{"checkpoint": "fast"}},
 			// These are set locally so that nobody can make Patroni run other programs by editing the configuration in etcd.

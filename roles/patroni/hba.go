@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -15,17 +16,18 @@ import (
 func hbaLines(v *runner.View) []string {
 	lines := append(append([]string{"local all " + postgres.Superuser + " peer"}, claimedRules(v)...), internalRules(v)...)
 	reserved := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe}
-	for _, r := range postgresSection(v).HBA {
+	poolers := logins.ServerOf(v)
+	for i, r := range postgresSection(v).HBA {
 		// A rule admits a reserved role only if it names that role.
 		if unnamed := r.Unnamed(slices.Clone(reserved)...); len(unnamed) > 0 {
 			lines = append(lines, r.Refusing(unnamed...).Line())
 		}
-		lines = append(lines, r.Line())
+		lines = append(append(lines, poolers.LinesBefore(i)...), r.Line())
 	}
 	for _, user := range reserved {
 		lines = append(lines, "host all "+user+" all reject")
 	}
-	lines = append(lines, "local all all scram-sha-256")
+	lines = append(append(lines, poolers.SocketLines()...), "local all all scram-sha-256")
 	for _, address := range loopbackNetworks() {
 		lines = append(lines, scramRule("all", "all", address))
 	}

@@ -1,20 +1,24 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -90,9 +94,46 @@ func (f *configFile) setInternalTLS(v *runner.View) {
 	f.Etcd3.Certificate, f.Etcd3.Key, f.Etcd3.Authority = pki.CertificatePath(Name), pki.KeyPath(Name), pki.AuthorityPath
 }
 
-// setServerTLS adds this host's certificate to the member's local PostgreSQL configuration. ssl_ca_file is not set:
-// with it the server would request client certificates and reject those from another CA.
+// usesClientCA reports whether pgrun sets ssl_ca_file. It does so only for a rule that needs it: the server then
+// requests a certificate from every client, and rejects one from another CA even where a password would do.
+func usesClientCA(v *runner.View) bool {
+	set, _ := postgresSection(v).Settings()
+	policy := logins.Of(v)
+	return policy.NeedsCA() && set["ssl_ca_file"] == "" && (policy.ClientCA != "" || runner.Section[*pki.Role](v).On())
+}
+
+// ensureClientCA writes the certificates with which PostgreSQL verifies clients, and poolers on balancers.
+func ensureClientCA(ctx context.Context, t *runner.Target) error {
+	if !usesClientCA(t.View) {
+		return nil
+	}
+	bundle := string(postgresSection(t.View).ClientCA)
+	if bundle == "" {
+		trusted, err := t.ReadFile(ctx, pki.AuthorityPath, 0) // unlike the inventory, it follows each step of a rotation
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		bundle = cmp.Or(string(trusted), runner.Section[*pki.Role](t.View).Authority())
+	}
+	bundle = strings.TrimSpace(bundle) + "\n"
+	// It is trusted even without a cert rule, since a pooler keeps presenting it until its own play has run.
+	if pgbouncer.InFront(t.View) {
+		certificate, _, err := logins.DeriveCertificate(t.Cluster, runner.Section[*pgbouncer.Role](t.View).Password)
+		if err != nil {
+			return err
+		}
+		bundle += certificate
+	}
+	return t.Ensure(ctx, modules.Directory{Path: path.Dir(logins.ServerCAPath), Attributes: modules.Root(0o755)},
+		modules.File{Path: logins.ServerCAPath, Content: bundle,
+			Attributes: modules.Attributes{Owner: "root", Group: postgres.Superuser, Mode: 0o640}})
+}
+
+// setServerTLS adds this host's certificate and the clients' CA to the member's local PostgreSQL configuration.
 func setServerTLS(local map[string]string, v *runner.View) {
+	if usesClientCA(v) {
+		local["ssl_ca_file"] = logins.ServerCAPath
+	}
 	if !usesManagedCert(v) {
 		return
 	}
@@ -185,6 +226,9 @@ func hasValidCert(
 // the new certificates. Patroni reloads only in its next HA loop, so without the wait the next step could remove the
 // old CA too early.
 func (r *Role) runReload(ctx context.Context, t *runner.Target) error {
+	if err := ensureClientCA(ctx, t); err != nil {
+		return err
+	}
 	if err := t.Ensure(ctx, conf.Service()); err != nil || t.Check {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -101,6 +102,12 @@ func reloadFiles(v *runner.View) []string {
 	if usesTLS(v) && isOnBalancer(v) {
 		files = append(files, pki.AuthorityPath)
 	}
+	settings := buildLoginSettings(v)
+	for _, path := range []string{settings.ClientCA, settings.Certificate} {
+		if path != "" && !slices.Contains(files, path) {
+			files = append(files, path)
+		}
+	}
 	return files
 }
 
@@ -145,20 +152,28 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	certificates, err := r.loginFiles(t.View)
+	if err != nil {
+		return err
+	}
 	s := r.serviceSpec(t.View)
 	s.Needs = needs
 	files := append([]modules.Module{
 		modules.File{Path: hbaPath, Content: renderHBA(t.View), Attributes: privateAttributes()},
 		modules.File{Path: usersPath, Content: r.renderUserlist(t.View), Attributes: privateAttributes()},
 		modules.Template{Path: configPath, Text: configText, Attributes: privateAttributes(), Data: map[string]any{
-			"Front": isOnBalancer(t.View), "Server": serverConninfo(t.View), "Listen": listenAddrSetting(t.View), "Port": r.Port,
+			"Front": isOnBalancer(t.View), "Server": lookupConninfo(t.View), "Logins": buildLoginSettings(t.View),
+			"Listen": listenAddrSetting(t.View), "Port": r.Port,
 			"PoolMode": r.PoolMode, "PoolSize": r.poolSize(t.View, 1), "MaxClients": r.MaxClients,
 			"Unnamed": hasUnlistedDatabases(t.View),
 			"Monitor": monitorUser(t.View), "Databases": listedDatabases(t.View), "TLS": usesTLS(t.View),
 			"Certificate": pki.CertificatePath(Name), "Key": pki.KeyPath(Name), "Authority": pki.AuthorityPath,
 		}},
 	}, surplus...)
-	if err := s.Apply(ctx, t, files...); err != nil {
+	if err := s.Apply(ctx, t, append(certificates, files...)...); err != nil {
+		return err
+	}
+	if err := warnOfOldLDAP(ctx, t); err != nil {
 		return err
 	}
 	if err := t.Ensure(ctx, r.siblingSteps(t.View)...); err != nil {

@@ -44,10 +44,8 @@ func renderHBA(v *runner.View) string {
 			reject("all", user)
 		}
 	}
-	for _, rule := range runner.Section[*postgres.Role](v).HBA {
-		if canMatchClient(rule) && !isUnsupported(rule) {
-			text.WriteString(toPoolerRule(rule).Line() + "\n")
-		}
+	for _, line := range ruleLines(v) {
+		text.WriteString(line + "\n")
 	}
 	kind = runner.Section[*pki.Role](v).HostRule()
 	for _, p := range inside {
@@ -59,36 +57,6 @@ func renderHBA(v *runner.View) string {
 	kind = "host"
 	add("all", "all", "127.0.0.0/8", "scram-sha-256")
 	return text.String()
-}
-
-// canMatchClient reports whether one of PostgreSQL's HBA rules could apply to a client of the pooler.
-func canMatchClient(r postgres.Rule) bool {
-	return slices.Contains([]string{"", "host", "hostssl", "hostnossl", "hostnogssenc"}, r.Type)
-}
-
-// toPoolerRule converts a server rule for the pooler. The pooler supports only password authentication, so other
-// methods become reject.
-func toPoolerRule(r postgres.Rule) postgres.Rule {
-	method := "reject"
-	if slices.Contains([]string{"", "scram-sha-256", "md5"}, r.Method) {
-		method = "scram-sha-256"
-	}
-	kind := "host"
-	if r.Type == "hostssl" || r.Type == "hostnossl" {
-		kind = r.Type
-	}
-	return postgres.Rule{Type: kind, Database: r.Database, User: r.User, Address: r.Address, Method: method}
-}
-
-// isUnsupported reports whether a rule uses a group, a regular expression or a keyword that PgBouncer does not support.
-func isUnsupported(r postgres.Rule) bool {
-	for word := range strings.SplitSeq(r.Database+","+r.User, ",") {
-		word = strings.TrimSpace(word)
-		if strings.HasPrefix(word, "+") || strings.HasPrefix(word, "/") || word == "samerole" || word == "samegroup" {
-			return true
-		}
-	}
-	return false
 }
 
 // clientNetworks returns the networks that may connect. On a balancer, they are the same as for HAProxy.

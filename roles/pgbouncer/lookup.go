@@ -6,12 +6,19 @@ import (
 )
 
 // loginBody is the query that returns the SCRAM verifier of a role that may log in through the pooler. It excludes
-// superusers and replication roles, which could harm the cluster, and roles with an expired password, which the server
-// itself would reject. It must also exclude roles without a password: PgBouncer would accept the password "md5" for
-// them.
-const loginBody = `SELECT r.rolname::pg_catalog.text, r.rolpassword FROM pg_catalog.pg_authid r
-  WHERE r.rolname OPERATOR(pg_catalog.=) $1 AND r.rolcanlogin AND r.rolpassword IS NOT NULL AND NOT r.rolsuper AND NOT r.rolreplication
-    AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil OPERATOR(pg_catalog.>) pg_catalog.now())`
+// superusers and replication roles, which could harm the cluster. A role whose password is missing or has expired may
+// still have a certificate, so it gets [noPassword]. NULL would not do: PgBouncer would accept the password "md5".
+const loginBody = `SELECT r.rolname::pg_catalog.text, CASE WHEN r.rolpassword IS NOT NULL
+    AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil OPERATOR(pg_catalog.>) pg_catalog.now()) THEN r.rolpassword
+    ELSE '` + noPassword + `' END
+  FROM pg_catalog.pg_authid r
+  WHERE r.rolname OPERATOR(pg_catalog.=) $1 AND r.rolcanlogin AND NOT r.rolsuper AND NOT r.rolreplication`
+
+// noPassword is a SCRAM verifier that no password matches: its keys are all zeros. It must be well-formed, or PgBouncer
+// would take it for a password in plain text.
+const noPassword = "SCRAM-SHA-256$4096:AAAAAAAAAAAAAAAAAAAAAA==$" + zeroKey + ":" + zeroKey
+
+const zeroKey = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
 
 // loginFunction is the SQL function with which the pooler looks up a password verifier. The pooler's database role may
 // call only this function and [settingsFunction].

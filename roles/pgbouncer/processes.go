@@ -153,7 +153,7 @@ func (r *Role) multiProcessFiles(o *runner.Observer, n int) []modules.Module {
 		steps = append(steps,
 			modules.Template{Path: p.Config(), Text: processText, Attributes: privateAttributes(), Data: map[string]any{
 				"Process": p, "Peers": r.wantedProcesses(), "Port": r.Port, "Databases": listedDatabases(o.View),
-				"Server": serverConninfo(o.View), "PoolSize": r.poolSize(o.View, n),
+				"Server": lookupConninfo(o.View), "PoolSize": r.poolSize(o.View, n),
 				"Unnamed": hasUnlistedDatabases(o.View),
 			}})
 	}

@@ -78,13 +78,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validatePlace(v)
 	r.validateSizes(v)
 	validateNames(v)
-	for i, rule := range runner.Section[*postgres.Role](v).HBA {
-		// An unsupported rule that admits clients is simply omitted, since that only makes the pooler stricter.
-		if canMatchClient(rule) && isUnsupported(rule) && toPoolerRule(rule).Method == "reject" {
-			v.Problem("", "postgres.hba[%d] rejects a group or a regular expression, but PgBouncer supports neither: "+
-				"list the roles and databases by name, or take %s out of the group poolers", i, v.Host.Name)
-		}
-	}
+	validateRules(v)
 }
 
 // validateNames warns of databases that clients cannot reach through the pooler.

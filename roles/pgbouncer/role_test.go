@@ -21,7 +21,7 @@ func newInventory(section, server string) roletest.Cluster {
 		Registry: runner.Registry{
 			{Name: "cluster", New: cluster.New},
 			{Name: "pki", New: pki.New},
-			{Name: "postgres", Group: "postgres", New: postgres.New, Reads: []string{"cluster"}},
+			{Name: "postgres", Group: "postgres", New: postgres.New, Reads: []string{"cluster", "pki"}},
 			{Name: "pgbouncer", Group: "poolers", New: pgbouncer.New, Reads: []string{"cluster", "pki", "postgres"}},
 		},
 		Hosts: []roletest.Host{

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -69,8 +69,6 @@ func (o Options) optionValue(name string) string {
 	}
 	return o.Others[name]
 }
-
-var plainWord = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$]*$`)
 
 func hbaTypes() []string {
 	return []string{"local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"}
@@ -192,25 +190,7 @@ func (r Rule) Refusing(users ...string) Rule {
 	return Rule{Type: r.Type, Database: r.Database, User: strings.Join(users, ","), Address: r.Address, Method: "reject"}
 }
 
-// hbaWords quotes names that are not plain words, so that no character in a name can end the field. A group's + prefix
-// stays outside the quotes; otherwise it would be part of the name.
-func hbaWords(list string) string {
-	if list == "" {
-		return "all"
-	}
-	var words []string
-	for word := range strings.SplitSeq(list, ",") {
-		name, group := strings.CutPrefix(strings.TrimSpace(word), "+")
-		if !plainWord.MatchString(name) {
-			name = `"` + name + `"`
-		}
-		if group {
-			name = "+" + name
-		}
-		words = append(words, name)
-	}
-	return strings.Join(words, ",")
-}
+func hbaWords(list string) string { return logins.FormatNames(splitNames(list)...) }
 
 // One invalid line invalidates the whole file: a reload keeps the old rules, and the next start fails.
 

@@ -7,8 +7,10 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 	"github.com/pgrun/pgrun/runner"
@@ -38,7 +40,8 @@ type Role struct {
 	// The server's TCP port on each host. The default is PostgreSQL's own.
 	Port int `yaml:"port"`
 	// Further packages to install and hold: extensions such as
-	// postgresql-17-pgaudit. They are upgraded together with the server.
+	// postgresql-17-pgaudit. They are upgraded together with the server. A backup host gets those of the database
+	// hosts, unless this key is set for it too.
 	Packages []string `yaml:"packages"`
 	// Server settings for the whole cluster, by their names in postgresql.conf. They override pgrun's defaults, and
 	// Patroni stores them. Before anything is changed, the postgres binary validates them on every host. The run fails if
@@ -69,6 +72,10 @@ type Role struct {
 	// needs none. A rule for all roles does not admit postgres or the roles of Patroni and pgrun: they need a rule that
 	// names them.
 	HBA []Rule `yaml:"hba"`
+	// The CA certificates in PEM, or !file with their path, that verify clients under rules with the method cert or the
+	// option clientcert. The default is the CA of the section pki. With pki.members, use another one: any client
+	// certificate from the cluster's CA also opens etcd. ssl_ca_file in parameters takes precedence.
+	ClientCA config.Text `yaml:"client_ca"`
 }
 
 // New returns the inventory's postgres section with its defaults.
@@ -80,8 +87,18 @@ type Told struct {
 	Databases      []string `json:"databases"`
 }
 
-// Publish returns the values that this host makes known to the other hosts: max_connections and the database names.
-func (r *Role) Publish(*runner.View) any { return Told{r.MaxConnections(), r.DatabaseNames()} }
+// Publish returns the values that this host makes known to the other hosts: those of [Told], and the rules of
+// postgres.hba without their secrets.
+func (r *Role) Publish(*runner.View) any {
+	told := Told{r.MaxConnections(), r.DatabaseNames()}
+	if len(r.HBA) == 0 {
+		return told
+	}
+	return struct {
+		Told
+		logins.Published
+	}{told, logins.Published{Logins: r.loginPolicy()}}
+}
 
 // Claims returns the host resources that the server uses. The server process itself is run by Patroni.
 func (r *Role) Claims(v *runner.View) runner.Claims {
@@ -149,6 +166,7 @@ func (r *Role) Validate(v *runner.View) {
 	for i, rule := range r.HBA {
 		rule.validate(v, fmt.Sprintf("hba[%d]", i))
 	}
+	r.validateLogins(v)
 }
 
 // ValidateSecrets reports passwords that are too short, or that cannot be stored or written to pg_hba.conf.

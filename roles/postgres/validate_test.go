@@ -101,9 +101,16 @@ func TestValidate(t *testing.T) {
 		{"radius", "hba: [{type: hostssl, address: 10.0.0.0/8, method: radius, options: {radiusservers: a, radiussecrets: !env RADIUS}}]", ""},
 		{"radius without a secret", "hba: [{type: hostssl, address: 10.0.0.0/8, method: radius, options: {radiusservers: a}}]", "problem: hba[0].options: radius needs"},
 		{"option of another method", "hba: [{address: 10.0.0.0/8, options: {pamservice: a}}]", "problem: hba[0].options: "},
+		{"no TLS", "{hba: [{type: hostssl, address: 10.0.0.1}]}", "warning: hba[0]: works on no port, because PostgreSQL"},
+		{"no CA", "{parameters: {ssl: on}, hba: [{type: hostssl, address: 10.0.0.1, method: cert}]}",
+			"warning: hba[0]: works on no port, because no CA"},
+		{"a path for a CA", "client_ca: clients.crt", "problem: client_ca: must be certificates"},
 		{"unknown option", "hba: [{address: 10.0.0.0/8, options: {mapp: a}}]", "problem: hba[0].options: "},
 		{"a folder that systemd would read as more", "data_dir: /data/%i", "problem: data_dir:"},
 	} {
+		if strings.HasPrefix(c.section, "hba: ") && strings.Contains(c.section, "hostssl") {
+			c.section += "\nparameters: {ssl: on, ssl_ca_file: /etc/ca.crt}"
+		}
 		lines := oneHostCluster(c.section).Validate(t, "db1", "postgres").Lines()
 		got := strings.Join(lines, "\n")
 		if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) || len(lines) > 1 {

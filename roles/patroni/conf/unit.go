@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -118,7 +119,8 @@ func Files() []string { return []string{Path, dropInPath} }
 func Service() modules.Service {
 	return modules.Service{
 		Name: Unit, Restart: []string{dropInPath}, Deadline: 2 * time.Minute,
-		Reload: []string{Path, pki.CertificatePath(Certificate), pki.CertificatePath(patroniCert), pki.AuthorityPath},
+		Reload: []string{Path, pki.CertificatePath(Certificate), pki.CertificatePath(patroniCert), pki.AuthorityPath,
+			logins.ServerCAPath},
 	}
 }
 
