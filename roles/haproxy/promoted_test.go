@@ -20,7 +20,8 @@ func TestWritesWaitForThePromotion(t *testing.T) {
 	}
 	_, port, _ := strings.Cut(text, "\nlisten writes\n")
 	port, _, _ = strings.Cut(port, "\nlisten ")
-	for _, line := range []string{"option httpchk GET /primary", "http-check expect status 200", "default-server rise 1 on-marked-down shutdown-sessions"} {
+	for _, line := range []string{"option httpchk GET /primary", "http-check expect status 200",
+		"default-server rise 1 on-marked-down shutdown-sessions"} {
 		if !strings.Contains(port, "    "+line+"\n") {
 			t.Errorf("the writes port has no %q", line)
 		}
