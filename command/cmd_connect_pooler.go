@@ -11,7 +11,7 @@ import (
 )
 
 const bypassNote = `
-These strings name the database hosts, because PgBouncer admits no superuser or replication role, and nobody
+These strings bypass PgBouncer, which admits no superuser or replication role, and nobody
 to the database postgres (--database names another).
 `
 
@@ -20,7 +20,7 @@ The role postgres can log in over the network only if a rule in postgres.hba nam
 ` + "`sudo -u postgres psql`" + ` needs no rule.
 `
 
-// bypassPoolers gives each cluster whose PgBouncer would reject a login its database hosts as endpoints. It returns the
+// bypassPoolers gives each cluster whose PgBouncer would reject a login the endpoints behind it. It returns the
 // names of those clusters.
 func bypassPoolers(
 	inv *inventory.Inventory, registry runner.Registry, clusters []control.Access, login runner.Login, replica bool,
@@ -42,10 +42,26 @@ func bypassPoolers(
 			}
 		}
 		if isPooled && isRejected {
-			clusters[i].Writes, clusters[i].Reads, bypassed = servers, servers, append(bypassed, access.Cluster)
+			clusters[i].Writes, clusters[i].Reads = writesBehindPooler(access, ports, servers), servers
+			bypassed = append(bypassed, access.Cluster)
 		}
 	}
 	return bypassed
+}
+
+// writesBehindPooler returns HAProxy's endpoints if the pooler is on the balancers, and otherwise the servers.
+func writesBehindPooler(access control.Access, ports []control.OpenPort, servers []runner.Door) []runner.Door {
+	haproxy := slices.IndexFunc(ports, func(p control.OpenPort) bool {
+		return p.Cluster == access.Cluster && p.Key == "writes_port"
+	})
+	if haproxy < 0 || !slices.ContainsFunc(access.Writes, func(d runner.Door) bool { return d.Rank > 0 }) {
+		return servers
+	}
+	endpoints := slices.Clone(access.Writes)
+	for i := range endpoints {
+		endpoints[i].Port, endpoints[i].Rank = ports[haproxy].Number, 0
+	}
+	return endpoints
 }
 
 // isPoolerOnTheWay reports whether a port is that of a PgBouncer which the client would use. On a balancer it pools
