@@ -3,7 +3,6 @@
 package brokenlab
 
 import (
-	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
@@ -38,14 +37,13 @@ systemctl start patroni`, "configuration file recursion")
 		undo: func(s *scene) { s.shell(s.replica, "restore $data/postgresql.base.conf") },
 	},
 	{
-		name: "replica_wal_deleted", source: "https://github.com/patroni/patroni/issues/2131",
-		facts: []string{"REPLICA", "checkpoint record|pg_wal"}, failsRun: true,
+		name: "replica_of_another_cluster", source: "https://github.com/patroni/patroni/issues/1744",
+		facts: []string{"REPLICA", "system id|(another|different) cluster"}, failsRun: true,
 		inject: func(s *scene) {
-			// The last checkpoint must be in a segment that the archive does not have yet.
-			s.switchWAL()
-			end := s.shell(s.leader, "sql CHECKPOINT; sql 'SELECT pg_current_wal_lsn()'")
-			harness.AwaitAnswer(s.t, s.replica, "postgres", "SELECT pg_last_wal_replay_lsn() >= '"+end+"'", "t")
-			s.provokeLog(s.replica, "systemctl stop patroni; rm $wal/0*; systemctl start patroni", "checkpoint record")
+			s.provokeLog(s.replica, `systemctl stop patroni
+rm -rf $data $wal/*
+as_postgres $bin/initdb --no-sync --data-checksums --waldir=$wal $data
+systemctl start --no-block patroni`, "system ID mismatch")
 		},
 		undo: (*scene).recloneReplica,
 	},
@@ -55,9 +53,11 @@ systemctl start patroni`, "configuration file recursion")
 		inject: func(s *scene) {
 			s.run("pause.yml").Want(s.t, 0)
 			for _, h := range []*lab.Host{s.leader, s.replica, s.otherReplica} {
-				s.shell(h, "as_postgres $bin/pg_ctl stop -D $data; systemctl restart patroni")
+				s.shell(h, "systemctl stop patroni; ! test -e $data/postmaster.pid || as_postgres $bin/pg_ctl stop -D $data")
 			}
-			s.awaitShell(s.leader, "test $(patronictl -c "+patroniConfig+" list | grep -c 'Replica.*stopped') = 3")
+			for _, h := range s.Databases() {
+				s.provokeLog(h, "systemctl start patroni", "postgres is not running")
+			}
 		},
 		undo: func(s *scene) { s.run("resume.yml", "-e", "force=true").Want(s.t, 0) },
 	},

@@ -78,7 +78,8 @@ func (s *scene) awaitHealthy() {
 	})
 	s.AwaitMembers(s.t, 30*time.Second)
 	harness.Eventually(s.t, 10*time.Second, s.writeRow)
-	s.AwaitArchived(s.t, s.switchWAL())
+	harness.AwaitAnswer(s.t, s.Leader(s.t), "postgres",
+		"SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'", "0")
 }
 
 func (s *scene) run(args ...string) harness.Result {
