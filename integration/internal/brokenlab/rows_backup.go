@@ -56,7 +56,7 @@ var backupRows = []Row{
 			s.awaitArchiveFailure()
 		},
 		undo: func(s *scene) {
-			s.shell(s.backup, "dpkg --install /var/tmp/pgbackrest.deb; systemctl restart pgbackrest")
+			s.shell(s.backup, "dpkg --install /var/tmp/pgbackrest.deb; apt-mark hold pgbackrest; systemctl restart pgbackrest")
 		},
 	},
 	{
