@@ -56,7 +56,8 @@ func wantDoneWithoutArchive(t *testing.T, r harness.Result) {
 	t.Helper()
 	code := 0
 	for _, e := range r.Events {
-		if e.Event == "status" && e.Step == "diagnosis" && strings.Contains(e.Why, "the unarchived WAL fills the disk") {
+		isAboutArchive := e.Role == "pgbackrest" || strings.Contains(e.Why, "the unarchived WAL fills the disk")
+		if e.Event == "status" && e.Step == "diagnosis" && isAboutArchive {
 			code = harness.ExitRefused
 		}
 	}

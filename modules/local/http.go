@@ -50,6 +50,7 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	if deadline == 0 {
 		deadline = requestDeadline
 	}
+	began := time.Now()
 	bounded, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
 	response, err := h.roundTrip(bounded, r)
@@ -58,7 +59,7 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 		return response, nil
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
-	case bounded.Err() != nil:
+	case time.Since(began) >= deadline: // a dial can time out just before the context does
 		err = &modules.NoAnswerError{Within: deadline}
 	}
 	return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, err)

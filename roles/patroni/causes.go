@@ -66,6 +66,9 @@ func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, sna
 	switch {
 	case !node.Up():
 		findings = explainStoppedServer(ctx, o, node, leader)
+		if len(findings) == 0 && node.State == "starting" && leader.Up() { // it may need WAL to become consistent
+			findings = explainNoStream(ctx, o, cluster.Leader())
+		}
 	case known && !node.HoldsLock() && !own.Streams(snapshot.Senders()):
 		findings = explainNoStream(ctx, o, cluster.Leader())
 	default:
@@ -121,6 +124,7 @@ func explainNoStream(ctx context.Context, o *runner.Observer, leader string) []r
 	}
 	f.Hosts = []string{o.Host.Name, leader}
 	text := "PostgreSQL of " + o.Host.Name + " recently logged: " + strings.Join(logged, "; ") + ": "
+	text = strings.ReplaceAll(text, "\n", " ")
 	switch {
 	case rejectedLogin.MatchString(text):
 		text += "run site.yml, which sets the replication role, its password and pg_hba.conf on all members"

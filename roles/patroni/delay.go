@@ -101,7 +101,11 @@ func (r *Role) delayStatus(
 	}
 	status.Add("delay", formatDelay(time.Duration(is.Delay)*time.Millisecond))
 	status.Add("replayed until", is.Until)
-	status.Faults = append(status.Faults, replayFaults(is, o.Host.Name, r.RecoveryMinApplyDelay, streams)...)
+	var f runner.Finding
+	if is.Starved && !streams {
+		f = runner.Finding{Layer: runner.LayerReplication, Broken: true, Settles: time.Minute}
+	}
+	status.AddFindings(f.Each(replayFaults(is, o.Host.Name, r.RecoveryMinApplyDelay, streams))...)
 	return !is.Starved, nil
 }
 

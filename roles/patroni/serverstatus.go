@@ -26,11 +26,10 @@ type serverState struct {
 
 const readServerState = `SELECT pg_catalog.json_build_object(
 'segment', CASE WHEN last_failed_time OPERATOR(pg_catalog.>) coalesce(last_archived_time, '-infinity')
-  THEN last_failed_wal END,
+  AND waiting IS NOT NULL THEN last_failed_wal END,
 'at', extract(epoch FROM last_failed_time)::pg_catalog.int8,
-'stalled', (SELECT extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-)
-    greatest(modification, last_archived_time, pg_catalog.pg_postmaster_start_time()))
-  FROM pg_catalog.pg_ls_archive_statusdir() WHERE name OPERATOR(pg_catalog.~~) '%.ready' ORDER BY modification LIMIT 1),
+'stalled', CASE WHEN waiting IS NOT NULL THEN extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-)
+  greatest(waiting, last_archived_time, pg_catalog.pg_postmaster_start_time())) END,
 'overrides', ARRAY(SELECT name FROM pg_catalog.pg_show_all_file_settings()
   WHERE sourcefile OPERATOR(pg_catalog.~~) '%/postgresql.auto.conf'
   AND (name OPERATOR(pg_catalog.=) ANY ('{archive_command,archive_library}')
@@ -41,7 +40,9 @@ const readServerState = `SELECT pg_catalog.json_build_object(
   OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_activity(NULL)
     WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'
     AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()))
-FROM pg_catalog.pg_stat_archiver;
+FROM pg_catalog.pg_stat_archiver, (SELECT pg_catalog.min(modification) FROM pg_catalog.pg_ls_archive_statusdir()
+  WHERE name OPERATOR(pg_catalog.~~) '%.ready'
+  AND pg_catalog.current_setting('archive_mode') OPERATOR(pg_catalog.<>) 'off') oldest (waiting);
 `
 
 // serverFindings returns the faults of this member's PostgreSQL server. It runs its queries sequentially, because the
@@ -58,9 +59,7 @@ func (r *Role) serverFindings(ctx context.Context, o *runner.Observer, node rest
 	if node.TakesWrites() {
 		all = slices.Concat(all, s.archiverFindings(ctx, o), s.connectionFindings(o.View))
 	} else if s.Paused && !r.isDelayed() {
-		all = append(all, runner.Finding{Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true,
-			Text: fmt.Sprintf("WAL replay is paused on %s, so its readers get old data: %s", o.Host.Name,
-				sqlAdvice(o.View, "SELECT pg_wal_replay_resume()"))})
+		all = append(all, pausedReplayFinding(o.View, node))
 	}
 	faults, err := localeFaults(ctx, o, node)
 	if all = append(all, runner.Finding{}.Each(faults)...); err != nil {
@@ -68,6 +67,17 @@ func (r *Role) serverFindings(ctx context.Context, o *runner.Observer, node rest
 	}
 	faults, err = r.slotFaults(ctx, o, node)
 	return append(all, runner.Finding{}.Each(faults)...), err
+}
+
+func pausedReplayFinding(v *runner.View, node rest.Node) runner.Finding {
+	advice := sqlAdvice(v, "SELECT pg_wal_replay_resume()")
+	if node.PendingRestart { // PostgreSQL pauses if the primary has higher limits, and would shut down when resumed
+		advice = "run restart.yml"
+	}
+	return runner.Finding{
+		Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true,
+		Text: fmt.Sprintf("WAL replay is paused on %s, so its readers get old data: %s", v.Host.Name, advice),
+	}
 }
 
 // psqlCommand returns the command that runs statements on this host's server.
@@ -139,7 +149,7 @@ func (s serverState) archiverFindings(ctx context.Context, o *runner.Observer) [
 		f.Text = fmt.Sprintf("could not archive its WAL at %s (%s)", time.Unix(s.At, 0).UTC().Format("2006-01-02 15:04Z"),
 			s.Segment)
 	case len(findings) > 0 || s.Stalled >= stalledArchive.Seconds():
-		f.Text = "has WAL to archive, and archive_command does not finish"
+		f.Text, f.Broken = "has WAL to archive, and archive_command does not finish", o.Host.Archive() != nil
 	default:
 		return nil
 	}

@@ -86,7 +86,6 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		ofServer, err = r.serverFindings(ctx, o, node)
 		return err
 	})
-	snapshot.FreshenLags()
 	own, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
 	status.Add("role", formatRole(node, own))
 	status.Add("state", stateOf(node, own))

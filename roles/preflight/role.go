@@ -139,6 +139,9 @@ const FailedAttempt = "/run/pgrun/converged.failed"
 // statusWithTimer returns the disk status. It adds a fault if the host's last unattended pgrun run failed.
 func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	status, diskErr := r.machineStatus(ctx, o)
+	if o.Local { // this run is the next attempt
+		return status, diskErr
+	}
 	// Such a failure could go unnoticed: the services may be healthy although they receive no changes.
 	text, err := o.ReadFile(ctx, FailedAttempt, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {

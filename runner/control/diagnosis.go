@@ -245,12 +245,10 @@ func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run) *Plan {
 	return s
 }
 
-// isProof reports whether a play has only end-to-end tests.
-func (r *run) isProof(play playbooks.Play) bool {
-	return play.Tasks == nil && !slices.ContainsFunc(play.Roles, func(entry playbooks.RoleEntry) bool {
-		action, _ := r.lookupAction(entry)
-		return !action.Proof
-	})
+// isClientTest reports whether a play does nothing but test that clients can write.
+func isClientTest(play playbooks.Play) bool {
+	return play.Tasks == nil &&
+		!slices.ContainsFunc(play.Roles, func(entry playbooks.RoleEntry) bool { return entry.Action != "prove" })
 }
 
 // ClusterLimit returns the argument of --limit that selects a host's cluster, or nil if there is no other cluster.

@@ -113,7 +113,7 @@ func (r *run) executePlan(ctx context.Context) {
 			break
 		}
 		// An end-to-end test would only time out on a fault that the diagnosis names at once.
-		if i == len(plays)-1 && r.isProof(planned.Play) {
+		if i == len(plays)-1 && isClientTest(planned.Play) {
 			r.diagnoseClusters(ctx)
 		}
 		left := len(r.activeLinks(planned.Hosts))

@@ -86,7 +86,13 @@ func (e timedEvent) isDiagnosis() bool { return e.Event.Event == "status" || e.S
 
 // checkStatus returns the first fault of status, which must be the row's cause.
 func (r Row) checkStatus(s *scene) harness.Event {
+	began := time.Now()
 	result, problems := s.observe("status")
+	advisesToWait := func(e timedEvent) bool { return strings.Contains(e.Why, "no persistent failure: wait") }
+	for slices.ContainsFunc(problems, advisesToWait) && !r.isCause(s, problems[0].Event) &&
+		time.Since(began) < diagnosisBudget {
+		result, problems = s.observe("status")
+	}
 	first := slices.IndexFunc(problems, timedEvent.isFailure)
 	if result.Code != harness.ExitRefused || first < 0 {
 		s.t.Fatalf("status exited with %d, want %d and a fault", result.Code, harness.ExitRefused)
@@ -94,7 +100,7 @@ func (r Row) checkStatus(s *scene) harness.Event {
 	if !r.isCause(s, problems[first].Event) {
 		s.t.Fatalf("the first fault of status does not match %q", r.facts)
 	}
-	harness.CheckBudget(s.t, "status names the cause", result.Took, diagnosisBudget)
+	harness.CheckBudget(s.t, "status names the cause", time.Since(began), diagnosisBudget)
 	return problems[first].Event
 }
 

@@ -33,6 +33,9 @@ func (m Member) WhySilent(ctx context.Context, r modules.Reader) error {
 // WhyDown explains why the server is not running. It returns nil unless there is a persistent failure.
 func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) error {
 	since := time.Now().Add(-failureWindow)
+	if unit, _ := r.Unit(ctx, conf.Unit); unit != nil && unit.Started.After(since) && unit.Started.Before(time.Now()) {
+		since = unit.Started // earlier messages are about another fault
+	}
 	if n.State == startFailed {
 		return m.WithLog(ctx, r, since, errNoStart)
 	}
@@ -71,7 +74,8 @@ func (m Member) WhyNoStream(ctx context.Context, r modules.Reader) (messages []s
 // WithLog appends to err the last fatal messages that the server logged since the given time. It reads both Patroni's
 // journald log, where the server writes during startup, and the server's own log file.
 func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, err error) error {
-	messages := fatalAmong(journal.Read(ctx, r, conf.Unit, since))
+	lines := journal.Read(ctx, r, conf.Unit, since)
+	messages := append(explainConfigErrors(lines), fatalAmong(lines)...)
 	for _, message := range fatalAmong(m.serverLog(ctx, r, since)) {
 		if !slices.Contains(messages, message) {
 			messages = append(messages, message)
@@ -83,6 +87,19 @@ func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, 
 	return modules.Hint(err,
 		"fix the cause, then run pgrun again; for details see `journalctl -u patroni` on %s and the server's log",
 		m.View.Host.Name)
+}
+
+// explainConfigErrors returns the last error in a configuration file. The FATAL message after it says only that there
+// are errors.
+func explainConfigErrors(lines []string) []string {
+	failed := false
+	for _, line := range slices.Backward(lines) {
+		if _, message, isLog := strings.Cut(line, "LOG:  "); isLog && failed {
+			return []string{message}
+		}
+		failed = failed || strings.Contains(line, "FATAL:  configuration file")
+	}
+	return nil
 }
 
 // serverLog returns the last lines that the server logged since the given time. It reads the newest file in each of two

@@ -74,7 +74,8 @@ func (t Target) probe(ctx context.Context, o *runner.Observer) runner.Finding {
 		why = "the host does not respond: if it is up, check the network, and open the port"
 	}
 	return f.With(fmt.Sprintf("%s cannot connect to port %d of %s (%s); %s in the firewalls of both hosts and between "+
-		"them; see `sudo nft list ruleset` on %[3]s", o.Host.Name, t.Port.Number, t.Peer.Name, t.Port.What, why))
+		"them, then run site.yml; see `sudo nft list ruleset` on %[3]s",
+		o.Host.Name, t.Port.Number, t.Peer.Name, t.Port.What, why))
 }
 
 // isHostUp reports whether the target's host responds on the port of another service.

@@ -54,7 +54,7 @@ func breachOn(layer runner.Layer, hosts ...string) runner.Finding {
 func (g Gate) Findings(snapshot rest.Snapshot) []runner.Finding {
 	paused := PausedWithoutLeader(snapshot)
 	if len(snapshot.Silent) > 0 {
-		return append(paused, unreachableFindings(snapshot)...)
+		return append(paused, g.unreachableFindings(snapshot)...)
 	}
 	leader, refused := g.Leader(snapshot)
 	if refused != "" {
@@ -151,7 +151,7 @@ func (g Gate) memberFindings(name string, cluster rest.Cluster, snapshot rest.Sn
 	findings := runner.Finding{Hosts: []string{name}, Settles: CatchUpTime / 8}.Each(g.entryRefusals(m, n.Patroni.Scope))
 	if why := g.whyBehind(m, cluster, snapshot.Senders()); why != "" {
 		behind := down
-		behind.Broken = down.Broken && !m.Streams(snapshot.Senders())
+		behind.Broken, behind.Hosts = down.Broken && !m.Streams(snapshot.Senders()), []string{name, cluster.Leader()}
 		findings = append(findings, behind.With(name+" "+why))
 	}
 	// The state in etcd dates from the member's last HA loop, so check the live state too.
@@ -301,7 +301,7 @@ func Refuse(refusals []string) error {
 
 // unreachableFindings returns one finding for the members that did not respond, and another for the members that cannot
 // read etcd. In the second case Patroni itself is healthy, so the advice points to etcd.
-func unreachableFindings(snapshot rest.Snapshot) (findings []runner.Finding) {
+func (g Gate) unreachableFindings(snapshot rest.Snapshot) (findings []runner.Finding) {
 	var silent, apart []string
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Silent)) {
 		if lost := (*rest.NoEtcdError)(nil); errors.As(snapshot.Silent[name], &lost) {
@@ -316,7 +316,7 @@ func unreachableFindings(snapshot rest.Snapshot) (findings []runner.Finding) {
 			strings.Join(silent, ", "), snapshot.Silent[silent[0]], silent[0])))
 	}
 	if len(apart) > 0 {
-		findings = append(findings, breachOn(runner.LayerReplication, apart...).With(fmt.Sprintf(
+		findings = append(findings, breachOn(runner.LayerReplication, g.Members...).With(fmt.Sprintf(
 			"Patroni on %s cannot read etcd: see `sudo journalctl -u etcd` on the etcd hosts", strings.Join(apart, ", "))))
 	}
 	return findings

@@ -103,8 +103,11 @@ func (r Run) Breaches(faults []runner.Event) []runner.Event {
 	})
 }
 
-// recheckFor is how long a run waits for a broken promise that it has not caused. It covers a reload or a reconnect.
-const recheckFor = 4 * time.Second
+// How long a run waits for a broken promise that it has probably not caused.
+const (
+	graceTime   = 15 * time.Second // for a server to start, as after an interrupted run
+	recheckTime = 4 * time.Second  // for a reload or a reconnect
+)
 
 // SettleTime returns how long the run waits for the faults to pass.
 func (r Run) SettleTime(faults []runner.Event) time.Duration {
@@ -121,22 +124,26 @@ func (r Run) SettleTime(faults []runner.Event) time.Duration {
 		case f.Settles == 0 || !liesWithin(e, r.Hosts):
 			explained = explained || f.Kind != runner.FaultSymptom && f.Layer < runner.LayerOther
 		default:
-			longest = max(longest, r.timeToPass(f, explained))
+			longest = max(longest, r.timeToPass(f, explained, faults[0].Finding.Kind != runner.FaultSymptom))
 		}
 	}
 	return longest
 }
 
-func (r Run) timeToPass(f runner.Finding, explained bool) time.Duration {
+// timeToPass returns how long to wait for one fault. hasCause is set if any cause is known, even a passing one.
+func (r Run) timeToPass(f runner.Finding, explained, hasCause bool) time.Duration {
+	mayBeOurs := r.Changed && !r.Partial
 	switch {
-	case r.Changed && !r.Partial && !explained:
+	case f.Layer == runner.LayerMonitoring && len(r.Removed) > 0: // Prometheus misses them until site.yml has run
+		return 0
+	case mayBeOurs && !explained:
 		return f.Settles
-	case r.Changed && !r.Partial && f.Broken:
-		return min(f.Settles, 5*recheckFor)
-	case f.Broken:
-		return min(f.Settles, recheckFor)
+	case !f.Broken:
+		return 0
+	case mayBeOurs || !hasCause && !r.Partial:
+		return min(f.Settles, graceTime)
 	}
-	return 0
+	return min(f.Settles, recheckTime)
 }
 
 // hasOpenProcedure reports whether a procedure is unfinished. A run that succeeds in this state was admitted by the

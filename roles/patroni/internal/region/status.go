@@ -94,12 +94,17 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 	}
 	status.Add("follows", partnerName(o.View))
 	lag := "unknown"
-	if _, hasWriter := source.Writer(); hasWriter || replay.Streams {
+	writer, hasWriter := source.Writer()
+	if hasWriter || replay.Streams {
 		lag = fmt.Sprintf("%.1f MB", float64(replay.lagBytes(source))/1e6)
 	}
 	status.Add("behind source", lag)
 	if why := replay.refuseLagging(o.View, source); why != nil {
-		status.Faults = append(status.Faults, why.Error())
+		f := runner.Finding{Text: why.Error(), Layer: runner.LayerReplication}
+		if hasWriter { // otherwise the source may be stopped on purpose, or lost
+			f.Broken, f.Settles, f.Hosts = !replay.Streams, time.Minute, []string{o.Host.Name, writer.Peer.Name}
+		}
+		status.AddFindings(f)
 	}
 	return nil
 }

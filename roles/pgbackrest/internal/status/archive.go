@@ -161,7 +161,7 @@ func (h Host) findStopFiles(ctx context.Context, o *runner.Observer) (status run
 
 // unusableRepository classifies a fault that keeps WAL from reaching a repository.
 func unusableRepository() runner.Finding {
-	return runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true}
+	return runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Settles: 15 * time.Second}
 }
 
 // findFilesOfRoot reports what somebody left in the repository by running pgBackRest as root, or by copying files.
@@ -174,7 +174,7 @@ func (h Host) findFilesOfRoot(ctx context.Context, o *runner.Observer) (status r
 				continue
 			}
 			f := unusableRepository()
-			f.Broken = false // the archiver shows whether this file matters
+			f.Broken, f.Settles = false, 0 // the archiver shows whether this file matters
 			status.AddFindings(f.With(fmt.Sprintf("%s/%s belongs to root, so pgBackRest cannot use it: run `sudo chown -R "+
 				"%s: %[1]s` on %[4]s, then run site.yml", dir, name, h.User, o.Host.Name)))
 			break

@@ -113,7 +113,13 @@ func startQuery[T any](ctx context.Context, all *queryGroup, run query[T]) query
 // to this host.
 func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 	if h.Served {
-		return s.Status
+		return func(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+			status, err := s.Status(ctx, o)
+			for i, f := range status.Findings { // a backup host's server receives the WAL
+				status.Findings[i].Broken = f.Kind == runner.FaultDown && o.Host.In(runner.Backups)
+			}
+			return status, err
+		}
 	}
 	return func(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 		version, err := apt.InstalledVersion(ctx, o, "pgbackrest")
