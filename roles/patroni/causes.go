@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/internal/reach"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
@@ -21,6 +22,24 @@ import (
 // may be older than a repair, so waits leave that decision to memberwatch.Watch.
 func ownFault(kind runner.FaultKind) runner.Finding {
 	return runner.Finding{Layer: runner.LayerDatabase, Kind: kind, Broken: true, Settles: health.CatchUpTime}
+}
+
+// explainSilence returns why this host's Patroni is down or does not respond.
+func (r *Role) explainSilence(ctx context.Context, o *runner.Observer) []runner.Finding {
+	logged := formatCauses(member.Logs(o.View).WhySilent(ctx, o))
+	return append(r.findForeignData(ctx, o), ownFault(runner.FaultCause).Each(logged)...)
+}
+
+func (r *Role) findForeignData(ctx context.Context, o *runner.Observer) []runner.Finding {
+	foreign := founding.Guard{Namespace: r.Namespace}.FindForeignData(ctx, o, member.Paths(o.View))
+	// During a restore or a major upgrade, the data and etcd differ on purpose.
+	if len(foreign) == 0 || len(restoreFaults(ctx, o)) > 0 {
+		return nil
+	}
+	if upgrading.Unfinished(ctx, o.Get, o.View) != nil {
+		return nil
+	}
+	return foreign
 }
 
 // findClusterCauses returns the causes that lie outside this member: blocked ports, and data that all members lost.
@@ -43,7 +62,11 @@ func (r *Role) findClusterCauses(
 		}
 	}
 	guard := founding.Guard{Namespace: r.Namespace}
-	return append(reach.Probe(ctx, o, targets...), guard.FindLostData(ctx, o, member.Paths(o.View).Data, snapshot)...)
+	findings := append(reach.Probe(ctx, o, targets...), guard.FindLostData(ctx, o, member.Paths(o.View).Data, snapshot)...)
+	if node.State == "stopped" && !node.Pause { // Patroni responds for a moment before it exits again
+		findings = append(findings, r.findForeignData(ctx, o)...)
+	}
+	return findings
 }
 
 // findEtcdCauses returns why this host cannot read etcd.

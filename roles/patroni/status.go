@@ -34,7 +34,7 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 	}, func() (err error) {
 		status, err = service.DownAs(ctx, o, "Patroni", conf.Unit, ownFault(runner.FaultDown))
 		if down = err != nil || len(status.Faults) > 0; down {
-			status.AddFindings(ownFault(runner.FaultCause).Each(formatCauses(member.Logs(o.View).WhySilent(ctx, o)))...)
+			status.AddFindings(r.explainSilence(ctx, o)...)
 			if open := upgrading.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
 				status.Faults = []string{open.Error()}
 			}
@@ -63,7 +63,7 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *runner.Status) error {
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
-		status.AddFindings(ownFault(runner.FaultCause).Each(formatCauses(member.Logs(o.View).WhySilent(ctx, o)))...)
+		status.AddFindings(r.explainSilence(ctx, o)...)
 		return ownFault(runner.FaultDown).Wrap(fmt.Errorf("%w: see `sudo journalctl -u patroni` there", err))
 	}
 	if runs, wanted := node.ServerVersion/10000, member.Major(o.View); runs != 0 && runs < wanted {

@@ -51,11 +51,7 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 		return g.refuseUnknownData(ctx, t, here, made, paths)
 	}
 	if here != there {
-		return runner.Refusing("the data in %s has the system identifier %s, but the cluster %s in etcd has %s", paths.Data,
-			here, t.Cluster, there).
-			Because("they are two different clusters").
-			Next("if this host's data is not needed, move %s away and run again", paths.Data).
-			Next("or, if etcd's entry is stale, give the cluster another name")
+		return foreignDataRefusal(t.View, paths, here, there)
 	}
 	return nil
 }

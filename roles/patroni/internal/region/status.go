@@ -102,7 +102,7 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 	if why := replay.refuseLagging(o.View, source); why != nil {
 		f := runner.Finding{Text: why.Error(), Layer: runner.LayerReplication}
 		if hasWriter { // otherwise the source may be stopped on purpose, or lost
-			f.Broken, f.Settles, f.Hosts = !replay.Streams, time.Minute, []string{o.Host.Name, writer.Peer.Name}
+			f.Broken, f.Settles, f.Hosts = !replay.Streams, time.Minute, []string{o.Host.Name, writer.Name}
 		}
 		status.AddFindings(f)
 	}

@@ -36,6 +36,9 @@ func Leader(members rest.Snapshot) (leader string, timeline int) {
 // RefuseOtherCluster refuses a repository that archives a different system identifier under this cluster's name. Until
 // the conflict is resolved, PostgreSQL cannot archive, and its WAL accumulates.
 func RefuseOtherCluster(v *runner.View, members rest.Snapshot, repository fmt.Stringer, archived string) error {
+	if leader, _ := Leader(members); leader != "" && members.Nodes[leader].System == archived {
+		return nil // a replica with other data is no reason for a restore
+	}
 	for _, n := range members.Nodes {
 		if n.System != "" && archived != "" && n.System != archived {
 			return runner.Refusing("%s has backups of another cluster under the name %s (its system identifier is %s, but "+

@@ -41,3 +41,36 @@ func (g Guard) FindLostData(
 			"run site.yml", o.Cluster, dataDir, restore, api.Ctl(known.Client), g.Namespace, etcd.Name),
 	}}
 }
+
+// FindForeignData reports a data directory that belongs to another cluster than the one in etcd.
+func (g Guard) FindForeignData(ctx context.Context, o *runner.Observer, paths postgres.Paths) []runner.Finding {
+	here, _ := dataID(ctx, o, paths) // other findings explain data or an etcd that cannot be read
+	if here == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, api.ShortDeadline)
+	defer cancel()
+	there, _, _ := g.clusterID(ctx, o.Get, o.View)
+	if there == "" || here == there {
+		return nil
+	}
+	return []runner.Finding{{
+		Layer: runner.LayerDatabase, Kind: runner.FaultCause, Broken: true, Certain: true,
+		Text: foreignDataRefusal(o.View, paths, here, there).Error(),
+	}}
+}
+
+func foreignDataRefusal(v *runner.View, paths postgres.Paths, here, there string) *runner.Refusal {
+	command := "sudo systemctl stop patroni"
+	for _, dir := range []string{paths.Data, paths.WAL} {
+		if dir != "" {
+			command += fmt.Sprintf(" && sudo mv -T %s %[1]s.%s", dir, here)
+		}
+	}
+	return runner.Refusing("the data in %s has the system identifier %s, but the cluster %s in etcd has %s", paths.Data,
+		here, v.Cluster, there).
+		Because("they are two different clusters").
+		Next("if this host's data is not needed, move %s away: run `%s` on %s, then run `pgrun site.yml`", paths.Data,
+			command, v.Host.Name).
+		Next("or, if etcd's entry is stale, give the cluster another name")
+}
