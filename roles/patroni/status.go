@@ -28,6 +28,7 @@ import (
 func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	var unfinished []string
 	var down bool
+	stoppedBy := runner.Finding{Layer: runner.LayerProcedure, Kind: runner.FaultDown}
 	err = parallel.Do(func() error {
 		unfinished = append(restoreFaults(ctx, o), region.Fenced(ctx, o)...)
 		return nil
@@ -36,7 +37,8 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 		if down = err != nil || len(status.Faults) > 0; down {
 			status.AddFindings(r.explainSilence(ctx, o)...)
 			if open := upgrading.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
-				status.Faults = []string{open.Error()}
+				status.Faults = nil
+				status.AddFindings(stoppedBy.With(open.Error()))
 			}
 			return err
 		}
@@ -46,7 +48,7 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 		status.Faults = nil
 	}
 	status.Faults = append(unfinished, status.Faults...)
-	status.Findings = append(status.Findings, runner.Finding{Layer: runner.LayerProcedure}.Each(unfinished)...)
+	status.Findings = append(status.Findings, stoppedBy.Each(unfinished)...)
 	if len(unfinished) == 0 && !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool {
 		return f.Kind == runner.FaultNotInstalled
 	}) {

@@ -62,6 +62,16 @@ func (j *job) startIsolated(ctx context.Context, h modules.Host, data string, mo
 	settings["listen_addresses"], settings["unix_socket_directories"] = "", data
 	// This server's WAL is archived later, by the server that Patroni starts.
 	settings["archive_mode"], settings["archive_command"] = "on", "/bin/false"
+	// The restored postgresql.conf names these files in the old data, which may be lost.
+	for setting, file := range map[string]string{"hba_file": "/pg_hba.conf", "ident_file": "/pg_ident.conf"} {
+		old, err := modules.Lookup(ctx, h, j.server.Data+file)
+		if err != nil {
+			return err
+		}
+		if old == nil {
+			settings[setting] = data + file
+		}
+	}
 	mounts, err := j.bindMountOptions(ctx, h, data)
 	if err != nil {
 		return err
