@@ -109,7 +109,7 @@ func (c clientLab) checkStreaming(t *testing.T, leader *lab.Host, replicas []*la
 	harness.SQL(t, leader, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = '"+
 		cut.Name+"'")
 	c.awaitReaders(t, 5001, other.Name)
-	c.AwaitSyncReplicaNamed(t, other.Name)
+	harness.AwaitAnswer(t, leader, "postgres", "SELECT current_setting('synchronous_standby_names') ~ '"+cut.Name+"'", "f")
 	c.awaitReaders(t, 5003, "none")
 
 	harness.Exec(t, leader, "sh", "-c", "systemctl kill --signal=KILL patroni; systemctl stop patroni")
