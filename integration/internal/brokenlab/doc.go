@@ -5,5 +5,5 @@
 // The lab is named after the last element of DIR:
 //
 //	PGRUN_LAB=/tmp/mine go test -v -parallel 1 -tags integration -run 'TestBroken/slot_lost' ./integration/broken
-//	go run ./integration/cmd/lab -name mine down
+//	go run ./integration/cmd/lab -name mine -dir /tmp/mine down
 package brokenlab
