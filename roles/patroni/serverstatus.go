@@ -164,20 +164,18 @@ func (s serverState) archiverFindings(ctx context.Context, o *runner.Observer) [
 // wakeArchiver makes a failing archiver try again now. It would otherwise sleep for a minute, and the diagnosis would
 // report a failure whose cause is gone.
 func wakeArchiver(ctx context.Context, t *runner.Target) error {
+	if t.Check || t.Host.Archive() == nil || !rest.Of(t.Host).TakesWrites(ctx, t) {
+		return nil
+	}
+	var s serverState
 	server := member.Server(t.View)
-	names, _ := t.ReadDir(ctx, server.Data+"/pg_wal/archive_status") // a member that is being cloned has none
-	if t.Check || !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".ready") }) {
+	_ = server.Query(ctx, t, "postgres", readServerState, nil, &s) // the diagnosis reports the error
+	if s.Segment == "" {
 		return nil
 	}
-	if !rest.Of(t.Host).TakesWrites(ctx, t) {
-		return nil
-	}
-	const wake = `SELECT pg_catalog.pg_reload_conf() FROM pg_catalog.pg_stat_archiver
-  WHERE last_failed_time OPERATOR(pg_catalog.>) coalesce(last_archived_time, '-infinity');
-`
 	return t.Ensure(ctx, modules.Always("the archiver retries", modules.Change{
-		Summary: "WAL is waiting", Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-			_, err := server.Read(ctx, h, "postgres", wake, nil)
+		Summary: "its last attempt failed", Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
+			_, err := server.Read(ctx, h, "postgres", "SELECT pg_catalog.pg_reload_conf();\n", nil)
 			return err
 		},
 	}))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
@@ -41,8 +42,9 @@ func (r *run) diagnoseClusters(ctx context.Context) {
 			r.concludeDiagnosis(ended, faults)
 			return
 		}
+		what, _, _ := strings.Cut(passing.Why, ": ") // its advice is premature
 		r.emitEvent(runner.Event{
-			Event: runner.EventStart, Host: passing.Host, Step: runner.StepDiagnosis, Why: "waiting: " + passing.Why,
+			Event: runner.EventStart, Host: passing.Host, Step: runner.StepDiagnosis, Why: "waiting: " + what,
 			MS: time.Since(began).Milliseconds(),
 		})
 		if modules.Pause(ctx, rediagnoseAfter) != nil {
