@@ -201,6 +201,22 @@ func (q *quorumLab) bringBackLostHosts(t *testing.T) {
 	q.run(t, 0, findAdvice(t, done.WantOutput(t, q.survivor+" is still the leader"), "pgrun site.yml")...)
 	q.awaitHealthy(t)
 	w.Finish(t, "the lost hosts come back", time.Minute)
+	q.checkEtcdAgrees(t, q.survivor, "vote1", "db4")
+}
+
+// checkEtcdAgrees checks that a new key has the same revision on all members. If not, Patroni's conditional writes take
+// effect on only some of them.
+func (q *quorumLab) checkEtcdAgrees(t *testing.T, names ...string) {
+	t.Helper()
+	harness.Etcdctl(t, q.Host(names[0]), "put", "/test", "1")
+	pattern := regexp.MustCompile(`"mod_revision":\d+`)
+	var revisions []string
+	for _, name := range names {
+		revisions = append(revisions, pattern.FindString(harness.Etcdctl(t, q.Host(name), "get", "/test", "-w", "json")))
+	}
+	if revisions[0] == "" || slices.Min(revisions) != slices.Max(revisions) {
+		t.Errorf("%s have %q", names, revisions)
+	}
 }
 
 func (q *quorumLab) renameHost(t *testing.T) {

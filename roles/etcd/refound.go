@@ -16,6 +16,9 @@ import (
 const (
 	forceNewUnit   = "pgrun-etcd-refound.service"
 	forceNewConfig = runDir + "/etcd-refound.yml"
+	// forceNewOptions also make etcd take a snapshot, so that later members copy its database instead of replaying its
+	// log. The two can differ: after a crash, force-new-cluster drops entries from the log that were already applied.
+	forceNewOptions = "force-new-cluster: true\nsnapshot-count: 1\n"
 	// maxElectionTime is longer than an election takes in a cluster with a quorum.
 	maxElectionTime = 10 * time.Second
 )
@@ -85,7 +88,7 @@ func (m *member) forceNewCluster(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	forced := modules.Content{
-		Path: forceNewConfig, Data: append(text, "force-new-cluster: true\n"...), Attributes: modules.Root(0o644),
+		Path: forceNewConfig, Data: append(text, forceNewOptions...), Attributes: modules.Root(0o644),
 	}
 	_ = h.Job(ctx, forceNewUnit, "stop") // an interrupted run may have left it running
 	if err := h.WriteFile(ctx, forced); err != nil {
