@@ -68,7 +68,7 @@ func withRegions(catalog Catalog) Catalog {
 }
 
 func withQuorum(catalog Catalog) Catalog {
-	actions := map[string]string{"etcd": "check force set-aside rejoin", "patroni": "check plan start promote serve"}
+	actions := map[string]string{"etcd": "check force set-aside rejoin close", "patroni": "check plan start promote serve"}
 	for i, role := range catalog {
 		for name := range strings.FieldsSeq(actions[role.Name]) {
 			catalog[i].Actions = append(catalog[i].Actions, CatalogAction{Name: "quorum-" + name})

@@ -26,3 +26,6 @@
 - name: the other survivors rejoin etcd
   hosts: etcd
   roles: [{role: etcd, action: quorum-rejoin}]
+- name: members that are left to site.yml
+  hosts: all
+  roles: [{action: quorum-close}]

@@ -30,7 +30,19 @@ func (r *Role) recoveryActions() []runner.Action {
 		{Name: quorum.Rejoin, OneByOne: true, Due: r.rejoinDue, Do: func(ctx context.Context, t *runner.Target) error {
 			return newSurvivor(r, t.Observer).becomeVoter(ctx, t)
 		}},
+		{Name: quorum.Close, Do: r.closeRecovery},
 	}
+}
+
+func (r *Role) closeRecovery(ctx context.Context, t *runner.Target) error {
+	hasData, err := newMember(r, t.View).hasData(ctx, t)
+	if err != nil {
+		return err
+	}
+	if !hasData {
+		t.EndRun()
+	}
+	return nil
 }
 
 // newSurvivor is like newMember, but leaves out the members that the run cannot reach.

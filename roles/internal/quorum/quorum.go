@@ -27,6 +27,9 @@ const (
 	Promote  = "quorum-promote"
 	Serve    = "quorum-serve"
 	Rejoin   = "quorum-rejoin"
+	// Close ends the run as a partial one if the inventory has members that only site.yml can add. The closing diagnosis
+	// then does not wait for them.
+	Close = "quorum-close"
 )
 
 // Procedure returns the procedure of recover-quorum.yml.
@@ -38,6 +41,7 @@ func Procedure() runner.Procedure {
 			{Role: "etcd", Action: Check}, {Role: "patroni", Action: Check}, {Role: "patroni", Action: Plan},
 			{Role: "etcd", Action: Force}, {Role: "etcd", Action: SetAside}, {Role: "patroni", Action: Start},
 			{Role: "patroni", Action: Promote}, {Role: "patroni", Action: Serve}, {Role: "etcd", Action: Rejoin},
+			{Role: "etcd", Action: Close}, {Role: "patroni", Action: Close},
 		},
 	}
 }

@@ -23,6 +23,9 @@ import (
 // lostLeader names the former leader in the description of a loss.
 const lostLeader = "a lost leader"
 
+// memberRule begins the pg_hba rule that site.yml writes for the address of each member.
+const memberRule = "host replication " + postgres.Replicator + " "
+
 // survivorState is what a surviving member has found in the check of recover-quorum.yml.
 type survivorState struct {
 	unlisted []quorum.Member
@@ -47,6 +50,7 @@ func (g Region) recoveryActions() []runner.Action {
 		{Name: quorum.Promote, Unanimous: true, Takes: []runner.Variable{runner.Consent()},
 			Do: onSurvivor(g.promoteSurvivor)},
 		{Name: quorum.Serve, Do: onSurvivor(g.finishRecovery)},
+		{Name: quorum.Close, Do: closeRecovery},
 	}
 }
 
@@ -102,7 +106,7 @@ func (g Region) checkSurvivor(ctx context.Context, t *runner.Target) error {
 // etcd knows them too, but may not be readable.
 func findUnlisted(v *runner.View, rules []string) (unlisted []quorum.Member) {
 	for _, rule := range rules {
-		tail, isMember := strings.CutPrefix(rule, "host replication "+postgres.Replicator+" ")
+		tail, isMember := strings.CutPrefix(rule, memberRule)
 		address, _, _ := strings.Cut(tail, " ")
 		network, _ := netip.ParsePrefix(address) // an invalid one is not a single address
 		ip := network.Addr()
@@ -301,4 +305,19 @@ func (g Region) finishRecovery(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return t.Ensure(ctx, g.untilKeysExpired(t), untilCommitsSucceed(t))
+}
+
+// closeRecovery looks for a member that may not replicate from this host yet.
+func closeRecovery(ctx context.Context, t *runner.Target) error {
+	own, err := member.Configured(ctx, t)
+	if err != nil {
+		return err
+	}
+	for _, p := range quorum.Reached(t.Observer, "postgres") {
+		admits := func(rule string) bool { return strings.HasPrefix(rule, memberRule+postgres.Single(p)+" ") }
+		if !slices.ContainsFunc(own.PostgreSQL.HBA, admits) {
+			t.EndRun()
+		}
+	}
+	return nil
 }
