@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/reach"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
@@ -65,6 +66,26 @@ func (r *Role) findClusterCauses(
 	findings := append(reach.Probe(ctx, o, targets...), guard.FindLostData(ctx, o, member.Paths(o.View).Data, snapshot)...)
 	if node.State == "stopped" && !node.Pause { // Patroni responds for a moment before it exits again
 		findings = append(findings, r.findForeignData(ctx, o)...)
+	}
+	if node.TakesWrites() && node.Up() {
+		findings = append(findings, findBlockedEndpoints(ctx, o)...)
+	}
+	return findings
+}
+
+// findBlockedEndpoints probes the balancers' ports for writes, as a client would.
+func findBlockedEndpoints(ctx context.Context, o *runner.Observer) []runner.Finding {
+	var targets []reach.Target
+	for _, p := range o.Group("balancers") {
+		for _, endpoint := range p.Doors(runner.DoorWrites) {
+			if !endpoint.Shared && endpoint.Rank >= 0 {
+				targets = append(targets, reach.Target{Peer: p, Port: runner.Port{Number: endpoint.Port, What: "for clients"}})
+			}
+		}
+	}
+	findings := reach.Probe(ctx, o, targets...)
+	for i := range findings { // no wait of this role depends on a balancer
+		findings[i].Layer, findings[i].Broken, findings[i].Certain = runner.LayerClients, true, false
 	}
 	return findings
 }
@@ -129,6 +150,9 @@ func explainStoppedServer(ctx context.Context, o *runner.Observer, node, leader 
 	if cause == nil {
 		return nil
 	}
+	if advice := blameAlterSystem(ctx, o, cause.Error()); advice != "" {
+		return []runner.Finding{f.With(cause.Error() + ": " + advice)}
+	}
 	if leader.Up() && strings.Contains(cause.Error(), "postgresql.base.conf") { // which site.yml does not write
 		return []runner.Finding{f.With(cause.Error() + ": copy that file from the leader, or " + reinitAdvice(o.Host.Name))}
 	}
@@ -136,6 +160,23 @@ func explainStoppedServer(ctx context.Context, o *runner.Observer, node, leader 
 		return []runner.Finding{f.With(cause.Error() + ": " + reinitAdvice(o.Host.Name))}
 	}
 	return f.Each(formatCauses(cause))
+}
+
+// alteredSetting matches a line that ALTER SYSTEM has written.
+var alteredSetting = regexp.MustCompile(`(?m)^([a-z_][a-z0-9_.]*) = '(.*)'$`)
+
+// blameAlterSystem returns how to undo a setting of ALTER SYSTEM whose name or value an error mentions, or "".
+func blameAlterSystem(ctx context.Context, o *runner.Observer, message string) string {
+	path := member.Paths(o.View).Data + "/postgresql.auto.conf"
+	text, _ := o.ReadFile(ctx, path, modules.MaxFile) // without the file, no setting is to blame
+	isQuoted := func(value string) bool { return strings.Contains(message, `"`+strings.Trim(value, ` "`)+`"`) }
+	for _, setting := range alteredSetting.FindAllStringSubmatch(string(text), -1) {
+		if name := setting[1]; isQuoted(name) || slices.ContainsFunc(strings.Split(setting[2], ","), isQuoted) {
+			return fmt.Sprintf("%s was set with ALTER SYSTEM: run `sudo -u postgres sed -i '/^%[1]s = /d' %s` on %s, then "+
+				"run site.yml", name, path, o.Host.Name)
+		}
+	}
+	return ""
 }
 
 func explainNoStream(ctx context.Context, o *runner.Observer, leader string) []runner.Finding {

@@ -6,11 +6,15 @@ import (
 	"encoding/csv"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -37,8 +41,44 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 	return []runner.Fact{{Name: "clients", Value: strconv.Itoa(active + waiting)}, {Name: "waiting", Value: strconv.Itoa(waiting)}}, nil
 }
 
+// findCauses returns what keeps clients from getting through a running pooler.
+func (r *Role) findCauses(ctx context.Context, o *runner.Observer, _ error) ([]runner.Finding, error) {
+	pauses, err := r.findPauses(ctx, o)
+	return append(pauses, r.findFailedLookups(ctx, o)...), err
+}
+
+// lookupWindow is how long a failed password lookup counts.
+const lookupWindow = 20 * time.Second
+
+// failedLookup matches what PgBouncer logs if the server rejects its own role, or its auth_query.
+var failedLookup = regexp.MustCompile(`(server login failed|error in auth_query|error response from auth_query)` +
+	`($| \(|.*(pgbouncer|login))`)
+
+// findFailedLookups reports a pooler that cannot look up passwords. A status has no password to try that, so it reads
+// the log, but only if the pool for lookups has been used and has no connection.
+func (r *Role) findFailedLookups(ctx context.Context, o *runner.Observer) []runner.Finding {
+	all, _ := runningProcesses(ctx, o) // statusFacts reports these errors
+	for _, p := range all {
+		pools, _ := r.showTable(ctx, o, p, "POOLS")
+		if !slices.ContainsFunc(pools, func(pool map[string]string) bool {
+			return pool["database"] == "pgrun_login" && pool["sv_active"]+pool["sv_idle"]+pool["sv_used"] == "000"
+		}) {
+			continue
+		}
+		lines := journal.Read(ctx, o, unitNames([]process{p})[0], time.Now().Add(-lookupWindow))
+		if last := journal.Matching(lines, failedLookup, 1); len(last) > 0 {
+			return []runner.Finding{{
+				Layer: runner.LayerClients, Kind: runner.FaultCause, Settles: lookupWindow,
+				Text: fmt.Sprintf("PgBouncer cannot look up passwords, so no client can log in; it logged %.200q: run "+
+					"site.yml, which sets up its role and function", last[0][failedLookup.FindStringIndex(last[0])[0]:]),
+			}}
+		}
+	}
+	return nil
+}
+
 // findPauses reports manual pauses. A pause by pgrun during a leader change is not a fault, and ends by itself.
-func (r *Role) findPauses(ctx context.Context, o *runner.Observer, _ error) ([]runner.Finding, error) {
+func (r *Role) findPauses(ctx context.Context, o *runner.Observer) ([]runner.Finding, error) {
 	by, err := releaseDue(ctx, o)
 	if err != nil {
 		return nil, err
@@ -94,9 +134,12 @@ func (r *Role) resumeAdvice(p process, name string) string {
 // showTable returns the rows of a console SHOW command, keyed by column name.
 func (r *Role) showTable(ctx context.Context, o *runner.Observer, p process, table string) ([]map[string]string,
 	error) {
-	result, err := o.Query(ctx, r.consoleCommand(o.View, p, "SHOW "+table))
+	show := r.consoleCommand(o.View, p, "SHOW "+table)
+	show.Recall = true
+	result, err := o.Query(ctx, show)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read from PgBouncer's console: %w", err)
+		return nil, modules.Hint(fmt.Errorf("cannot read from PgBouncer's console: %w", err),
+			"if it cannot read %s or its other files, run `pgrun site.yml`, which repairs them", usersPath)
 	}
 	records, err := csv.NewReader(bytes.NewReader(result.Stdout)).ReadAll()
 	if err != nil {

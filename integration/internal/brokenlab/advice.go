@@ -12,7 +12,7 @@ var advicePattern = regexp.MustCompile("\\brun (?:`([^`]+)`(?: on ([\\w-]+)| (th
 
 // parseAdvice returns the commands of a fault's first alternative. reporter is the host that "there" refers to.
 func parseAdvice(why, reporter string) (steps []step) {
-	first, _, _ := strings.Cut(why, "; or ")
+	first, _, _ := strings.Cut(strings.ReplaceAll(why, "; or, ", "; or "), "; or ")
 	for _, found := range advicePattern.FindAllStringSubmatch(first, -1) {
 		next := step{command: found[1], host: found[2]}
 		if next.command == "" {

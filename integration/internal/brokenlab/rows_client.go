@@ -25,6 +25,25 @@ var clientRows = []Row{
 		actAdvice: openAdvice, act: (*scene).openLeaderPorts,
 	},
 	{
+		name:  "client_port_blocked",
+		facts: []string{"lb1", "6432", blockedPort}, failsRun: true,
+		inject: func(s *scene) {
+			harness.Must(s.t, s.balancer.Iptables(s.t.Context(), "-A", "INPUT", "-p", "tcp", "--dport", "6432", "-j", "DROP"))
+		},
+		actAdvice: openAdvice,
+		act:       func(s *scene) { harness.Must(s.t, s.balancer.Iptables(s.t.Context(), "-F", "INPUT")) },
+	},
+	{
+		name:  "pooler_password_changed",
+		facts: []string{"lb1", "pgbouncer", "password authentication failed"}, failsRun: true,
+		inject: func(s *scene) {
+			harness.SQL(s.t, s.leader, "ALTER ROLE pgbouncer PASSWORD 'changed'")
+			s.shell(s.balancer, poolerConsole+"RECONNECT")
+			s.awaitWriteFailure()
+		},
+		undo: func(s *scene) { s.Site(s.t).Want(s.t, 0) },
+	},
+	{
 		name: "pooler_paused", source: "https://github.com/pgbouncer/pgbouncer/issues/1145",
 		facts: []string{"lb1", "pgbouncer", "pause"}, failsRun: true,
 		inject: func(s *scene) {

@@ -37,6 +37,15 @@ systemctl start patroni`, "configuration file recursion")
 		undo: func(s *scene) { s.shell(s.replica, "restore $data/postgresql.base.conf") },
 	},
 	{
+		name:  "library_missing",
+		facts: []string{"REPLICA", "shared_preload_libraries"}, failsRun: true,
+		inject: func(s *scene) {
+			s.provokeLog(s.replica, "sql 'ALTER SYSTEM SET shared_preload_libraries = nosuch'; systemctl restart patroni",
+				"could not access file")
+		},
+		undo: func(s *scene) { s.shell(s.replica, "as_postgres sed -i /nosuch/d $data/postgresql.auto.conf") },
+	},
+	{
 		name: "replica_of_another_cluster", source: "https://github.com/patroni/patroni/issues/1744",
 		facts: []string{"REPLICA", "system id|(another|different) cluster"}, failsRun: true,
 		inject: func(s *scene) {

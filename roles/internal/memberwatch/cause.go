@@ -36,13 +36,27 @@ func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) erro
 	if unit, _ := r.Unit(ctx, conf.Unit); unit != nil && unit.Started.After(since) && unit.Started.Before(time.Now()) {
 		since = unit.Started // earlier messages are about another fault
 	}
-	if n.State == startFailed {
+	if n.State == startFailed || n.State == "starting" && hasFailedToStart(ctx, r, since) {
 		return m.WithLog(ctx, r, since, errNoStart)
 	}
 	if err := m.whyNoCopy(ctx, r); err != nil || n.Copies() {
 		return err
 	}
 	return cmp.Or(m.checkPartialCopy(ctx, r, time.Now().Add(-connectWindow)), m.checkRecovery(ctx, r, since))
+}
+
+// hasFailedToStart reports whether the server's last attempt to start ended before it opened its log. Patroni reports
+// each new attempt as "starting".
+func hasFailedToStart(ctx context.Context, r modules.Reader, since time.Time) bool {
+	for _, line := range slices.Backward(journal.Read(ctx, r, conf.Unit, since)) {
+		switch {
+		case strings.Contains(line, "LOG:  redirecting log output"), strings.Contains(line, "LOG:  listening on"):
+			return false
+		case strings.Contains(line, "postmaster is not running"):
+			return true
+		}
+	}
+	return false
 }
 
 // whyNoCopy returns the error of a failing clone, if any. It reads the log back to Patroni's start, because a large

@@ -81,7 +81,7 @@ func (t Target) probe(ctx context.Context, o *runner.Observer) runner.Finding {
 // isHostUp reports whether the target's host responds on the port of another service.
 func (t Target) isHostUp(ctx context.Context, o *runner.Observer) bool {
 	for _, port := range t.Peer.Ports() {
-		if port.Unit != t.Port.Unit && isOpenTo(port, o.Host) {
+		if port.Unit != t.Port.Unit && port.Number != t.Port.Number && isOpenTo(port, o.Host) {
 			return connectTo(ctx, o, t.Peer, port) == nil
 		}
 	}
