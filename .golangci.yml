@@ -113,6 +113,7 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
+            - github.com/pgrun/pgrun/runner/internal/diagnosis$
             - github.com/pgrun/pgrun/runner/wire$
             - github.com/pgrun/pgrun/runner/report$
           deny: *ours

@@ -168,7 +168,8 @@ func isKilledByDrill(ctx context.Context, r modules.Reader, unit string) bool {
 }
 
 // exitReason matches the lines in which services log why they exit.
-var exitReason = regexp.MustCompile(`(?i)\b(fatal|panic|alert|critical)\b|\bERROR\b:|No such file|denied|already in use`)
+var exitReason = regexp.MustCompile(
+	`(?i)\b(fatal|panic|alert|critical)\b|\bERROR\b:|No such file|denied|already in use`)
 
 // quoteLastExit returns what a unit logged before it failed, or "" if it has not failed.
 func quoteLastExit(ctx context.Context, r modules.Reader, u *modules.Unit, unit string) string {

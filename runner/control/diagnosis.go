@@ -91,8 +91,8 @@ func (r *run) describeEnd(summary Summary) diagnosis.Run {
 		ended.Removed = []string{p.removedHost} // the inventory may not have it
 	}
 	for _, host := range candidates {
-		switch m := p.fleet.byName[host]; {
-		case m == nil || m.isolated || !slices.Contains(clusters, m.cluster) || !p.isInKnownGroup(host):
+		switch {
+		case !p.isMemberOf(host, clusters):
 		case r.canSkipHost(host) || !ended.Failed && p.isGivenUp(host):
 			ended.Removed = append(ended.Removed, host)
 		default:
@@ -100,6 +100,12 @@ func (r *run) describeEnd(summary Summary) diagnosis.Run {
 		}
 	}
 	return ended
+}
+
+// isMemberOf reports whether a host has one of pgrun's groups in one of the clusters.
+func (p *Plan) isMemberOf(host string, clusters []string) bool {
+	m := p.fleet.byName[host]
+	return m != nil && !m.isolated && slices.Contains(clusters, m.cluster) && p.isInKnownGroup(host)
 }
 
 // isGivenUp reports whether the run removes a host, or fails over away from it.

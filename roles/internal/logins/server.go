@@ -59,7 +59,7 @@ func (s Server) LinesBefore(i int) []string {
 	return lines
 }
 
-// SocketLines returns the lines of pg_hba.conf for the host's own pooler. They let it vouch for the roles of cert rules,
+// SocketLines returns the pg_hba.conf lines for the host's own pooler. They let it vouch for the roles of cert rules,
 // and reject the clients whose certificate it would fail to demand.
 func (s Server) SocketLines() []string {
 	var lines []string
