@@ -137,7 +137,7 @@ func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.De
 
 // resumeWithData starts a member that has data, without touching the data.
 func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
-	if err := m.refuseWrongData(ctx, t); err != nil {
+	if err := m.refuseWrongData(ctx, t.Observer); err != nil {
 		return err
 	}
 	initial, err := m.originalBootstrap(ctx, t)

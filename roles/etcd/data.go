@@ -32,34 +32,34 @@ type dataCheck struct {
 
 // refuseWrongData fails if the data does not match the inventory. It runs before any file is written and before etcd is
 // started.
-func (m *member) refuseWrongData(ctx context.Context, t *runner.Target) error {
-	record, err := founding.ReadRecord(ctx, t, t.Cluster)
+func (m *member) refuseWrongData(ctx context.Context, o *runner.Observer) error {
+	record, err := founding.ReadRecord(ctx, o, o.Cluster)
 	if err != nil {
 		return err
 	}
-	id, err := m.readWALIdentity(ctx, t)
+	id, err := m.readWALIdentity(ctx, o)
 	if err != nil {
 		return fmt.Errorf("cannot identify the data in %s: %w", m.data, err)
 	}
-	known, err := readHostConfig(ctx, t)
+	known, err := readHostConfig(ctx, o)
 	if err != nil {
 		return err
 	}
-	u, err := t.Unit(ctx, unit)
+	u, err := o.Unit(ctx, unit)
 	if err != nil {
 		return err
 	}
 	h := dataCheck{
 		me: m.me, others: m.otherMembers(), id: id, record: record.ClusterID, hostConfig: known, running: isRunning(u),
-		evidence: founding.Gather(ctx, t.Get, t.Cluster,
-			m.otherMembers()), data: m.data, recordPath: founding.RecordPath(t.Cluster),
+		evidence: founding.Gather(ctx, o.Get, o.Cluster,
+			m.otherMembers()), data: m.data, recordPath: founding.RecordPath(o.Cluster),
 		adviseMove: m.adviseMove,
 	}
 	if err := cmp.Or(h.checkClusterID(), h.checkMembership(), h.checkAddress(h.me, h.running, h.id.member,
 		h.adviseMove)); err != nil {
 		return err
 	}
-	return m.refuseExtraMembers(mergeMemberLists(h.evidence), t.Given[naming.Departing])
+	return m.refuseExtraMembers(mergeMemberLists(h.evidence), o.Given[naming.Departing])
 }
 
 // checkClusterID compares the cluster ID in etcd's data with the ID recorded on this host and the IDs of the other
@@ -104,7 +104,8 @@ func (h dataCheck) checkMembership() error {
 		}
 		return runner.Refusing("etcd: the data in %s belongs to member %x, which the cluster removed, so the data cannot "+
 			"be used any more", h.data, h.id.member).
-			Next("%s the data away, and run pgrun again, which adds %s again", first, h.me.Name).
+			Next("%s the data away: run `sudo systemctl stop etcd && sudo %s` on %s, then run `pgrun site.yml`, which adds "+
+				"%[3]s again", first, strings.Join(setAsideArgv(h.data, h.id.member), " "), h.me.Name).
 			Next("or take %s out of the inventory's groups etcd and postgres", h.me.Name)
 	case !responded && len(h.others) > 0 && h.PeerURL != "" && h.PeerURL != h.me.Peer.String():
 		return runner.Refusing("etcd: %s has data as the member at %s, but the inventory says %s, an address which no "+

@@ -25,6 +25,11 @@ func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy e
 	if unhealthy == nil || s.IsFull() {
 		return findings, nil
 	}
+	if silent != nil {
+		if wrong := m.refuseWrongData(ctx, o); runner.IsRefused(wrong) && m.clusterClient(o.Get).Health(ctx) == nil {
+			return []runner.Finding{{Layer: runner.LayerEtcd, Kind: runner.FaultCause, Text: wrong.Error()}}, silent
+		}
+	}
 	others := founding.Gather(ctx, o.Get, o.Cluster, m.otherMembers())
 	var targets []reach.Target
 	for _, p := range o.Group(Name) {

@@ -56,9 +56,10 @@ func (p process) String() string {
 	return fmt.Sprintf("%s (pid %s)", p.name, p.pid)
 }
 
+// mayListen reports whether the process belongs to the port's service, whose further units have names that begin alike.
 func (p process) mayListen(port runner.Port, unitRuns bool) bool {
-	inUnit := p.cgroup == "" || strings.Contains(p.cgroup, "/"+strings.TrimSuffix(port.Unit, ".service"))
-	return unitRuns && inUnit || port.Process != "" && p.name == port.Process
+	inService := strings.Contains(p.cgroup, "/"+strings.TrimSuffix(port.Unit, ".service"))
+	return inService || unitRuns && p.cgroup == "" || port.Process != "" && p.name == port.Process
 }
 
 // findOwner returns the process that has a socket open.

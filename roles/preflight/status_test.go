@@ -23,3 +23,15 @@ func TestStatusOfADiskWithFreeSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherProcessOfAStoppedServiceMayKeepItsPort(t *testing.T) {
+	for unit, taken := range map[string]bool{"etcd-process@2": false, "nginx": true} {
+		h := healthyHost()
+		h.Put("/proc/net/tcp", "0: 0100000A:094B 00000000:0000 0A 0:0 0:0 0 0 0 4711 1\n")
+		h.Put("/proc/812/cgroup", "0::/system.slice/"+unit+".service\n")
+		h.PutLink("/proc/812/fd/7", "socket:[4711]")
+		if _, err := inventory(trixieFacts()).Apply(t, "db1", Name, h, false); (err != nil) != taken {
+			t.Errorf("%s: %v", unit, err)
+		}
+	}
+}

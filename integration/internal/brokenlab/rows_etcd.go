@@ -50,6 +50,19 @@ var etcdRows = []Row{
 		},
 	},
 	{
+		name:  "etcd_member_removed",
+		facts: []string{"REPLICA", "etcd", "removed"},
+		inject: func(s *scene) {
+			logged := s.watchLogs(s.replica, "permanently removed")
+			s.awaitShell(s.leader, "etcdctl member remove $(etcdctl member list | grep ' "+s.replica.Name+",' | cut -d, -f1)")
+			s.awaitShell(s.replica, logged)
+		},
+		undo: func(s *scene) {
+			s.shell(s.replica, "systemctl stop etcd; rm -rf "+etcdMemberDir)
+			s.Site(s.t).Want(s.t, 0)
+		},
+	},
+	{
 		name: "etcd_majority_stopped", source: "https://github.com/patroni/patroni/issues/1124",
 		facts: []string{"etcd", stoppedUnit},
 		inject: func(s *scene) {

@@ -71,7 +71,8 @@ func (t Target) probe(ctx context.Context, o *runner.Observer) runner.Finding {
 	case refused:
 		why, f.Settles = "the connection is refused: if the service runs, open the port", 15*time.Second
 	default:
-		why = "the host does not respond: if it is up, check the network, and open the port"
+		return f.With(fmt.Sprintf("%s does not respond on port %d (%s): start that host; if it is up, check the network "+
+			"and its firewall", t.Peer.Name, t.Port.Number, t.Port.What))
 	}
 	return f.With(fmt.Sprintf("%s cannot connect to port %d of %s (%s); %s in the firewalls of both hosts and between "+
 		"them, then run site.yml; see `sudo nft list ruleset` on %[3]s",
