@@ -93,12 +93,20 @@ func journalRead(_ Command, args []string) bool {
 	})
 }
 
-// consoleRead allows a SHOW command on the admin console of a PgBouncer process.
+// consoleRead allows SHOW commands on the admin console of a PgBouncer process.
 func consoleRead(args []string) bool {
-	show, ok := strings.CutPrefix(args[max(0, len(args)-1)], "SHOW ")
-	return ok && len(args) == 12 && slices.Equal(args[:5], []string{"-X", "-q", "-w", "--csv", "-h"}) &&
-		isConsoleSocket(args[5]) && args[6] == "-p" &&
-		slices.Equal(args[8:11], []string{"-d", "pgbouncer", "-c"}) && !strings.ContainsAny(show, "; \n\\")
+	const options = 10
+	if len(args) <= options || len(args)%2 != 0 {
+		return false
+	}
+	for command := range slices.Chunk(args[options:], 2) {
+		show, ok := strings.CutPrefix(command[1], "SHOW ")
+		if command[0] != "-c" || !ok || strings.ContainsAny(show, "; \n\\") {
+			return false
+		}
+	}
+	return slices.Equal(args[:5], []string{"-X", "-q", "-w", "--csv", "-h"}) && isConsoleSocket(args[5]) &&
+		args[6] == "-p" && slices.Equal(args[8:options], []string{"-d", "pgbouncer"})
 }
 
 // isConsoleSocket reports whether dir is the socket directory of one of the host's PgBouncer processes.

@@ -230,14 +230,10 @@ func TestStatusOfAPooler(t *testing.T) {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	all, paused, name := "no", "0", "a"
-	h.Answer(func(command modules.Command) (string, error) {
-		switch told := strings.Join(command.Argv, " "); {
-		case strings.HasSuffix(told, "SHOW POOLS"):
-			return "database,user,cl_active,cl_waiting\na,app,3,2\npgbouncer,postgres,1,0\n", nil
-		case strings.HasSuffix(told, "SHOW STATE"):
-			return "key,value\nactive,yes\npaused," + all + "\nsuspended,no\n", nil
-		}
-		return "name,host,paused\n" + name + ",10.0.0.21," + paused + "\nb,10.0.0.21,0\n", nil
+	h.Answer(func(modules.Command) (string, error) {
+		return "database,user,cl_active,cl_waiting\na,app,3,2\npgbouncer,postgres,1,0\n" +
+			"key,value\nactive,yes\npaused," + all + "\nsuspended,no\n" +
+			"name,host,paused\n" + name + ",10.0.0.21," + paused + "\nb,10.0.0.21,0\n", nil
 	}, "/usr/lib/postgresql/17/bin/psql")
 	look := func() string {
 		s, err := c.Action(t, "lb1", "pgbouncer", "status").Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h))

@@ -164,7 +164,7 @@ func (r *Role) releaseClients(ctx context.Context, t *runner.Target) error {
 func (r *Role) disconnectClients(ctx context.Context, h modules.Host, o *runner.Observer) error {
 	all, failed := runningProcesses(ctx, h)
 	for _, p := range all {
-		databases, err := r.showTable(ctx, o, p, "DATABASES")
+		databases, err := r.showTable(ctx, o, p, databasesTable)
 		for _, database := range databases {
 			for _, command := range []string{"KILL", "RESUME"} {
 				if name := database["name"]; name != "pgbouncer" {

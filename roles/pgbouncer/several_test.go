@@ -68,16 +68,10 @@ func TestStatusOfSeveralProcesses(t *testing.T) {
 	runSite(t, c, h, false)
 	paused := "no"
 	h.Answer(func(command modules.Command) (string, error) {
-		second := command.Argv[6] == "/run/pgbouncer-process-2"
-		switch told := command.Argv[len(command.Argv)-1]; {
-		case told == "SHOW POOLS" && second:
-			return "database,user,cl_active,cl_waiting\na,app,4,1\n", nil
-		case told == "SHOW POOLS":
-			return "database,user,cl_active,cl_waiting\na,app,3,2\npgbouncer,postgres,1,0\n", nil
-		case told == "SHOW STATE" && second:
-			return "key,value\npaused," + paused + "\n", nil
+		if command.Argv[6] == "/run/pgbouncer-process-2" {
+			return "database,user,cl_active,cl_waiting\na,app,4,1\nkey,value\npaused," + paused + "\n", nil
 		}
-		return "", nil
+		return "database,user,cl_active,cl_waiting\na,app,3,2\npgbouncer,postgres,1,0\n", nil
 	}, psql)
 	look := func() string {
 		s, err := c.Action(t, "lb1", "pgbouncer", "status").Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h))

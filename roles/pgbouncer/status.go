@@ -23,7 +23,7 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 	all, err := runningProcesses(ctx, o)
 	var pools []map[string]string
 	for _, p := range all {
-		more, unknown := r.showTable(ctx, o, p, "POOLS")
+		more, unknown := r.showTable(ctx, o, p, poolsTable)
 		pools, err = append(pools, more...), errors.Join(err, unknown)
 	}
 	if err != nil {
@@ -59,7 +59,7 @@ var failedLookup = regexp.MustCompile(`(server login failed|error in auth_query|
 func (r *Role) findFailedLookups(ctx context.Context, o *runner.Observer) []runner.Finding {
 	all, _ := runningProcesses(ctx, o) // statusFacts reports these errors
 	for _, p := range all {
-		pools, _ := r.showTable(ctx, o, p, "POOLS")
+		pools, _ := r.showTable(ctx, o, p, poolsTable)
 		if !slices.ContainsFunc(pools, func(pool map[string]string) bool {
 			return pool["database"] == "pgrun_login" && pool["sv_active"]+pool["sv_idle"]+pool["sv_used"] == "000"
 		}) {
@@ -97,7 +97,7 @@ func (r *Role) findPauses(ctx context.Context, o *runner.Observer) ([]runner.Fin
 
 // pauseFaults reports whether an operator paused a process or any of its databases.
 func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) ([]string, error) {
-	state, err := r.showTable(ctx, o, p, "STATE")
+	state, err := r.showTable(ctx, o, p, stateTable)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) (
 				"run `sudo %s` there", strings.Join(resumeCommand([]process{p}), " "))}, nil
 		}
 	}
-	databases, err := r.showTable(ctx, o, p, "DATABASES")
+	databases, err := r.showTable(ctx, o, p, databasesTable)
 	if err != nil {
 		return nil, err
 	}
@@ -131,28 +131,47 @@ func (r *Role) resumeAdvice(p process, name string) string {
 	return fmt.Sprintf("`%s -c 'RESUME \"%s\"'` there", console, name)
 }
 
+// consoleTable is the result of a SHOW command.
+type consoleTable int
+
+const (
+	poolsTable consoleTable = iota
+	stateTable
+	databasesTable
+)
+
+func (t consoleTable) firstColumn() string { return []string{"database", "key", "name"}[t] }
+
 // showTable returns the rows of a console SHOW command, keyed by column name.
-func (r *Role) showTable(ctx context.Context, o *runner.Observer, p process, table string) ([]map[string]string,
+func (r *Role) showTable(ctx context.Context, o *runner.Observer, p process, table consoleTable) ([]map[string]string,
 	error) {
-	show := r.consoleCommand(o.View, p, "SHOW "+table)
-	show.Recall = true
+	// One psql prints all three tables, and its output is cached: starting psql costs more than the commands.
+	show := r.consoleCommand(o.View, p, "SHOW POOLS")
+	show.Argv, show.Recall = append(show.Argv, "-c", "SHOW STATE", "-c", "SHOW DATABASES"), true
 	result, err := o.Query(ctx, show)
 	if err != nil {
 		return nil, modules.Hint(fmt.Errorf("cannot read from PgBouncer's console: %w", err),
 			"if it cannot read %s or its other files, run `pgrun site.yml`, which repairs them", usersPath)
 	}
-	records, err := csv.NewReader(bytes.NewReader(result.Stdout)).ReadAll()
+	reader := csv.NewReader(bytes.NewReader(result.Stdout))
+	reader.FieldsPerRecord = -1
+	records, err := reader.ReadAll()
 	if err != nil {
 		return nil, fmt.Errorf("cannot read from PgBouncer's console: %w", err)
 	}
-	if len(records) == 0 {
-		return nil, nil
-	}
+	var header []string
 	var rows []map[string]string
-	for _, record := range records[1:] {
+	for _, record := range records {
+		if len(record) != len(header) { // adjacent tables differ in their number of columns
+			header = record
+			continue
+		}
+		if header[0] != table.firstColumn() {
+			continue
+		}
 		row := map[string]string{}
 		for i, value := range record {
-			row[records[0][i]] = value
+			row[header[i]] = value
 		}
 		rows = append(rows, row)
 	}
