@@ -40,9 +40,10 @@ const readServerState = `SELECT pg_catalog.json_build_object(
   OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_activity(NULL)
     WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'
     AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()))
-FROM pg_catalog.pg_stat_archiver, (SELECT pg_catalog.min(modification) FROM pg_catalog.pg_ls_archive_statusdir()
+FROM pg_catalog.pg_stat_archiver,
+  (SELECT pg_catalog.min(modification) AS waiting FROM pg_catalog.pg_ls_archive_statusdir()
   WHERE name OPERATOR(pg_catalog.~~) '%.ready'
-  AND pg_catalog.current_setting('archive_mode') OPERATOR(pg_catalog.<>) 'off') oldest (waiting);
+  AND pg_catalog.current_setting('archive_mode') OPERATOR(pg_catalog.<>) 'off') oldest;
 `
 
 // serverFindings returns the faults of this member's PostgreSQL server. It runs its queries sequentially, because the
@@ -70,7 +71,7 @@ func (r *Role) serverFindings(ctx context.Context, o *runner.Observer, node rest
 }
 
 func pausedReplayFinding(v *runner.View, node rest.Node) runner.Finding {
-	advice := sqlAdvice(v, "SELECT pg_wal_replay_resume()")
+	advice := sqlAdvice(v, "SELECT pg_catalog.pg_wal_replay_resume()")
 	if node.PendingRestart { // PostgreSQL pauses if the primary has higher limits, and would shut down when resumed
 		advice = "run restart.yml"
 	}
@@ -94,7 +95,7 @@ func sqlAdvice(v *runner.View, statements ...string) string {
 // WAL that never reached a repository.
 func (s serverState) overrideFindings(v *runner.View, isPrimary bool) (findings []runner.Finding) {
 	for _, name := range s.Overrides {
-		reset := sqlAdvice(v, "ALTER SYSTEM RESET "+name, "SELECT pg_reload_conf()")
+		reset := sqlAdvice(v, "ALTER SYSTEM RESET "+name, "SELECT pg_catalog.pg_reload_conf()")
 		f := runner.Finding{Text: name + " was set with ALTER SYSTEM, so "}
 		switch {
 		case name == "default_transaction_read_only":
@@ -119,7 +120,7 @@ func (s serverState) connectionFindings(v *runner.View) []runner.Finding {
 		Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true, Settles: 10 * time.Second,
 		Text: fmt.Sprintf("all connections of PostgreSQL on %s are in use, so it rejects new clients: end the sessions "+
 			"that are not needed, or raise max_connections in postgres.parameters; see %s", v.Host.Name,
-			psqlCommand(v, "SELECT usename, client_addr, state, count(*) FROM pg_stat_activity GROUP BY 1, 2, 3")),
+			psqlCommand(v, "SELECT usename, client_addr, state, state_change FROM pg_catalog.pg_stat_activity")),
 	}}
 }
 

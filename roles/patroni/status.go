@@ -49,8 +49,8 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 	}
 	status.Faults = append(unfinished, status.Faults...)
 	status.Findings = append(status.Findings, stoppedBy.Each(unfinished)...)
-	if len(unfinished) == 0 && !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool {
-		return f.Kind == runner.FaultNotInstalled
+	if !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool {
+		return f.Kind == runner.FaultNotInstalled || f.Layer == runner.LayerProcedure
 	}) {
 		status.AddFindings(service.MissingFiles(ctx, o, "Patroni", conf.Path)...)
 	}

@@ -82,6 +82,9 @@ func TestStatusOfAStoppedMember(t *testing.T) {
 		upgrading.Begin: "run major-upgrade.yml again", upgrading.Serve: "run site.yml",
 	} {
 		c, _, h := newInterrupted(step, upgrading.Begun, "db2")
+		if step == upgrading.Serve { // before that step, a missing file is no reason to advise site.yml either
+			h.Put("/etc/patroni/config.yml", "{}\n")
+		}
 		s, err := c.Action(t, "db1", "patroni", "status").Show(t.Context(), c.Observer(t, "db1", "patroni", h))
 		if err != nil {
 			t.Fatal(err)
