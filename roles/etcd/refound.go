@@ -34,7 +34,7 @@ func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
 }
 
 // servesReads reports whether a linearizable read succeeds, which proves a quorum. The health check would also fail for
-// an alarm, such as that of a full database.
+// an alarm, such as CORRUPT.
 func servesReads(ctx context.Context, etcd api.Client) bool {
 	_, _, err := etcd.Get(ctx, []byte("health"))
 	return err == nil

@@ -158,7 +158,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 func (r *Role) runsTLSServer(v *runner.View) bool {
 	certificates := runner.Section[*pki.Role](v)
 	// Without a backup host, the server's only use is to take backups from a replica. In that case, run it only if the CA
-	// is dedicated to this cluster, so that outsiders cannot have a valid certificate.
+	// is dedicated to this cluster, so that no other host has a valid certificate.
 	return certificates.On() && (v.Size(group) > 0 || v.Size("postgres") > 1 && certificates.Own())
 }
 

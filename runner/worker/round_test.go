@@ -27,7 +27,7 @@ func TestOnlyQuietRequestsShareConnections(t *testing.T) {
 		}
 		request(true, 1)
 		request(true, 1)
-		time.Sleep(2 * maxRoundIdle)
+		time.Sleep(2 * maxRoundIdle) // on the fake clock: the idle round expires
 		request(true, 2)
 		request(false, 3)
 		request(false, 4)
