@@ -134,7 +134,9 @@ func AllFindings(s Status, err error) []Finding {
 }
 
 const (
-	// diagnoseEvery is the pause between two diagnoses during a wait. Most waits end before the first.
+	// diagnoseAfter is when a wait is first diagnosed. Most waits end earlier.
+	diagnoseAfter = 2 * time.Second
+	// diagnoseEvery is the pause after a diagnosis that has found nothing certain.
 	diagnoseEvery = 3 * time.Second
 	// confirmAfter is how long a certain fault must last. The run may have repaired it just before the wait.
 	confirmAfter = 5 * time.Second
@@ -145,10 +147,10 @@ const (
 func (o *Observer) EndOnCause(
 	show func(context.Context, *Observer) (Status, error),
 ) func(context.Context, modules.Reader) error {
-	next, seen := time.Now().Add(diagnoseEvery), map[string]time.Time{}
+	next, seen := time.Now().Add(diagnoseAfter), map[string]time.Time{}
 	return func(ctx context.Context, r modules.Reader) error {
 		began := time.Now()
-		if began.Before(next) {
+		if began.Before(next) && len(seen) == 0 {
 			return nil
 		}
 		now, before := *o, seen

@@ -55,7 +55,7 @@ func TestAPausedClusterWithoutALeaderIsNotWaitedFor(t *testing.T) {
 			!strings.Contains(got, "pgrun resume.yml -e force=true") {
 			t.Error(err)
 		}
-		if took := time.Since(begun); took > 15*time.Second {
+		if took := time.Since(begun); took > 10*time.Second {
 			t.Errorf("it waited %s", took)
 		}
 	})

@@ -137,7 +137,7 @@ func TestOneHostReadsProcedureStateOnce(t *testing.T) {
 	} {
 		l := storeLab(t, func(bool) (*runner.Journal, error) { return nil, nil })
 		l.down = c.down
-		undiagnosed := func(o *Options) { o.Check = true }
+		undiagnosed := func(o *Options) { o.Playbook.BuiltIn, o.Playbook.Path = true, "backup.yml" }
 		if _, problems := l.run(withStore, c.play, undiagnosed); problems != "" || strings.Join(l.log, "; ") != c.want {
 			t.Errorf("%s: %s %q", name, problems, l.log)
 		}
