@@ -164,7 +164,7 @@ func (w Work) restartMember(
 		restart = modules.Restart{Service: slowStopService(), Why: "Patroni itself must be restarted"}
 	}
 	if isLeader {
-		restart = outage.Holding(t, restart, "")
+		restart = outage.Holding(t, restart)
 	}
 	return t.Ensure(ctx, out.During(restart), w.untilRejoined(t))
 }

@@ -98,7 +98,7 @@ func (w Work) switchLeader(ctx context.Context, t *runner.Target, out *outage.Ou
 		change.Summary += choice.Warning(candidates[0], snapshot)
 		return change, nil
 	}
-	step := outage.Holding(t, modules.Func{Name: "switchover", Find: find}, t.Host.Name)
+	step := outage.HoldingForSwitchover(t, modules.Func{Name: "switchover", Find: find}, w.Prefix(t.View), t.Host.Name)
 	if err := t.Ensure(ctx, out.During(step)); err != nil || candidates == nil {
 		return err
 	}

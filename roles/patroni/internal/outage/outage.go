@@ -150,17 +150,22 @@ func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	return text, nil
 }
 
-// Holding wraps a module whose change interrupts the leader, so that the poolers pause their clients meanwhile. The
-// from argument names the old leader in a switchover, and is "" for a restart. Clients resume as soon as another member
-// is the leader, up to a second before Patroni's switchover request returns.
-func Holding(t *runner.Target, m modules.Module, from string) modules.Module {
-	return pausingModule{m, t, from}
+// Holding wraps a module whose change interrupts the leader, so that the poolers pause their clients meanwhile.
+func Holding(t *runner.Target, m modules.Module) modules.Module {
+	return pausingModule{Module: m, target: t}
+}
+
+// HoldingForSwitchover is like Holding, but clients resume as soon as the leader key names a member other than from.
+// That is up to a second before Patroni's request returns. prefix is the cluster's in etcd.
+func HoldingForSwitchover(t *runner.Target, m modules.Module, prefix, from string) modules.Module {
+	return pausingModule{m, t, prefix + "leader", from}
 }
 
 type pausingModule struct {
 	modules.Module
-	target *runner.Target
-	from   string // the old leader in a switchover; "" for a restart
+	target    *runner.Target
+	leaderKey string
+	from      string // the old leader in a switchover; "" for a restart
 }
 
 // Check calls the wrapped module's Check and makes the resulting change pause PgBouncer while it runs.
@@ -179,12 +184,12 @@ func (m pausingModule) Check(ctx context.Context, r modules.Reader) (*modules.Ch
 		if missing != nil {
 			m.warnOfPause("did not wait", missing)
 		}
-		ended := make(chan struct{})
+		changing, end := context.WithCancel(context.WithoutCancel(ctx))
 		var released sync.WaitGroup
 		defer released.Wait()
-		defer close(ended)
+		defer end()
 		released.Go(func() {
-			m.awaitNewLeader(ctx, h, ended)
+			m.awaitNewLeader(changing, h)
 			if late := release(ctx); late != nil && (missing == nil || late.Error() != missing.Error()) {
 				m.warnOfPause("may have waited longer than needed", late)
 			}
@@ -194,20 +199,19 @@ func (m pausingModule) Check(ctx context.Context, r modules.Reader) (*modules.Ch
 	return change, nil
 }
 
-// awaitNewLeader returns when another member holds the leader key, or the change has finished.
-func (m pausingModule) awaitNewLeader(ctx context.Context, r modules.Reader, ended <-chan struct{}) {
+// awaitNewLeader returns when another member holds the leader key, or ctx ends.
+//
+// It must not poll Patroni's /cluster. After an election in etcd, Patroni rebuilds its cache, and then wakes only one
+// of the threads that wait for it: the request would hang, or else the HA loop that makes the switchover.
+func (m pausingModule) awaitNewLeader(ctx context.Context, r modules.Reader) {
 	if m.from == "" {
-		<-ended
+		<-ctx.Done()
 		return
 	}
-	for {
-		select {
-		case <-ended:
+	for modules.Pause(ctx, 100*time.Millisecond) == nil {
+		key, isHeld, _ := api.Of(m.target.View, r.Get).Get(ctx, []byte(m.leaderKey)) // on error, it tries again
+		if isHeld && string(key.Value) != m.from {
 			return
-		case <-time.After(100 * time.Millisecond):
-			if c, err := rest.Of(m.target.Host).Cluster(ctx, r); err == nil && c.Leader() != "" && c.Leader() != m.from {
-				return
-			}
 		}
 	}
 }

@@ -167,7 +167,7 @@ func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Out
 		newLeader = strings.Join(candidates, " or ")
 		return r.Switchover(t.Host, departing, shown, candidates), nil
 	}
-	step := outage.Holding(t, modules.Func{Name: "switchover", Find: find}, departing)
+	step := outage.HoldingForSwitchover(t, modules.Func{Name: "switchover", Find: find}, r.Prefix(t.View), departing)
 	if err := t.Ensure(ctx, out.During(step)); err != nil || newLeader == "" {
 		return err
 	}
