@@ -171,6 +171,8 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/internal/hostcmd
+            - github.com/pgrun/pgrun/internal/audit$
+            - github.com/pgrun/pgrun/internal/details$
             - github.com/pgrun/pgrun/internal/controldata$
             - github.com/pgrun/pgrun/internal/scram$
             - github.com/pgrun/pgrun/modules$
@@ -184,6 +186,8 @@ linters:
           allow:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/hostcmd
+            - github.com/pgrun/pgrun/internal/audit$
+            - github.com/pgrun/pgrun/internal/details$
             - github.com/pgrun/pgrun/internal/controldata$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/roles

@@ -70,6 +70,13 @@ type Role struct {
 	// or ICU. The switchover then rebuilds the indexes on text before it admits clients; until then, queries on the
 	// standby cluster may miss rows. By default such a source is refused. See docs/adoption.md.
 	StandbyReindex bool `yaml:"standby_reindex"`
+	// `cis` changes pgrun's defaults to those of the CIS benchmark for PostgreSQL, and loads pgaudit. Your own settings
+	// still win. Turning it on or off restarts the servers, one at a time. The default is `none`, since clients then need
+	// TLS 1.3, and new roles a grant on the schema public. See docs/audit.md.
+	Hardening string `yaml:"hardening" config:"lower"`
+	// The findings of `pgrun audit` that you accept, each with its reason: {"6.7": FIPS is not required here}. They are
+	// still listed, but no longer open. A waiver applies to the hosts that have it.
+	AuditWaivers map[string]string `yaml:"audit_waivers"`
 }
 
 // PostponesRestarts reports whether restarts wait for an operator.
@@ -82,6 +89,7 @@ type Published struct {
 	Expected        Counts         `json:",omitempty"`
 	PreferredSite   string         `json:",omitempty"`
 	StandbyOf       string         `json:",omitempty"`
+	Hardened        bool           `json:",omitempty"`
 }
 
 // New returns the role with its default settings.
@@ -120,6 +128,8 @@ func (r *Role) Validate(v *runner.View) {
 	r.validatePeers(v)
 	r.validateExpected(v)
 	r.validateStandby(v)
+	r.validateHardening(v)
+	r.validateWaivers(v)
 }
 
 func (r *Role) validateNetworks(v *runner.View) {
@@ -178,6 +188,7 @@ func (r *Role) Publish(*runner.View) any {
 		PostgresVersion: r.PostgresVersion, Networks: r.sortedNetworks(), Expected: r.Expected,
 		PreferredSite: r.PreferredSite,
 		StandbyOf:     r.StandbyOf,
+		Hardened:      r.IsHardened(),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/regions"
@@ -31,7 +32,7 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "remove", Takes: naming.Departs(), OneByOne: true, Once: true, Due: r.removeDue,
 			Gate: r.removeGate, Do: r.removeMember},
 		runner.Action{Name: "leave", Takes: naming.Departs(), Unanimous: true, Do: r.leaveCluster},
-		r.strikeAction(),
+		r.strikeAction(), runner.Action{Name: audit.Action, Show: r.auditTLS},
 		runner.Action{Name: regions.Refound, Do: r.recoverQuorum},
 	)
 }
@@ -194,4 +195,14 @@ func (m *member) transferTo(ctx context.Context, h modules.Host, successor api.M
 			return fmt.Errorf("%s is still the leader: %w", m.me.Name, err)
 		}
 	}
+}
+
+// auditTLS reports whether the running member uses TLS.
+func (r *Role) auditTLS(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	m := newMember(r, o.View)
+	if _, err := m.localClient(o.Get).Status(ctx); err != nil {
+		return runner.Status{}, err
+	}
+	scheme := m.me.Client.Scheme
+	return audit.Report(audit.Judge("etcd-tls", scheme == "https", "it responds over %s", scheme)), nil
 }

@@ -52,6 +52,20 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{Certificates: []runner.Certificate{{Purpose: Name, Owner: user}}}
 }
 
+// Publish tells the other roles that this host forwards its logs.
+func (r *Role) Publish(*runner.View) any {
+	if r.Forward == "" {
+		return nil
+	}
+	return true
+}
+
+// IsForwarding reports whether a host forwards its logs.
+func IsForwarding(host runner.Peer) bool {
+	_, is := runner.Published[bool](host, Name)
+	return is
+}
+
 // Actions returns the actions for hosts that forward their logs.
 func (r *Role) Actions() []runner.Action {
 	forwards := func(*runner.View) bool { return r.Forward != "" }

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
@@ -99,7 +100,7 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 	if err != nil {
 		return false, err
 	}
-	if err := ensureClientCA(ctx, t); err != nil {
+	if err := inOrder(ensureClientCA, hardening.Ensure)(ctx, t); err != nil {
 		return false, err
 	}
 	return change != nil, t.Ensure(ctx,

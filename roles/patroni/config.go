@@ -2,6 +2,7 @@ package patroni
 
 import (
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -132,6 +134,7 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 	local["unix_socket_directories"] = paths.Socket
 	pinCommandSettings(local, pg, c.PostgresVersion, o.Host.Archive())
 	setServerTLS(local, o.View)
+	maps.Copy(local, hardening.Settings(o.View))
 	api := runner.HTTP(o.Host.Address, r.RestPort).Host.String()
 	f := configFile{
 		Scope: o.Cluster, Namespace: r.Namespace, Name: o.Host.Name,

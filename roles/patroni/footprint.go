@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/shutdown"
@@ -26,7 +27,8 @@ func (*Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Claims
 		return nil, runner.Refusing("%s has its data in %s, which is not in postgres.data_dir", o.Host.Name, data).
 			Next("set postgres.data_dir back to its previous value")
 	}
-	f := lifecycle.Service(runner.StageDatabase, c.Units, conf.Path, logins.ServerCAPath, pgpassPath, disksDropIn)
+	f := lifecycle.Service(runner.StageDatabase, c.Units, conf.Path, logins.ServerCAPath, pgpassPath, disksDropIn,
+		hardening.ProfilePath, hardening.ACLPath)
 	if text, _ := o.ReadFile(ctx, conf.Path, 0); strings.HasPrefix(string(text), conf.Written) {
 		f.Proof = conf.Path // a broken host may have lost either file
 	}

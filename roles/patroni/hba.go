@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/roles/internal/logins"
+	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -15,6 +16,7 @@ import (
 // connect only through the socket, unless a rule in the postgres section allows more.
 func hbaLines(v *runner.View) []string {
 	lines := append(append([]string{"local all " + postgres.Superuser + " peer"}, claimedRules(v)...), internalRules(v)...)
+	lines = hardening.RequireTLS(v, lines...)
 	reserved := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe}
 	poolers := logins.ServerOf(v)
 	for i, r := range postgresSection(v).HBA {
@@ -24,12 +26,15 @@ func hbaLines(v *runner.View) []string {
 		}
 		lines = append(append(lines, poolers.LinesBefore(i)...), r.Line())
 	}
+	if clusterSection(v).IsHardened() { // pgdsat mistakes a rule for postgres alone for a remote login, even with reject
+		reserved = []string{strings.Join(reserved, ",")}
+	}
 	for _, user := range reserved {
 		lines = append(lines, "host all "+user+" all reject")
 	}
 	lines = append(append(lines, poolers.SocketLines()...), "local all all scram-sha-256")
 	for _, address := range loopbackNetworks() {
-		lines = append(lines, scramRule("all", "all", address))
+		lines = append(lines, hardening.RequireTLS(v, scramRule("all", "all", address))...)
 	}
 	// Balancers and poolers connect from their own addresses.
 	kind := runner.Section[*pki.Role](v).HostRule()

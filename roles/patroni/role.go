@@ -20,6 +20,8 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/internal/regions"
@@ -328,6 +330,8 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "check", Unanimous: true, Do: r.runChecks},
 		{Name: "locales", Unanimous: true, Do: inOrder(r.ensureServerLocales, sorting.Record)},
 		{Name: "status", Show: r.collectStatus},
+		{Name: details.Action, Show: collectDetails},
+		{Name: audit.Action, Show: r.auditMember},
 		{Name: "ready", Do: inOrder(refuseOtherMajor, work.Ready)},
 		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return work.Healthy(ctx, t.Observer) }},
 		{Name: "recovered", Do: func(ctx context.Context, t *runner.Target) error {

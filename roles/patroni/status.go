@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -188,4 +189,20 @@ func formatCauses(err error) []string {
 		return []string{err.Error() + ": " + hint.Hint}
 	}
 	return []string{err.Error()}
+}
+
+// collectDetails reports which replicas the leader's commits wait for.
+func collectDetails(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	const read = `SELECT pg_catalog.to_json(CASE
+  WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{off,local}') THEN ''
+  ELSE pg_catalog.current_setting('synchronous_standby_names') END);
+`
+	if !rest.Of(o.Host).TakesWrites(ctx, o) {
+		return runner.Status{}, nil
+	}
+	d := details.Detail{Kind: details.Synchronous}
+	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &d.Text); err != nil {
+		return runner.Status{}, fmt.Errorf("cannot query PostgreSQL: %w", err)
+	}
+	return details.Report(d), nil
 }

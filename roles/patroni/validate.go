@@ -8,6 +8,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -156,6 +157,9 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 				"rand -base64 24`", len(value), minPasswordLength)
 		}
 	}
+	hardening.ValidatePassword(v, "superuser_password", postgres.Superuser, r.SuperuserPassword.Reveal())
+	hardening.ValidatePassword(v, "replication_password", postgres.Replicator, r.ReplicationPassword.Reveal())
+	hardening.ValidatePassword(v, "rewind_password", postgres.RewindUser, r.RewindPassword.Reveal())
 }
 
 func (r *Role) validateSynchronous(v *runner.View) {

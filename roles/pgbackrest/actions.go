@@ -3,6 +3,8 @@ package pgbackrest
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/regions"
@@ -43,6 +45,8 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: regions.Archive, Wanted: r.Wanted, Do: r.archiveAfterFailover},
 		runner.Action{Name: cloning.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},
 		runner.Action{Name: "begin-backup", Wanted: r.takesBackups, Do: r.backupAction(false)},
+		runner.Action{Name: details.Action, Wanted: r.takesBackups, Show: r.showTimelines},
+		runner.Action{Name: audit.Action, Wanted: r.takesBackups, Show: r.auditBackups},
 		r.destroyCheckAction(), r.destroyBackupsAction(),
 		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(onlyPrimary(r.runRestoreTest))},
 	), append(r.restoreActions(), r.upgradeActions()...)...)

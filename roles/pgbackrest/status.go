@@ -11,13 +11,21 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 	return r.statusHost(o.View).Show(ctx, o, r.serviceSpec(o.View))
 }
 
+func (r *Role) showTimelines(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	return r.statusHost(o.View).Describe(ctx, o), nil
+}
+
+func (r *Role) auditBackups(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	return r.statusHost(o.View).Audit(ctx, o), nil
+}
+
 // statusHost describes this host to the status package.
 func (r *Role) statusHost(v *runner.View) status.Host {
 	l := layoutOf(v)
 	described := func(repositories []repository) (list []status.Repository) {
 		for _, p := range repositories {
 			gone := func(ctx context.Context, o *runner.Observer) error { return r.refuseVanished(ctx, o, p, o.Host.Name) }
-			list = append(list, status.Repository{Number: p.number, Title: p.String(), RefuseGone: gone})
+			list = append(list, status.Repository{Number: p.number, Name: p.stableName(), Title: p.String(), RefuseGone: gone})
 		}
 		return list
 	}
@@ -27,6 +35,7 @@ func (r *Role) statusHost(v *runner.View) status.Host {
 		Locks: l.lockPath(), User: l.User(),
 	}
 	if v.Host.In(group) {
+		h.TestUnit = l.restoreTestName() + ".service"
 		h.StanzaDirs = []string{r.archiveDir() + "/" + v.Cluster, r.Folder + "/backup/" + v.Cluster}
 	}
 	for _, t := range r.backupTimers(v) {

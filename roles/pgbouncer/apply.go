@@ -12,8 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -117,6 +119,7 @@ func reloadFiles(v *runner.View) []string {
 func (r *Role) Actions() []runner.Action {
 	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkChanges},
+		runner.Action{Name: audit.Action, Show: r.auditTLS},
 		runner.Action{Name: "reconnect", Do: r.reconnectIfChanged},
 		// Installs the psql of the configured major version, which pgrun needs to pause clients.
 		runner.Action{Name: "major-client", Wanted: isOnBalancer, Do: func(ctx context.Context, t *runner.Target) error {
@@ -171,6 +174,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 			"Unnamed": hasUnlistedDatabases(t.View), "Wait": waitSeconds(t.View), "Parameters": r.listParameters(),
 			"Monitor": monitorUser(t.View), "Databases": listedDatabases(t.View), "TLS": usesTLS(t.View),
 			"Certificate": pki.CertificatePath(Name), "Key": pki.KeyPath(Name), "Authority": pki.AuthorityPath,
+			"Hardened": runner.Section[*cluster.Role](t.View).IsHardened(), "Ciphers": audit.Ciphers,
 		}},
 	}, surplus...)
 	if err := s.Apply(ctx, t, append(certificates, files...)...); err != nil {

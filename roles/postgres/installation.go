@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -126,7 +127,7 @@ func (r *Role) RefuseSettings(ctx context.Context, t *runner.Target) error {
 	wanted := r.wantedInstallation(t.View)
 	// Run both checks and report both refusals. The settings check loads no libraries, so a missing library does not
 	// affect it.
-	missing := r.tuningParameters().RefuseMissingLibraries(ctx, t, wanted.Major)
+	missing := r.effectiveParameters().RefuseMissingLibraries(ctx, t, wanted.Major)
 	return errors.Join(missing, r.tuningParameters().Check(ctx, t, r.tuningServer(wanted)))
 }
 
@@ -178,5 +179,9 @@ func (r *Role) Install(version int) apt.Packages {
 // PackageNames returns the packages that are upgraded together on a database host.
 func (r *Role) PackageNames(version int) []string {
 	v := strconv.Itoa(version)
-	return append([]string{"postgresql-" + v, "postgresql-client-" + v}, r.Packages...)
+	names := append([]string{"postgresql-" + v, "postgresql-client-" + v}, r.Packages...)
+	if pgaudit := "postgresql-" + v + "-pgaudit"; r.isHardened && !slices.Contains(names, pgaudit) {
+		return append(names, pgaudit)
+	}
+	return names
 }

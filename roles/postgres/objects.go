@@ -39,7 +39,8 @@ type DatabaseRole struct {
 	Replication bool `yaml:"replication"`
 	// Lets the role bypass row-level security.
 	BypassRLS bool `yaml:"bypassrls"`
-	// The maximum number of concurrent connections of the role. 0, the default, and -1 mean no limit.
+	// The maximum number of concurrent connections of the role. -1 means no limit. So does 0, the default, except with
+	// cluster.hardening: the limit is then 10 less than max_connections.
 	ConnectionLimit int `yaml:"connection_limit"`
 	// The roles that this role is a member of and inherits privileges from. Other memberships are left alone, unless
 	// member_of_exact is true. A role created with NOINHERIT keeps that attribute, and gets these privileges only through
@@ -152,7 +153,7 @@ func (r *Role) wantedObjects() *objects.Wanted {
 	return &objects.Wanted{
 		Roles: mapSlice(r.Roles, DatabaseRole.toObject), Databases: mapSlice(r.Databases, Database.toObject),
 		Tablespaces: mapSlice(r.Tablespaces, func(s Tablespace) objects.Tablespace { return objects.Tablespace(s) }),
-		Extensions:  mapSlice(r.Extensions, Extension.toObject), Parameters: r.Parameters,
+		Extensions:  mapSlice(r.Extensions, Extension.toObject), Parameters: r.effectiveParameters(),
 	}
 }
 

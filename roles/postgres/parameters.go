@@ -22,6 +22,14 @@ const (
 
 func (r *Role) tuningParameters() tuning.Parameters { return r.Parameters }
 
+// effectiveParameters returns postgres.parameters together with those of cluster.hardening.
+func (r *Role) effectiveParameters() tuning.Parameters {
+	if r.isHardened {
+		return r.tuningParameters().Hardened()
+	}
+	return r.Parameters
+}
+
 func (r *Role) tuningServer(i Installation) tuning.Server {
 	return tuning.Server{Major: i.Major, Bin: i.Bin, Data: i.Data, WAL: r.walPath(i.Data), Query: i.Server().Query}
 }
@@ -29,7 +37,7 @@ func (r *Role) tuningServer(i Installation) tuning.Server {
 // Settings returns the cluster-wide settings: pgrun's defaults, overridden by postgres.parameters. It also returns the
 // names of the settings that postgres.parameters removes. For per-host settings, see [Role.Local].
 func (r *Role) Settings() (set map[string]string, removed []string) {
-	return r.tuningParameters().Settings()
+	return r.effectiveParameters().Settings()
 }
 
 // MaxConnections returns the server's max_connections.

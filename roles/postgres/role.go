@@ -76,10 +76,22 @@ type Role struct {
 	// option clientcert. The default is the CA of the section pki. With pki.members, use another one: any client
 	// certificate from the cluster's CA also opens etcd. ssl_ca_file in parameters takes precedence.
 	ClientCA config.Text `yaml:"client_ca"`
+
+	isHardened bool // by cluster.hardening
 }
 
 // New returns the inventory's postgres section with its defaults.
 func New() runner.Role { return &Role{DataDir: storage.PackagedRoot, Port: 5432} }
+
+// Adapt implements runner.Adapter for cluster.hardening.
+func (r *Role) Adapt(section runner.Role) runner.Role {
+	if c, ok := section.(*cluster.Role); !ok || !c.IsHardened() {
+		return r
+	}
+	hardened := *r
+	hardened.isHardened = true
+	return &hardened
+}
 
 // Told is the information that database hosts publish for the poolers, which divide the connections among themselves.
 type Told struct {
@@ -135,7 +147,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.runPreflight(ctx, t); err != nil {
 		return err
 	}
-	if err := r.tuningParameters().RefuseMissingLibraries(ctx, t, wanted.Major); err != nil {
+	if err := r.effectiveParameters().RefuseMissingLibraries(ctx, t, wanted.Major); err != nil {
 		return err
 	}
 	if err := layout.EnsureFolders(ctx, t); err != nil {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -105,6 +106,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "ready", Do: r.prepareUpgrade},
 		{Name: "upgradable", Do: r.prepareUpgrade},
 		{Name: "status", Show: r.statusWithTimer},
+		{Name: details.Action, Show: describeDisks},
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -63,4 +64,14 @@ func readMounts(ctx context.Context, o *runner.Observer) map[string]bool {
 		}
 	}
 	return readOnly
+}
+
+// describeDisks reports the size of each file system that the services use.
+func describeDisks(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	disks, err := listFilesystems(ctx, o, logDir)
+	var list []details.Detail
+	for _, disk := range disks {
+		list = append(list, details.Detail{Kind: details.Disk, Name: disk.mount, Size: disk.size, Free: disk.available})
+	}
+	return details.Report(list...), err
 }

@@ -169,6 +169,7 @@ func (f *fleet) decodeHost(host *inventory.Host) *member {
 	for _, entry := range f.registry {
 		m.roles[entry.Name] = f.decodeSection(entry, host.Section(entry.Name), m.problems)
 	}
+	runner.Adapt(m.roles)
 	if maps.Equal(m.roles, f.lastRoles) { // roles are pointers
 		m.roles = f.lastRoles
 	}

@@ -60,6 +60,14 @@ type PlannedPlay struct {
 // Cluster returns the name of a host's cluster.
 func (p *Plan) Cluster(host string) string { return p.fleet.byName[host].cluster }
 
+// Peers returns all hosts of a cluster, including those that --limit excludes.
+func (p *Plan) Peers(cluster string) []runner.Peer {
+	return slices.Clone(p.fleet.clusters[cluster][""])
+}
+
+// IsAllowed reports whether --limit and --local allow a host, even if no play has work for it.
+func (p *Plan) IsAllowed(host string) bool { return slices.Contains(p.allowed, host) }
+
 // Prepare builds the plan and validates the inventory and the playbook. The error lists the problems collected in
 // o.Problems.
 func Prepare(ctx context.Context, o Options) (*Plan, error) {

@@ -269,3 +269,32 @@ func StatusLines(w io.Writer, o Options, hosts []string, clusterOf func(host str
 	}
 	return s
 }
+
+// ClusterStatus is what [Status] prints for one cluster.
+type ClusterStatus struct {
+	Name  string
+	State string // healthy, unhealthy or stopped
+	// Faults has each cause before its effects. Several hosts may report the same fault.
+	Faults, Facts, Notes []runner.Event
+}
+
+// StatusData is like Status, but on Close it passes each cluster to a function instead of printing it.
+func StatusData(hosts []string, clusterOf func(host string) string, use func(ClusterStatus)) Reporter {
+	s := newStatusView(io.Discard, Options{}, hosts, clusterOf)
+	s.format = func(cluster string) string {
+		isOther := func(e runner.Event) bool { return s.clusterFor(e) != cluster }
+		status := ClusterStatus{
+			Name: cluster, State: "healthy", Faults: slices.DeleteFunc(diagnosis.Order(s.faults, s.hosts), isOther),
+			Facts: s.inOrder(slices.DeleteFunc(slices.Clone(s.facts), isOther)), Notes: s.notesOf(cluster),
+		}
+		for i, e := range status.Faults {
+			status.Faults[i].Why = faultText(e)
+		}
+		if len(status.Faults) > 0 {
+			status.State = s.faultyState(cluster)
+		}
+		use(status)
+		return ""
+	}
+	return s
+}

@@ -218,6 +218,7 @@ func (c Cluster) decodeSections(t testing.TB, h Host) map[string]runner.Role {
 	for _, entry := range c.Registry {
 		sections[entry.Name] = c.decodeSection(t, h, entry.Name)
 	}
+	runner.Adapt(sections)
 	return sections
 }
 

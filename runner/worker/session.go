@@ -157,6 +157,7 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 		s.engine.Mask.Add(config.SecretsIn(role)...)
 		s.roles[name] = role
 	}
+	runner.Adapt(s.roles)
 	s.suffix = runner.NewView(setup.Cluster, s.findPeer(setup.Host), nil, nil, nil).Suffix()
 	// Only root can take the lock. A run with only tasks and without root skips the lock, since it cannot change anything
 	// that roles manage.

@@ -254,7 +254,7 @@ const serverSettings = `listen_addresses='' port=5432 ssl=off hot_standby=off ma
 	shared_preload_libraries='' session_preload_libraries='' local_preload_libraries=''
 	archive_mode=off primary_conninfo='' synchronous_standby_names='' max_logical_replication_workers=0
 	recovery_end_command='' archive_cleanup_command=''
-	logging_collector=off log_destination=stderr log_connections=off log_disconnections=off`
+	logging_collector=off log_destination=stderr log_connections=off log_disconnections=off log_error_verbosity=default`
 
 // startServer starts the server and waits for the end of recovery, which pg_ctl does not wait for.
 func (t *restoreTest) startServer(ctx context.Context) error {

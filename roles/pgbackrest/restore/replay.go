@@ -179,6 +179,7 @@ func (j *job) isolatedSettings() map[string]string {
 		"max_wal_size":                    "1GB", // the leader needs the disk space
 		"shared_buffers":                  "256MB", "huge_pages": "off", "archive_mode": "off", "synchronous_standby_names": "", "primary_conninfo": "",
 	}
+	settings["log_error_verbosity"] = "default" // pgrun reads this server's log
 	maps.Copy(settings, j.overrides)
 	return settings
 }

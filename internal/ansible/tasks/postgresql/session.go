@@ -66,12 +66,23 @@ func (s *session) queryRow(ctx context.Context, sql string) (row, error) {
 
 var passwordClause = regexp.MustCompile(` PASSWORD '(md5|SCRAM-SHA-256\$)[^']*'`)
 
+// suppressLogging keeps a verifier out of the server's log. Only a superuser can; pgaudit redacts it by itself.
+const suppressLogging = `SELECT pg_catalog.set_config('log_statement', 'none', false)
+WHERE pg_catalog.current_setting('is_superuser')::pg_catalog.bool`
+
 // applyStatements records statements as changes, and runs them unless in check mode.
 func (s *session) applyStatements(ctx context.Context, statements ...string) error {
 	for _, sql := range statements {
 		shown := passwordClause.ReplaceAllString(sql, " PASSWORD '***'")
 		s.queries = append(s.queries, shown)
-		apply := func(ctx context.Context, _ modules.Host) error { return s.execute(ctx, sql) }
+		apply := func(ctx context.Context, _ modules.Host) error {
+			if shown != sql {
+				if err := s.execute(ctx, suppressLogging); err != nil {
+					return err
+				}
+			}
+			return s.execute(ctx, sql)
+		}
 		if err := s.Make(ctx, s.result, &modules.Change{Summary: shown, Apply: apply}); err != nil {
 			return fmt.Errorf("%s: %w", shown, err)
 		}

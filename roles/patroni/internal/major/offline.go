@@ -34,6 +34,8 @@ func (j *job) offlineOptions(i postgres.Installation) string {
 		"archive_mode=off",          // its WAL is of no use to the archive
 		"max_slot_wal_keep_size=-1", // no slot is invalidated
 		"hba_file='" + j.offlineHBA() + "'",
+		// The schema has the passwords of roles, subscriptions and user mappings.
+		"log_statement=none", "pgaudit.log=none", "log_error_verbosity=default",
 	}
 	if i.Major >= 17 {
 		settings = append(settings, "event_triggers=off") // a login trigger would fire in pg_upgrade's sessions

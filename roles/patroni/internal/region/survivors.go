@@ -105,7 +105,7 @@ func (g Region) checkSurvivor(ctx context.Context, t *runner.Target) error {
 // findUnlisted returns the members that were taken out of the inventory since site.yml wrote the given pg_hba rules.
 // etcd knows them too, but may not be readable.
 func findUnlisted(v *runner.View, rules []string) (unlisted []quorum.Member) {
-	for _, rule := range rules {
+	for _, rule := range withPlainMemberRules(rules) {
 		tail, isMember := strings.CutPrefix(rule, memberRule)
 		address, _, _ := strings.Cut(tail, " ")
 		network, _ := netip.ParsePrefix(address) // an invalid one is not a single address
@@ -117,6 +117,19 @@ func findUnlisted(v *runner.View, rules []string) (unlisted []quorum.Member) {
 		}
 	}
 	return unlisted
+}
+
+// withPlainMemberRules undoes cluster.hardening, with which members have hostssl rules as the hosts of a partner
+// cluster do. Those have no rule for pgrun's test writes.
+func withPlainMemberRules(rules []string) []string {
+	plain := slices.Clone(rules)
+	for i, rule := range rules {
+		tail, isTLS := strings.CutPrefix(rule, "hostssl replication "+postgres.Replicator+" ")
+		if isTLS && slices.Contains(rules, "hostssl postgres "+postgres.Probe+" "+tail) {
+			plain[i] = memberRule + tail
+		}
+	}
+	return plain
 }
 
 // reportResponding lets the controller refuse survivors that cannot compare their WAL positions.
@@ -315,7 +328,7 @@ func closeRecovery(ctx context.Context, t *runner.Target) error {
 	}
 	for _, p := range quorum.Reached(t.Observer, "postgres") {
 		admits := func(rule string) bool { return strings.HasPrefix(rule, memberRule+postgres.Single(p)+" ") }
-		if !slices.ContainsFunc(own.PostgreSQL.HBA, admits) {
+		if !slices.ContainsFunc(withPlainMemberRules(own.PostgreSQL.HBA), admits) {
 			t.EndRun()
 		}
 	}

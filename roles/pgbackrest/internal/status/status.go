@@ -23,6 +23,7 @@ type Host struct {
 	Timers       []string     // the timers that must be active
 	Units        []Unit       // the units that take the backups
 	Trial        string       // the base name of the restore test's units, or "" if it is not scheduled
+	TestUnit     string       // the service of restore tests, scheduled or not
 	Report       string       // the report file of the last restore test
 	Dropped      string       // the file that records dropped WAL
 	Locks        string       // pgBackRest's lock-path
@@ -34,6 +35,7 @@ type Host struct {
 // Repository is a location for backups.
 type Repository struct {
 	Number int
+	Name   string // its backup host, "s3" or "folder"
 	Title  string
 	// RefuseGone is called for an empty repository. It fails if the repository was initialized earlier.
 	RefuseGone func(context.Context, *runner.Observer) error

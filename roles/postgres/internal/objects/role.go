@@ -52,6 +52,7 @@ type liveRole struct {
 }
 
 func (d Role) ensureStep(t *runner.Target, v *catalogCache) modules.Module {
+	d.ConnectionLimit = cmp.Or(d.ConnectionLimit, defaultConnectionLimit(t.View))
 	return v.newStep("role "+d.Name, func(cluster *liveCluster) (*modules.Change, error) {
 		plan := d.planSQL(cluster.Roles[d.Name])
 		if plan.summary == "" {

@@ -1,0 +1,70 @@
+// Package publicschema finds and revokes the privileges of PUBLIC on the schema public.
+package publicschema
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+// Query is postgres.Server.Query.
+type Query func(ctx context.Context, r modules.Reader, database, text string, values map[string]string, into any) error
+
+// Schema is the schema public of one database.
+type Schema struct {
+	Database string
+	IsOpen   bool // PUBLIC has a privilege on it
+	IsShared bool // PUBLIC also has one on a table that is not an extension's
+}
+
+// The database postgres comes last, since the last session stays open, and one in a template blocks CREATE DATABASE.
+const readDatabases = `SELECT pg_catalog.json_agg(datname ORDER BY datname OPERATOR(pg_catalog.=) 'postgres', datname)
+FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit OPERATOR(pg_catalog.<>) '-2';
+`
+
+const readSchema = `SELECT pg_catalog.json_build_object(
+'isopen', pg_catalog.has_schema_privilege('public', public, 'USAGE, CREATE'),
+'isshared', EXISTS (SELECT FROM pg_catalog.pg_class c
+  WHERE relnamespace OPERATOR(pg_catalog.=) public AND relkind OPERATOR(pg_catalog.=) ANY ('{r,p,v,m,f}')
+  AND pg_catalog.has_any_column_privilege('public', c.oid, 'SELECT, INSERT, UPDATE')
+  AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid OPERATOR(pg_catalog.=) c.tableoid
+    AND objid OPERATOR(pg_catalog.=) c.oid AND deptype OPERATOR(pg_catalog.=) 'e')))
+FROM (SELECT pg_catalog.to_regnamespace('public')::pg_catalog.oid AS public) schema;
+`
+
+// ListOpen returns the schemas that every role may use, from all databases that accept connections.
+func ListOpen(ctx context.Context, r modules.Reader, query Query) (open []Schema, _ error) {
+	var databases []string
+	if err := query(ctx, r, "postgres", readDatabases, nil, &databases); err != nil {
+		return nil, err
+	}
+	for _, name := range databases {
+		schema := Schema{Database: name}
+		if err := query(ctx, r, name, readSchema, nil, &schema); err != nil {
+			return nil, fmt.Errorf("database %s: %w", name, err)
+		}
+		if schema.IsOpen {
+			open = append(open, schema)
+		}
+	}
+	return open, nil
+}
+
+// Revoke takes the schema from PUBLIC. So that applications keep working, a role gets what PUBLIC had if it is
+// connected to the database, owns something there, or was granted something there.
+const Revoke = `BEGIN;
+SELECT pg_catalog.format('GRANT %s ON SCHEMA public TO %I', privilege, rolname)
+FROM pg_catalog.pg_roles r, pg_catalog.pg_database d, (VALUES ('USAGE'), ('CREATE')) had (privilege)
+WHERE d.datname OPERATOR(pg_catalog.=) pg_catalog.current_database() AND NOT rolsuper
+  AND pg_catalog.has_schema_privilege('public', 'public', privilege)
+  AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.=) 'public'
+    AND pg_catalog.pg_has_role(r.oid, nspowner, 'USAGE'))
+  AND (EXISTS (SELECT FROM pg_catalog.pg_shdepend WHERE refobjid OPERATOR(pg_catalog.=) r.oid
+      AND (dbid OPERATOR(pg_catalog.=) d.oid
+        OR classid OPERATOR(pg_catalog.=) d.tableoid AND objid OPERATOR(pg_catalog.=) d.oid))
+    OR EXISTS (SELECT FROM pg_catalog.pg_stat_activity
+      WHERE usesysid OPERATOR(pg_catalog.=) r.oid AND datid OPERATOR(pg_catalog.=) d.oid)) \gexec
+REVOKE ALL ON SCHEMA public FROM PUBLIC;
+COMMIT;
+`

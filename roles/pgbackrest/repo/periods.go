@@ -1,0 +1,152 @@
+package repo
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+// Period is a span of time, in seconds since 1970, whose moments can either all be restored, or none.
+type Period struct {
+	From, Until int64
+	Missing     string // the first WAL segment that a restore would lack, or "" if there is none
+}
+
+// CurrentBackups returns a repository's backups of the cluster that it currently archives, oldest first.
+func (s Stanza) CurrentBackups(number int) []Backup {
+	return slices.DeleteFunc(slices.Clone(s.Backups), func(b Backup) bool {
+		return b.Database.Repository != number || s.systemID(b.Database) != s.Current(number)
+	})
+}
+
+// ReadPeriods lists one repository's WAL, and returns what a restore along the newest timeline can reach from it.
+func (s Stanza) ReadPeriods(ctx context.Context, r modules.Reader, c Client, number int) ([]Period, error) {
+	backups, began := s.CurrentBackups(number), time.Now().Unix()
+	backups = slices.DeleteFunc(backups, func(b Backup) bool {
+		return len(b.Archive.Start) != nameLength || len(b.Archive.Stop) != nameLength
+	})
+	if len(backups) == 0 {
+		return nil, nil
+	}
+	a := s.openArchive(r, c, s.Current(number))
+	maps.DeleteFunc(a.dirs, func(other int, _ string) bool { return other != number })
+	a.bits = cmp.Or(s.segmentBits(backups[0].Database), 24)
+	if err := a.listDir(ctx, ""); err != nil {
+		return nil, err
+	}
+	if err := a.readNewestPath(ctx, number, backups[len(backups)-1]); err != nil {
+		return nil, err
+	}
+	arrived, err := a.listArrivals(ctx, number)
+	if err != nil {
+		return nil, err
+	}
+	return a.findPeriods(backups, arrived, began), nil
+}
+
+func (a *archive) readNewestPath(ctx context.Context, number int, last Backup) error {
+	timeline, err := a.newestTimeline(int(nameField(last.Archive.Start, 0)))
+	if err != nil {
+		return err
+	}
+	var history string
+	if slices.Contains(a.names, historyName(timeline)) {
+		history, err = a.runRepoCommand(ctx, number, "repo-get", a.dirs[number]+"/"+historyName(timeline))
+		if err != nil {
+			return err
+		}
+	}
+	return a.parseHistory(history, timeline)
+}
+
+// arrivals has the time at which each segment was archived, by its number.
+type arrivals map[uint64]int64
+
+// listArrivals lists each directory by itself, since a command's output is limited.
+func (a *archive) listArrivals(ctx context.Context, number int) (arrivals, error) {
+	arrived := arrivals{}
+	var mu sync.Mutex
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(4)
+	for _, dir := range a.names {
+		if !segmentDir.MatchString(dir) {
+			continue
+		}
+		all.Go(func() error {
+			text, err := a.runRepoCommand(ctx, number, "repo-ls", a.dirs[number]+"/"+dir, "--output=json")
+			if err != nil {
+				return err
+			}
+			var files map[string]struct{ Time int64 }
+			if err := json.Unmarshal([]byte(text), &files); err != nil {
+				return fmt.Errorf("pgbackrest repo-ls: %w", err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for name, file := range files {
+				if segment, isOnPath := a.numberOnPath(name); isOnPath {
+					arrived[segment] = file.Time
+				}
+			}
+			return nil
+		})
+	}
+	return arrived, all.Wait()
+}
+
+// inFlightSeconds is how long parallel archiving may leave a hole before the newest segments.
+const inFlightSeconds = 10
+
+func (a *archive) findPeriods(backups []Backup, arrived arrivals, now int64) (periods []Period) {
+	var hole uint64 // the first missing segment since the backups so far
+	var gap Period  // begins at the hole
+	isCut := false  // the hole is within a backup, so it is no mere end of the archive
+	for _, b := range backups {
+		start, stop := a.segmentNumber(b.Archive.Start), a.segmentNumber(b.Archive.Stop)
+		if stop < hole || len(a.startSegments([]Backup{b})) == 0 {
+			continue
+		}
+		var until int64
+		hole, until = arrived.findHole(start)
+		if isCut = hole <= stop; isCut {
+			gap = cmp.Or(gap, Period{From: b.Timestamp.Stop, Missing: a.segmentName(hole)})
+			continue
+		}
+		if gap.Missing != "" {
+			periods = append(periods, Period{min(gap.From, b.Timestamp.Stop), b.Timestamp.Stop, gap.Missing})
+		}
+		gap = Period{From: max(until, b.Timestamp.Stop), Missing: a.segmentName(hole)}
+		periods = append(periods, Period{From: b.Timestamp.Stop, Until: gap.From})
+	}
+	if gap.Missing != "" && (isCut || arrived.hasLater(hole, now-inFlightSeconds)) {
+		periods = append(periods, Period{gap.From, max(gap.From, now), gap.Missing})
+	}
+	return periods
+}
+
+// findHole returns the first missing segment from start on, and when the one before it was archived.
+func (arrived arrivals) findHole(start uint64) (hole uint64, until int64) {
+	for hole = start; arrived[hole] != 0; hole++ {
+		until = arrived[hole]
+	}
+	return hole, until
+}
+
+// hasLater reports whether a segment after the hole was archived before a time.
+func (arrived arrivals) hasLater(hole uint64, before int64) bool {
+	for number, at := range arrived {
+		if number > hole && at < before {
+			return true
+		}
+	}
+	return false
+}

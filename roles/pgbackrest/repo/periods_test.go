@@ -1,0 +1,49 @@
+package repo
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// Segment n is archived at the time 100n, and a backup ends 5 s before its last segment is.
+func TestPeriods(t *testing.T) {
+	for name, c := range map[string]struct {
+		segments string      // x for each that is there, from number 1
+		backups  [][3]uint64 // timeline, first and last segment
+		history  string
+		want     string
+	}{
+		"complete":          {"xxxxx", [][3]uint64{{1, 1, 1}, {1, 3, 4}}, "", "95-500"},
+		"gap at the end":    {"xx.xx", [][3]uint64{{1, 1, 1}}, "", "95-200 200-705!3"},
+		"backup after it":   {"xx.xxx", [][3]uint64{{1, 1, 1}, {1, 5, 5}}, "", "95-200 200-495!3 495-600"},
+		"within a backup":   {"xx.xxx", [][3]uint64{{1, 1, 1}, {1, 2, 4}, {1, 6, 6}}, "", "95-200 200-595!3 595-600"},
+		"the only backup":   {"x.x", [][3]uint64{{1, 1, 2}}, "", "195-705!2"},
+		"no WAL at all":     {"", [][3]uint64{{1, 1, 1}}, "", "95-705!1"},
+		"expired before it": {"x..xx", [][3]uint64{{1, 4, 4}}, "", "395-500"},
+		"still in flight":   {"xxxxx.x", [][3]uint64{{1, 1, 1}}, "", "95-500"},
+		"abandoned backup":  {"xxxx", [][3]uint64{{1, 1, 1}, {1, 6, 6}}, "1\t0/3000100\tno target\n", "95-400"},
+	} {
+		a, arrived := archive{bits: 24}, arrivals{}
+		if err := a.parseHistory(c.history, 1+strings.Count(c.history, "\n")); err != nil {
+			t.Fatal(err)
+		}
+		for i, mark := range c.segments {
+			if mark == 'x' {
+				arrived[uint64(i+1)] = int64(100 * (i + 1))
+			}
+		}
+		backups := make([]Backup, len(c.backups))
+		for i, b := range c.backups {
+			backups[i].Archive.Start = fmt.Sprintf("%08X%016X", b[0], b[1])
+			backups[i].Archive.Stop, backups[i].Timestamp.Stop = fmt.Sprintf("%08X%016X", b[0], b[2]), int64(100*b[2]-5)
+		}
+		var got []string
+		for _, p := range a.findPeriods(backups, arrived, 705) {
+			got = append(got, fmt.Sprint(p.From, "-", p.Until, strings.Replace(p.Missing, "00000001000000000000000", "!", 1)))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package objects
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/publicschema"
+	"github.com/pgrun/pgrun/runner"
+)
+
+func isHardened(v *runner.View) bool {
+	c, _ := runner.Published[cluster.Published](v.Host, cluster.Name)
+	return c.Hardened
+}
+
+// spareConnections is how many connections one role must leave to the others. The poolers leave more.
+const spareConnections = 10
+
+// defaultConnectionLimit returns the limit of a role that has none in the inventory, or 0.
+func defaultConnectionLimit(v *runner.View) int {
+	if !isHardened(v) {
+		return 0
+	}
+	server, _ := runner.Published[struct {
+		MaxConnections int `json:"max_connections"`
+	}](v.Host, "postgres")
+	return max(0, server.MaxConnections-spareConnections)
+}
+
+// hardeningSteps take the schema public from PUBLIC, except where somebody has granted its tables to PUBLIC.
+func (w *Wanted) hardeningSteps(v *runner.View, s Server) []modules.Module {
+	if !isHardened(v) {
+		return nil
+	}
+	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		open, err := publicschema.ListOpen(ctx, r, s.Query)
+		if err != nil {
+			return nil, err
+		}
+		var names []string
+		for _, schema := range open {
+			if !schema.IsShared && !w.grantsToPublic(schema.Database) {
+				names = append(names, schema.Database)
+			}
+		}
+		if len(names) == 0 {
+			return nil, nil
+		}
+		return &modules.Change{
+			Summary: "PUBLIC may use it in " + strings.Join(names, ", "),
+			Apply:   func(ctx context.Context, h modules.Host) error { return closeSchemas(ctx, h, s, names) },
+		}, nil
+	}
+	return []modules.Module{modules.Func{Name: "the schema public needs a grant", Find: find}}
+}
+
+func closeSchemas(ctx context.Context, h modules.Host, s Server, databases []string) error {
+	for _, name := range databases {
+		if _, err := h.Exec(ctx, s.Script(ctx, h, name, publicschema.Revoke, nil).Command()); err != nil {
+			return fmt.Errorf("database %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (w *Wanted) grantsToPublic(database string) bool {
+	return slices.ContainsFunc(w.Databases, func(d Database) bool {
+		return d.Name == database && slices.ContainsFunc(d.Grants, func(g Grant) bool {
+			return g.To == "public" && !g.isAbsent() && g.targetSchema() == "public" && g.hasSchemaPrivileges()
+		})
+	})
+}
