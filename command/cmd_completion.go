@@ -182,6 +182,9 @@ func (t completer) completeValue(flag, word string) []shell.Choice {
 	case "role", "database":
 		return matchingChoices(word, "", t.objectNames(flag+"s")...)
 	}
+	if flag == "output" && slices.Contains([]string{"status", "audit"}, t.command.Name) {
+		return matchingChoices(word, "", append(fixedValues(flag), "html")...)
+	}
 	return matchingChoices(word, "", fixedValues(flag)...)
 }
 

@@ -77,19 +77,11 @@ func (p *program) runConnect(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	bypassed := bypassPoolers(inv, p.registry, clusters, login, c.Bool("replica"))
-	access, _ = chooseCluster(clusters, access.Cluster) // its endpoints may have changed
-	info := connInfo{endpoints: access.Writes, login: login, bypassesPooler: slices.Contains(bypassed, access.Cluster)}
-	if c.Bool("replica") {
-		info.endpoints, info.replica = access.Reads, true
-	}
-	if len(info.endpoints) == 0 {
+	ports := control.Ports(inv, p.registry, &config.Problems{}) // control.AccessTo has reported them
+	if len(access.Writes) == 0 || len(access.Reads) == 0 {
 		return usagef("the cluster %s has no host in the group postgres", access.Cluster)
 	}
-	if access.Authority != "" {
-		info.caPath = caFile(inv, access.Authority)
-	}
-	info.addPartner(inv, clusters, &access)
+	info, access := buildConnInfo(inv, ports, clusters, access, login, c.Bool("replica"))
 	return p.showOrConnect(c, info, access)
 }
 

@@ -20,13 +20,33 @@ The role postgres can log in over the network only if a rule in postgres.hba nam
 ` + "`sudo -u postgres psql`" + ` needs no rule.
 `
 
+// buildConnInfo returns how a role connects to one of the clusters, past the poolers if they would reject it. It also
+// returns that cluster with the CA certificates that the client needs.
+func buildConnInfo(inv *inventory.Inventory, ports []control.OpenPort, clusters []control.Access, access control.Access,
+	login runner.Login, replica bool,
+) (connInfo, control.Access) {
+	clusters = slices.DeleteFunc(slices.Clone(clusters), func(other control.Access) bool {
+		return other.Cluster != access.Cluster && other.Cluster != access.Partner
+	})
+	bypassed := bypassPoolers(inv, ports, clusters, login, replica)
+	access, _ = chooseCluster(clusters, access.Cluster) // its endpoints may have changed
+	info := connInfo{endpoints: access.Writes, login: login, bypassesPooler: slices.Contains(bypassed, access.Cluster)}
+	if replica {
+		info.endpoints, info.replica = access.Reads, true
+	}
+	if access.Authority != "" {
+		info.caPath = caFile(inv, access.Authority)
+	}
+	info.addPartner(inv, clusters, &access)
+	return info, access
+}
+
 // bypassPoolers gives each cluster whose PgBouncer would reject a login the endpoints behind it. It returns the
 // names of those clusters.
 func bypassPoolers(
-	inv *inventory.Inventory, registry runner.Registry, clusters []control.Access, login runner.Login, replica bool,
+	inv *inventory.Inventory, ports []control.OpenPort, clusters []control.Access, login runner.Login, replica bool,
 ) (bypassed []string) {
 	reported := &config.Problems{} // by control.AccessTo
-	ports := control.Ports(inv, registry, reported)
 	for i, access := range clusters {
 		var servers []runner.Door
 		isPooled, isRejected := false, false

@@ -42,6 +42,7 @@ For the topology aws, init writes inventory/ and the other files into DIR.
       --networks NETWORKS  networks that clients may connect from (default: the
                            hosts' own networks, a /24 or /64 each)
       --name NAME          the cluster's name (default: main)
+      --hardened           write cluster.hardening: cis, for the CIS benchmark
       --from URI           fill the inventory from a running server, for a
                            standby cluster that takes over from it. init only
                            reads the server. URI is postgresql://USER@HOST:PORT,
@@ -61,7 +62,7 @@ func (p *program) initCommand() *cli.Command {
 			&cli.StringFlag{Name: "user", Aliases: []string{"u"}},
 			&cli.StringFlag{Name: "address"}, &cli.StringFlag{Name: "networks"}, &cli.StringFlag{Name: "name"},
 			&cli.StringFlag{Name: "regions"}, &cli.StringFlag{Name: "standby"}, &cli.StringFlag{Name: "from"},
-			&cli.BoolFlag{Name: "next"},
+			&cli.BoolFlag{Name: "next"}, &cli.BoolFlag{Name: "hardened"},
 		},
 		Action: p.runInit,
 	}
@@ -109,7 +110,14 @@ func (p *program) initFile(c *cli.Context, path string) error {
 			return err
 		}
 	}
-	return scaffold.Write(p.stdout, path, text)
+	return scaffold.Write(p.stdout, path, hardenIfAsked(c, text))
+}
+
+func hardenIfAsked(c *cli.Context, text []byte) []byte {
+	if c.Bool("hardened") {
+		return scaffold.Harden(text)
+	}
+	return text
 }
 
 // initFrom writes the inventory for a standby cluster of a running PostgreSQL server. It queries the server before it
@@ -139,7 +147,7 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 			"fix the flags or the source server:\n")
 		return err
 	}
-	if err := scaffold.Write(p.stdout, path, text); err != nil {
+	if err := scaffold.Write(p.stdout, path, hardenIfAsked(c, text)); err != nil {
 		return err
 	}
 	source.Tell(p.stdout, p.stderr, path, cmp.Or(c.String("name"), "main"))
@@ -194,5 +202,6 @@ func (p *program) initAWS(c *cli.Context) error {
 			return err
 		}
 	}
+	cluster.IsHardened = c.Bool("hardened")
 	return cluster.Write(p.stdout, cmp.Or(c.Args().First(), "."))
 }

@@ -2,15 +2,19 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pgrun/pgrun/command/internal/statuspage"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -26,8 +30,10 @@ const statusHelp = `Faults come first, each with what to do. The command changes
   -l, --limit PATTERN      only hosts of this pattern
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
-      --output text|json   json: one line per cluster with the field "ok", then
-                           one line per fault (state: failed) and per fact
+      --output FORMAT      text, json or html. json: one line per cluster with
+                           the field "ok", then one line per fault (state:
+                           failed) and per fact. html: a self-contained page,
+                           which also shows gaps in the WAL archive
       --drift              also show the hosts that site.yml would change; this
                            takes as long as site.yml --check, and also needs
                            the passwords and the hosts' locks
@@ -51,6 +57,29 @@ func (p *program) runStatus(c *cli.Context) error {
 	if err := checkStatusFlags(c); err != nil {
 		return err
 	}
+	return p.withStatusPlan(c, listStatusActions(c, runner.ActionStatus), p.showStatus)
+}
+
+// statusRun is a prepared read-only run.
+type statusRun struct {
+	plan    *control.Plan
+	drift   *control.Plan // nil without --drift
+	options control.Options
+	shown   *eventRelay
+}
+
+func isHTML(c *cli.Context) bool { return c.String("output") == "html" }
+
+// listStatusActions returns an action, together with those that the page needs.
+func listStatusActions(c *cli.Context, action string) []string {
+	if isHTML(c) {
+		return slices.Compact([]string{action, runner.ActionStatus, details.Action})
+	}
+	return []string{action}
+}
+
+// withStatusPlan prepares a run of read-only actions, and calls use with it.
+func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli.Context, statusRun) error) error {
 	paths, err := inventorySources(c)
 	if err != nil {
 		return err
@@ -58,43 +87,105 @@ func (p *program) runStatus(c *cli.Context) error {
 	problems := &config.Problems{}
 	inv := p.listHosts(c, paths, problems)
 	checkTrust(c, "", inv.Files, problems)
-	shown := &eventRelay{stderr: p.stderr}
-	transport, err := p.newTransport(c, shown.forward)
+	run := statusRun{shown: &eventRelay{stderr: p.stderr}}
+	transport, err := p.newTransport(c, run.shown.forward)
 	if err != nil {
 		return err
 	}
 	defer transport.Dialer.Close()
-	options := control.Options{
-		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv, Transport: transport,
-		Playbook: &playbooks.Playbook{Path: "status", Plays: []playbooks.Play{{
-			Name: "status", Hosts: "all", BuiltIn: true, Roles: []playbooks.RoleEntry{{Action: "status"}},
-		}}},
+	book := &playbooks.Playbook{Path: "status"}
+	for _, action := range actions {
+		book.Plays = append(book.Plays,
+			playbooks.Play{Name: "status", Hosts: "all", BuiltIn: true, Roles: []playbooks.RoleEntry{{Action: action}}})
+	}
+	run.options = control.Options{
+		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv, Transport: transport, Playbook: book,
 		Limit: c.String("limit"), Check: true, Shows: true, Patience: control.PatiencePushed,
 	}
-	plan, err := control.Prepare(c.Context, options)
-	if err != nil {
+	if run.plan, err = control.Prepare(c.Context, run.options); err != nil {
 		return err
 	}
-	site, err := p.prepareDriftCheck(c, options)
-	if err != nil {
+	if run.drift, err = p.prepareDriftCheck(c, run.options); err != nil {
 		return err
 	}
+	return use(c, run)
+}
+
+func (p *program) showStatus(c *cli.Context, run statusRun) error {
 	if c.Bool("watch") {
-		return p.watchStatus(c, plan, shown)
+		return p.watchStatus(c, run.plan, run.shown)
 	}
-	healthy, err := checkStatus(c, plan, site, shown, p.statusReporter(c, plan, p.stdout))
-	if err == nil && !healthy {
-		err = exitCode(report.ExitRefused)
+	if isHTML(c) {
+		clusters, err := run.collectClusters(c, false)
+		if err != nil {
+			return err
+		}
+		isFaulty := slices.ContainsFunc(clusters, func(cluster *statuspage.Cluster) bool { return len(cluster.Faults) > 0 })
+		return cmp.Or(p.writePage(c, run, clusters), exitUnless(!isFaulty))
 	}
-	return err
+	healthy, err := checkStatus(c, run.plan, run.drift, run.shown, p.statusReporter(c, run.plan, p.stdout))
+	return cmp.Or(err, exitUnless(healthy))
+}
+
+func exitUnless(ok bool) error {
+	if ok {
+		return nil
+	}
+	return exitCode(report.ExitRefused)
+}
+
+func (run statusRun) collectClusters(c *cli.Context, withAudit bool) ([]*statuspage.Cluster, error) {
+	collector := statuspage.NewCollector(run.plan)
+	if withAudit {
+		collector.StartAudit(run.options.Inventory, run.options.Registry)
+	}
+	_, err := checkStatus(c, run.plan, run.drift, run.shown, collector)
+	return collector.Clusters, err
+}
+
+// writePage adds what `pgrun connect` knows, and prints the page.
+func (p *program) writePage(c *cli.Context, run statusRun, clusters []*statuspage.Cluster) error {
+	inv, reported := run.options.Inventory, &config.Problems{} // for the clusters of the run
+	all, ports := control.AccessTo(c.Context, inv, p.registry, false, reported), control.Ports(inv, p.registry, reported)
+	for _, cluster := range clusters {
+		access, _ := chooseCluster(all, cluster.Name)
+		if cluster.Partner = access.Partner; len(access.Writes) == 0 || len(access.Reads) == 0 {
+			continue
+		}
+		login, known := access.Login("")
+		if !known {
+			login = runner.Login{Role: "ROLE", Database: "DATABASE"}
+		}
+		writes, _ := buildConnInfo(inv, ports, all, access, login, false)
+		reads, _ := buildConnInfo(inv, ports, all, access, login, true)
+		cluster.Connect = listConnectFields(writes, reads)
+	}
+	return statuspage.Page{Time: time.Now(), Version: releaseNumber, Clusters: clusters}.Write(p.stdout)
+}
+
+func listConnectFields(writes, reads connInfo) []statuspage.Field {
+	tls := "none"
+	if writes.bothClusters {
+		tls = "both.crt has the CA certificates of both clusters (pki.ca_certificate)"
+	} else if writes.caPath != "" {
+		writes.caPath, reads.caPath = "ca.crt", "ca.crt" // the reader has other directories
+		tls = "ca.crt is the cluster's CA certificate (pki.ca_certificate)"
+	}
+	return []statuspage.Field{
+		{Name: "Login", Value: replaceUnprintable("role " + writes.login.Role + ", database " + writes.login.Database)},
+		{Name: "Writes", Value: "`" + writes.libpqURI() + "`"}, {Name: "Reads", Value: "`" + reads.libpqURI() + "`"},
+		{Name: "JDBC", Value: "`" + writes.jdbcURL() + "`"}, {Name: "TLS", Value: tls},
+	}
 }
 
 func checkStatusFlags(c *cli.Context) error {
-	switch err := checkOutput(c); {
+	switch output := c.String("output"); {
 	case c.NArg() > 0:
-		return usagef("status takes no argument: -i names the inventory, and -l selects hosts")
-	case err != nil:
-		return err
+		return usagef("%s takes no argument: -i names the inventory, and -l selects hosts", c.Command.Name)
+	case !slices.Contains([]string{"text", "json", "html"}, output):
+		return usagef("--output %s: must be text, json or html", output)
+	case c.Bool("watch") && isHTML(c):
+		return usagef("--watch repeats the status, but --output html writes one page: use only one of them")
 	case c.Bool("watch") && c.Bool("drift"):
 		return usagef("--watch refreshes every five seconds, but --drift takes longer: use only one of them")
 	}

@@ -115,7 +115,7 @@ func (p *program) newApp() *cli.App {
 func (p *program) subcommands() []*cli.Command {
 	commands := []*cli.Command{
 		p.initCommand(), p.inventoryCommand(), withSudo(withTrust(p.statusCommand())), p.execCommand(),
-		withSudo(withTrust(p.drillCommand())), withTrust(p.connectCommand()),
+		withSudo(withTrust(p.drillCommand())), withTrust(p.connectCommand()), withSudo(withTrust(p.auditCommand())),
 		p.userDataCommand(), p.roleCommand(), p.completionCommand(), p.completeCommand(), p.manCommand(), p.versionCommand(),
 		p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(),
 	}

@@ -19,10 +19,11 @@ import (
 
 // AWSCluster describes a new cluster on EC2. It is the input of the templates in aws/.
 type AWSCluster struct {
-	Name    string
-	Regions []awsRegion // the leader's region comes first
-	Standby string      // name of the standby cluster in the second region, or ""
-	suffix  string      // random suffix for bucket names, which must be globally unique
+	Name       string
+	Regions    []awsRegion // the leader's region comes first
+	Standby    string      // name of the standby cluster in the second region, or ""
+	IsHardened bool
+	suffix     string // random suffix for bucket names, which must be globally unique
 }
 
 type awsRegion struct {
@@ -197,6 +198,9 @@ func (c AWSCluster) writeFile(dir, name string) error {
 	text, err := c.renderTemplate(name)
 	if err != nil {
 		return err
+	}
+	if c.IsHardened {
+		text = Harden(text)
 	}
 	path := filepath.Join(dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -83,11 +84,21 @@ func makeSecrets(dir string, password *regexp.Regexp, text []byte) error {
 		if _, err := os.Lstat(path); err == nil {
 			continue
 		}
-		if err := createFile(path, []byte(rand.Text()+"\n"), 0o600); err != nil {
+		if err := createFile(path, []byte(newPassword()+"\n"), 0o600); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// newPassword returns a random password with a letter and a digit, which passwordcheck requires.
+func newPassword() string {
+	const digits = "234567"
+	for {
+		if text := rand.Text(); strings.ContainsAny(text, digits) && strings.Trim(text, digits) != "" {
+			return text
+		}
+	}
 }
 
 // ExistsAlready returns the error for a file that init refuses to overwrite.

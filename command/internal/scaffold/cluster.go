@@ -77,6 +77,14 @@ func (n Cluster) Inventory(path string) ([]byte, error) {
 	return []byte(strings.NewReplacer(values...).Replace(text)), nil
 }
 
+var versionLine = regexp.MustCompile(`(?m)^( +)postgres_version: .*\n`)
+
+// Harden adds cluster.hardening to a file of a new inventory, if that file has the section.
+func Harden(text []byte) []byte {
+	const line = "hardening: cis    # `pgrun audit` lists what is left\n"
+	return []byte(versionLine.ReplaceAllString(string(text), "${0}${1}"+line))
+}
+
 // networksOf returns the networks of the hosts, as the default for --networks. It omits public networks, which could
 // admit strangers.
 func networksOf(hosts []newHost) string {

@@ -1,0 +1,75 @@
+package statuspage
+
+import (
+	"sync"
+
+	"github.com/pgrun/pgrun/command/internal/auditreport"
+	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/control"
+	"github.com/pgrun/pgrun/runner/report"
+)
+
+// Collector is a reporter that sorts the events of a read-only run into clusters.
+type Collector struct {
+	report.Reporter
+	Clusters []*Cluster // set by Close
+
+	mu      sync.Mutex
+	plan    *control.Plan
+	details map[string][]details.Detail
+	audited map[string]*auditreport.Host
+}
+
+// NewCollector returns a collector for a run.
+func NewCollector(plan *control.Plan) *Collector {
+	c := &Collector{plan: plan, details: map[string][]details.Detail{}}
+	c.Reporter = report.StatusData(plan.Hosts, plan.Cluster, c.addCluster)
+	return c
+}
+
+// StartAudit makes the checks of the inventory. The run must have the action audit.Action.
+func (c *Collector) StartAudit(inv *inventory.Inventory, registry runner.Registry) {
+	c.audited = map[string]*auditreport.Host{}
+	for _, name := range c.plan.Hosts {
+		if c.audited[name] != nil {
+			continue
+		}
+		for _, p := range c.plan.Peers(c.plan.Cluster(name)) {
+			c.audited[p.Name] = auditreport.NewHost(inv, registry, p)
+		}
+	}
+}
+
+// Event implements report.Reporter.
+func (c *Collector) Event(e runner.Event) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e = report.Clean(e)
+	if host := c.audited[e.Host]; host != nil {
+		host.AddEvent(e)
+	}
+	if d, ok := details.ParseEvent(e); ok {
+		c.details[e.Host] = append(c.details[e.Host], d)
+	} else if e.Action != audit.Action {
+		c.Reporter.Event(e)
+	}
+}
+
+func (c *Collector) addCluster(status report.ClusterStatus) {
+	cluster := &Cluster{ClusterStatus: status, Peers: c.plan.Peers(status.Name), Details: c.details}
+	var hosts []*auditreport.Host
+	for _, p := range cluster.Peers {
+		if c.plan.IsAllowed(p.Name) {
+			hosts = append(hosts, c.audited[p.Name])
+		} else {
+			cluster.Skipped = append(cluster.Skipped, p.Name)
+		}
+	}
+	if c.audited != nil {
+		cluster.Audit = new(auditreport.Build(status.Name, hosts, cluster.Skipped))
+	}
+	c.Clusters = append(c.Clusters, cluster)
+}

@@ -1,0 +1,178 @@
+package statuspage
+
+import (
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/command/internal/auditreport"
+	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/runner"
+)
+
+var pagePath = flag.String("page", "", "write the page of TestFiftyClusters to this file, for the browser test")
+
+const (
+	now    = 1_800_000_000
+	markup = "<img src=http://127.0.0.1:9 onerror=alert(1)>"
+)
+
+func (c *Cluster) addHost(name, site, groups string, facts ...string) {
+	p := runner.Peer{Name: name, Site: site, Groups: strings.Fields(groups)}
+	for _, line := range append(facts, "pki|certificates=3|valid until=2027-12-29|first to end=postgres") {
+		role, pairs, _ := strings.Cut(line, "|")
+		claims := runner.Claims{Role: role}
+		if role == "keepalived" {
+			claims.Shared = []netip.Addr{netip.MustParseAddr("10.0.0.20")}
+		}
+		p.Claims = append(p.Claims, claims)
+		for pair := range strings.SplitSeq(pairs, "|") {
+			step, why, _ := strings.Cut(pair, "=")
+			c.Facts = append(c.Facts, runner.Event{Host: name, Role: role, Step: step, Why: why})
+		}
+	}
+	c.Peers, c.Details[name] = append(c.Peers, p), []details.Detail{{Kind: details.Disk, Name: "/", Size: 1e11, Free: 6e10}}
+}
+
+// newCluster returns the example production at three sites, with two weeks of hourly backups.
+func newCluster(name string) *Cluster {
+	c := &Cluster{Details: map[string][]details.Detail{}}
+	c.Name, c.State = name, "healthy"
+	for i, role := range []string{"leader", "standby", "replica"} {
+		c.addHost(fmt.Sprint("db", i+1), []string{"paris", "milan", "berlin"}[i], "etcd postgres poolers",
+			"patroni|role="+role+"|state=streaming|lag=0.1 MB|timeline=4|PostgreSQL=17.12|Patroni=4.0.7",
+			"etcd|role=follower|data=0.1 of 2147 MB|version=3.5.16", "pgbouncer|clients=31|waiting=0|version=1.24.1",
+			"pgbackrest|version=2.55.1")
+	}
+	const haproxy = "haproxy|writes=db1|replicas=db2 db3|synchronous=db2|asynchronous=db3|version=3.0.11"
+	c.addHost("lb1", "paris", "balancers", haproxy, "keepalived|holds=10.0.0.20|version=2.3.3")
+	c.addHost("lb2", "milan", "balancers", haproxy, "keepalived|holds=-|version=2.3.3")
+	c.addHost("mon1", "berlin", "monitor", "pgmonitor|targets=21|alerts=0")
+	c.addHost("backup1", "berlin", "backup", "pgbackrest|last backup=2027-01-15 07:00Z, incr|size=41.0 GB|version=2.55.1")
+	list := []details.Detail{
+		{Kind: details.Repository}, {Kind: details.Restorable, From: now - 336*3600, Until: now - 60},
+		{Kind: details.RestoreTest, Text: details.Passed, Until: now - 160*3600},
+	}
+	for hour := int64(336); hour > 0; hour-- {
+		kind := map[bool]string{true: "full", false: "incr"}[hour%168 == 0]
+		list = append(list, details.Detail{Kind: details.Backup, Text: kind, Until: now - hour*3600, Size: 41e9})
+	}
+	for _, d := range list {
+		d.Name = "backup1"
+		c.Details[d.Name] = append(c.Details[d.Name], d)
+	}
+	const uri = "`postgresql://app@10.0.0.20:5000/app?connect_timeout=10&sslmode=verify-full&sslrootcert=ca.crt`"
+	c.Connect = []Field{{"Writes", uri}, {"Reads", uri}, {"JDBC", uri}}
+	return c
+}
+
+func (c *Cluster) addAudit(seen string) {
+	host := &auditreport.Host{Peer: c.Peers[0]}
+	for i, id := range audit.IDs() {
+		host.Results = append(host.Results, audit.Judge(id, i%4 > 0, "%s", seen))
+	}
+	c.Audit = new(auditreport.Build(c.Name, []*auditreport.Host{host}, nil))
+}
+
+func render(t *testing.T, clusters ...*Cluster) string {
+	t.Helper()
+	var text strings.Builder
+	if err := (Page{Time: time.Unix(now, 0), Version: "0.4.0", Clusters: clusters}).Write(&text); err != nil {
+		t.Fatal(err)
+	}
+	return text.String()
+}
+
+func TestFiftyClusters(t *testing.T) {
+	var all []*Cluster
+	for i := range 50 {
+		all = append(all, newCluster(fmt.Sprint("shop-", i)))
+	}
+	all[37].State, all[37].Connect[0].Value = "unhealthy", "database "+markup
+	all[37].Faults = []runner.Event{{Host: "db3", Role: "preflight", Why: "preflight: / on db3 is full"}}
+	status := render(t, all...)
+	for _, c := range all {
+		c.addAudit("shared_preload_libraries = pg_stat_statements")
+	}
+	audited := render(t, all...)
+	if t.Logf("measured: %d bytes, and %d with an audit", len(status), len(audited)); len(audited) >= 2e6 {
+		t.Error("the page has 2 MB or more")
+	}
+	if strings.Index(status, "shop-37") > strings.Index(status, "shop-0") {
+		t.Error("the unhealthy cluster is not the first")
+	}
+	if *pagePath != "" {
+		if err := os.WriteFile(*pagePath, []byte(status), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestMarkupStaysText(t *testing.T) {
+	const hostile = "\"'`</style><xmp>`<xmp>"
+	c := newCluster(hostile)
+	c.addHost(hostile, hostile, "postgres backup", "patroni|role=leader|follows="+hostile, hostile+"|"+hostile+"="+hostile)
+	for _, kind := range []details.Kind{details.Disk, details.Repository, details.Backup, details.Gap, details.RestoreTest} {
+		c.Details[hostile] = append(c.Details[hostile], details.Detail{Kind: kind, Name: hostile, Text: hostile, Until: 1})
+	}
+	c.Faults = []runner.Event{{Host: hostile, Why: hostile}}
+	c.Notes, c.Skipped, c.Connect = c.Faults, []string{hostile}, []Field{{hostile, hostile}}
+	c.addAudit(hostile)
+	if page := render(t, c, c); strings.Contains(page, "<xmp") || strings.Contains(page, `"'`) ||
+		!strings.Contains(page, "&lt;xmp&gt;") {
+		t.Error(page)
+	}
+}
+
+func TestFaultsMarkTheirSubject(t *testing.T) {
+	for want, fault := range map[string]runner.Event{
+		"db3 replica, db3 etcd follower": {Host: "db3", Finding: runner.Finding{Layer: runner.LayerHost}},
+		"db2 etcd follower":              {Host: "db1", Role: "etcd", Why: "etcd: db2 does not respond."},
+		"lb1 balancer":                   {Host: "lb1", Role: "haproxy", Why: "haproxy: it cannot reach db1"},
+		"db2 replica": {
+			Host: "db3", Role: "patroni", Why: "db2 lags behind db1", Finding: runner.Finding{Hosts: []string{"db1", "db2"}},
+		},
+		"": {Host: "mon1", Role: "pgmonitor", Why: "alert", Finding: runner.Finding{Layer: runner.LayerMonitoring}},
+	} {
+		c := newCluster("shop")
+		c.page, c.Faults = &Page{}, []runner.Event{fault}
+		var marked []string
+		for _, n := range c.listNodes() {
+			if len(n.faults) > 0 {
+				marked = append(marked, n.name+" "+n.kind)
+			}
+		}
+		if got := strings.Join(marked, ", "); got != want {
+			t.Errorf("%q marks %q, want %q", fault.Why, got, want)
+		}
+	}
+}
+
+func TestCommitsWaitAsTheLeaderSays(t *testing.T) {
+	for setting, want := range map[string]string{
+		`"db2"`: "commits wait for it", "ANY 1 (db2,db3)": "commits wait (quorum of 1)", "ANY 1 (db2)": "commits wait for it",
+		"db22": "commits do not wait", "": "commits do not wait",
+	} {
+		c := newCluster("shop")
+		c.Details["db1"] = []details.Detail{{Kind: details.Synchronous, Text: setting}}
+		if got := c.describeMember(c.Peers[1]).lines; !slices.Contains(got, want) {
+			t.Errorf("%q: %q, want %q", setting, got, want)
+		}
+	}
+}
+
+func TestSilentClusterClaimsNothing(t *testing.T) {
+	c := newCluster("shop")
+	c.Facts, c.Details = nil, nil
+	page := render(t, c)
+	if !strings.Contains(page, "No leader") || !strings.Contains(page, "What can be restored is not known") ||
+		strings.Contains(page, "No backup") {
+		t.Error(page)
+	}
+}
