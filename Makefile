@@ -1,4 +1,4 @@
-# make build | release | demo | demo-down | demo-aws | demo-aws-down | unit | test | test-all | bench | lint | vuln | generate
+# make build | release | demo | demo-down | demo-aws | demo-aws-down | unit | test | test-all | bench | lint | vuln | generate | picture
 
 GO      ?= go
 VULN    := golang.org/x/vuln/cmd/govulncheck@v1.1.4
@@ -28,7 +28,7 @@ export CGO_ENABLED := 0
 export GOFLAGS     := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: build release demo demo-down unit race test test-all bench lint linter vet api vuln generate
-.PHONY: demo-aws demo-aws-down docker image images cc checks
+.PHONY: demo-aws demo-aws-down docker image images cc checks picture
 
 build: bin/pgrun
 
@@ -55,6 +55,15 @@ demo: docker
 	bin/pgrun site.yml -i .lab/inventory.yml
 	bin/pgrun status -i .lab/inventory.yml
 	bin/pgrun connect -i .lab/inventory.yml
+	bin/pgrun status -i .lab/inventory.yml --output html > .lab/cluster.html
+	@echo "Open .lab/cluster.html in a browser."
+
+# The README's picture of the status page, from the cluster of make demo.
+picture: bin/pgrun
+	@test -e .lab/inventory.yml || $(MAKE) --no-print-directory demo
+	bin/pgrun status -i .lab/inventory.yml --output html > .lab/cluster.html
+	$(GO) run ./integration/cmd/screenshot -width 1000 -height 700 < .lab/cluster.html > .lab/status.png
+	mv .lab/status.png docs/status.png
 
 demo-down: demo-aws-down
 	$(LAB) down

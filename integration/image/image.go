@@ -43,9 +43,14 @@ var kernelStages []byte
 //go:embed arm64.Dockerfile
 var arm64Stages []byte
 
+//go:embed browser.Dockerfile
+var browserStages []byte
+
 // dockerfileFor returns the Dockerfile that contains a stage.
 func dockerfileFor(stage string) []byte {
-	for _, more := range [][]byte{awsStages, ansibleStages, clientStages, fixtureStages, kernelStages, arm64Stages} {
+	for _, more := range [][]byte{
+		awsStages, ansibleStages, clientStages, fixtureStages, kernelStages, arm64Stages, browserStages,
+	} {
 		if bytes.Contains(more, []byte(" AS "+stage+"\n")) {
 			return slices.Concat(dockerfile, more)
 		}

@@ -50,7 +50,7 @@ func (l *Lab) createMissingSecrets(text string) error {
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err := os.WriteFile(path, []byte(rand.Text()+"\n"), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte(rand.Text()+"7\n"), 0o600); err != nil {
 			return err
 		}
 	}

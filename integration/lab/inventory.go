@@ -24,7 +24,7 @@ func (l *Lab) writeFiles() error {
 		}
 	}
 	for _, name := range []string{"superuser", "replication", "rewind", "restapi", "app", "haproxy"} {
-		if err := os.WriteFile(filepath.Join(l.Dir, "secrets", name), []byte(rand.Text()+"\n"), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(l.Dir, "secrets", name), []byte(rand.Text()+"7\n"), 0o600); err != nil {
 			return err
 		}
 	}
