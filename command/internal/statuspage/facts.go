@@ -128,13 +128,22 @@ func (c *Cluster) ListTables() (tables []Table) {
 				}
 				row.Cells = append(row.Cells, Field{t.Columns[i], value})
 			}
-			t.Rows = append(t.Rows, row)
+			t.addRow(row)
 		}
 		if len(t.Rows) > 0 {
 			tables = append(tables, t)
 		}
 	}
 	return tables
+}
+
+// addRow lets hosts with equal facts share a row, so that one that differs stands out.
+func (t *Table) addRow(row Row) {
+	if at := slices.IndexFunc(t.Rows, func(other Row) bool { return slices.Equal(other.Cells, row.Cells) }); at >= 0 {
+		t.Rows[at].Host += ", " + row.Host
+		return
+	}
+	t.Rows = append(t.Rows, row)
 }
 
 func appendNew(list []string, item string) []string {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -153,6 +154,6 @@ func formatSize(bytes int64) string {
 	case size >= 1e9:
 		return fmt.Sprintf("%.1f GB", size/1e9)
 	default:
-		return fmt.Sprintf("%.0f MB", size/1e6)
+		return fmt.Sprintf("%.0f MB", math.Ceil(size/1e6))
 	}
 }
