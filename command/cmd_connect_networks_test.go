@@ -65,7 +65,8 @@ poolers: {hosts: {db1: {}}}
 	} {
 		inv := inventory.LoadBeside(filepath.Dir(path), []string{path}, nil, &config.Problems{})
 		clusters := control.AccessTo(t.Context(), inv, roles.Registry(), false, &config.Problems{})
-		bypassPoolers(inv, roles.Registry(), clusters, runner.Login{Role: c.role, Database: c.database}, false)
+		ports := control.Ports(inv, roles.Registry(), &config.Problems{})
+		bypassPoolers(inv, ports, clusters, runner.Login{Role: c.role, Database: c.database}, false)
 		if got := (connInfo{endpoints: clusters[0].Writes}).hostList(); got != "10.0.0.11:"+c.port {
 			t.Errorf("%+v: %s", c, got)
 		}

@@ -3,6 +3,7 @@
 package gate
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +30,7 @@ func TestLifecycle(t *testing.T) {
 		{"second run", scenario.CheckSecondRun},
 		{"check", scenario.CheckDryRun},
 		{"endpoints", scenario.CheckEndpoints},
+		{"page and audit", checkPageAndAudit},
 		{"tasks", checkTasksWithRole},
 		{"rolling upgrade", upgradeUnderLoad},
 		{"failover", scenario.FailoverUnderLoad},
@@ -40,6 +42,16 @@ func TestLifecycle(t *testing.T) {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
 			return // later steps depend on this one
 		}
+	}
+}
+
+// checkPageAndAudit needs no browser: the group pages has one.
+func checkPageAndAudit(t *testing.T, c *harness.Cluster) {
+	r := harness.Run(t, "audit", "-i", c.Inventory(), "--output", "html").Want(t, harness.ExitRefused)
+	r.WantMentions(t, "Restorable: ", "HAProxy, writes to "+c.Leader(t).Name, "log_statement = none")
+	r.WantNoSecrets(t, c.Secrets(t))
+	if strings.Contains(r.Stdout, "not checked") {
+		t.Errorf("some checks could not be made:\n%s", r.Stdout)
 	}
 }
 

@@ -83,11 +83,10 @@ CREATE TABLE ledger AS SELECT 1 AS n; GRANT SELECT ON ledger TO clerk`)
 	rebooted := slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h == c.Leader(t) })[0]
 	harness.Must(t, rebooted.Kill(t.Context()))
 	harness.Must(t, c.Start(t.Context(), rebooted))
-	c.AwaitMembers(t, 2*time.Minute)
+	awaitHealthy(t, c)
 	for _, user := range []string{"pgbouncer", "pgrun_monitor"} {
 		harness.Exec(t, rebooted, "runuser", "-u", user, "--", "psql", "-Xc", "SELECT 1", "postgres")
 	}
-	c.CheckHealthy(t)
 
 	switchHardening(t, c, "turned_off", hardened, plain)
 	runAudit(t, c, harness.ExitRefused).wantOpen(t, openInLabs+openByDefault)
@@ -170,6 +169,11 @@ func TestHardenedFromTheStart(t *testing.T) {
 			"ls -l /proc/$(systemctl show -P MainPID pgrun-logs)/fd | grep /var/log/postgresql/")
 		return err
 	})
+	harness.AppSQL(t, c.Leader(t), "CREATE EXTENSION pgaudit")
+	const off = "{cluster: {hardening: none}}"
+	c.Site(t, "-e", off).Want(t, harness.ExitRefused).WantMentions(t, "DROP EXTENSION pgaudit")
+	harness.AppSQL(t, c.Leader(t), "DROP EXTENSION pgaudit")
+	c.Site(t, "-e", off, "--check").Want(t, harness.ExitWouldChange)
 	checkSloppyHost(t, c)
 }
 

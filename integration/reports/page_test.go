@@ -87,6 +87,17 @@ func run(t *testing.T, c *harness.Cluster, args ...string) harness.Result {
 	return harness.Run(t, append(args, "-i", c.Inventory())...)
 }
 
+// awaitHealthy waits for a host that has just booted.
+func awaitHealthy(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	harness.Eventually(t, 3*time.Minute, func(context.Context) error {
+		if r := run(t, c, "status"); r.Code != 0 {
+			return errors.New(r.Stdout)
+		}
+		return nil
+	})
+}
+
 func writePage(t *testing.T, c *harness.Cluster, subcommand string, code int) string {
 	t.Helper()
 	r := run(t, c, subcommand, "--output", "html").Want(t, code)
@@ -112,7 +123,7 @@ func TestPage(t *testing.T) {
 			`replica streaming, lag \d.* MB commits wait`, "etcd leader", "backup1 repository restorable"},
 	})
 	checkPage(t, "audit", writePage(t, c, "audit", harness.ExitRefused), expectation{
-		headings: []string{"is healthy", "✕ Audit"},
+		headings: []string{"The audit has not passed", "✕ Audit"},
 		texts:    []string{markup, "Open: CIS 3.1.25", "log_statement = none", "cluster: {hardening: cis}"},
 	})
 
@@ -138,10 +149,13 @@ func TestPage(t *testing.T) {
 	}
 
 	harness.Must(t, c.Start(t.Context(), dead))
-	c.AwaitMembers(t, 2*time.Minute)
+	awaitHealthy(t, c)
 	run(t, c, "backup.yml").Want(t, 0)
-	c.CheckHealthy(t)
 	checkPage(t, "mended", writePage(t, c, "status", 0), expectation{headings: []string{"is healthy"}, gaps: 1})
+	harness.Exec(t, c.Host("backup1"), "sh", "-ec", "rm -r /var/lib/pgbackrest/backup/*/*F")
+	if strings.Contains(writePage(t, c, "status", harness.ExitRefused), "Restorable: ") {
+		t.Error("the page has a restorable period, although the full backup is deleted")
+	}
 }
 
 // loseSegment archives three segments, and deletes the second from the repository.

@@ -11,10 +11,16 @@ import (
 )
 
 // IsHardened reports whether cluster.hardening is on.
-func (r *Role) IsHardened() bool { return r.Hardening == "cis" }
+func (r *Role) IsHardened() bool { return strings.EqualFold(r.Hardening, "cis") }
+
+// IsHardened reports whether a host has cluster.hardening on. Publish and Claims cannot call it.
+func IsHardened(host runner.Peer) bool {
+	published, _ := runner.Published[Published](host, Name)
+	return published.Hardened
+}
 
 func (r *Role) validateHardening(v *runner.View) {
-	if !slices.Contains([]string{"", "none", "cis"}, r.Hardening) {
+	if !slices.Contains([]string{"", "none", "off", "cis"}, strings.ToLower(r.Hardening)) {
 		v.Problem("hardening", "%q is neither cis nor none", r.Hardening)
 		return
 	}

@@ -73,7 +73,7 @@ type Role struct {
 	// `cis` changes pgrun's defaults to those of the CIS benchmark for PostgreSQL, and loads pgaudit. Your own settings
 	// still win. Turning it on or off restarts the servers, one at a time. The default is `none`, since clients then need
 	// TLS 1.3, and new roles a grant on the schema public. See docs/audit.md.
-	Hardening string `yaml:"hardening" config:"lower"`
+	Hardening string `yaml:"hardening" config:"onoff"`
 	// The findings of `pgrun audit` that you accept, each with its reason: {"6.7": FIPS is not required here}. They are
 	// still listed, but no longer open. A waiver applies to the hosts that have it.
 	AuditWaivers map[string]string `yaml:"audit_waivers"`

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
@@ -75,6 +76,7 @@ func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 			own.refuseLostArchive,
 			own.refuseUncertified,
 			own.refuseFormerProxies,
+			hardening.RefuseUnloading,
 			r.refuseImpossible,
 		),
 	), r.refuseOtherMembers)(ctx, t)

@@ -93,6 +93,11 @@ func (p Page) CountFaulty() (n int) {
 	return n
 }
 
+// HasFailedAudit reports whether a finding is open, or a check could not be made.
+func (p Page) HasFailedAudit() bool {
+	return slices.ContainsFunc(p.Clusters, func(c *Cluster) bool { return c.Audit != nil && !c.Audit.IsOK() })
+}
+
 // ListManual returns the checks that an audit leaves to people, or nil without an audit.
 func (p Page) ListManual() []auditreport.Finding { return p.Clusters[0].listFindings(audit.Manual) }
 
@@ -115,15 +120,20 @@ func (c *Cluster) listFindings(states ...audit.State) (list []auditreport.Findin
 	return list
 }
 
-// ListFaults returns each fault once, with the hosts that report it as its name.
-func (c *Cluster) ListFaults() (list []Field) {
+// Fault is a fault with the hosts that it is about.
+type Fault struct {
+	Hosts []string
+	Text  string
+}
+
+// ListFaults returns each fault once.
+func (c *Cluster) ListFaults() (list []Fault) {
 	for _, e := range c.Faults {
-		at := slices.IndexFunc(list, func(f Field) bool { return f.Value == e.Why })
+		at := slices.IndexFunc(list, func(f Fault) bool { return f.Text == e.Why })
 		if at < 0 {
-			list = append(list, Field{e.Host, e.Why})
-		} else if !slices.Contains(strings.Split(list[at].Name, ", "), e.Host) {
-			list[at].Name += ", " + e.Host
+			at, list = len(list), append(list, Fault{Text: e.Why})
 		}
+		list[at].Hosts = appendNew(list[at].Hosts, cmp.Or(c.findSubject(e), e.Host))
 	}
 	return list
 }

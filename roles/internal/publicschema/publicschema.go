@@ -33,10 +33,16 @@ const readSchema = `SELECT pg_catalog.json_build_object(
 FROM (SELECT pg_catalog.to_regnamespace('public')::pg_catalog.oid AS public) schema;
 `
 
+// ListDatabases returns the databases that accept connections, in the order in which to query them.
+func ListDatabases(ctx context.Context, r modules.Reader, query Query) (names []string, err error) {
+	err = query(ctx, r, "postgres", readDatabases, nil, &names)
+	return names, err
+}
+
 // ListOpen returns the schemas that every role may use, from all databases that accept connections.
 func ListOpen(ctx context.Context, r modules.Reader, query Query) (open []Schema, _ error) {
-	var databases []string
-	if err := query(ctx, r, "postgres", readDatabases, nil, &databases); err != nil {
+	databases, err := ListDatabases(ctx, r, query)
+	if err != nil {
 		return nil, err
 	}
 	for _, name := range databases {
@@ -55,7 +61,7 @@ func ListOpen(ctx context.Context, r modules.Reader, query Query) (open []Schema
 // connected to the database, owns something there, or was granted something there.
 const Revoke = `BEGIN;
 SELECT pg_catalog.format('GRANT %s ON SCHEMA public TO %I', privilege, rolname)
-FROM pg_catalog.pg_roles r, pg_catalog.pg_database d, (VALUES ('USAGE'), ('CREATE')) had (privilege)
+FROM pg_catalog.pg_roles r, pg_catalog.pg_database d, pg_catalog.unnest(ARRAY['USAGE', 'CREATE']) privilege
 WHERE d.datname OPERATOR(pg_catalog.=) pg_catalog.current_database() AND NOT rolsuper
   AND pg_catalog.has_schema_privilege('public', 'public', privilege)
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.=) 'public'
@@ -65,6 +71,6 @@ WHERE d.datname OPERATOR(pg_catalog.=) pg_catalog.current_database() AND NOT rol
         OR classid OPERATOR(pg_catalog.=) d.tableoid AND objid OPERATOR(pg_catalog.=) d.oid))
     OR EXISTS (SELECT FROM pg_catalog.pg_stat_activity
       WHERE usesysid OPERATOR(pg_catalog.=) r.oid AND datid OPERATOR(pg_catalog.=) d.oid)) \gexec
-REVOKE ALL ON SCHEMA public FROM PUBLIC;
+REVOKE ALL ON SCHEMA public FROM "public";
 COMMIT;
 `

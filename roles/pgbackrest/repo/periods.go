@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,14 +31,11 @@ func (s Stanza) CurrentBackups(number int) []Backup {
 
 // ReadPeriods lists one repository's WAL, and returns what a restore along the newest timeline can reach from it.
 func (s Stanza) ReadPeriods(ctx context.Context, r modules.Reader, c Client, number int) ([]Period, error) {
-	backups, began := s.CurrentBackups(number), time.Now().Unix()
-	backups = slices.DeleteFunc(backups, func(b Backup) bool {
-		return len(b.Archive.Start) != nameLength || len(b.Archive.Stop) != nameLength
-	})
+	a, began := s.openArchive(r, c, s.Current(number)), time.Now().Unix()
+	backups, err := a.keepPresent(ctx, s.CurrentBackups(number))
 	if len(backups) == 0 {
-		return nil, nil
+		return nil, err
 	}
-	a := s.openArchive(r, c, s.Current(number))
 	maps.DeleteFunc(a.dirs, func(other int, _ string) bool { return other != number })
 	a.bits = cmp.Or(s.segmentBits(backups[0].Database), 24)
 	if err := a.listDir(ctx, ""); err != nil {
@@ -51,6 +49,20 @@ func (s Stanza) ReadPeriods(ctx context.Context, r modules.Reader, c Client, num
 		return nil, err
 	}
 	return a.findPeriods(backups, arrived, began), nil
+}
+
+// keepPresent drops the backups that the repository lists although somebody has deleted their files.
+func (a *archive) keepPresent(ctx context.Context, backups []Backup) ([]Backup, error) {
+	if len(backups) == 0 {
+		return nil, nil
+	}
+	text, err := a.runRepoCommand(ctx, backups[0].Database.Repository, "repo-ls", "backup/"+a.client.Stanza)
+	labels := strings.Fields(text)
+	isGone := func(label string) bool { return !slices.Contains(labels, label) }
+	return slices.DeleteFunc(backups, func(b Backup) bool {
+		return isGone(b.Label) || slices.ContainsFunc(b.Reference, isGone) ||
+			len(b.Archive.Start) != nameLength || len(b.Archive.Stop) != nameLength
+	}), err
 }
 
 func (a *archive) readNewestPath(ctx context.Context, number int, last Backup) error {

@@ -30,7 +30,7 @@ type rule struct {
 	Type, Address, Netmask, Method string
 }
 
-const readServer = `WITH role AS (SELECT * FROM pg_catalog.pg_authid
+const readServer = `WITH role AS (SELECT oid, rolname, rolsuper, rolconnlimit, rolpassword FROM pg_catalog.pg_authid
   WHERE rolname OPERATOR(pg_catalog.!~) '^pg_' ORDER BY rolname)
 SELECT pg_catalog.json_build_object(
 'settings', (SELECT pg_catalog.json_object_agg(name, setting) FROM pg_catalog.pg_settings),

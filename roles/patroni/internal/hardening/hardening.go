@@ -37,12 +37,10 @@ const (
 	logMode    = "log_file_mode"
 )
 
-func isOn(v *runner.View) bool { return runner.Section[*cluster.Role](v).IsHardened() }
-
 // Settings returns the settings for the member's own configuration. In etcd they would also reach members that the
 // run has not prepared for them.
 func Settings(v *runner.View) map[string]string {
-	if !isOn(v) {
+	if !cluster.IsHardened(v.Host) {
 		return nil
 	}
 	pg, set := runner.Section[*postgres.Role](v), map[string]string{}
@@ -62,7 +60,7 @@ func Settings(v *runner.View) map[string]string {
 
 // RequireTLS turns those of pgrun's rules that admit somebody over TCP into hostssl rules, if clients need TLS too.
 func RequireTLS(v *runner.View, rules ...string) []string {
-	if !isOn(v) || runner.Section[*pki.Role](v).HostRule() != "hostssl" {
+	if !cluster.IsHardened(v.Host) || runner.Section[*pki.Role](v).HostRule() != "hostssl" {
 		return rules
 	}
 	rules = slices.Clone(rules)
@@ -76,7 +74,7 @@ func RequireTLS(v *runner.View, rules ...string) []string {
 
 // Ensure prepares the host for [Settings], or removes what an earlier run has added.
 func Ensure(ctx context.Context, t *runner.Target) error {
-	if isOn(t.View) {
+	if cluster.IsHardened(t.Host) {
 		profile := modules.File{Path: ProfilePath, Content: Profile, Attributes: modules.Root(0o644)}
 		return t.Ensure(ctx, append([]modules.Module{profile, logModeStep(t.View)}, socketSteps(t.View)...)...)
 	}
@@ -143,7 +141,7 @@ func ListLogs(ctx context.Context, r modules.Reader, dir, pattern string) (logs 
 // ValidatePassword reports a password of Patroni's that passwordcheck rejects. Patroni sets it in plain text, and would
 // fail to bootstrap the cluster.
 func ValidatePassword(v *runner.View, key, role, password string) {
-	if !isOn(v) || password == "" {
+	if !cluster.IsHardened(v.Host) || password == "" {
 		return
 	}
 	isLetter := func(c rune) bool { return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' }

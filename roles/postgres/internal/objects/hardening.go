@@ -12,17 +12,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func isHardened(v *runner.View) bool {
-	c, _ := runner.Published[cluster.Published](v.Host, cluster.Name)
-	return c.Hardened
-}
-
 // spareConnections is how many connections one role must leave to the others. The poolers leave more.
 const spareConnections = 10
 
 // defaultConnectionLimit returns the limit of a role that has none in the inventory, or 0.
 func defaultConnectionLimit(v *runner.View) int {
-	if !isHardened(v) {
+	if !cluster.IsHardened(v.Host) {
 		return 0
 	}
 	server, _ := runner.Published[struct {
@@ -33,7 +28,7 @@ func defaultConnectionLimit(v *runner.View) int {
 
 // hardeningSteps take the schema public from PUBLIC, except where somebody has granted its tables to PUBLIC.
 func (w *Wanted) hardeningSteps(v *runner.View, s Server) []modules.Module {
-	if !isHardened(v) {
+	if !cluster.IsHardened(v.Host) {
 		return nil
 	}
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
