@@ -110,7 +110,7 @@ func TestComplete(t *testing.T) {
 		"site.yml --tr":                       "--trust-files",
 		"connect --tr":                        "--trust-files",
 		"init --topology s":                   "simple",
-		"status --output ":                    "json text",
+		"status --output ":                    "html json text",
 		"drill --kill ":                       "balancer etcd leader replica",
 		"drill --yes ":                        "orders",
 		"user-data --arch ":                   "amd64 arm64",

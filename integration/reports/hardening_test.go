@@ -68,10 +68,11 @@ func TestHardening(t *testing.T) {
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(harness.ReadExample(t, "production"))))
 	c.Site(t).Want(t, 0)
 	runAudit(t, c, harness.ExitRefused).wantOpen(t, openInLabs+openByDefault+"4.10 restore-test")
-	harness.AppSQL(t, c.Leader(t), `CREATE ROLE clerk CONNECTION LIMIT 1; CREATE ROLE stranger CONNECTION LIMIT 1;
-CREATE TABLE ledger AS SELECT 1 AS n; GRANT SELECT ON ledger TO clerk`)
+	harness.AppSQL(t, c.Leader(t), `CREATE ROLE clerk CONNECTION LIMIT 1; CREATE TABLE ledger AS SELECT 1 AS n;
+GRANT SELECT ON ledger TO clerk; CREATE ROLE stranger LOGIN CONNECTION LIMIT 1`)
+	harness.SQL(t, c.Leader(t), "CREATE FUNCTION public.one() RETURNS int RETURN 1")
 
-	switchHardening(t, c, "turned_on", plain, hardened)
+	switchHardening(t, c, "turned_on", plain, hardened).WantMentions(t, "in the database postgres from app, stranger:")
 	run(t, c, "backup-verify.yml").Want(t, 0)
 	runAudit(t, c, harness.ExitRefused).wantOpen(t, openInLabs)
 	checkHardened(t, c, c.Leader(t))
@@ -93,16 +94,18 @@ CREATE TABLE ledger AS SELECT 1 AS n; GRANT SELECT ON ledger TO clerk`)
 	run(t, c, "backup.yml").Want(t, 0)
 }
 
-func switchHardening(t *testing.T, c *harness.Cluster, table, from, to string) {
+// switchHardening returns the result of --check.
+func switchHardening(t *testing.T, c *harness.Cluster, table, from, to string) harness.Result {
 	t.Helper()
 	c.RewriteInventory(t, from, to)
-	c.Site(t, "--check").Want(t, harness.ExitWouldChange)
+	plan := c.Site(t, "--check").Want(t, harness.ExitWouldChange)
 	w := c.StartWriting(t, table)
 	c.Site(t).Want(t, 0)
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "hardening "+table, harness.SwitchoverNorm)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 	c.CheckHealthy(t)
+	return plan
 }
 
 // checkHardened tries what hardening forbids. pooler is a host with PgBouncer.
@@ -111,6 +114,7 @@ func checkHardened(t *testing.T, c *harness.Cluster, pooler *lab.Host) {
 	leader := c.Leader(t)
 	const oldTLS = "psql -w 'host=%s port=%d user=app sslmode=require ssl_max_protocol_version=TLSv1.2'"
 	for script, want := range map[string]string{
+		"PGPASSWORD=" + c.Secrets(t)["app"] + " runuser -u admin -- psql -h localhost -U app -c 'SELECT 6 * 7 AS n'": " 42\n",
 		"su - postgres -c umask":                                                "0077",
 		"runuser -u nobody -- psql -w":                                          "Permission denied",
 		"psql -w 'host=127.0.0.1 user=app sslmode=disable'":                     "no encryption",
@@ -178,7 +182,8 @@ func TestHardenedFromTheStart(t *testing.T) {
 }
 
 func checkSloppyHost(t *testing.T, c *harness.Cluster) {
-	harness.SQL(t, c.Leader(t), `SET password_encryption = md5; CREATE ROLE boss SUPERUSER PASSWORD 'long-enough-1';
+	harness.SQL(t, c.Leader(t), `SET password_encryption = md5; CREATE ROLE boss IN ROLE postgres
+PASSWORD 'long-enough-1';
 ALTER ROLE app SET pgaudit.log = none`)
 	harness.Exec(t, c.Host("db2"), "sh", "-ec", `cd ~postgres; echo "export PGPASSWORD=$0" >.profile
 echo "password=$0" >.pg_service.conf; echo 'SELECT 1' >.psql_history; echo "postgres:$0" | chpasswd

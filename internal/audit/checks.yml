@@ -63,7 +63,7 @@
 - {id: "4.2", title: only administrators can become postgres, manual: true}
 - id: "4.3"
   title: postgres is the only superuser
-  advice: "remove `superuser: true` from postgres.roles; for other roles run `ALTER ROLE NAME NOSUPERUSER`"
+  advice: "remove `superuser: true` from postgres.roles; for other roles run `ALTER ROLE NAME NOSUPERUSER`, or revoke the membership"
 - {id: "4.4", title: unused roles cannot log in, manual: true}
 - {id: "4.5", title: no function runs with more privileges than it needs, manual: true}
 - {id: "4.6", title: no role can change more tables than it needs to, manual: true}
@@ -94,6 +94,7 @@
   source: pgdsat
   title: no rule admits a very large network
   advice: use at most a /16, or a /48 with IPv6, in cluster.networks and postgres.hba
+- {id: "5.10", source: pgdsat, title: each role can connect only to the databases that it needs, manual: true}
 - {id: "5.12", source: pgdsat, title: passwords are stored with SCRAM, advice: "run site.yml, and set each MD5 password again"}
 - {id: "6.1", title: you know which settings an attacker could use, manual: true}
 - id: "6.2"

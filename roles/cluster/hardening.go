@@ -47,6 +47,9 @@ func (r *Role) validateWaivers(v *runner.View) {
 }
 
 func suggestCheck(id string, known []string) string {
+	if last := id[strings.LastIndex(id, " ")+1:]; slices.Contains(known, last) { // "CIS 6.7", as the audit prints it
+		return `: write only "` + last + `"`
+	}
 	// A similar number is a different check.
 	if near := config.Nearest(id, known); near != "" && !strings.Contains(near, ".") {
 		return ` (did you mean "` + near + `"?)`

@@ -175,6 +175,9 @@ func (r *Role) tableRestoreCommands(t *runner.Target, major int, leader string) 
 	members := t.Group("postgres")
 	server := hostInfoOf(members[max(0, slices.IndexFunc(members, func(p runner.Peer) bool { return p.Name == leader }))])
 	leader = cmp.Or(leader, "LEADER")
+	if cluster.IsHardened(members[0]) { // the socket is closed to the operator's user
+		server.Socket = "localhost"
+	}
 	machine, dump := t.Machine(), "sudo -u postgres pg_dump"
 	if t.Host.Guest() || len(t.Host.GuestPackages(Name)) > 0 { // the machine may have several major versions
 		dump = "sudo -u " + layoutOf(t.View).User() + " " + (&postgres.Role{}).Paths(major, "").Bin + "/pg_dump -U postgres"

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -60,8 +61,8 @@ func (o Observation) String() string {
 }
 
 // Build returns the report for a cluster's hosts.
-func Build(cluster string, hosts []*Host, skipped []string) Report {
-	r := Report{Cluster: cluster, Skipped: skipped}
+func Build(name string, hosts []*Host, skipped []string) Report {
+	r := Report{Cluster: name, Skipped: skipped}
 	for _, c := range audit.Checks() {
 		r.Findings = append(r.Findings, combineResults(c, hosts))
 	}
@@ -82,7 +83,7 @@ func combineResults(c audit.Check, hosts []*Host) Finding {
 				f.State = r.State
 			}
 			if r.State == f.State {
-				f.addResult(h, r, cmp.Or(r.Fix, c.Fix))
+				f.addResult(h, r, h.adaptFix(cmp.Or(r.Fix, c.Fix)))
 			}
 		}
 	}
@@ -90,6 +91,16 @@ func combineResults(c audit.Check, hosts []*Host) Finding {
 		f.State, f.Seen = audit.Unknown, []Observation{{Text: "no host in this run could make this check"}}
 	}
 	return f
+}
+
+// adaptFix does not advise hardening where the inventory has it.
+func (h *Host) adaptFix(fix audit.Fix) audit.Fix {
+	if others, is := strings.CutPrefix(fix.Inventory, "cluster: {hardening: cis}"); is && cluster.IsHardened(h.Peer) {
+		fix.Inventory = strings.TrimSpace(others)
+		fix.Advice = appendOnce(fix.Advice, "; ", "cluster.hardening is set: run site.yml and any restart that is due, "+
+			"or remove your own setting that overrides it")
+	}
+	return fix
 }
 
 // listResults returns a host's results for a check, after its waiver. Silence is not a pass.

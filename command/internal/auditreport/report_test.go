@@ -1,6 +1,7 @@
 package auditreport
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -70,5 +71,15 @@ func TestOutputHasWhatWasSeenAndTheFix(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%.1000s", want, &out)
 		}
+	}
+}
+
+func TestHardeningIsNotAdvisedTwice(t *testing.T) {
+	h := newHost("db1", "", audit.Passed)
+	h.Results = append(h.Results, audit.Result{ID: "5.8"})
+	h.Told = map[string]json.RawMessage{"cluster": json.RawMessage(`{"Hardened": true}`)}
+	if f := Build("shop", []*Host{h}, nil).Findings[0]; f.Inventory != "pki: {required: true}" ||
+		!strings.Contains(f.Advice, "restart") {
+		t.Errorf("%+v", f)
 	}
 }

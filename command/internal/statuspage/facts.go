@@ -50,7 +50,13 @@ func (c *Cluster) listLeaders() []string {
 
 // Summarize returns the cluster's line in the table of all clusters.
 func (c *Cluster) Summarize() []Field {
-	leader := cmp.Or(strings.Join(c.listLeaders(), ", "), "none found")
+	none := "none"
+	if len(c.Skipped) > 0 {
+		none = "not known (--limit)"
+	} else if len(c.Faults) > 0 {
+		none = "none reported"
+	}
+	leader := cmp.Or(strings.Join(c.listLeaders(), ", "), none)
 	if source := c.listValues("patroni", "follows"); len(source) > 0 {
 		leader += ", follows " + source[0]
 	}
@@ -70,10 +76,10 @@ func (c *Cluster) Summarize() []Field {
 	return []Field{
 		{"Leader", leader},
 		{"PostgreSQL", cmp.Or(strings.Join(c.listValues("patroni", "PostgreSQL"), ", "), notKnown)},
-		{"Last backup", cmp.Or(append(backups, "none found")...)},
+		{"Last backup", cmp.Or(append(backups, none)...)},
 		{"Fullest disk", fullest},
-		{"Certificates expire", cmp.Or(append(c.listValues("pki", "valid until"), "none found")...)},
-		{"Restarts due", cmp.Or(strings.Join(slices.Compact(due), ", "), "none found")},
+		{"Certificates expire", cmp.Or(append(c.listValues("pki", "valid until"), none)...)},
+		{"Restarts due", cmp.Or(strings.Join(slices.Compact(due), ", "), none)},
 	}
 }
 

@@ -175,4 +175,7 @@ func TestSilentClusterClaimsNothing(t *testing.T) {
 		strings.Contains(page, "No backup") {
 		t.Error(page)
 	}
+	if c.Skipped = []string{"db1"}; c.Summarize()[0].Value != "not known (--limit)" {
+		t.Errorf("without the leader in the run: %q", c.Summarize())
+	}
 }

@@ -57,20 +57,34 @@ func ListOpen(ctx context.Context, r modules.Reader, query Query) (open []Schema
 	return open, nil
 }
 
-// Revoke takes the schema from PUBLIC. So that applications keep working, a role gets what PUBLIC had if it is
-// connected to the database, owns something there, or was granted something there.
-const Revoke = `BEGIN;
-SELECT pg_catalog.format('GRANT %s ON SCHEMA public TO %I', privilege, rolname)
-FROM pg_catalog.pg_roles r, pg_catalog.pg_database d, pg_catalog.unnest(ARRAY['USAGE', 'CREATE']) privilege
-WHERE d.datname OPERATOR(pg_catalog.=) pg_catalog.current_database() AND NOT rolsuper
-  AND pg_catalog.has_schema_privilege('public', 'public', privilege)
-  AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.=) 'public'
-    AND pg_catalog.pg_has_role(r.oid, nspowner, 'USAGE'))
+// heirs are the roles that get what PUBLIC had, so that applications keep working: those that are connected to the
+// database, own something there, or were granted something there.
+const heirs = `WITH heir AS (SELECT r.oid, rolname FROM pg_catalog.pg_roles r, pg_catalog.pg_database d
+  WHERE d.datname OPERATOR(pg_catalog.=) pg_catalog.current_database() AND NOT rolsuper
   AND (EXISTS (SELECT FROM pg_catalog.pg_shdepend WHERE refobjid OPERATOR(pg_catalog.=) r.oid
       AND (dbid OPERATOR(pg_catalog.=) d.oid
         OR classid OPERATOR(pg_catalog.=) d.tableoid AND objid OPERATOR(pg_catalog.=) d.oid))
     OR EXISTS (SELECT FROM pg_catalog.pg_stat_activity
-      WHERE usesysid OPERATOR(pg_catalog.=) r.oid AND datid OPERATOR(pg_catalog.=) d.oid)) \gexec
+      WHERE usesysid OPERATOR(pg_catalog.=) r.oid AND datid OPERATOR(pg_catalog.=) d.oid)))
+`
+
+// Revoke takes the schema from PUBLIC, and grants it to the heirs.
+const Revoke = "BEGIN;\n" + heirs + `SELECT pg_catalog.format('GRANT %s ON SCHEMA public TO %I', privilege, rolname)
+FROM heir, pg_catalog.unnest(ARRAY['USAGE', 'CREATE']) privilege
+WHERE pg_catalog.has_schema_privilege('public', 'public', privilege)
+  AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.=) 'public'
+    AND pg_catalog.pg_has_role(heir.oid, nspowner, 'USAGE')) \gexec
 REVOKE ALL ON SCHEMA public FROM "public";
 COMMIT;
+`
+
+// ReadExcluded names some of the login roles that Revoke would shut out of a schema that is not empty.
+const ReadExcluded = heirs + `SELECT pg_catalog.to_json(ARRAY(SELECT rolname FROM pg_catalog.pg_roles r
+WHERE rolcanlogin AND rolname OPERATOR(pg_catalog.!~) '^(replicator|rewind_user|pgbouncer|pgrun_.*)$'
+  AND pg_catalog.has_database_privilege(r.oid, pg_catalog.current_database(), 'CONNECT')
+  AND NOT pg_catalog.pg_has_role(r.oid, 'pg_read_all_data', 'USAGE')
+  AND NOT EXISTS (SELECT FROM heir WHERE pg_catalog.pg_has_role(r.oid, heir.oid, 'USAGE'))
+  AND EXISTS (SELECT FROM pg_catalog.pg_depend, pg_catalog.pg_namespace n WHERE nspname OPERATOR(pg_catalog.=) 'public'
+    AND refclassid OPERATOR(pg_catalog.=) n.tableoid AND refobjid OPERATOR(pg_catalog.=) n.oid)
+ORDER BY rolname LIMIT 50));
 `

@@ -40,7 +40,8 @@ SELECT pg_catalog.json_build_object(
   WHERE setting OPERATOR(pg_catalog.~) '^(log_|debug_|pgaudit)' ORDER BY 1, 2) o),
 'rules', (SELECT pg_catalog.json_agg(r) FROM (SELECT line_number AS line, type, address, netmask, auth_method AS method
   FROM pg_catalog.pg_hba_file_rules) r),
-'superusers', ARRAY(SELECT rolname FROM role WHERE rolsuper AND rolname OPERATOR(pg_catalog.<>) 'postgres'),
+'superusers', ARRAY(SELECT rolname FROM role WHERE rolname OPERATOR(pg_catalog.<>) 'postgres' AND EXISTS (
+  SELECT FROM pg_catalog.pg_roles s WHERE s.rolsuper AND pg_catalog.pg_has_role(role.oid, s.oid, 'MEMBER'))),
 'unlimited', ARRAY(SELECT rolname FROM role WHERE rolconnlimit OPERATOR(pg_catalog.<) 0),
 'md5', ARRAY(SELECT rolname FROM role WHERE rolpassword OPERATOR(pg_catalog.~) '^md5'),
 'senders', ARRAY(SELECT DISTINCT rolname FROM role JOIN pg_catalog.pg_stat_replication
@@ -79,7 +80,7 @@ func (s server) auditRoles() []audit.Result {
 		stored = s.judge("5.12", false, "password_encryption")
 	}
 	return []audit.Result{
-		audit.JudgeList("4.3", "other superusers", s.Superusers),
+		audit.JudgeList("4.3", "other superusers, and members of one", s.Superusers),
 		audit.JudgeList("5.5", "roles without a limit", s.Unlimited),
 		audit.JudgeList("7.1", "superusers that are replicating", s.Senders), stored,
 	}

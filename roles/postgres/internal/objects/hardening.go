@@ -27,8 +27,8 @@ func defaultConnectionLimit(v *runner.View) int {
 }
 
 // hardeningSteps take the schema public from PUBLIC, except where somebody has granted its tables to PUBLIC.
-func (w *Wanted) hardeningSteps(v *runner.View, s Server) []modules.Module {
-	if !cluster.IsHardened(v.Host) {
+func (w *Wanted) hardeningSteps(t *runner.Target, s Server) []modules.Module {
+	if !cluster.IsHardened(t.Host) {
 		return nil
 	}
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
@@ -45,12 +45,29 @@ func (w *Wanted) hardeningSteps(v *runner.View, s Server) []modules.Module {
 		if len(names) == 0 {
 			return nil, nil
 		}
+		if err := warnOfExcluded(ctx, t, s, names); err != nil {
+			return nil, err
+		}
 		return &modules.Change{
 			Summary: "PUBLIC may use it in " + strings.Join(names, ", "),
 			Apply:   func(ctx context.Context, h modules.Host) error { return closeSchemas(ctx, h, s, names) },
 		}, nil
 	}
 	return []modules.Module{modules.Func{Name: "the schema public needs a grant", Find: find}}
+}
+
+func warnOfExcluded(ctx context.Context, t *runner.Target, s Server, databases []string) error {
+	for _, name := range databases {
+		var roles []string
+		if err := s.Query(ctx, t, name, publicschema.ReadExcluded, nil, &roles); err != nil {
+			return fmt.Errorf("database %s: %w", name, err)
+		}
+		if len(roles) > 0 {
+			t.Warn("cluster.hardening takes the schema public in the database %s from %s: for a role that calls its "+
+				"functions, run `GRANT USAGE ON SCHEMA public TO NAME` there", name, strings.Join(roles, ", "))
+		}
+	}
+	return nil
 }
 
 func closeSchemas(ctx context.Context, h modules.Host, s Server, databases []string) error {

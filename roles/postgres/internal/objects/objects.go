@@ -86,7 +86,7 @@ func (w *Wanted) Ensure(ctx context.Context, t *runner.Target, s Server, own []R
 	for _, object := range objects {
 		steps = append(steps, claimedObjectStep(v, object))
 	}
-	return t.Ensure(ctx, append(steps, w.hardeningSteps(t.View, s)...)...)
+	return t.Ensure(ctx, append(steps, w.hardeningSteps(t, s)...)...)
 }
 
 func hasRole(roles []Role, name string) bool {
