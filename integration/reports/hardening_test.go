@@ -153,6 +153,7 @@ func TestHardenedFromTheStart(t *testing.T) {
 	run(t, c, "exec", c.Leader(t).Name, "-b", "--become-user", "postgres", "-m", "postgresql_user", "-a",
 		"name=by_task password=by-a-task-1 conn_limit=1").Want(t, 0)
 	checkHardened(t, c, c.Host("lb1"))
+	harness.Exec(t, c.Leader(t), "sh", "-c", "grep 'AUDIT.*ALTER ROLE.*app.*PASSWORD <REDACTED>' /var/log/postgresql/*")
 
 	const left = openInLabs + "7.4 8.2 backups restore-test "
 	found := runAudit(t, c, harness.ExitRefused)
@@ -189,9 +190,10 @@ ALTER ROLE app SET pgaudit.log = none`)
 echo "password=$0" >.pg_service.conf; echo 'SELECT 1' >.psql_history; echo "postgres:$0" | chpasswd
 systemd-run -E PGPASSWORD=$0 sh -c 'sleep 600; true' postgresql://app:$0@localhost; systemctl disable patroni
 chmod g+w /usr/share/postgresql/*/extension; chmod o+r */*/pg_hba.conf
-printf 'local all all trust\nhost all all 10.0.0.0/8 md5\n' | tee -a */*/pg_hba.conf`, c.Secrets(t)["app"])
+printf 'local all all trust\nhost all postgres 10.0.0.0/8 md5\n' | tee -a */*/pg_hba.conf`, c.Secrets(t)["app"])
 	found := runAudit(t, c, harness.ExitRefused, "-e", "{patroni: {restapi_password: "+c.Secrets(t)["restapi"]+"}}")
-	for id := range strings.FieldsSeq("1.3 1.6 1.7 2.2 2.3 2.4 2.5 3.2 4.1 4.3 5.1 5.3 5.4 5.5 5.8 5.9 5.12 plain-secrets") {
+	const open = "1.3 1.6 1.7 2.2 2.3 2.4 2.5 3.2 4.1 4.3 5.1 5.3 5.4 5.5 5.8 5.9 5.11 5.12 plain-secrets"
+	for id := range strings.FieldsSeq(open) {
 		if found[id].State != "open" {
 			t.Errorf("%s: %+v", id, found[id])
 		}

@@ -156,6 +156,20 @@ func TestPage(t *testing.T) {
 	if strings.Contains(writePage(t, c, "status", harness.ExitRefused), "Restorable: ") {
 		t.Error("the page has a restorable period, although the full backup is deleted")
 	}
+	checkHangingArchive(t, c)
+}
+
+// archive_command waits for a repository that is down, so pg_stat_archiver has no failure.
+func checkHangingArchive(t *testing.T, c *harness.Cluster) {
+	harness.Exec(t, c.Host("backup1"), "systemctl", "stop", "pgbackrest")
+	harness.SQL(t, c.Leader(t), "SELECT pg_current_xact_id()")
+	harness.SQL(t, c.Leader(t), "SELECT pg_switch_wal()")
+	harness.Eventually(t, time.Minute, func(context.Context) error {
+		if f := runAudit(t, c, harness.ExitRefused)["7.4"]; f.State != "open" {
+			return errors.New("7.4 is " + f.State)
+		}
+		return nil
+	})
 }
 
 // loseSegment archives three segments, and deletes the second from the repository.

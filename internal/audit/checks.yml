@@ -95,6 +95,7 @@
   title: no rule admits a very large network
   advice: use at most a /16, or a /48 with IPv6, in cluster.networks and postgres.hba
 - {id: "5.10", source: pgdsat, title: each role can connect only to the databases that it needs, manual: true}
+- {id: "5.11", source: pgdsat, title: no rule for TCP admits a superuser by name, advice: remove the rule from postgres.hba}
 - {id: "5.12", source: pgdsat, title: passwords are stored with SCRAM, advice: "run site.yml, and set each MD5 password again"}
 - {id: "6.1", title: you know which settings an attacker could use, manual: true}
 - id: "6.2"
@@ -151,7 +152,7 @@
   source: pgrun
   title: a watchdog resets a leader that hangs
   inventory: "patroni: {watchdog: required}"
-  advice: the host needs a watchdog device or the kernel's softdog; a container has neither
+  advice: the host needs a watchdog device or the kernel's softdog
 - id: plain-secrets
   source: pgrun
   groups: []

@@ -26,7 +26,11 @@ func (r *Role) auditMember(ctx context.Context, o *runner.Observer) (runner.Stat
 func (r *Role) auditWatchdog(ctx context.Context, o *runner.Observer) audit.Result {
 	const id = "watchdog"
 	if r.watchdogSpec().Identity(ctx, o) == "" {
-		return audit.Judge(id, false, "Patroni has no %s, and patroni.watchdog is %s", r.WatchdogDevice, r.Watchdog)
+		none := audit.Judge(id, false, "Patroni has no %s, and patroni.watchdog is %s", r.WatchdogDevice, r.Watchdog)
+		if o.Facts.Container {
+			none.Fix.Advice = "a container cannot have one: use a virtual or physical machine, or waive it"
+		}
+		return none
 	}
 	if !rest.Of(o.Host).TakesWrites(ctx, o) {
 		return audit.Judge(id, true, "Patroni can open %s when it becomes the leader", r.WatchdogDevice)

@@ -170,6 +170,13 @@ func TestClientsWait(t *testing.T) {
 	if told, on := strings.Index(log, "health up"), strings.Index(log, "--signal=USR2"); told < 0 || on < told || !strings.Contains(log, "job stop pgrun-release-clients.timer") {
 		t.Errorf("%s", log)
 	}
+	act(runner.ActionHold)
+	h.Answer(func(modules.Command) (string, error) { // the timer fires at the same moment
+		h.SetUnit(modules.Unit{Name: timer, LoadState: "not-found", ActiveState: "inactive"})
+		return "", nil
+	}, "systemctl", "kill")
+	h.OnJob(timer, func(string) error { return errors.New("not loaded") })
+	act(runner.ActionRelease)
 }
 
 // A pause that somebody made by hand is not ended, neither by pgrun nor by its timer.

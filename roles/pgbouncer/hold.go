@@ -125,7 +125,15 @@ func resumeProcesses(ctx context.Context, h modules.Host, all []process) error {
 			return err
 		}
 	}
-	return h.Job(ctx, resumeTimer+".timer", "stop")
+	unstopped := h.Job(ctx, resumeTimer+".timer", "stop")
+	if unstopped == nil {
+		return nil
+	}
+	// The timer may have fired meanwhile, and is then gone.
+	if isActive, err := isResumeTimerActive(ctx, h); !isActive {
+		return err
+	}
+	return unstopped
 }
 
 func isResumeTimerActive(ctx context.Context, r modules.Reader) (bool, error) {

@@ -135,6 +135,7 @@ func TestFaultsMarkTheirSubject(t *testing.T) {
 		"db3 replica, db3 etcd follower": {Host: "db3", Finding: runner.Finding{Layer: runner.LayerHost}},
 		"db2 etcd follower":              {Host: "db1", Role: "etcd", Why: "etcd: db2 does not respond."},
 		"lb1 balancer":                   {Host: "lb1", Role: "haproxy", Why: "haproxy: it cannot reach db1"},
+		"lb2 balancer":                   {Host: "lb2", Role: "haproxy", Finding: runner.Finding{Hosts: []string{"db1", "lb2"}}},
 		"db2 replica": {
 			Host: "db3", Role: "patroni", Why: "db2 lags behind db1", Finding: runner.Finding{Hosts: []string{"db1", "db2"}},
 		},

@@ -109,7 +109,7 @@ func (c *Cluster) findSubject(e runner.Event) string {
 	switch f := e.Finding; {
 	case f.Layer == runner.LayerMonitoring:
 		return ""
-	case len(f.Hosts) == 1:
+	case len(f.Hosts) == 1 && f.Layer != runner.LayerClients:
 		return f.Hosts[0]
 	case e.Role == "" || f.Kind == runner.FaultDown && len(f.Hosts) == 0:
 		return e.Host
@@ -120,7 +120,7 @@ func (c *Cluster) findSubject(e runner.Event) string {
 			return word
 		}
 	}
-	if len(e.Finding.Hosts) > 0 {
+	if len(e.Finding.Hosts) > 0 && e.Role == "patroni" {
 		return ""
 	}
 	return e.Host
@@ -220,7 +220,9 @@ func (c *Cluster) describeReplica(n *node, p runner.Peer) {
 	} else {
 		how = "commits do not wait"
 	}
-	n.addLine("", how)
+	if len(c.listLeaders())+len(c.Skipped) > 0 { // without a leader there are no commits
+		n.addLine("", how)
+	}
 	if published, _ := rest.PublishedBy(p); published.Cascades {
 		n.kind = "cascading replica"
 	} else if fact("state") == "streaming" || len(n.faults) == 0 {

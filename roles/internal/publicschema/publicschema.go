@@ -59,17 +59,18 @@ func ListOpen(ctx context.Context, r modules.Reader, query Query) (open []Schema
 
 // heirs are the roles that get what PUBLIC had, so that applications keep working: those that are connected to the
 // database, own something there, or were granted something there.
-const heirs = `WITH heir AS (SELECT r.oid, rolname FROM pg_catalog.pg_roles r, pg_catalog.pg_database d
+const heirs = `SELECT r.oid, rolname FROM pg_catalog.pg_roles r, pg_catalog.pg_database d
   WHERE d.datname OPERATOR(pg_catalog.=) pg_catalog.current_database() AND NOT rolsuper
   AND (EXISTS (SELECT FROM pg_catalog.pg_shdepend WHERE refobjid OPERATOR(pg_catalog.=) r.oid
       AND (dbid OPERATOR(pg_catalog.=) d.oid
         OR classid OPERATOR(pg_catalog.=) d.tableoid AND objid OPERATOR(pg_catalog.=) d.oid))
     OR EXISTS (SELECT FROM pg_catalog.pg_stat_activity
-      WHERE usesysid OPERATOR(pg_catalog.=) r.oid AND datid OPERATOR(pg_catalog.=) d.oid)))
-`
+      WHERE usesysid OPERATOR(pg_catalog.=) r.oid AND datid OPERATOR(pg_catalog.=) d.oid))`
 
 // Revoke takes the schema from PUBLIC, and grants it to the heirs.
-const Revoke = "BEGIN;\n" + heirs + `SELECT pg_catalog.format('GRANT %s ON SCHEMA public TO %I', privilege, rolname)
+const Revoke = `BEGIN;
+WITH heir AS (` + heirs + `)
+SELECT pg_catalog.format('GRANT %s ON SCHEMA public TO %I', privilege, rolname)
 FROM heir, pg_catalog.unnest(ARRAY['USAGE', 'CREATE']) privilege
 WHERE pg_catalog.has_schema_privilege('public', 'public', privilege)
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.=) 'public'
@@ -79,7 +80,8 @@ COMMIT;
 `
 
 // ReadExcluded names some of the login roles that Revoke would shut out of a schema that is not empty.
-const ReadExcluded = heirs + `SELECT pg_catalog.to_json(ARRAY(SELECT rolname FROM pg_catalog.pg_roles r
+const ReadExcluded = `WITH heir AS (` + heirs + `)
+SELECT pg_catalog.to_json(ARRAY(SELECT rolname FROM pg_catalog.pg_roles r
 WHERE rolcanlogin AND rolname OPERATOR(pg_catalog.!~) '^(replicator|rewind_user|pgbouncer|pgrun_.*)$'
   AND pg_catalog.has_database_privilege(r.oid, pg_catalog.current_database(), 'CONNECT')
   AND NOT pg_catalog.pg_has_role(r.oid, 'pg_read_all_data', 'USAGE')

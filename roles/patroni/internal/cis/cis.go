@@ -28,6 +28,7 @@ type override struct{ Scope, Setting string }
 type rule struct {
 	Line                           int
 	Type, Address, Netmask, Method string
+	Users                          []string
 }
 
 const readServer = `WITH role AS (SELECT oid, rolname, rolsuper, rolconnlimit, rolpassword FROM pg_catalog.pg_authid
@@ -38,8 +39,8 @@ SELECT pg_catalog.json_build_object(
     setting FROM pg_catalog.pg_db_role_setting LEFT JOIN role ON role.oid OPERATOR(pg_catalog.=) setrole
   LEFT JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) setdatabase, pg_catalog.unnest(setconfig) setting
   WHERE setting OPERATOR(pg_catalog.~) '^(log_|debug_|pgaudit)' ORDER BY 1, 2) o),
-'rules', (SELECT pg_catalog.json_agg(r) FROM (SELECT line_number AS line, type, address, netmask, auth_method AS method
-  FROM pg_catalog.pg_hba_file_rules) r),
+'rules', (SELECT pg_catalog.json_agg(r) FROM (SELECT line_number AS line, type, address, netmask, auth_method AS method,
+  user_name AS users FROM pg_catalog.pg_hba_file_rules) r),
 'superusers', ARRAY(SELECT rolname FROM role WHERE rolname OPERATOR(pg_catalog.<>) 'postgres' AND EXISTS (
   SELECT FROM pg_catalog.pg_roles s WHERE s.rolsuper AND pg_catalog.pg_has_role(role.oid, s.oid, 'MEMBER'))),
 'unlimited', ARRAY(SELECT rolname FROM role WHERE rolconnlimit OPERATOR(pg_catalog.<) 0),
@@ -48,6 +49,8 @@ SELECT pg_catalog.json_build_object(
   ON usesysid OPERATOR(pg_catalog.=) role.oid WHERE rolsuper),
 'isreplica', pg_catalog.pg_is_in_recovery(),
 'isarchiverfailing', (SELECT last_failed_time OPERATOR(pg_catalog.>) coalesce(last_archived_time, '-infinity')
+  OR EXISTS (SELECT FROM pg_catalog.pg_ls_archive_statusdir() WHERE name OPERATOR(pg_catalog.~~) '%.ready'
+    AND pg_catalog.age(pg_catalog.now(), greatest(modification, last_archived_time)) OPERATOR(pg_catalog.>) '20 s')
   FROM pg_catalog.pg_stat_archiver));
 `
 

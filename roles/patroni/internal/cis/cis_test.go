@@ -12,7 +12,7 @@ func TestServerChecks(t *testing.T) {
 	with := func(name, value string, overrides ...override) server {
 		return server{Settings: map[string]string{"ssl": "on", name: value}, Overrides: overrides, IsReplica: true}
 	}
-	hba := func(kind, mask, method string) server { return server{Rules: []rule{{1, kind, "", mask, method}}} }
+	hba := func(kind, mask, method string) server { return server{Rules: []rule{{1, kind, "", mask, method, nil}}} }
 	for _, c := range []struct {
 		id   string
 		s    server

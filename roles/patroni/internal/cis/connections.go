@@ -20,6 +20,10 @@ func (s server) auditRules() []audit.Result {
 			return !slices.Contains([]string{"local", "hostssl", "hostgssenc"}, r.Type)
 		}),
 		s.judgeRules("5.9", "with such a network", rule.isWide),
+		s.judgeRules("5.11", "that do", func(r rule) bool {
+			isSuperuser := func(name string) bool { return name == "postgres" || slices.Contains(s.Superusers, name) }
+			return r.Type != "local" && slices.ContainsFunc(r.Users, isSuperuser)
+		}),
 	}
 }
 

@@ -121,20 +121,20 @@ func formatSetUser(v *runner.View) string {
 }
 
 func (s server) auditArchive(ctx context.Context, o *runner.Observer) []audit.Result {
-	archiving := audit.Judge("7.4", true, "archiving is on, and its last attempt did not fail")
+	archiving := audit.Judge("7.4", true, "archiving is on, and neither fails nor hangs")
 	switch command := s.Settings["archive_library"] + s.Settings["archive_command"]; {
 	case s.Settings["archive_mode"] == "off":
 		archiving = s.judge("7.4", false, "archive_mode")
 	case slices.Contains([]string{"", "true", ":", "/usr/bin/true", postgres.NoArchive}, command):
 		archiving = audit.Judge("7.4", false, "archive_command keeps nothing")
 	case s.IsArchiverFailing && !s.IsReplica:
-		archiving = audit.Judge("7.4", false, "the last attempt to archive failed")
+		archiving = audit.Judge("7.4", false, "the last attempt to archive failed, or has not finished in 20 s")
 		archiving.Fix.Advice = "`pgrun status` says why"
 	}
 	tool := audit.Judge("8.2", false, "the cluster has no repository")
 	if own := o.Host.Archive(); own != nil {
 		version, _ := apt.InstalledVersion(ctx, o, "pgbackrest") // an unknown version leaves the finding open
-		tool = audit.Judge("8.2", true, "pgBackRest %s archives the WAL", apt.Upstream(version))
+		tool = audit.Judge("8.2", true, "archive_command runs pgBackRest %s", apt.Upstream(version))
 		if version == "" || s.Settings["archive_command"] != own.Push {
 			tool = audit.Judge("8.2", false, "archive_command does not run pgBackRest as the inventory says")
 			tool.Fix.Advice = "run site.yml"

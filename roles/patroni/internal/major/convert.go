@@ -226,6 +226,9 @@ var (
 	detailsFile   = regexp.MustCompile(`/\S+/pg_upgrade_output\.d/[^\s"]+\.(txt|log)`)
 )
 
+// passwordLiteral matches the secrets of roles, user mappings and subscriptions in the statements that pg_upgrade logs.
+var passwordLiteral = regexp.MustCompile(`(?i)((?:password"?|connection) )E?'(?:[^']|'')*'`)
+
 // runPgUpgrade runs pg_upgrade without its final sync. On failure, the error includes pg_upgrade's output and the tail
 // of the log file mentioned there. The log file itself is deleted together with the new data.
 func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgres.Installation, s *source,
@@ -245,8 +248,9 @@ func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgre
 	}
 	message := progressLines.ReplaceAllString(string(result.Stdout)+string(result.Stderr), "")
 	if file := detailsFile.FindString(message); file != "" {
-		text, _ := h.ReadFile(ctx, file, 0)
-		message += " " + string(text[max(0, len(text)-600):])
+		log, _ := h.ReadFile(ctx, file, 0)
+		text := passwordLiteral.ReplaceAllString(string(log), "$1'***'")
+		message += " " + text[max(0, len(text)-600):]
 	}
 	return errors.New("pg_upgrade: " + strings.Join(strings.Fields(message), " "))
 }

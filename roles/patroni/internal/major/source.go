@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -153,6 +155,10 @@ func (s *source) settingsFor(ctx context.Context, r modules.Reader, major int) (
 	const preloaded = "shared_preload_libraries"
 	settings := map[string]string{}
 	maps.Copy(settings, s.Settings)
+	// passwordcheck would reject a role of the old cluster whose password is its name.
+	settings[preloaded] = strings.Join(slices.DeleteFunc(strings.Split(settings[preloaded], ","), func(name string) bool {
+		return slices.Contains(audit.SplitLibraries(name), "passwordcheck")
+	}), ",")
 	if major >= 18 && settings[maxOrigins] == "" {
 		settings[maxOrigins] = strconv.Itoa(max(s.Origins, defaultMaxOrigins))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -53,10 +54,13 @@ type liveRole struct {
 
 func (d Role) ensureStep(t *runner.Target, v *catalogCache) modules.Module {
 	d.ConnectionLimit = cmp.Or(d.ConnectionLimit, defaultConnectionLimit(t.View))
-	return v.newStep("role "+d.Name, func(cluster *liveCluster) (*modules.Change, error) {
-		plan := d.planSQL(cluster.Roles[d.Name])
+	return v.newStep("role "+d.Name, func(live *liveCluster) (*modules.Change, error) {
+		plan := d.planSQL(live.Roles[d.Name])
 		if plan.summary == "" {
 			return nil, nil
+		}
+		if cluster.IsHardened(t.Host) { // an auditor must see the change, and pgaudit redacts the password
+			plan.text = strings.Replace(plan.text, "SET pgaudit.log = 'none';\n", "", 1)
 		}
 		values := map[string]string{"name": d.Name, "until": d.validUntilSQL()}
 		if plan.password {
