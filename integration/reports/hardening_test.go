@@ -65,7 +65,8 @@ func TestHardening(t *testing.T) {
 	c := harness.StartLab(t, lab.Config{
 		Name: "hardening", Ready: true, Hosts: strings.Fields("db1 db2 db3 lb1 lb2 backup1 mon1"),
 	})
-	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(harness.ReadExample(t, "production"))))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t),
+		harness.PostponeBackups(harness.ReadExample(t, "production"))))
 	c.Site(t).Want(t, 0)
 	runAudit(t, c, harness.ExitRefused).wantOpen(t, openInLabs+openByDefault+"4.10 restore-test")
 	harness.AppSQL(t, c.Leader(t), `CREATE ROLE clerk CONNECTION LIMIT 1; CREATE TABLE ledger AS SELECT 1 AS n;

@@ -108,7 +108,8 @@ func writePage(t *testing.T, c *harness.Cluster, subcommand string, code int) st
 func TestPage(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "page", Ready: true, Hosts: strings.Fields("db1 db2 db3 lb1 lb2 backup1")})
-	inventory := strings.NewReplacer("    pgbouncer:\n", "    pgbackrest: {cipher_pass: !file secrets/backups}\n    pgbouncer:\n",
+	inventory := strings.NewReplacer(
+		"    pgbouncer:\n", "    pgbackrest: {cipher_pass: !file secrets/backups}\n    pgbouncer:\n",
 		"  children:\n", "    backup1: {ansible_host: 10.0.0.31}\n  children:\n    backup: {hosts: {backup1: {}}}\n",
 	).Replace(harness.ReadExample(t, "reference"))
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(inventory)))
@@ -118,7 +119,9 @@ func TestPage(t *testing.T) {
 	run(t, c, "backup-verify.yml").Want(t, 0)
 	checkPage(t, "healthy", writePage(t, c, "status", 0), expectation{
 		headings: []string{"✓ reference is healthy", "Topology", "Backups"},
-		texts:    []string{"Restorable: ", "The last restore test passed", "% full", "postgresql://app@", "Certificates expire"},
+		texts: []string{
+			"Restorable: ", "The last restore test passed", "% full", "postgresql://app@", "Certificates expire",
+		},
 		boxes: []string{"virtual IP held by lb", "lb2 balancer PgBouncer.* writes to " + leader.Name, leader.Name + " leader",
 			`replica streaming, lag \d.* MB commits wait`, "etcd leader", "backup1 repository restorable"},
 	})

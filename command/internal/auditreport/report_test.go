@@ -19,7 +19,8 @@ func newHost(name, waiver string, states ...audit.State) *Host {
 		}
 	}
 	for _, state := range states {
-		note := audit.Report(audit.Result{ID: "7.2", State: state, Seen: "a\nb", Fix: audit.Fix{Inventory: "c:\n  d: 1"}}).Notes[0]
+		result := audit.Result{ID: "7.2", State: state, Seen: "a\nb", Fix: audit.Fix{Inventory: "c:\n  d: 1"}}
+		note := audit.Report(result).Notes[0]
 		h.AddEvent(runner.Event{
 			Event: runner.EventNote, Action: audit.Action, Step: note.Subject, Why: note.Text, Figures: note.Figures,
 		})

@@ -37,7 +37,8 @@ func (c *Cluster) addHost(name, site, groups string, facts ...string) {
 			c.Facts = append(c.Facts, runner.Event{Host: name, Role: role, Step: step, Why: why})
 		}
 	}
-	c.Peers, c.Details[name] = append(c.Peers, p), []details.Detail{{Kind: details.Disk, Name: "/", Size: 1e11, Free: 6e10}}
+	c.Peers = append(c.Peers, p)
+	c.Details[name] = []details.Detail{{Kind: details.Disk, Name: "/", Size: 1e11, Free: 6e10}}
 }
 
 // newCluster returns the example production at three sites, with two weeks of hourly backups.
@@ -118,7 +119,9 @@ func TestMarkupStaysText(t *testing.T) {
 	const hostile = "\"'`</style><xmp>`<xmp>"
 	c := newCluster(hostile)
 	c.addHost(hostile, hostile, "postgres backup", "patroni|role=leader|follows="+hostile, hostile+"|"+hostile+"="+hostile)
-	for _, kind := range []details.Kind{details.Disk, details.Repository, details.Backup, details.Gap, details.RestoreTest} {
+	for _, kind := range []details.Kind{
+		details.Disk, details.Repository, details.Backup, details.Gap, details.RestoreTest,
+	} {
 		c.Details[hostile] = append(c.Details[hostile], details.Detail{Kind: kind, Name: hostile, Text: hostile, Until: 1})
 	}
 	c.Faults = []runner.Event{{Host: hostile, Why: hostile}}
@@ -135,7 +138,9 @@ func TestFaultsMarkTheirSubject(t *testing.T) {
 		"db3 replica, db3 etcd follower": {Host: "db3", Finding: runner.Finding{Layer: runner.LayerHost}},
 		"db2 etcd follower":              {Host: "db1", Role: "etcd", Why: "etcd: db2 does not respond."},
 		"lb1 balancer":                   {Host: "lb1", Role: "haproxy", Why: "haproxy: it cannot reach db1"},
-		"lb2 balancer":                   {Host: "lb2", Role: "haproxy", Finding: runner.Finding{Hosts: []string{"db1", "lb2"}}},
+		"lb2 balancer": {
+			Host: "lb2", Role: "haproxy", Finding: runner.Finding{Hosts: []string{"db1", "lb2"}},
+		},
 		"db2 replica": {
 			Host: "db3", Role: "patroni", Why: "db2 lags behind db1", Finding: runner.Finding{Hosts: []string{"db1", "db2"}},
 		},
