@@ -84,9 +84,9 @@ func Ensure(ctx context.Context, t *runner.Target) error {
 	}
 	t.Warn("without cluster.hardening, pgrun does not give the schema public back to every role: " +
 		"`GRANT USAGE ON SCHEMA public TO PUBLIC` does, in each database")
-	// The ACL itself stays until the next boot: the socket has its mode until PostgreSQL restarts.
-	return t.Ensure(ctx, logModeStep(t.View), modules.File{Path: ACLPath, Absent: true},
-		modules.File{Path: ProfilePath, Absent: true})
+	// The ACL stays until the next boot, or for good if postgres.parameters keeps the socket closed.
+	steps := append(socketSteps(t.View), logModeStep(t.View), modules.File{Path: ProfilePath, Absent: true})
+	return t.Ensure(ctx, steps...)
 }
 
 // logModeStep gives existing log files the mode of new ones. PostgreSQL reuses them each week, with their old mode.

@@ -73,3 +73,22 @@ func TestPoolerIsNotLockedOutWithoutACLs(t *testing.T) {
 		t.Errorf("%v\n%s", err, h.Log())
 	}
 }
+
+func TestACLOutlastsHardeningWhileTheSocketIsClosed(t *testing.T) {
+	for section, isKept := range map[string]bool{"": false, `parameters: {unix_socket_permissions: "0770"}`: true} {
+		c, h := newCluster("postgres", section), fake.New()
+		c.Hosts[0].Sections["cluster"] = ""
+		h.Put(hardening.ProfilePath, hardening.Profile)
+		h.Put(hardening.ACLPath, "former")
+		h.AddUser("pgbouncer", 900, "/nonexistent", "/usr/sbin/nologin")
+		h.Say("", "systemd-tmpfiles")
+		h.Say("drwxrwsr-x+ 2 postgres postgres", "ls")
+		target, _ := c.Target(t, "db1", "patroni", h, false)
+		if err := hardening.Ensure(t.Context(), target); err != nil {
+			t.Fatal(err)
+		}
+		if (h.Content(hardening.ACLPath) != "") != isKept || h.Content(hardening.ProfilePath) != "" {
+			t.Errorf("%q:\n%s", section, h.Log())
+		}
+	}
+}
