@@ -114,6 +114,8 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
+            - github.com/pgrun/pgrun/internal/observed$
+            - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/runner/internal/diagnosis$
             - github.com/pgrun/pgrun/runner/wire$
             - github.com/pgrun/pgrun/runner/report$
@@ -124,6 +126,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
+            - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/wire$
@@ -179,6 +182,8 @@ linters:
             - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/internal/audit$
             - github.com/pgrun/pgrun/internal/details$
+            - github.com/pgrun/pgrun/internal/observed$
+            - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/controldata$
             - github.com/pgrun/pgrun/internal/scram$
             - github.com/pgrun/pgrun/modules$
@@ -196,6 +201,8 @@ linters:
             - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/internal/audit$
             - github.com/pgrun/pgrun/internal/details$
+            - github.com/pgrun/pgrun/internal/observed$
+            - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/controldata$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/roles

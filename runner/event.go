@@ -23,6 +23,7 @@ const (
 	EventPlan    = "plan"    // a planned service interruption, in run order; ms is the expected write downtime
 	EventDue     = "due"     // a restart that is due and was postponed
 	EventStatus  = "status"  // a fact (step is its name, why its value), or a fault if the state is failed
+	EventRecord  = "record"  // carries a Record; it is never printed
 	EventCluster = "cluster" // starts a cluster's status; ok is true if it is healthy (controller)
 	EventHost    = "host"    // a host connected, became unreachable or left the run
 	EventRecap   = "recap"   // the last event
@@ -52,6 +53,11 @@ type Event struct {
 	Output  string   `json:"output,omitempty"` // a task's output: a debug message, or the result of exec
 	MS      int64    `json:"ms,omitempty"`
 	Cause   bool     `json:"cause,omitempty"` // this fault may be the cause of others
+	// Effect is set for a fault that follows from the last fault before it that is no effect.
+	Effect bool `json:"effect,omitempty"`
+	// Impact is set in a cluster event.
+	Impact Impact `json:"impact,omitzero"`
+	Record Record `json:"record,omitzero"`
 	// Finding classifies a fault on its way to the diagnosis. It is not printed.
 	Finding Finding `json:"finding,omitzero"`
 	// Cluster names the watched cluster when a monitor host reports a fault in it.

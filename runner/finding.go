@@ -16,7 +16,9 @@ const ActionStatus = "status"
 // every run ends with them.
 type Finding struct {
 	// Text says what is wrong, and what to do.
-	Text  string    `json:"-"`
+	Text string `json:"-"`
+	// What is Text without the advice, or "". It is shown for an effect, whose advice would mislead. See Advise.
+	What  string    `json:"what,omitempty"`
 	Layer Layer     `json:"layer,omitempty"`
 	Kind  FaultKind `json:"kind,omitempty"`
 	// Broken is set if the fault breaks a promise of the inventory: one primary, replication, archiving, or that a client
@@ -30,6 +32,19 @@ type Finding struct {
 	Settles time.Duration `json:"settles,omitempty"`
 	// Hosts are the hosts on which the cause may lie. If it is empty, the cause is on the reporting host.
 	Hosts []string `json:"hosts,omitempty"`
+	// Link is set if the fault is a port that the reporting host cannot connect to.
+	Link Link `json:"link,omitzero"`
+	// Stops is what no client or restore can do through the host that the fault is about. Hinders is what only some
+	// cannot do. The diagnosis works out what that means for the cluster.
+	Stops   Ability `json:"stops,omitempty"`
+	Hinders Ability `json:"hinders,omitempty"`
+}
+
+// Link is a connection from the reporting host to a service of another host.
+type Link struct {
+	To   string `json:"to"`
+	Role string `json:"role,omitempty"` // the role whose service has the port
+	Port int    `json:"port"`
 }
 
 // Layer orders the parts of a cluster so that each depends only on those before it.
@@ -70,7 +85,13 @@ const (
 
 // With returns the finding with another text.
 func (f Finding) With(text string) Finding {
-	f.Text = text
+	f.Text, f.What = text, ""
+	return f
+}
+
+// Advise returns the finding with a text that says what is wrong, and then what to do.
+func (f Finding) Advise(what, advice string) Finding {
+	f.Text, f.What = what+": "+advice, what
 	return f
 }
 
@@ -113,14 +134,17 @@ func (s *Status) AddFindings(list ...Finding) {
 	s.Findings = append(s.Findings, list...)
 }
 
-// AllFindings returns the result of Action.Show as findings: Causes, Faults, and the error.
+// AllFindings returns the result of Action.Show as findings: Findings, the other entries of Causes and Faults, and the
+// error.
 func AllFindings(s Status, err error) []Finding {
-	all := slices.Concat(Finding{Layer: LayerMachine, Kind: FaultCause}.Each(s.Causes), Finding{}.Each(s.Faults))
-	for i, plain := range all {
-		if at := slices.IndexFunc(s.Findings, func(f Finding) bool { return f.Text == plain.Text }); at >= 0 {
-			all[i] = s.Findings[at]
-		}
+	var all []Finding
+	if len(s.Causes)+len(s.Faults) > 0 { // a role may withdraw its findings by clearing both
+		all = slices.Clone(s.Findings)
 	}
+	plain := slices.Concat(Finding{Layer: LayerMachine, Kind: FaultCause}.Each(s.Causes), Finding{}.Each(s.Faults))
+	all = append(all, slices.DeleteFunc(plain, func(copied Finding) bool {
+		return slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.Text == copied.Text })
+	})...)
 	if err == nil {
 		return all
 	}

@@ -1,5 +1,7 @@
 package runner
 
+import "encoding/json"
+
 // Status is what a role reports to the operator about its service on a host.
 type Status struct {
 	// Facts are the columns of the service's table, in their order.
@@ -8,12 +10,20 @@ type Status struct {
 	Faults []string
 	// Causes are faults that may explain faults of other services and hosts, such as a full disk. They are shown first.
 	Causes []string
-	// Findings classify entries of Faults and Causes; see AddFindings. An entry without a finding is only a warning.
+	// Findings are the classified faults; see AddFindings. Any other entry of Faults is only a warning.
 	Findings []Finding
 	// Others holds the faults of other clusters in the run that this host monitors, by cluster.
 	Others map[string][]string
 	// Notes are information about the whole cluster, not faults. Duplicates are shown once.
 	Notes []Note
+	// Records are typed values for pgrun's own reports.
+	Records []Record
+}
+
+// Record is a value on its way from a host to a report. Its format is internal.
+type Record struct {
+	Type string          `json:"type"`
+	Data json.RawMessage `json:"data"`
 }
 
 // Note is a statement about a cluster, for example that it survives the loss of a site.

@@ -38,7 +38,7 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 		if down = err != nil || len(status.Faults) > 0; down {
 			status.AddFindings(r.explainSilence(ctx, o)...)
 			if open := upgrading.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
-				status.Faults = nil
+				withdrawFaults(&status)
 				status.AddFindings(stoppedBy.With(open.Error()))
 			}
 			return err
@@ -46,10 +46,9 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 		return r.runningStatus(ctx, o, &status)
 	})
 	if down && len(unfinished) > 0 { // do not advise site.yml to start Patroni: it would refuse to run
-		status.Faults = nil
+		withdrawFaults(&status)
 	}
-	status.Faults = append(unfinished, status.Faults...)
-	status.Findings = append(status.Findings, stoppedBy.Each(unfinished)...)
+	status.AddFindings(stoppedBy.Each(unfinished)...)
 	if !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool {
 		return f.Kind == runner.FaultNotInstalled || f.Layer == runner.LayerProcedure
 	}) {
@@ -60,6 +59,12 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 	}
 	status.Notes = append(r.siteLossNotes(o.View), status.Notes...)
 	return status, err
+}
+
+// withdrawFaults removes all findings but the causes.
+func withdrawFaults(status *runner.Status) {
+	status.Faults = nil
+	status.Findings = slices.DeleteFunc(status.Findings, func(f runner.Finding) bool { return f.Kind != runner.FaultCause })
 }
 
 // runningStatus adds the status of a running Patroni and its server.

@@ -14,6 +14,10 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 	e.Host, e.Play = host, play
 	e.OK, e.Check, e.Hosts, e.Failure = nil, nil, nil, sanitizeFailure(e.Failure)
 	e.Number, e.Of, e.On, e.OneByOne = 0, 0, 0, false
+	e.Effect, e.Impact = false, runner.Impact{}
+	if e.Event != runner.EventRecord {
+		e.Record = runner.Record{}
+	}
 	if e.Cluster != "" && !r.plan.mayReportFor(host, e.Cluster) {
 		e.Cluster = ""
 	}
@@ -23,7 +27,8 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 	e.Finding.Layer = max(e.Finding.Layer, runner.LayerProcedure)
 	maps.DeleteFunc(e.Figures, func(name string, _ int64) bool { return !figureName.MatchString(name) })
 	switch e.Event {
-	case runner.EventStep, runner.EventStart, runner.EventNote, runner.EventWarning, runner.EventReport, runner.EventPlan, runner.EventStatus:
+	case runner.EventStep, runner.EventStart, runner.EventNote, runner.EventWarning, runner.EventReport, runner.EventPlan,
+		runner.EventStatus, runner.EventRecord:
 	default:
 		return // a worker sends no others
 	}

@@ -22,9 +22,10 @@ const (
 	maxRemarks     = 1000 // notes and warnings, per run
 	maxFaults      = 100  // per diagnosis
 	maxAlikeValues = 100
-	maxRepeats     = 20 // times a host may ask to repeat an action, per run
-	maxFigures     = 20 // per report
-	maxNextSteps   = 20 // suggested steps per refusal
+	maxRecordBytes = 16 << 20 // per run
+	maxRepeats     = 20       // times a host may ask to repeat an action, per run
+	maxFigures     = 20       // per report
+	maxNextSteps   = 20       // suggested steps per refusal
 )
 
 // replyValidator checks and counts what a worker sends.
@@ -34,6 +35,7 @@ type replyValidator struct {
 	bytes   int
 	reports int
 	remarks int
+	records int // bytes
 	pieces  wire.Pieces
 
 	inspections int           // each one allows for more remarks
@@ -85,6 +87,10 @@ func (s *replyValidator) validateEvent(e *runner.Event) error {
 	case runner.EventNote, runner.EventWarning, runner.EventStatus:
 		if s.remarks++; s.remarks > maxRemarks+s.inspections*maxFaults {
 			return protocolError("more than %d notes, warnings and facts", maxRemarks)
+		}
+	case runner.EventRecord:
+		if s.records += len(e.Record.Type) + len(e.Record.Data); s.records > maxRecordBytes {
+			return protocolError("more than %d MiB of records", maxRecordBytes>>20)
 		}
 	case runner.EventStart:
 	default:
@@ -142,6 +148,8 @@ func truncateReply(r *wire.Reply) int {
 			limit(name, wire.MaxStep)
 		}
 		limit(&e.Why, wire.MaxWhy)
+		limit(&e.Finding.What, wire.MaxWhy)
+		limit(&e.Finding.Link.To, wire.MaxStep)
 		limit(&e.Diff, wire.MaxDiff)
 		limit(&e.Output, wire.MaxOutput)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
@@ -95,6 +96,8 @@ func (e *Engine) Tell(event runner.Event) {
 	event.Output = keepHead(e.Masked(event.Output), wire.MaxOutput)
 	event.Diff = keepHead(event.Diff, wire.MaxDiff)
 	event.Step = keepHead(e.Masked(event.Step), wire.MaxStep)
+	event.Finding.What = keepHead(e.Masked(event.Finding.What), wire.MaxWhy)
+	event.Record = record.MapStrings(event.Record, e.Masked)
 	e.Send(event)
 }
 

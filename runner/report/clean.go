@@ -4,6 +4,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -15,6 +16,8 @@ func Clean(e runner.Event) runner.Event {
 		cleanLine(e.Action), cleanLine(e.Step)
 	e.State = runner.State(cleanLine(string(e.State)))
 	e.Why, e.Diff, e.Output = cleanText(e.Why), cleanText(e.Diff), cleanText(e.Output)
+	e.Record, e.Finding.What = record.MapStrings(e.Record, cleanText), cleanText(e.Finding.What)
+	e.Finding.Hosts, e.Finding.Link.To = cleanAll(e.Finding.Hosts), cleanLine(e.Finding.Link.To)
 	if e.Failure != nil {
 		f := *e.Failure
 		f.Kind, f.Error, f.Output, f.Hint = cleanLine(f.Kind), cleanText(f.Error), cleanText(f.Output), cleanText(f.Hint)

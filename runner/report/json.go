@@ -69,6 +69,9 @@ type jsonWriter struct {
 }
 
 func (l *jsonWriter) Event(e runner.Event) {
+	if e.Event == runner.EventRecord {
+		return
+	}
 	e.Finding = runner.Finding{}
 	l.mu.Lock()
 	defer l.mu.Unlock()

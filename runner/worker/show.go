@@ -112,6 +112,9 @@ func (s *session) reportStatus(ctx context.Context, a wire.Action, action runner
 			Event: runner.EventNote, Role: a.Role, Action: a.Name, Step: note.Subject, Why: note.Text, Figures: note.Figures,
 		})
 	}
+	for _, r := range status.Records {
+		s.engine.Tell(runner.Event{Event: runner.EventRecord, Role: a.Role, Action: a.Name, Record: r})
+	}
 	event.Step, event.State = "", runner.Failed
 	for _, f := range l.findings {
 		event.Why, event.Cause, event.Finding = f.Text, f.Kind == runner.FaultCause, f

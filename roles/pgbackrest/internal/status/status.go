@@ -4,6 +4,7 @@ package status
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -89,6 +90,9 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 		// Report only the cause: advice for other faults could destroy the only copy of the data.
 		if len(result.Causes) > 0 && part.minor {
 			status.Faults = nil
+			status.Findings = slices.DeleteFunc(status.Findings, func(f runner.Finding) bool {
+				return f.Kind != runner.FaultCause
+			})
 			return status, nil
 		}
 		if failed == nil || !part.minor {

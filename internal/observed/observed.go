@@ -1,0 +1,56 @@
+// Package observed has the records from which the controller works out a cluster's impact. Each says what one host
+// sees, whether or not that is a fault.
+package observed
+
+import "time"
+
+// Layout is what the inventory promises. The controller reports it, so that it is known even if no host responds.
+type Layout struct {
+	Members, Etcd, Balancers []string
+	HasVirtualIP             bool
+	HasBackups               bool
+}
+
+// Cluster is what a member learns from the REST APIs of all members.
+type Cluster struct {
+	Members []Member // those that respond
+	// Leader holds the leader lock. LockLeft is set if that member does not respond as a running leader.
+	Leader   string
+	LockLeft time.Duration
+	// ReadsEtcd is false if Leader, Paused and the members' roles in replication are not known.
+	ReadsEtcd bool
+	Paused    bool
+	// Synchronous is set if only a synchronous replica may be promoted.
+	Synchronous bool
+}
+
+// Member is the state of a server that Patroni manages.
+type Member struct {
+	Name string
+	Up   bool
+	// Primary is set if the server is out of recovery. A standby cluster has a StandbyLeader instead.
+	Primary, StandbyLeader bool
+	// Candidate is set for a replica that streams, has caught up, and has no tag against a promotion.
+	Candidate   bool
+	Synchronous bool
+}
+
+// Etcd is the state of the reporting host's etcd member.
+type Etcd struct{ InQuorum bool }
+
+// Balancer lists the servers to which the reporting host's HAProxy sends clients.
+type Balancer struct{ Writes, Reads []string }
+
+// VirtualIP says whether the reporting host has the virtual IP.
+type VirtualIP struct{ Held bool }
+
+// Archive says up to when one repository can restore the cluster.
+type Archive struct {
+	Repository string
+	// Until is zero if nothing can be restored.
+	Until time.Time
+	// Current is set if no WAL is missing since the newest backup, so that Until moves on as WAL is archived.
+	Current bool
+	// Why says in a few words why the repository is not current: "there is no backup yet".
+	Why string
+}
