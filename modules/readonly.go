@@ -33,6 +33,7 @@ func readOnly() map[string]commandRule {
 		},
 		"cmp":            allowFirstArg("--silent"),
 		"crm_mon":        func(_ Command, args []string) bool { return slices.Equal(args, []string{"--output-as", "xml"}) },
+		"dd":             ddRead,
 		"df":             allowAll,
 		"haproxy":        allowOnlyArg("-v"),
 		"head":           allowFirstArg("-c"),
@@ -76,6 +77,14 @@ func allowOnlyArg(option string) commandRule {
 func aptSimulation(_ Command, args []string) bool {
 	return slices.Equal(args, []string{"--simulate", "upgrade", "--with-new-pkgs", "--no-install-recommends"}) ||
 		len(args) > 4 && slices.Equal(args[:4], []string{"--simulate", "install", "--no-install-recommends", "--"})
+}
+
+// ddRead reports whether dd only prints a part of a file.
+func ddRead(_ Command, args []string) bool {
+	return len(args) > 0 && !slices.ContainsFunc(args, func(arg string) bool {
+		operand, _, _ := strings.Cut(arg, "=")
+		return !slices.Contains([]string{"if", "iflag", "bs", "skip", "count", "status"}, operand)
+	})
 }
 
 // ipRead reports whether an ip(8) command only lists addresses or neighbours.

@@ -129,6 +129,7 @@ func (h *Host) builtinStub(c modules.Command) Answer {
 		"apt-cache":                       h.fakeAptCache,
 		"dpkg":                            h.fakeDpkg,
 		"cmp":                             h.fakeCmp,
+		"dd":                              h.fakeDd,
 		"head":                            h.fakeHead,
 		"tail":                            h.fakeTail,
 		"groupadd":                        h.fakeGroupadd,
@@ -145,6 +146,22 @@ func (h *Host) fakeCmp(c modules.Command) (string, error) {
 		return "", Exit(1, "")
 	}
 	return "", nil
+}
+
+// fakeDd simulates `dd if=FILE skip=BYTES count=BYTES`.
+func (h *Host) fakeDd(c modules.Command) (string, error) {
+	operands := map[string]string{}
+	for _, arg := range c.Argv[1:] {
+		name, value, _ := strings.Cut(arg, "=")
+		operands[name] = value
+	}
+	if _, err := h.Lstat(context.Background(), operands["if"]); err != nil {
+		return "", Exit(1, "dd: "+err.Error())
+	}
+	skip, _ := strconv.Atoi(operands["skip"])
+	count, _ := strconv.Atoi(operands["count"])
+	text := h.Content(operands["if"])
+	return text[min(skip, len(text)):min(skip+count, len(text))], nil
 }
 
 // fakeHead simulates `head -c NUMBER FILE`.

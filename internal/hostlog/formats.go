@@ -1,0 +1,153 @@
+package hostlog
+
+import (
+	"bytes"
+	"context"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+)
+
+// format is the syntax of a log file.
+type format interface {
+	// continues reports whether a line belongs to the record before it.
+	continues(line []byte) bool
+	// parse returns an entry with zero Time for a record without a time, and without Text for one that is not shown.
+	parse(record []byte) Entry
+}
+
+func unparsedEntry(service Service, record []byte) Entry {
+	// A power cut can leave zeros at the end of a file.
+	return Entry{Service: service, Level: Info, Text: string(bytes.Trim(record, "\x00 \t\r\n"))}
+}
+
+// pgBackRestFormat is the format of pgBackRest's files. Their times are local.
+type pgBackRestFormat struct{}
+
+func (pgBackRestFormat) continues(line []byte) bool { return len(line) > 0 && line[0] == ' ' }
+
+func (pgBackRestFormat) parse(record []byte) Entry {
+	const layout = time.DateTime + ".000"
+	if bytes.HasPrefix(record, []byte("-------------------PROCESS START")) {
+		return Entry{}
+	}
+	e := unparsedEntry(PgBackRest, record)
+	e.Time, _ = time.ParseInLocation(layout, e.Text[:min(len(e.Text), len(layout))], time.Local)
+	lines := strings.Split(e.Text, "\n")
+	for i, line := range lines {
+		lines[i] = strings.TrimSpace(line)
+	}
+	e.Text = strings.Join(lines, "\n")
+	message := parsePgBackRest(&e)
+	e.Routine = isRoutine(e, message)
+	return e
+}
+
+// logDirectory is a directory with log files.
+type logDirectory struct {
+	path string
+	// formatOf returns nil for a file that is not a log. The name has no suffix of logrotate.
+	formatOf func(name string) format
+}
+
+const (
+	patroniConfig    = "/etc/patroni/config.yml"
+	postgresLogDir   = "/var/log/postgresql"
+	pgBackRestLogDir = "/var/log/pgbackrest"
+)
+
+// findDirectories returns the directories with the files of the query's services.
+func findDirectories(ctx context.Context, r modules.Reader, q Query) []logDirectory {
+	var dirs []logDirectory
+	if q.hasService(PgBackRest) {
+		dirs = append(dirs, logDirectory{pgBackRestLogDir, func(name string) format {
+			if path.Ext(name) != ".log" {
+				return nil
+			}
+			return pgBackRestFormat{}
+		}})
+	}
+	if !q.hasService(Postgres) && !q.hasService(PgBackRest) {
+		return dirs
+	}
+	settings := readLogSettings(ctx, r)
+	formatOf := settings.formatOf
+	if !q.hasService(Postgres) { // only for the output of archive_command and restore_command
+		formatOf = func(name string) format {
+			if f, isText := settings.formatOf(name).(stderrFormat); isText {
+				return f
+			}
+			return nil
+		}
+	}
+	for _, dir := range slices.Compact([]string{postgresLogDir, settings.directory}) {
+		dirs = append(dirs, logDirectory{dir, formatOf})
+	}
+	return dirs
+}
+
+// logSettings are PostgreSQL's settings for its log files.
+type logSettings struct {
+	directory, filename, destination string
+	zone                             *time.Location
+}
+
+var settingLine = regexp.MustCompile(`(?im)^\s*(log_\w+)\s*=?\s*(?:'((?:[^']|'')*)'|([^\s#]+))`)
+
+// readLogSettings reads the settings from the files, since the server may be down. What it cannot read has its default.
+func readLogSettings(ctx context.Context, r modules.Reader) logSettings {
+	var patroni struct {
+		PostgreSQL struct {
+			DataDir string `yaml:"data_dir"`
+		}
+	}
+	text, _ := r.ReadFile(ctx, patroniConfig, 0)
+	if err := yaml.Unmarshal(text, &patroni); err != nil || patroni.PostgreSQL.DataDir == "" {
+		return logSettings{directory: postgresLogDir, zone: time.UTC}
+	}
+	data := patroni.PostgreSQL.DataDir
+	values := map[string]string{"log_directory": "log"}
+	for _, name := range []string{"postgresql.base.conf", "postgresql.conf", "postgresql.auto.conf"} {
+		text, _ := r.ReadFile(ctx, path.Join(data, name), 0)
+		for _, m := range settingLine.FindAllStringSubmatch(string(text), -1) {
+			values[strings.ToLower(m[1])] = strings.ReplaceAll(m[2], "''", "'") + m[3]
+		}
+	}
+	s := logSettings{
+		directory: path.Clean(values["log_directory"]), filename: values["log_filename"],
+		destination: strings.ToLower(values["log_destination"]),
+	}
+	if !path.IsAbs(s.directory) {
+		s.directory = path.Join(data, s.directory)
+	}
+	s.zone, _ = time.LoadLocation(values["log_timezone"]) // nil for a zone in POSIX syntax
+	return s
+}
+
+var strftimeEscape = regexp.MustCompile(`%.`)
+
+// formatOf chooses a file's format. With several destinations, each message is taken from the most detailed one.
+func (s logSettings) formatOf(name string) format {
+	hasJSON, hasCSV := strings.Contains(s.destination, "jsonlog"), strings.Contains(s.destination, "csvlog")
+	isOwn, _ := path.Match(strftimeEscape.ReplaceAllString(strings.TrimSuffix(s.filename, ".log"), "*")+"*", name)
+	if !strings.HasPrefix(name, "postgresql") && (s.filename == "" || !isOwn) {
+		return nil
+	}
+	switch extension := path.Ext(name); {
+	case extension == ".json":
+		return jsonFormat{s.zone}
+	case extension == ".csv" && hasJSON && hasCSV:
+		return nil
+	case extension == ".csv":
+		return csvFormat{s.zone}
+	case extension == ".log" || s.filename != "" && isOwn && path.Ext(s.filename) != ".log":
+		return stderrFormat{zone: s.zone, isCopy: strings.Contains(s.destination, "stderr") && (hasJSON || hasCSV)}
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package hostlog
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+)
+
+// The services that log little are shown except for known routine, so that an unknown message is never hidden. Those
+// that log much at the level info are shown only from the level warning, and for known events.
+var (
+	etcdEvent = regexp.MustCompile(`elected leader|(lost|changed) leader|became leader|is starting a new election|` +
+		`^(added|removed|promote|updated) member|^starting (an )?etcd|^received signal|^ready to serve|alarm|` +
+		`^peer became (in)?active|leadership transfer|^(applied|restored) snapshot|defragment`)
+	kernelEvent = regexp.MustCompile(`(?i)out of memory|oom[-_]kill|killed process|segfault|general protection|` +
+		`i/o error|medium error|(ext4-fs|btrfs|xfs).*(error|corrupt|shut)|remounting filesystem read-only|` +
+		`aborting journal|blocked for more than|(soft|hard) lockup|nvme.*(timeout|reset)|hardware error|` +
+		`softdog: init.*(reboot|panic)|watchdog did not stop|kernel panic|^linux version|table full, dropping|link is down`)
+	systemEvent = regexp.MustCompile(`^Journal (started|stopped)|^(The s|S)ystem (is|will) |^Power key|^Killed |` +
+		`Suppressed \d+ messages|No space left`)
+	vipEvent = regexp.MustCompile(`(?i)entering \w+ state|script.*(failed|succeeded|timed.out)|^st(art|opp)|` +
+		`result of (start|stop)|actions?: |state is now|quorum|membership|members (joined|left)|link: \d+ is|fenc`)
+	// A session that HAProxy has logged, and that no timeout, server or balancer has ended.
+	haproxySession = regexp.MustCompile(`^\S+:\d+ \[[^\]]+\] \S+ \S+ \S+ \+?\d+ (--|C[DC]) |^Connect from `)
+	pgBouncerUsual = regexp.MustCompile(`^[CS]-0x\w+: \S+ (login attempt|new connection to server|SSL established|` +
+		`closing because: (client close request|client unexpected eof|server (idle timeout|lifetime over)|` +
+		`successful cancel))`)
+)
+
+// isRoutine reports whether a healthy cluster logs an entry all the time. message is the text without prefix and level.
+func isRoutine(e Entry, message string) bool {
+	switch {
+	case e.Level == Debug:
+		return true
+	case e.Service == Kernel:
+		return !kernelEvent.MatchString(message)
+	case e.Level != Info:
+		return false
+	case e.BySystemd:
+		return isRoutineOfSystemd(e, message)
+	}
+	return isRoutineInfo(e.Service, message)
+}
+
+func isRoutineOfSystemd(e Entry, message string) bool {
+	isPeriodic := strings.HasPrefix(e.Source, "pgrun-missing-wal") || e.Service == System
+	return strings.Contains(message, ": Consumed ") || strings.HasSuffix(message, ": Deactivated successfully.") ||
+		isPeriodic && hasAnyPrefix(message, "Start", "Finished ", "Stop")
+}
+
+func isRoutineInfo(service Service, message string) bool {
+	switch service {
+	case Postgres:
+		return hasAnyPrefix(message, "connection received: ", "connection authenticated: ", "connection authorized: ",
+			"replication connection authorized: ", "disconnection: ", "checkpoint starting: ", "checkpoint complete: ",
+			"restartpoint starting: ", "restartpoint complete: ", "recovery restart point at ", "automatic vacuum of ",
+			"automatic analyze of ", "restored log file ", "ending log output to stderr", "redirecting log output ",
+			"statement: ", "execute ", "AUDIT: ", "received replication command: ", "cron job ")
+	case Patroni:
+		return hasAnyPrefix(message, "no action. ", "Lock owner: ", "PAUSE: no action. ") ||
+			strings.HasSuffix(message, pgIsReady)
+	case Etcd:
+		return !etcdEvent.MatchString(message)
+	case HAProxy:
+		return haproxySession.MatchString(message)
+	case PgBouncer:
+		return strings.HasPrefix(message, "stats: ") || pgBouncerUsual.MatchString(message)
+	case VIP:
+		return !vipEvent.MatchString(message)
+	case PgBackRest:
+		return !hasAnyPrefix(message, "backup command end", "restore command end", "new backup label", "restore size") &&
+			!strings.Contains(message, "aborted with exception")
+	}
+	return !systemEvent.MatchString(message)
+}
+
+func hasAnyPrefix(text string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
+}
