@@ -1,6 +1,7 @@
 package brokenlab
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 )
@@ -27,3 +28,13 @@ func ParseAdvice(why, reporter string) (steps []Step) {
 }
 
 func (s Step) isSite() bool { return strings.HasPrefix(s.Command, "pgrun site.yml") }
+
+var hostCommandPattern = regexp.MustCompile("`[^`]+` (?:on ([\\w-]+)|there\\b)")
+
+// listAdvisedHosts returns the host of every command in a fault, also of those that only show something.
+func listAdvisedHosts(why, reporter string) (hosts []string) {
+	for _, found := range hostCommandPattern.FindAllStringSubmatch(why, -1) {
+		hosts = append(hosts, cmp.Or(found[1], reporter))
+	}
+	return hosts
+}

@@ -17,3 +17,10 @@ func TestParseAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestListAdvisedHosts(t *testing.T) {
+	got := listAdvisedHosts("run `pgrun site.yml`; or see `journalctl` on db1, or run `reboot` there", "db2")
+	if want := []string{"db1", "db2"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -26,6 +26,8 @@ const (
 type timedEvent struct {
 	harness.Event
 	Failure struct{ Error, Hint, Output string }
+	Effect  bool
+	Impact  *reportedImpact
 	after   time.Duration
 }
 
@@ -34,6 +36,7 @@ type eventLog struct {
 	begun      time.Time
 	pending    []byte
 	problems   []timedEvent // failures and warnings
+	impact     reportedImpact
 	hasChanged atomic.Bool
 }
 
@@ -48,6 +51,9 @@ func (l *eventLog) Write(data []byte) (int, error) {
 		if e.State == "changed" {
 			l.hasChanged.Store(true)
 		}
+		if e.Impact != nil {
+			l.impact = *e.Impact
+		}
 		if e.isFailure() || (e.Event.Event == "warning" && !harness.LabWarnings.MatchString(e.Why)) {
 			e.Why = strings.TrimSpace(strings.Join([]string{e.Why, e.Failure.Error, e.Failure.Hint, e.Failure.Output}, " "))
 			l.problems = append(l.problems, e)
@@ -58,8 +64,20 @@ func (l *eventLog) Write(data []byte) (int, error) {
 
 func formatEvent(e harness.Event) string { return e.Host + " " + e.Role + ": " + e.Why }
 
-// observe runs pgrun, and logs and returns its failures and warnings.
-func (s *scene) observe(command string) (harness.Result, []timedEvent) {
+// observation is a finished run.
+type observation struct {
+	harness.Result
+	problems []timedEvent // failures and warnings
+	impact   reportedImpact
+}
+
+// listCauses returns the faults that are not folded under another.
+func (o observation) listCauses() []timedEvent {
+	return slices.DeleteFunc(slices.Clone(o.problems), func(e timedEvent) bool { return !e.isFailure() || e.Effect })
+}
+
+// observe runs pgrun, and logs and returns what it reports.
+func (s *scene) observe(command string) observation {
 	ctx, kill := context.WithTimeout(s.t.Context(), repairTimeout)
 	defer kill()
 	log := &eventLog{begun: time.Now()}
@@ -75,40 +93,73 @@ func (s *scene) observe(command string) (harness.Result, []timedEvent) {
 	s.t.Logf("%s: exit %d after %.1f s, changed %q %s", command, result.Code, result.Took.Seconds(), result.Changes(),
 		result.Stderr)
 	for _, e := range log.problems {
-		s.t.Logf("  %.1f s, %s: %s", e.after.Seconds(), e.Event.Event, formatEvent(e.Event))
+		kind := e.Event.Event
+		if e.Effect {
+			kind = "effect"
+		}
+		s.t.Logf("  %.1f s, %s: %s", e.after.Seconds(), kind, formatEvent(e.Event))
 	}
-	return result, log.problems
+	if command == "status" {
+		s.t.Logf("  impact: %+v", log.impact)
+		if s.deadHost != nil {
+			harness.CheckBudget(s.t, "status with a dead host", result.Took, deadHostBudget)
+		}
+	}
+	return observation{result, log.problems, log.impact}
 }
 
 func (e timedEvent) isFailure() bool { return e.State == "failed" }
 
 func (e timedEvent) isDiagnosis() bool { return e.Event.Event == "status" || e.Step == "diagnosis" }
 
-// checkStatus returns the first fault of status, which must be the row's cause.
+// checkStatus checks the impact, and returns the first fault of status, which must be the row's cause and the only one.
 func (r Row) checkStatus(s *scene) harness.Event {
 	began := time.Now()
-	result, problems := s.observe("status")
+	status := s.observe("status")
 	advisesToWait := func(e timedEvent) bool { return strings.Contains(e.Why, "no persistent failure: wait") }
-	for slices.ContainsFunc(problems, advisesToWait) && !r.isCause(s, problems[0].Event) &&
+	for slices.ContainsFunc(status.problems, advisesToWait) && !r.isCause(s, status.problems[0].Event) &&
 		time.Since(began) < diagnosisBudget {
-		result, problems = s.observe("status")
-	}
-	first := slices.IndexFunc(problems, timedEvent.isFailure)
-	if result.Code != harness.ExitRefused || first < 0 {
-		s.t.Fatalf("status exited with %d, want %d and a fault", result.Code, harness.ExitRefused)
-	}
-	if !r.isCause(s, problems[first].Event) {
-		s.t.Fatalf("the first fault of status does not match %q", r.facts)
+		status = s.observe("status")
 	}
 	harness.CheckBudget(s.t, "status names the cause", time.Since(began), diagnosisBudget)
-	return problems[first].Event
+	s.checkImpact(r.impact, status.impact)
+	causes := status.listCauses()
+	if status.Code != harness.ExitRefused || len(causes) == 0 {
+		s.t.Fatalf("status exited with %d, want %d and a fault", status.Code, harness.ExitRefused)
+	}
+	s.checkOneFault(status, r.never)
+	if !r.isCause(s, causes[0].Event) {
+		s.t.Fatalf("the first fault of status does not match %q", r.facts)
+	}
+	return causes[0].Event
+}
+
+// checkOneFault checks that status shows one fault, whose advice is no dead end.
+func (s *scene) checkOneFault(status observation, never string) {
+	causes := status.listCauses()
+	if len(causes) != 1 {
+		s.t.Errorf("status shows %d faults, want one", len(causes))
+	}
+	for _, e := range causes {
+		if isMatch("fix the cause", e.Why) {
+			s.t.Errorf("a fault says to fix the cause: %s", e.Why)
+		}
+		if s.deadHost != nil && slices.Contains(listAdvisedHosts(e.Why, e.Host), s.deadHost.Name) {
+			s.t.Errorf("a fault advises a command on %s, which is down: %s", s.deadHost.Name, e.Why)
+		}
+	}
+	for _, e := range status.problems {
+		if never != "" && isMatch(never, e.Why) {
+			s.t.Errorf("a fault matches %q: %s", never, e.Why)
+		}
+	}
 }
 
 // checkSite checks that site.yml names the row's cause first, unless it repairs the fault.
 func (r Row) checkSite(s *scene) (repaired bool) {
-	result, problems := s.observe("site.yml")
+	result := s.observe("site.yml")
 	if result.Code == 0 && len(result.Changes()) > 0 {
-		if status, _ := s.observe("status"); status.Code == 0 {
+		if status := s.observe("status"); status.Code == 0 {
 			s.t.Logf("measured: site.yml repaired the fault in %.1f s", result.Took.Seconds())
 			return true
 		}
@@ -119,7 +170,7 @@ func (r Row) checkSite(s *scene) (repaired bool) {
 	if r.failsRun && result.Code == 0 {
 		s.t.Error("site.yml exited with 0 although a promise of the inventory is broken")
 	}
-	for _, e := range selectFirstCauses(problems) {
+	for _, e := range selectFirstCauses(result.problems) {
 		if r.isCause(s, e.Event) {
 			s.t.Logf("measured: site.yml named the cause after %.1f s", e.after.Seconds())
 			harness.CheckBudget(s.t, "site.yml names the cause", e.after, diagnosisBudget)

@@ -2,9 +2,12 @@
 
 package brokenlab
 
+import "github.com/pgrun/pgrun/integration/internal/harness"
+
 const (
-	archiveDir = repositoryDisk + "/archive/production"
-	backupDir  = repositoryDisk + "/backup/production"
+	backupConfig = "/etc/pgbackrest/pgbackrest.conf"
+	archiveDir   = repositoryDisk + "/archive/production"
+	backupDir    = repositoryDisk + "/backup/production"
 )
 
 // holdOlderPgBackRest installs and holds an older version. Debian has only one, so the script repacks that with a
@@ -24,6 +27,7 @@ systemctl restart pgbackrest`
 var pgBackRestStopped = Row{
 	name:  "pgbackrest_stopped",
 	facts: []string{"LEADER", `stop file|\.stop\b|pgbackrest stop`}, failsRun: true,
+	impact: impact{restore: impaired},
 	inject: func(s *scene) {
 		s.shell(s.leader, "as_postgres pgbackrest stop")
 		s.awaitArchiveFailure()
@@ -42,6 +46,7 @@ var backupRows = []Row{
 	{
 		name: "repository_owned_by_root", source: "https://github.com/pgbackrest/pgbackrest/issues/2314",
 		facts: []string{repositoryDisk + `|archive\.info`, `permission denied|\broot\b`}, failsRun: true,
+		impact: impact{restore: impaired},
 		inject: func(s *scene) {
 			s.shell(s.backup, "chown root: "+archiveDir+"/archive.info*")
 			s.awaitArchiveFailure()
@@ -51,6 +56,7 @@ var backupRows = []Row{
 	{
 		name: "pgbackrest_held_back", source: "https://github.com/pgbackrest/pgbackrest/issues/1183",
 		facts: []string{"backup1", "pgbackrest", `\b2\.\d\d\b.*\b2\.\d\d\b|\bheld\b|on hold`}, failsRun: true,
+		impact: impact{restore: impaired},
 		inject: func(s *scene) {
 			s.shell(s.backup, holdOlderPgBackRest)
 			s.awaitArchiveFailure()
@@ -63,6 +69,7 @@ var backupRows = []Row{
 		name: "repository_deleted", source: "https://github.com/pgbackrest/pgbackrest/issues/2447",
 		facts:    []string{`repository|stanza|archive\.info`, `missing|empty|deleted|gone|no stanza|does not exist`},
 		failsRun: true,
+		impact:   impact{restore: no},
 		inject: func(s *scene) {
 			s.shell(s.backup, "discard "+archiveDir+"; discard "+backupDir)
 			s.awaitArchiveFailure()
@@ -72,4 +79,75 @@ var backupRows = []Row{
 			s.run("backup.yml").Want(s.t, 0)
 		},
 	},
+	{
+		name: "archive_command_replaced", source: "https://github.com/autobase-tech/autobase/issues/393",
+		facts: []string{"LEADER", "archive_command"}, failsRun: true, impact: impact{restore: impaired},
+		inject: func(s *scene) {
+			s.shell(s.leader, "save "+patroniConfig+"; sed -i 's/archive_command: .*/archive_command: cd ./' "+patroniConfig+
+				"; systemctl reload patroni")
+			harness.AwaitAnswer(s.t, s.leader, "postgres", "SHOW archive_command", "cd .")
+			s.AwaitArchived(s.t, s.switchWAL())
+		},
+		undo: func(s *scene) {
+			s.shell(s.leader, "restore "+patroniConfig+"; systemctl reload patroni")
+			s.awaitShell(s.leader, "sql 'SHOW archive_command' | grep pgbackrest")
+			s.takeBackup()
+		},
+	},
+	{
+		name: "repository_denies_access", source: "https://github.com/pgbackrest/pgbackrest/issues/2425",
+		facts: []string{`access denied|tls-server-auth`}, failsRun: true, impact: impact{restore: impaired},
+		inject: func(s *scene) {
+			s.shell(s.backup, "save "+backupConfig+"; sed -i '/^tls-server-auth/s/=production/=prod/' "+backupConfig+
+				"; systemctl restart pgbackrest")
+			s.awaitArchiveFailure()
+		},
+		undo: func(s *scene) { s.shell(s.backup, "restore "+backupConfig+"; systemctl restart pgbackrest") },
+	},
+	{
+		name:  "archive_gap",
+		facts: []string{`\bWAL\b|segment`, "gap|missing|lacks"}, impact: impact{restore: impaired},
+		inject: func(s *scene) {
+			s.takeBackup()
+			lost := s.switchWAL()
+			s.AwaitArchived(s.t, lost)
+			s.AwaitArchived(s.t, s.switchWAL())
+			s.shell(s.backup, "rm "+archiveDir+"/*/*/"+lost+"-*")
+		},
+		undo: (*scene).takeBackup,
+	},
+	{
+		name:  "page_damaged",
+		facts: []string{"REPLICA", `base/\d+/\d+`, "damaged|checksum"}, impact: impact{restore: states{"yes", "partly"}},
+		inject: func(s *scene) {
+			file := harness.SQL(s.t, s.leader, "DROP TABLE IF EXISTS damaged; "+
+				"CREATE TABLE damaged AS SELECT generate_series(1, 1000); SELECT pg_relation_filepath('damaged')")
+			s.takeBackup() // its checkpoint reaches the replica, which the next backup reads
+			s.shell(s.replica, "sql CHECKPOINT; damage $data/"+file+" 6000")
+			s.run("backup.yml", "-e", "type=full").WantMentions(s.t, "damaged")
+		},
+		undo: func(s *scene) {
+			harness.SQL(s.t, s.leader, "DROP TABLE IF EXISTS damaged")
+			s.takeBackup()
+		},
+	},
+	{
+		name:  "archived_segment_empty",
+		facts: []string{"LEADER", "empty", "archived|repository has"}, failsRun: true, impact: impact{restore: impaired},
+		inject: func(s *scene) {
+			old := s.switchWAL()
+			s.AwaitArchived(s.t, old)
+			s.AwaitArchived(s.t, s.switchWAL())
+			s.shell(s.leader, "sql CHECKPOINT; cd $wal; as_postgres truncate -s 0 "+old+"; cd archive_status; rm -f "+old+
+				".done; as_postgres touch "+old+".ready")
+			s.awaitArchiveFailure()
+		},
+		undo: func(s *scene) {
+			s.shell(s.leader, `for empty in $(find $wal -maxdepth 1 -type f -empty -printf '%f '); do
+  rm -f $wal/$empty $wal/archive_status/$empty.ready
+done`)
+		},
+	},
 }
+
+func (s *scene) takeBackup() { s.run("backup.yml", "-e", "type=full").Want(s.t, 0) }

@@ -44,7 +44,8 @@ var diskRows = []Row{
 	},
 	{
 		name: "etcd_disk_full", source: "https://github.com/etcd-io/etcd/issues/5518",
-		facts: []string{"REPLICA", etcdDisk, fullDisk},
+		facts:  []string{"REPLICA", etcdDisk, fullDisk},
+		impact: impact{failover: no},
 		inject: func(s *scene) {
 			logged := s.watchLogs(s.replica, "No space left")
 			s.shell(s.replica, "etcdctl defrag") // leaves no free pages
@@ -57,6 +58,7 @@ var diskRows = []Row{
 	{
 		name: "repository_disk_full", source: "https://github.com/pgbackrest/pgbackrest/issues/937",
 		facts: []string{"backup1", repositoryDisk, fullDisk}, failsRun: true,
+		impact: impact{restore: impaired},
 		inject: func(s *scene) {
 			s.fillDisk(s.backup, repositoryDisk)
 			s.awaitArchiveFailure()

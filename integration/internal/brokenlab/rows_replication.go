@@ -17,6 +17,7 @@ var replicationRows = []Row{
 	{
 		name: "replication_password_changed", source: "https://github.com/patroni/patroni/issues/1489",
 		facts: []string{"password", "replicat(or|ion)"}, failsRun: true,
+		impact: impact{failover: no},
 		inject: func(s *scene) {
 			s.setReplicationPassword("changed")
 			s.provokeLog(s.leader, "sql '"+endWALSenders+"'", "password authentication failed")
@@ -35,6 +36,7 @@ var replicationRows = []Row{
 	{
 		name: "replication_rule_deleted", source: "https://github.com/autobase-tech/autobase/issues/177",
 		facts: []string{"pg_hba"}, failsRun: true,
+		impact: impact{failover: no},
 		inject: func(s *scene) {
 			s.provokeLog(s.leader, `save $data/pg_hba.conf
 sed -i '/^host.* replication replicator /d' $data/pg_hba.conf
@@ -59,6 +61,15 @@ sql '`+endWALSenders+"'", "pg_hba.conf rejects replication")
 		facts: []string{"REPLICA", `slot|\bWAL\b`, "lost|removed|invalidated|no longer|gone"}, failsRun: true,
 		inject: (*scene).loseSlot,
 		undo:   (*scene).recloneReplica,
+	},
+	{
+		name: "replay_paused", source: "https://github.com/patroni/patroni/issues/1691",
+		facts: []string{"REPLICA", "replay", "paused"}, failsRun: true, impact: impact{reads: states{"yes", "partly"}},
+		inject: func(s *scene) {
+			harness.SQL(s.t, s.replica, "SELECT pg_wal_replay_pause()")
+			s.switchWAL()
+		},
+		undo: func(s *scene) { harness.SQL(s.t, s.replica, "SELECT pg_wal_replay_resume()") },
 	},
 }
 

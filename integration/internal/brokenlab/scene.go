@@ -4,7 +4,6 @@ package brokenlab
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -25,16 +24,22 @@ type scene struct {
 	t                             *testing.T
 	leader, replica, otherReplica *lab.Host
 	balancer, backup              *lab.Host
-	endpoint                      client.Endpoint
+	endpoint                      client.Endpoint // as pgrun connect prints it
+	writesPort, readsPort         client.Endpoint // of the balancer
 	acknowledged                  []int64
+	sessions                      sessions
+	deadHost                      *lab.Host
+	isHealed                      bool
 }
+
+const clientTimeout = 3 * time.Second
 
 // newScene finds the hosts, and writes the first rows through the balancer.
 func newScene(t *testing.T, c *harness.Cluster) *scene {
 	c.AwaitSyncReplica(t, "quorum_standby")
 	s := &scene{
 		Cluster: c, t: t, leader: c.Leader(t), balancer: c.Host("lb1"), backup: c.Host("backup1"),
-		endpoint: c.PrintedEndpoint(t),
+		endpoint: c.PrintedEndpoint(t), writesPort: c.Endpoint(t, 5000), readsPort: c.Endpoint(t, 5001),
 	}
 	replicas := slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h == s.leader })
 	s.replica, s.otherReplica = replicas[0], replicas[1]
@@ -45,10 +50,12 @@ func newScene(t *testing.T, c *harness.Cluster) *scene {
 	return s
 }
 
-func (s *scene) writeRow(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+func (s *scene) writeRow(ctx context.Context) error { return s.writeRowTo(ctx, s.endpoint) }
+
+func (s *scene) writeRowTo(ctx context.Context, e client.Endpoint) error {
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
 	defer cancel()
-	return s.endpoint.Do(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+	return e.Do(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		id := time.Now().UnixNano()
 		if _, err := conn.Exec(ctx, "INSERT INTO acknowledged VALUES ($1)", id); err != nil {
 			return fmt.Errorf("inserting a row: %w", err)
@@ -98,6 +105,10 @@ etcdctl() {
   command etcdctl --endpoints=https://127.0.0.1:2379 --cacert=/etc/ssl/pgrun/ca.crt \
     --cert=/etc/ssl/pgrun/pgrun.crt --key=/etc/ssl/pgrun/pgrun.key "$@"
 }
+haproxy_cli() {
+  perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new("/run/haproxy/admin.sock"); print $s "@ARGV\n"; print <$s>' "$1"
+}
+damage() { yes | head -c 200 | dd of="$1" bs=1 seek="$2" conv=notrunc; }
 save() { mkdir -p /own/saved; rm -rf "/own/saved$1"; cp --archive --parents "$1" /own/saved; }
 discard() { save "$1"; rm -r "$1"; }
 restore() { test -e "/own/saved$1"; rm -rf "$1"; mv "/own/saved$1" "$1"; }
@@ -142,15 +153,6 @@ func (s *scene) awaitArchiveFailure() {
 	s.switchWAL()
 	harness.AwaitAnswer(s.t, s.leader, "postgres",
 		"SELECT last_failed_time > coalesce(last_archived_time, '-infinity') FROM pg_stat_archiver", "t")
-}
-
-func (s *scene) awaitWriteFailure() {
-	harness.Eventually(s.t, 15*time.Second, func(ctx context.Context) error {
-		if err := s.writeRow(ctx); err == nil {
-			return errors.New("a client can still write")
-		}
-		return ctx.Err()
-	})
 }
 
 // recloneReplica has Patroni clone the replica again.

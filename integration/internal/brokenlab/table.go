@@ -5,6 +5,7 @@ package brokenlab
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -23,12 +24,19 @@ type Row struct {
 	facts []string
 	// failsRun is set if the fault breaks a promise of the inventory: site.yml must then repair it or fail.
 	failsRun bool
+	impact   impact
+	// never is a regular expression that no fault may match, not even a folded one.
+	never string
 	// inject returns once the services themselves show the fault.
 	inject func(*scene)
 	// act is the step that is left to a person. It is taken only if the advice matches actAdvice.
 	act       func(*scene)
 	actAdvice string
-	// undo runs only after a failure, at any stage. The default is act.
+	// byHand is set if the cause itself tells a person what to do. Unless the advice has a command other than site.yml,
+	// undo is then the manual step.
+	byHand bool
+	// undo removes the fault, at any stage. It runs after a failure, and in place of the advice if only status is
+	// checked. The default is act.
 	undo func(*scene)
 }
 
@@ -36,8 +44,8 @@ type Row struct {
 func Shares() [3][]Row {
 	return [3][]Row{
 		slices.Concat(diskRows, etcdRows),
-		slices.Concat(backupRows, clientRows),
-		slices.Concat(replicationRows, serverRows),
+		slices.Concat(backupRows, clientRows, sessionRows),
+		slices.Concat(replicationRows, serverRows, hostRows),
 	}
 }
 
@@ -61,8 +69,10 @@ func Check(t *testing.T, c *harness.Cluster, rows []Row) {
 		if s == nil {
 			t.Fatalf("the cluster was unusable before %s", row.name)
 		}
-		s.t = t
-		row.rollBack(s)
+		if !s.isHealed {
+			s.t = t
+			row.rollBack(s)
+		}
 	}
 }
 
@@ -71,6 +81,16 @@ func (r Row) check(s *scene) {
 	r.inject(s)
 	s.t.Logf("error of a write to the broken cluster: %v", s.writeRow(s.t.Context()))
 	fault := r.checkStatus(s)
+	if os.Getenv("PGRUN_STATUS_ONLY") != "" {
+		r.rollBack(s)
+	} else {
+		r.checkCure(s, fault)
+	}
+	s.checkAcknowledgedRows()
+}
+
+// checkCure checks that site.yml or the advice makes the cluster healthy.
+func (r Row) checkCure(s *scene, fault harness.Event) {
 	steps := ParseAdvice(fault.Why, fault.Host)
 	if repaired := r.checkSite(s); !repaired {
 		r.followAdvice(s, fault, steps)
@@ -78,7 +98,7 @@ func (r Row) check(s *scene) {
 		s.t.Error("site.yml repaired the fault, but status did not advise it")
 	}
 	s.awaitHealthy()
-	s.checkAcknowledgedRows()
+	s.isHealed = true
 }
 
 func (r Row) rollBack(s *scene) {
@@ -88,7 +108,9 @@ func (r Row) rollBack(s *scene) {
 	} else {
 		r.act(s)
 	}
+	harness.SQL(s.t, s.Leader(s.t), "SELECT pg_reload_conf()") // the archiver sleeps for a minute after a failure
 	s.awaitHealthy()
+	s.isHealed = true
 }
 
 // isCause reports whether an event has all facts of the row. Advised commands do not count.
@@ -106,6 +128,9 @@ func (r Row) followAdvice(s *scene, fault harness.Event, steps []Step) {
 	if r.act != nil && isMatch(r.actAdvice, fault.Why) {
 		s.t.Log("advice: the manual step")
 		r.act(s)
+	} else if r.byHand && !slices.ContainsFunc(steps, func(step Step) bool { return !step.isSite() }) {
+		s.t.Log("advice: the manual step that the cause suggests")
+		r.undo(s)
 	} else if len(steps) == 0 {
 		s.t.Fatal("the first fault has no advice that can be followed")
 	}
