@@ -56,7 +56,7 @@ func (p *program) runPlaybook(c *cli.Context, name string, more ...string) error
 // prepareAndRun validates a run, asks for consent if needed, and executes it.
 func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
 	shown := &eventRelay{stderr: p.stderr}
-	transport, err := p.newTransport(c, shown.forward)
+	transport, err := p.newTransport(c, 0, shown.forward)
 	if err != nil {
 		return err
 	}
@@ -268,7 +268,9 @@ func globalVars(inv *inventory.Inventory) []*yaml.Node {
 
 // newTransport returns the SSH transport configured by the connection flags. It calls emit with a warning for each
 // ignored setting.
-func (p *program) newTransport(c *cli.Context, emit func(runner.Event)) (control.Remote, error) {
+func (p *program) newTransport(
+	c *cli.Context, connectTimeout time.Duration, emit func(runner.Event),
+) (control.Remote, error) {
 	key := c.String("private-key")
 	if key != "" { // reported once here, not once for each host
 		f, err := os.Open(key)
@@ -282,7 +284,7 @@ func (p *program) newTransport(c *cli.Context, emit func(runner.Event)) (control
 		return control.Remote{}, err
 	}
 	return control.Remote{Self: p.self, Dialer: ssh.NewDialer(ssh.Options{
-		User: c.String("user"), PrivateKey: key, Forks: c.Int("forks"),
+		User: c.String("user"), PrivateKey: key, Forks: c.Int("forks"), ConnectTimeout: connectTimeout,
 		AcceptNewHostKeys: c.Bool("accept-new-host-keys"), BecomePassword: password,
 		Log: func(format string, args ...any) {
 			emit(runner.Event{Event: runner.EventWarning, Why: fmt.Sprintf(format, args...)})

@@ -21,8 +21,10 @@ import (
 	"github.com/pgrun/pgrun/runner/report"
 )
 
-const statusHelp = `Faults come first, each with what to do. The command changes nothing. Without
---drift it takes no locks, so it also works during another run.
+const statusHelp = `The impact comes first: whether clients can write and read, whether the cluster
+survives the loss of its leader, and up to when it can be restored. Then comes
+each cause, with what to do. The command changes nothing. Without --drift it
+takes no locks, so it also works during another run.
 
   -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
@@ -30,10 +32,11 @@ const statusHelp = `Faults come first, each with what to do. The command changes
   -l, --limit PATTERN      only hosts of this pattern
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
+  -v, --verbose            also show the effects of each cause
       --output FORMAT      text, json or html. json: one line per cluster with
-                           the field "ok", then one line per fault (state:
+                           "ok" and "impact", then one line per fault (state:
                            failed) and per fact. html: a self-contained page,
-                           which also shows gaps in the WAL archive
+                           which also shows what each repository can restore
       --drift              also show the hosts that site.yml would change; this
                            takes as long as site.yml --check, and also needs
                            the passwords and the hosts' locks
@@ -46,7 +49,7 @@ func (p *program) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "Shows the leader, the services, and whether the cluster is healthy",
 		UsageText: "pgrun status [flags]", Description: statusHelp,
-		Flags: flagsOf("inventory extra-vars limit user private-key output",
+		Flags: flagsOf("inventory extra-vars limit user private-key verbose output",
 			&cli.BoolFlag{Name: "drift"}, &cli.BoolFlag{Name: "watch"},
 		),
 		Action: p.runStatus,
@@ -59,6 +62,9 @@ func (p *program) runStatus(c *cli.Context) error {
 	}
 	return p.withStatusPlan(c, listStatusActions(c, runner.ActionStatus), p.showStatus)
 }
+
+// statusConnectTimeout allows for one lost SYN. A host that has accepted the connection gets the usual time.
+const statusConnectTimeout = 2 * time.Second
 
 // statusRun is a prepared read-only run.
 type statusRun struct {
@@ -88,7 +94,7 @@ func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli
 	inv := p.listHosts(c, paths, problems)
 	checkTrust(c, "", inv.Files, problems)
 	run := statusRun{shown: &eventRelay{stderr: p.stderr}}
-	transport, err := p.newTransport(c, run.shown.forward)
+	transport, err := p.newTransport(c, statusConnectTimeout, run.shown.forward)
 	if err != nil {
 		return err
 	}
@@ -238,7 +244,7 @@ func (p *program) statusReporter(c *cli.Context, plan *control.Plan, w io.Writer
 	if c.String("output") == "json" {
 		return report.StatusJSON(w, plan.Hosts, plan.Cluster)
 	}
-	o := report.Options{Color: shouldColor(p.stdout)}
+	o := report.Options{Color: shouldColor(p.stdout), Verbose: c.Bool("verbose")}
 	for _, role := range p.registry {
 		if role.Group == "" { // roles that run on every host are less informative, so show them last
 			o.Last = append(o.Last, role.Name)

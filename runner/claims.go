@@ -201,3 +201,8 @@ func (p Peer) Archive() *Archive {
 	}
 	return nil
 }
+
+// IsTCPOpenTo reports whether this is a TCP port that a host of the cluster may connect to.
+func (p Port) IsTCPOpenTo(host Peer) bool {
+	return p.Protocol == "" && (slices.Contains(p.Groups, "all") || slices.ContainsFunc(p.Groups, host.In))
+}

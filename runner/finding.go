@@ -40,11 +40,12 @@ type Finding struct {
 	Hinders Ability `json:"hinders,omitempty"`
 }
 
-// Link is a connection from the reporting host to a service of another host.
+// Link is a connection from the reporting host to another host.
 type Link struct {
 	To   string `json:"to"`
-	Role string `json:"role,omitempty"` // the role whose service has the port
-	Port int    `json:"port"`
+	Port int    `json:"port,omitempty"` // 0 stands for all ports
+	// IsBlocked is set if the host responds otherwise, so that a firewall is to blame.
+	IsBlocked bool `json:"blocked,omitempty"`
 }
 
 // Layer orders the parts of a cluster so that each depends only on those before it.
@@ -154,7 +155,7 @@ func AllFindings(s Status, err error) []Finding {
 	}
 	last.Text = err.Error()
 	if hint, ok := errors.AsType[*modules.HintError](err); ok {
-		last.Text += ": " + hint.Hint
+		last = last.Advise(last.Text, hint.Hint)
 	}
 	return append(all, last)
 }

@@ -39,7 +39,11 @@ type Member struct {
 type Etcd struct{ InQuorum bool }
 
 // Balancer lists the servers to which the reporting host's HAProxy sends clients.
-type Balancer struct{ Writes, Reads []string }
+type Balancer struct {
+	Writes, Reads []string
+	// Unreachable lists the members that would get no clients if they became the leader.
+	Unreachable []string
+}
 
 // VirtualIP says whether the reporting host has the virtual IP.
 type VirtualIP struct{ Held bool }

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -24,7 +25,8 @@ const settleTimeout = 2 * time.Minute
 // "replace" adds or re-adds one member at a time. "removable", "remove" and "leave" take a host out of the cluster.
 // "strike" kills the leader in a drill.
 func (r *Role) Actions() []runner.Action {
-	return append(append(service.Actions(r.serviceFor), r.recoveryActions()...), r.rereadAction(),
+	common := observe.WithStatus(service.Actions(r.serviceFor), r.observeQuorum)
+	return append(append(common, r.recoveryActions()...), r.rereadAction(),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},
 		runner.Action{Name: "replace", OneByOne: true, Due: r.replaceDue, Gate: r.gateQuorum, Settle: settleTimeout,
 			Do: r.replaceMember},

@@ -187,7 +187,7 @@ func (m *member) runGate(ctx context.Context, o *runner.Observer, pass func(*clu
 		return err
 	}
 	if err := pass(c); err != nil {
-		return runner.Refuse("etcd: %w; see `sudo journalctl -u etcd` there", err)
+		return runner.Refuse("etcd: %w", err)
 	}
 	return nil
 }

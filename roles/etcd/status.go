@@ -7,14 +7,26 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/reach"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // electionTime is how long members may take to agree on a leader again.
 const electionTime = 20 * time.Second
+
+// observeQuorum tells the diagnosis whether this member counts for the quorum.
+func (r *Role) observeQuorum(ctx context.Context, o *runner.Observer) (status runner.Status) {
+	etcd := newMember(r, o.View).localClient(o.Get)
+	etcd.Deadline = api.ShortDeadline
+	s, _ := etcd.Status(ctx) // a member that does not respond has no leader
+	record.Add(&status, observed.Etcd{InQuorum: s.Leader != 0})
+	return status
+}
 
 // findCauses returns why a running member does not work.
 func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy error) ([]runner.Finding, error) {
@@ -37,21 +49,25 @@ func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy e
 	}
 	findings = append(findings, reach.Probe(ctx, o, targets...)...)
 	if s.Leader == 0 {
-		findings = append(findings, m.explainNoLeader(o, others)...)
+		findings = append(findings, m.explainNoLeader(ctx, o, others)...)
 	}
 	return findings, silent
 }
 
 // explainNoLeader returns why this member has no leader: it is cut off from a quorum, or there is none.
-func (m *member) explainNoLeader(o *runner.Observer, others map[string]founding.Evidence) []runner.Finding {
+func (m *member) explainNoLeader(
+	ctx context.Context, o *runner.Observer, others map[string]founding.Evidence,
+) []runner.Finding {
 	var states, silent []string
 	for _, other := range m.otherMembers() {
 		e := others[other.Name]
 		if e.Condition == founding.Healthy {
-			return []runner.Finding{{Layer: runner.LayerEtcd, Settles: electionTime, Text: fmt.Sprintf("etcd on %s is not "+
-				"part of the quorum that the other members have: see `sudo journalctl -u etcd` there. If its data is an old "+
-				"copy (a disk restored from an image), stop etcd, move %s away and run site.yml, which re-adds the member",
-				m.me.Name, m.data)}}
+			f := runner.Finding{Layer: runner.LayerEtcd, Settles: electionTime}
+			return []runner.Finding{f.Advise(
+				fmt.Sprintf("etcd on %s is not part of the quorum that the other members have; %s", m.me.Name,
+					journal.Quote(ctx, o, unit, journal.Recently())),
+				fmt.Sprintf("if its data is an old copy (a disk restored from an image), stop etcd, move %s away and run "+
+					"site.yml, which re-adds the member", m.data))}
 		}
 		if states = append(states, other.Name+" "+e.String()); len(e.Listed) == 0 {
 			silent = append(silent, other.Name)
@@ -61,9 +77,15 @@ func (m *member) explainNoLeader(o *runner.Observer, others map[string]founding.
 		states = []string{"the inventory has no other member"}
 	}
 	lost := slices.DeleteFunc(slices.Clone(silent), func(name string) bool { return !slices.Contains(o.Failed, name) })
-	return []runner.Finding{{
+	f := runner.Finding{
 		Layer: runner.LayerEtcd, Broken: true, Certain: 2*len(lost) >= len(m.members), Settles: electionTime, Hosts: silent,
-		Text: fmt.Sprintf("etcd has no quorum (%s): start the missing hosts, then run site.yml; or, if they are lost for "+
-			"good, run `pgrun recover-quorum.yml -e consent=%s`", strings.Join(states, "; "), o.Cluster),
-	}}
+	}
+	advice := "start the missing members, then run site.yml"
+	// Hosts that the controller still reaches may have a quorum without this member.
+	if f.Certain {
+		f.Kind = runner.FaultCause
+		advice = fmt.Sprintf("start the missing hosts, then run site.yml; or, if they are lost for good, run "+
+			"`pgrun recover-quorum.yml -e consent=%s`", o.Cluster)
+	}
+	return []runner.Finding{f.Advise("etcd has no quorum ("+strings.Join(states, "; ")+")", advice)}
 }

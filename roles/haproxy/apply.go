@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -179,7 +180,8 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 
 // Actions returns the common service actions, plus actions for certificate reloads, failure drills and region changes.
 func (r *Role) Actions() []runner.Action {
-	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction(),
+	common := observe.WithStatus(service.Actions(r.serviceSpec), r.observeRoutes)
+	return append(common, service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction(),
 		quorum.WitnessAction(), runner.Action{Name: consult.Routes, Show: r.showRoutes})
 }
 

@@ -41,7 +41,8 @@ func (r *Role) findBlockedPorts(ctx context.Context, o *runner.Observer, unhealt
 	}
 	findings := reach.Probe(ctx, o, targets...)
 	for i := range findings {
-		findings[i].Broken = true
+		f := &findings[i]
+		f.Broken, f.Stops, f.Hosts = true, runner.Writes, append(f.Hosts, o.Host.Name) // other balancers may reach it
 	}
 	return findings, nil
 }

@@ -28,27 +28,35 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 	return facts, nil
 }
 
-// routedServers lists the servers of a proxy that are up. It lists the leader, as the fallback, only if no replica is
-// up.
+// routedServers describes the servers of a proxy that get clients.
 func routedServers(proxy string, lines []statsRow) string {
-	var up, standIn []string
+	switch servers, isFallback := listRouted(lines, proxy); {
+	case len(servers) == 0:
+		return "none"
+	case isFallback:
+		return strings.Join(servers, " ") + " (leads)"
+	default:
+		return strings.Join(servers, " ")
+	}
+}
+
+// listRouted returns the servers of a proxy that are up. It returns the leader, as the fallback, only if no replica is.
+func listRouted(lines []statsRow, proxy string) (servers []string, isFallback bool) {
+	var standIn []string
 	for _, l := range lines {
 		server, as, _ := strings.Cut(l.server, ":")
 		switch {
 		case l.proxy != proxy || !l.isUp() || server == "FRONTEND" || server == "BACKEND":
 		case as == "leader":
 			standIn = append(standIn, server)
-		case !slices.Contains(up, server):
-			up = append(up, server)
+		case !slices.Contains(servers, server):
+			servers = append(servers, server)
 		}
 	}
-	switch {
-	case len(up) > 0:
-		return strings.Join(up, " ")
-	case len(standIn) > 0:
-		return strings.Join(standIn, " ") + " (leads)"
+	if len(servers) == 0 {
+		return standIn, true
 	}
-	return "none"
+	return servers, false
 }
 
 // strikeAction kills a balancer for `pgrun drill --kill balancer`: the one with the virtual IP, or else the first.

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/roles/virtual"
@@ -64,7 +65,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	)
 }
 
-func (r *Role) serviceSpec(*runner.View) service.Service {
+func (r *Role) serviceSpec(v *runner.View) service.Service {
 	return service.Service{
 		Title: "keepalived", Packages: aptPackages(),
 		Unit:    modules.Service{Name: virtual.Keepalived().Unit, Reload: []string{virtual.Keepalived().Config}},
@@ -72,7 +73,7 @@ func (r *Role) serviceSpec(*runner.View) service.Service {
 		Shield:  unitHardening,
 		Restart: virtual.Restart,
 		Facts:   virtual.Facts,
-		Fault:   runner.Finding{Layer: runner.LayerClients, Settles: 15 * time.Second},
+		Fault:   virtual.Fault(v),
 		Well:    checkHealthy,
 		Rank:    virtual.Rank,
 		Outage:  time.Second, // clients reconnect at once
@@ -82,7 +83,7 @@ func (r *Role) serviceSpec(*runner.View) service.Service {
 // Actions returns the common service actions, and the checks that run before and after the role is applied to all
 // balancers.
 func (r *Role) Actions() []runner.Action {
-	actions := append(service.Actions(r.serviceSpec),
+	actions := append(observe.WithStatus(service.Actions(r.serviceSpec), virtual.Observe),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkAddresses},
 		runner.Action{Name: "verify", Do: virtual.Verify},
 	)

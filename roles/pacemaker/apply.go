@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/roles/virtual"
@@ -68,14 +69,14 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 }
 
 // serviceSpec describes corosync. Restarting it also restarts pacemaker, which depends on it.
-func (r *Role) serviceSpec(*runner.View) service.Service {
+func (r *Role) serviceSpec(v *runner.View) service.Service {
 	return service.Service{
 		Title: "Pacemaker", PackagesOn: r.aptPackages,
 		Unit:    modules.Service{Name: corosync, Reload: []string{configPath, keyPath}, Restart: []string{"/var/lib/dpkg/info/corosync.md5sums"}},
 		DropIn:  dropInText,
 		Restart: virtual.Restart,
 		Facts:   statusFacts,
-		Fault:   runner.Finding{Layer: runner.LayerClients, Settles: 15 * time.Second},
+		Fault:   virtual.Fault(v),
 		Well:    checkHealthy,
 		Rank:    virtual.Rank,
 		Outage:  5 * time.Second, // clients reconnect once another balancer holds the addresses
@@ -84,7 +85,7 @@ func (r *Role) serviceSpec(*runner.View) service.Service {
 
 // Actions returns the common service actions, and those that need all balancers.
 func (r *Role) Actions() []runner.Action {
-	return append(service.Actions(r.serviceSpec),
+	return append(observe.WithStatus(service.Actions(r.serviceSpec), virtual.Observe),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkAddresses},
 		runner.Action{Name: "verify", Do: r.loadResources},
 	)

@@ -9,8 +9,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/reach"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -28,7 +30,7 @@ func ownFault(kind runner.FaultKind) runner.Finding {
 // explainSilence returns why this host's Patroni is down or does not respond.
 func (r *Role) explainSilence(ctx context.Context, o *runner.Observer) []runner.Finding {
 	logged := formatCauses(member.Logs(o.View).WhySilent(ctx, o))
-	return append(r.findForeignData(ctx, o), ownFault(runner.FaultCause).Each(logged)...)
+	return slices.Concat(findUnmanagedPrimary(ctx, o), r.findForeignData(ctx, o), ownFault(runner.FaultCause).Each(logged))
 }
 
 func (r *Role) findForeignData(ctx context.Context, o *runner.Observer) []runner.Finding {
@@ -85,7 +87,8 @@ func findBlockedEndpoints(ctx context.Context, o *runner.Observer) []runner.Find
 	}
 	findings := reach.Probe(ctx, o, targets...)
 	for i := range findings { // no wait of this role depends on a balancer
-		findings[i].Layer, findings[i].Broken, findings[i].Certain = runner.LayerClients, true, false
+		f := &findings[i]
+		f.Layer, f.Broken, f.Certain, f.Hinders = runner.LayerClients, true, false, runner.Writes
 	}
 	return findings
 }
@@ -121,8 +124,13 @@ func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, sna
 	if len(findings) > 0 || cluster.Leader() == "" {
 		return findings
 	}
-	return []runner.Finding{{Text: o.Host.Name + " has logged no persistent failure: wait, or see " +
-		"`sudo journalctl -u patroni` and the server's log there"}}
+	f := runner.Finding{Layer: runner.LayerReplication, Hosts: []string{o.Host.Name, cluster.Leader()}}
+	what := fmt.Sprintf("PostgreSQL of %s is %s", o.Host.Name, node.State)
+	if node.Up() {
+		what += " and does not stream"
+	}
+	return []runner.Finding{f.Advise(what+"; "+journal.Quote(ctx, o, conf.Unit, journal.Recently()),
+		"there is no persistent failure: wait; if this lasts, "+journal.NoCure(o.Host.Name, conf.Unit))}
 }
 
 var (
@@ -187,15 +195,16 @@ func explainNoStream(ctx context.Context, o *runner.Observer, leader string) []r
 		return f.Each(formatCauses(cause))
 	}
 	f.Hosts = []string{o.Host.Name, leader}
-	text := "PostgreSQL of " + o.Host.Name + " recently logged: " + strings.Join(logged, "; ") + ": "
+	text := "PostgreSQL of " + o.Host.Name + " recently logged: " + strings.Join(logged, "; ")
+	var advice string
 	text = strings.ReplaceAll(text, "\n", " ")
 	switch {
 	case rejectedLogin.MatchString(text):
-		text += "run site.yml, which sets the replication role, its password and pg_hba.conf on all members"
+		advice = "run site.yml, which sets the replication role, its password and pg_hba.conf on all members"
 	case damagedData.MatchString(text):
-		text += "if this persists, " + reinitAdvice(o.Host.Name)
+		advice = "if this persists, " + reinitAdvice(o.Host.Name)
 	default:
-		text, f.Kind = text+"if this persists, fix the cause", runner.FaultSymptom
+		f.Kind, advice = runner.FaultSymptom, "if this persists, "+journal.NoCure(o.Host.Name, conf.Unit)
 	}
-	return []runner.Finding{f.With(text)}
+	return []runner.Finding{f.Advise(text, advice)}
 }

@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -72,7 +74,10 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
 		status.AddFindings(r.explainSilence(ctx, o)...)
-		return ownFault(runner.FaultDown).Wrap(fmt.Errorf("%w: see `sudo journalctl -u patroni` there", err))
+		status.AddFindings(ownFault(runner.FaultDown).Advise(
+			fmt.Sprintf("Patroni runs, but does not respond (%v); %s", err, journal.Quote(ctx, o, conf.Unit, journal.Recently())),
+			"if this lasts, run `sudo systemctl restart patroni` on "+o.Host.Name))
+		return nil
 	}
 	if runs, wanted := node.ServerVersion/10000, member.Major(o.View); runs != 0 && runs < wanted {
 		status.Add("PostgreSQL", rest.VersionText(node.ServerVersion))
@@ -108,19 +113,18 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
 	status.Notes = preferredSiteNotes(o.View, snapshot.Clusters[o.Host.Name])
-	status.AddFindings(gate.Findings(snapshot)...)
+	record.Add(status, r.observeCluster(ctx, o, node, gate, snapshot))
 	status.AddFindings(r.findClusterCauses(ctx, o, node, snapshot)...)
 	status.Faults = append(status.Faults, health.Versions(snapshot)...)
-	excused, err := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), status)
-	if err != nil {
-		return err
-	}
+	excused, unknownDelay := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), status)
 	if !excused {
 		status.AddFindings(explainFailure(ctx, o, node, snapshot)...)
 	}
+	// Of equal findings the first is shown, and this member's own have the evidence.
+	status.AddFindings(slices.Concat(explainLeadership(ctx, o, node, snapshot), gate.Findings(snapshot))...)
 	status.Faults = append(status.Faults, ofFiles...)
 	status.AddFindings(ofServer...)
-	return errors.Join(unanswered, region.Status(ctx, o, node, status))
+	return errors.Join(unanswered, unknownDelay, region.Status(ctx, o, node, status))
 }
 
 // restoreFaults returns a fault if a restore is unfinished. It ignores an unreachable etcd, which the status of the

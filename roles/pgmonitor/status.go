@@ -132,7 +132,7 @@ func (r *Role) getAPI(ctx context.Context, reader modules.Reader, path string, i
 		return fmt.Errorf("cannot query Prometheus: %w", err)
 	}
 	if answer.Status == 503 {
-		return errors.New("cannot query Prometheus, which is not ready yet: see `sudo journalctl -u prometheus` there")
+		return errors.New("cannot query Prometheus, which is not ready yet: wait until it has replayed its WAL")
 	}
 	if answer.Status != 200 {
 		return fmt.Errorf("status %d from Prometheus for %s", answer.Status, path)

@@ -11,8 +11,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"
@@ -90,6 +93,22 @@ func Facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
 		return []runner.Fact{{Name: "holds", Value: "-"}}, err
 	}
 	return []runner.Fact{{Name: "holds", Value: published.String()}}, nil
+}
+
+// Observe tells the diagnosis whether clients arrive at this balancer.
+func Observe(ctx context.Context, o *runner.Observer) (status runner.Status) {
+	published, _ := Of(o.Host)
+	holds, _ := published.Holds(ctx, o) // Facts reports the error
+	record.Add(&status, observed.VirtualIP{Held: holds})
+	return status
+}
+
+// Fault classifies a virtual IP that leads to no balancer. Each gives it up while it has no server for writes.
+func Fault(v *runner.View) runner.Finding {
+	return runner.Finding{
+		Layer: runner.LayerClients, Settles: 15 * time.Second,
+		Hosts: runner.Names(slices.Concat(v.Group("balancers"), v.Group("postgres"))),
+	}
 }
 
 // Address is a virtual IP as written in a section.

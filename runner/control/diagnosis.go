@@ -1,10 +1,10 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
@@ -42,7 +42,7 @@ func (r *run) diagnoseClusters(ctx context.Context) {
 			r.concludeDiagnosis(ended, faults)
 			return
 		}
-		what, _, _ := strings.Cut(passing.Why, ": ") // its advice is premature
+		what := cmp.Or(passing.Finding.What, passing.Why) // its advice is premature
 		r.emitEvent(runner.Event{
 			Event: runner.EventStart, Host: passing.Host, Step: runner.StepDiagnosis, Why: "waiting: " + what,
 			MS: time.Since(began).Milliseconds(),
@@ -141,7 +141,7 @@ func (r *run) concludeDiagnosis(ended diagnosis.Run, byCluster map[string][]runn
 		if broken {
 			r.kinds[runner.KindRefused] = true
 		}
-		for _, e := range faults {
+		for _, e := range diagnosis.Flatten(diagnosis.Fold(faults, ended.Hosts)) {
 			e.Play, e.Step, e.Cluster, e.Finding = "", runner.StepDiagnosis, cluster, runner.Finding{}
 			if !broken && !ended.Failed {
 				e.Event, e.State = runner.EventWarning, ""

@@ -260,9 +260,7 @@ func (r *run) withClusterState(host string, request wire.Request) wire.Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	request.Parked, request.Quiet = r.parked[r.plan.Cluster(host)], r.quiet
-	if !r.options.Shows { // a status judges by what the services report
-		request.Failed = r.listFailed(r.plan.Cluster(host))
-	}
+	request.Failed = r.listFailed(r.plan.Cluster(host))
 	if partner := r.plan.fleet.partners[r.plan.Cluster(host)]; partner != "" {
 		request.Partner = r.sides[partner]
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
 )
@@ -11,6 +13,7 @@ import (
 // collectStatus queries all hosts in parallel, with a single request for each host's whole status. A slow host
 // therefore does not delay the others, and a distant host costs only one round trip.
 func (r *run) collectStatus(ctx context.Context) {
+	r.reportLayouts()
 	r.querySides(ctx)
 	r.reportSplitBrain()
 	readers := r.stateReaders()
@@ -28,6 +31,23 @@ func (r *run) collectStatus(ctx context.Context) {
 		_, _ = r.dispatch(ctx, l, r.plan.Plays[0].Play, request) // the error is already reported
 	})
 	r.compareVersions()
+}
+
+// reportLayouts reports what the inventory promises for each cluster, whichever of its hosts the run includes.
+func (r *run) reportLayouts() {
+	for _, hosts := range r.byCluster(r.plan.Hosts) {
+		groups := r.plan.fleet.clusters[r.plan.Cluster(hosts[0])]
+		layout := observed.Layout{
+			Members: runner.Names(groups["postgres"]), Etcd: runner.Names(groups["etcd"]),
+			Balancers: runner.Names(groups["balancers"]),
+		}
+		for _, p := range groups[""] {
+			isShared := func(endpoint runner.Door) bool { return endpoint.Shared }
+			layout.HasVirtualIP = layout.HasVirtualIP || slices.ContainsFunc(p.Doors(runner.DoorWrites), isShared)
+			layout.HasBackups = layout.HasBackups || p.Archive() != nil
+		}
+		r.emitEvent(record.Event(hosts[0], layout))
+	}
 }
 
 // sameVersionRoles returns the roles whose hosts must all have the same version.

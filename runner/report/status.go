@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/runner/internal/diagnosis"
 )
 
-// Status returns a reporter for a read-only run. On Close it prints each cluster's health and faults, then a table for
-// each role. clusterOf returns a host's cluster, and hosts sets the order of the rows. columns returns the terminal
-// width; it is nil without a terminal.
+// Status returns a reporter for a read-only run. On Close it prints each cluster's health, impact and faults, then a
+// table for each role. clusterOf returns a host's cluster, and hosts sets the order of the rows. columns returns the
+// terminal width; it is nil without a terminal.
 func Status(w io.Writer, o Options, columns func() int, hosts []string, clusterOf func(host string) string) Reporter {
 	o.columns = columns
 	s := newStatusView(w, o, hosts, clusterOf)
@@ -36,6 +36,7 @@ type statusView struct {
 	facts     []runner.Event
 	faults    []runner.Event
 	notes     []runner.Event
+	records   []runner.Event
 	format    func(cluster string) string
 	separator string // printed between two clusters
 }
@@ -50,6 +51,8 @@ func (s *statusView) Event(e runner.Event) {
 	switch {
 	case Faulty(e):
 		s.faults = append(s.faults, e)
+	case e.Event == runner.EventRecord:
+		s.records = append(s.records, e)
 	case e.Event == runner.EventStatus:
 		s.facts = append(s.facts, e)
 	case e.Event == runner.EventNote && e.Step != "": // a note from a role's status, not from the run
@@ -96,10 +99,14 @@ func (s *statusView) faultyState(cluster string) string {
 func (s *statusView) formatCluster(name string) string {
 	in := func(e runner.Event) bool { return s.clusterFor(e) == name }
 	text := s.view.colorize(bold, cleanLine(name)) + ": "
-	if faults := s.formatFaults(in); faults != "" {
-		text += s.view.colorize(red, s.faultyState(name)) + "\n" + faults
+	if faults, impact := s.diagnose(name); len(faults) > 0 {
+		text += s.view.colorize(red, s.faultyState(name)) + "\n"
+		if lines := s.formatImpact(impact, false); lines != "" {
+			text += lines + "\n"
+		}
+		text += s.formatFaults(faults)
 	} else {
-		text += s.view.colorize(green, "healthy") + "\n"
+		text += s.view.colorize(green, "healthy") + "\n" + s.formatImpact(impact, true)
 	}
 	var roles []string
 	for _, fact := range s.inOrder(s.facts) {
@@ -155,27 +162,6 @@ func (s *statusView) formatTable(role string, in func(runner.Event) bool) string
 	return out.String()
 }
 
-// faultsOf returns each distinct fault with all hosts that report it. Causes come before their effects.
-func (s *statusView) faultsOf(in func(runner.Event) bool) []remark {
-	var list []remark
-	known := map[string]int{}
-	for _, e := range diagnosis.Order(s.faults, s.hosts) {
-		if !in(e) {
-			continue
-		}
-		text := faultText(e)
-		i, ok := known[text]
-		if !ok {
-			i, list = len(list), append(list, remark{text: text})
-			known[text] = i
-		}
-		if !slices.Contains(list[i].hosts, e.Host) {
-			list[i].hosts = append(list[i].hosts, e.Host)
-		}
-	}
-	return list
-}
-
 // inOrder sorts events by host, because hosts reply in any order.
 func (s *statusView) inOrder(events []runner.Event) []runner.Event {
 	places := map[string]int{}
@@ -184,18 +170,6 @@ func (s *statusView) inOrder(events []runner.Event) []runner.Event {
 	}
 	byHost := func(a, b runner.Event) int { return cmp.Compare(places[a.Host], places[b.Host]) }
 	return slices.SortedStableFunc(slices.Values(events), byHost)
-}
-
-func (s *statusView) formatFaults(in func(runner.Event) bool) string {
-	list := s.faultsOf(in)
-	var out string
-	for _, f := range list {
-		s.view.widenHostColumn(formatHosts(f.hosts))
-	}
-	for _, f := range list {
-		out += s.view.remarkLine(red, formatHosts(f.hosts), f.text, s.view.indent)
-	}
-	return out
 }
 
 // notesOf returns the distinct notes about a cluster, from any host.
@@ -227,12 +201,13 @@ func (s *statusView) formatNotes(cluster string) string {
 func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string) Reporter {
 	s := newStatusView(w, Options{}, hosts, clusterOf)
 	s.format = func(cluster string) string {
-		events := slices.Concat(diagnosis.Order(s.faults, s.hosts), s.inOrder(s.facts), s.notesOf(cluster))
+		faults, impact := s.diagnose(cluster)
+		events := slices.Concat(diagnosis.Flatten(faults), s.inOrder(s.facts), s.notesOf(cluster))
 		events = slices.DeleteFunc(events, func(e runner.Event) bool { return s.clusterFor(e) != cluster })
 		healthy := !slices.ContainsFunc(events, Faulty)
 		var text strings.Builder
 		out := JSON(&text) // writing to a strings.Builder cannot fail
-		head := runner.Event{Event: runner.EventCluster, OK: &healthy}
+		head := runner.Event{Event: runner.EventCluster, OK: &healthy, Impact: impact}
 		if s.faultyState(cluster) == stateStopped {
 			head.Why = stateStopped
 		}
@@ -245,25 +220,25 @@ func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string)
 	return s
 }
 
-// faultText returns the role, what is wrong, and what to do.
-func faultText(e runner.Event) string {
-	if prefix := e.Role + ": "; e.Role != "" && !strings.HasPrefix(e.Why, prefix) { // a refusal already has the prefix
-		return prefix + e.Why
-	}
-	return e.Why
-}
-
-// StatusLines is like Status, for logs. It writes a timestamped line for each healthy cluster and for each fault.
+// StatusLines is like Status, for logs. It writes a timestamped line for each healthy cluster. For any other it writes
+// one for each cause, and for each part of the impact that is not "yes".
 func StatusLines(w io.Writer, o Options, hosts []string, clusterOf func(host string) string) Reporter {
 	s := newStatusView(w, o, hosts, clusterOf)
 	s.format = func(cluster string) string {
 		prefix := s.view.Now().Format(time.TimeOnly) + "  " + cleanLine(cluster) + ": "
 		var text strings.Builder
-		for _, f := range s.faultsOf(func(e runner.Event) bool { return s.clusterFor(e) == cluster }) {
-			fmt.Fprintf(&text, "%s%s: %s: %s\n", prefix, s.faultyState(cluster), formatHosts(f.hosts), cleanLine(f.text))
-		}
-		if text.Len() == 0 {
+		faults, impact := s.diagnose(cluster)
+		if len(faults) == 0 {
 			return prefix + "healthy\n"
+		}
+		prefix += s.faultyState(cluster) + ": "
+		for _, f := range faults {
+			fmt.Fprintf(&text, "%s%s: %s\n", prefix, formatHosts(f.Hosts()), cleanLine(faultText(f.Cause)))
+		}
+		for _, line := range listImpact(impact) {
+			if line.State != runner.VerdictYes {
+				fmt.Fprintf(&text, "%s%s: %s: %s\n", prefix, line.label, line.State, cleanLine(line.Why))
+			}
 		}
 		return text.String()
 	}
@@ -274,8 +249,11 @@ func StatusLines(w io.Writer, o Options, hosts []string, clusterOf func(host str
 type ClusterStatus struct {
 	Name  string
 	State string // healthy, unhealthy or stopped
-	// Faults has each cause before its effects. Several hosts may report the same fault.
+	// Faults has each cause before its effects, which have Effect set. So do other hosts' reports of the same fault.
 	Faults, Facts, Notes []runner.Event
+	Impact               runner.Impact
+	// Records are the events of kind runner.EventRecord.
+	Records []runner.Event
 }
 
 // StatusData is like Status, but on Close it passes each cluster to a function instead of printing it.
@@ -283,9 +261,11 @@ func StatusData(hosts []string, clusterOf func(host string) string, use func(Clu
 	s := newStatusView(io.Discard, Options{}, hosts, clusterOf)
 	s.format = func(cluster string) string {
 		isOther := func(e runner.Event) bool { return s.clusterFor(e) != cluster }
+		faults, impact := s.diagnose(cluster)
 		status := ClusterStatus{
-			Name: cluster, State: "healthy", Faults: slices.DeleteFunc(diagnosis.Order(s.faults, s.hosts), isOther),
-			Facts: s.inOrder(slices.DeleteFunc(slices.Clone(s.facts), isOther)), Notes: s.notesOf(cluster),
+			Name: cluster, State: "healthy", Faults: diagnosis.Flatten(faults), Impact: impact,
+			Records: s.inOrder(slices.DeleteFunc(slices.Clone(s.records), isOther)),
+			Facts:   s.inOrder(slices.DeleteFunc(slices.Clone(s.facts), isOther)), Notes: s.notesOf(cluster),
 		}
 		for i, e := range status.Faults {
 			status.Faults[i].Why = faultText(e)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -135,5 +137,72 @@ func TestNotesAreShownOnceAndAreNotFaults(t *testing.T) {
 `
 	if got := lines.String(); got != want {
 		t.Errorf("JSON: %s", got)
+	}
+}
+
+// reportDeadReplica passes the status of a cluster whose replica db2 is down.
+func reportDeadReplica(t *testing.T, r Reporter) {
+	t.Helper()
+	silent := runner.Finding{Layer: runner.LayerReplication, Broken: true, Hosts: []string{"db2"}, What: "db2 is silent"}
+	link := runner.Finding{Layer: runner.LayerNetwork, Kind: runner.FaultNoConnection, Link: runner.Link{To: "db2"}}
+	for _, e := range []runner.Event{
+		record.Event("db1", observed.Layout{Members: []string{"db1", "db2"}}),
+		record.Event("db1", observed.Cluster{
+			Leader: "db1", ReadsEtcd: true, Members: []observed.Member{{Name: "db1", Up: true, Primary: true}},
+		}),
+		{Event: runner.EventHost, Host: "db2", Failure: &runner.Failure{Error: "timeout"}},
+		{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Why: "no ports", Finding: link},
+		{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Role: "patroni", Why: "advice", Finding: silent},
+	} {
+		r.Event(e)
+	}
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestStatusShowsTheImpactAndFoldsEffects(t *testing.T) {
+	hosts, cluster := []string{"db1", "db2"}, func(string) string { return "orders" }
+	var short, verbose, lines bytes.Buffer
+	reportDeadReplica(t, Status(&short, Options{}, nil, hosts, cluster))
+	reportDeadReplica(t, Status(&verbose, Options{Verbose: true}, nil, hosts, cluster))
+	reportDeadReplica(t, StatusJSON(&lines, hosts, cluster))
+	const head = `orders: unhealthy
+  can write      yes: on db1
+  can read       yes: on db1
+  can fail over  no: no replica can take over
+  can restore    no: the inventory has no backups
+
+  db2  db2 is down: neither SSH (timeout) nor db1 can reach it. Start that host, or repair its network; or, if it is ` +
+		"lost for good, run `pgrun remove-node.yml -e host=db2`\n"
+	if want := head + "       (1 effect; -v shows it)\n"; short.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", &short, want)
+	}
+	if want := head + "       effect on db1: patroni: db2 is silent\n"; verbose.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", &verbose, want)
+	}
+	got := strings.Split(strings.TrimSpace(lines.String()), "\n")
+	if len(got) != 3 || !strings.Contains(got[0], `"impact":{"writes":{"state":"yes","why":"on db1"}`) ||
+		strings.Contains(got[1], `"effect"`) || !strings.Contains(got[2], `"effect":true`) {
+		t.Errorf("got\n%s", &lines)
+	}
+}
+
+func TestARunFoldsEffectsToo(t *testing.T) {
+	for _, verbose := range []bool{false, true} {
+		var out bytes.Buffer
+		r := Plain(&out, Options{Verbose: verbose})
+		for _, e := range []runner.Event{
+			{Host: "db1", Why: "the cause"}, {Host: "db2", Why: "the cause", Effect: true},
+			{Host: "db3", Why: "a consequence", Effect: true},
+		} {
+			e.Event, e.Step = runner.EventWarning, runner.StepDiagnosis
+			r.Event(e)
+		}
+		r.Event(runner.Event{Event: runner.EventRecap})
+		if text := out.String(); !strings.Contains(text, "db1 db2  the cause") ||
+			strings.Contains(text, "a consequence") != verbose || strings.Contains(text, "(1 effect;") == verbose {
+			t.Errorf("verbose %v: got\n%s", verbose, text)
+		}
 	}
 }

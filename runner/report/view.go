@@ -44,6 +44,9 @@ type view struct {
 	plans    remarks
 	faults   remarks // the diagnosis of a run that has failed
 	dues     remarks // postponed restarts
+
+	lastCause runner.Event // of the diagnosis
+	folded    int          // effects that are not shown
 }
 
 func newView(o Options) *view {
@@ -58,6 +61,10 @@ func newView(o Options) *view {
 func (v *view) handleEvent(e runner.Event) string {
 	v.alignFor(e)
 	v.live.update(e, v.Now())
+	if e.Step == runner.StepDiagnosis && e.Event != runner.EventStart && v.isFolded(e) {
+		v.folded++
+		return ""
+	}
 	switch e.Event {
 	case runner.EventPlay:
 		end := v.flushLines() + v.endPlay()
@@ -87,7 +94,7 @@ func (v *view) handleEvent(e runner.Event) string {
 		v.dues.add(e)
 	case runner.EventRecap:
 		return v.flushLines() + v.endPlay() + v.reportSection() + v.planSection() + v.dueSection() + v.warningsSection() +
-			v.formatSection(red, "DIAGNOSIS: causes come first", v.faults, faultText) + v.formatRecap(e)
+			v.formatSection(red, "DIAGNOSIS: causes come first", v.faults, faultText) + v.formatFolded() + v.formatRecap(e)
 	}
 	return ""
 }

@@ -78,7 +78,7 @@ func (d *Dialer) dialTransport(ctx context.Context, t *openssh.Target, through *
 	if t.Command != "" {
 		return dialProxy(t)
 	}
-	limit := cmp.Or(t.ConnectTimeout, d.limits.dial)
+	limit := cmp.Or(t.ConnectTimeout, d.options.ConnectTimeout, d.limits.dial)
 	dialCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var raw net.Conn

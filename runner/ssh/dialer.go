@@ -133,6 +133,10 @@ type Options struct {
 	KnownHostsFiles   []string // nil: as set in ~/.ssh/config, or ~/.ssh/known_hosts and /etc/ssh/ssh_known_hosts
 	Forks             int      // how many hosts are dialled, or receive the binary, at once; 0: no limit
 
+	// ConnectTimeout is how long a host may take to accept the TCP connection, unless it has a ConnectTimeout of its own.
+	// 0 means 10 s.
+	ConnectTimeout time.Duration
+
 	// BecomePassword is the sudo password for hosts without ansible_become_password.
 	BecomePassword config.Secret
 

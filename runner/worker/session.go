@@ -42,10 +42,11 @@ type session struct {
 	partner runner.Side
 
 	parked     wire.Parked
-	failed     []string // failed hosts, from the last request
-	worked     bool     // the controller has asked for work
-	unfinished bool     // work on this host was left unfinished
-	refused    bool     // work was refused here
+	failed     []string      // failed hosts, from the last request
+	silent     []runner.Peer // during a status: those of them that this host cannot reach either
+	worked     bool          // the controller has asked for work
+	unfinished bool          // work on this host was left unfinished
+	refused    bool          // work was refused here
 }
 
 func newSession(w Worker, box *outbox) *session {
@@ -211,7 +212,7 @@ func (s *session) prepareTarget(name, action string) (runner.Role, *runner.Targe
 
 func (s *session) newObserver(name string) *runner.Observer {
 	return &runner.Observer{
-		View: s.roleView(name), Reader: s.engine.Reader(), Facts: s.facts, Given: s.setup.Given,
+		View: s.roleView(name), Reader: s.reader(), Facts: s.facts, Given: s.setup.Given,
 		LeftOut: slices.Concat(s.setup.LeftOut, s.failed), Failed: s.failed, Tagged: s.setup.Tagged, Local: s.setup.Wait,
 		WithoutOwner: s.setup.WithoutOwner, Completes: s.setup.Completes, NoRestart: s.setup.NoRestart,
 		Unattended: s.setup.Unattended, Operator: s.setup.User, PartnerSide: s.partner, LeftMeanwhile: s.leftMeanwhile,

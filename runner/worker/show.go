@@ -15,7 +15,7 @@ func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Fail
 	w := s.worker
 	w.Facts = func() runner.Facts { return s.facts }
 	fresh := newSession(w, s.box)
-	fresh.partner = s.partner
+	fresh.partner, fresh.failed = s.partner, r.Failed
 	fresh.peers = slices.DeleteFunc(slices.Clone(s.peers), func(p runner.Peer) bool {
 		return slices.Contains(r.Inspect.LeftOut, p.Name)
 	})
@@ -36,7 +36,12 @@ func (s *session) reportStatuses(ctx context.Context, r wire.Request) *runner.Fa
 		return nil
 	}
 	s.statusChecks = map[actionName]*statusCheck{}
-	defer func() { s.statusChecks = nil }()
+	defer func() { s.statusChecks, s.silent = nil, nil }()
+	if s.setup.Shows { // a status judges by what the services report, so a failed login alone does not count
+		s.silent = s.findSilentPeers(ctx)
+		s.failed = runner.Names(s.silent)
+		s.reportSilentPeers(r.Show)
+	}
 	var j *runner.Journal
 	if !s.findPeer(s.setup.Host).Guest() { // each host reads the procedure state itself, so that none waits for another
 		j = s.readProcedureState(ctx, false)

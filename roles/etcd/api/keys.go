@@ -183,3 +183,10 @@ func (c Client) KeepAlive(ctx context.Context, id Lease) (time.Duration, error) 
 func (c Client) Revoke(ctx context.Context, id Lease) error {
 	return c.callAPI(ctx, "/v3/lease/revoke", lease{ID: id}, &struct{}{})
 }
+
+// TimeToLive returns how long a lease lasts unless it is renewed, or 0 if it has expired.
+func (c Client) TimeToLive(ctx context.Context, id Lease) (time.Duration, error) {
+	var answer lease
+	err := c.callAPI(ctx, "/v3/lease/timetolive", lease{ID: id}, &answer)
+	return time.Duration(max(answer.TTL, 0)) * time.Second, err
+}

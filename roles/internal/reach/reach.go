@@ -33,17 +33,13 @@ func PortsOf(v *runner.View, role string, listens bool, peers ...runner.Peer) []
 	for _, p := range peers {
 		for _, c := range p.Claims {
 			for _, port := range c.Ports {
-				if c.Role == role && c.Guest == "" && p.Name != v.Host.Name && isOpenTo(port, v.Host) {
+				if c.Role == role && c.Guest == "" && p.Name != v.Host.Name && port.IsTCPOpenTo(v.Host) {
 					targets = append(targets, Target{Peer: p, Port: port, Listens: listens})
 				}
 			}
 		}
 	}
 	return targets
-}
-
-func isOpenTo(port runner.Port, host runner.Peer) bool {
-	return port.Protocol == "" && (slices.Contains(port.Groups, "all") || slices.ContainsFunc(port.Groups, host.In))
 }
 
 // Probe returns a finding for each target that accepts no connection.
@@ -63,26 +59,31 @@ func (t Target) probe(ctx context.Context, o *runner.Observer) runner.Finding {
 	if !refused && !modules.HostGone(err) {
 		return runner.Finding{}
 	}
-	f := runner.Finding{Layer: runner.LayerNetwork, Kind: runner.FaultNoConnection, Hosts: []string{t.Peer.Name}}
+	f := runner.Finding{
+		Layer: runner.LayerNetwork, Kind: runner.FaultNoConnection, Hosts: []string{t.Peer.Name},
+		Link: runner.Link{To: t.Peer.Name, Port: t.Port.Number},
+	}
 	var why string
 	switch {
 	case t.Listens || !refused && t.isHostUp(ctx, o):
-		why, f.Certain = "the host is up, so a firewall blocks the port: open the port", true
+		why, f.Certain, f.Link.IsBlocked = "the host is up, so a firewall blocks the port: open the port", true, true
 	case refused:
 		why, f.Settles = "the connection is refused: if the service runs, open the port", 15*time.Second
+		f.Link.IsBlocked = true
 	default:
-		return f.With(fmt.Sprintf("%s does not respond on port %d (%s): start that host; if it is up, check the network "+
-			"and its firewall", t.Peer.Name, t.Port.Number, t.Port.What))
+		return f.Advise(fmt.Sprintf("%s does not respond on port %d (%s)", t.Peer.Name, t.Port.Number, t.Port.What),
+			"start that host; if it is up, check the network and its firewall")
 	}
-	return f.With(fmt.Sprintf("%s cannot connect to port %d of %s (%s); %s in the firewalls of both hosts and between "+
-		"them, then run site.yml; see `sudo nft list ruleset` on %[3]s",
-		o.Host.Name, t.Port.Number, t.Peer.Name, t.Port.What, why))
+	f.What = fmt.Sprintf("%s cannot connect to port %d of %s (%s)", o.Host.Name, t.Port.Number, t.Peer.Name, t.Port.What)
+	f.Text = fmt.Sprintf("%s; %s in the firewalls of both hosts and between them, then run site.yml; see "+
+		"`sudo nft list ruleset` on %s", f.What, why, t.Peer.Name)
+	return f
 }
 
 // isHostUp reports whether the target's host responds on the port of another service.
 func (t Target) isHostUp(ctx context.Context, o *runner.Observer) bool {
 	for _, port := range t.Peer.Ports() {
-		if port.Unit != t.Port.Unit && port.Number != t.Port.Number && isOpenTo(port, o.Host) {
+		if port.Unit != t.Port.Unit && port.Number != t.Port.Number && port.IsTCPOpenTo(o.Host) {
 			return connectTo(ctx, o, t.Peer, port) == nil
 		}
 	}

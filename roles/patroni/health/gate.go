@@ -58,7 +58,11 @@ func (g Gate) Findings(snapshot rest.Snapshot) []runner.Finding {
 	}
 	leader, refused := g.Leader(snapshot)
 	if refused != "" {
-		return append(paused, breachOn(runner.LayerReplication, g.Members...).With(refused))
+		f := breachOn(runner.LayerReplication, g.Members...).With(refused)
+		if f.Stops = runner.Writes; hasRunningLeader(snapshot) {
+			f.Stops = 0
+		}
+		return append(paused, f)
 	}
 	cluster := snapshot.Clusters[leader]
 	findings := paused
@@ -74,6 +78,22 @@ func (g Gate) Findings(snapshot rest.Snapshot) []runner.Finding {
 		findings = append(findings, g.memberFindings(name, cluster, snapshot)...)
 	}
 	return append(findings, g.synchronousFindings(cluster, snapshot)...)
+}
+
+func hasRunningLeader(snapshot rest.Snapshot) bool {
+	for name, n := range snapshot.Nodes {
+		if n.HoldsLock() && n.Up() && snapshot.Clusters[name].Leader() == name {
+			return true
+		}
+	}
+	return false
+}
+
+// IsCandidate reports whether a replica is fit to be promoted if the leader were lost now.
+func (g Gate) IsCandidate(m rest.Member, cluster rest.Cluster, snapshot rest.Snapshot) bool {
+	leader, _ := cluster.Member(cluster.Leader())
+	isBarred := rest.On(m.Tags["nofailover"]) || failoverPriority(m) <= 0 || slices.Contains(g.Delayed, m.Name)
+	return !m.HoldsLock() && !isBarred && snapshot.Nodes[m.Name].Up() && Behind(m, leader, snapshot.Senders()) == ""
 }
 
 // synchronousFindings reports commits that no replica confirms, or none at another site.
@@ -139,7 +159,7 @@ func (g Gate) memberFindings(name string, cluster rest.Cluster, snapshot rest.Sn
 	down := breachOn(runner.LayerReplication, name)
 	m, ok := cluster.Member(name)
 	if !ok {
-		return []runner.Finding{down.With(name + " is not a member in etcd: run site.yml")}
+		return []runner.Finding{down.Advise(name+" is not a member in etcd", "run site.yml")}
 	}
 	if name == g.Spared && !m.HoldsLock() {
 		return nil
@@ -195,7 +215,7 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 		return "", naming.Shown(name) + " is the leader. " + ExtraMember(name)
 	}
 	if _, ok := snapshot.Nodes[name]; !ok {
-		return "", fmt.Sprintf("there is no single leader (%q): see `sudo journalctl -u patroni` on the members", name)
+		return "", fmt.Sprintf("there is no single leader (%q): a failover may be under way; wait and run again", name)
 	}
 	for _, other := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
 		if snapshot.Nodes[other].HoldsLock() != (other == name) {
@@ -311,13 +331,13 @@ func (g Gate) unreachableFindings(snapshot rest.Snapshot) (findings []runner.Fin
 		}
 	}
 	if len(silent) > 0 {
-		findings = append(findings, breachOn(runner.LayerReplication, silent...).With(fmt.Sprintf(
-			"the REST API of %s does not respond (%v): see `sudo journalctl -u patroni` on %s",
-			strings.Join(silent, ", "), snapshot.Silent[silent[0]], silent[0])))
+		findings = append(findings, breachOn(runner.LayerReplication, silent...).Advise(
+			fmt.Sprintf("the REST API of %s does not respond (%v)", strings.Join(silent, ", "), snapshot.Silent[silent[0]]),
+			"start the host if it is down, then run site.yml"))
 	}
 	if len(apart) > 0 {
-		findings = append(findings, breachOn(runner.LayerReplication, g.Members...).With(fmt.Sprintf(
-			"Patroni on %s cannot read etcd: see `sudo journalctl -u etcd` on the etcd hosts", strings.Join(apart, ", "))))
+		findings = append(findings, breachOn(runner.LayerReplication, g.Members...).Advise(
+			"Patroni on "+strings.Join(apart, ", ")+" cannot read etcd", "start the members of etcd that are down"))
 	}
 	return findings
 }

@@ -1,5 +1,5 @@
-// Package diagnosis combines the faults that the hosts report: it orders them, causes first, and decides what they
-// mean for a run. It contacts no host.
+// Package diagnosis combines what the hosts report: it folds effects under their causes, and works out what they mean
+// for clients and for a run. It contacts no host.
 package diagnosis
 
 import (
@@ -16,7 +16,8 @@ func IsFault(e runner.Event) bool {
 	return e.Failure != nil || e.Event == runner.EventStatus && e.State == runner.Failed
 }
 
-// Order returns the faults as status events, each cause before its effects. Equal ones follow the order of hosts.
+// Order returns the faults as status events, each cause before its effects. Among equal ones, a host's report about
+// itself comes first.
 func Order(events []runner.Event, hosts []string) []runner.Event {
 	places, down := map[string]int{}, map[string]bool{}
 	for i, host := range hosts {
@@ -32,16 +33,22 @@ func Order(events []runner.Event, hosts []string) []runner.Event {
 		stopped := e.Finding.Kind == runner.FaultDown || e.Finding.Kind == runner.FaultNotInstalled
 		down[e.Host] = down[e.Host] || stopped && e.Finding.Layer < runner.LayerOther
 	}
+	confirmDeadHosts(faults)
 	faults = slices.DeleteFunc(faults, func(e runner.Event) bool {
+		if isLink(e) {
+			return down[e.Finding.Link.To]
+		}
 		return e.Finding.Kind == runner.FaultNoConnection &&
 			slices.ContainsFunc(e.Finding.Hosts, func(host string) bool { return down[host] })
 	})
 	slices.SortStableFunc(faults, func(a, b runner.Event) int {
 		return cmp.Or(cmp.Compare(a.Finding.Layer, b.Finding.Layer), cmp.Compare(a.Finding.Kind, b.Finding.Kind),
-			cmp.Compare(places[a.Host], places[b.Host]))
+			compareBool(isFirstHand(b), isFirstHand(a)), cmp.Compare(places[a.Host], places[b.Host]))
 	})
 	return faults
 }
+
+func isFirstHand(e runner.Event) bool { return suspectsOf(e)[0] == e.Host }
 
 // toStatusEvent turns the failure of a host that could not be queried into a fault.
 func toStatusEvent(e runner.Event) runner.Event {
@@ -56,7 +63,7 @@ func toStatusEvent(e runner.Event) runner.Event {
 		Why: strings.TrimSuffix(e.Failure.Error+": "+e.Failure.Hint, ": "),
 	}
 	if e.Event == runner.EventHost {
-		fault.Finding = runner.Finding{Layer: runner.LayerHost, Kind: runner.FaultDown}
+		fault.Finding = runner.Finding{Layer: runner.LayerHost, Kind: runner.FaultDown, What: e.Failure.Error}
 	}
 	return fault
 }

@@ -1,0 +1,28 @@
+// Package observe adds what a host sees to a service's status, for the controller to work out the impact.
+package observe
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/pgrun/pgrun/runner"
+)
+
+// WithStatus returns a service's actions, whose status also has the records and findings of look. look runs whether or
+// not the service does, and leaves errors to the service's own status.
+func WithStatus(actions []runner.Action, look func(context.Context, *runner.Observer) runner.Status) []runner.Action {
+	i := slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == runner.ActionStatus })
+	show := actions[i].Show
+	actions[i].Show = func(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+		var seen runner.Status
+		var group sync.WaitGroup
+		group.Go(func() { seen = look(ctx, o) })
+		status, err := show(ctx, o)
+		group.Wait()
+		status.Records = append(status.Records, seen.Records...)
+		status.AddFindings(seen.Findings...)
+		return status, err
+	}
+	return actions
+}

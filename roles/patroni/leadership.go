@@ -1,0 +1,154 @@
+package patroni
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// findUnmanagedPrimary reports a server that accepts writes while this host's Patroni is down and another member is the
+// leader.
+func findUnmanagedPrimary(ctx context.Context, o *runner.Observer) []runner.Finding {
+	if port, _ := member.ListensOn(ctx, o, member.Paths(o.View).Data); port == "" {
+		return nil
+	}
+	inRecovery := true // if the server does not tell
+	_ = member.Server(o.View).Query(ctx, o, "postgres", "SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery());\n",
+		nil, &inRecovery)
+	if inRecovery {
+		return nil
+	}
+	others := slices.DeleteFunc(o.Group("postgres"), func(p runner.Peer) bool { return p.Name == o.Host.Name })
+	leader := findOtherPrimary(o, rest.TakeSnapshot(ctx, o, others))
+	if leader == "" {
+		return nil
+	}
+	return []runner.Finding{describeSecondPrimary(o, leader, "stop its clients, save what you need with pg_dump, then "+
+		"run site.yml, which makes it a replica")}
+}
+
+// findOtherPrimary returns the leader if that is another member, and accepts writes.
+func findOtherPrimary(o *runner.Observer, snapshot rest.Snapshot) string {
+	for name, node := range snapshot.Nodes {
+		if name != o.Host.Name && node.TakesWrites() && node.Up() && snapshot.Clusters[name].Leader() == name {
+			return name
+		}
+	}
+	return ""
+}
+
+func describeSecondPrimary(o *runner.Observer, leader, advice string) runner.Finding {
+	return ownFault(runner.FaultCause).Advise(fmt.Sprintf("PostgreSQL on %s runs as a second primary outside Patroni, "+
+		"while %s is the leader, and what is written to %[1]s will be discarded", o.Host.Name, leader), advice)
+}
+
+// explainLeadership returns what only this member can tell about a leader that is missing, doubled or blocked.
+func explainLeadership(ctx context.Context, o *runner.Observer, node rest.Node, s rest.Snapshot) []runner.Finding {
+	cluster, readsEtcd := s.Clusters[o.Host.Name]
+	var findings []runner.Finding
+	switch leader := findOtherPrimary(o, s); {
+	case !readsEtcd:
+		f := runner.Finding{
+			Layer: runner.LayerEtcd, Broken: true, Settles: health.CatchUpTime,
+			Hosts: append(runner.Names(o.Group("etcd")), o.Host.Name),
+		}
+		findings = append(findings, adviseFromLog(ctx, o, f, "Patroni on "+o.Host.Name+" cannot read etcd"))
+	case leader != "" && node.TakesWrites() && node.Up() && cluster.Pause: // otherwise Patroni demotes it at once
+		return []runner.Finding{describeSecondPrimary(o, leader, "Patroni is paused, and leaves it so. Stop its clients, "+
+			"save what you need with pg_dump, then run "+health.ResumeByForce)}
+	case cluster.Leader() == "" && node.Up() && !cluster.Pause && !node.HoldsLock():
+		return findStuckElection(ctx, o, s)
+	}
+	if node.TakesWrites() && node.Up() && (len(s.Silent) > 0 || !hasSynchronousSender(node, cluster)) {
+		findings = append(findings, findWaitingCommits(ctx, o)...)
+	}
+	return findings
+}
+
+// adviseFromLog returns a finding for which pgrun has only Patroni's own words.
+func adviseFromLog(ctx context.Context, o *runner.Observer, f runner.Finding, what string) runner.Finding {
+	return f.Advise(what+"; "+journal.Quote(ctx, o, conf.Unit, journal.Recently()), journal.NoCure(o.Host.Name, conf.Unit))
+}
+
+func hasSynchronousSender(leader rest.Node, cluster rest.Cluster) bool {
+	return slices.ContainsFunc(cluster.Members, func(m rest.Member) bool {
+		return m.Synchronous() && leader.SendsTo(m.Name)
+	})
+}
+
+const readCommitsWait = `SELECT pg_catalog.to_json(
+  pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''
+  AND pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{off,local}')
+  AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication
+    WHERE sync_state OPERATOR(pg_catalog.=) ANY ('{sync,quorum}'))
+  OR EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE wait_event OPERATOR(pg_catalog.=) 'SyncRep'
+    AND state_change OPERATOR(pg_catalog.<) (pg_catalog.now() OPERATOR(pg_catalog.-) interval '5 s')
+    AND backend_xid IS NOT NULL));
+`
+
+// findWaitingCommits reports a primary whose commits no replica confirms.
+func findWaitingCommits(ctx context.Context, o *runner.Observer) []runner.Finding {
+	var waits bool
+	_ = member.Server(o.View).Query(ctx, o, "postgres", readCommitsWait, nil, &waits) // serverFindings reports the error
+	if !waits {
+		return nil
+	}
+	f := runner.Finding{
+		Layer: runner.LayerReplication, Broken: true, Settles: health.CatchUpTime, Stops: runner.Writes,
+		Hosts: member.Names(o.View),
+	}
+	return []runner.Finding{f.Advise("commits on "+o.Host.Name+" wait for a synchronous replica",
+		"wait until one streams again; if none does, run site.yml")}
+}
+
+// electionReason matches the lines in which Patroni explains why it does not promote its server.
+var electionReason = regexp.MustCompile(`following a different leader because .*|My wal position exceeds .*|` +
+	`My timeline .* is behind .*|Wal position of .* is ahead of .*|Watchdog device is not usable|` +
+	`Not taking leader because .*`)
+
+// findStuckElection reports a replica that has declined the free leader lock in several HA loops.
+func findStuckElection(ctx context.Context, o *runner.Observer, s rest.Snapshot) []runner.Finding {
+	const stuckLoops = 4
+	var loops int
+	var reasons []string
+	for _, line := range slices.Backward(journal.Read(ctx, o, conf.Unit, time.Now().Add(-2*time.Minute))) {
+		if strings.Contains(line, "no action. I am") {
+			break
+		}
+		if strings.Contains(line, "following a different leader because") {
+			loops++
+		}
+		if reason := journal.Clean(electionReason.FindString(line)); reason != "" && !slices.Contains(reasons, reason) {
+			reasons = append(reasons, reason)
+		}
+	}
+	if loops < stuckLoops {
+		return nil
+	}
+	f := runner.Finding{
+		Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true, Settles: health.CatchUpTime,
+		Stops: runner.Writes, Hosts: slices.Sorted(maps.Keys(s.Nodes)),
+	}
+	for name := range s.Silent {
+		if !slices.Contains(o.Failed, name) { // its host is up, so its own fault is the cause, and loses nothing
+			f.Kind, f.Hosts = runner.FaultSymptom, member.Names(o.View)
+		}
+	}
+	return []runner.Finding{f.Advise(
+		fmt.Sprintf("there is no leader, and Patroni does not promote %s; it logged: %s", o.Host.Name,
+			strings.Join(reasons[:min(len(reasons), 3)], "; ")),
+		fmt.Sprintf("start the former leader, or let a replica take over by removing its tag nofailover; or, to lose the "+
+			"commits that a replica lacks, run `%s failover %s` on %s, and choose the one with the least lag",
+			health.Patronictl, o.Cluster, o.Host.Name))}
+}

@@ -1,0 +1,178 @@
+package diagnosis
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Fault is one cause, with all that follows from it.
+type Fault struct {
+	Cause runner.Event
+	// Repeats are the same report from other hosts.
+	Repeats []runner.Event
+	// Effects have no advice, where the role has set it apart: it might lead to a host that is down.
+	Effects []runner.Event
+
+	cutOff []string // hosts that do not speak for the cluster
+}
+
+// Hosts returns the hosts that report the cause.
+func (f Fault) Hosts() []string {
+	hosts := []string{f.Cause.Host}
+	for _, e := range f.Repeats {
+		if !slices.Contains(hosts, e.Host) {
+			hosts = append(hosts, e.Host)
+		}
+	}
+	return hosts
+}
+
+// Fold groups the ordered faults of one cluster by their causes. queried lists the hosts that pgrun has tried to reach.
+func Fold(ordered []runner.Event, queried []string) []Fault {
+	network, rest := foldLinks(ordered, queried)
+	var faults []Fault
+	for _, e := range rest {
+		if e.Finding.Layer >= runner.LayerNetwork {
+			faults, network = append(faults, network...), nil
+		}
+		faults = place(faults, e)
+	}
+	return append(faults, network...)
+}
+
+// Flatten returns each cause, followed by its repeats and effects with Effect set.
+func Flatten(faults []Fault) (events []runner.Event) {
+	for _, f := range faults {
+		events = append(events, f.Cause)
+		for _, e := range slices.Concat(f.Repeats, f.Effects) {
+			e.Effect = true
+			events = append(events, e)
+		}
+	}
+	return events
+}
+
+// place adds an event to the fault that explains it, or else as a new fault.
+func place(faults []Fault, e runner.Event) []Fault {
+	isRepeated := func(f Fault) bool { return f.Cause.Role == e.Role && f.Cause.Why == e.Why }
+	if i := slices.IndexFunc(faults, isRepeated); i >= 0 {
+		faults[i].Repeats = append(faults[i].Repeats, e)
+		return faults
+	}
+	i := slices.IndexFunc(faults, func(f Fault) bool { return f.explains(e) })
+	if i < 0 {
+		return append(faults, Fault{Cause: e})
+	}
+	faults[i].addEffect(e)
+	return faults
+}
+
+func (f *Fault) addEffect(e runner.Event) {
+	e.Why = cmp.Or(e.Finding.What, e.Why)
+	f.Effects = append(f.Effects, e)
+}
+
+func (f Fault) explains(e runner.Event) bool {
+	if e.Finding.Layer > runner.LayerNetwork && slices.Contains(f.cutOff, e.Host) {
+		return true
+	}
+	if e.Finding.Layer == runner.LayerMonitoring { // an alert does not say which fault it repeats
+		return f.Cause.Finding.Layer < runner.LayerOther && !isOnlySSH(f.Cause)
+	}
+	leadsTo := func(known runner.Event) bool { return canCause(known, e) }
+	return leadsTo(f.Cause) || slices.ContainsFunc(f.Repeats, leadsTo) || slices.ContainsFunc(f.Effects, leadsTo)
+}
+
+// canCause reports whether e may follow from a fault that comes before it.
+func canCause(cause, e runner.Event) bool {
+	c, f := cause.Finding, e.Finding
+	switch {
+	case f.Layer == runner.LayerHost:
+		return false
+	case c.Layer == runner.LayerProcedure: // it has stopped services, but a cause may be why it did not finish
+		return f.Layer == runner.LayerProcedure || f.Layer > runner.LayerMachine && f.Layer < runner.LayerOther &&
+			f.Kind != runner.FaultCause
+	case cause.Host == e.Host && canCauseOnHost(cause, e):
+		return true
+	case !sharesHost(cause, e):
+		return false
+	case isOnlySSH(cause):
+		return len(suspectsOf(e)) == 1
+	case f.Certain && c.Layer != f.Layer: // it needs a cure of its own
+		return false
+	case f.Kind == runner.FaultSymptom:
+		return canCauseSymptom(cause, e)
+	case c.Layer == f.Layer: // two hosts see the same from their sides
+		return cause.Role == e.Role && cause.Host != e.Host
+	}
+	// A cause that a host suspects elsewhere is only as deep as that host can see.
+	return len(f.Hosts) > 0 && c.Layer <= runner.LayerNetwork
+}
+
+// canCauseOnHost is canCause for two faults that one host reports.
+func canCauseOnHost(cause, e runner.Event) bool {
+	c, f := cause.Finding, e.Finding
+	if c.Kind == runner.FaultSymptom || c.Layer >= runner.LayerOther || c.Kind == runner.FaultNoConnection {
+		return false
+	}
+	if cause.Role != e.Role {
+		isOfMachine := c.Layer == runner.LayerMachine && c.Kind == runner.FaultCause
+		return isOfMachine && f.Layer > runner.LayerMachine && f.Layer < runner.LayerOther
+	}
+	if c.Layer == f.Layer && f.Kind == runner.FaultCause { // a server fails to start for one reason at a time
+		return c.Layer == runner.LayerDatabase
+	}
+	return c.Layer <= runner.LayerReplication || c.Layer == f.Layer
+}
+
+// canCauseSymptom is canCause for a symptom whose suspects include a host of the cause.
+func canCauseSymptom(cause, e runner.Event) bool {
+	c, f := cause.Finding, e.Finding
+	switch {
+	case c.Layer >= runner.LayerOther:
+		return false
+	case f.Layer == runner.LayerOther: // the role has not said what it depends on
+		return len(f.Hosts) > 0 && c.Layer <= runner.LayerDatabase && c.Layer != runner.LayerEtcd
+	case c.Layer == f.Layer:
+		return c.Kind != runner.FaultSymptom || c.Broken || cause.Role == e.Role
+	case c.Layer <= runner.LayerNetwork:
+		return true
+	case c.Layer <= runner.LayerDatabase: // one member of etcd may be missing without any effect
+		return c.Broken
+	}
+	return f.Layer == runner.LayerClients && c.Stops&runner.Writes != 0
+}
+
+// isOnlySSH reports whether pgrun cannot log in to a host that the other hosts do not miss.
+func isOnlySSH(e runner.Event) bool {
+	return e.Finding.Layer == runner.LayerHost && e.Finding.Kind != runner.FaultCause
+}
+
+// isDead reports whether a fault is a host that nobody reaches.
+func isDead(e runner.Event) bool { return e.Finding.Layer == runner.LayerHost && !isOnlySSH(e) }
+
+// suspectsOf returns the hosts on which the cause of a fault may lie.
+func suspectsOf(e runner.Event) []string {
+	if len(e.Finding.Hosts) == 0 {
+		return []string{e.Host}
+	}
+	return e.Finding.Hosts
+}
+
+func sharesHost(a, b runner.Event) bool {
+	return slices.ContainsFunc(suspectsOf(a), func(host string) bool { return slices.Contains(suspectsOf(b), host) })
+}
+
+// AdviseRemoval offers remove-node.yml for a dead member if the rest of the cluster works. It is refused otherwise.
+func AdviseRemoval(faults []Fault, impact runner.Impact) {
+	if len(faults) != 1 || !isDead(faults[0].Cause) || impact.Writes.State != runner.VerdictYes {
+		return
+	}
+	if dead := &faults[0].Cause; slices.ContainsFunc(faults[0].Effects, func(e runner.Event) bool {
+		return e.Finding.Layer == runner.LayerEtcd || e.Finding.Layer == runner.LayerReplication
+	}) {
+		dead.Why += "; or, if it is lost for good, run `pgrun remove-node.yml -e host=" + dead.Host + "`"
+	}
+}

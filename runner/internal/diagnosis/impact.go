@@ -1,0 +1,277 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Assess returns the impact for one cluster, from its hosts' records and its ordered faults. It returns the zero value
+// for a cluster without database hosts.
+func Assess(records, faults []runner.Event, queried []string) runner.Impact {
+	v := collectViews(records, faults, queried)
+	if len(v.layout.Members) == 0 {
+		return runner.Impact{}
+	}
+	if v.isStopped() {
+		stopped := no("the cluster is stopped")
+		return runner.Impact{Writes: stopped, Reads: stopped, Failover: stopped, Restore: v.assessRestore()}
+	}
+	return runner.Impact{
+		Writes: v.assessWrites(), Reads: v.assessReads(), Failover: v.assessFailover(), Restore: v.assessRestore(),
+	}
+}
+
+func newVerdict(state runner.VerdictState, format string, args ...any) runner.Verdict {
+	return runner.Verdict{State: state, Why: fmt.Sprintf(format, args...)}
+}
+
+func yes(format string, args ...any) runner.Verdict {
+	return newVerdict(runner.VerdictYes, format, args...)
+}
+
+func no(format string, args ...any) runner.Verdict {
+	return newVerdict(runner.VerdictNo, format, args...)
+}
+
+func unknown(format string, args ...any) runner.Verdict {
+	return newVerdict(runner.VerdictUnknown, format, args...)
+}
+
+func (v views) assessWrites() runner.Verdict {
+	leader, found := v.findLeader()
+	switch {
+	case !found:
+		return v.explainNoLeader()
+	case leader.StandbyLeader:
+		return no("this is a standby cluster; %s is its leader", leader.Name)
+	}
+	return v.assessPath(runner.Writes, []string{leader.Name}, func(b observed.Balancer) []string { return b.Writes })
+}
+
+func (v views) explainNoLeader() runner.Verdict {
+	view := v.bestView()
+	holder, responds := v.findMember(view.Leader)
+	switch {
+	case len(v.clusters) == 0 && v.mayRun(v.layout.Members...):
+		return unknown("no member has reported its state")
+	case len(v.clusters) == 0:
+		return no("no member is running")
+	case !view.ReadsEtcd:
+		return no("there is no leader, and Patroni cannot read etcd")
+	case view.Leader == "" && view.Paused:
+		return no("there is no leader, and Patroni is paused")
+	case view.Leader == "":
+		return no("there is no leader")
+	case responds && !v.isIsolated(view.Leader) && !holder.Up:
+		return no("PostgreSQL is not running on the leader %s", view.Leader)
+	case responds && !v.isIsolated(view.Leader):
+		return no("a failover is under way; %s is being promoted", view.Leader)
+	case view.Paused:
+		return no("the leader %s is lost, and Patroni is paused", view.Leader)
+	case view.LockLeft <= 0:
+		return no("the leader %s is lost, and still has the lock", view.Leader)
+	}
+	seconds := int(view.LockLeft / time.Second)
+	verdict := no("a failover is under way; the lock of %s expires in %d s", view.Leader, seconds)
+	verdict.LockSeconds = seconds
+	return verdict
+}
+
+func (v views) assessReads() runner.Verdict {
+	var running []string
+	for _, name := range v.layout.Members {
+		// Without Patroni's report, a balancer's health checks decide.
+		if m, responds := v.findMember(name); m.Up || !responds && len(v.balancers) > 0 && v.mayRun(name) {
+			running = append(running, name)
+		}
+	}
+	switch {
+	case len(running) > 0:
+		return v.assessPath(runner.Reads, running, func(b observed.Balancer) []string { return b.Reads })
+	case len(v.clusters) == 0 && v.mayRun(v.layout.Members...):
+		return unknown("no member has reported its state")
+	}
+	return no("no member is running")
+}
+
+// assessPath returns whether clients get through to one of the servers.
+func (v views) assessPath(
+	ability runner.Ability, servers []string, routesOf func(observed.Balancer) []string,
+) runner.Verdict {
+	usable := slices.DeleteFunc(slices.Clone(servers), func(host string) bool { return v.whyStopped(host, ability) != "" })
+	if len(usable) == 0 {
+		return no("%s", v.whyStopped(servers[0], ability))
+	}
+	if len(v.layout.Balancers) == 0 {
+		return v.unlessHindered(yes("on %s", joinHosts(usable)), ability, usable)
+	}
+	entries, verdict := v.listEntries()
+	var working, routed []string
+	for _, host := range entries {
+		b, reported := v.balancers[host]
+		routes := slices.DeleteFunc(slices.Clone(routesOf(b)), func(s string) bool { return !slices.Contains(usable, s) })
+		switch why := v.whyStopped(host, ability); {
+		case why != "":
+			verdict = no("%s", why)
+		case !reported && v.mayRun(host):
+			return unknown("%s is ready, but the balancer %s has not reported", joinHosts(usable), host)
+		case !reported:
+			verdict = no("HAProxy is not serving on %s", host)
+		case len(routes) == 0:
+			verdict = no("%s sends no clients to %s", host, joinHosts(usable))
+		default:
+			working, routed = append(working, host), append(routed, routes...)
+		}
+	}
+	if len(working) == 0 {
+		return verdict
+	}
+	routed = slices.DeleteFunc(usable, func(s string) bool { return !slices.Contains(routed, s) })
+	return v.unlessHindered(yes("on %s, through %s", joinHosts(routed), joinHosts(working)), ability,
+		slices.Concat(routed, working))
+}
+
+// listEntries returns the balancers at which clients arrive, those that have reported first. The verdict applies if
+// there is none.
+func (v views) listEntries() ([]string, runner.Verdict) {
+	entries := slices.Clone(v.layout.Balancers)
+	if v.layout.HasVirtualIP {
+		if len(v.holders) > 0 {
+			return v.holders, runner.Verdict{}
+		}
+		entries = slices.DeleteFunc(entries, func(host string) bool { return !v.mayRun(host) })
+		return entries, no("no balancer has the virtual IP")
+	}
+	if len(v.balancers) > 0 { // one that works is enough for a client that lists them all
+		entries = slices.DeleteFunc(entries, func(host string) bool { return v.mayRun(host) })
+	}
+	return entries, runner.Verdict{}
+}
+
+// unlessHindered returns the verdict, unless a fault on one of the hosts keeps some clients out.
+func (v views) unlessHindered(verdict runner.Verdict, ability runner.Ability, hosts []string) runner.Verdict {
+	for _, e := range v.faults {
+		if e.Finding.Hinders&ability != 0 && slices.Contains(hosts, subjectOf(e)) {
+			return runner.Verdict{State: runner.VerdictPartly, Why: summarize(e)}
+		}
+	}
+	return verdict
+}
+
+func (v views) assessFailover() runner.Verdict {
+	leader, found := v.findLeader()
+	view := v.bestView()
+	switch {
+	case len(v.layout.Members) == 1:
+		return no("the inventory has no other member")
+	case len(v.clusters) == 0 && v.mayRun(v.layout.Members...):
+		return unknown("no member has reported its state")
+	case !found:
+		return no("there is no leader now")
+	case !view.ReadsEtcd:
+		return no("Patroni cannot read etcd")
+	case view.Paused:
+		return no("Patroni is paused")
+	}
+	candidates, refusal := v.listCandidates(view, leader.Name)
+	if len(candidates) == 0 {
+		return refusal
+	}
+	if slices.Equal(v.layout.Balancers, []string{leader.Name}) {
+		return no("the only balancer runs on the leader %s", leader.Name)
+	}
+	return cmp.Or(v.checkQuorumWithout(leader.Name), yes("to %s", joinHosts(candidates)))
+}
+
+// listCandidates returns the replicas that Patroni may promote and clients could reach, or why there is none.
+func (v views) listCandidates(view observed.Cluster, leader string) (names []string, refusal runner.Verdict) {
+	refusal = no("no replica can take over")
+	for _, m := range view.Members {
+		if m.Name == leader || !m.Candidate || view.Synchronous && !m.Synchronous {
+			continue
+		}
+		if why := v.whyStopped(m.Name, runner.Failover); why != "" {
+			refusal = no("%s", why)
+			continue
+		}
+		for _, host := range v.layout.Balancers { // Patroni does not know, and may choose it
+			if slices.Contains(v.balancers[host].Unreachable, m.Name) {
+				return nil, no("Patroni may promote %s, to which %s cannot send clients", m.Name, host)
+			}
+		}
+		names = append(names, m.Name)
+	}
+	return names, refusal
+}
+
+// checkQuorumWithout returns the zero value if etcd keeps its quorum without a host.
+func (v views) checkQuorumWithout(lost string) runner.Verdict {
+	var left, unasked int
+	for _, host := range v.layout.Etcd {
+		switch {
+		case host == lost:
+		case v.etcd[host].InQuorum:
+			left++
+		case v.mayRun(host):
+			unasked++
+		}
+	}
+	all := len(v.layout.Etcd)
+	switch {
+	case all == 0 || 2*left > all:
+		return runner.Verdict{}
+	case 2*(left+unasked) > all:
+		return unknown("not all members of etcd have reported")
+	}
+	return no("without %s, etcd would have %d of %d members, and no quorum", lost, left, all)
+}
+
+func (v views) assessRestore() runner.Verdict {
+	if !v.layout.HasBackups {
+		return no("the inventory has no backups")
+	}
+	if len(v.archives) == 0 {
+		return unknown("no repository was read")
+	}
+	best := slices.MaxFunc(v.archives, func(a, b observed.Archive) int {
+		return cmp.Or(compareBool(a.Current, b.Current), a.Until.Compare(b.Until))
+	})
+	if best.Until.IsZero() {
+		return no("%s", cmp.Or(best.Why, "there is no backup"))
+	}
+	verdict := yes("up to %s, from %s", best.Until.UTC().Format("2006-01-02 15:04:05Z"), best.Repository)
+	verdict.Until = best.Until.UTC()
+	why := ""
+	if !best.Current {
+		why = cmp.Or(best.Why, "later WAL is missing")
+	} else if slices.ContainsFunc(v.faults, v.stopsArchiving) {
+		why = "later WAL is not archived"
+	}
+	if why != "" {
+		verdict.State, verdict.Why = runner.VerdictPartly, verdict.Why+"; "+why
+	}
+	return verdict
+}
+
+// stopsArchiving reports whether a fault keeps WAL from all repositories. If one of them is behind and another is
+// current, only a fault of the leader does.
+func (v views) stopsArchiving(e runner.Event) bool {
+	leader, _ := v.findLeader()
+	isOneBehind := slices.ContainsFunc(v.archives, func(a observed.Archive) bool { return !a.Current })
+	return e.Finding.Stops&runner.Restore != 0 && (!isOneBehind || e.Host == leader.Name)
+}
+
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}

@@ -1,0 +1,125 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/internal/diagnosis"
+)
+
+// diagnose returns the faults of a cluster, one for each cause, and their impact.
+func (s *statusView) diagnose(cluster string) ([]diagnosis.Fault, runner.Impact) {
+	isOther := func(e runner.Event) bool { return s.clusterFor(e) != cluster }
+	ordered := slices.DeleteFunc(diagnosis.Order(s.faults, s.hosts), isOther)
+	records := s.inOrder(slices.DeleteFunc(slices.Clone(s.records), isOther))
+	faults, impact := diagnosis.Fold(ordered, s.hosts), diagnosis.Assess(records, ordered, s.hosts)
+	diagnosis.AdviseRemoval(faults, impact)
+	return faults, impact
+}
+
+// impactLine is one answer of the impact.
+type impactLine struct {
+	label string
+	runner.Verdict
+}
+
+func listImpact(i runner.Impact) []impactLine {
+	if i == (runner.Impact{}) {
+		return nil
+	}
+	return []impactLine{
+		{"can write", i.Writes}, {"can read", i.Reads}, {"can fail over", i.Failover}, {"can restore", i.Restore},
+	}
+}
+
+// formatImpact returns the lines below a cluster's verdict. A healthy cluster lacks only what its inventory does not
+// promise, which is no cause for alarm.
+func (s *statusView) formatImpact(impact runner.Impact, healthy bool) string {
+	var text strings.Builder
+	for _, line := range listImpact(impact) {
+		c := yellow
+		switch {
+		case line.State == runner.VerdictYes:
+			c = green
+		case healthy:
+			c = plain
+		case line.State == runner.VerdictNo:
+			c = red
+		}
+		state := s.view.colorize(c, string(line.State))
+		fmt.Fprintf(&text, "  %-13s  %s: %s\n", line.label, state, cleanLine(line.Why))
+	}
+	return text.String()
+}
+
+// formatFaults returns each cause, and below it its effects or their number.
+func (s *statusView) formatFaults(faults []diagnosis.Fault) string {
+	for _, f := range faults {
+		s.view.widenHostColumn(formatHosts(f.Hosts()))
+	}
+	var out strings.Builder
+	for _, f := range faults {
+		out.WriteString(s.view.remarkLine(red, formatHosts(f.Hosts()), faultText(f.Cause), s.view.indent))
+		effects := mergeEqual(f.Effects)
+		if len(effects) > 0 && !s.view.Verbose {
+			effects = []remark{{text: describeFolded(len(effects))}}
+		}
+		for _, e := range effects {
+			if len(e.hosts) > 0 {
+				e.text = "effect on " + formatHosts(e.hosts) + ": " + e.text
+			}
+			out.WriteString(s.view.remarkLine(plain, " ", e.text, s.view.indent))
+		}
+	}
+	return out.String()
+}
+
+func describeFolded(n int) string {
+	if n == 1 {
+		return "(1 effect; -v shows it)"
+	}
+	return fmt.Sprintf("(%d effects; -v shows them)", n)
+}
+
+// mergeEqual returns each distinct fault with all hosts that report it.
+func mergeEqual(events []runner.Event) []remark {
+	var list []remark
+	for _, e := range events {
+		text := faultText(e)
+		i := slices.IndexFunc(list, func(r remark) bool { return r.text == text })
+		if i < 0 {
+			i, list = len(list), append(list, remark{text: text})
+		}
+		if !slices.Contains(list[i].hosts, e.Host) {
+			list[i].hosts = append(list[i].hosts, e.Host)
+		}
+	}
+	return list
+}
+
+// faultText returns the role, what is wrong, and what to do.
+func faultText(e runner.Event) string {
+	if prefix := e.Role + ": "; e.Role != "" && !strings.HasPrefix(e.Why, prefix) { // a refusal already has the prefix
+		return prefix + e.Why
+	}
+	return e.Why
+}
+
+// isFolded reports whether a run's diagnosis shows a fault only with -v. A repeat of the cause adds its host to the
+// cause's line.
+func (v *view) isFolded(e runner.Event) bool {
+	if !e.Effect {
+		v.lastCause = e
+		return false
+	}
+	return !v.Verbose && faultText(e) != faultText(v.lastCause)
+}
+
+func (v *view) formatFolded() string {
+	if v.folded == 0 {
+		return ""
+	}
+	return "  " + describeFolded(v.folded) + "\n"
+}
