@@ -33,8 +33,9 @@ type machine struct {
 	begin    []map[string]any // settings of roles and databases
 	server   *fakeServer
 	// unarchived is the WAL that the archiver has failed to archive, as JSON; "" is none.
-	unarchived string
-	catalogs   census.Census
+	unarchived  string
+	commitsWait bool
+	catalogs    census.Census
 }
 
 func newMachine(t *testing.T, leader string) *machine {
@@ -166,6 +167,10 @@ func (m *machine) psql(c modules.Command) (string, error) {
 		return `{"max_connections": 200, "max_wal_senders": 10}`, nil
 	case strings.Contains(script, "ORDER BY xact_start LIMIT 1), 'null'"):
 		return "null", nil
+	case strings.Contains(script, "'SyncRep'"):
+		return fmt.Sprint(m.commitsWait), nil
+	case strings.Contains(script, "to_json(pg_catalog.pg_is_in_recovery())"):
+		return "false", nil
 	case strings.Contains(script, "pg_stat_archiver"):
 		return cmp.Or(m.unarchived, "null"), nil
 	case strings.Contains(script, "'sessions'"):

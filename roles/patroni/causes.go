@@ -129,8 +129,8 @@ func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, sna
 	if node.Up() {
 		what += " and does not stream"
 	}
-	return []runner.Finding{f.Advise(what+"; "+journal.Quote(ctx, o, conf.Unit, journal.Recently()),
-		"there is no persistent failure: wait; if this lasts, "+journal.NoCure(o.Host.Name, conf.Unit))}
+	return []runner.Finding{f.Advise(what+"; "+o.Host.Name+" has logged no persistent failure",
+		"wait; if this lasts, "+journal.NoCure(o.Host.Name, conf.Unit))}
 }
 
 var (

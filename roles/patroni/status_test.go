@@ -79,7 +79,8 @@ func TestStatusWithoutEtcd(t *testing.T) {
 	}
 	s, err := c.Action(t, "db2", "patroni", "status").Show(t.Context(), c.Observer(t, "db2", "patroni", m))
 	const want = "[{role replica} {state running} {lag -} {timeline 1} {PostgreSQL 17.11} {Patroni 4.0.7}] [Patroni on " +
-		"db1, db2, db3 cannot read etcd: see `sudo journalctl -u etcd` on the etcd hosts] <nil>"
+		"db2 cannot read etcd; patroni has logged no error: pgrun knows no cure for this; `pgrun logs -l db2 --service " +
+		"patroni` shows more Patroni on db1, db2, db3 cannot read etcd: start the members of etcd that are down] <nil>"
 	if got := fmt.Sprint(s.Facts, s.Faults, err); got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
