@@ -89,7 +89,7 @@ func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
 			return usagef(refusal, fmt.Sprintf("%s:%d", path, line))
 		}
 	}
-	if slices.ContainsFunc(problems.Warnings(), func(w config.Problem) bool { return w.Message == config.PlainSecret }) {
+	if slices.ContainsFunc(problems.Warnings(), config.Problem.IsPlainSecret) {
 		return usagef(refusal, "the warnings")
 	}
 	if names := inv.Files.Named("!env"); len(names) > 0 {

@@ -18,7 +18,11 @@ type Problem struct {
 
 	decoding bool // the value could not be decoded
 	missing  bool // the problem is that something is missing, which another problem may explain
+	plain    bool // a secret is written inline
 }
+
+// IsPlainSecret reports whether this is the warning about a secret written inline.
+func (p Problem) IsPlainSecret() bool { return p.plain }
 
 // String returns one line: file:line:col: path: message.
 func (p Problem) String() string {

@@ -104,7 +104,7 @@ func (d *decoder) decodeSecret(n *yaml.Node, out reflect.Value, path string) {
 		pos.markSecret()
 		out.Set(reflect.ValueOf(NewSecret(n.Value)))
 		if n.Value != "" && !pos.isVaulted() {
-			d.problems.Warn(pos, path, PlainSecret)
+			d.problems.addProblem(Problem{Pos: pos, Path: path, Message: PlainSecret, Warning: true, plain: true})
 		}
 		return
 	}

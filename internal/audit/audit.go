@@ -10,6 +10,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -112,27 +113,33 @@ func JudgeList(id, what string, offenders []string) Result {
 // Failed returns the result of a check that could not be made.
 func Failed(id string, err error) Result { return Result{ID: id, State: Unknown, Seen: err.Error()} }
 
+// reported is a Result as a host sends it. It has a number for the state, whose JSON is a name.
+type reported struct {
+	Result
+	State int64
+}
+
+// maxSeen limits Result.Seen, which may quote whatever a user has named or set.
+const maxSeen = 4 << 10
+
 // Report returns what the action's Show function returns for these results.
 func Report(results ...Result) (status runner.Status) {
 	for _, r := range results {
-		status.Notes = append(status.Notes, runner.Note{
-			Subject: r.ID, Figures: map[string]int64{"state": int64(r.State)},
-			Text: strings.Join([]string{strings.Join(strings.Fields(r.Seen), " "), r.Fix.Advice, r.Fix.Inventory}, "\n"),
-		})
+		r.Seen = strings.Join(strings.Fields(r.Seen), " ")
+		r.Seen = strings.ToValidUTF8(r.Seen[:min(len(r.Seen), maxSeen)], "")
+		record.Add(&status, reported{r, int64(r.State)})
 	}
 	return status
 }
 
 // ParseEvent returns the result that an event carries. A host cannot waive its own findings.
-func ParseEvent(e runner.Event) (r Result, ok bool) {
-	r.ID, r.State = e.Step, State(e.Figures["state"])
-	if r.State != Open && r.State != Passed && r.State != NotApplicable {
+func ParseEvent(e runner.Event) (Result, bool) {
+	sent, ok := record.Parse[reported](e)
+	r := sent.Result
+	if r.State = State(sent.State); r.State != Open && r.State != Passed && r.State != NotApplicable {
 		r.State = Unknown
 	}
-	var fix string
-	r.Seen, fix, _ = strings.Cut(e.Why, "\n")
-	r.Fix.Advice, r.Fix.Inventory, _ = strings.Cut(fix, "\n")
-	return r, e.Event == runner.EventNote && e.Action == Action
+	return r, ok
 }
 
 // SplitLibraries returns the plain names in a value of shared_preload_libraries.

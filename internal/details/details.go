@@ -3,8 +3,7 @@
 package details
 
 import (
-	"strings"
-
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -41,19 +40,6 @@ type Detail struct {
 
 // Report returns what the action's Show function returns for these details.
 func Report(list ...Detail) (status runner.Status) {
-	for _, d := range list {
-		status.Notes = append(status.Notes, runner.Note{
-			Subject: string(d.Kind), Text: d.Name + "\n" + d.Text,
-			Figures: map[string]int64{"from": d.From, "until": d.Until, "size": d.Size, "free": d.Free},
-		})
-	}
+	record.Add(&status, list...)
 	return status
-}
-
-// ParseEvent returns the detail that an event carries.
-func ParseEvent(e runner.Event) (d Detail, ok bool) {
-	f := e.Figures
-	d = Detail{Kind: Kind(e.Step), From: f["from"], Until: f["until"], Size: f["size"], Free: f["free"]}
-	d.Name, d.Text, _ = strings.Cut(e.Why, "\n")
-	return d, e.Event == runner.EventNote && e.Action == Action
 }

@@ -25,7 +25,7 @@ func NewHost(inv *inventory.Inventory, registry runner.Registry, peer runner.Pee
 		}
 	}
 	for _, w := range problems.Warnings() {
-		if w.Message == config.PlainSecret {
+		if w.IsPlainSecret() {
 			h.Results = append(h.Results, describePlainSecret(w))
 		}
 	}

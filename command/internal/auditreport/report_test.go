@@ -20,10 +20,7 @@ func newHost(name, waiver string, states ...audit.State) *Host {
 	}
 	for _, state := range states {
 		result := audit.Result{ID: "7.2", State: state, Seen: "a\nb", Fix: audit.Fix{Inventory: "c:\n  d: 1"}}
-		note := audit.Report(result).Notes[0]
-		h.AddEvent(runner.Event{
-			Event: runner.EventNote, Action: audit.Action, Step: note.Subject, Why: note.Text, Figures: note.Figures,
-		})
+		h.AddEvent(runner.Event{Event: runner.EventRecord, Action: audit.Action, Record: audit.Report(result).Records[0]})
 	}
 	return h
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/auditreport"
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -51,7 +52,7 @@ func (c *Collector) Event(e runner.Event) {
 	if host := c.audited[e.Host]; host != nil {
 		host.AddEvent(e)
 	}
-	if d, ok := details.ParseEvent(e); ok {
+	if d, ok := record.Parse[details.Detail](e); ok {
 		c.details[e.Host] = append(c.details[e.Host], d)
 	} else if e.Action != audit.Action {
 		c.Reporter.Event(e)
