@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 
@@ -79,16 +80,14 @@ func (d *Dialer) dialTransport(ctx context.Context, t *openssh.Target, through *
 		return dialProxy(t)
 	}
 	limit := cmp.Or(t.ConnectTimeout, d.options.ConnectTimeout, d.limits.dial)
-	dialCtx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	var raw net.Conn
 	var err error
 	if through != nil {
+		dialCtx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
 		raw, err = dialThrough(dialCtx, through, t.Address())
 	} else {
-		dialer := net.Dialer{Control: setUserTimeout(d.limits.silence),
-			KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: d.limits.keepalive, Interval: d.limits.keepalive, Count: 3}}
-		raw, err = dialer.DialContext(dialCtx, "tcp", t.Address())
+		raw, err = d.dialDirectly(ctx, t, limit)
 	}
 	if err == nil {
 		return raw, nil
@@ -97,6 +96,27 @@ func (d *Dialer) dialTransport(ctx context.Context, t *openssh.Target, through *
 		return nil, context.Cause(ctx)
 	}
 	return nil, dialError(t, err, limit)
+}
+
+// dialDirectly connects to a host's port. The limit begins with the first packet, so that a short one does not fail
+// because of a slow name server.
+func (d *Dialer) dialDirectly(ctx context.Context, t *openssh.Target, limit time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	startTimer := sync.OnceFunc(func() { time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) }) })
+	dialer := net.Dialer{
+		Timeout: cmp.Or(t.ConnectTimeout, d.limits.dial),
+		Control: func(network, address string, c syscall.RawConn) error {
+			startTimer()
+			return setUserTimeout(d.limits.silence)(network, address, c)
+		},
+		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: d.limits.keepalive, Interval: d.limits.keepalive, Count: 3},
+	}
+	raw, err := dialer.DialContext(ctx, "tcp", t.Address())
+	if errors.Is(err, context.Canceled) {
+		return nil, context.Cause(ctx)
+	}
+	return raw, err
 }
 
 // dialError returns the error for a port that could not be reached.
