@@ -1,0 +1,103 @@
+package patroni_test
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+func silenceMember(m *machine, address string) {
+	m.Handle("GET", "http://"+address+":8008/*", func(modules.Request) (*modules.Response, error) { return nil, io.EOF })
+}
+
+// showMember returns a member's status after a change to its healthy cluster, whose leader is db1.
+func showMember(t *testing.T, host string, change func(*machine), lost ...string) runner.Status {
+	t.Helper()
+	m, c := newMachine(t, "db1"), threeMembers(nil)
+	apply(t, c, host, m, false)
+	change(m)
+	o := c.Observer(t, host, "patroni", m)
+	o.Failed = lost
+	status, err := c.Action(t, host, "patroni", "status").Show(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return status
+}
+
+func findFinding(status runner.Status, text string) (runner.Finding, bool) {
+	i := slices.IndexFunc(status.Findings, func(f runner.Finding) bool { return strings.Contains(f.Text, text) })
+	if i < 0 {
+		return runner.Finding{}, false
+	}
+	return status.Findings[i], true
+}
+
+func TestStatusReportsItsViewOfTheMembers(t *testing.T) {
+	views := record.List[observed.Cluster](showMember(t, "db2", func(m *machine) { silenceMember(m, "10.0.0.13") }))
+	const want = "[{[{db1 true true false false false} {db2 true false false true true}] db1 0s true false true}]"
+	if got := fmt.Sprint(views); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestStatusNamesAPrimaryOutsidePatroni(t *testing.T) {
+	for host, isSecond := range map[string]bool{"db2": true, "db1": false} {
+		status := showMember(t, host, func(m *machine) {
+			if err := m.Job(t.Context(), "patroni.service", "stop"); err != nil {
+				t.Fatal(err)
+			}
+			m.Put("/var/lib/postgresql/17/orders/postmaster.pid", "77\n\n\n5432\n")
+			m.Put("/proc/77/comm", "postgres\n")
+		})
+		if f, found := findFinding(status, "second primary"); found != isSecond || found && f.Kind != runner.FaultCause {
+			t.Errorf("%s: %+v", host, status.Findings)
+		}
+	}
+}
+
+func TestStatusNamesCommitsThatWait(t *testing.T) {
+	status := showMember(t, "db1", func(m *machine) {
+		silenceMember(m, "10.0.0.12")
+		m.commitsWait = true
+	})
+	if f, _ := findFinding(status, "wait for a synchronous replica"); f.Stops != runner.Writes {
+		t.Errorf("%+v", status.Findings)
+	}
+}
+
+// The advice loses commits, so it is a cause only if the missing member's host is down.
+func TestStatusQuotesWhyNoReplicaIsPromoted(t *testing.T) {
+	const declines = "INFO: My wal position exceeds maximum replication lag\n" +
+		"INFO: following a different leader because i am not the healthiest node\n"
+	const follows = "INFO: no action. I am (db2), a secondary, and following a leader (db1)\n"
+	for name, c := range map[string]struct {
+		log  string
+		lost []string
+		want string
+	}{
+		"an election":       {strings.Repeat(declines, 5) + follows + declines, []string{"db1"}, "none"},
+		"the host is down":  {strings.Repeat(declines, 5), []string{"db1"}, "cause"},
+		"Patroni is silent": {strings.Repeat(declines, 5), nil, "symptom"},
+	} {
+		status := showMember(t, "db2", func(m *machine) {
+			m.Answer(func(modules.Command) (string, error) { return c.log, nil }, "journalctl")
+			silenceMember(m, "10.0.0.11")
+			m.Serve("GET", "http://10.0.0.12:8008/cluster", 200, `{"members":[{"name":"db2","state":"running"}]}`)
+		}, c.lost...)
+		got := "none"
+		if f, found := findFinding(status, "exceeds maximum replication lag"); found {
+			got = map[runner.FaultKind]string{runner.FaultCause: "cause", runner.FaultSymptom: "symptom"}[f.Kind]
+		}
+		if got != c.want {
+			t.Errorf("%s: got %s, want %s: %+v", name, got, c.want, status.Findings)
+		}
+	}
+}
