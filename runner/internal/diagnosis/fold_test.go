@@ -85,7 +85,7 @@ func TestOneCauseIsOneFault(t *testing.T) {
 		},
 		"a frozen host, which accepts connections": {
 			events: append(missMember("db1", "db2"), failLogin("db1"), noWriter),
-			causes: []string{"db1 has a fault that the other hosts see"},
+			causes: []string{"db1 may hang"},
 		},
 		"a failed login explains nothing": {
 			events: list(failLogin("db1"), noWriter, alert), causes: []string{"timeout: check", "no writer"},

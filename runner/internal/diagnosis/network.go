@@ -36,8 +36,8 @@ func confirmDeadHosts(faults []runner.Event) {
 			host.Why = fmt.Sprintf("%s is down: neither SSH (%s) nor %s can reach it. Start that host, or repair its network",
 				host.Host, host.Finding.What, joinHosts(slices.Compact(witnesses)))
 		case isMissed:
-			host.Why = fmt.Sprintf("%s has a fault that the other hosts see, and pgrun cannot log in to it: %s", host.Host,
-				host.Why)
+			host.Why = fmt.Sprintf("%s may hang: the other hosts miss its services, and pgrun cannot log in (%s). If it "+
+				"hangs, restart that host", host.Host, host.Why)
 		default:
 			continue
 		}
