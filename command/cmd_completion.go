@@ -175,6 +175,8 @@ func (t completer) completeValue(flag, word string) []shell.Choice {
 		return hostNames(word, t.loadHosts())
 	case "tags", "skip-tags":
 		return matchingChoices(lastPiece(word, ","), "", t.loadPlaybook().Tags()...)
+	case "service":
+		return matchingChoices(lastPiece(word, ","), "", serviceNames()...)
 	case "extra-vars":
 		return t.completeVariable(word)
 	case "cluster", "yes":
@@ -214,6 +216,8 @@ func fixedValues(name string) []string {
 	switch name {
 	case "output":
 		return []string{"text", "json"}
+	case "since", "until":
+		return []string{"10m", "1h", "1d", "today", "yesterday"}
 	case "become-method":
 		return []string{"sudo"}
 	case "arch":

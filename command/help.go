@@ -24,6 +24,7 @@ Commands (pgrun COMMAND --help)
   init                     write an inventory for your hosts, and its secrets
   inventory                show groups, hosts, and where their values come from
   status                   show the leader, the services, and the cluster health
+  logs                     show the logs of all hosts, merged by time
   audit                    check clusters against the CIS benchmark
   exec PATTERN             run one command or module on hosts
   drill                    simulate a crash, and measure the impact on clients

@@ -117,7 +117,7 @@ func (p *program) subcommands() []*cli.Command {
 		p.initCommand(), p.inventoryCommand(), withSudo(withTrust(p.statusCommand())), p.execCommand(),
 		withSudo(withTrust(p.drillCommand())), withTrust(p.connectCommand()), withSudo(withTrust(p.auditCommand())),
 		p.userDataCommand(), p.roleCommand(), p.completionCommand(), p.completeCommand(), p.manCommand(), p.versionCommand(),
-		p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(),
+		withSudo(withTrust(p.logsCommand())), p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(),
 	}
 	commands = append(commands, p.bootCommands()...)
 	for _, cmd := range commands {

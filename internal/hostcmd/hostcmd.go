@@ -23,6 +23,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
+	"github.com/pgrun/pgrun/internal/logstream"
 )
 
 // exitUnknown is the exit code for a call that this release does not understand. It equals the shell's "command not
@@ -31,7 +32,8 @@ const exitUnknown = 127
 
 func allCommands() []helper.Command {
 	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs(),
-		region.Verbs(), walscan.Verbs(), clone.Verbs(), ldapwatch.Verbs(), []helper.Command{inert.Make()})
+		region.Verbs(), walscan.Verbs(), clone.Verbs(), ldapwatch.Verbs(),
+		[]helper.Command{inert.Make(), logstream.Command()})
 }
 
 // Main runs the helper command named by the first argument, and returns its exit code.

@@ -51,7 +51,7 @@ type Entry struct {
 	Text string `json:"text"`
 	// Source is the unit, "kernel", or the path of the file.
 	Source string `json:"source"`
-	// Routine marks what a healthy cluster logs all the time.
+	// Routine marks what a healthy cluster logs all the time, and what only repeats another entry.
 	Routine bool `json:"routine,omitempty"`
 	// Untimed marks a line that was written without a time. Time is then estimated from its place in the file.
 	Untimed bool `json:"untimed,omitempty"`

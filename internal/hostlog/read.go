@@ -15,7 +15,7 @@ import (
 type Query struct {
 	Services     []Service // none means all
 	Since, Until time.Time // both are included; zero means no limit
-	Routine      bool      // include routine entries
+	Routine      bool      // include routine entries, and the calls in a traceback
 }
 
 func (q Query) hasService(s Service) bool {
@@ -62,6 +62,9 @@ func (t *Tail) Read(ctx context.Context) iter.Seq2[Entry, error] {
 		for e, err := range merge(ctx, sources) {
 			if err == nil && !t.query.selects(e) {
 				continue
+			}
+			if e.Service == Patroni && !t.query.Routine {
+				e.Text = omitFrames(e.Text)
 			}
 			e.Time, e.Text = e.Time.UTC(), Truncate(maskPasswords(e.Text))
 			if !yield(e, err) {

@@ -23,24 +23,57 @@ var (
 		`result of (start|stop)|actions?: |state is now|quorum|membership|members (joined|left)|link: \d+ is|fenc`)
 	// A session that HAProxy has logged, and that no timeout, server or balancer has ended.
 	haproxySession = regexp.MustCompile(`^\S+:\d+ \[[^\]]+\] \S+ \S+ \S+ \+?\d+ (--|C[DC]) |^Connect from `)
+	// HAProxy writes these to stderr, and also to syslog.
+	haproxyCopy    = regexp.MustCompile(`^\[\w+\] +\(\d+\) : ((Backup )?Server \S+ |(proxy|backend) \S+ has no server)`)
 	pgBouncerUsual = regexp.MustCompile(`^[CS]-0x\w+: \S+ (login attempt|new connection to server|SSL established|` +
 		`closing because: (client close request|client unexpected eof|server (idle timeout|lifetime over)|` +
 		`successful cancel))`)
 )
 
-// isRoutine reports whether a healthy cluster logs an entry all the time. message is the text without prefix and level.
+// isRoutine reports whether an entry is of no use in an incident. message is the text without prefix and level.
 func isRoutine(e Entry, message string) bool {
 	switch {
 	case e.Level == Debug:
 		return true
 	case e.Service == Kernel:
 		return !kernelEvent.MatchString(message)
+	case isNoise(e, message):
+		return true
 	case e.Level != Info:
 		return false
 	case e.BySystemd:
 		return isRoutineOfSystemd(e, message)
 	}
 	return isRoutineInfo(e.Service, message)
+}
+
+// isNoise reports whether an entry of any level only comes from a health check, or repeats another entry.
+func isNoise(e Entry, message string) bool {
+	switch e.Service {
+	case Postgres: // Patroni polls a server that starts or stops
+		return strings.Contains(e.Text, " [local] FATAL: the database system is ")
+	case Etcd: // a check of the port; ten times a second after "peer became inactive"
+		return strings.HasPrefix(message, "rejected connection") && strings.Contains(e.Text, " error=EOF") ||
+			strings.HasPrefix(message, "dropped internal Raft message")
+	case HAProxy:
+		return haproxyCopy.MatchString(message)
+	}
+	return false
+}
+
+// omitFrames leaves the exceptions of a Python traceback, without the calls that led to them.
+func omitFrames(text string) string {
+	first, rest, isTraceback := strings.Cut(text, "\nTraceback (most recent call last):\n")
+	if !isTraceback {
+		return text
+	}
+	lines := []string{first}
+	for line := range strings.SplitSeq(rest, "\n") {
+		if line != "" && !isIndented(line) && !hasAnyPrefix(line, "Traceback (", "During handling of", "The above exception") {
+			lines = append(lines, line)
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 func isRoutineOfSystemd(e Entry, message string) bool {
@@ -58,8 +91,8 @@ func isRoutineInfo(service Service, message string) bool {
 			"automatic analyze of ", "restored log file ", "ending log output to stderr", "redirecting log output ",
 			"statement: ", "execute ", "AUDIT: ", "received replication command: ", "cron job ")
 	case Patroni:
-		return hasAnyPrefix(message, "no action. ", "Lock owner: ", "PAUSE: no action. ") ||
-			strings.HasSuffix(message, pgIsReady)
+		return hasAnyPrefix(message, "no action. ", "Lock owner: ", "PAUSE: no action. ", "server signaled",
+			"establishing a new patroni ") || pgIsReadyLine.MatchString(message)
 	case Etcd:
 		return !etcdEvent.MatchString(message)
 	case HAProxy:

@@ -30,6 +30,9 @@ func parseRecord(r record, service Service) Entry {
 		message = parsePgBouncer(&e)
 	case service == PgBackRest:
 		message = parsePgBackRest(&e)
+	case service == HAProxy && strings.HasPrefix(e.Text, "["): // its stderr: [ALERT] (42) : ...
+		severity, _, _ := strings.Cut(e.Text[1:], "]")
+		e.Level = levelOf(severity)
 	case service == VIP:
 		e.Text = r.identifier + ": " + e.Text
 	}
@@ -64,7 +67,7 @@ func continuationOf(e Entry, first, r record) (text string, continues bool) {
 		_, isPostgres := parsePostgresLine(r.message)
 		// A line after a routine one would be hidden with it.
 		return r.message, !e.Routine && !isPostgres && !patroniLine.MatchString(r.message) &&
-			!strings.Contains(r.message, pgIsReady)
+			!pgIsReadyLine.MatchString(r.message)
 	case PgBackRest:
 		return strings.TrimSpace(r.message), isIndented(r.message) && !pgBackRestLine.MatchString(r.message)
 	}
@@ -73,8 +76,8 @@ func continuationOf(e Entry, first, r record) (text string, continues bool) {
 
 func isIndented(line string) bool { return line != "" && (line[0] == ' ' || line[0] == '\t') }
 
-// pgIsReady is in the lines of pg_isready, which Patroni runs.
-const pgIsReady = " - accepting connections"
+// pgIsReadyLine is the output of pg_isready, which Patroni runs.
+var pgIsReadyLine = regexp.MustCompile(`^\S+:\d+ - (accepting connections|rejecting connections|no response)$`)
 
 var patroniLine = regexp.MustCompile(`^(?:\d{4}-\d\d-\d\d [\d:,]+ )?((DEBUG|INFO|WARNING|ERROR|CRITICAL): )`)
 

@@ -1,0 +1,162 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/command/internal/logmerge"
+	"github.com/pgrun/pgrun/command/internal/window"
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/hostcmd"
+	"github.com/pgrun/pgrun/internal/hostlog"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/control"
+	"github.com/pgrun/pgrun/runner/report"
+)
+
+const logsHelp = `The command changes nothing and takes no locks. Logs may hold users' data.
+
+  pgrun logs --since 10m
+  pgrun logs --since 03:10 --until 03:15 --service patroni,etcd
+  pgrun logs -l db1 --follow
+
+      --since TIME         from this time (one hour before --until or now;
+                           with --follow, one minute)
+      --until TIME         up to this time
+  -s, --service NAMES      only these, a,b: postgres, patroni, etcd, haproxy,
+                           pgbouncer, vip, pgbackrest, kernel, system
+  -f, --follow             go on with new lines until ^C
+  -v, --verbose            show routine lines too, such as connections
+  -i, --inventory FILE     inventory file or directory, may be repeated
+                           (default: inventory.yml)
+  -e, --extra-vars VARS    variables that override all others
+  -l, --limit PATTERN      only hosts of this pattern
+  -u, --user USER          log in as this user
+      --private-key FILE   log in with this key
+      --output text|json   json: one entry or warning per line
+
+` + window.Help + `
+
+Exit codes: 0 all logs were read, 2 a log could not be read, 3 a host could not
+be reached, 4 invalid input`
+
+func (p *program) logsCommand() *cli.Command {
+	return &cli.Command{
+		Name: "logs", Usage: "Shows the logs of all hosts and services, merged by time",
+		UsageText: "pgrun logs [flags]", Description: logsHelp,
+		Flags: flagsOf("inventory extra-vars limit user private-key output verbose",
+			&cli.StringFlag{Name: "since"}, &cli.StringFlag{Name: "until"},
+			&cli.StringSliceFlag{Name: "service", Aliases: []string{"s"}},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}},
+		),
+		Action: p.runLogs,
+	}
+}
+
+func (p *program) runLogs(c *cli.Context) error {
+	options, err := parseLogsFlags(c)
+	if err != nil {
+		return err
+	}
+	// The plan of status validates the inventory and selects the hosts. It is not run.
+	return p.withStatusPlan(c, []string{runner.ActionStatus}, func(c *cli.Context, run statusRun) error {
+		hosts, err := run.listLogHosts(c.Context)
+		if err != nil {
+			return err
+		}
+		format := logmerge.Format{JSON: c.String("output") == "json", Color: shouldColor(p.stdout), Zone: time.Local}
+		failures, err := logmerge.Run(c.Context, hosts, options, logmerge.NewOutput(p.stdout, p.stderr, format))
+		if err != nil {
+			return fmt.Errorf("cannot write the logs: %w", err)
+		}
+		return exitCode(report.ExitCode(failures, false))
+	})
+}
+
+func parseLogsFlags(c *cli.Context) (o logmerge.Options, err error) {
+	o.Routine, o.Follow = c.Bool("verbose"), c.Bool("follow")
+	switch {
+	case c.NArg() > 0:
+		return o, usagef("logs takes no argument: -l selects hosts, --service selects services, " +
+			"and a date with a time needs quotes")
+	case o.Follow && c.IsSet("until"):
+		return o, usagef("--follow goes on until ^C, but --until ends earlier: use only one of them")
+	}
+	if err := checkOutput(c); err != nil {
+		return o, err
+	}
+	length := time.Hour
+	if o.Follow {
+		length = time.Minute
+	}
+	if o.Window, err = window.Parse(c.String("since"), c.String("until"), length, time.Now()); err != nil {
+		return o, usageError{err}
+	}
+	o.Services, err = parseServices(splitTags(c, "service"))
+	return o, err
+}
+
+func parseServices(names []string) ([]hostlog.Service, error) {
+	var services []hostlog.Service
+	for _, name := range names {
+		service := hostlog.Service(strings.ToLower(name))
+		switch service {
+		case "postgresql":
+			service = hostlog.Postgres
+		case "keepalived", "pacemaker", "corosync":
+			service = hostlog.VIP
+		}
+		if !slices.Contains(hostlog.Services(), service) {
+			return nil, usagef("--service: unknown service %q%s: choose from %s", name,
+				config.DidYouMean(name, serviceNames()), strings.Join(serviceNames(), ", "))
+		}
+		services = append(services, service)
+	}
+	return services, nil
+}
+
+func serviceNames() (names []string) {
+	for _, service := range hostlog.Services() {
+		names = append(names, string(service))
+	}
+	return names
+}
+
+func (run statusRun) listLogHosts(ctx context.Context) ([]logmerge.Host, error) {
+	inv := run.options.Inventory
+	remote, _ := run.options.Transport.(control.Remote)
+	var hosts []logmerge.Host
+	for _, name := range run.plan.Hosts {
+		connection, err := inv.ResolveConnection(ctx, inv.Host(name))
+		if err != nil {
+			return nil, err
+		}
+		hosts = append(hosts, logmerge.Host{
+			Name: name, Cluster: run.plan.Cluster(name),
+			Open: func(ctx context.Context) (io.ReadWriteCloser, error) { return openTunnel(ctx, remote, connection, name) },
+		})
+	}
+	return hosts, nil
+}
+
+func openTunnel(ctx context.Context, remote control.Remote, c inventory.Connection, host string) (
+	io.ReadWriteCloser, error,
+) {
+	if !c.Local {
+		return remote.OpenTunnel(ctx, c, host)
+	}
+	ours, theirs := net.Pipe()
+	go func() {
+		defer theirs.Close()
+		hostcmd.ServeTunnel(ctx, theirs, theirs)
+	}()
+	return ours, nil
+}
