@@ -63,6 +63,7 @@ func TestComplete(t *testing.T) {
 	for typed, want := range map[string]string{
 		"s":                                   "site.yml stage/ start.yml status stop.yml switchover.yml system-upgrade.yml",
 		"m":                                   "major-upgrade-undo.yml major-upgrade.yml man mine.yml",
+		"logs --service etcd,p":               "etcd,patroni etcd,pgbackrest etcd,pgbouncer etcd,postgres",
 		"inv":                                 "inventory",
 		"_":                                   "",
 		"stage/":                              "stage/hosts.yml",

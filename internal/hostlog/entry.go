@@ -80,7 +80,8 @@ func Truncate(text string) string {
 
 var (
 	// A failed statement is logged in full, also if it is an ALTER ROLE or has a connection string.
-	passwordLiteral = regexp.MustCompile(`(?is)(password\s+)(?:e'(?:[^'\\]|\\.|'')*'?|(?:u&)?'(?:[^']|'')*'?|\$\w*\$.*)`)
+	passwordLiteral = regexp.MustCompile(
+		`(?is)(password\s+|\spassword\b)(?:e'(?:[^'\\]|\\.|'')*'?|(?:u&)?'(?:[^']|'')*'?|\$\w*\$.*)`)
 	passwordSetting = regexp.MustCompile(`(?i)(password\s*=\s*)(?:''.*?''|'[^']*'?|"[^"]*"?|[^\s'"&]+)`)
 	passwordInURL   = regexp.MustCompile(`(://[^\s/@:]*:)[^\s/@]+@`)
 )

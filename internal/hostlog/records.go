@@ -108,6 +108,7 @@ type scanner struct {
 
 const (
 	settleTime = 5 * time.Second
+	maxChunk   = 256 << 10
 	// maxWindow limits the memory for a file that zstd has compressed. Its levels up to 19 need no more.
 	maxWindow = 8 << 20
 )
@@ -185,7 +186,7 @@ type chunkReader struct {
 
 func (r *chunkReader) Read(p []byte) (int, error) {
 	if len(r.chunk) == 0 && r.offset < r.end {
-		r.size = min(max(4*r.size, maxRecord), maxOutput)
+		r.size = min(max(4*r.size, maxRecord), maxChunk)
 		var err error
 		if r.chunk, err = r.read(r.offset, min(r.size, r.end-r.offset)); err != nil {
 			return 0, err

@@ -68,6 +68,8 @@ func continuationOf(e Entry, first, r record) (text string, continues bool) {
 		// A line after a routine one would be hidden with it.
 		return r.message, !e.Routine && !isPostgres && !patroniLine.MatchString(r.message) &&
 			!pgIsReadyLine.MatchString(r.message)
+	case Etcd:
+		return r.message, !strings.HasPrefix(first.message, "{") && !strings.HasPrefix(r.message, "{")
 	case PgBackRest:
 		return strings.TrimSpace(r.message), isIndented(r.message) && !pgBackRestLine.MatchString(r.message)
 	}
@@ -141,7 +143,8 @@ func parseEtcd(e *Entry) string {
 			}
 		}
 	})
-	if !isJSON || severity == "" {
+	if !isJSON || severity == "" { // a panic, or an error from before the logger has started
+		e.Level = Warning
 		return e.Text
 	}
 	e.Level, e.Text = levelOf(severity), strings.ToUpper(severity)+": "+message+fields.String()

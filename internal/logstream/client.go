@@ -29,6 +29,8 @@ type Client struct {
 func NewClient(stream io.ReadWriteCloser, silence time.Duration) *Client {
 	c := &Client{Silence: silence, stream: stream, lines: bufio.NewScanner(stream)}
 	c.lines.Buffer(nil, maxFrame)
+	// The last line of a broken connection may be incomplete.
+	c.lines.Split(func(data []byte, _ bool) (int, []byte, error) { return bufio.ScanLines(data, false) })
 	return c
 }
 
@@ -66,9 +68,6 @@ func (c *Client) Next() (Frame, error) {
 	}
 	var frame Frame
 	if err := json.Unmarshal(line, &frame); err != nil || !c.isValid(frame) {
-		if !c.lines.Scan() { // the last line of a broken connection
-			return Frame{}, c.explainError(io.EOF)
-		}
 		return Frame{}, errInvalid
 	}
 	return frame, nil
