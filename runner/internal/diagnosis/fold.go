@@ -124,7 +124,10 @@ func canCauseOnHost(cause, e runner.Event) bool {
 	if c.Layer == f.Layer && f.Kind == runner.FaultCause { // a server fails to start for one reason at a time
 		return c.Layer == runner.LayerDatabase
 	}
-	return c.Layer <= runner.LayerReplication || c.Layer == f.Layer
+	if c.Layer <= runner.LayerDatabase { // it also keeps the role from querying its service
+		return true
+	}
+	return c.Layer == f.Layer
 }
 
 // canCauseSymptom is canCause for a symptom whose suspects include a host of the cause.
