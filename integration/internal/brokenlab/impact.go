@@ -27,7 +27,10 @@ var (
 // impact is what status must report.
 type impact struct{ writes, reads, failover, restore states }
 
-type answer struct{ State, Why, Until string }
+type answer struct {
+	State, Why, Until string
+	LockSeconds       int `json:"lock_seconds"`
+}
 
 // reportedImpact is the impact in the JSON of status.
 type reportedImpact struct{ Writes, Reads, Failover, Restore answer }

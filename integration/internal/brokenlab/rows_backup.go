@@ -83,14 +83,13 @@ var backupRows = []Row{
 		name: "archive_command_replaced", source: "https://github.com/autobase-tech/autobase/issues/393",
 		facts: []string{"LEADER", "archive_command"}, failsRun: true, impact: impact{restore: impaired},
 		inject: func(s *scene) {
-			s.shell(s.leader, "save "+patroniConfig+"; sed -i 's/archive_command: .*/archive_command: cd ./' "+patroniConfig+
+			s.shell(s.leader, "sed -i 's/archive_command: .*/archive_command: cd ./' "+patroniConfig+
 				"; systemctl reload patroni")
 			harness.AwaitAnswer(s.t, s.leader, "postgres", "SHOW archive_command", "cd .")
 			s.AwaitArchived(s.t, s.switchWAL())
 		},
 		undo: func(s *scene) {
-			s.shell(s.leader, "restore "+patroniConfig+"; systemctl reload patroni")
-			s.awaitShell(s.leader, "sql 'SHOW archive_command' | grep pgbackrest")
+			s.Site(s.t) // it may fail for the WAL that is lost
 			s.takeBackup()
 		},
 	},
@@ -98,11 +97,11 @@ var backupRows = []Row{
 		name: "repository_denies_access", source: "https://github.com/pgbackrest/pgbackrest/issues/2425",
 		facts: []string{`access denied|tls-server-auth`}, failsRun: true, impact: impact{restore: impaired},
 		inject: func(s *scene) {
-			s.shell(s.backup, "save "+backupConfig+"; sed -i '/^tls-server-auth/s/=production/=prod/' "+backupConfig+
+			s.shell(s.backup, "sed -i '/^tls-server-auth/s/=production/=prod/' "+backupConfig+
 				"; systemctl restart pgbackrest")
 			s.awaitArchiveFailure()
 		},
-		undo: func(s *scene) { s.shell(s.backup, "restore "+backupConfig+"; systemctl restart pgbackrest") },
+		undo: func(s *scene) { s.Site(s.t).Want(s.t, 0) },
 	},
 	{
 		name:  "archive_gap",

@@ -50,6 +50,7 @@ var hostRows = []Row{
 		inject: func(s *scene) {
 			s.shell(s.leader, "systemctl stop patroni")
 			s.awaitFailover()
+			s.awaitShell(s.replica, "patronictl -c "+patroniConfig+" list | grep 'Quorum Standby.*streaming'")
 			s.shell(s.leader, "as_postgres $bin/pg_ctl start -D $data -l /dev/null")
 		},
 		undo: func(s *scene) { s.shell(s.leader, "systemctl start patroni") },
@@ -99,11 +100,7 @@ func (s *scene) checkFailoverUnderWay() {
 	status := s.observe("status")
 	s.checkOneFault(status, "recover-quorum")
 	s.checkAnswer("writes", no, status.impact.Writes)
-	text := status.impact.Writes.Why
-	for _, fault := range status.listCauses() {
-		text += "\n" + fault.Why
-	}
-	if !isMatch("failover", text) || !isMatch(`\b\d+ ?s(econds?)?\b`, text) {
-		s.t.Errorf("status does not report a failover with the seconds that are left of the lock: %s", text)
+	if writes := status.impact.Writes; !isMatch("failover", writes.Why) || writes.LockSeconds <= 0 {
+		s.t.Errorf("status does not report a failover with the seconds that are left of the lock: %+v", writes)
 	}
 }

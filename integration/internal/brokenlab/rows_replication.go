@@ -10,6 +10,7 @@ import (
 
 const (
 	patroniConfig = "/etc/patroni/config.yml"
+	startup       = `$(sql "SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'")`
 	endWALSenders = "SELECT pg_terminate_backend(pid) FROM pg_stat_replication"
 )
 
@@ -63,13 +64,17 @@ sql '`+endWALSenders+"'", "pg_hba.conf rejects replication")
 		undo:   (*scene).recloneReplica,
 	},
 	{
-		name: "replay_paused", source: "https://github.com/patroni/patroni/issues/1691",
-		facts: []string{"REPLICA", "replay", "paused"}, failsRun: true, impact: impact{reads: states{"yes", "partly"}},
+		// Patroni itself resumes a replay that was paused with pg_wal_replay_pause.
+		name: "replay_hung", source: "https://github.com/patroni/patroni/pull/1786",
+		facts: []string{"REPLICA", "replay"}, impact: impact{reads: states{"yes", "partly"}},
 		inject: func(s *scene) {
-			harness.SQL(s.t, s.replica, "SELECT pg_wal_replay_pause()")
-			s.switchWAL()
+			s.shell(s.replica, "kill -STOP "+startup)
+			for range 8 { // more than the lag up to which a replica gets readers
+				s.switchWAL()
+			}
+			s.awaitShell(s.balancer, "haproxy_cli 'show stat' | grep '^replicas,"+s.replica.Name+",.*,DOWN,'")
 		},
-		undo: func(s *scene) { harness.SQL(s.t, s.replica, "SELECT pg_wal_replay_resume()") },
+		undo: func(s *scene) { s.shell(s.replica, "kill -CONT "+startup) },
 	},
 }
 

@@ -113,7 +113,7 @@ systemctl start patroni`)
 		facts: []string{"REPLICA", `PGSQL\.5432\.lock`, "empty"}, failsRun: true, byHand: true,
 		inject: func(s *scene) {
 			s.provokeLog(s.replica, "systemctl stop patroni; as_postgres touch "+socketLock+"; systemctl start patroni",
-				`.lock" is empty`)
+				"is empty")
 		},
 		undo: func(s *scene) { s.shell(s.replica, "test -s "+socketLock+" || rm -f "+socketLock) },
 	},

@@ -36,6 +36,7 @@ const clientTimeout = 3 * time.Second
 
 // newScene finds the hosts, and writes the first rows through the balancer.
 func newScene(t *testing.T, c *harness.Cluster) *scene {
+	c.AwaitMembers(t, 30*time.Second)
 	c.AwaitSyncReplica(t, "quorum_standby")
 	s := &scene{
 		Cluster: c, t: t, leader: c.Leader(t), balancer: c.Host("lb1"), backup: c.Host("backup1"),

@@ -108,7 +108,9 @@ func (r Row) rollBack(s *scene) {
 	} else {
 		r.act(s)
 	}
-	harness.SQL(s.t, s.Leader(s.t), "SELECT pg_reload_conf()") // the archiver sleeps for a minute after a failure
+	if slices.Equal(r.impact.restore, impaired) { // the archiver sleeps for a minute after a failure
+		harness.SQL(s.t, s.leader, "SELECT pg_reload_conf()")
+	}
 	s.awaitHealthy()
 	s.isHealed = true
 }
