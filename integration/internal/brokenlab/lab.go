@@ -16,7 +16,7 @@ const inventory = `all:
     cluster: {name: production}
     pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, required: true, members: true}
     pgbackrest: {cipher_pass: !file secrets/backups}
-    pgbouncer: {password: !file secrets/pooler, max_clients: 100}
+    pgbouncer: {password: !file secrets/pooler, pool_size: 35, max_clients: 100}
     etcd: {quota_mb: 32}
   hosts:
     db1: {ansible_host: 10.0.0.11}
