@@ -88,6 +88,9 @@ func (r *Role) listFaults(ctx context.Context, o *runner.Observer) ([]string, er
 	if err != nil {
 		return nil, err
 	}
+	if len(faults) > 0 && runner.IsRefused(r.gateOneWriter(ctx, o)) {
+		faults = nil // the status names a disabled leader, which comes first
+	}
 	if !cluster.Replicates(o.View) {
 		return faults, nil
 	}

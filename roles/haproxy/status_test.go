@@ -31,4 +31,9 @@ func TestStatus(t *testing.T) {
 	if got := look(); !strings.Contains(got, "{writes none}") || !strings.Contains(got, "0 servers of the writes port are up, not 1") {
 		t.Error(got)
 	}
+	b.states = "MAINT DOWN DOWN"
+	b.Serve("GET", "http://10.0.0.1:8008/cluster", 200, `{"members":[{"name":"db1","role":"leader"}]}`)
+	if got := look(); !strings.Contains(got, "db1 is the leader") || strings.Count(got, "state ready") != 1 {
+		t.Errorf("a disabled leader is one fault: %s", got)
+	}
 }
