@@ -86,7 +86,8 @@ func (r *Role) runExporters(ctx context.Context, t *runner.Target) error {
 		}
 		return "", nil
 	}
-	return t.Ensure(ctx, modules.Until{Name: "the exporters respond", Met: met, Failed: journal.CrashLoop(units...)})
+	return t.Ensure(ctx,
+		modules.Until{Name: "the exporters respond", Met: met, Failed: journal.CrashLoop(t.Host.Name, units...)})
 }
 
 func (e exporter) installAndStart(ctx context.Context, t *runner.Target) error {

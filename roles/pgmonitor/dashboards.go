@@ -3,7 +3,6 @@ package pgmonitor
 import (
 	"context"
 	_ "embed"
-	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -85,10 +84,8 @@ func dashboardStep(t *runner.Target, path, text string) modules.Module {
 			}
 		}
 		change, err := file.Check(ctx, r)
-		if change != nil && !strings.HasPrefix(change.Summary, "absent") {
+		if change != nil {
 			change.Before, change.After = nil, nil // the diff would be hundreds of lines
-		} else if change != nil {
-			change.After = nil
 		}
 		return change, err
 	}}

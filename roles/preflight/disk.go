@@ -144,7 +144,9 @@ func allInstalled(ctx context.Context, t *runner.Target) (bool, error) {
 }
 
 func (r *Role) checkMinDisk(ctx context.Context, o *runner.Observer) (string, error) {
-	return diskProblems(ctx, o, lessThan(r.MinDiskMB, fmt.Sprintf("less than preflight.min_disk_mb (%d)", r.MinDiskMB)))
+	list, err := listFilesystems(ctx, o)
+	isShort := lessThan(r.MinDiskMB, fmt.Sprintf("less than preflight.min_disk_mb (%d)", r.MinDiskMB))
+	return joinProblems(o.View, list, isShort), err
 }
 
 // lessThan returns a function that reports a problem if a file system has less than floor MiB free.
@@ -157,19 +159,15 @@ func lessThan(floor int, which string) func(filesystem) string {
 	}
 }
 
-// diskProblems applies the given check to each file system, and joins the problems found.
-func diskProblems(ctx context.Context, o *runner.Observer, wrong func(filesystem) string) (string, error) {
-	list, err := listFilesystems(ctx, o)
-	if err != nil {
-		return "", err
-	}
+// joinProblems applies the given check to each file system, and joins the problems found.
+func joinProblems(v *runner.View, list []filesystem, wrong func(filesystem) string) string {
 	var all []string
 	for _, f := range list {
 		if what := wrong(f); what != "" {
-			all = append(all, fmt.Sprintf("%s on %s %s", f, o.Host.Name, what))
+			all = append(all, fmt.Sprintf("%s on %s %s", f, v.Host.Name, what))
 		}
 	}
-	return strings.Join(all, "; "), nil
+	return strings.Join(all, "; ")
 }
 
 func (r *Role) checkUpgradeSpace(ctx context.Context, o *runner.Observer) (string, error) {
@@ -215,16 +213,17 @@ func (r *Role) nearlyFull(f filesystem) string {
 }
 
 func (r *Role) refuseFullDisk(ctx context.Context, o *runner.Observer) (string, error) {
-	wrong, err := diskProblems(ctx, o, r.checkFull)
-	if wrong != "" {
-		return "", fullDiskRefusal(o.View, wrong).Next("then run again")
+	list, err := listFilesystems(ctx, o)
+	first := slices.IndexFunc(list, func(f filesystem) bool { return r.checkFull(f) != "" })
+	if first < 0 {
+		return "", err
 	}
-	return "", err
+	return "", fullDiskRefusal(o.View, list[first].mount, joinProblems(o.View, list, r.checkFull)).
+		Next("then run again")
 }
 
 // fullDiskRefusal explains the consequences of a full disk, and how to free space.
-func fullDiskRefusal(v *runner.View, wrong string) *runner.Refusal {
-	mount, _, _ := strings.Cut(wrong, " ") // see filesystem.String
+func fullDiskRefusal(v *runner.View, mount, wrong string) *runner.Refusal {
 	full := runner.Refusing("%s", wrong).
 		Next("free some space: `sudo du -xah %s | sort -h | tail -n 20` shows what fills it", mount)
 	if mount == logDir {
@@ -239,6 +238,6 @@ func fullDiskRefusal(v *runner.View, wrong string) *runner.Refusal {
 				"(`pgbackrest info --stanza=%[1]s` lists them)", v.Cluster)
 	}
 	return full.Because("a full disk stops PostgreSQL and etcd").
-		Next("if WAL fills the disk, look for unused slots in pg_replication_slots and for a failing archive_command in " +
-			"pg_stat_archiver; fix the cause, but remove nothing in pg_wal by hand")
+		Next("if WAL fills the disk, `pgrun status` names the slot or the failing archive that keeps it; remove nothing " +
+			"in pg_wal by hand")
 }

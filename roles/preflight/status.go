@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -40,18 +42,54 @@ func (r *Role) findDiskFaults(ctx context.Context, o *runner.Observer, cause run
 		f, what := cause, fmt.Sprintf("%s on %s %s", disk, o.Host.Name, r.nearlyFull(disk))
 		switch {
 		case readOnly[disk.mount]:
-			findings = append(findings, cause.With(fmt.Sprintf("%s on %s is mounted read-only, as after a disk error: see "+
-				"`sudo dmesg` there; once the disk is sound, remount it for writing, then run site.yml", disk, o.Host.Name)))
+			f.Stops = dependentAbilities(o.View, disk, disks)
+			findings = append(findings, explainReadOnly(ctx, o, f, disk))
 			continue
 		case r.checkFull(disk) != "":
+			if disk.available == 0 || disk.noInodes {
+				f.Hinders = dependentAbilities(o.View, disk, disks)
+			}
 		case o.HasMonitor() || r.nearlyFull(disk) == "": // an alert covers nearly full disks
 			continue
 		default:
 			f = runner.Finding{Kind: runner.FaultCause}
 		}
-		findings = append(findings, f.With(fullDiskRefusal(o.View, what).Next("then run site.yml").Error()))
+		f.Text, f.What = fullDiskRefusal(o.View, disk.mount, what).Next("then run site.yml").Error(), what
+		findings = append(findings, f)
 	}
 	return findings, err
+}
+
+// dependentAbilities returns what needs to write to a disk: the server's data, or a backup host's repository.
+func dependentAbilities(v *runner.View, disk filesystem, disks []filesystem) (needs runner.Ability) {
+	holds := func(f filesystem, dir string) bool { return f.mount == "/" || strings.HasPrefix(dir+"/", f.mount+"/") }
+	isOnDisk := func(dir string) bool {
+		return holds(disk, dir) &&
+			!slices.ContainsFunc(disks, func(f filesystem) bool { return len(f.mount) > len(disk.mount) && holds(f, dir) })
+	}
+	for _, c := range v.Host.Claims {
+		switch {
+		case !slices.ContainsFunc(c.Folders, isOnDisk):
+		case c.Role == "postgres":
+			needs |= runner.Writes | runner.Failover
+		case c.Role == "pgbackrest" && v.Host.In(runner.Backups):
+			needs |= runner.Restore
+		}
+	}
+	return needs
+}
+
+// diskError matches what the kernel logs before it makes a file system read-only.
+var diskError = regexp.MustCompile(`I/O error|-fs error|(?i:remounting filesystem read-only)|XFS .*(Corruption|Shutting)`)
+
+func explainReadOnly(ctx context.Context, o *runner.Observer, f runner.Finding, disk filesystem) runner.Finding {
+	what, logged := fmt.Sprintf("%s on %s is mounted read-only", disk, o.Host.Name), "the kernel has logged no disk error"
+	if lines := journal.Matching(journal.ReadKernel(ctx, o), diskError, 2); len(lines) > 0 {
+		logged = "the kernel logged: " + journal.Clean(strings.Join(lines, "; "))
+	}
+	f = f.Advise(what+"; "+logged, "once the disk is sound, remount it for writing, then run site.yml")
+	f.What = what
+	return f
 }
 
 // readMounts returns, for each mount point, whether it is read-only.

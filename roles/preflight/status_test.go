@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
 )
 
 func TestStatusOfADiskWithFreeSpace(t *testing.T) {
@@ -32,6 +33,27 @@ func TestAnotherProcessOfAStoppedServiceMayKeepItsPort(t *testing.T) {
 		h.PutLink("/proc/812/fd/7", "socket:[4711]")
 		if _, err := inventory(trixieFacts()).Apply(t, "db1", Name, h, false); (err != nil) != taken {
 			t.Errorf("%s: %v", unit, err)
+		}
+	}
+}
+
+func TestReadOnlyDiskQuotesTheKernel(t *testing.T) {
+	h, in := healthyHost(), inventory(trixieFacts())
+	h.Answer(func(run modules.Command) (string, error) { return df(run, roomy, "5% /"), nil }, "df")
+	h.Put("/proc/self/mounts", "/dev/sda1 / ext4 ro 0 0\n")
+	h.Say("eth0: link up\nEXT4-fs (sda1): Remounting filesystem read-only\n", "journalctl")
+	s, err := in.Action(t, "db1", Name, "status").Show(t.Context(), in.Observer(t, "db1", Name, h))
+	if got := fmt.Sprint(s.Causes, err); !strings.Contains(got, "the kernel logged: EXT4-fs (sda1): Remounting") {
+		t.Error(got)
+	}
+}
+
+func TestOnlyTheDiskOfTheDataStopsWrites(t *testing.T) {
+	v := &runner.View{Host: runner.Peer{Claims: []runner.Claims{{Role: "postgres", Folders: []string{"/data/main"}}}}}
+	disks := []filesystem{{mount: "/"}, {mount: "/dat"}, {mount: "/data"}}
+	for i, want := range []runner.Ability{0, 0, runner.Writes | runner.Failover} {
+		if got := dependentAbilities(v, disks[i], disks); got != want {
+			t.Errorf("%s: %d", disks[i].mount, got)
 		}
 	}
 }

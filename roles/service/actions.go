@@ -91,8 +91,7 @@ func (s Service) checkReady(ctx context.Context, t *runner.Target) error {
 
 func (s Service) refuseUpgrade(t *runner.Target, err error) error {
 	return runner.Refusing("cannot upgrade %s on %s while it is unhealthy: %w", s.Title, t.Host.Name, err).
-		Next("see `systemctl status %s` there", strings.TrimSuffix(s.Unit.Name, ".service")).
-		Next("or run site.yml to repair it")
+		Next("run `pgrun status`, which names the cause").Next("or run site.yml to repair it")
 }
 
 // candidateVersions returns the package versions that an upgrade would install, so that the caller can check that all

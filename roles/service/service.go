@@ -60,7 +60,7 @@ type Service struct {
 	Restart func(ctx context.Context, t *runner.Target, unit modules.Restart) error
 	// Well is the health check: it passes if the service is healthy and the other hosts could briefly do without this one.
 	Well func(ctx context.Context, o *runner.Observer) error
-	// Fault classifies a failure of Well. Its Layer and Broken also apply while the service is down.
+	// Fault classifies a failure of Well. Its Layer, Broken, Stops and Hinders also apply while it is down.
 	Fault runner.Finding
 	// Causes returns what keeps the running service from working. unhealthy is the result of Well.
 	Causes func(ctx context.Context, o *runner.Observer, unhealthy error) ([]runner.Finding, error)
@@ -170,7 +170,7 @@ func (s Service) whyUnhealthy(ctx context.Context, o *runner.Observer) string {
 		err = s.Well(ctx, o)
 	}
 	if err != nil {
-		return fmt.Sprintf("%v (`systemctl status %s` there shows more)", err, strings.TrimSuffix(s.Unit.Name, ".service"))
+		return err.Error()
 	}
 	return strings.Join(status.Faults, "; ")
 }
@@ -205,7 +205,9 @@ func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
 				return h.Job(ctx, s.Unit.Name, "reload")
 			}}, nil
 		},
-	}, modules.Until{Name: "the installed version runs", Met: s.versionMismatch, Failed: journal.CrashLoop(s.Unit.Name)})
+	}, modules.Until{
+		Name: "the installed version runs", Met: s.versionMismatch, Failed: journal.CrashLoop(t.Host.Name, s.Unit.Name),
+	})
 }
 
 // Socket is a listening socket.

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/journal"
@@ -124,7 +123,7 @@ func Down(ctx context.Context, o *runner.Observer, title, unit string) (status r
 	return DownAs(ctx, o, title, unit, runner.Finding{})
 }
 
-// DownAs is like Down. The fault gets Layer and Broken from class.
+// DownAs is like Down. The fault gets Layer, Broken, Stops and Hinders from class.
 func DownAs(
 	ctx context.Context, o *runner.Observer, title, unit string, class runner.Finding,
 ) (status runner.Status, err error) {
@@ -136,18 +135,24 @@ func DownAs(
 		return status, nil
 	}
 	status.Add("state", u.ActiveState)
-	f := runner.Finding{Layer: class.Layer, Kind: runner.FaultDown, Broken: class.Broken}
+	f := runner.Finding{
+		Layer: class.Layer, Kind: runner.FaultDown, Broken: class.Broken, Stops: class.Stops, Hinders: class.Hinders,
+	}
+	what := title + " is " + u.ActiveState
 	switch {
 	case u.LoadState == "not-found":
-		f.Text, f.Kind = title+" is not installed: run site.yml", runner.FaultNotInstalled
+		f = f.Advise(title+" is not installed", "run site.yml")
+		f.Kind = runner.FaultNotInstalled
 	case u.LoadState == "masked":
-		f.Text = fmt.Sprintf("%s is %s, and %s is masked: run site.yml to unmask and start it", title, u.ActiveState, unit)
+		f = f.Advise(what+", and "+unit+" is masked", "run site.yml to unmask and start it")
 	case isKilledByDrill(ctx, o, unit):
-		f.Text = fmt.Sprintf("%s is %s: a drill has killed it, and the host starts it again within minutes", title,
-			u.ActiveState)
+		f = f.Advise(what, "a drill has killed it, and the host starts it again within minutes")
 	default:
-		f.Text = fmt.Sprintf("%s is %s%s: run site.yml to start it; for details see `sudo journalctl -u %s` there", title,
-			u.ActiveState, quoteLastExit(ctx, o, u, unit), strings.TrimSuffix(unit, ".service"))
+		f = f.Advise(what, "run site.yml to start it")
+		if logged := quoteLastExit(ctx, o, u, unit); logged != "" {
+			f.Text = fmt.Sprintf("%s after it logged: %s: run site.yml to start it; %s", what, logged,
+				journal.More(o.Host.Name, unit))
+		}
 	}
 	if u.Running() { // it is starting
 		f.Settles = startTime
@@ -167,21 +172,13 @@ func isKilledByDrill(ctx context.Context, r modules.Reader, unit string) bool {
 	return timer.Running()
 }
 
-// exitReason matches the lines in which services log why they exit.
-var exitReason = regexp.MustCompile(
-	`(?i)\b(fatal|panic|alert|critical)\b|\bERROR\b:|No such file|denied|already in use`)
-
 // quoteLastExit returns what a unit logged before it failed, or "" if it has not failed.
 func quoteLastExit(ctx context.Context, r modules.Reader, u *modules.Unit, unit string) string {
 	if u.ActiveState == "inactive" {
 		return ""
 	}
 	_, last := journal.Deaths(journal.Read(ctx, r, unit, u.Started.Add(-time.Minute)), modules.UnitName(unit))
-	reasons := journal.Matching(last, exitReason, 2)
-	if len(reasons) == 0 {
-		return ""
-	}
-	return fmt.Sprintf(" after it logged %.400q", strings.Join(reasons, "; "))
+	return strings.Join(journal.ExplainExit(last), "; ")
 }
 
 // RefuseForeign refuses to overwrite a configuration file that is neither pgrun's nor the package's default, since

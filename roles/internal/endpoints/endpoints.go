@@ -13,6 +13,7 @@ import (
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -172,7 +173,8 @@ func Faults(ctx context.Context, o *runner.Observer) ([]string, error) {
 		return nil, err
 	}
 	if service.ActiveState == "failed" {
-		return []string{unit + ".service has failed" + effect + "see `journalctl -u " + unit + "`"}, nil
+		return []string{unit + ".service has failed" + effect + journal.Quote(ctx, o, unit, service.Started) + "; " +
+			journal.NoCure(o.Host.Name, unit)}, nil
 	}
 	return nil, nil
 }

@@ -1,8 +1,10 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,13 +12,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// maxQuotedLines is how many log lines of a unit's last run an error includes.
+// maxQuotedLines is how many of its last lines an error quotes for a unit that has logged no error.
 const maxQuotedLines = 5
 
 // CrashLoop returns a Failed function for modules.Until. The function ends the wait when one of the units has failed
 // twice since the first check. One failure is not enough, because the failed process may have read its files before
 // this run repaired them.
-func CrashLoop(units ...string) func(context.Context, modules.Reader) error {
+func CrashLoop(host string, units ...string) func(context.Context, modules.Reader) error {
 	var first time.Time
 	return func(ctx context.Context, r modules.Reader) error {
 		if first.IsZero() {
@@ -24,8 +26,7 @@ func CrashLoop(units ...string) func(context.Context, modules.Reader) error {
 		}
 		for _, name := range units {
 			if err := checkCrashLoop(ctx, r, modules.UnitName(name), first); err != nil {
-				return modules.Hopeless(modules.Hint(err,
-					"fix the cause, then run pgrun again; for details see `journalctl -u %s`", name))
+				return modules.Hopeless(modules.Hint(err, "%s", NoCure(host, name)))
 			}
 		}
 		return nil
@@ -45,5 +46,21 @@ func checkCrashLoop(ctx context.Context, r modules.Reader, unit string, first ti
 	if count < needed {
 		return nil
 	}
-	return fmt.Errorf("%s keeps failing: %s", unit, strings.Join(last[max(0, len(last)-maxQuotedLines):], "; "))
+	return fmt.Errorf("%s keeps failing: %s", unit, strings.Join(ExplainExit(last), "; "))
+}
+
+// ExplainExit returns the lines of a failed run that say why it failed: its errors, or else its last words.
+func ExplainExit(run []string) (messages []string) {
+	hasError := slices.ContainsFunc(run, func(line string) bool {
+		_, level := parseLine(line)
+		return level >= failure
+	})
+	if hasError {
+		return Errors(run)
+	}
+	for _, line := range run[max(0, len(run)-maxQuotedLines):] {
+		message, _ := parseLine(line)
+		messages = append(messages, cmp.Or(message, Clean(line)))
+	}
+	return messages
 }

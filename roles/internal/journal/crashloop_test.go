@@ -26,7 +26,7 @@ func TestCrashLoopEndsAWait(t *testing.T) {
 			h.SetUnit(modules.Unit{Name: "exporter.service", LoadState: "loaded", ActiveState: c.state})
 			h.Say(strings.Repeat(life, c.lives), "journalctl")
 			err := modules.Wait(t.Context(), h, modules.Until{
-				Name: "it answers", Deadline: 200 * time.Millisecond, Every: time.Millisecond, Failed: CrashLoop("exporter"),
+				Name: "it answers", Deadline: 200 * time.Millisecond, Every: time.Millisecond, Failed: CrashLoop("db1", "exporter"),
 				Met: func(context.Context, modules.Reader) (string, error) { return "no answer", nil },
 			})
 			if err == nil {

@@ -16,7 +16,16 @@ import (
 // Read returns the last lines that a unit has logged since the given time, which may be zero. If journald cannot be
 // read, it returns no lines and no error, because the lines only add detail to a known failure.
 func Read(ctx context.Context, r modules.Reader, unit string, since time.Time) []string {
-	argv := []string{"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + unit, "--lines=4000"}
+	return readLines(ctx, r, "--unit="+unit, since)
+}
+
+// ReadKernel is like Read, for the kernel's messages since the boot.
+func ReadKernel(ctx context.Context, r modules.Reader) []string {
+	return readLines(ctx, r, "--dmesg", time.Time{})
+}
+
+func readLines(ctx context.Context, r modules.Reader, filter string, since time.Time) []string {
+	argv := []string{"journalctl", "--no-pager", "--quiet", "--output=cat", filter, "--lines=4000"}
 	if !since.IsZero() {
 		argv = append(argv, fmt.Sprintf("--since=@%d.%06d", since.Unix(), since.Nanosecond()/1000))
 	}

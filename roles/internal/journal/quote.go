@@ -43,6 +43,9 @@ func WithQuote(ctx context.Context, r modules.Reader, unit string, err error) er
 	return fmt.Errorf("%w; %s", err, Quote(ctx, r, unit, Recently()))
 }
 
+// Server stands for PostgreSQL in NoCure and More. It has no unit of its own.
+const Server = "postgresql"
+
 // NoCure returns the advice that follows a quotation if pgrun has nothing better.
 func NoCure(host, unit string) string { return "pgrun knows no cure for this; " + More(host, unit) }
 
@@ -58,7 +61,8 @@ func More(host, unit string) string {
 func serviceOf(unit string) string {
 	for _, known := range []struct{ prefix, service string }{
 		{"etcd", "etcd"}, {"patroni", "patroni"}, {"haproxy", "haproxy"}, {"pgbouncer", "pgbouncer"},
-		{"pgbackrest", "pgbackrest"}, {"pgrun-backup", "pgbackrest"},
+		{"pgbackrest", "pgbackrest"}, {"pgrun-backup", "pgbackrest"}, {"pgrun-restore", "pgbackrest"},
+		{Server, "postgres,patroni"},
 		{"keepalived", "vip"}, {"pacemaker", "vip"}, {"corosync", "vip"},
 	} {
 		if strings.HasPrefix(unit, known.prefix) {

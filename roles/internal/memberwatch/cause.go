@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -98,9 +99,51 @@ func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, 
 	if len(messages) > 0 {
 		err = fmt.Errorf("%w; the server logged: %s", err, strings.Join(messages[max(0, len(messages)-3):], "; "))
 	}
-	return modules.Hint(err,
-		"fix the cause, then run pgrun again; for details see `journalctl -u patroni` on %s and the server's log",
-		m.View.Host.Name)
+	return modules.Hint(err, "%s", journal.NoCure(m.View.Host.Name, journal.Server))
+}
+
+// Quote returns what PostgreSQL or else Patroni has complained about lately, like journal.Quote.
+func (m Member) Quote(ctx context.Context, r modules.Reader) string {
+	since := journal.Recently()
+	messages := fatalAmong(m.serverLog(ctx, r, since))
+	if len(messages) == 0 {
+		return journal.Quote(ctx, r, conf.Unit, since)
+	}
+	return "the server logged: " + journal.Clean(strings.Join(messages, "; "))
+}
+
+// QuoteErrors is like Quote, for the last of the server's messages that match a pattern.
+func (m Member) QuoteErrors(ctx context.Context, r modules.Reader, pattern *regexp.Regexp) string {
+	found := journal.Matching(m.serverLog(ctx, r, journal.Recently()), pattern, 1)
+	if len(found) == 0 {
+		return "the server has logged no reason"
+	}
+	return "the server logged: " + journal.Clean(pattern.FindString(found[0]))
+}
+
+// quoteEvery keeps a fast wait from reading the logs at each poll.
+const quoteEvery = 5 * time.Second
+
+// QuoteWhileWaiting returns a Failed function for modules.Until, which adds Quote to what a long wait is missing.
+func (m Member) QuoteWhileWaiting() func(context.Context, modules.Reader) error {
+	var next time.Time
+	var quoted error
+	return func(ctx context.Context, r modules.Reader) error {
+		if next.IsZero() {
+			next = time.Now().Add(quoteEvery)
+		} else if time.Now().After(next) {
+			quoted, next = errors.New(m.Quote(ctx, r)), time.Now().Add(quoteEvery)
+		}
+		return quoted
+	}
+}
+
+// WithQuote appends Quote to err. It returns nil if err is nil.
+func (m Member) WithQuote(ctx context.Context, r modules.Reader, err error) error {
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, m.Quote(ctx, r))
 }
 
 // explainConfigErrors returns the last error in a configuration file. The FATAL message after it says only that there
@@ -218,7 +261,7 @@ func (m Member) LastArchiveError(ctx context.Context, r modules.Reader) string {
 	for _, dir := range []string{postgres.LogDirectory, m.Data + "/log"} {
 		text, _ := newestLog(ctx, r, dir, ".log")
 		if found := backrestError.FindAllString(text, -1); len(found) > 0 {
-			return fmt.Sprintf("%.500s", strings.Join(strings.Fields(found[len(found)-1]), " "))
+			return journal.Clean(found[len(found)-1])
 		}
 	}
 	return ""

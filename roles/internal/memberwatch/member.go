@@ -150,5 +150,6 @@ func (c copyAttempts) lastError(host string) error {
 		return nil
 	}
 	return modules.Hint(fmt.Errorf("the copy of the leader's data has failed: %s", strings.Join(c.messages, "; ")),
-		"fix the cause; Patroni retries the copy automatically, and `pgrun status` shows when %s is streaming", host)
+		"Patroni retries the copy by itself, and `pgrun status` shows when %s is streaming; if it keeps failing, %s", host,
+		journal.NoCure(host, conf.Unit))
 }

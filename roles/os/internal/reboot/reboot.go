@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/turn"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -208,8 +209,8 @@ func failReboot(v *runner.View, s state) modules.Module {
 			if err := abandonReboot(ctx, h, v); err != nil {
 				return err
 			}
-			return modules.Hint(fmt.Errorf("%s did not reboot", v.Host.Name),
-				"see `sudo journalctl -u %s` and `systemd-inhibit --list` there, then run this again", s.unitName())
+			return modules.Hint(journal.WithQuote(ctx, h, s.unitName(), fmt.Errorf("%s did not reboot", v.Host.Name)),
+				"`systemd-inhibit --list` there shows what blocks a reboot; end that, then run this again")
 		}})
 }
 
@@ -225,8 +226,8 @@ func (w Work) awaitUnits(s state) modules.Module {
 				case err != nil:
 					return "", err
 				case !u.Running() && boot.ActiveState == "active":
-					return "", modules.Hopeless(modules.Hint(fmt.Errorf("%s is %s after the reboot", name, u.ActiveState),
-						"run site.yml to start it; for details see `sudo journalctl -b -u %s` there", name))
+					down := fmt.Errorf("%s is %s after the reboot", name, u.ActiveState)
+					return "", modules.Hopeless(modules.Hint(journal.WithQuote(ctx, r, name, down), "run site.yml to start it"))
 				case u.ActiveState != "active":
 					return name + " is " + u.ActiveState, nil
 				}
