@@ -25,7 +25,7 @@ const settleTimeout = 2 * time.Minute
 // "replace" adds or re-adds one member at a time. "removable", "remove" and "leave" take a host out of the cluster.
 // "strike" kills the leader in a drill.
 func (r *Role) Actions() []runner.Action {
-	common := observe.WithStatus(service.Actions(r.serviceFor), r.observeQuorum)
+	common := observe.WithStatus(r.serviceActions(), r.observeQuorum)
 	return append(append(common, r.recoveryActions()...), r.rereadAction(),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},
 		runner.Action{Name: "replace", OneByOne: true, Due: r.replaceDue, Gate: r.gateQuorum, Settle: settleTimeout,

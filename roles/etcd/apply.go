@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -163,7 +164,7 @@ func (m *member) startWithoutData(ctx context.Context, t *runner.Target, initial
 		m.configFile(initial),
 		s.DropInFile(t.Observer),
 		s.Running(),
-		modules.Until{Name: "etcd has created its data", Met: m.explainNoData, Failed: journal.CrashLoop(unit)},
+		modules.Until{Name: "etcd has created its data", Met: m.explainNoData, Failed: journal.CrashLoop(m.me.Name, unit)},
 		modules.File{Path: m.startPermitPath(), Absent: true},
 	)
 }
@@ -177,8 +178,8 @@ func (m *member) explainNoData(ctx context.Context, r modules.Reader) (string, e
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s is %s (%s) and has no data in %s: see `journalctl -u etcd` on %s, and check whether another "+
-		"drop-in overrides %s", unit, u.ActiveState, u.SubState, m.data, m.me.Name, dropIn), nil
+	return fmt.Sprintf("%s is %s (%s) and has no data in %s; %s: check whether another drop-in overrides %s", unit,
+		u.ActiveState, u.SubState, m.data, journal.Quote(ctx, r, unit, runner.Began(ctx)), dropIn), nil
 }
 
 // confirmData reports whether the member has data. If etcd is still permitted to start without data, confirmData stops
@@ -352,7 +353,7 @@ func (m *member) untilServing(name string, timeout time.Duration) modules.Until 
 			return "etcd exited with: " + message + "; " + missing, nil
 		}
 		return "", modules.Hopeless(modules.Hint(fmt.Errorf("etcd does not start; it logged: %s", message),
-			"fix the cause, then run pgrun again; for details see `journalctl -u etcd` on %s", m.me.Name))
+			"%s", cmp.Or(m.adviseRepair(ctx, r, message), journal.NoCure(m.me.Name, unit))))
 	}}
 }
 

@@ -304,7 +304,6 @@ func (m *member) awaitPredecessor(ctx context.Context, t *runner.Target) error {
 func (m *member) predecessorError(l api.Member) error {
 	return runner.Refusing("etcd already has a member named %s, at %s", m.me.Name, formatPeerURLs(l)).
 		Because("the other members remove it once EC2 reports its instance as terminated").
-		Next("if the instance is terminated and the member is still listed, see `journalctl -u pgrun-converge` on the "+
-			"other members").
-		Next("or run `%s member remove %x` on one of them", api.Ctl(m.otherMembers()[0].Client), l.ID)
+		Next("if the instance is terminated and the member is still listed, run `%s member remove %x` on another member",
+			api.Ctl(m.otherMembers()[0].Client), l.ID)
 }

@@ -38,6 +38,9 @@ func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy e
 		return findings, nil
 	}
 	if silent != nil {
+		if damage := m.findDamage(ctx, o); len(damage) > 0 {
+			return damage, silent
+		}
 		if wrong := m.refuseWrongData(ctx, o); runner.IsRefused(wrong) && m.clusterClient(o.Get).Health(ctx) == nil {
 			return []runner.Finding{{Layer: runner.LayerEtcd, Kind: runner.FaultCause, Text: wrong.Error()}}, silent
 		}

@@ -1,0 +1,99 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/founding"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/service"
+	"github.com/pgrun/pgrun/runner"
+)
+
+var (
+	// damagedData matches the messages with which etcd gives up on its WAL, its snapshots or its database.
+	damagedData = regexp.MustCompile(`(?i)\bwal(pb)?\b|crc mismatch|snapshot|backend|\bbb?olt|freepages|freelist|` +
+		`invalid (database|page)|\bpage \d+|checksum|corrupt|tocommit|unexpected EOF`)
+	// machineFault matches the errors that would meet new data too.
+	machineFault = regexp.MustCompile(`(?i)permission denied|no space left|read-only file system|input/output error|` +
+		`already locked|cannot allocate|too many open files`)
+)
+
+// readExit returns the messages with which etcd has last exited, if it has not been serving since.
+func readExit(ctx context.Context, r modules.Reader) []string {
+	u, err := r.Unit(ctx, unit)
+	if err != nil || u.ActiveState == "active" || u.ActiveState == "inactive" {
+		return nil
+	}
+	// systemd restarts a failed etcd after two seconds, so a recurring error is in the last ten seconds of the log.
+	since := time.Now().Add(-10 * time.Second)
+	if u.ActiveState == "failed" {
+		since = u.Started.Add(-time.Minute)
+	}
+	_, last := journal.Deaths(journal.Read(ctx, r, unit, since), unit)
+	return journal.Errors(last)
+}
+
+// adviseRepair returns the cure for a member that exits because of its own files, or "" if it has logged another cause.
+func (m *member) adviseRepair(ctx context.Context, r modules.Reader, logged string) string {
+	switch {
+	case strings.Contains(logged, "permission denied") && strings.Contains(logged, m.data):
+		return fmt.Sprintf("its data is not its own, so run `sudo chown -R etcd: %s` on %s, then run site.yml", m.data,
+			m.me.Name)
+	case !damagedData.MatchString(logged) || machineFault.MatchString(logged):
+		return ""
+	case !m.haveOthersQuorum(ctx, r):
+		return "its data is damaged, but keep it, since the other members have no quorum: bring them back first; or, if " +
+			"their data is lost too, see recover-quorum.yml"
+	}
+	return fmt.Sprintf("its data is damaged, and the other members have a quorum, so run `sudo systemctl stop etcd && "+
+		"sudo mv --backup=numbered -T %[1]s/member %[1]s/member.damaged` on %[2]s, then run site.yml, which adds the "+
+		"member again", m.data, m.me.Name)
+}
+
+func (m *member) haveOthersQuorum(ctx context.Context, r modules.Reader) bool {
+	for _, e := range founding.Gather(ctx, r.Get, m.view.Cluster, m.otherMembers()) {
+		if e.Condition == founding.Healthy {
+			return true
+		}
+	}
+	return false
+}
+
+// findDamage reports a member that exits because of its own files. Starting it again would not help.
+func (m *member) findDamage(ctx context.Context, r modules.Reader) []runner.Finding {
+	logged := strings.Join(readExit(ctx, r), "; ")
+	advice := m.adviseRepair(ctx, r, logged)
+	if advice == "" {
+		return nil
+	}
+	f := runner.Finding{Layer: runner.LayerEtcd, Kind: runner.FaultCause, Certain: true}
+	return []runner.Finding{f.Advise(fmt.Sprintf("etcd on %s does not start; it logged: %s", m.me.Name, logged), advice)}
+}
+
+// showStatus is the service's status. For damaged data it gives the cure, instead of advising another start.
+func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	m := newMember(r, o.View)
+	status, err := m.serviceSpec().Status(ctx, o)
+	if !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool { return f.Kind == runner.FaultDown }) {
+		return status, err
+	}
+	if damage := m.findDamage(ctx, o); len(damage) > 0 {
+		status.Faults, status.Causes, status.Findings = nil, nil, nil
+		status.AddFindings(damage...)
+	}
+	return status, err
+}
+
+// serviceActions returns the actions that every service has, with showStatus as the status.
+func (r *Role) serviceActions() []runner.Action {
+	actions := service.Actions(r.serviceFor)
+	status := slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == runner.ActionStatus })
+	actions[status].Show = r.showStatus
+	return actions
+}

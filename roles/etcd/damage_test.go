@@ -1,0 +1,38 @@
+package etcd
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Advice to start a member with damaged data went in a circle.
+func TestStatusOfAMemberThatExits(t *testing.T) {
+	const crc = `"msg":"failed to read WAL, cannot be repaired","error":"walpb: crc mismatch"`
+	for name, c := range map[string]struct {
+		logged, want string
+		alone        bool
+	}{
+		"damaged": {logged: crc, want: "it logged: failed to read WAL, cannot be repaired: walpb: crc mismatch: its data " +
+			"is damaged, and the other members have a quorum, so run `sudo systemctl stop etcd && sudo mv "},
+		"the last copy": {logged: crc, alone: true, want: "its data is damaged, but keep it"},
+		"a full disk": {logged: `"msg":"failed to save WAL","error":"no space left on device"`,
+			want: "etcd is failed after it logged: failed to save WAL: no space left on device: run site.yml"},
+		"of root": {logged: `"msg":"failed to open database","error":"open DATA/member/snap/db: permission denied"`,
+			want: "run `sudo chown -R etcd: "},
+	} {
+		s, in := threeHealthy("db3"), newInventory("")
+		h := asMember(t, s, "")
+		s.Member("db3").Up, s.Member("db2").Up, s.Member("db1").Up = false, !c.alone, !c.alone
+		o := in.Observer(t, "db3", Name, h)
+		h.SetUnit(modules.Unit{Name: unit, LoadState: "loaded", ActiveState: "failed"})
+		h.Say(`{"level":"fatal",`+strings.Replace(c.logged, "DATA", newMember(New().(*Role), o.View).data, 1)+"}\n"+
+			"etcd.service: Failed with result 'exit-code'.\n", "journalctl")
+		found := runner.AllFindings(in.Action(t, "db3", Name, "status").Show(t.Context(), o))
+		if len(found) != 1 || !strings.Contains(found[0].Text, c.want) {
+			t.Errorf("%s: %+v", name, found)
+		}
+	}
+}
