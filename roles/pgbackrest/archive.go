@@ -245,7 +245,7 @@ func archiveCheckStep(t *runner.Target, created bool) modules.Module {
 		}
 		apply := func(ctx context.Context, h modules.Host) error {
 			if err := checkArchive(ctx, h, t, created); err != nil {
-				return modules.Hint(err, "see PostgreSQL's log on the leader, which has pgBackRest's error messages. "+
+				return modules.Hint(err, "`pgrun status` quotes the error of the leader's archive_command. "+
 					"If a lot of WAL was waiting to be archived, run this again once that backlog is cleared")
 			}
 			return h.WriteFile(ctx, modules.Content{Path: digestPath, Data: []byte(now), Attributes: modules.Root(0o600)})

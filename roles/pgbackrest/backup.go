@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -83,8 +86,13 @@ func (r *Role) takeBackup(ctx context.Context, t *runner.Target, kind string, to
 // reportBackup reports the newest backup.
 func reportBackup(ctx context.Context, t *runner.Target) error {
 	has, err := repo.Read(ctx, t, repo.Of(t.View))
-	if last, there := has.Last(0); there {
+	last, there := has.Last(0)
+	if there {
 		t.Report(fmt.Sprintf("%s backup %s of %s", last.Type, last.Label, repo.Size(last.Info.Size)), 0)
+	}
+	if last.Error {
+		what, advice := status.DescribeDamage(ctx, t.Observer, has, last)
+		t.Warn("the backup %s: %s", what, advice)
 	}
 	return err
 }
@@ -113,18 +121,16 @@ func isBackupComplete(ctx context.Context, r modules.Reader, t *runner.Target, u
 
 // backupError returns the reason for a failed backup, from the unit's log in journald.
 func backupError(ctx context.Context, r modules.Reader, t *runner.Target, unit string, began time.Time) error {
-	failed := errors.New("the backup failed")
-	journal, err := r.Query(ctx, modules.Command{Argv: []string{"journalctl", "--no-pager", "--output=cat", "--unit=" + unit, fmt.Sprintf("--since=@%d", began.Unix()), "--lines=200"}})
-	if err == nil {
-		if why := repo.Failure(string(journal.Stdout), t.Cluster); why != nil {
-			failed = fmt.Errorf("%w: %w", failed, why)
-		}
+	began = began.Truncate(time.Second)
+	why := repo.Failure(strings.Join(journal.Read(ctx, r, unit, began), "\n"), t.Cluster)
+	if why == nil {
+		why = errors.New(journal.Quote(ctx, r, unit, began))
 	}
-	var hint *modules.HintError
-	if errors.As(failed, &hint) {
+	failed := fmt.Errorf("the backup failed: %w", why)
+	if _, hasCure := errors.AsType[*modules.HintError](why); hasCure || runner.IsRefused(why) {
 		return failed
 	}
-	return modules.Hint(failed, "see `journalctl -u %s` on %s", unit, t.Host.Name)
+	return modules.Hint(failed, "%s", journal.NoCure(t.Host.Name, unit))
 }
 
 // coverTablespaces takes a backup if the inventory has a tablespace that the newest backup lacks. Without a new backup,

@@ -15,10 +15,10 @@ import (
 func TestBackupFails(t *testing.T) {
 	const tried = "P00   WARN: unable to check pg-2\nP00  ERROR: [056]: unable to find primary cluster\nNo replica could give the data: the leader does.\n"
 	for _, x := range []struct{ journal, want, hint string }{
-		{"", "the backup failed", "journalctl -u pgrun-backup@incr.service"},
+		{"", "pgrun-backup@incr has logged no error", "pgrun knows no cure"},
 		{tried + "2026-12-21 08:00:00.000 P00  ERROR: [082]: WAL segment 000000010000000000000009 was not archived\n            HINT: check archive_command\n",
 			"the backup failed: WAL segment 000000010000000000000009 was not archived",
-			"journalctl -u pgrun-backup@incr.service"},
+			"`pgrun logs -l backup1 --service pgbackrest` shows more"},
 		{"P00  ERROR: [064]: raised from local-1 protocol: unable to write '/var/lib/pgbackrest/backup/orders/1'\n", "unable to write '/var/lib/pgbackrest/backup/orders/1'", "pgbackrest expire --stanza=orders --set="},
 		{"P00  ERROR: [052]: unable to sync file 'x' after write: [28] No space left on device\n", "No space left on device", "pgbackrest expire --stanza=orders --set="},
 	} {

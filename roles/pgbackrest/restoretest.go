@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
@@ -85,7 +86,7 @@ func (r *Role) runRestoreTest(ctx context.Context, t *runner.Target) error {
 				if failure == nil {
 					return nil
 				}
-				failure = modules.Hint(failure, "see `journalctl -u %s` on %s", testName, t.Host.Name)
+				failure = modules.Hint(failure, "%s", journal.NoCure(t.Host.Name, testName))
 				unit, err := h.Unit(ctx, testName+".service")
 				if err != nil {
 					return failure

@@ -55,6 +55,7 @@ func newMachine() *fake.Host {
 	h.Say("Size\n100000000000\n", "df")
 	h.Say("", "pgbackrest", "repo-ls")
 	h.Say("20261221-010003F\n", listsBackups()...)
+	archiveSegments(h, 3, 4)
 	for _, name := range []string{"pgbackrest", "postgresql-17", "postgresql-client-17"} {
 		h.Offer(fake.Package{Name: name, Version: "2.55.1-1", Files: map[string]string{"/var/lib/dpkg/info/" + name + ".md5sums": name}})
 	}

@@ -25,7 +25,9 @@ func (r *Role) statusHost(v *runner.View) status.Host {
 	described := func(repositories []repository) (list []status.Repository) {
 		for _, p := range repositories {
 			gone := func(ctx context.Context, o *runner.Observer) error { return r.refuseVanished(ctx, o, p, o.Host.Name) }
-			list = append(list, status.Repository{Number: p.number, Name: p.stableName(), Title: p.String(), RefuseGone: gone})
+			list = append(list, status.Repository{
+				Number: p.number, Name: p.stableName(), Title: p.String(), Host: p.host.Name, RefuseGone: gone,
+			})
 		}
 		return list
 	}

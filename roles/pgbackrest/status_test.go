@@ -44,21 +44,24 @@ func TestOldBackups(t *testing.T) {
 // The newest backup is of use only if it can be restored.
 func TestStatusOfRestoreTest(t *testing.T) {
 	for _, x := range []struct{ report, state, fact, fault string }{
-		{"", "inactive", "{last trial none}", "<nil>"},
-		{`{"label":"20261221-010003F","ended":1797814820}`, "inactive", "{last trial 2026-12-21 01:00Z}", "<nil>"},
+		{"", "inactive", "{last trial none}", ""},
+		{`{"label":"20261221-010003F","ended":1797814820}`, "inactive", "{last trial 2026-12-21 01:00Z}", ""},
 		{`{"label":"20261221-010003F","ended":1797814820}`, "failed", "{last trial 2026-12-21 01:00Z}",
-			"the last restore test failed, so the backup may be unusable: see `journalctl -u pgrun-backup-trial` on backup1"},
+			"the last restore test failed, so the backup may be unusable; pgrun-backup-trial logged: ERROR: no WAL: "},
 	} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
 		runServer(h)
 		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.service", ActiveState: x.state})
 		h.Say(full, "pgbackrest", "info")
+		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.timer", ActiveState: "active"})
+		h.Say("ERROR: no WAL\n", "journalctl")
 		if x.report != "" {
 			h.Put("/var/lib/pgbackrest/trial.json", x.report)
 		}
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		if got := fmt.Sprint(s.Facts); !strings.Contains(got, x.fact) || fmt.Sprint(err) != x.fault {
-			t.Errorf("%s, %s: %s, %v", x.report, x.state, got, err)
+		got, fault := fmt.Sprint(s.Facts), strings.Join(s.Faults, "")
+		if err != nil || !strings.Contains(got, x.fact) || !strings.HasPrefix(fault, x.fault) || x.fault == "" && fault != "" {
+			t.Errorf("%s, %s: %s, %s, %v", x.report, x.state, got, fault, err)
 		}
 	}
 }
@@ -74,9 +77,9 @@ func TestStatusNamesTheIndexesThatTheRestoreTestRejected(t *testing.T) {
 		h.Say(full, "pgbackrest", "info")
 		h.Put("/var/lib/pgbackrest/trial.json.indexes",
 			`[{"database": "app", "command": "REINDEX INDEX CONCURRENTLY public.codes"}]`)
-		_, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%v, want %s", err, want)
+		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
+		if err != nil || !strings.Contains(fmt.Sprint(s.Faults), want) {
+			t.Errorf("%s, %v, want %s", s.Faults, err, want)
 		}
 	}
 }
@@ -110,7 +113,7 @@ func TestStatusOfAFailedBackup(t *testing.T) {
 		h.SetUnit(modules.Unit{Name: "pgrun-backup@diff.service", ActiveState: "failed", Started: time.Unix(began, 0)})
 		h.Say(full, "pgbackrest", "info")
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		if err != nil || strings.Contains(fmt.Sprint(s.Faults), "journalctl -u pgrun-backup@diff") != want {
+		if err != nil || strings.Contains(fmt.Sprint(s.Faults), "the diff backup started at") != want {
 			t.Errorf("begun at %d: %q, %v", began, s.Faults, err)
 		}
 	}
@@ -175,7 +178,7 @@ func TestStatusOfDroppedWAL(t *testing.T) {
 			h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds "+x.noted+"\n")
 		}
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
-		reported := strings.Contains(strings.Join(s.Faults, "\n"), "no later backup in the repository on backup1")
+		reported := strings.Contains(strings.Join(s.Causes, "\n"), "no later backup in the repository on backup1")
 		if err != nil || reported != x.told {
 			t.Errorf("%s: %v, %s, want it told: %t", x.name, err, s.Faults, x.told)
 		}
@@ -193,8 +196,8 @@ func TestStatusOfDroppedWALWithoutAnswer(t *testing.T) {
 		h.Say(noAnswer(), "pgbackrest", "info")
 		h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds 1797814821\n")
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
-		reported := strings.Join(s.Faults, "\n")
-		if (reported == "") != (want == "") || !strings.Contains(reported, want) ||
+		reported := strings.Join(append(s.Causes, s.Faults...), "\n")
+		if strings.Contains(reported, "WAL was dropped") == (want == "") || !strings.Contains(reported, want) ||
 			strings.Contains(reported, "no later backup") ||
 			(err != nil) != (want == "") {
 			t.Errorf("%s: %q, %v", section, reported, err)
@@ -224,6 +227,19 @@ func TestStatusOfNeglectedBackups(t *testing.T) {
 
 func listsBackups() []string {
 	return []string{"pgbackrest", "repo-ls", "--stanza=orders", "--repo=1", "--io-timeout=3", "backup/orders"}
+}
+
+// archiveSegments gives the repository the segments of the first timeline with these numbers, archived a minute apart.
+func archiveSegments(h *fake.Host, numbers ...int) {
+	var files []string
+	for _, n := range numbers {
+		files = append(files, fmt.Sprintf(`"00000001%016X-abc.zst":{"time":%d}`, n, 1797814820+60*(n-3)))
+	}
+	h.Say("{"+strings.Join(files, ",")+"}", listsSegments("0000000100000000")...)
+}
+
+func listsSegments(dir string) []string {
+	return append(listsBackups()[:5], "--output=json", "archive/orders/17-1/"+dir)
 }
 
 // runServer gives a host a running pgBackRest that has read its configuration.

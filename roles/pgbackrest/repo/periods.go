@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -31,17 +30,13 @@ func (s Stanza) CurrentBackups(number int) []Backup {
 
 // ReadPeriods lists one repository's WAL, and returns what a restore along the newest timeline can reach from it.
 func (s Stanza) ReadPeriods(ctx context.Context, r modules.Reader, c Client, number int) ([]Period, error) {
-	a, began := s.openArchive(r, c, s.Current(number)), time.Now().Unix()
+	a, began := s.openRepository(r, c, number), time.Now().Unix()
 	backups, err := a.keepPresent(ctx, s.CurrentBackups(number))
 	if len(backups) == 0 {
 		return nil, err
 	}
-	maps.DeleteFunc(a.dirs, func(other int, _ string) bool { return other != number })
 	a.bits = cmp.Or(s.segmentBits(backups[0].Database), 24)
-	if err := a.listDir(ctx, ""); err != nil {
-		return nil, err
-	}
-	if err := a.readNewestPath(ctx, number, backups[len(backups)-1]); err != nil {
+	if err := a.listNewestPath(ctx, number, backups[len(backups)-1]); err != nil {
 		return nil, err
 	}
 	arrived, err := a.listArrivals(ctx, number)
@@ -65,7 +60,11 @@ func (a *archive) keepPresent(ctx context.Context, backups []Backup) ([]Backup, 
 	}), err
 }
 
-func (a *archive) readNewestPath(ctx context.Context, number int, last Backup) error {
+// listNewestPath lists the archive's top directory, and finds the timelines that lead to the newest.
+func (a *archive) listNewestPath(ctx context.Context, number int, last Backup) error {
+	if err := a.listDir(ctx, ""); err != nil {
+		return err
+	}
 	timeline, err := a.newestTimeline(int(nameField(last.Archive.Start, 0)))
 	if err != nil {
 		return err

@@ -24,9 +24,17 @@ import (
 // Each repository is queried separately. In a combined query, pgBackRest applies the first repository's encryption
 // settings to all of them (pgBackRest issue 2291), and a hanging repository would block the others.
 func Read(ctx context.Context, r modules.Reader, c Client) (Stanza, error) {
+	return ReadExcept(ctx, r, c, nil)
+}
+
+// ReadExcept is like Read, but does not wait for the repositories with the given numbers, whose hosts are down.
+func ReadExcept(ctx context.Context, r modules.Reader, c Client, down []int) (Stanza, error) {
 	numbers, err := configuredRepos(ctx, r, c)
 	if err != nil {
 		return Stanza{}, err
+	}
+	if len(numbers) < 2 && len(down) > 0 {
+		return Stanza{}, errHostDown
 	}
 	if len(numbers) < 2 {
 		s, err := queryInfo(ctx, r, c, time.Minute)
@@ -36,7 +44,10 @@ func Read(ctx context.Context, r modules.Reader, c Client) (Stanza, error) {
 	for i, number := range numbers {
 		answers[i] = make(chan Stanza, 1)
 		go func() {
-			s, err := queryInfo(ctx, r, c, 20*time.Second, fmt.Sprintf("--repo=%d", number))
+			s, err := Stanza{}, errHostDown
+			if !slices.Contains(down, number) {
+				s, err = queryInfo(ctx, r, c, 20*time.Second, fmt.Sprintf("--repo=%d", number))
+			}
 			if err != nil {
 				silent := State{Number: number}
 				silent.Status.Code, silent.Status.Message = stateUnreadable, err.Error()
@@ -52,6 +63,8 @@ func Read(ctx context.Context, r modules.Reader, c Client) (Stanza, error) {
 	slices.SortStableFunc(all.Backups, func(a, b Backup) int { return cmp.Compare(a.Timestamp.Stop, b.Timestamp.Stop) })
 	return all, errors.Join(ctx.Err(), all.allUnreadableError())
 }
+
+var errHostDown = errors.New("its host is down")
 
 var repoOption = regexp.MustCompile(`(?m)^repo([0-9]+)-`)
 
@@ -124,8 +137,8 @@ func (s Stanza) allUnreadableError() (err error) {
 	return err
 }
 
-// Once returns a reader that runs `pgbackrest info` once per repository and caches the result or error. Use it for a
-// single inspection of a host, not for polling.
+// Once returns a reader that runs each pgBackRest command once and caches the result or error. Use it for a single
+// inspection of a host, not for polling.
 func Once(r modules.Reader) modules.Reader {
 	return &cachingReader{Reader: r, answers: map[string]func() (*modules.Result, error){}}
 }
@@ -137,7 +150,7 @@ type cachingReader struct {
 }
 
 func (o *cachingReader) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
-	if len(c.Argv) < 2 || !slices.Equal(c.Argv[:2], []string{"pgbackrest", "info"}) {
+	if len(c.Argv) == 0 || c.Argv[0] != "pgbackrest" {
 		return o.Reader.Query(ctx, c)
 	}
 	key := strings.Join(c.Argv, " ")
@@ -177,6 +190,17 @@ func Tablespaces(ctx context.Context, r modules.Reader, c Client, of Backup) ([]
 		return b.Tablespaces, nil
 	}
 	return nil, fmt.Errorf("pgbackrest info does not list the backup %s any more", of.Label)
+}
+
+// DamagedFiles returns the files of a backup that have pages with wrong checksums, relative to the data directory.
+func DamagedFiles(ctx context.Context, r modules.Reader, c Client, of Backup) ([]string, error) {
+	has, err := queryInfo(ctx, r, c, time.Minute, fmt.Sprintf("--repo=%d", of.Database.Repository), "--set="+of.Label)
+	for _, b := range has.Backups {
+		if b.Label == of.Label {
+			return b.Damaged, nil
+		}
+	}
+	return nil, err
 }
 
 // Removed returns the label of the first backup whose directory is gone from the repository, or "". It checks b and the

@@ -81,6 +81,8 @@ type Backup struct {
 	Timestamp struct{ Start, Stop int64 }  `json:"timestamp"` // seconds since 1970
 	// Tablespaces is filled only by the Tablespaces function.
 	Tablespaces []Tablespace `json:"tablespace"`
+	// Damaged is filled only by DamagedFiles.
+	Damaged []string `json:"error-list"`
 }
 
 var labelForm = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}F(_[0-9]{8}-[0-9]{6}[DI])?$`)

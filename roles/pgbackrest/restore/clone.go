@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/locales"
+	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -171,8 +172,8 @@ func (c *cloneJob) startLeader(ctx context.Context) error {
 			return err
 		}
 	}
-	return modules.Hint(c.Ensure(ctx, conf.Service(), c.waitForClonedLeader()),
-		"see PostgreSQL's log and `journalctl -u patroni` on %s, and run this again", c.Host.Name)
+	err := c.Ensure(ctx, conf.Service(), c.waitForClonedLeader())
+	return modules.Hint(memberwatch.Member{View: c.View}.WithQuote(ctx, c, err), "run this again")
 }
 
 func (c *cloneJob) waitForClonedLeader() modules.Until {

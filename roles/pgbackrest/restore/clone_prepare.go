@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -164,8 +165,7 @@ func (p *cloneCopy) startCopy(ctx context.Context, h modules.Host) error {
 	if err == nil {
 		err = modules.Wait(ctx, h, modules.Until{Name: "the copy accepts writes", Deadline: restoreTimeout, Met: ready})
 	}
-	return modules.Hint(err, "the cluster has not been touched: see `journalctl -u %s` on %s, and run this again",
-		recoveryUnit, p.Host.Name)
+	return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), "the cluster has not been touched: run this again")
 }
 
 // missingLocale matches the error of a database that does not open.

@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -38,8 +40,7 @@ func (j *job) endOfRecovery(apply func(context.Context, modules.Host) error) mod
 // endRecovery starts a new timeline in a data directory. The map holds additional server settings.
 func (j *job) endRecovery(ctx context.Context, h modules.Host, data string, more map[string]string) error {
 	if err := j.startIsolated(ctx, h, data, j.promotionSettings().With(more)); err != nil {
-		return modules.Hint(err, "see `journalctl -u %s` on %s; restore-undo.yml rolls back to the old data",
-			recoveryUnit, j.Host.Name)
+		return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), "restore-undo.yml rolls back to the old data")
 	}
 	failed := j.finalizeData(ctx, h, data)
 	stopped := h.Job(ctx, recoveryUnit+".service", "stop") // also after a failure
@@ -160,9 +161,9 @@ func (j *job) waitRecoveryEnd(data string) modules.Until {
 	return modules.Until{Name: "the recovery has ended", Deadline: restoreTimeout, Every: 500 * time.Millisecond,
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
 			if unit, err := r.Unit(ctx, recoveryUnit+".service"); err != nil || !unit.Running() {
-				return "", modules.Hopeless(errors.Join(err, errors.New("the restored server exited before it was promoted (see "+
-					"`journalctl -u "+recoveryUnit+"`). If the log shows that WAL could not be restored, the repository failed; "+
-					"running the same command again resumes the restore")))
+				return "", modules.Hopeless(errors.Join(err, fmt.Errorf("the restored server exited before it was promoted; %s. "+
+					"If WAL could not be restored, the repository failed; running the same command again resumes the restore",
+					journal.Quote(ctx, r, recoveryUnit, journal.Recently()))))
 			}
 			inRecovery := true
 			err := alone.Query(ctx, r, "postgres", "SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery());\n", nil,

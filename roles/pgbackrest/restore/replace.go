@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -79,7 +80,7 @@ func Replace(ctx context.Context, t *runner.Target) error {
 		back = ". If the restored data can never start, stop Patroni there, remove the host from the inventory, and run " +
 			"restore-undo.yml"
 	}
-	return modules.Hint(err, "see PostgreSQL's log and `journalctl -u patroni` on %s, and run this again%s", t.Host.Name, back)
+	return modules.Hint(memberwatch.Member{View: t.View}.WithQuote(ctx, t, err), "run this again%s", back)
 }
 
 // swapStep moves the old data aside and the restored data into its place.

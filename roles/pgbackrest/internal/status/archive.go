@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,16 +65,20 @@ func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status ru
 	}
 	for _, p := range h.Filled {
 		if other := RefuseOtherCluster(o.View, members, p, info.Current(p.Number)); other != nil {
-			return runner.Status{Causes: []string{other.Error()}}, nil
+			status.AddFindings(runner.Finding{
+				Layer: runner.LayerMachine, Kind: runner.FaultCause, Stops: runner.Restore, Text: other.Error(),
+			})
+			return status, nil
 		}
 	}
 	if leader, on := Leader(members); on > 0 && newestTimeline(info) > on {
-		status.Faults = []string{fmt.Sprintf("the archive has timeline %d, but the leader %s is on timeline %d: another "+
-			"server was promoted. A member that starts follows the newest timeline and fails, so do not restart any member "+
-			"yet. To fix this, run `sudo patronictl -c /etc/patroni/config.yml switchover` on %[2]s, which starts a newer "+
-			"timeline. If no replica is left to take over, move the timeline aside: %08[1]X* in pg_wal on the database "+
-			"hosts, and in archive/%[4]s of the repository",
-			newestTimeline(info), leader, on, o.Cluster)}
+		f := runner.Finding{Layer: runner.LayerArchive, Hinders: runner.Restore}
+		status.AddFindings(f.With(fmt.Sprintf("the archive has timeline %d, but the leader %s is on timeline %d: "+
+			"another server was promoted. A member that starts follows the newest timeline and fails, so do not restart "+
+			"any member yet. To fix this, run `sudo patronictl -c /etc/patroni/config.yml switchover` on %[2]s, "+
+			"which starts a newer timeline. If no replica is left to take over, move the timeline aside: %08[1]X* in "+
+			"pg_wal on the database hosts, and in archive/%[4]s of the repository",
+			newestTimeline(info), leader, on, o.Cluster)))
 	}
 	return status, nil
 }
@@ -109,35 +114,46 @@ func (h Host) droppedWAL(ctx context.Context, o *runner.Observer) (status runner
 	var seconds int64
 	_, value, _ := strings.Cut(string(text), "\n"+backup.DroppedMetric+" ")
 	if _, err = fmt.Sscan(value, &seconds); seconds != 0 {
-		status.Faults = h.faultsSinceDrop(ctx, o, time.Unix(seconds, 0))
+		status.AddFindings(h.faultsSinceDrop(ctx, o, time.Unix(seconds, 0))...)
 	}
 	return status, err
 }
 
 // faultsSinceDrop reports each repository that has had no backup since WAL was dropped. Without such a backup, a
 // restore cannot get past the gap.
-func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.Time) (faults []string) {
+func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.Time) (faults []runner.Finding) {
 	// A host that takes backups skips unreachable repositories here, because another check reports them.
-	info, failed := repo.Read(ctx, o, repo.Of(o.View))
+	info, failed := repo.ReadExcept(ctx, o, repo.Of(o.View), h.findDownRepositories(o))
 	for _, p := range h.Repositories {
 		unread := failed
 		if state := info.Of(p.Number); state.Number == p.Number {
 			unread = state.Err()
 		}
 		last, there := info.Last(p.Number)
+		f := runner.Finding{Layer: runner.LayerArchive, Hosts: []string{cmp.Or(p.Host, o.Host.Name)}}
 		switch {
 		case unread != nil && len(h.Filled) > 0:
 		case unread != nil:
-			faults = append(faults, fmt.Sprintf("WAL was dropped at %s, and pgrun cannot check whether %s has a later "+
-				"backup: %v",
-				formatMinute(at), p, unread))
+			faults = append(faults, f.With(fmt.Sprintf("WAL was dropped at %s, and pgrun cannot check whether %s has a "+
+				"later backup: %v", formatMinute(at), p, unread)))
 		case !there || last.End().Before(at):
-			faults = append(faults, fmt.Sprintf("WAL was dropped at %s, and there is no later backup in %s: a restore from "+
-				"that repository cannot reach every point in time after that. Check that the repository is reachable and its "+
-				"disk has room, and run backup.yml", formatMinute(at), p))
+			f.Kind, f.Stops = runner.FaultCause, runner.Restore // of the gap that checkReach reports
+			faults = append(faults, f.Advise(fmt.Sprintf("WAL was dropped at %s, and there is no later backup in %s, so a "+
+				"restore from it cannot reach every point in time after that", formatMinute(at), p),
+				"check that the repository is reachable and its disk has room, and run backup.yml"))
 		}
 	}
 	return faults
+}
+
+// findDownRepositories returns the numbers of the repositories for which pgBackRest would wait in vain.
+func (h Host) findDownRepositories(o *runner.Observer) (numbers []int) {
+	for _, p := range h.Repositories {
+		if slices.Contains(o.Failed, p.Host) {
+			numbers = append(numbers, p.Number)
+		}
+	}
+	return numbers
 }
 
 // findStopFiles reports the files that `pgbackrest stop` leaves. The WAL of an idle cluster would reveal them late.
@@ -151,20 +167,24 @@ func (h Host) findStopFiles(ctx context.Context, o *runner.Observer) (status run
 		if file == nil {
 			continue
 		}
-		status.AddFindings(runner.Finding{
-			Layer: runner.LayerArchive, Kind: runner.FaultCause,
-			Broken: o.Host.In(runner.Backups) || rest.Of(o.Host).TakesWrites(ctx, o),
-			Text: fmt.Sprintf("somebody stopped pgBackRest on %s (stop file %s), so it archives no WAL and takes no "+
-				"backup: when the work is done, run `sudo -u %s pgbackrest --config=%s%s start` on %[1]s, then run site.yml",
-				o.Host.Name, path, h.User, repo.Of(o.View).Config(), stop.option),
-		})
+		f := runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause}
+		if o.Host.In(runner.Backups) || rest.Of(o.Host).TakesWrites(ctx, o) {
+			f.Broken, f.Stops = true, runner.Restore
+		}
+		status.AddFindings(f.Advise(
+			fmt.Sprintf("somebody stopped pgBackRest on %s (stop file %s), so it archives no WAL and takes no backup",
+				o.Host.Name, path),
+			fmt.Sprintf("when the work is done, run `sudo -u %s pgbackrest --config=%s%s start` on %s, then run site.yml",
+				h.User, repo.Of(o.View).Config(), stop.option, o.Host.Name)))
 	}
 	return status, nil
 }
 
 // unusableRepository classifies a fault that keeps WAL from reaching a repository.
 func unusableRepository() runner.Finding {
-	return runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Settles: 15 * time.Second}
+	return runner.Finding{
+		Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Stops: runner.Restore, Settles: 15 * time.Second,
+	}
 }
 
 // findFilesOfRoot reports what somebody left in the repository by running pgBackRest as root, or by copying files.
@@ -177,7 +197,7 @@ func (h Host) findFilesOfRoot(ctx context.Context, o *runner.Observer) (status r
 				continue
 			}
 			f := unusableRepository()
-			f.Broken, f.Settles = false, 0 // the archiver shows whether this file matters
+			f.Broken, f.Stops, f.Settles = false, 0, 0 // the archiver shows whether this file matters
 			status.AddFindings(f.With(fmt.Sprintf("%s/%s belongs to root, so pgBackRest cannot use it: run `sudo chown -R "+
 				"%s: %[1]s` on %[4]s, then run site.yml", dir, name, h.User, o.Host.Name)))
 			break

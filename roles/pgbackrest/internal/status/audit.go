@@ -44,13 +44,14 @@ func (h Host) auditBackups(ctx context.Context, o *runner.Observer) audit.Result
 	if err != nil {
 		return audit.Failed(id, err)
 	}
-	if faults = append(faults, h.Describe(ctx, o).Faults...); len(faults) > 0 {
-		return audit.Judge(id, false, "%s", faults[0])
-	}
 	for _, p := range h.Filled {
 		if !info.BackedUp(p.Number) {
 			return audit.Judge(id, false, "%s has backups only of former data, as after a major upgrade", p)
 		}
+	}
+	reach, _ := h.checkReach(ctx, o)
+	if faults = append(faults, reach.Findings...); len(faults) > 0 {
+		return audit.Judge(id, false, "%s", faults[0].Text)
 	}
 	last, _ := info.Last(0)
 	return audit.Judge(id, time.Since(last.End()) < maxAuditAge, "the newest is from %s", formatMinute(last.End()))

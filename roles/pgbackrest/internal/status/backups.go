@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
@@ -68,22 +70,27 @@ func LastTrial(ctx context.Context, r modules.Reader, path string) (last backup.
 
 // checkRestoreTest reports a failed restore test. The failure does not block rolling operations, because an upgrade may
 // be the fix.
-func (h Host) checkRestoreTest(ctx context.Context, o *runner.Observer) (none runner.Status, _ error) {
+func (h Host) checkRestoreTest(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 	if h.Trial == "" {
-		return none, nil
+		return status, nil
 	}
 	last, err := o.Unit(ctx, h.Trial+".service")
 	if err != nil {
-		return none, err
+		return status, err
 	}
 	if last.ActiveState != "failed" {
-		return none, nil
+		return status, nil
 	}
+	f := runner.Finding{Layer: runner.LayerArchive}
 	if rejected := ExplainRejected(ctx, o, h.Report, last); rejected != nil {
-		return none, rejected
+		status.AddFindings(f.With(rejected.Error()))
+		return status, nil
 	}
-	return none, fmt.Errorf("the last restore test failed, so the backup may be unusable: see `journalctl -u %s` on %s",
-		h.Trial, o.Host.Name)
+	f.Hinders = runner.Restore
+	status.AddFindings(f.Advise(
+		"the last restore test failed, so the backup may be unusable; "+journal.Quote(ctx, o, h.Trial, last.Started),
+		"run `pgrun backup.yml -e type=full`, then run `pgrun backup-verify.yml`; "+journal.More(o.Host.Name, h.Trial)))
+	return status, nil
 }
 
 // ExplainRejected returns an error if the unit's last restore test failed only for indexes, which REINDEX repairs.
@@ -122,14 +129,23 @@ func (h Host) Well(ctx context.Context, o *runner.Observer) error {
 		case !there:
 			return p.noBackupError(ctx, o, info.Of(p.Number))
 		case late > 0 && time.Since(last.End()) > late && !info.Status.Lock.Backup.Held:
-			return fmt.Errorf("the newest backup in %s is from %s: see `journalctl -u 'pgrun-backup%s@*'` on %s",
-				p, formatMinute(last.End()), o.Suffix(), o.Host.Name)
+			return backupFault(o.View).Wrap(fmt.Errorf("the newest backup in %s is from %s, and %s: run `pgrun backup.yml`",
+				p, formatMinute(last.End()), describeAttempts(ctx, o, last.End())))
 		case last.Error:
-			return fmt.Errorf("the newest backup in %s has pages with wrong checksums: "+
-				"the data may be damaged on the server; see PostgreSQL's log", p)
+			what, advice := DescribeDamage(ctx, o, info, last)
+			return runner.Finding{Layer: runner.LayerArchive, Hinders: runner.Restore}.Wrap(
+				fmt.Errorf("the newest backup in %s %s: %s", p, what, advice))
 		}
 	}
 	return nil
+}
+
+// describeAttempts returns what this host's backups have complained about since a time.
+func describeAttempts(ctx context.Context, o *runner.Observer, since time.Time) string {
+	if messages := journal.Errors(journal.Read(ctx, o, backupUnits(o.View), since)); len(messages) > 0 {
+		return "pgBackRest has logged since: " + strings.Join(messages, "; ")
+	}
+	return "no later one has logged an error"
 }
 
 // noBackupError explains why a repository has no backup.
@@ -139,39 +155,41 @@ func (p Repository) noBackupError(ctx context.Context, o *runner.Observer, state
 			return unusableRepository().Wrap(err)
 		}
 	}
-	return fmt.Errorf("%s has no backup yet: run site.yml, or backup.yml", p)
+	return backupFault(o.View).Wrap(fmt.Errorf("%s has no backup yet: run site.yml, or backup.yml", p))
 }
 
-// scheduleFaults reports stopped timers, failed backups and removed backups on the host that takes the backups. The age
+// checkSchedule reports stopped timers, failed backups and removed backups on the host that takes the backups. The age
 // of the newest backup would reveal these faults only a day later, or never.
-func (h Host) scheduleFaults(ctx context.Context, o *runner.Observer) (faults []string, err error) {
+func (h Host) checkSchedule(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 	if len(h.Filled) == 0 {
-		return nil, nil
+		return status, nil
 	}
-	for _, check := range []query[[]string]{h.stoppedTimers, h.failedBackups, h.removedBackups} {
-		more, err := check(ctx, o)
-		if faults = append(faults, more...); err != nil {
-			return faults, err
+	for _, check := range []query[[]runner.Finding]{h.stoppedTimers, h.failedBackups, h.removedBackups} {
+		faults, err := check(ctx, o)
+		status.AddFindings(faults...)
+		if err != nil {
+			return status, err
 		}
 	}
-	return faults, nil
+	return status, nil
 }
 
-func (h Host) stoppedTimers(ctx context.Context, o *runner.Observer) (faults []string, err error) {
+func (h Host) stoppedTimers(ctx context.Context, o *runner.Observer) (faults []runner.Finding, err error) {
 	for _, name := range h.Timers {
 		unit, err := o.Unit(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 		if unit.ActiveState != "active" {
-			faults = append(faults, name+" is stopped: run site.yml, which starts it")
+			faults = append(faults,
+				runner.Finding{Layer: runner.LayerArchive}.Advise(name+" is stopped", "run site.yml, which starts it"))
 		}
 	}
 	return faults, nil
 }
 
 // failedBackups reports each backup that failed on this host, unless all repositories have received a backup since.
-func (h Host) failedBackups(ctx context.Context, o *runner.Observer) (faults []string, err error) {
+func (h Host) failedBackups(ctx context.Context, o *runner.Observer) (faults []runner.Finding, err error) {
 	for _, u := range h.Units {
 		unit, err := o.Unit(ctx, u.Name)
 		if err != nil {
@@ -188,16 +206,27 @@ func (h Host) failedBackups(ctx context.Context, o *runner.Observer) (faults []s
 			last, _ := info.Last(p.Number)
 			return last.End().Before(unit.Started)
 		}) {
-			faults = append(faults, fmt.Sprintf("the %s backup started at %s failed: see `journalctl -u %s` on %s, and run "+
-				"backup.yml", u.Kind, formatMinute(unit.Started), u.Name, o.Host.Name))
+			faults = append(faults, u.explainFailure(ctx, o, unit.Started))
 		}
 	}
 	return faults, nil
 }
 
+// explainFailure quotes why the unit's backup failed.
+func (u Unit) explainFailure(ctx context.Context, o *runner.Observer, began time.Time) runner.Finding {
+	what := fmt.Sprintf("the %s backup started at %s failed; %s", u.Kind, formatMinute(began),
+		journal.Quote(ctx, o, u.Name, began))
+	advice := "run `pgrun backup.yml` to try again; " + journal.More(o.Host.Name, u.Name)
+	cause := repo.Failure(strings.Join(journal.Read(ctx, o, u.Name, began), "\n"), o.Cluster)
+	if known, ok := errors.AsType[*modules.HintError](cause); ok {
+		advice = known.Hint + ". Then " + advice
+	}
+	return backupFault(o.View).Advise(what, advice)
+}
+
 // removedBackups reports repositories that list their newest backup but no longer have its files. Unreadable
 // repositories are reported elsewhere.
-func (h Host) removedBackups(ctx context.Context, o *runner.Observer) (faults []string, err error) {
+func (h Host) removedBackups(ctx context.Context, o *runner.Observer) (faults []runner.Finding, err error) {
 	info, unread := repo.Read(ctx, o, repo.Of(o.View))
 	if unread != nil {
 		return nil, ctx.Err()
@@ -212,8 +241,9 @@ func (h Host) removedBackups(ctx context.Context, o *runner.Observer) (faults []
 			return faults, err
 		}
 		if label != "" {
-			faults = append(faults, fmt.Sprintf("the files of the backup %s are gone from %s, so the newest backup "+
-				"cannot be restored: run `pgrun backup.yml -e type=full`", label, p))
+			faults = append(faults, runner.Finding{Layer: runner.LayerArchive}.Advise(
+				fmt.Sprintf("the files of the backup %s are gone from %s, so the newest backup cannot be restored", label, p),
+				"run `pgrun backup.yml -e type=full`"))
 		}
 	}
 	return faults, nil

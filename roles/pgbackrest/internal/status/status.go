@@ -2,8 +2,8 @@
 package status
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -38,6 +38,7 @@ type Repository struct {
 	Number int
 	Name   string // its backup host, "s3" or "folder"
 	Title  string
+	Host   string // its backup host, or ""
 	// RefuseGone is called for an empty repository. It fails if the repository was initialized earlier.
 	RefuseGone func(context.Context, *runner.Observer) error
 }
@@ -62,44 +63,53 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 			h.Well(ctx, o)
 	})
 	s.Fault.Layer = runner.LayerArchive
-	s.Facts, s.Left = startQuery(ctx, all, h.backupFacts), startQuery(ctx, all, h.scheduleFaults)
+	s.Facts = startQuery(ctx, all, h.backupFacts)
 	s.Well = func(ctx context.Context, o *runner.Observer) error {
 		_, err := health(ctx, o)
 		return err
 	}
-	parts := []struct {
-		answer query[runner.Status]
-		minor  bool // hide this part's faults and error if an earlier part failed, which may be the cause
-	}{
+	return joinParts(ctx, o, []part{
 		{answer: startQuery(ctx, all, h.findStopFiles)},
 		{answer: startQuery(ctx, all, h.findFilesOfRoot)},
 		{answer: startQuery(ctx, all, h.serviceQuery(s))},
+		{answer: startQuery(ctx, all, h.checkSchedule), needsService: true},
 		{answer: startQuery(ctx, all, restoreLeftovers)},
 		{answer: startQuery(ctx, all, h.Copy.readStatus)},
 		{answer: startQuery(ctx, all, h.checkRestoreTest), minor: true},
 		{answer: startQuery(ctx, all, h.droppedWAL)},
+		{answer: startQuery(ctx, all, h.checkReach), needsService: true},
 		{answer: startQuery(ctx, all, h.checkTimelines), minor: true},
-	}
-	var status runner.Status
-	var failed error
+	})
+}
+
+// part is one query of the status.
+type part struct {
+	answer       query[runner.Status]
+	minor        bool // hide its faults and error if an earlier part failed, which may be the cause
+	needsService bool // hide them if the service is down: their advice would fail
+}
+
+func joinParts(ctx context.Context, o *runner.Observer, parts []part) (status runner.Status, failed error) {
 	for _, part := range parts {
 		result, err := part.answer(ctx, o)
-		status.Facts = append(status.Facts, result.Facts...)
-		status.Causes = append(status.Causes, result.Causes...)
-		status.Findings = append(status.Findings, result.Findings...)
+		status.Facts, status.Records = append(status.Facts, result.Facts...), append(status.Records, result.Records...)
 		// Report only the cause: advice for other faults could destroy the only copy of the data.
 		if len(result.Causes) > 0 && part.minor {
-			status.Faults = nil
-			status.Findings = slices.DeleteFunc(status.Findings, func(f runner.Finding) bool {
-				return f.Kind != runner.FaultCause
-			})
+			status.Faults, status.Causes, status.Findings = nil, nil, nil
+			status.AddFindings(result.Findings...)
 			return status, nil
 		}
-		if failed == nil || !part.minor {
-			status.Faults, failed = append(status.Faults, result.Faults...), errors.Join(failed, err)
+		if part.minor && failed != nil || part.needsService && slices.ContainsFunc(status.Findings, isServiceDown) {
+			continue
 		}
+		status.AddFindings(runner.AllFindings(result, nil)...)
+		failed = cmp.Or(failed, runner.Finding{Layer: runner.LayerArchive}.Wrap(err))
 	}
 	return status, failed
+}
+
+func isServiceDown(f runner.Finding) bool {
+	return f.Kind == runner.FaultDown || f.Kind == runner.FaultNotInstalled
 }
 
 // queryGroup tracks the concurrent queries of one status.
@@ -122,7 +132,9 @@ func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 		return func(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 			status, err := s.Status(ctx, o)
 			for i, f := range status.Findings { // a backup host's server receives the WAL
-				status.Findings[i].Broken = f.Kind == runner.FaultDown && o.Host.In(runner.Backups)
+				if f.Kind == runner.FaultDown && o.Host.In(runner.Backups) {
+					status.Findings[i].Broken, status.Findings[i].Stops = true, runner.Restore
+				}
 			}
 			return status, err
 		}
@@ -142,9 +154,6 @@ func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 			return status, err
 		}
 		status.Add(runner.FactVersion, apt.Upstream(version))
-		if status.Faults, err = s.Left(ctx, o); err != nil {
-			return status, err
-		}
 		return status, s.Well(ctx, o)
 	}
 }
@@ -155,6 +164,15 @@ func restoreLeftovers(ctx context.Context, o *runner.Observer) (status runner.St
 		status.Faults, err = restore.Leftovers(ctx, o)
 	}
 	return status, err
+}
+
+// backupFault classifies a backup that is late or has failed. Any member may be the cause.
+func backupFault(v *runner.View) runner.Finding {
+	hosts := runner.Names(v.Group("postgres"))
+	if !v.Host.In("postgres") {
+		hosts = append(hosts, v.Host.Name)
+	}
+	return runner.Finding{Layer: runner.LayerArchive, Hosts: hosts}
 }
 
 func formatMinute(t time.Time) string { return t.UTC().Format("2006-01-02 15:04Z") }

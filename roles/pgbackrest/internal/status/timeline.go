@@ -3,12 +3,10 @@ package status
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/details"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -16,7 +14,7 @@ import (
 // listingTimeout ends the listing before the worker gives up on the whole action.
 const listingTimeout = 50 * time.Second
 
-// Describe returns the timeline of each repository that this host backs up to. A gap after the last backup is a fault.
+// Describe returns the timeline of each repository that this host backs up to.
 func (h Host) Describe(ctx context.Context, o *runner.Observer) runner.Status {
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
@@ -27,20 +25,12 @@ func (h Host) Describe(ctx context.Context, o *runner.Observer) runner.Status {
 	if test, _ := h.readRestoreTest(ctx, o); test.Text != "" { // the status reports the error
 		list = append(list, test)
 	}
-	isStandby := rest.Standby(ctx, o, o.View)
 	info, unread := repo.Read(ctx, o, repo.Of(o.View))
-	var faults []string
 	for _, p := range h.Filled {
 		periods, err := info.ReadPeriods(ctx, o, repo.Of(o.View), p.Number)
 		list = append(list, p.listDetails(info, periods, cmp.Or(unread, info.Of(p.Number).Err(), err))...)
-		if last := len(periods) - 1; last >= 0 && periods[last].Missing != "" && !isStandby {
-			faults = append(faults, fmt.Sprintf("%s lacks the WAL segment %s, so a restore from it reaches no moment after "+
-				"%s: run `pgrun backup.yml`", p, periods[last].Missing, formatMinute(time.Unix(periods[last].From, 0))))
-		}
 	}
-	status := details.Report(list...)
-	status.AddFindings(runner.Finding{Layer: runner.LayerArchive}.Each(faults)...)
-	return status
+	return details.Report(list...)
 }
 
 // isLeftToLeader reports whether this host is a replica whose leader lists the same repositories.

@@ -1,0 +1,83 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// damagedPage matches pgBackRest's warning. A file of another host is preceded by that host's address.
+var damagedPage = regexp.MustCompile(`(?:invalid page checksums? found|page misalignment) in file (?:(\S+):)?(/[^\s:]+)`)
+
+// maxNamedFiles is how many damaged files a message names.
+const maxNamedFiles = 3
+
+// DescribeDamage says on which server a backup has met pages with wrong checksums, and how to repair that.
+func DescribeDamage(ctx context.Context, o *runner.Observer, info repo.Stanza, b repo.Backup) (what, advice string) {
+	// Only a full backup forgets the damage: any other refers to the old copy of a file that has not changed.
+	const backup = "run `pgrun backup.yml -e type=full`"
+	host, files := findDamage(ctx, o, info, b)
+	if host == "" {
+		files, _ = repo.DamagedFiles(ctx, o, repo.Of(o.View), b) // the damage is reported without them
+	}
+	what = "has pages with wrong checksums"
+	if len(files) > maxNamedFiles {
+		files = append(files[:maxNamedFiles], fmt.Sprintf("%d more", len(files)-maxNamedFiles))
+	}
+	if len(files) > 0 {
+		what += " in " + journal.Clean(strings.Join(files, ", "))
+	}
+	if host == "" {
+		return what, backup + ", which names the server if the damage is still there"
+	}
+	what += " on " + host
+	repair := fmt.Sprintf("run `pgrun reinit.yml -e host=%s`, then %s", host, backup)
+	switch leader, _ := Leader(Members(ctx, o, o.View)); {
+	case o.Size("postgres") == 1:
+		return what, "no other member has a copy; restore.yml can start from an older backup (-e set=LABEL); then " + backup
+	case leader == host:
+		return what, "run `pgrun switchover.yml`, then " + repair
+	}
+	return what, repair
+}
+
+// findDamage returns the server and the files of the last damage that the backups of this host have logged since b's
+// full backup began. The repository does not record the server.
+func findDamage(ctx context.Context, o *runner.Observer, info repo.Stanza, b repo.Backup) (host string, files []string) {
+	began := b.Timestamp.Start
+	for _, prior := range info.Backups {
+		if slices.Contains(b.Reference, prior.Label) {
+			began = min(began, prior.Timestamp.Start)
+		}
+	}
+	for _, line := range slices.Backward(journal.Read(ctx, o, backupUnits(o.View), time.Unix(began, 0))) {
+		found := damagedPage.FindStringSubmatch(line)
+		if found == nil {
+			continue
+		}
+		if on := memberAt(o.View, found[1]); on != "" && (host == "" || host == on) && !slices.Contains(files, found[2]) {
+			host, files = on, append(files, found[2])
+		}
+	}
+	return host, files
+}
+
+// memberAt returns the name of the database host with an address, or "". The empty address is this host's.
+func memberAt(v *runner.View, address string) string {
+	for _, p := range v.Group("postgres") {
+		if p.Address.String() == address || address == "" && p.Name == v.Host.Name {
+			return p.Name
+		}
+	}
+	return ""
+}
+
+// backupUnits returns the pattern that matches the units of all backup types.
+func backupUnits(v *runner.View) string { return "pgrun-backup" + v.Suffix() + "@*" }

@@ -1,0 +1,91 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// reachTimeout ends the listing of a large and slow archive. How far a restore gets is then not known.
+const reachTimeout = 15 * time.Second
+
+// checkReach reports up to when each repository that this host backs up to can be restored. WAL that is missing since
+// the newest backup is a fault.
+func (h Host) checkReach(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+	if len(h.Filled) == 0 || rest.Standby(ctx, o, o.View) || isLeftToLeader(ctx, o) {
+		return status, nil
+	}
+	info, unread := repo.Read(ctx, o, repo.Of(o.View))
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	for _, p := range h.Filled {
+		_, hasBackup := info.Last(p.Number)
+		switch { // Well reports the first two
+		case unread != nil || info.Of(p.Number).Err() != nil:
+			record.Add(&status, observed.Archive{Repository: p.Name, Why: "the repository cannot be read"})
+		case !hasBackup:
+			record.Add(&status, observed.Archive{Repository: p.Name, Why: "there is no backup yet"})
+		default:
+			p.addReach(ctx, o, info, &status)
+		}
+	}
+	return status, nil
+}
+
+func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.Stanza, status *runner.Status) {
+	reach, err := info.ReadReach(ctx, o, repo.Of(o.View), p.Number)
+	archive := observed.Archive{Repository: p.Name, Until: reach.Until}
+	f := runner.Finding{Layer: runner.LayerArchive, Stops: runner.Restore}
+	advice := "run `pgrun backup.yml`"
+	if info.Status.Lock.Backup.Held {
+		advice = "wait for the backup that is running"
+	}
+	switch {
+	case ctx.Err() != nil:
+		return
+	case runner.IsRefused(err):
+		archive.Why, f.Settles = "a timeline's history file is missing", historyDelay
+		status.AddFindings(f.With(fmt.Sprintf("%s: %v", p, err)))
+	case err != nil:
+		archive.Why = "the archive cannot be listed"
+		status.AddFindings(f.With(fmt.Sprintf("the WAL in %s cannot be listed: %v", p, err)))
+	case reach.Missing != "":
+		archive.Why = "the WAL segment " + reach.Missing + " is missing"
+		f = f.Advise(p.describeGap(reach), advice)
+		f.What = p.Title + " lacks the WAL segment " + reach.Missing
+		status.AddFindings(f)
+	case !reach.Until.IsZero():
+		archive.Current = true
+	default:
+		archive.Why = "no backup leads to the present data"
+		if p.lacksOnlyNewBackup(ctx, o, info) {
+			status.AddFindings(f.Advise(p.Title+" has backups only of former data or of abandoned timelines", advice))
+		}
+	}
+	record.Add(status, archive)
+}
+
+// historyDelay is how long a history file may arrive after the first segment of its timeline.
+const historyDelay = 10 * time.Second
+
+func (p Repository) describeGap(reach repo.Reach) string {
+	if reach.Until.IsZero() {
+		return fmt.Sprintf("%s lacks the WAL segment %s, so none of its backups can be restored", p, reach.Missing)
+	}
+	return fmt.Sprintf("%s lacks the WAL segment %s, so a restore from it reaches no moment after %s", p, reach.Missing,
+		formatMinute(reach.Until))
+}
+
+// lacksOnlyNewBackup reports whether nothing else explains a repository without a backup that can be restored. The
+// backup that follows a restore or a major upgrade may be running, and removedBackups reports deleted files.
+func (p Repository) lacksOnlyNewBackup(ctx context.Context, o *runner.Observer, info repo.Stanza) bool {
+	last, _ := info.Last(p.Number)
+	removed, _ := repo.Removed(ctx, o, repo.Of(o.View), last)
+	return removed == "" && !info.Status.Lock.Backup.Held
+}

@@ -1,0 +1,112 @@
+package pgbackrest_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/runner"
+)
+
+const unscheduled = password + "\nschedule: {full: '', diff: '', trial: ''}"
+
+func showBackupHost(t *testing.T, h *fake.Host) (runner.Status, []runner.Finding) {
+	t.Helper()
+	c := newInventory(t, unscheduled)
+	runServer(h)
+	s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
+	return s, runner.AllFindings(s, err)
+}
+
+// The backup is in segment 3, and each later segment has arrived a minute after the one before.
+func TestStatusSaysHowFarARestoreGets(t *testing.T) {
+	switchTimeline := func(h *fake.Host, files string) {
+		h.Say(strings.Replace(full, `"max":"00000001`, `"max":"00000002`, 1), "pgbackrest", "info")
+		h.Say("0000000100000000\n0000000200000000\n"+files, append(listsBackups()[:5], "archive/orders/17-1")...)
+		h.Say("1\t0/5000100\tno recovery target specified\n", "pgbackrest", "repo-get")
+		h.Say(`{"000000020000000000000005-abc.zst":{"time":1797814940}}`, listsSegments("0000000200000000")...)
+	}
+	for name, x := range map[string]struct {
+		change  func(*fake.Host)
+		minutes int // after the backup; -1 for nothing
+		fault   string
+	}{
+		"complete": {func(h *fake.Host) { archiveSegments(h, 3, 4, 5) }, 2, ""},
+		"a gap": {func(h *fake.Host) { archiveSegments(h, 3, 4, 6) }, 1, "lacks the WAL segment 000000010000000000000005, " +
+			"so a restore from it reaches no moment after 2026-12-21 01:01Z: run `pgrun backup.yml`"},
+		"a gap before the backup": {func(h *fake.Host) { archiveSegments(h, 1, 3) }, 0, ""},
+		"the backup's own WAL":    {func(h *fake.Host) { archiveSegments(h, 4) }, -1, "none of its backups can be restored"},
+		"in flight": {func(h *fake.Host) {
+			h.Say(fmt.Sprintf(`{"000000010000000000000003-a":{"time":1797814820},"000000010000000000000005-a":{"time":%d}}`,
+				time.Now().Unix()), listsSegments("0000000100000000")...)
+		}, 0, ""},
+		"a new timeline": {func(h *fake.Host) { switchTimeline(h, "00000002.history\n") }, 2, ""},
+		"a gap before a new timeline": {func(h *fake.Host) {
+			switchTimeline(h, "00000002.history\n")
+			archiveSegments(h, 3)
+		}, 0, "lacks the WAL segment 000000010000000000000004"},
+		"no history": {func(h *fake.Host) { switchTimeline(h, "") }, -1, "the archive lacks 00000002.history"},
+	} {
+		h := newMachine()
+		h.Say(full, "pgbackrest", "info")
+		x.change(h)
+		s, findings := showBackupHost(t, h)
+		var until time.Time
+		if x.minutes >= 0 {
+			until = time.Unix(1797814820+60*int64(x.minutes), 0)
+		}
+		got := record.List[observed.Archive](s)
+		if len(got) != 1 || got[0].Repository != "backup1" || !got[0].Until.Equal(until) || got[0].Current != (x.fault == "") {
+			t.Errorf("%s: %+v, want until %s", name, got, until)
+		}
+		if len(findings) != min(1, len(x.fault)) ||
+			x.fault != "" && (!strings.Contains(findings[0].Text, x.fault) || findings[0].Stops != runner.Restore) {
+			t.Errorf("%s: %+v", name, findings)
+		}
+	}
+}
+
+func TestStatusListsOnlyTheNewestWAL(t *testing.T) {
+	h := newMachine()
+	h.Say(full, "pgbackrest", "info")
+	showBackupHost(t, h)
+	if n := strings.Count(h.Log(), "pgbackrest repo-"); n != 2 { // the backups, and one directory of WAL
+		t.Errorf("%d commands:\n%s", n, h.Log())
+	}
+}
+
+func TestStatusNamesTheDamagedServer(t *testing.T) {
+	for logged, want := range map[string]string{
+		"P00   WARN: invalid page checksum found in file 10.0.0.12:/data/base/5/16384 at page 0\n": "wrong checksums in " +
+			"/data/base/5/16384 on db2: run `pgrun reinit.yml -e host=db2`, then run `pgrun backup.yml -e type=full`",
+		"": "wrong checksums in base/5/16384: run `pgrun backup.yml -e type=full`, which names the server",
+	} {
+		h := newMachine()
+		h.Say(strings.Replace(full, `"error":false`, `"error":true,"error-list":["base/5/16384"]`, 1), "pgbackrest", "info")
+		h.Say(logged, "journalctl")
+		if _, findings := showBackupHost(t, h); len(findings) != 1 || !strings.Contains(findings[0].Text, want) {
+			t.Errorf("%+v, want %s", findings, want)
+		}
+	}
+}
+
+func TestStatusDoesNotWaitForABackupHostThatIsDown(t *testing.T) {
+	c, h := newInventory(t, password), newMachine()
+	runServer(h)
+	h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds 1797814821\n")
+	h.Answer(func(command modules.Command) (string, error) {
+		t.Errorf("it runs %s", command.Argv)
+		return full, nil
+	}, "pgbackrest", "info")
+	o := c.Observer(t, "db1", "pgbackrest", h)
+	o.Failed = []string{"backup1"}
+	findings := runner.AllFindings(c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), o))
+	if len(findings) != 1 || fmt.Sprint(findings[0].Hosts) != "[backup1]" || findings[0].Layer != runner.LayerArchive {
+		t.Errorf("%+v", findings)
+	}
+}

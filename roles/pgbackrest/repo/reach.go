@@ -1,0 +1,100 @@
+package repo
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+// Reach is how far a restore from one repository gets along the newest timeline.
+type Reach struct {
+	Until   time.Time // zero if no backup can be restored
+	Missing string    // the WAL segment that keeps the restore from the end of the archive, or ""
+}
+
+// ReadReach returns how far a restore gets. Unlike ReadPeriods, it lists the WAL only from the newest backup on, as
+// long as that backup can be restored.
+func (s Stanza) ReadReach(ctx context.Context, r modules.Reader, c Client, number int) (Reach, error) {
+	periods, err := s.readLastPeriods(ctx, r, c, number)
+	if err != nil {
+		return Reach{}, err
+	}
+	if reach := reachOf(periods); !reach.Until.IsZero() {
+		return reach, nil
+	}
+	periods, err = s.ReadPeriods(ctx, r, c, number)
+	return reachOf(periods), err
+}
+
+func reachOf(periods []Period) (reach Reach) {
+	for _, p := range periods {
+		if reach.Missing = p.Missing; p.Missing == "" {
+			reach.Until = time.Unix(p.Until, 0)
+		}
+	}
+	return reach
+}
+
+// readLastPeriods is ReadPeriods for the newest backup alone.
+func (s Stanza) readLastPeriods(ctx context.Context, r modules.Reader, c Client, number int) ([]Period, error) {
+	a, began := s.openRepository(r, c, number), time.Now().Unix()
+	backups, err := a.keepPresent(ctx, s.CurrentBackups(number))
+	if len(backups) == 0 {
+		return nil, err
+	}
+	last := backups[len(backups)-1]
+	a.bits = cmp.Or(s.segmentBits(last.Database), 24)
+	if a.names = dirsBetween(last.Archive.Start, s.newestSegment(last.Database)); a.names != nil {
+		err = a.parseHistory("", int(nameField(last.Archive.Start, 0)))
+	} else {
+		err = a.listNewestPath(ctx, number, last)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a.names = slices.DeleteFunc(a.names, func(name string) bool {
+		return !segmentDir.MatchString(name) || name[:8] < last.Archive.Start[:8] || name[8:] < last.Archive.Start[8:16]
+	})
+	arrived, err := a.listArrivals(ctx, number)
+	if err != nil {
+		return nil, err
+	}
+	return a.findPeriods([]Backup{last}, arrived, began), nil
+}
+
+// openRepository returns the archive of the cluster that one repository currently archives.
+func (s Stanza) openRepository(r modules.Reader, c Client, number int) archive {
+	a := s.openArchive(r, c, s.Current(number))
+	maps.DeleteFunc(a.dirs, func(other int, _ string) bool { return other != number })
+	return a
+}
+
+// newestSegment returns the name of the last segment in an archive, or "".
+func (s Stanza) newestSegment(of Place) string {
+	for _, known := range s.Archive {
+		if known.Database == of {
+			return known.Max
+		}
+	}
+	return ""
+}
+
+// maxGuessedDirs limits dirsBetween, since a stray file may have any name.
+const maxGuessedDirs = 64
+
+// dirsBetween returns the directories from one segment to another of the same timeline, which saves two commands. It
+// returns nil if the archive must be listed to know them.
+func dirsBetween(first, last string) (dirs []string) {
+	if len(last) != nameLength || first[:8] != last[:8] || nameField(last, 1)-nameField(first, 1) >= maxGuessedDirs {
+		return nil
+	}
+	for block := nameField(first, 1); block <= nameField(last, 1); block++ {
+		dirs = append(dirs, fmt.Sprintf("%s%08X", first[:8], block))
+	}
+	return dirs
+}
