@@ -67,7 +67,10 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 		Outage: time.Second, // clients reconnect at once
 		Facts:  r.statusFacts, Left: r.missingProcesses, Restart: r.restartProcesses, More: r.extraServices(v),
 		Files: []string{configPath, hbaPath, usersPath},
-		Fault: runner.Finding{Layer: runner.LayerClients, Broken: true, Settles: 10 * time.Second}, Causes: r.findCauses,
+		Fault: runner.Finding{
+			Layer: runner.LayerClients, Broken: true, Stops: poolerAbilities(v), Settles: 10 * time.Second,
+		},
+		Causes: r.findCauses,
 	}
 	if isOnBalancer(v) {
 		s.Rank = virtual.Rank

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -85,8 +86,8 @@ func (r *Role) causeLookup(ctx context.Context, h modules.Host, v *runner.View, 
 			return ctx.Err()
 		}
 		if time.Now().After(end) {
-			return modules.Hint(errors.New("PgBouncer cannot log in to look up passwords, so it rejects new clients"),
-				"see `journalctl -u 'pgbouncer*'`, and run site.yml without --tags")
+			failure := errors.New("PgBouncer cannot log in to look up passwords, so it rejects new clients")
+			return modules.Hint(journal.WithQuote(ctx, h, allUnits, failure), "run site.yml without --tags")
 		}
 		if err := modules.Pause(ctx, 200*time.Millisecond); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -72,8 +73,8 @@ func reconnectStep(consoles []modules.Command, digest string) modules.Module {
 		change.Apply = func(ctx context.Context, h modules.Host) error {
 			for _, command := range consoles {
 				if _, err := h.Exec(ctx, command); err != nil {
-					return modules.Hint(err, "pooled connections may still use the old settings: see `journalctl -u 'pgbouncer*'`, "+
-						"and run site.yml again")
+					return modules.Hint(journal.WithQuote(ctx, h, allUnits, err),
+						"pooled connections may still use the old settings: run site.yml again")
 				}
 			}
 			return writeRunFile(ctx, h, modules.Content{Path: seenPath, Data: []byte(digest), Attributes: modules.Root(0o600)})

@@ -27,7 +27,11 @@ import (
 // that looks up passwords.
 const Name = "pgbouncer"
 
-const unit = "pgbouncer.service"
+const (
+	unit = "pgbouncer.service"
+	// allUnits matches the units of all processes.
+	allUnits = "pgbouncer*"
+)
 
 // Role is the section pgbouncer.
 type Role struct {

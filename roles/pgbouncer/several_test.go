@@ -75,7 +75,7 @@ func TestStatusOfSeveralProcesses(t *testing.T) {
 	}, psql)
 	look := func() string {
 		s, err := c.Action(t, "lb1", "pgbouncer", "status").Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h))
-		return fmt.Sprint(s.Facts, s.Faults, err)
+		return fmt.Sprint(s.Facts, append(s.Causes, s.Faults...), err)
 	}
 	if got := look(); got != "[{clients 10} {waiting 3} {version 1.24.1}] [] <nil>" {
 		t.Error(got)

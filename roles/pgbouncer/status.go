@@ -20,12 +20,7 @@ import (
 
 // statusFacts reports how many clients are connected, and how many of them wait for a server.
 func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
-	all, err := runningProcesses(ctx, o)
-	var pools []map[string]string
-	for _, p := range all {
-		more, unknown := r.showTable(ctx, o, p, poolsTable)
-		pools, err = append(pools, more...), errors.Join(err, unknown)
-	}
+	pools, err := r.readPools(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -34,17 +29,35 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 		if pool["database"] == "pgbouncer" { // the admin console
 			continue
 		}
-		a, _ := strconv.Atoi(pool["cl_active"])
-		w, _ := strconv.Atoi(pool["cl_waiting"])
-		active, waiting = active+a, waiting+w
+		active, waiting = active+number(pool["cl_active"]), waiting+number(pool["cl_waiting"])
 	}
 	return []runner.Fact{{Name: "clients", Value: strconv.Itoa(active + waiting)}, {Name: "waiting", Value: strconv.Itoa(waiting)}}, nil
 }
 
+// readPools returns the pools of all processes.
+func (r *Role) readPools(ctx context.Context, o *runner.Observer) (pools []map[string]string, err error) {
+	all, err := runningProcesses(ctx, o)
+	for _, p := range all {
+		more, unknown := r.showTable(ctx, o, p, poolsTable)
+		pools, err = append(pools, more...), errors.Join(err, unknown)
+	}
+	return pools, err
+}
+
 // findCauses returns what keeps clients from getting through a running pooler.
 func (r *Role) findCauses(ctx context.Context, o *runner.Observer, _ error) ([]runner.Finding, error) {
-	pauses, err := r.findPauses(ctx, o)
-	return append(pauses, r.findFailedLookups(ctx, o)...), err
+	by, err := releaseDue(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if by != "" { // a pause by pgrun during a leader change is not a fault, and ends by itself
+		return r.findFailedLookups(ctx, o), nil
+	}
+	causes, err := r.findPauses(ctx, o)
+	if causes = append(causes, r.findFailedLookups(ctx, o)...); len(causes) > 0 || err != nil {
+		return causes, err
+	}
+	return append(r.findQueues(ctx, o), r.findClientLimit(ctx, o)...), nil
 }
 
 // lookupWindow is how long a failed password lookup counts.
@@ -64,10 +77,12 @@ func (r *Role) findFailedLookups(ctx context.Context, o *runner.Observer) []runn
 		}
 		lines := journal.Read(ctx, o, unitNames([]process{p})[0], time.Now().Add(-lookupWindow))
 		if last := journal.Matching(lines, failedLookup, 1); len(last) > 0 {
+			const what = "PgBouncer cannot look up passwords, so no client can log in"
 			return []runner.Finding{{
-				Layer: runner.LayerClients, Kind: runner.FaultCause, Settles: lookupWindow,
-				Text: fmt.Sprintf("PgBouncer cannot look up passwords, so no client can log in; it logged %.200q: run "+
-					"site.yml, which sets up its role and function", last[0][failedLookup.FindStringIndex(last[0])[0]:]),
+				Layer: runner.LayerClients, Kind: runner.FaultCause, Settles: lookupWindow, What: what,
+				Stops: poolerAbilities(o.View),
+				Text: fmt.Sprintf("%s; it logged: %s: run site.yml, which sets up its role and function", what,
+					journal.Clean(last[0][failedLookup.FindStringIndex(last[0])[0]:])),
 			}}
 		}
 	}
@@ -82,58 +97,58 @@ func (r *Role) isLookupPoolEmpty(ctx context.Context, o *runner.Observer, p proc
 	})
 }
 
-// findPauses reports manual pauses. A pause by pgrun during a leader change is not a fault, and ends by itself.
-func (r *Role) findPauses(ctx context.Context, o *runner.Observer) ([]runner.Finding, error) {
-	by, err := releaseDue(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	if by != "" {
-		return nil, nil
-	}
-	var faults []string
+// findPauses reports manual pauses.
+func (r *Role) findPauses(ctx context.Context, o *runner.Observer) (findings []runner.Finding, err error) {
 	all, err := runningProcesses(ctx, o)
 	for _, p := range all {
-		more, unknown := r.pauseFaults(ctx, o, p)
-		faults, err = append(faults, more...), errors.Join(err, unknown)
+		more, unknown := r.findPausesOf(ctx, o, p)
+		findings, err = append(findings, more...), errors.Join(err, unknown)
 	}
-	return runner.Finding{Layer: runner.LayerClients, Broken: true}.Each(faults), err
+	return findings, err
 }
 
-// pauseFaults reports whether an operator paused a process or any of its databases.
-func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) ([]string, error) {
+// findPausesOf reports whether an operator paused a process, or paused or disabled any of its databases.
+func (r *Role) findPausesOf(ctx context.Context, o *runner.Observer, p process) ([]runner.Finding, error) {
 	state, err := r.showTable(ctx, o, p, stateTable)
 	if err != nil {
 		return nil, err
 	}
+	f := runner.Finding{Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true}
 	for _, row := range state {
 		if row["key"] == "paused" && row["value"] == "yes" {
-			return []string{fmt.Sprintf("somebody paused PgBouncer, so all clients wait: when the work is done, "+
-				"run `sudo %s` there", strings.Join(resumeCommand([]process{p}), " "))}, nil
+			f.Stops = poolerAbilities(o.View)
+			return []runner.Finding{f.Advise("somebody paused PgBouncer, so all clients wait",
+				fmt.Sprintf("when the work is done, run `sudo %s` there", strings.Join(resumeCommand([]process{p}), " ")))}, nil
 		}
 	}
 	databases, err := r.showTable(ctx, o, p, databasesTable)
 	if err != nil {
 		return nil, err
 	}
-	var faults []string
+	f.Hinders = poolerAbilities(o.View)
+	var findings []runner.Finding
 	for _, database := range databases {
-		if name := database["name"]; database["paused"] == "1" {
-			faults = append(faults, fmt.Sprintf("somebody paused the database %s at PgBouncer, so its clients wait: "+
-				"when the work is done, run %s", name, r.resumeAdvice(p, name)))
+		name := database["name"]
+		if database["paused"] == "1" {
+			findings = append(findings, f.Advise("somebody paused the database "+name+" at PgBouncer, so its clients wait",
+				"when the work is done, run "+r.adviseConsole(p, "RESUME", name)))
+		}
+		if database["disabled"] == "1" {
+			findings = append(findings, f.Advise("somebody disabled the database "+name+" at PgBouncer, so it rejects clients",
+				"when the work is done, run "+r.adviseConsole(p, "ENABLE", name)))
 		}
 	}
-	return faults, nil
+	return findings, nil
 }
 
-// resumeAdvice explains how to resume a database. It omits a database name with special characters, since such a name
-// could break out of the quotes and inject a command.
-func (r *Role) resumeAdvice(p process, name string) string {
+// adviseConsole explains how to run a console command for a database. It omits a database name with special
+// characters, since such a name could break out of the quotes and inject a command.
+func (r *Role) adviseConsole(p process, command, name string) string {
 	console := fmt.Sprintf("sudo -u postgres psql -h %s -p %d -d pgbouncer", p.Sockets(), r.Port)
 	if !plainName.MatchString(name) {
-		return "`" + console + "` there, then run RESUME for that database"
+		return "`" + console + "` there, then run " + command + " for that database"
 	}
-	return fmt.Sprintf("`%s -c 'RESUME \"%s\"'` there", console, name)
+	return fmt.Sprintf("`%s -c '%s \"%s\"'` there", console, command, name)
 }
 
 // consoleTable is the result of a SHOW command.

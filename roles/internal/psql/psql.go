@@ -1,0 +1,57 @@
+// Package psql writes the psql commands that advice asks the operator to run on a member.
+package psql
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Command returns "`COMMAND` on HOST" for statements without characters that a shell expands in double quotes.
+func Command(server runner.Peer, statements ...string) string {
+	return fmt.Sprintf("`sudo -u postgres psql -p %d -c \"%s\"` on %s", portOf(server),
+		strings.Join(statements, `" -c "`), server.Name)
+}
+
+func portOf(server runner.Peer) int {
+	for _, c := range server.Claims {
+		if c.Role == postgres.Name && len(c.Ports) > 0 {
+			return c.Ports[0].Number
+		}
+	}
+	return 0
+}
+
+// Sessions selects a role's sessions that keep connections from others.
+type Sessions struct {
+	Server   runner.Peer
+	Role     string
+	Database string // "" for all
+	// InTransaction selects the sessions whose transaction has lasted some seconds, instead of those that have been idle.
+	InTransaction bool
+}
+
+// safeName matches the names that neither SQL nor a shell would interpret. Any client may choose a name.
+var safeName = regexp.MustCompile(`^[A-Za-z0-9_.@-]*$`)
+
+// AdviseEnd returns the advice that ends the sessions, and says what that costs.
+func (s Sessions) AdviseEnd() string {
+	if !safeName.MatchString(s.Role + s.Database) {
+		return "find them with " + Command(s.Server, "SELECT pid, usename, datname, state FROM pg_catalog.pg_stat_activity") +
+			", and end them with pg_terminate_backend"
+	}
+	which, condition := "idle for 5 s", "state LIKE 'idle%' AND state_change"
+	if s.InTransaction {
+		which, condition = "in a transaction for 5 s", "xact_start"
+	}
+	condition = fmt.Sprintf("usename = '%s' AND %s < now() - interval '5 s'", s.Role, condition)
+	if s.Database != "" {
+		condition = fmt.Sprintf("datname = '%s' AND %s", s.Database, condition)
+	}
+	const statement = "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE "
+	return fmt.Sprintf("to end its sessions that have been %s, which rolls their open transactions back, run %s",
+		which, Command(s.Server, statement+condition))
+}

@@ -1,0 +1,170 @@
+package pgbouncer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/psql"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// maxWaitSeconds is how long a client may wait for a connection before that is a fault. A pool that is only busy hands
+// connections on within milliseconds.
+const maxWaitSeconds = 5
+
+// queue is the clients that wait for one database, in all processes.
+type queue struct {
+	database string
+	waiting  int
+	seconds  int            // that the first has waited
+	held     map[string]int // server connections in use, by role
+}
+
+// readQueues returns the databases whose clients have waited too long, given the rows of SHOW POOLS.
+func readQueues(pools []map[string]string) (queues []queue) {
+	all := map[string]queue{}
+	for _, pool := range pools {
+		q, known := all[pool["database"]]
+		if !known {
+			q = queue{database: pool["database"], held: map[string]int{}}
+		}
+		q.waiting, q.seconds = q.waiting+number(pool["cl_waiting"]), max(q.seconds, number(pool["maxwait"]))
+		if active := number(pool["sv_active"]); active > 0 {
+			q.held[pool["user"]] += active
+		}
+		all[q.database] = q
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if q := all[name]; q.waiting > 0 && q.seconds >= maxWaitSeconds {
+			queues = append(queues, q)
+		}
+	}
+	return queues
+}
+
+// number returns the value of a console's column, or 0 if this version does not have the column.
+func number(text string) int {
+	n, _ := strconv.Atoi(text)
+	return n
+}
+
+// findQueues reports clients that wait for a connection. It never fails a run: the load is the application's.
+func (r *Role) findQueues(ctx context.Context, o *runner.Observer) (findings []runner.Finding) {
+	pools, _ := r.readPools(ctx, o) // statusFacts reports this error
+	queues := readQueues(pools)
+	if len(queues) == 0 {
+		return nil
+	}
+	server := findServer(ctx, o)
+	for _, q := range queues {
+		f := runner.Finding{Layer: runner.LayerClients, Hinders: poolerAbilities(o.View), Hosts: []string{o.Host.Name}}
+		if server.Name == "" {
+			f.Hosts = append(f.Hosts, runner.Names(o.Group("postgres"))...)
+		} else if server.Name != o.Host.Name {
+			f.Hosts = append(f.Hosts, server.Name)
+		}
+		if len(q.held) == 0 || server.Name == "" || isReservedName(q.database) {
+			return append(findings, q.explainNoServer(ctx, o, f)) // the other databases wait for the same reason
+		}
+		findings = append(findings, r.explainFullPool(o.View, q, server, f))
+	}
+	return findings
+}
+
+// findServer returns the member to which this pooler connects, or the zero Peer if there is no leader.
+func findServer(ctx context.Context, o *runner.Observer) runner.Peer {
+	if !isOnBalancer(o.View) {
+		return o.Host
+	}
+	reader := pki.FolderOf(o.View).Reader(o)
+	for _, p := range o.Group("postgres") {
+		if node, _ := rest.Of(p).Node(ctx, reader); node.HoldsLock() && node.Up() {
+			return p
+		}
+	}
+	return runner.Peer{}
+}
+
+// poolerAbilities returns what clients do through this host's pooler.
+func poolerAbilities(v *runner.View) runner.Ability {
+	if isOnBalancer(v) {
+		return runner.Writes
+	}
+	return runner.Writes | runner.Reads
+}
+
+func (q queue) describeWait() string {
+	clients := fmt.Sprintf("%d clients have", q.waiting)
+	if q.waiting == 1 {
+		clients = "1 client has"
+	}
+	return fmt.Sprintf("%s waited up to %d s", clients, q.seconds)
+}
+
+// explainNoServer describes clients that wait although no other client holds a connection to a running server.
+func (q queue) explainNoServer(ctx context.Context, o *runner.Observer, f runner.Finding) runner.Finding {
+	what := q.describeWait() + " at PgBouncer, which gets no connection to PostgreSQL"
+	f = f.Advise(what+"; "+journal.Quote(ctx, o, allUnits, time.Now().Add(-lookupWindow)),
+		journal.NoCure(o.Host.Name, allUnits))
+	f.What, f.Settles = what, 10*time.Second
+	return f
+}
+
+// explainFullPool names the role that holds most connections of a pool, and how to take them away.
+func (r *Role) explainFullPool(v *runner.View, q queue, server runner.Peer, f runner.Finding) runner.Finding {
+	role := slices.MaxFunc(slices.Sorted(maps.Keys(q.held)), func(a, b string) int {
+		return cmp.Compare(q.held[a], q.held[b])
+	})
+	database := q.database
+	if name, isAlias := strings.CutSuffix(database, "_ldap"); isAlias && !slices.Contains(appDatabases(v), database) {
+		database = name
+	}
+	sessions := psql.Sessions{Server: server, Role: role, Database: database, InTransaction: r.PoolMode != "session"}
+	what := fmt.Sprintf("%s at the full pool of the database %s", q.describeWait(), journal.Clean(database))
+	f = f.Advise(fmt.Sprintf("%s, where the role %s holds %d connections", what, journal.Clean(role), q.held[role]),
+		sessions.AdviseEnd()+"; or, if all of them are at work, raise pgbouncer.pool_size")
+	f.What = what
+	return f
+}
+
+// findClientLimit reports a process that rejects clients, or is about to.
+func (r *Role) findClientLimit(ctx context.Context, o *runner.Observer) []runner.Finding {
+	all, _ := runningProcesses(ctx, o) // statusFacts reports these errors
+	for _, p := range all {
+		pools, _ := r.showTable(ctx, o, p, poolsTable)
+		total, most := 0, map[string]string{}
+		for _, pool := range pools {
+			if total += countClients(pool); countClients(pool) > countClients(most) {
+				most = pool
+			}
+		}
+		if total*100 < r.MaxClients*nearlyAllPercent {
+			continue
+		}
+		f := runner.Finding{Layer: runner.LayerClients, Kind: runner.FaultCause}
+		what := fmt.Sprintf("PgBouncer has %d of at most %d clients", total, r.MaxClients)
+		if total >= r.MaxClients {
+			what, f.Hinders = what+", so it rejects new ones", poolerAbilities(o.View)
+		}
+		return []runner.Finding{f.Advise(what, fmt.Sprintf("end the clients that are not needed (the role %s has %d in the "+
+			"database %s), or raise pgbouncer.max_clients", journal.Clean(most["user"]), countClients(most),
+			journal.Clean(most["database"])))}
+	}
+	return nil
+}
+
+// nearlyAllPercent is the share of max_clients from which the status warns.
+const nearlyAllPercent = 95
+
+func countClients(pool map[string]string) int {
+	return number(pool["cl_active"]) + number(pool["cl_waiting"])
+}
