@@ -121,7 +121,7 @@ func replayFaults(p member.Replay, host string, wanted time.Duration, streams bo
 	}
 	if p.Starved && !streams {
 		faults = append(faults, host+" is a delayed replica that has replayed all its WAL and receives no more: "+
-			"if this lasts, see its server's log, or run reinit.yml -e host="+host)
+			"if this lasts, run reinit.yml -e host="+host)
 	}
 	return faults
 }

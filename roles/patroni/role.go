@@ -23,6 +23,7 @@ import (
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
@@ -263,8 +264,8 @@ func (*Role) Leads(ctx context.Context, r modules.Reader) (bool, error) {
 	if unit, err := r.Unit(ctx, conf.Unit); err == nil && !unit.Running() {
 		return false, nil
 	}
-	return false, modules.Hint(fmt.Errorf("cannot determine whether this host is the leader: %w", apiErr),
-		"see why Patroni does not respond: journalctl -u "+conf.Unit)
+	unknown := fmt.Errorf("cannot determine whether this host is the leader: %w", apiErr)
+	return false, modules.Hint(journal.WithQuote(ctx, r, conf.Unit, unknown), "`pgrun status` names the cause")
 }
 
 // configuredAPI returns the REST API specified in the host's configuration file.

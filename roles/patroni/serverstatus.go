@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -22,6 +21,11 @@ type serverState struct {
 	Overrides []string // settings of ALTER SYSTEM that break archiving or writes
 	Paused    bool     // WAL replay
 	Free      *int     // connections left for applications
+	Limit     int      // max_connections
+	Holder    struct { // the role with the most sessions
+		Role     string
+		Sessions int
+	}
 }
 
 const readServerState = `SELECT pg_catalog.json_build_object(
@@ -37,9 +41,15 @@ const readServerState = `SELECT pg_catalog.json_build_object(
 'paused', CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END,
 'free', pg_catalog.current_setting('max_connections')::pg_catalog.int8
   OPERATOR(pg_catalog.-) pg_catalog.current_setting('superuser_reserved_connections')::pg_catalog.int8
+  OPERATOR(pg_catalog.-) coalesce(pg_catalog.current_setting('reserved_connections', true), '0')::pg_catalog.int8
   OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_activity(NULL)
     WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'
-    AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()))
+    AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()),
+'limit', pg_catalog.current_setting('max_connections')::pg_catalog.int8,
+'holder', (SELECT pg_catalog.json_build_object('role', pg_catalog.pg_get_userbyid(usesysid),
+    'sessions', pg_catalog.count(*))
+  FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'
+  GROUP BY usesysid ORDER BY pg_catalog.count(*) DESC LIMIT 1))
 FROM pg_catalog.pg_stat_archiver,
   (SELECT pg_catalog.min(modification) AS waiting FROM pg_catalog.pg_ls_archive_statusdir()
   WHERE name OPERATOR(pg_catalog.~~) '%.ready'
@@ -56,9 +66,9 @@ func (r *Role) serverFindings(ctx context.Context, o *runner.Observer, node rest
 	if err := member.Server(o.View).Query(ctx, o, "postgres", readServerState, nil, &s); err != nil {
 		return nil, fmt.Errorf("cannot query PostgreSQL: %w", err)
 	}
-	all := s.overrideFindings(o.View, node.TakesWrites())
+	all := slices.Concat(s.overrideFindings(o.View, node.TakesWrites()), s.connectionFindings(o.View, node.TakesWrites()))
 	if node.TakesWrites() {
-		all = slices.Concat(all, s.archiverFindings(ctx, o), s.connectionFindings(o.View))
+		all = append(all, s.archiverFindings(ctx, o)...)
 	} else if s.Paused && !r.isDelayed() {
 		all = append(all, pausedReplayFinding(o.View, node))
 	}
@@ -75,20 +85,12 @@ func pausedReplayFinding(v *runner.View, node rest.Node) runner.Finding {
 	if node.PendingRestart { // PostgreSQL pauses if the primary has higher limits, and would shut down when resumed
 		advice = "run restart.yml"
 	}
-	return runner.Finding{
-		Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true,
-		Text: fmt.Sprintf("WAL replay is paused on %s, so its readers get old data: %s", v.Host.Name, advice),
-	}
-}
-
-// psqlCommand returns the command that runs statements on this host's server.
-func psqlCommand(v *runner.View, statements ...string) string {
-	return fmt.Sprintf("`sudo -u postgres psql -p %d -c \"%s\"` on %s", postgresSection(v).Port,
-		strings.Join(statements, `" -c "`), v.Host.Name)
+	f := runner.Finding{Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true}
+	return f.Advise("WAL replay is paused on "+v.Host.Name+", so its readers get old data", advice)
 }
 
 func sqlAdvice(v *runner.View, statements ...string) string {
-	return "run " + psqlCommand(v, statements...)
+	return "run " + psql.Command(v.Host, statements...)
 }
 
 // overrideFindings reports settings of ALTER SYSTEM. With another archive_command, the archiver may report success for
@@ -96,88 +98,43 @@ func sqlAdvice(v *runner.View, statements ...string) string {
 func (s serverState) overrideFindings(v *runner.View, isPrimary bool) (findings []runner.Finding) {
 	for _, name := range s.Overrides {
 		reset := sqlAdvice(v, "ALTER SYSTEM RESET "+name, "SELECT pg_catalog.pg_reload_conf()")
-		f := runner.Finding{Text: name + " was set with ALTER SYSTEM, so "}
+		f, what := runner.Finding{}, name+" was set with ALTER SYSTEM, so "
 		switch {
 		case name == "default_transaction_read_only":
-			f.Text += "clients cannot write while this member is the leader: " + reset
-			f.Layer, f.Broken = runner.LayerClients, isPrimary
+			f = runner.Finding{
+				Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: isPrimary, Stops: runner.Writes | runner.Failover,
+			}
+			f = f.Advise(what+"clients cannot write while this member is the leader", reset)
+			f.What = name + " is on, so clients cannot write on " + v.Host.Name
 		case v.Host.Archive() != nil:
-			f.Text += "the backups may lack WAL: " + reset + ", then run backup.yml"
-			f.Layer, f.Broken = runner.LayerArchive, isPrimary
+			f = runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: isPrimary}
+			if f = f.Advise(what+"the backups may lack WAL", reset+", then run backup.yml"); isPrimary {
+				f.Stops = runner.Restore
+			}
 		default:
-			f.Text += "the backups may lack WAL: " + reset
+			f = f.Advise(what+"the backups may lack WAL", reset)
 		}
 		findings = append(findings, f)
 	}
 	return findings
 }
 
-func (s serverState) connectionFindings(v *runner.View) []runner.Finding {
-	if s.Free == nil || *s.Free > 0 {
-		return nil
-	}
-	return []runner.Finding{{
-		Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true, Settles: 10 * time.Second,
-		Text: fmt.Sprintf("all connections of PostgreSQL on %s are in use, so it rejects new clients: end the sessions "+
-			"that are not needed, or raise max_connections in postgres.parameters; see %s", v.Host.Name,
-			psqlCommand(v, "SELECT usename, client_addr, state, state_change FROM pg_catalog.pg_stat_activity")),
-	}}
-}
+// minFreeConnections is fewer than full pools leave: their sizes keep 22 connections for Patroni, pgrun and monitoring.
+const minFreeConnections = 10
 
-const (
-	// slowArchive is the time without progress after which the repositories' ports are probed.
-	slowArchive = 5 * time.Second
-	// stalledArchive is longer than the archiver's sleep after a failure, and than pgBackRest's timeouts.
-	stalledArchive = 90 * time.Second
-)
-
-// archiverFindings reports a primary that cannot archive its WAL.
-func (s serverState) archiverFindings(ctx context.Context, o *runner.Observer) []runner.Finding {
-	if s.Segment == "" && s.Stalled < slowArchive.Seconds() {
+// connectionFindings reports a server that rejects new clients, or does so whenever a few more arrive.
+func (s serverState) connectionFindings(v *runner.View, isPrimary bool) []runner.Finding {
+	if s.Free == nil || *s.Free > 0 && *s.Free >= min(minFreeConnections, s.Limit/10) {
 		return nil
 	}
-	repositories := o.Group(runner.Backups)
-	findings := reach.Probe(ctx, o, reach.PortsOf(o.View, "pgbackrest", false, repositories...)...)
-	for i := range findings {
-		findings[i].Certain = false // no wait of this role depends on the archive
+	f := runner.Finding{Layer: runner.LayerClients, Kind: runner.FaultCause}
+	what := fmt.Sprintf("PostgreSQL on %s has only %d of its %d connections left", v.Host.Name, *s.Free, s.Limit)
+	if *s.Free <= 0 { // clients that are connected, and those of a pool, go on
+		what = fmt.Sprintf("all connections of PostgreSQL on %s are in use, so it rejects new clients", v.Host.Name)
+		f.Broken, f.Settles, f.Hinders = isPrimary, 10*time.Second, runner.Writes|runner.Reads
 	}
-	f := runner.Finding{
-		Layer: runner.LayerArchive, Broken: true, Settles: stalledArchive,
-		Hosts: append(runner.Names(repositories), o.Host.Name),
-	}
-	switch {
-	case s.Segment != "":
-		f.Text = fmt.Sprintf("could not archive its WAL at %s (%s)", time.Unix(s.At, 0).UTC().Format("2006-01-02 15:04Z"),
-			s.Segment)
-	case len(findings) > 0 || s.Stalled >= stalledArchive.Seconds():
-		f.Text, f.Broken = "has WAL to archive, and archive_command does not finish", o.Host.Archive() != nil
-	default:
-		return nil
-	}
-	advice := "See the output of archive_command in PostgreSQL's log"
-	if logged := member.Logs(o.View).LastArchiveError(ctx, o); logged != "" {
-		advice = "pgBackRest logged: " + logged + ": fix the cause, then run site.yml"
-	}
-	return append(findings, f.With(fmt.Sprintf("PostgreSQL on %s %s: the backups lack everything written since then, "+
-		"and the unarchived WAL fills the disk. %s", o.Host.Name, f.Text, advice)))
-}
-
-// wakeArchiver makes a failing archiver try again now. It would otherwise sleep for a minute, and the diagnosis would
-// report a failure whose cause is gone.
-func wakeArchiver(ctx context.Context, t *runner.Target) error {
-	if t.Check || t.Host.Archive() == nil || !rest.Of(t.Host).TakesWrites(ctx, t) {
-		return nil
-	}
-	var s serverState
-	server := member.Server(t.View)
-	_ = server.Query(ctx, t, "postgres", readServerState, nil, &s) // the diagnosis reports the error
-	if s.Segment == "" {
-		return nil
-	}
-	return t.Ensure(ctx, modules.Always("the archiver retries", modules.Change{
-		Summary: "its last attempt failed", Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-			_, err := server.Read(ctx, h, "postgres", "SELECT pg_catalog.pg_reload_conf();\n", nil)
-			return err
-		},
-	}))
+	f = f.Advise(fmt.Sprintf("%s; the role %s has %d", what, journal.Clean(s.Holder.Role), s.Holder.Sessions),
+		psql.Sessions{Server: v.Host, Role: s.Holder.Role}.AdviseEnd()+"; or raise max_connections in postgres.parameters")
+	f.What = what
+	return []runner.Finding{f}
 }

@@ -375,6 +375,6 @@ func slotFailed() func(context.Context, modules.Reader) error {
 			return nil
 		}
 		return modules.Hopeless(modules.Hint(errors.New(lines[len(lines)-1]),
-			"fix the cause (Patroni retries in every HA loop), or set \"state: absent\" for the slot"))
+			"pgrun knows no cure for this; Patroni retries in every HA loop, until the slot has \"state: absent\""))
 	}
 }

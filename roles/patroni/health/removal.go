@@ -24,8 +24,7 @@ func (d Removal) Refusals() []string {
 	}
 	cluster, ok := d.Cluster()
 	if !ok {
-		return []string{fmt.Sprintf("the REST API does not respond on any remaining host: look at `journalctl -u patroni` "+
-			"on %s", d.Stay[0].Name)}
+		return []string{"the REST API does not respond on any remaining host: `pgrun status` names the cause"}
 	}
 	refusals, departing := Quiet(cluster), naming.Shown(d.Departing)
 	leader := cluster.Leader()

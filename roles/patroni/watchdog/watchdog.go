@@ -13,7 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -218,8 +220,19 @@ func (a Asked) Verify(ctx context.Context, t *runner.Target, timeout time.Durati
 	}
 	if !armed {
 		t.Warn("the leader %s runs without its watchdog: Patroni has not opened %s. Another program may be using it "+
-			"(systemd's RuntimeWatchdogSec, for example); `journalctl -u patroni` shows the reason. Patroni tries again at "+
-			"the next leader change", t.Host.Name, a.Device)
+			"(systemd's RuntimeWatchdogSec, for example); %s. Patroni tries again at the next leader change",
+			t.Host.Name, a.Device, quoteRefusal(ctx, t))
 	}
 	return nil
+}
+
+// refusalLine matches what Patroni logs if it cannot use the device.
+var refusalLine = regexp.MustCompile(`^(WARNING|ERROR): .*(?i:watchdog)`)
+
+func quoteRefusal(ctx context.Context, r modules.Reader) string {
+	found := journal.Matching(journal.Read(ctx, r, conf.Unit, time.Time{}), refusalLine, 1)
+	if len(found) == 0 {
+		return "it has logged no reason"
+	}
+	return "it logged: " + journal.Clean(found[0])
 }

@@ -292,7 +292,7 @@ func (d Drill) closeDrill(_ context.Context, t *runner.Target) error {
 		return nil
 	case d.Result.broken != "":
 		return modules.Hint(fmt.Errorf("the promise did not hold: %s", d.Result.broken),
-			"`journalctl -u patroni` on the members shows what took so long")
+			"`pgrun history` shows the change of leader, with the lines that explain it")
 	}
 	back := time.Since(d.Result.began)
 	t.Measured("everything is healthy again, "+formatMeasured(back)+" after the drill began",

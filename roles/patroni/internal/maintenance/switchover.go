@@ -286,7 +286,7 @@ func (w Work) findMissingSlot(
 		}
 		for _, s := range slots {
 			if !slices.Contains(has, s.Name) {
-				return replica.Name + " has not copied the slot " + s.Name + "; see `journalctl -u patroni` there", nil
+				return replica.Name + " has not copied the slot " + s.Name, nil
 			}
 		}
 		if !slices.Contains(snapshot.Senders(), rest.Sender{Name: replica.Name, State: "streaming"}) {

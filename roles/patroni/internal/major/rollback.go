@@ -119,7 +119,8 @@ func (j *job) finishRollback(ctx context.Context) error {
 	}
 	j.EndRun()
 	return modules.Hint(fmt.Errorf("the upgrade failed and was rolled back to PostgreSQL %d with no data loss: %s",
-		j.plan.From, j.plan.Failure), "fix the cause and run this again, or set postgres_version: %d", j.plan.From)
+		j.plan.From, j.plan.Failure), "pgrun knows no cure for this: run this again once it is repaired, or set "+
+		"postgres_version: %d", j.plan.From)
 }
 
 // checkUndo reports what would be lost by promoting the replica that stayed on the old version, and refuses if a

@@ -74,8 +74,7 @@ func (j *job) revertCommit(ctx context.Context, cause error) error {
 			return j.Ensure(ctx, j.enterPhase(upgrading.Returning))
 		}
 	}
-	return modules.Hint(cause, "see PostgreSQL's log and `journalctl -u patroni` on %s, and run major-upgrade.yml again",
-		j.Host.Name)
+	return modules.Hint(member.Logs(j.View).WithQuote(ctx, j, cause), "run major-upgrade.yml again")
 }
 
 // isNewUntouched reports whether the new data is unchanged since pg_upgrade.

@@ -226,7 +226,7 @@ func awaitWriter(ctx context.Context, t *runner.Target, source string) error {
 				return "", nil
 			}
 		}
-		return "no member in this run accepts writes yet: see `journalctl -u patroni`", nil
+		return "no member in this run accepts writes yet", nil
 	}
 	err := t.Ensure(ctx, modules.Until{Name: t.Cluster + " accepts writes", Met: met, Every: 5 * fastPoll})
 	if writer != t.Host.Name {

@@ -115,6 +115,6 @@ func (g Region) reportOutcome(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return modules.Hint(fmt.Errorf("%s is promoted and accepts writes, but %w", t.Cluster, outcome.failure),
-		"do not repeat the promotion: see PostgreSQL's log on %s, and repair any unintended differences. "+
+		"do not repeat the promotion: repair any unintended differences on %s. "+
 			"The client of a missing slot must copy its tables again", t.Host.Name)
 }

@@ -241,7 +241,7 @@ func (j *job) closeProcedure(ctx context.Context) error {
 	}
 	if j.plan.Failure != "" && j.region.Run.isSwitchover {
 		return modules.Hint(errors.New("the switchover was aborted with no data loss: "+j.plan.Failure),
-			"fix the cause, and run region-switchover.yml again")
+			"once `pgrun status` shows both clusters healthy, run region-switchover.yml again")
 	}
 	return nil
 }

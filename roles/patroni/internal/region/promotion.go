@@ -127,9 +127,12 @@ func (j *job) untilWritable() modules.Until {
 		if rest.Of(j.Host).TakesWrites(ctx, r) {
 			return "", nil
 		}
-		return "Patroni has not promoted " + j.Host.Name + " yet: see `journalctl -u patroni` there", nil
+		return "Patroni has not promoted " + j.Host.Name + " yet", nil
 	}
-	return modules.Until{Name: j.Cluster + " accepts writes", Met: met, Every: fastPoll, Deadline: member.Settle}
+	return modules.Until{
+		Name: j.Cluster + " accepts writes", Met: met, Every: fastPoll, Deadline: member.Settle,
+		Failed: member.Logs(j.View).QuoteWhileWaiting(),
+	}
 }
 
 // measureOutage reports the time from the source's shutdown until a write has succeeded through every load balancer.

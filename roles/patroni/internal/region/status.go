@@ -52,7 +52,7 @@ func (s replayStatus) lastCommit() time.Time { return time.UnixMicro(int64(s.Com
 func (s replayStatus) refuseLagging(v *runner.View, source rest.Answers) error {
 	if !s.Streams {
 		refusal := runner.Refusing("%s is not streaming from %s", v.Cluster, partnerName(v)).
-			Next("see the end of PostgreSQL's log on %s", v.Host.Name).Next("if the source is lost, see region-failover.yml")
+			Next("`pgrun status` names the cause").Next("if the source is lost, see region-failover.yml")
 		if _, s := Foreign(v); s {
 			return refusal
 		}

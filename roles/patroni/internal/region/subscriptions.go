@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -77,8 +78,12 @@ func (j *job) awaitSubscriptions(ctx context.Context) error {
 		return err
 	}
 	if len(idle) > 0 {
-		j.Warn("these subscriptions receive nothing on %s yet, and their publishers keep the WAL meanwhile: %s; "+
-			"PostgreSQL's log there shows why", j.Host.Name, census.List(idle))
+		j.Warn("these subscriptions receive nothing on %s yet, and their publishers keep the WAL meanwhile: %s; %s",
+			j.Host.Name, census.List(idle), member.Logs(j.View).QuoteErrors(ctx, j, subscriptionError))
 	}
 	return nil
 }
+
+// subscriptionError matches what a subscription's worker logs if it cannot start.
+var subscriptionError = regexp.MustCompile(`could not (connect to the publisher|start WAL streaming)[^\n]*|` +
+	`logical replication target relation[^\n]*`)

@@ -83,8 +83,8 @@ func (s steps) restartLeader(ctx context.Context, t *runner.Target, state pauseS
 		}
 		err := t.Ensure(ctx, list...)
 		if err != nil {
-			t.Warn("see `sudo journalctl -u patroni` and the server's log on %s; to let a replica take over, which empties "+
-				"unlogged tables and loses commits that only %[1]s has, run `pgrun start.yml -e force=true`", t.Host.Name)
+			t.Warn("on %s, %s; to let a replica take over, which empties unlogged tables and loses commits that only "+
+				"%[1]s has, run `pgrun start.yml -e force=true`", t.Host.Name, member.Logs(t.View).Quote(ctx, t))
 		}
 		return err
 	}

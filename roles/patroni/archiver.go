@@ -1,0 +1,133 @@
+package patroni
+
+import (
+	"context"
+	"fmt"
+	"math/bits"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/runner"
+)
+
+const (
+	// slowArchive is the time without progress after which the repositories' ports are probed.
+	slowArchive = 5 * time.Second
+	// stalledArchive is longer than the archiver's sleep after a failure, and than pgBackRest's timeouts.
+	stalledArchive = 90 * time.Second
+)
+
+// archiverFindings reports a primary that cannot archive its WAL.
+func (s serverState) archiverFindings(ctx context.Context, o *runner.Observer) []runner.Finding {
+	if s.Segment == "" && s.Stalled < slowArchive.Seconds() {
+		return nil
+	}
+	repositories := o.Group(runner.Backups)
+	findings := reach.Probe(ctx, o, reach.PortsOf(o.View, "pgbackrest", false, repositories...)...)
+	for i := range findings {
+		findings[i].Certain = false // no wait of this role depends on the archive
+	}
+	f := runner.Finding{
+		Layer: runner.LayerArchive, Broken: true, Stops: runner.Restore, Settles: stalledArchive,
+		Hosts: append(runner.Names(repositories), o.Host.Name),
+	}
+	what := "PostgreSQL on " + o.Host.Name
+	switch {
+	case s.Segment != "" && isCutShort(ctx, o, s.Segment):
+		return append(findings, explainShortSegments(ctx, o, s.Segment, len(findings) == 0))
+	case s.Segment != "":
+		what += fmt.Sprintf(" could not archive its WAL at %s (%s)", time.Unix(s.At, 0).UTC().Format("2006-01-02 15:04Z"),
+			s.Segment)
+	case len(findings) > 0 || s.Stalled >= stalledArchive.Seconds():
+		what, f.Broken = what+" has WAL to archive, and archive_command does not finish", o.Host.Archive() != nil
+	default:
+		return nil
+	}
+	logged := "archive_command has logged no error of pgBackRest"
+	if message := member.Logs(o.View).LastArchiveError(ctx, o); message != "" {
+		logged = "pgBackRest logged: " + message
+	}
+	f.What, f.Text = what, fmt.Sprintf("%s: the backups lack everything written since then, and the unarchived WAL fills "+
+		"the disk. %s; %s. Once it is repaired, run site.yml", what, logged, journal.NoCure(o.Host.Name, journal.Server))
+	return append(findings, f)
+}
+
+var segmentName = regexp.MustCompile(`^[0-9A-F]{24}$`)
+
+// isCutShort reports whether a file in pg_wal is a segment with a size that no segment has.
+func isCutShort(ctx context.Context, o *runner.Observer, name string) bool {
+	if !segmentName.MatchString(name) {
+		return false
+	}
+	file, _ := modules.Lookup(ctx, o, member.Paths(o.View).Data+"/pg_wal/"+name) // then it is not known to be short
+	return file != nil && (file.Size < 1<<20 || bits.OnesCount64(uint64(file.Size)) != 1)
+}
+
+// maxShortSegments is how many segments one command skips.
+const maxShortSegments = 8
+
+// explainShortSegments reports segments that can never be archived, and that keep all later ones waiting.
+func explainShortSegments(ctx context.Context, o *runner.Observer, failed string, canRead bool) runner.Finding {
+	dir, short := member.Paths(o.View).Data+"/pg_wal/archive_status", []string{failed}
+	names, _ := o.ReadDir(ctx, dir) // the next status reports the others
+	for _, name := range names {
+		name, isReady := strings.CutSuffix(name, ".ready")
+		if isReady && name != failed && len(short) < maxShortSegments && isCutShort(ctx, o, name) {
+			short = append(short, name)
+		}
+	}
+	var commands []string
+	for _, name := range short {
+		commands = append(commands, fmt.Sprintf("mv %s.ready %[1]s.done", name))
+	}
+	skip := fmt.Sprintf("run `sudo -u postgres sh -c 'cd %s && %s'` on %s, then run site.yml", dir,
+		strings.Join(commands, " && "), o.Host.Name)
+	advice := "a restore cannot get past it, so skip it and take a backup: " + skip + ", then run `pgrun backup.yml`"
+	if canRead && isArchived(ctx, o, short) {
+		advice = "it is already archived, so skip it: " + skip
+	}
+	f := runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Stops: runner.Restore}
+	return f.Advise(fmt.Sprintf("%s archives nothing, since %s in its pg_wal is empty or cut short", o.Host.Name, failed),
+		advice)
+}
+
+// isArchived reports whether a repository is known to have each of the segments.
+func isArchived(ctx context.Context, o *runner.Observer, segments []string) bool {
+	if o.Host.Archive() == nil {
+		return false
+	}
+	client := repo.Of(o.View)
+	info, err := repo.Read(ctx, o, client)
+	if err != nil {
+		return false
+	}
+	lacking, err := info.Lacking(ctx, o, client, info.Current(1), segments)
+	return err == nil && len(lacking) == 0
+}
+
+// wakeArchiver makes a failing archiver try again now. It would otherwise sleep for a minute, and the diagnosis would
+// report a failure whose cause is gone.
+func wakeArchiver(ctx context.Context, t *runner.Target) error {
+	if t.Check || t.Host.Archive() == nil || !rest.Of(t.Host).TakesWrites(ctx, t) {
+		return nil
+	}
+	var s serverState
+	server := member.Server(t.View)
+	_ = server.Query(ctx, t, "postgres", readServerState, nil, &s) // the diagnosis reports the error
+	if s.Segment == "" {
+		return nil
+	}
+	return t.Ensure(ctx, modules.Always("the archiver retries", modules.Change{
+		Summary: "its last attempt failed", Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
+			_, err := server.Read(ctx, h, "postgres", "SELECT pg_catalog.pg_reload_conf();\n", nil)
+			return err
+		},
+	}))
+}
