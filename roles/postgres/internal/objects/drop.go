@@ -25,6 +25,9 @@ func (d Role) isAbsent() bool { return d.State == Absent }
 
 func (d Database) isAbsent() bool { return d.State == Absent }
 
+// owns is the Kind of the objects that a role owns.
+const owns = "o"
+
 // roleDependency counts objects that prevent dropping a role.
 type roleDependency struct {
 	Role     string `json:"role"`
@@ -61,7 +64,7 @@ const readDependentObjects = `SELECT coalesce(pg_catalog.json_agg(o), '[]'::pg_c
 // describeObjects describes the dependency, naming some of the objects.
 func (h roleDependency) describeObjects(names []string) string {
 	what := "has privileges on"
-	if h.Kind == "o" {
+	if h.Kind == owns {
 		what = "owns"
 	}
 	where := " in the database " + h.Database
@@ -95,9 +98,7 @@ func (w *Wanted) refuseUnsafeDrops(ctx context.Context, reader modules.Reader, v
 	for _, role := range w.Roles {
 		if there := live.Roles[role.Name]; role.isAbsent() && there != nil {
 			if there.Sessions > 0 {
-				return runner.Refusing("the role %s has %d open sessions and cannot be dropped", role.Name, there.Sessions).
-					Next("first set `nologin: true` on the role to block new sessions").
-					Next("end the sessions with pg_terminate_backend")
+				return role.refuseSessions(there)
 			}
 			roles = append(roles, role.Name)
 		}
@@ -105,12 +106,59 @@ func (w *Wanted) refuseUnsafeDrops(ctx context.Context, reader modules.Reader, v
 	if len(roles) == 0 {
 		return nil
 	}
-	return refuseDependencies(ctx, reader, v, roles, databases)
+	return w.refuseDependencies(ctx, reader, v, roles, databases)
+}
+
+// poolerCloses explains sessions that no client has: a pooler keeps its connections for the next one.
+const poolerCloses = "PgBouncer keeps them for its clients, and closes each a minute after its last use"
+
+// refuseSessions refuses to drop a role that is in use. A pool's idle connection counts, since the server cannot tell
+// whether a client is between two transactions.
+func (d Role) refuseSessions(live *liveRole) error {
+	refusal := runner.Refusing("the role %s has %d open sessions and cannot be dropped", d.Name, live.Sessions)
+	if live.Pooled == live.Sessions {
+		return refusal.Because(poolerCloses).Next("if no client uses the role any more, run this again in a minute")
+	}
+	return refusal.Next("first set `nologin: true` on the role to block new sessions").
+		Next("end the sessions with `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '%s'`",
+			strings.ReplaceAll(d.Name, "'", "''"))
+}
+
+// adviseRelease returns the statements that free a role from its objects and privileges in each database.
+func (w *Wanted) adviseRelease(held []roleDependency) (steps []string) {
+	for _, h := range held {
+		ownsMore := slices.ContainsFunc(held, func(other roleDependency) bool {
+			return other.Role == h.Role && other.Database == h.Database && other.Kind == owns
+		})
+		statements := fmt.Sprintf("`DROP OWNED BY %s`, which only revokes privileges,", quoteName(h.Role))
+		if ownsMore {
+			statements = fmt.Sprintf("`REASSIGN OWNED BY %s TO %s` and then `DROP OWNED BY %[1]s`, which at that point only "+
+				"revokes privileges,", quoteName(h.Role), w.chooseHeir(h.Database))
+		}
+		step := "run " + statements + " in the database " + cmp.Or(h.Database, "postgres")
+		if !slices.Contains(steps, step) {
+			steps = append(steps, step)
+		}
+	}
+	return steps
+}
+
+// chooseHeir returns the database's owner in the inventory, or a placeholder. The superuser is no default: functions
+// with SECURITY DEFINER would get its rights.
+func (w *Wanted) chooseHeir(database string) string {
+	for _, db := range w.Databases {
+		if db.Name == database && db.Owner != "" && db.Owner != Superuser {
+			return quoteName(db.Owner)
+		}
+	}
+	return "NEW_OWNER"
 }
 
 // refuseDependencies refuses to drop roles that objects depend on, and lists those objects. It ignores databases that
 // are dropped too.
-func refuseDependencies(ctx context.Context, reader modules.Reader, v *catalogCache, roles, databases []string) error {
+func (w *Wanted) refuseDependencies(
+	ctx context.Context, reader modules.Reader, v *catalogCache, roles, databases []string,
+) error {
 	var held []roleDependency
 	if err := v.Query(ctx, reader, "postgres", readDependencies, map[string]string{"roles": inJSON(roles),
 		"databases": inJSON(databases)}, &held); err != nil {
@@ -128,11 +176,10 @@ func refuseDependencies(ctx context.Context, reader modules.Reader, v *catalogCa
 	if len(list) == 0 {
 		return nil
 	}
-	return runner.Refusing("roles with state: absent cannot be dropped while objects depend on them").
-		Because("%s", strings.Join(list, "; ")).
-		Next("in each of these databases, run `REASSIGN OWNED BY role TO other_role` and then `DROP OWNED BY role`, which " +
-			"at that point only revokes privileges").
-		Next("or set `nologin: true` instead of `state: absent`")
+	refusal := runner.Refusing("roles with state: absent cannot be dropped while objects depend on them").
+		Because("%s", strings.Join(list, "; "))
+	refusal.Steps = w.adviseRelease(held)
+	return refusal.Next("or set `nologin: true` instead of `state: absent`")
 }
 
 // checkDrop returns an error if the database must not be dropped. The operator must confirm the drop by setting

@@ -82,6 +82,13 @@ func (w *Wanted) Ensure(ctx context.Context, t *runner.Target, s Server, own []R
 			return err
 		}
 	}
+	halfMoved, err := w.describeOwnerChanges(ctx, t, s, live)
+	if err != nil {
+		return err
+	}
+	for _, warning := range halfMoved {
+		t.Warn("%s", warning)
+	}
 	w.warnOfDrift(t, live, own, report)
 	if w.addsFirstAppObjects(live) && !admits(ctx, t) {
 		w = &Wanted{}
@@ -101,7 +108,7 @@ func hasRole(roles []Role, name string) bool {
 func (w *Wanted) warnOfDrift(t *runner.Target, live *liveCluster, own []Role, report bool) {
 	list := append([]string{unmanagedRolesWarning(live)}, w.unusableWarnings(live, own)...)
 	if report {
-		list = append(list, w.unmanagedSettingsWarning(live, own))
+		list = append(list, w.unmanagedSettingsWarning(live, own), w.unmanagedMembershipsWarning(live))
 	}
 	for _, what := range list {
 		if what != "" {

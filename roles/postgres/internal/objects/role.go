@@ -50,6 +50,7 @@ type liveRole struct {
 	Until       int64  `json:"until"` // seconds since 1970; 0 means no expiry
 	Ended       bool   `json:"ended"` // the password has expired
 	Sessions    int    `json:"sessions"`
+	Pooled      int    `json:"pooled"` // the idle sessions of PgBouncer among them
 }
 
 func (d Role) ensureStep(t *runner.Target, v *catalogCache) modules.Module {

@@ -31,6 +31,29 @@ func unmanagedRolesWarning(live *liveCluster) string {
 		"; add them to postgres.roles, and set `state: absent` on those that should be dropped"
 }
 
+// unmanagedMembershipsWarning lists the memberships that member_of does not have. A role that was taken out of
+// member_of keeps its privileges.
+func (w *Wanted) unmanagedMembershipsWarning(live *liveCluster) string {
+	const maxShown = 20
+	var list []string
+	for _, role := range withoutAbsent(w.Roles) {
+		for _, m := range live.Members {
+			isCreator := role.CreateRole && m.Partial // since 16, it may administer the roles that it has created
+			if m.Member == role.Name && !role.MemberOfExact && !slices.Contains(role.MemberOf, m.Group) && !isCreator {
+				list = append(list, role.Name+" in "+m.Group)
+			}
+		}
+	}
+	if len(list) == 0 {
+		return ""
+	}
+	if slices.Sort(list); len(list) > maxShown {
+		list = append(list[:maxShown], fmt.Sprintf("and %d more", len(list)-maxShown))
+	}
+	return "memberships that the inventory does not describe: " + strings.Join(list, ", ") + "; add them to the role's " +
+		"`member_of`, or set `member_of_exact: true`, which revokes them (the patroni.unmanaged option controls this warning)"
+}
+
 // unmanagedSetting is a setting of a role or database that the inventory does not describe.
 type unmanagedSetting struct{ of, name string }
 

@@ -1,0 +1,53 @@
+package objects
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestChangeOfOwnerCountsTheObjectsLeft(t *testing.T) {
+	db := Database{Name: "shop", Owner: "app2"}
+	shop, other := roleDependency{"app", "shop", owns, 3}, roleDependency{"app", "other", owns, 7}
+	for want, held := range map[string][]roleDependency{
+		"": {other, {"app", "shop", "a", 2}},
+		"To move them, run `REASSIGN OWNED BY \"app\" TO \"app2\"` in shop": {{"app", "", owns, 1}, other, shop},
+		"that also moves the 1 other databases or tablespaces of app":       {{"app", "", owns, 2}, shop},
+	} {
+		got := db.describeObjectsLeft("app", held)
+		if !strings.HasSuffix(got, want) || strings.Contains(got, "app keeps 3 objects") != (want != "") {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+func TestLeftoverMembershipsGetAWarning(t *testing.T) {
+	live := &liveCluster{Members: []liveMember{
+		{Group: "writers", Member: "bob"}, {Group: "readers", Member: "bob"}, {Group: "made", Member: "admin", Partial: true},
+	}}
+	for text, want := range map[string]bool{
+		"roles: [{name: bob, member_of: [readers]}]":                        true,
+		"roles: [{name: bob, member_of: [readers], member_of_exact: true}]": false,
+		"roles: [{name: bob, member_of: [readers, writers]}]":               false,
+		"roles: [{name: admin, createrole: true}]":                          false,
+	} {
+		got := parseSection(t, text).unmanagedMembershipsWarning(live)
+		if strings.Contains(got, "describe: bob in writers;") != want || !want && got != "" {
+			t.Errorf("%s: %s", text, got)
+		}
+	}
+}
+
+func TestRefusedDropNamesItsStatements(t *testing.T) {
+	w := parseSection(t, "databases: [{name: shop, owner: app}]")
+	got := w.adviseRelease([]roleDependency{{"bob", "log", "a", 1}, {"bob", "shop", "a", 2}, {"bob", "shop", owns, 1}})
+	if len(got) != 2 || got[0] != "run `DROP OWNED BY \"bob\"`, which only revokes privileges, in the database log" ||
+		!strings.HasPrefix(got[1], "run `REASSIGN OWNED BY \"bob\" TO \"app\"` and then") {
+		t.Errorf("%q", got)
+	}
+	for pooled, want := range map[int]string{2: "run this again in a minute", 1: "WHERE usename = 'bob'"} {
+		err := Role{Name: "bob"}.refuseSessions(&liveRole{Sessions: 2, Pooled: pooled})
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("%d pooled: %v", pooled, err)
+		}
+	}
+}
