@@ -128,7 +128,7 @@ func (l *login) explainError(err error) error {
 	case l.keySeen.Load() && l.offer != nil && !isClosedByPeer(err):
 		return l.offer.refusedError(l.target, err)
 	case l.keySeen.Load():
-		return unreachableError("see the host's log (journalctl -u ssh)",
+		return unreachableError("try `ssh -v` to that host: sshd may be overloaded, or PAM may reject the account",
 			"%s: the host closed the connection during the login", l.target)
 	case isClosedByPeer(err):
 		return noConnection(

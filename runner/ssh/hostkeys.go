@@ -108,6 +108,15 @@ func parsableAddr(remote net.Addr) net.Addr {
 	return &net.TCPAddr{IP: net.IPv4zero, Port: 22}
 }
 
+// publicKeyFile returns where sshd keeps a host key of this type by default. A host has one of each type.
+func publicKeyFile(key ssh.PublicKey) string {
+	if certificate, ok := key.(*ssh.Certificate); ok {
+		key = certificate.Key
+	}
+	kind, _, _ := strings.Cut(strings.TrimPrefix(key.Type(), "ssh-"), "-") // ssh-ed25519, ssh-rsa, ecdsa-sha2-nistp256
+	return "/etc/ssh/ssh_host_" + kind + "_key.pub"
+}
+
 // explainError turns a known_hosts lookup error into a message with advice for the operator.
 func (h *hostKeys) explainError(t *openssh.Target, key ssh.PublicKey, err error) error {
 	var keyError *knownhosts.KeyError
@@ -129,16 +138,15 @@ func (h *hostKeys) explainError(t *openssh.Target, key ssh.PublicKey, err error)
 		}
 		return unreachableError(
 			fmt.Sprintf("somebody may be intercepting the connection. If the host was reinstalled, check the fingerprint on "+
-				"the host itself (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then remove the old key here: ssh-keygen "+
-				"-R '%s' -f %s",
-				skeema.Normalize(t.KeyName), h.origin(keyError.Want[0].Filename)),
+				"the host itself (ssh-keygen -lf %s), then remove the old key here: ssh-keygen -R '%s' -f %s",
+				publicKeyFile(key), skeema.Normalize(t.KeyName), h.origin(keyError.Want[0].Filename)),
 			"the host key of %s has changed: it presents %s, but the known key is %s", t.KeyName, formatFingerprint(key),
 			strings.Join(known, ", "))
 	case errors.As(err, &keyError):
 		host, port, _ := net.SplitHostPort(t.KeyName)
 		return unreachableError(
-			fmt.Sprintf("compare the fingerprint with the host's own, then run again with --accept-new-host-keys, or add the key: "+
-				"ssh-keyscan -p %s %s >> %s", port, host, h.files[0]),
+			fmt.Sprintf("compare the fingerprint with the host's own (ssh-keygen -lf %s), then run again with "+
+				"--accept-new-host-keys, or add the key: ssh-keyscan -p %s %s >> %s", publicKeyFile(key), port, host, h.files[0]),
 			"the host key of %s is not known: it presents %s", t.KeyName, formatFingerprint(key))
 	}
 	return unreachableError("", "the host key of %s cannot be checked: %w", t.KeyName, err)

@@ -43,13 +43,28 @@ func (d *Dialer) lastJumpHost(ctx context.Context, t *openssh.Target) (client *s
 	}
 	client, err = d.jumpHost(ctx, strings.Join(chain, " "), &last)
 	if err != nil {
-		var typed *runner.FailureError
-		if errors.As(err, &typed) && !strings.HasPrefix(typed.Error(), "jump host") {
-			err = &runner.FailureError{Kind: typed.Kind, Hint: typed.Hint, Err: fmt.Errorf("jump host %s: %w", last.Alias, typed.Err)}
-		}
-		return nil, "", err
+		return nil, "", blameJumpHost(last.Alias, err)
 	}
 	return client, "through " + last.Address(), nil
+}
+
+// jumpError is the failure to reach a jump host.
+type jumpError struct {
+	alias string
+	cause error
+}
+
+func (e *jumpError) Error() string { return fmt.Sprintf("jump host %s: %v", e.alias, e.cause) }
+
+func (e *jumpError) Unwrap() error { return e.cause }
+
+// blameJumpHost names the jump host in a failure, unless an earlier one of the chain has failed.
+func blameJumpHost(alias string, err error) error {
+	typed, isFailure := errors.AsType[*runner.FailureError](err)
+	if _, isBlamed := errors.AsType[*jumpError](err); isBlamed || !isFailure {
+		return err
+	}
+	return &runner.FailureError{Kind: typed.Kind, Hint: typed.Hint, Err: &jumpError{alias, typed.Err}}
 }
 
 var errJumpEnded = errors.New("the connection to the jump host has ended")
