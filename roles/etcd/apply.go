@@ -178,8 +178,8 @@ func (m *member) explainNoData(ctx context.Context, r modules.Reader) (string, e
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s is %s (%s) and has no data in %s; %s: check whether another drop-in overrides %s", unit,
-		u.ActiveState, u.SubState, m.data, journal.Quote(ctx, r, unit, runner.Began(ctx)), dropIn), nil
+	return fmt.Sprintf("%s is %s (%s) and has no data in %s: check whether another drop-in overrides %s", unit,
+		u.ActiveState, u.SubState, m.data, dropIn), nil
 }
 
 // confirmData reports whether the member has data. If etcd is still permitted to start without data, confirmData stops

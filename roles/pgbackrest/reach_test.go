@@ -74,10 +74,13 @@ func TestStatusSaysHowFarARestoreGets(t *testing.T) {
 func TestStatusListsOnlyTheNewestWAL(t *testing.T) {
 	h := newMachine()
 	h.Say(full, "pgbackrest", "info")
+	h.Answer(func(command modules.Command) (string, error) {
+		t.Errorf("it runs %s", command.Argv)
+		return "", nil
+	}, "pgbackrest", "repo-ls")
+	h.Say("20261221-010003F\n", listsBackups()...)
+	archiveSegments(h, 3, 4)
 	showBackupHost(t, h)
-	if n := strings.Count(h.Log(), "pgbackrest repo-"); n != 2 { // the backups, and one directory of WAL
-		t.Errorf("%d commands:\n%s", n, h.Log())
-	}
 }
 
 func TestStatusNamesTheDamagedServer(t *testing.T) {

@@ -140,7 +140,8 @@ func TestAFullDiskIsReportedOnARunningHost(t *testing.T) {
 		t.Errorf("it warns of %q", said)
 	}
 	_, err = inventory(trixieFacts()).Apply(t, "db1", Name, with(none, "etcd-server"), true)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "/ on db1 has 100 MiB free, so it is full") || !strings.Contains(err.Error(), "pg_replication_slots") {
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "/ on db1 has 100 MiB free, so it is full") ||
+		!strings.Contains(err.Error(), "names the slot") {
 		t.Errorf("a running host with a full disk: %v", err)
 	}
 	c := inventory(trixieFacts())
@@ -163,7 +164,8 @@ func TestAFullBackupHost(t *testing.T) {
 	c := inventory(trixieFacts())
 	c.Hosts[0].Groups = []string{"backup", "etcd"}
 	_, err := c.Apply(t, "db1", Name, h, false)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "pgbackrest expire --stanza=main --set=") || strings.Contains(err.Error(), "pg_replication_slots") {
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "pgbackrest expire --stanza=main --set=") ||
+		strings.Contains(err.Error(), "names the slot") {
 		t.Errorf("%v", err)
 	}
 }
