@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -131,6 +132,17 @@ func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, sna
 	}
 	return []runner.Finding{f.Advise(what+"; "+o.Host.Name+" has logged no persistent failure",
 		"wait; if this lasts, "+journal.NoCure(o.Host.Name, conf.Unit))}
+}
+
+// suspectSilent adds the members that do not respond to the suspects of each symptom. After a failover, a replica takes
+// a while to follow the new leader.
+func suspectSilent(findings []runner.Finding, snapshot rest.Snapshot) []runner.Finding {
+	for i, f := range findings {
+		if f.Kind == runner.FaultSymptom {
+			findings[i].Hosts = slices.Concat(f.Hosts, slices.Sorted(maps.Keys(snapshot.Silent)))
+		}
+	}
+	return findings
 }
 
 var (

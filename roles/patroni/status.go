@@ -118,7 +118,7 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	status.Faults = append(status.Faults, health.Versions(snapshot)...)
 	excused, unknownDelay := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), status)
 	if !excused {
-		status.AddFindings(explainFailure(ctx, o, node, snapshot)...)
+		status.AddFindings(suspectSilent(explainFailure(ctx, o, node, snapshot), snapshot)...)
 	}
 	// Of equal findings the first is shown, and this member's own have the evidence.
 	status.AddFindings(slices.Concat(explainLeadership(ctx, o, node, snapshot), gate.Findings(snapshot))...)
