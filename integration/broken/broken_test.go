@@ -22,3 +22,8 @@ func TestBrokenMembers(t *testing.T) {
 	t.Parallel()
 	brokenlab.Check(t, brokenlab.Start(t, "broken-members"), brokenlab.Shares()[2])
 }
+
+func TestBrokenHostsAndSessions(t *testing.T) {
+	t.Parallel()
+	brokenlab.Check(t, brokenlab.Start(t, "broken-hosts"), brokenlab.Shares()[3])
+}

@@ -41,11 +41,12 @@ type Row struct {
 }
 
 // Shares returns the table in parts, each for one lab.
-func Shares() [3][]Row {
-	return [3][]Row{
+func Shares() [4][]Row {
+	return [4][]Row{
 		slices.Concat(diskRows, etcdRows),
-		slices.Concat(backupRows, clientRows, sessionRows),
-		slices.Concat(replicationRows, serverRows, hostRows),
+		slices.Concat(backupRows, clientRows),
+		slices.Concat(replicationRows, serverRows),
+		slices.Concat(hostRows, sessionRows),
 	}
 }
 
