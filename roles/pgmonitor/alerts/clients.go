@@ -44,7 +44,8 @@ func (c Cluster) addressAlerts() []Alert {
 				Expression: "(" + holders + " or vector(0)) + (" + silent + " or vector(0)) < 1",
 				Summary:    "No host has the address " + address,
 				Meaning:    "Clients that use the address cannot connect.",
-				Runbook:    "Run `pgrun status`, and read `journalctl -u keepalived` (or `pcs status`) on the balancers. `pgrun site.yml -t balancers` starts what is stopped.",
+				Runbook: "Run `pgrun status`, and read `pgrun logs --service vip,haproxy`. " +
+					"`pgrun site.yml -t balancers` starts what is stopped.",
 			},
 			Alert{
 				Name: "AddressTwice", Severity: Critical, For: time.Minute, Labels: labels,

@@ -27,8 +27,8 @@ func leaderAlerts() []Alert {
 			Summary:    "{{ $labels.cluster }} has no leader",
 			Meaning:    "No client can write. The failover is overdue, unless patroni.rto is safe (83 s) or wide (150 s).",
 			Runbook: "Run `pgrun status`. If etcd has no leader, bring its members back first. If Patroni is paused, run `pgrun resume.yml`. " +
-				"If it does not run, `pgrun site.yml` starts it. Otherwise `journalctl -u patroni` on the replicas shows why " +
-				"none of them takes over. " +
+				"If it does not run, `pgrun site.yml` starts it. Otherwise `pgrun logs --service patroni` shows why " +
+				"no replica takes over. " +
 				"If the former leader's disk is full, make room there. Only if that takes too long, force a failover, which loses the commits that the new leader has not received: " +
 				"`patronictl -c /etc/patroni/config.yml failover --candidate MEMBER`, as root on a database host.",
 		},
@@ -51,7 +51,8 @@ func leaderAlerts() []Alert {
 			Summary:    "{{ $labels.cluster }} has lost etcd",
 			Meaning: "Without etcd, the leader accepts writes only while all Patroni members respond to it. If one is " +
 				"lost, the cluster becomes read-only.",
-			Runbook: "Run `pgrun status`, and bring etcd's members back: `journalctl -u etcd`, then `pgrun site.yml`.",
+			Runbook: "Run `pgrun status`, and bring etcd's members back: " +
+				"`pgrun logs --service etcd`, then `pgrun site.yml`.",
 		},
 		{
 			Name: "PatroniPaused", Severity: Warning, For: 30 * time.Minute,
@@ -66,7 +67,8 @@ func leaderAlerts() []Alert {
 				` * on (cluster, instance) ` + isPrimary + ` unless on (cluster) patroni_is_paused == 1) > 0`,
 			Summary: "The leader {{ $labels.instance }} has no watchdog that would stop it",
 			Meaning: "If Patroni hangs there, PostgreSQL may keep accepting writes while another member is the leader.",
-			Runbook: "Look for `watchdog` in `journalctl -u patroni`. Run `pgrun site.yml`, which lets Patroni use the device.",
+			Runbook: "Look for `watchdog` in `pgrun logs -l {{ $labels.instance }} --service patroni --since 7d`. " +
+				"Run `pgrun site.yml`, which lets Patroni use the device.",
 			Needs: "This alert needs node_exporter 1.8 or later, which Debian 13 has. On Debian 12, Ubuntu 22.04 and Ubuntu 24.04 it never fires: " +
 				"there only `pgrun site.yml` warns of a leader that does not use its watchdog.",
 		},
@@ -109,7 +111,8 @@ func replicationAlerts() []Alert {
 			Expression: `max by (cluster, instance) (pg_up` + unlessDelayedRuns + `) < 1`,
 			Summary:    "PostgreSQL on {{ $labels.instance }} does not respond",
 			Meaning:    "The cluster has one member fewer. Losing another may stop writes or lose commits.",
-			Runbook: "Run `pgrun status`, and read `journalctl -u patroni` and /var/log/postgresql on {{ $labels.instance }}. `pgrun site.yml` starts what is stopped; " +
+			Runbook: "Run `pgrun status`, and read `pgrun logs -l {{ $labels.instance }}`. " +
+				"`pgrun site.yml` starts what is stopped; " +
 				"`pgrun reinit.yml -e host={{ $labels.instance }}` rebuilds a replica whose data is damaged.",
 		},
 		{
@@ -117,7 +120,8 @@ func replicationAlerts() []Alert {
 			Expression: `min by (cluster, instance) (pg_recovery_streaming` + unlessReplaying + `) < 1`,
 			Summary:    "The replica {{ $labels.instance }} does not follow the leader",
 			Meaning:    "The replica falls behind, and cannot take over.",
-			Runbook: "Read the end of PostgreSQL's log on {{ $labels.instance }}. If the WAL that it needs is gone (\"requested WAL segment has already been removed\"), " +
+			Runbook: "Read `pgrun logs -l {{ $labels.instance }} --service postgres`. " +
+				"If the WAL that it needs is gone (\"requested WAL segment has already been removed\"), " +
 				"run `pgrun reinit.yml -e host={{ $labels.instance }}`.",
 		},
 		{

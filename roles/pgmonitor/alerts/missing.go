@@ -37,8 +37,8 @@ func walMissing(hosts string) []Alert {
 			Summary: "For {{ $value | humanizeDuration }} pgrun could not check whether the repository {{ " +
 				"$labels.repository }} lacks WAL of {{ $labels.cluster }}",
 			Meaning: "If WAL is missing there, no alert reports it.",
-			Runbook: "`journalctl -u pgrun-missing-wal` shows why, on the backup host, or on the leader if there is none. " +
-				"On a guest, the unit is pgrun-missing-wal-CLUSTER. Make sure that the repository can be reached.",
+			Runbook: "`pgrun logs --service pgbackrest --since 3h` shows why. " +
+				"Make sure that the repository can be reached.",
 		},
 	}
 }

@@ -54,7 +54,8 @@ func serverAlerts() []Alert {
 			Summary:    "{{ $labels.instance }} cannot archive its WAL",
 			Meaning: "WAL is missing in at least one repository. If there is only one, the cluster cannot be restored to " +
 				"any moment from now on. The pending WAL fills the disk.",
-			Runbook: "PostgreSQL's log shows the errors of archive_command. Make sure that the backup host runs and its disk " +
+			Runbook: "`pgrun logs --service pgbackrest` shows the errors of archive_command. " +
+				"Make sure that the backup host runs and its disk " +
 				"has room. The pending WAL is then archived automatically. " +
 				"If too much is pending (pgbackrest.queue_max_mb), it is dropped for that repository: this alert resolves, and " +
 				"WALDropped fires.",
