@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"time"
@@ -46,7 +48,7 @@ const logsHelp = `The command changes nothing and takes no locks. Logs may hold 
 ` + window.Help + `
 
 Exit codes: 0 all logs were read, 2 a log could not be read, 3 a host could not
-be reached, 4 invalid input`
+be reached, 4 invalid input, 130 interrupted`
 
 func (p *program) logsCommand() *cli.Command {
 	return &cli.Command{
@@ -73,12 +75,34 @@ func (p *program) runLogs(c *cli.Context) error {
 			return err
 		}
 		format := logmerge.Format{JSON: c.String("output") == "json", Color: shouldColor(p.stdout), Zone: time.Local}
-		failures, err := logmerge.Run(c.Context, hosts, options, logmerge.NewOutput(p.stdout, p.stderr, format))
-		if err != nil {
-			return fmt.Errorf("cannot write the logs: %w", err)
-		}
-		return exitCode(report.ExitCode(failures, false))
+		return showLogs(c.Context, hosts, options, logmerge.NewOutput(p.stdout, p.stderr, format))
 	})
+}
+
+func showLogs(ctx context.Context, hosts []logmerge.Host, o logmerge.Options, out *logmerge.Output) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
+	defer stop()
+	result := make(chan error, 1)
+	go func() {
+		failures, err := logmerge.Run(ctx, hosts, o, out)
+		if err != nil {
+			result <- fmt.Errorf("cannot write the logs: %w", err)
+			return
+		}
+		result <- exitCode(report.ExitCode(failures, false))
+	}()
+	select {
+	case err := <-result:
+		if ctx.Err() == nil {
+			return err
+		}
+	case <-ctx.Done():
+		select {
+		case <-result: // the last lines are written
+		case <-time.After(time.Second): // nobody reads the output
+		}
+	}
+	return exitCode(report.ExitInterrupted)
 }
 
 func parseLogsFlags(c *cli.Context) (o logmerge.Options, err error) {
@@ -141,7 +165,9 @@ func (run statusRun) listLogHosts(ctx context.Context) ([]logmerge.Host, error) 
 		}
 		hosts = append(hosts, logmerge.Host{
 			Name: name, Cluster: run.plan.Cluster(name),
-			Open: func(ctx context.Context) (io.ReadWriteCloser, error) { return openTunnel(ctx, remote, connection, name) },
+			Open: func(ctx context.Context) (io.ReadWriteCloser, error) {
+				return openTunnel(ctx, remote, connection, name)
+			},
 		})
 	}
 	return hosts, nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -32,7 +33,7 @@ func newHost() *testHost {
 func (h *testHost) log(fields string, messages ...string) {
 	for _, message := range messages {
 		field := "MESSAGE=" + message
-		if strings.ContainsAny(message, "\n\x1b\xff") {
+		if strings.Contains(message, "\n") || !utf8.ValidString(message) {
 			field = "MESSAGE\n" + string(binary.LittleEndian.AppendUint64(nil, uint64(len(message)))) + message
 		}
 		n := len(h.records)
@@ -124,6 +125,7 @@ func hostAfterFailover() *testHost {
 		"(main) Entering MASTER STATE", "Sending gratuitous ARP on eth0 for 10.0.0.100")
 	h.log("_SYSTEMD_UNIT=pgrun-backup@full.service _PID=23 PRIORITY=6",
 		"2026-03-10 12:00:00.040 P00  ERROR: [082]: WAL segment was not archived", "            HINT: check archive_command")
+	h.log("_SYSTEMD_UNIT=pgrun-missing-wal.service _PID=25 PRIORITY=6", "cannot list the archive")
 	h.log("_SYSTEMD_UNIT=systemd-logind.service _PID=24 PRIORITY=6", "New session 4 of user root.", "System is rebooting.")
 	return h
 }
@@ -148,6 +150,7 @@ func TestEachServiceIsReadableWithoutItsRoutine(t *testing.T) {
 		"pgbouncer warning WARNING: C-0x55d0: app/app@10.0.0.9:4242 pooler error: query_wait_timeout",
 		"vip info Keepalived_vrrp: (main) Entering MASTER STATE",
 		"pgbackrest error ERROR: [082]: WAL segment was not archived\nHINT: check archive_command",
+		"pgbackrest info cannot list the archive",
 		"system info System is rebooting.")
 }
 

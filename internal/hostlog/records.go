@@ -114,7 +114,7 @@ const (
 )
 
 func (f *logFile) openScanner(ctx context.Context) (*scanner, error) {
-	s := &scanner{offset: f.offset, isSettled: f.compression != "" || time.Since(f.modified) > settleTime}
+	s := &scanner{offset: f.offset, isSettled: f.compression != "" || time.Since(f.modified).Abs() > settleTime}
 	if f.compression != "" {
 		s.offset = 0
 	}

@@ -44,7 +44,7 @@ func isRoutine(e Entry, message string) bool {
 	case e.BySystemd:
 		return isRoutineOfSystemd(e, message)
 	}
-	return isRoutineInfo(e.Service, message)
+	return isRoutineInfo(e, message)
 }
 
 // isNoise reports whether an entry of any level only comes from a health check, or repeats another entry.
@@ -69,7 +69,8 @@ func omitFrames(text string) string {
 	}
 	lines := []string{first}
 	for line := range strings.SplitSeq(rest, "\n") {
-		if line != "" && !isIndented(line) && !hasAnyPrefix(line, "Traceback (", "During handling of", "The above exception") {
+		isHeading := hasAnyPrefix(line, "Traceback (", "During handling of", "The above exception")
+		if line != "" && !isIndented(line) && !isHeading {
 			lines = append(lines, line)
 		}
 	}
@@ -82,8 +83,8 @@ func isRoutineOfSystemd(e Entry, message string) bool {
 		isPeriodic && hasAnyPrefix(message, "Start", "Finished ", "Stop")
 }
 
-func isRoutineInfo(service Service, message string) bool {
-	switch service {
+func isRoutineInfo(e Entry, message string) bool {
+	switch e.Service {
 	case Postgres:
 		return hasAnyPrefix(message, "connection received: ", "connection authenticated: ", "connection authorized: ",
 			"replication connection authorized: ", "disconnection: ", "checkpoint starting: ", "checkpoint complete: ",
@@ -101,9 +102,9 @@ func isRoutineInfo(service Service, message string) bool {
 		return strings.HasPrefix(message, "stats: ") || pgBouncerUsual.MatchString(message)
 	case VIP:
 		return !vipEvent.MatchString(message)
-	case PgBackRest:
-		return !hasAnyPrefix(message, "backup command end", "restore command end", "new backup label", "restore size") &&
-			!strings.Contains(message, "aborted with exception")
+	case PgBackRest: // without a level it is from one of pgrun's helper commands
+		return strings.HasPrefix(e.Text, "INFO: ") && !strings.Contains(message, "aborted with exception") &&
+			!hasAnyPrefix(message, "backup command end", "restore command end", "new backup label", "restore size")
 	}
 	return !systemEvent.MatchString(message)
 }

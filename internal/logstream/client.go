@@ -45,7 +45,7 @@ func (c *Client) Start() (ahead time.Duration, err error) {
 		return 0, err
 	}
 	// The host has read its clock at some time between before and now.
-	return max(frame.Clock.Sub(time.Now()), 0) + min(frame.Clock.Sub(before), 0), nil
+	return max(time.Until(frame.Clock), 0) + min(frame.Clock.Sub(before), 0), nil
 }
 
 // Request sends the request, once after Start.

@@ -52,6 +52,9 @@ func Run(ctx context.Context, hosts []Host, o Options, out *Output) (failures ma
 	if err := mergePast(queues, out); err != nil {
 		return nil, err
 	}
+	if ctx.Err() != nil {
+		return out.failures, nil
+	}
 	if o.Follow {
 		return out.failures, mergeLive(ctx, queues, out)
 	}

@@ -37,7 +37,9 @@ type Output struct {
 
 // NewOutput returns an output. In text, notices go to stderr.
 func NewOutput(stdout, stderr io.Writer, format Format) *Output {
-	return &Output{format: format, stdout: bufio.NewWriterSize(stdout, 32<<10), stderr: stderr, failures: map[string]bool{}}
+	return &Output{
+		format: format, stdout: bufio.NewWriterSize(stdout, 32<<10), stderr: stderr, failures: map[string]bool{},
+	}
 }
 
 // timeLayout is one word, which --since and --until accept.
