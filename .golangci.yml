@@ -135,6 +135,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/worker/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/history$
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
@@ -182,6 +183,7 @@ linters:
             - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/internal/audit$
             - github.com/pgrun/pgrun/internal/details$
+            - github.com/pgrun/pgrun/internal/history$
             - github.com/pgrun/pgrun/internal/observed$
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/controldata$
@@ -202,6 +204,7 @@ linters:
             - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/internal/audit$
             - github.com/pgrun/pgrun/internal/details$
+            - github.com/pgrun/pgrun/internal/history$
             - github.com/pgrun/pgrun/internal/observed$
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/controldata$

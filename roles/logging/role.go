@@ -12,6 +12,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -66,7 +67,7 @@ func IsForwarding(host runner.Peer) bool {
 	return is
 }
 
-// Actions returns the actions for hosts that forward their logs.
+// Actions returns the actions for hosts that forward their logs, and those with which `pgrun history` reads any host.
 func (r *Role) Actions() []runner.Action {
 	forwards := func(*runner.View) bool { return r.Forward != "" }
 	return []runner.Action{
@@ -75,6 +76,8 @@ func (r *Role) Actions() []runner.Action {
 			status.Add("to", r.Forward)
 			return status, err
 		}},
+		{Name: history.ClockAction, Show: history.ShowClock},
+		history.NewAction(history.ShowHost),
 		// For rotate-ca.yml, which applies no roles.
 		{Name: "reload", Wanted: forwards, Do: func(ctx context.Context, t *runner.Target) error {
 			return t.Ensure(ctx, r.buildTemplateData(t.View).serviceStep())

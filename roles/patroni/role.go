@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
@@ -332,6 +333,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "locales", Unanimous: true, Do: inOrder(r.ensureServerLocales, sorting.Record)},
 		{Name: "status", Show: r.collectStatus},
 		{Name: details.Action, Show: collectDetails},
+		history.NewAction(r.showHistory),
 		{Name: audit.Action, Show: r.auditMember},
 		{Name: "ready", Do: inOrder(refuseOtherMajor, work.Ready)},
 		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return work.Healthy(ctx, t.Observer) }},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/regions"
@@ -46,6 +47,7 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: cloning.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},
 		runner.Action{Name: "begin-backup", Wanted: r.takesBackups, Do: r.backupAction(false)},
 		runner.Action{Name: details.Action, Wanted: r.takesBackups, Show: r.showTimelines},
+		r.historyAction(),
 		runner.Action{Name: audit.Action, Wanted: r.takesBackups, Show: r.auditBackups},
 		r.destroyCheckAction(), r.destroyBackupsAction(),
 		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(onlyPrimary(r.runRestoreTest))},
@@ -91,4 +93,17 @@ func installedVersion(ctx context.Context, o *runner.Observer) (map[string]strin
 		return nil, err
 	}
 	return map[string]string{"pgBackRest": apt.Upstream(version)}, nil
+}
+
+// historyAction reports the backups and restore tests that have failed.
+func (r *Role) historyAction() runner.Action {
+	action := history.NewAction(func(ctx context.Context, o *runner.Observer, p history.Period) (runner.Status, error) {
+		l := layoutOf(o.View)
+		return history.ShowFailedJobs(ctx, o, p, map[string]string{
+			l.backupUnit("full"): "a full backup", l.backupUnit("diff"): "a differential backup",
+			l.backupUnit("incr"): "an incremental backup", l.restoreTestName() + ".service": "the restore test",
+		})
+	})
+	action.Wanted = r.takesBackups
+	return action
 }

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -29,6 +30,7 @@ type Plan struct {
 	signers        map[string]*signer
 	scopes         map[runner.Step]runner.Scope
 	given          map[string]string // -e variables for actions
+	owner          string            // the same for all hosts, whose entries in journald it joins
 	pendingConsent string            // the consent variable that the operator must still give; "": none
 	removedHost    string            // the host that this run removes from the cluster; "": none
 	survivor       string            // the cluster or site that this run fails over to; "": none
@@ -204,8 +206,9 @@ func (p *Plan) checkConnections() {
 func (p *Plan) buildSetup(ctx context.Context, m *member) {
 	o := p.options
 	who, playbook := currentOperator(), filepath.Base(o.Playbook.Path)
+	p.owner = cmp.Or(p.owner, lockOwner(who, playbook))
 	setup := wire.Setup{
-		Host: m.host.Name, Cluster: m.cluster, Owner: lockOwner(who, playbook), User: who, Playbook: playbook, Watch: m.watch,
+		Host: m.host.Name, Cluster: m.cluster, Owner: p.owner, User: who, Playbook: playbook, Watch: m.watch,
 		Sections: map[string]string{}, Applies: p.applies[m.host.Name], Check: o.Check, Shows: o.Shows, Wait: o.Local,
 		Patience: o.Patience, Given: p.given, LeftOut: p.excludedPeers(m),
 		Tagged: len(o.Tags)+len(o.SkipTags) > 0, WithoutOwner: m.peer.Guest() && len(p.applies[m.peer.GuestOf]) == 0,

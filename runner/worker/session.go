@@ -38,6 +38,8 @@ type session struct {
 	suffix string // set for a guest, which has its own lock
 	began  time.Time
 
+	firstChange sync.Once
+
 	left    atomic.Pointer[[]string] // hosts that left the run; atomic because it is updated while a step runs
 	partner runner.Side
 
@@ -51,10 +53,9 @@ type session struct {
 
 func newSession(w Worker, box *outbox) *session {
 	s := &session{worker: w, box: box, answers: make(answers, 1), began: time.Now(), engine: &engine.Engine{
-		Host:  w.Host,
-		Send:  func(e runner.Event) { box.send(wire.Reply{Event: &e}) },
-		Begin: box.progress.begin,
+		Host: w.Host, Begin: box.progress.begin,
 	}}
+	s.engine.Send = s.sendEvent
 	s.engine.Signer, s.engine.Reacher, s.engine.Holder, s.engine.Fetcher = s.requestCertificate, s.requestReach,
 		s.requestHold, s.fetchFile
 	return s
@@ -63,6 +64,9 @@ func newSession(w Worker, box *outbox) *session {
 func (s *session) close() {
 	s.round.end()
 	s.recordRun()
+	if s.engine.Changed > 0 {
+		s.logRun(time.Now())
+	}
 	if s.lock != nil {
 		_ = s.lock.Close()
 	}
