@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/statuspage"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -72,6 +73,7 @@ type statusRun struct {
 	drift   *control.Plan // nil without --drift
 	options control.Options
 	shown   *eventRelay
+	period  history.Period // of the history, if the run has that action
 }
 
 func isHTML(c *cli.Context) bool { return c.String("output") == "html" }
@@ -79,13 +81,20 @@ func isHTML(c *cli.Context) bool { return c.String("output") == "html" }
 // listStatusActions returns an action, together with those that the page needs.
 func listStatusActions(c *cli.Context, action string) []string {
 	if isHTML(c) {
-		return slices.Compact([]string{action, runner.ActionStatus, details.Action})
+		return slices.Compact([]string{history.ClockAction, action, runner.ActionStatus, details.Action, history.Action})
 	}
 	return []string{action}
 }
 
 // withStatusPlan prepares a run of read-only actions, and calls use with it.
 func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli.Context, statusRun) error) error {
+	run := statusRun{shown: &eventRelay{stderr: p.stderr}}
+	if slices.Contains(actions, history.Action) {
+		var err error
+		if run.period, err = passPeriod(c); err != nil {
+			return err
+		}
+	}
 	paths, err := inventorySources(c)
 	if err != nil {
 		return err
@@ -93,7 +102,6 @@ func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli
 	problems := &config.Problems{}
 	inv := p.listHosts(c, paths, problems)
 	checkTrust(c, "", inv.Files, problems)
-	run := statusRun{shown: &eventRelay{stderr: p.stderr}}
 	transport, err := p.newTransport(c, statusConnectTimeout, run.shown.forward)
 	if err != nil {
 		return err
@@ -141,7 +149,7 @@ func exitUnless(ok bool) error {
 }
 
 func (run statusRun) collectClusters(c *cli.Context, withAudit bool) ([]*statuspage.Cluster, error) {
-	collector := statuspage.NewCollector(run.plan)
+	collector := statuspage.NewCollector(run.plan, run.period)
 	if withAudit {
 		collector.StartAudit(run.options.Inventory, run.options.Registry)
 	}

@@ -1,5 +1,13 @@
 package command
 
+import (
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/command/internal/manual"
+)
+
 // The help is written by hand, so that it fits 80 columns and has a logical order. A test checks it against the flags.
 const helpTemplate = `pgrun builds and runs highly available PostgreSQL clusters.
 
@@ -25,6 +33,7 @@ Commands (pgrun COMMAND --help)
   inventory                show groups, hosts, and where their values come from
   status                   show the leader, the services, and the cluster health
   logs                     show the logs of all hosts, merged by time
+  history                  show what happened, and the cause of each failover
   audit                    check clusters against the CIS benchmark
   exec PATTERN             run one command or module on hosts
   drill                    simulate a crash, and measure the impact on clients
@@ -91,3 +100,22 @@ const subcommandTemplate = `{{.UsageText}}
 {{.Usage}}.{{if .Description}}
 {{.Description}}{{end}}
 `
+
+func (p *program) manCommand() *cli.Command {
+	return &cli.Command{
+		Name: "man", Usage: "Prints the man page", UsageText: "pgrun man > pgrun.1",
+		Description: "man reads it from ~/.local/share/man/man1/pgrun.1, among other places.",
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return usagef("man takes no argument: pgrun COMMAND --help explains one command")
+			}
+			return manual.Write(p.stdout, p.newApp(), commitDate())
+		},
+	}
+}
+
+// commitDate returns the date of the commit, so that all builds of one commit write the same man page.
+func commitDate() string {
+	date, _, _ := strings.Cut(buildSetting(buildInfo(), "vcs.time"), "T")
+	return date
+}

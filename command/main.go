@@ -116,6 +116,7 @@ func (p *program) subcommands() []*cli.Command {
 	commands := []*cli.Command{
 		p.initCommand(), p.inventoryCommand(), withSudo(withTrust(p.statusCommand())), p.execCommand(),
 		withSudo(withTrust(p.drillCommand())), withTrust(p.connectCommand()), withSudo(withTrust(p.auditCommand())),
+		withSudo(withTrust(p.historyCommand())),
 		p.userDataCommand(), p.roleCommand(), p.completionCommand(), p.completeCommand(), p.manCommand(), p.versionCommand(),
 		withSudo(withTrust(p.logsCommand())), p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(),
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -99,7 +100,7 @@ func (r *Role) delayStatus(
 	if err != nil {
 		return false, err
 	}
-	status.Add("delay", formatDelay(time.Duration(is.Delay)*time.Millisecond))
+	status.Add(details.FactDelay, formatDelay(time.Duration(is.Delay)*time.Millisecond))
 	status.Add("replayed until", is.Until)
 	var f runner.Finding
 	if is.Starved && !streams {

@@ -80,7 +80,7 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		return nil
 	}
 	if runs, wanted := node.ServerVersion/10000, member.Major(o.View); runs != 0 && runs < wanted {
-		status.Add("PostgreSQL", rest.VersionText(node.ServerVersion))
+		status.Add(details.FactPostgres, rest.VersionText(node.ServerVersion))
 		status.Causes = []string{fmt.Sprintf("PostgreSQL %d is running, but cluster.postgres_version is %d: run "+
 			"major-upgrade.yml, or set postgres_version: %[1]d to get the full status", runs, wanted)}
 		return nil
@@ -100,16 +100,16 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		return err
 	})
 	own, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
-	status.Add("role", formatRole(node, own))
-	status.Add("state", stateOf(node, own))
-	status.Add("lag", formatLag(node, own, known))
+	status.Add(details.FactRole, formatRole(node, own))
+	status.Add(details.FactState, stateOf(node, own))
+	status.Add(details.FactLag, formatLag(node, own, known))
 	if node.Timeline > 0 {
 		status.Add("timeline", strconv.Itoa(node.Timeline))
 	}
-	status.Add("PostgreSQL", rest.VersionText(node.ServerVersion))
+	status.Add(details.FactPostgres, rest.VersionText(node.ServerVersion))
 	status.Add("Patroni", node.Patroni.Version)
 	if node.PendingRestart {
-		status.Add("restart due", strings.Join(append([]string{"yes"}, member.SortedNames(node.Reason)...), " "))
+		status.Add(details.FactRestartDue, strings.Join(append([]string{"yes"}, member.SortedNames(node.Reason)...), " "))
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
 	status.Notes = preferredSiteNotes(o.View, snapshot.Clusters[o.Host.Name])

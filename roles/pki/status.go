@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/runner"
@@ -64,7 +65,7 @@ func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, 
 	if len(expiries) > 0 {
 		first := slices.MinFunc(expiries, func(a, b expiry) int { return a.at.Compare(b.at) })
 		s.Add("certificates", strconv.Itoa(len(expiries)))
-		s.Add("valid until", first.at.Format(time.DateOnly))
+		s.Add(details.FactValidUntil, first.at.Format(time.DateOnly))
 		s.Add("first to end", first.purpose)
 	}
 	return s, nil

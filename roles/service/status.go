@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/journal"
@@ -87,7 +88,7 @@ func (s Service) describeRunning(ctx context.Context, o *runner.Observer, status
 	if err != nil {
 		return err
 	}
-	status.Add("restart due", due)
+	status.Add(details.FactRestartDue, due)
 	if status.Faults, err = s.leftoverFaults(ctx, o); err != nil {
 		return err
 	}

@@ -2,10 +2,13 @@ package statuspage
 
 import (
 	"sync"
+	"time"
 
 	"github.com/pgrun/pgrun/command/internal/auditreport"
+	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -21,12 +24,15 @@ type Collector struct {
 	mu      sync.Mutex
 	plan    *control.Plan
 	details map[string][]details.Detail
+	history *historyreport.Collector
 	audited map[string]*auditreport.Host
 }
 
-// NewCollector returns a collector for a run.
-func NewCollector(plan *control.Plan) *Collector {
-	c := &Collector{plan: plan, details: map[string][]details.Detail{}}
+// NewCollector returns a collector for a run. period is that of its history.
+func NewCollector(plan *control.Plan, period history.Period) *Collector {
+	c := &Collector{
+		plan: plan, details: map[string][]details.Detail{}, history: historyreport.NewCollector(period, time.Now),
+	}
 	c.Reporter = report.StatusData(plan.Hosts, plan.Cluster, c.addCluster)
 	return c
 }
@@ -48,6 +54,9 @@ func (c *Collector) StartAudit(inv *inventory.Inventory, registry runner.Registr
 func (c *Collector) Event(e runner.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.history.Event(e); historyreport.IsOwn(e) && e.Failure == nil { // a log that cannot be read is no fault
+		return
+	}
 	e = report.Clean(e)
 	if host := c.audited[e.Host]; host != nil {
 		host.AddEvent(e)
@@ -61,6 +70,7 @@ func (c *Collector) Event(e runner.Event) {
 
 func (c *Collector) addCluster(status report.ClusterStatus) {
 	cluster := &Cluster{ClusterStatus: status, Peers: c.plan.Peers(status.Name), Details: c.details}
+	cluster.History = c.history.Build(status.Name, cluster.Peers, c.plan.IsAllowed)
 	var hosts []*auditreport.Host
 	for _, p := range cluster.Peers {
 		if c.plan.IsAllowed(p.Name) {

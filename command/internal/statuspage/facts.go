@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -41,10 +43,34 @@ func (c *Cluster) listGroup(group string) []runner.Peer {
 	return slices.DeleteFunc(slices.Clone(c.Peers), func(p runner.Peer) bool { return !p.In(group) })
 }
 
+// findRecord returns a host's record of a type, or its zero value.
+func findRecord[T any](c *Cluster, host string) (value T) {
+	for i := range c.Records {
+		if c.Records[i].Host != host {
+			continue
+		}
+		if found, ok := record.Parse[T](c.Records[i]); ok {
+			return found
+		}
+	}
+	return value
+}
+
+// findMember returns what a member reports about itself.
+func (c *Cluster) findMember(host string) observed.Member {
+	for _, m := range findRecord[observed.Cluster](c, host).Members {
+		if m.Name == host {
+			return m
+		}
+	}
+	return observed.Member{}
+}
+
 // listLeaders returns more than one member only in a split brain.
 func (c *Cluster) listLeaders() []string {
-	return slices.DeleteFunc(runner.Names(c.Peers), func(host string) bool {
-		return !strings.HasSuffix(c.findFact(host, "patroni", "role"), "leader")
+	return slices.DeleteFunc(runner.Names(c.listGroup("postgres")), func(host string) bool {
+		m := c.findMember(host)
+		return !m.Primary && !m.StandbyLeader
 	})
 }
 
@@ -57,7 +83,7 @@ func (c *Cluster) Summarize() []Field {
 		none = "none reported"
 	}
 	leader := cmp.Or(strings.Join(c.listLeaders(), ", "), none)
-	if source := c.listValues("patroni", "follows"); len(source) > 0 {
+	if source := c.listValues("patroni", details.FactFollows); len(source) > 0 {
 		leader += ", follows " + source[0]
 	}
 	fullest := notKnown
@@ -67,18 +93,18 @@ func (c *Cluster) Summarize() []Field {
 	}
 	var due []string
 	for _, e := range c.Facts {
-		if e.Step == "restart due" {
+		if e.Step == details.FactRestartDue {
 			due = append(due, e.Host)
 		}
 	}
-	backups := c.listValues("pgbackrest", "last backup")
+	backups := c.listValues("pgbackrest", details.FactLastBackup)
 	slices.Reverse(backups)
 	return []Field{
 		{"Leader", leader},
-		{"PostgreSQL", cmp.Or(strings.Join(c.listValues("patroni", "PostgreSQL"), ", "), notKnown)},
+		{"PostgreSQL", cmp.Or(strings.Join(c.listValues("patroni", details.FactPostgres), ", "), notKnown)},
 		{"Last backup", cmp.Or(append(backups, none)...)},
 		{"Fullest disk", fullest},
-		{"Certificates expire", cmp.Or(append(c.listValues("pki", "valid until"), none)...)},
+		{"Certificates expire", cmp.Or(append(c.listValues("pki", details.FactValidUntil), none)...)},
 		{"Restarts due", cmp.Or(strings.Join(slices.Compact(due), ", "), none)},
 	}
 }
@@ -129,7 +155,7 @@ func (c *Cluster) ListTables() (tables []Table) {
 			row := Row{Host: host}
 			for i, name := range columns[role] {
 				value := c.findFact(host, role, name)
-				if name == "role" {
+				if name == details.FactRole {
 					value = spellOut(value)
 				}
 				row.Cells = append(row.Cells, Field{t.Columns[i], value})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/command/internal/auditreport"
+	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/runner"
@@ -36,6 +37,7 @@ type Cluster struct {
 	Partner string                      // its source or standby cluster
 	Connect []Field
 	Audit   *auditreport.Report
+	History historyreport.Report
 
 	page *Page
 }
@@ -57,6 +59,7 @@ func (p Page) Write(w io.Writer) error {
 	})
 	parsed, err := template.New("page.html.tmpl").Funcs(template.FuncMap{
 		"join": func(list []string) string { return strings.Join(list, ", ") }, "spans": splitCode,
+		"utc": func() *time.Location { return time.UTC },
 	}).ParseFS(templates, "*")
 	if err != nil {
 		return fmt.Errorf("cannot parse the page's template: %w", err)
@@ -116,24 +119,6 @@ func (c *Cluster) listFindings(states ...audit.State) (list []auditreport.Findin
 		if c.Audit != nil {
 			list = append(list, c.Audit.List(state)...)
 		}
-	}
-	return list
-}
-
-// Fault is a fault with the hosts that it is about.
-type Fault struct {
-	Hosts []string
-	Text  string
-}
-
-// ListFaults returns each fault once.
-func (c *Cluster) ListFaults() (list []Fault) {
-	for _, e := range c.Faults {
-		at := slices.IndexFunc(list, func(f Fault) bool { return f.Text == e.Why })
-		if at < 0 {
-			at, list = len(list), append(list, Fault{Text: e.Why})
-		}
-		list[at].Hosts = appendNew(list[at].Hosts, cmp.Or(c.findSubject(e), e.Host))
 	}
 	return list
 }

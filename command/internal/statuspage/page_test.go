@@ -11,8 +11,12 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/command/internal/auditreport"
+	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -54,6 +58,16 @@ func newCluster(name string) *Cluster {
 	const haproxy = "haproxy|writes=db1|replicas=db2 db3|synchronous=db2|asynchronous=db3|version=3.0.11"
 	c.addHost("lb1", "paris", "balancers", haproxy, "keepalived|holds=10.0.0.20|version=2.3.3")
 	c.addHost("lb2", "milan", "balancers", haproxy, "keepalived|holds=-|version=2.3.3")
+	c.Records = []runner.Event{
+		record.Event("db1", observed.Cluster{Members: []observed.Member{{Name: "db1", Primary: true}}}),
+		record.Event("db2", observed.Cluster{Members: []observed.Member{{Name: "db2", Synchronous: true}}}),
+		record.Event("lb1", observed.VirtualIP{Held: true}),
+		record.Event("lb1", observed.Balancer{Writes: []string{"db1"}}),
+		record.Event("lb2", observed.Balancer{Writes: []string{"db1"}}),
+	}
+	yes := runner.Verdict{State: runner.VerdictYes, Why: "through 10.0.0.20"}
+	c.Impact = runner.Impact{Writes: yes, Reads: yes, Failover: yes, Restore: yes}
+	c.addHistory("INFO: demoting self because DCS is not accessible and I was a leader")
 	c.addHost("mon1", "berlin", "monitor", "pgmonitor|targets=21|alerts=0")
 	c.addHost("backup1", "berlin", "backup", "pgbackrest|last backup=2027-01-15 07:00Z, incr|size=41.0 GB|version=2.55.1")
 	list := []details.Detail{
@@ -71,6 +85,17 @@ func newCluster(name string) *Cluster {
 	const uri = "`postgresql://app@10.0.0.20:5000/app?connect_timeout=10&sslmode=verify-full&sslrootcert=ca.crt`"
 	c.Connect = []Field{{"Writes", uri}, {"Reads", uri}, {"JDBC", uri}}
 	return c
+}
+
+func (c *Cluster) addHistory(text string) {
+	at := time.Unix(now, 0).UTC()
+	c.History = historyreport.Report{Period: history.Period{Since: at}}
+	for range 20 {
+		c.History.Entries = append(c.History.Entries, historyreport.Entry{
+			Time: at, Kind: historyreport.KindFailover, Text: text, Cause: historyreport.EtcdUnreachable, Why: text,
+			Lines: []historyreport.Quote{{Host: "db2", Line: history.Line{Time: at, Text: text}}},
+		})
+	}
 }
 
 func (c *Cluster) addAudit(seen string) {
@@ -124,7 +149,10 @@ func TestMarkupStaysText(t *testing.T) {
 	} {
 		c.Details[hostile] = append(c.Details[hostile], details.Detail{Kind: kind, Name: hostile, Text: hostile, Until: 1})
 	}
-	c.Faults = []runner.Event{{Host: hostile, Why: hostile}}
+	c.Faults = []runner.Event{{Host: hostile, Why: hostile}, {Host: hostile, Why: hostile + ".", Effect: true}}
+	c.Impact.Writes = runner.Verdict{State: hostile, Why: hostile}
+	c.addHistory(hostile)
+	c.History.Warnings = []historyreport.Warning{{Host: hostile, Why: hostile}}
 	c.Notes, c.Skipped, c.Connect = c.Faults, []string{hostile}, []Field{{hostile, hostile}}
 	c.addAudit(hostile)
 	if page := render(t, c, c); strings.Contains(page, "<xmp") || strings.Contains(page, `"'`) ||
@@ -136,18 +164,19 @@ func TestMarkupStaysText(t *testing.T) {
 func TestFaultsMarkTheirSubject(t *testing.T) {
 	for want, fault := range map[string]runner.Event{
 		"db3 replica, db3 etcd follower": {Host: "db3", Finding: runner.Finding{Layer: runner.LayerHost}},
-		"db2 etcd follower":              {Host: "db1", Role: "etcd", Why: "etcd: db2 does not respond."},
+		"db2 etcd follower":              {Host: "db1", Role: "etcd", Finding: runner.Finding{Hosts: []string{"db2"}}},
 		"lb1 balancer":                   {Host: "lb1", Role: "haproxy", Why: "haproxy: it cannot reach db1"},
 		"lb2 balancer": {
 			Host: "lb2", Role: "haproxy", Finding: runner.Finding{Hosts: []string{"db1", "lb2"}},
 		},
 		"db2 replica": {
-			Host: "db3", Role: "patroni", Why: "db2 lags behind db1", Finding: runner.Finding{Hosts: []string{"db1", "db2"}},
+			Host: "db3", Role: "patroni", Why: "db3 reports a lag",
+			Finding: runner.Finding{Layer: runner.LayerReplication, Hosts: []string{"db1", "db2"}},
 		},
 		"": {Host: "mon1", Role: "pgmonitor", Why: "alert", Finding: runner.Finding{Layer: runner.LayerMonitoring}},
 	} {
 		c := newCluster("shop")
-		c.page, c.Faults = &Page{}, []runner.Event{fault}
+		c.page, c.Faults = &Page{}, []runner.Event{fault, {Host: "db1", Role: "patroni", Why: "an effect", Effect: true}}
 		var marked []string
 		for _, n := range c.listNodes() {
 			if len(n.faults) > 0 {
@@ -156,6 +185,24 @@ func TestFaultsMarkTheirSubject(t *testing.T) {
 		}
 		if got := strings.Join(marked, ", "); got != want {
 			t.Errorf("%q marks %q, want %q", fault.Why, got, want)
+		}
+	}
+}
+
+func TestEffectsAreFolded(t *testing.T) {
+	c := newCluster("shop")
+	c.Impact.Writes = runner.Verdict{State: runner.VerdictNo, Why: "there is no leader"}
+	c.Faults = []runner.Event{
+		{Host: "db1", Why: "is full"}, {Host: "db2", Why: "is full", Effect: true},
+		{Host: "lb1", Why: "has no server", Effect: true}, {Host: "lb2", Why: "has no server", Effect: true},
+	}
+	page := render(t, c)
+	for _, want := range []string{
+		`<dt>Can write<dd><b class="bad">no</b>: there is no leader`, "<li><b>db1, db2</b> · is full\n<details>",
+		"<summary>1 effect</summary><ul><li><b>lb1, lb2</b> · has no server</ul>", "<br>cause: INFO: demoting",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %q", want)
 		}
 	}
 }
@@ -175,7 +222,7 @@ func TestCommitsWaitAsTheLeaderSays(t *testing.T) {
 
 func TestSilentClusterClaimsNothing(t *testing.T) {
 	c := newCluster("shop")
-	c.Facts, c.Details = nil, nil
+	c.Facts, c.Details, c.Records = nil, nil, nil
 	page := render(t, c)
 	if !strings.Contains(page, "No leader") || !strings.Contains(page, "What can be restored is not known") ||
 		strings.Contains(page, "No backup") {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -49,7 +50,7 @@ func (c *Cluster) listNodes() []node {
 			nodes = append(nodes, c.describeMember(p))
 		}
 		if p.In("etcd") {
-			nodes = append(nodes, c.newNode(p, tierSupport, "etcd "+c.findFact(p.Name, "etcd", "role"), "etcd"))
+			nodes = append(nodes, c.newNode(p, tierSupport, "etcd "+c.findFact(p.Name, "etcd", details.FactRole), "etcd"))
 		}
 		if p.In(runner.Monitors) {
 			nodes = append(nodes, c.newNode(p, tierSupport, "monitor", "pgmonitor"))
@@ -73,9 +74,9 @@ func (c *Cluster) newNode(p runner.Peer, at tier, kind string, roles ...string) 
 		n.lines = []string{"not in this run"}
 	}
 	roles = append(roles, "", "preflight", "pki")
-	var marked []string // a role's first fault is the cause of its others
-	for _, e := range c.Faults {
-		if !slices.Contains(roles, e.Role) || slices.Contains(marked, e.Role) || c.findSubject(e) != p.Name {
+	var marked []string // a box has room for one fault of each role
+	for _, e := range c.listCausesOn(p.Name) {
+		if !slices.Contains(roles, e.Role) || slices.Contains(marked, e.Role) {
 			continue
 		}
 		n.faults, marked = appendNew(n.faults, labelFault(e)), append(marked, e.Role)
@@ -93,6 +94,8 @@ func labelFault(e runner.Event) string {
 		return "stopped"
 	case f.Layer == runner.LayerHost:
 		return "unreachable"
+	case f.Layer == runner.LayerNetwork:
+		return "Network: see the faults"
 	case f.Kind == runner.FaultDown:
 		return what + " is down"
 	case f.Layer == runner.LayerArchive:
@@ -101,39 +104,16 @@ func labelFault(e runner.Event) string {
 	return what + ": see the faults"
 }
 
-var hostWord = regexp.MustCompile(`\w([\w.-]*\w)?`)
-
-// findSubject returns the host that a fault is about, or "" for the whole cluster. Every member reports the faults of
-// the others, so it is not always the one that reports it.
-func (c *Cluster) findSubject(e runner.Event) string {
-	switch f := e.Finding; {
-	case f.Layer == runner.LayerMonitoring:
-		return ""
-	case len(f.Hosts) == 1 && f.Layer != runner.LayerClients:
-		return f.Hosts[0]
-	case e.Role == "" || f.Kind == runner.FaultDown && len(f.Hosts) == 0:
-		return e.Host
-	}
-	statement, _, _ := strings.Cut(e.Why, "`")
-	for _, word := range hostWord.FindAllString(statement, -1) {
-		if slices.ContainsFunc(c.Peers, func(p runner.Peer) bool { return p.Name == word && hasRole(p, e.Role) }) {
-			return word
+// listHeld returns the virtual IPs that a host has now.
+func (c *Cluster) listHeld(p runner.Peer) (addresses []string) {
+	if findRecord[observed.VirtualIP](c, p.Name).Held {
+		for _, claims := range p.Claims {
+			for _, address := range claims.Shared {
+				addresses = append(addresses, address.String())
+			}
 		}
 	}
-	if len(e.Finding.Hosts) > 0 && e.Role == "patroni" {
-		return ""
-	}
-	return e.Host
-}
-
-func hasRole(p runner.Peer, role string) bool {
-	return slices.ContainsFunc(p.Claims, func(c runner.Claims) bool { return c.Role == role })
-}
-
-// listHeld returns the virtual IPs that a host has now.
-func (c *Cluster) listHeld(host string) []string {
-	held := c.findFact(host, "keepalived", "holds") + c.findFact(host, "pacemaker", "holds")
-	return strings.FieldsFunc(held, func(r rune) bool { return r == ' ' || r == ',' || r == '-' })
+	return addresses
 }
 
 func (c *Cluster) listAddresses() (nodes []node) {
@@ -153,7 +133,7 @@ func (c *Cluster) describeAddress(address, site string) node {
 	n := node{tier: tierAddress, name: address, kind: "virtual IP", site: site}
 	var holders []string
 	for _, p := range c.Peers {
-		if slices.Contains(c.listHeld(p.Name), address) {
+		if slices.Contains(c.listHeld(p), address) {
 			holders, n.site = append(holders, p.Name), p.Site
 		}
 	}
@@ -168,44 +148,48 @@ func (c *Cluster) describeAddress(address, site string) node {
 
 func (c *Cluster) describeBalancer(p runner.Peer) node {
 	n := c.newNode(p, tierBalancer, "balancer", "haproxy", "keepalived", "pacemaker", "pgbouncer")
-	n.parents = c.listHeld(p.Name)
+	n.parents = c.listHeld(p)
 	if !p.In("postgres") {
-		n.addLine("PgBouncer, clients: ", c.findFact(p.Name, "pgbouncer", "clients"))
+		n.addLine("PgBouncer, clients: ", c.findFact(p.Name, "pgbouncer", details.FactClients))
 	}
-	n.addLine("HAProxy, writes to ", c.findFact(p.Name, "haproxy", "writes"))
+	n.addLine("HAProxy, writes to ", strings.Join(findRecord[observed.Balancer](c, p.Name).Writes, " "))
 	return n
 }
 
 func (c *Cluster) describeMember(p runner.Peer) node {
 	fact := func(name string) string { return c.findFact(p.Name, "patroni", name) }
 	n := c.newNode(p, tierReplica, "member", "patroni", "pgbouncer", "pgbackrest")
-	if strings.HasSuffix(fact("role"), "leader") {
-		n.tier, n.kind, n.parents = tierLeader, fact("role"), []string{fact("follows")}
+	if slices.Contains(c.listLeaders(), p.Name) {
+		n.tier, n.kind, n.parents = tierLeader, fact(details.FactRole), []string{fact(details.FactFollows)}
 		for _, balancer := range c.listGroup("balancers") {
-			if slices.Contains(strings.Fields(c.findFact(balancer.Name, "haproxy", "writes")), p.Name) {
+			if slices.Contains(findRecord[observed.Balancer](c, balancer.Name).Writes, p.Name) {
 				n.parents = append(n.parents, balancer.Name)
 			}
 		}
-		n.addLine("PostgreSQL ", fact("PostgreSQL"))
-		n.addLine("behind its source by ", fact("behind source"))
-	} else if fact("role") != "" {
+		n.addLine("PostgreSQL ", fact(details.FactPostgres))
+		n.addLine("behind its source by ", fact(details.FactBehind))
+	} else if fact(details.FactRole) != "" {
 		c.describeReplica(&n, p)
 	}
-	n.addLine("PgBouncer, clients: ", c.findFact(p.Name, "pgbouncer", "clients"))
-	if fact("restart due") != "" {
+	n.addLine("PgBouncer, clients: ", c.findFact(p.Name, "pgbouncer", details.FactClients))
+	if fact(details.FactRestartDue) != "" {
 		n.addLine("", "a restart is due")
 	}
 	return n
 }
 
-var quorumSetting = regexp.MustCompile(`^ANY (\d+) \(.*,`)
+// The parts of synchronous_standby_names.
+var (
+	quorumSetting = regexp.MustCompile(`^ANY (\d+) \(.*,`)
+	hostWord      = regexp.MustCompile(`\w([\w.-]*\w)?`)
+)
 
 func (c *Cluster) describeReplica(n *node, p runner.Peer) {
 	fact := func(name string) string { return c.findFact(p.Name, "patroni", name) }
 	n.kind, n.edge = "replica", "async"
-	n.addLine(fact("state")+", lag ", strings.Replace(fact("lag"), "-", notKnown, 1))
-	n.addLine("delayed by ", fact("delay"))
-	isWaitedFor, how := fact("role") == "standby", "commits wait for it"
+	n.addLine(fact(details.FactState)+", lag ", fact(details.FactLag))
+	n.addLine("delayed by ", fact(details.FactDelay))
+	isWaitedFor, how := c.findMember(p.Name).Synchronous, "commits wait for it"
 	// The leader's setting is ahead of what Patroni has recorded in etcd.
 	for _, d := range c.listDetails(cmp.Or(c.listLeaders()...), details.Synchronous) {
 		isWaitedFor = slices.ContainsFunc(hostWord.FindAllString(d.Text, -1), func(name string) bool {
@@ -225,7 +209,7 @@ func (c *Cluster) describeReplica(n *node, p runner.Peer) {
 	}
 	if published, _ := rest.PublishedBy(p); published.Cascades {
 		n.kind = "cascading replica"
-	} else if fact("state") == "streaming" || len(n.faults) == 0 {
+	} else if fact(details.FactState) == "streaming" || len(n.faults) == 0 {
 		n.parents = c.listLeaders()
 	}
 }
@@ -257,7 +241,7 @@ func (c *Cluster) describeRepository(t Timeline) node {
 
 func (c *Cluster) describePartner() []node {
 	n := node{tier: tierReplica, name: c.Partner, kind: "partner cluster", edge: "async"}
-	if source := c.listValues("patroni", "follows"); len(source) > 0 {
+	if source := c.listValues("patroni", details.FactFollows); len(source) > 0 {
 		n.tier, n.name, n.kind = tierBalancer, source[0], "source"
 	}
 	if n.name == "" {
@@ -272,7 +256,7 @@ func (c *Cluster) describePartner() []node {
 	if len(other.Faults) > 0 {
 		n.faults = []string{other.State}
 	}
-	if lag := other.listValues("patroni", "behind source"); len(lag) > 0 && n.tier == tierReplica {
+	if lag := other.listValues("patroni", details.FactBehind); len(lag) > 0 && n.tier == tierReplica {
 		n.kind, n.parents, n.lines = "standby cluster", c.listLeaders(), []string{"lag " + lag[0], "commits do not wait"}
 	}
 	return []node{n}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/partner"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -93,13 +94,13 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 	if err != nil {
 		return err
 	}
-	status.Add("follows", partnerName(o.View))
+	status.Add(details.FactFollows, partnerName(o.View))
 	lag := "unknown"
 	writer, hasWriter := source.Writer()
 	if hasWriter || replay.Streams {
 		lag = fmt.Sprintf("%.1f MB", float64(replay.lagBytes(source))/1e6)
 	}
-	status.Add("behind source", lag)
+	status.Add(details.FactBehind, lag)
 	if why := replay.refuseLagging(o.View, source); why != nil {
 		f := runner.Finding{Text: why.Error(), Layer: runner.LayerReplication}
 		if hasWriter { // otherwise the source may be stopped on purpose, or lost

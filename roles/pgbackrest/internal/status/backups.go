@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/modules"
@@ -32,7 +33,7 @@ func (h Host) backupFacts(ctx context.Context, o *runner.Observer) ([]runner.Fac
 	}
 	var status runner.Status
 	if last, there := info.Last(0); there {
-		status.Add("last backup", formatMinute(last.End())+", "+last.Type)
+		status.Add(details.FactLastBackup, formatMinute(last.End())+", "+last.Type)
 		// A refreshed clone and a major upgrade leave backups of the former data.
 		oldest := slices.IndexFunc(info.Backups, func(b repo.Backup) bool { return info.SameCluster(b, last) })
 		status.Add("restorable since", formatMinute(info.Backups[max(oldest, 0)].End()))

@@ -1,0 +1,271 @@
+package historyreport
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/history"
+)
+
+// Cause is why a leader was lost.
+type Cause string
+
+// The causes.
+const (
+	NotKnown        Cause = "not-known"
+	HostLost        Cause = "host-lost"
+	HostShutDown    Cause = "host-shut-down"
+	Watchdog        Cause = "watchdog"
+	OutOfMemory     Cause = "out-of-memory"
+	DiskFull        Cause = "disk-full"
+	PostgresCrashed Cause = "postgres-crashed"
+	PostgresStopped Cause = "postgres-stopped"
+	PostgresDown    Cause = "postgres-down" // crashed or stopped
+	PatroniStopped  Cause = "patroni-stopped"
+	PatroniDied     Cause = "patroni-died"
+	PatroniHung     Cause = "patroni-hung"
+	Hung            Cause = "hung" // Patroni or the whole host
+	EtcdUnreachable Cause = "etcd-unreachable"
+)
+
+// evidence is all that is known about the loss of one leader.
+type evidence struct {
+	old, successor string
+	at             time.Time // of the promotion, by the old leader's clock
+	ttl            time.Duration
+	// term is nil if the old leader's log of that time was not read. unread then says why.
+	term   *history.Term
+	unread string
+	boots  []history.Boot
+	// election has the successor's signs.
+	election []history.Sign
+	// isGone is set if the old leader is unreachable now, and nothing shows that it has been back.
+	isGone bool
+}
+
+// verdict is what the evidence shows.
+type verdict struct {
+	isPlanned bool
+	cause     Cause
+	why       string
+	lines     []Quote
+	// lost is when the old leader stopped to serve. It is zero if that is not known.
+	lost      time.Time
+	precision Precision
+	// isSuccessorsTime is set if lost is by the successor's clock.
+	isSuccessorsTime bool
+}
+
+// tolerance allows for clocks that differ too little to be noticed, and for lines that are logged late.
+const tolerance = 2 * time.Second
+
+// judge decides why a leader was lost. It names a cause only with lines that show it.
+func judge(e evidence) verdict {
+	if e.term == nil {
+		return e.judgeFromOutside()
+	}
+	first := e.findFirstBlow()
+	v := verdict{lost: e.findEndOfService(first)}
+	switch first.Kind {
+	case history.Switchover:
+		v.isPlanned = true
+		return v
+	case history.Silence, "":
+		v.lost, v.precision = e.term.Last.Time, AtMost
+		if first.Kind != "" {
+			e.explainSilence(&v, first)
+		}
+	case history.LockLost:
+		e.explainLostLock(&v, first)
+	case history.WatchdogFailed:
+		e.conclude(&v, Watchdog, "Patroni on %s could not activate the required watchdog", first.Line)
+	default:
+		e.explainExit(&v, first)
+	}
+	if v.cause == "" || !e.term.IsExamined && first.Kind == history.Silence {
+		v.lines = nil
+		e.conclude(&v, NotKnown, "not known: the logs of %s do not show it", e.term.Last, first.Line,
+			e.find(history.LockReleased))
+	}
+	return v
+}
+
+// conclude sets the cause. format has one verb, for the old leader. Lines that are zero are left out.
+func (e evidence) conclude(v *verdict, cause Cause, format string, lines ...history.Line) {
+	v.cause, v.why = cause, fmt.Sprintf(format, e.old)
+	slices.SortStableFunc(lines, func(a, b history.Line) int { return a.Time.Compare(b.Time) })
+	for _, line := range slices.Compact(lines) {
+		if !line.Time.IsZero() {
+			v.lines = append(v.lines, Quote{e.old, line})
+		}
+	}
+}
+
+// find returns the old leader's first line of a kind since its last healthy one, or zero.
+func (e evidence) find(kind history.SignKind) history.Line {
+	return e.findBetween(kind, e.term.Last.Time, e.at.Add(history.MaxFailover))
+}
+
+func (e evidence) findBetween(kind history.SignKind, from, until time.Time) history.Line {
+	for _, s := range e.term.After {
+		if s.Kind == kind && !s.Time.Before(from) && !s.Time.After(until) {
+			return s.Line
+		}
+	}
+	return history.Line{}
+}
+
+func isFound(line history.Line) bool { return !line.Time.IsZero() }
+
+// findFirstBlow returns the first sign that can end a term. What follows it is an effect: a Patroni that has hung also
+// fails to update its lock, and one that is stopped also stops PostgreSQL.
+func (e evidence) findFirstBlow() (first history.Sign) {
+	deadline := e.at.Add(tolerance)
+	for _, s := range e.term.After {
+		at, counts := e.findTimeOfEffect(s)
+		if counts && !s.Time.Before(e.term.Last.Time) && s.Time.Before(e.at.Add(tolerance)) &&
+			(first.Kind == "" || at.Before(deadline)) {
+			first, deadline = s, at
+		}
+	}
+	if boot, isBooted := e.findBoot(); isBooted && first.Kind != "" && boot.Time.Before(first.Time) {
+		return history.Sign{Kind: history.Silence, Line: e.term.Last, End: first.Time} // back within the ttl
+	}
+	return first
+}
+
+func (e evidence) findTimeOfEffect(s history.Sign) (at time.Time, counts bool) {
+	switch s.Kind {
+	case history.Switchover, history.PatroniStopping, history.PatroniExited, history.LockLost, history.WatchdogFailed,
+		history.PostgresCrashed, history.PostgresDown, history.DiskFull:
+		return s.Time, s.Kind != history.DiskFull || isFound(e.find(history.PostgresCrashed))
+	case history.PostgresStopped: // Patroni's line about its own request may come later
+		return s.Time.Add(tolerance), true
+	case history.Silence: // a loop that waits for etcd logs at least once in half the ttl
+		at = s.Time.Add(e.ttl * 3 / 4)
+		return at, s.End.IsZero() || s.End.After(at)
+	}
+	return at, false
+}
+
+// findEndOfService prefers PostgreSQL's time to Patroni's: a switchover begins with a checkpoint, which may be long.
+func (e evidence) findEndOfService(first history.Sign) time.Time {
+	if first.Kind == history.Switchover || first.Kind == history.PatroniStopping {
+		if stopped := e.findBetween(history.PostgresStopped, e.term.Last.Time, e.at); isFound(stopped) {
+			return stopped.Time
+		}
+	}
+	return first.Time
+}
+
+// findBoot returns the old leader's first boot after its last healthy line.
+func (e evidence) findBoot() (history.Boot, bool) {
+	for _, b := range e.boots {
+		if b.Time.After(e.term.Last.Time) {
+			return b, true
+		}
+	}
+	return history.Boot{}, false
+}
+
+// explainExit explains why Patroni or PostgreSQL ended.
+func (e evidence) explainExit(v *verdict, first history.Sign) {
+	const maxShutdownLead = 2 * time.Minute // other services may stop before Patroni
+	// The leader has survived what came before its last healthy line. But a disk that was full then still is.
+	from, until := e.term.Last.Time.Add(-tolerance), first.Time.Add(tolerance)
+	killed := e.findBetween(history.OutOfMemory, from, until)
+	full := e.findBetween(history.DiskFull, e.term.Last.Time.Add(-history.LookBack), e.at)
+	crashed, released := e.findBetween(history.PostgresCrashed, from, until), e.find(history.LockReleased)
+	boot, _ := e.findBoot()
+	isStopping := first.Kind == history.PatroniStopping
+	switch {
+	case isStopping && boot.Shutdown.Time.After(first.Time.Add(-maxShutdownLead)) && boot.Shutdown.Time.Before(until):
+		e.conclude(v, HostShutDown, "%s was shut down or rebooted", boot.Shutdown, first.Line, boot.Line)
+	case isFound(killed):
+		e.conclude(v, OutOfMemory, "%s ran out of memory", killed, crashed, first.Line, released)
+	case isStopping:
+		e.conclude(v, PatroniStopped, "Patroni on %s was stopped", first.Line, e.find(history.PostgresStopped))
+	case first.Kind == history.PostgresStopped:
+		e.conclude(v, PostgresStopped, "PostgreSQL on %s was shut down, and did not come back", first.Line,
+			e.find(history.PostgresDown), released)
+	case isFound(full):
+		e.conclude(v, DiskFull, "a disk of %s was full", full, crashed, released)
+	case first.Kind == history.PatroniExited || isFound(e.findBetween(history.PatroniExited, first.Time, until)):
+		e.conclude(v, PatroniDied, "Patroni on %s crashed or was killed", e.find(history.PatroniExited), crashed)
+	case isFound(crashed):
+		e.conclude(v, PostgresCrashed, "PostgreSQL on %s crashed", crashed, e.find(history.PostgresDown), released)
+	case first.Kind == history.PostgresDown:
+		v.lost, v.precision = e.term.Last.Time, AtMost
+		e.conclude(v, PostgresDown, "PostgreSQL on %s crashed or was stopped; its log does not show which", first.Line,
+			released)
+	}
+}
+
+func (e evidence) explainLostLock(v *verdict, lost history.Sign) {
+	failed := e.findBetween(history.EtcdFailed, e.term.Last.Time, lost.Time)
+	if isFound(failed) {
+		slow := e.findBetween(history.EtcdSlow, e.term.Last.Time.Add(-history.LookBack), e.at)
+		e.conclude(v, EtcdUnreachable, "etcd was slow, or unreachable from %s", slow, failed, lost.Line)
+	}
+}
+
+// explainSilence explains a gap in Patroni's log. That alone proves nothing, since journald may have lost the lines.
+func (e evidence) explainSilence(v *verdict, gap history.Sign) {
+	boot, isBooted := e.findBoot()
+	isBooted = isBooted && (gap.End.IsZero() || boot.Time.Before(gap.End))
+	isReset := isBooted && !isFound(boot.Shutdown)
+	end := gap.End
+	if end.IsZero() {
+		end = gap.Time.Add(history.MaxFailover)
+	}
+	alive, lockLost := e.findBetween(history.Alive, gap.Time.Add(e.ttl/2), end), e.find(history.LockLost)
+	armed := e.findBetween(history.WatchdogArmed, time.Time{}, gap.Time)
+	fired := e.findBetween(history.WatchdogFired, gap.Time, gap.Time.Add(e.ttl))
+	seen := e.findInElection(history.PeerSilent)
+	switch {
+	// An armed watchdog ends a host within the ttl after Patroni's last loop.
+	case isReset && (isFound(fired) || isFound(armed) && isFound(alive) && alive.Time.Before(gap.Time.Add(e.ttl))):
+		e.conclude(v, Watchdog, "the watchdog reset %s, since Patroni had stopped feeding it", armed, gap.Line, alive,
+			fired, boot.Line)
+	case isFound(alive) && (isFound(lockLost) || len(seen) > 0):
+		e.conclude(v, PatroniHung, "Patroni on %s hung, while other services ran", gap.Line, alive, lockLost)
+	case isReset && !isFound(alive) && (len(seen) > 0 || boot.Time.Before(e.at.Add(history.MaxFailover))):
+		e.conclude(v, HostLost, "%s went down without a shutdown (power, reset, watchdog or kernel crash)", gap.Line,
+			boot.Line)
+	case !isReset && (isFound(lockLost) || len(seen) > 0):
+		e.conclude(v, Hung, "Patroni or all of %s hung: nothing was logged there", gap.Line, lockLost)
+	default:
+		return
+	}
+	v.lines = append(v.lines, seen...)
+	slices.SortStableFunc(v.lines, func(a, b Quote) int { return a.Time.Compare(b.Time) })
+}
+
+// findInElection returns the successor's lines of some kinds, leaving out those about third members.
+func (e evidence) findInElection(kinds ...history.SignKind) (lines []Quote) {
+	for _, s := range e.election {
+		if slices.Contains(kinds, s.Kind) && (s.Peer == "" || s.Peer == e.old) {
+			lines = append(lines, Quote{e.successor, s.Line})
+		}
+	}
+	slices.SortStableFunc(lines, func(a, b Quote) int { return a.Time.Compare(b.Time) })
+	return lines
+}
+
+// judgeFromOutside has only the successor's log.
+func (e evidence) judgeFromOutside() verdict {
+	v := verdict{cause: NotKnown, why: "not known: " + e.unread}
+	failed, shutDown := e.findInElection(history.PeerSilent, history.PeerRefused), e.findInElection(history.PrimaryShutDown)
+	if len(shutDown) > 0 {
+		v.lost, v.precision, v.isSuccessorsTime = shutDown[0].Time, About, true
+	}
+	switch v.lines = append(shutDown, failed...); {
+	case len(failed) == 0 && len(e.findInElection(history.Requested)) > 0:
+		v.isPlanned, v.cause, v.why, v.lines = true, "", "", nil
+	case e.isGone && len(shutDown) == 0 && len(e.findInElection(history.PeerSilent)) > 0:
+		v.cause, v.why = HostLost, e.old+" was lost: it did not respond then, and does not respond now"
+		v.lost, v.precision, v.isSuccessorsTime = failed[0].Time.Add(-e.ttl), About, true // its lock had to expire
+	}
+	return v
+}
