@@ -1,2 +1,2 @@
-// Package reports tests the status page in a browser, pgrun audit, and cluster.hardening.
+// Package reports tests the status page in a browser, pgrun audit, logs and history, and cluster.hardening.
 package reports

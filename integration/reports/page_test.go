@@ -121,6 +121,7 @@ func TestPage(t *testing.T) {
 		headings: []string{"✓ reference is healthy", "Topology", "Backups"},
 		texts: []string{
 			"Restorable: ", "The last restore test passed", "% full", "postgresql://app@", "Certificates expire",
+			"Can write", "Can fail over", "became the first leader", "site.yml by ",
 		},
 		boxes: []string{"virtual IP held by lb", "lb2 balancer PgBouncer.* writes to " + leader.Name, leader.Name + " leader",
 			`replica streaming, lag \d.* MB commits wait`, "etcd leader", "backup1 repository restorable"},
@@ -142,9 +143,10 @@ func TestPage(t *testing.T) {
 		return nil
 	})
 	checkPage(t, "broken", page, expectation{
-		headings: []string{"✕ reference is unhealthy", "Faults"}, texts: []string{"Gap: ", lost, "pgrun backup.yml"},
-		boxes:  []string{dead.Name + " member ✕ unreachable", dead.Name + " etcd +✕", "backup1 repository ✕ a gap"},
-		broken: 3, gaps: 1,
+		headings: []string{"✕ reference is unhealthy", "Faults"},
+		texts:    []string{"Gap: ", lost, "pgrun backup.yml", dead.Name + ": its history is missing"},
+		boxes:    []string{dead.Name + " member ✕ unreachable", dead.Name + " etcd +✕", "backup1 repository ✕ a gap"},
+		broken:   3, gaps: 1,
 	})
 	if found := runAudit(t, c, harness.ExitRefused); found["3.1.20"].State != "not checked" ||
 		found["backups"].State != "open" {

@@ -72,8 +72,19 @@ done`
 // Start deploys the cluster that the rows break, or reuses that of PGRUN_LAB.
 func Start(t *testing.T, name string) *harness.Cluster {
 	t.Helper()
+	return start(t, name, lab.Extras{Boot: mountDisks})
+}
+
+// StartOnDisks is like Start, with ordinary disks. So its hosts may reboot.
+func StartOnDisks(t *testing.T, name string) *harness.Cluster {
+	t.Helper()
+	return start(t, name, lab.Extras{})
+}
+
+func start(t *testing.T, name string, extras lab.Extras) *harness.Cluster {
+	t.Helper()
 	config := lab.Config{
-		Name: name, Dir: os.Getenv("PGRUN_LAB"), Ready: true, Extras: lab.Extras{Boot: mountDisks},
+		Name: name, Dir: os.Getenv("PGRUN_LAB"), Ready: true, Extras: extras,
 		Hosts: []string{"db1", "db2", "db3", "lb1", "backup1"},
 	}
 	if config.Dir == "" {
