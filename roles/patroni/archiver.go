@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/bits"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,6 +58,18 @@ func (s serverState) archiverFindings(ctx context.Context, o *runner.Observer) [
 	f.What, f.Text = what, fmt.Sprintf("%s: the backups lack everything written since then, and the unarchived WAL fills "+
 		"the disk. %s; %s. Once it is repaired, run site.yml", what, logged, journal.NoCure(o.Host.Name, journal.Server))
 	return append(findings, f)
+}
+
+// commandFindings reports an archive_command that reports success without sending WAL to the repositories.
+// overrideFindings reports one of ALTER SYSTEM.
+func (s serverState) commandFindings(v *runner.View) []runner.Finding {
+	if v.Host.Archive() == nil || s.Command == "" || strings.Contains(s.Command, "pgbackrest") ||
+		slices.Contains(s.Overrides, "archive_command") {
+		return nil
+	}
+	f := runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Stops: runner.Restore}
+	what := fmt.Sprintf("archive_command on %s is %s, so the backups get no WAL", v.Host.Name, journal.Clean(s.Command))
+	return []runner.Finding{f.Advise(what, "run site.yml, which sets it, then run `pgrun backup.yml`")}
 }
 
 var segmentName = regexp.MustCompile(`^[0-9A-F]{24}$`)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/psql"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -21,6 +20,8 @@ type serverState struct {
 	Overrides []string // settings of ALTER SYSTEM that break archiving or writes
 	Paused    bool     // WAL replay
 	Free      *int     // connections left for applications
+	Command   string   // archive_command in quotes, if archive_mode is on
+	Replay    replayState
 	Limit     int      // max_connections
 	Holder    struct { // the role with the most sessions
 		Role     string
@@ -45,6 +46,12 @@ const readServerState = `SELECT pg_catalog.json_build_object(
   OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_activity(NULL)
     WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'
     AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()),
+'command', CASE WHEN pg_catalog.current_setting('archive_mode') OPERATOR(pg_catalog.<>) 'off'
+  THEN pg_catalog.format('"%s"', pg_catalog.current_setting('archive_command')) END,
+'replay', (SELECT pg_catalog.json_build_object('position', pg_catalog.pg_last_wal_replay_lsn(), 'pid', pid,
+    'backlog', pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn()),
+    'waits', pg_catalog.concat_ws(' ', wait_event_type, wait_event))
+  FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type OPERATOR(pg_catalog.=) 'startup'),
 'limit', pg_catalog.current_setting('max_connections')::pg_catalog.int8,
 'holder', (SELECT pg_catalog.json_build_object('role', pg_catalog.pg_get_userbyid(usesysid),
     'sessions', pg_catalog.count(*))
@@ -62,15 +69,22 @@ func (r *Role) serverFindings(ctx context.Context, o *runner.Observer, node rest
 	if !node.Up() {
 		return nil, nil
 	}
-	var s serverState
-	if err := member.Server(o.View).Query(ctx, o, "postgres", readServerState, nil, &s); err != nil {
-		return nil, fmt.Errorf("cannot query PostgreSQL: %w", err)
+	s, hangs, err := readServer(ctx, o, node.TakesWrites())
+	if err != nil || len(hangs) > 0 {
+		return hangs, err
 	}
 	all := slices.Concat(s.overrideFindings(o.View, node.TakesWrites()), s.connectionFindings(o.View, node.TakesWrites()))
-	if node.TakesWrites() {
-		all = append(all, s.archiverFindings(ctx, o)...)
-	} else if s.Paused && !r.isDelayed() {
+	switch {
+	case node.TakesWrites():
+		all = slices.Concat(all, s.archiverFindings(ctx, o), s.commandFindings(o.View))
+	case r.isDelayed():
+	case s.Paused:
 		all = append(all, pausedReplayFinding(o.View, node))
+	default:
+		stalled, err := s.replayFindings(ctx, o)
+		if all = append(all, stalled...); err != nil {
+			return all, err
+		}
 	}
 	faults, err := localeFaults(ctx, o, node)
 	if all = append(all, runner.Finding{}.Each(faults)...); err != nil {

@@ -45,3 +45,21 @@ func TestStatusOfEmptySegments(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestStatusOfSuspendedProcesses(t *testing.T) {
+	for host, want := range map[string]string{
+		"db1": "PostgreSQL on db1 hangs, and does not answer new connections: a signal has stopped its process 70, so run",
+		"db2": "WAL replay stands still on db2, 128 MB behind what it has received: a signal has stopped its process 71",
+	} {
+		m, in := newMachine(t, host), threeMembers(nil)
+		apply(t, in, host, m, false)
+		m.Put("/var/lib/postgresql/17/orders/postmaster.pid", "70\n")
+		pid := map[string]int{"db1": 70, "db2": 71}[host]
+		m.Put(fmt.Sprintf("/proc/%d/stat", pid), fmt.Sprintf("%d (postgres) T 1 70", pid))
+		m.unarchived = `{"replay":{"position":"0/3000000","backlog":128000000,"pid":71}}`
+		s, err := in.Action(t, host, "patroni", "status").Show(t.Context(), in.Observer(t, host, "patroni", m))
+		if err != nil || len(s.Causes) != 1 || !strings.HasPrefix(s.Causes[0], want) {
+			t.Errorf("%s: %q, %v", host, s.Causes, err)
+		}
+	}
+}

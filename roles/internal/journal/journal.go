@@ -44,6 +44,9 @@ func readLines(ctx context.Context, r modules.Reader, filter string, since time.
 func Deaths(lines []string, unit string) (count int, last []string) {
 	begin := 0
 	for i, line := range lines {
+		if strings.HasPrefix(line, "Starting "+unit) || strings.HasPrefix(line, "Stopped "+unit) {
+			begin = i + 1 // an earlier run has ended without a failure
+		}
 		if strings.HasPrefix(line, unit+": Failed with result") {
 			count, last, begin = count+1, lines[begin:i+1], i+1
 		}

@@ -88,6 +88,7 @@ var (
 	errorLine = regexp.MustCompile(`\bERROR\b|(?i:\blevel=error\b|\berror: )|^[\w.]+(Error|Exception): |` +
 		`No such file|[Pp]ermission denied|already in use|No space left|Read-only file system`)
 	exitLine    = regexp.MustCompile(`: (Main process exited|Failed at step|.* timed out\.|.*killed by the OOM killer)`)
+	systemdLine = regexp.MustCompile(`^\S+\.service: `)
 	warningLine = regexp.MustCompile(`\bWARN(ING)?\b`)
 	// linePrefix matches the time and the process ID with which services begin a line.
 	linePrefix = regexp.MustCompile(`^((ts|time)=\S+ |\d{4}-\d\d-\d\d[ T][\d:.,]+Z? ((\S+ )?\[\d+\] |P\d+ +)?)`)
@@ -138,6 +139,8 @@ func parseLine(line string) (string, severity) {
 		level = fatal
 	case exitLine.MatchString(line):
 		level = exit
+	case systemdLine.MatchString(line):
+		return "", routine
 	case errorLine.MatchString(line):
 		level = failure
 	case warningLine.MatchString(line):

@@ -99,7 +99,7 @@ func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, 
 	if len(messages) > 0 {
 		err = fmt.Errorf("%w; the server logged: %s", err, strings.Join(messages[max(0, len(messages)-3):], "; "))
 	}
-	return modules.Hint(err, "%s", journal.NoCure(m.View.Host.Name, journal.Server))
+	return modules.Hint(err, "%s", m.adviseStart(strings.Join(messages, "\n")))
 }
 
 // Quote returns what PostgreSQL or else Patroni has complained about lately, like journal.Quote.

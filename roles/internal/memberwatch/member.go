@@ -40,7 +40,11 @@ func (m Member) checkCrashLoop(ctx context.Context, r modules.Reader, since time
 	if len(messages) == 0 {
 		messages = last[max(0, len(last)-3):]
 	}
-	return m.WithLog(ctx, r, since, fmt.Errorf("%s keeps failing: %s", conf.Unit, strings.Join(messages, "; ")))
+	failure := fmt.Errorf("%s keeps failing: %s", conf.Unit, strings.Join(messages, "; "))
+	if slices.ContainsFunc(last, func(line string) bool { return strings.HasPrefix(line, "yaml.") }) {
+		return modules.Hint(failure, "%s is not valid YAML: run site.yml, which writes it again", conf.Path)
+	}
+	return m.WithLog(ctx, r, since, failure)
 }
 
 // checkPartialCopy returns an error if the data directory has files but no pg_control, as after an interrupted clone.

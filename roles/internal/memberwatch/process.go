@@ -1,0 +1,30 @@
+package memberwatch
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+// Postmaster returns the ID of the server's main process, or 0 if it is not known.
+func (m Member) Postmaster(ctx context.Context, r modules.Reader) int {
+	text, _ := r.ReadFile(ctx, m.Data+"/postmaster.pid", 0)
+	first, _, _ := strings.Cut(string(text), "\n")
+	pid, _ := strconv.Atoi(first)
+	return max(pid, 0)
+}
+
+// IsSuspended reports whether a signal such as SIGSTOP has stopped one of the server's processes.
+func IsSuspended(ctx context.Context, r modules.Reader, pid int) bool {
+	stat, _ := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/stat", pid), 0)
+	return strings.HasPrefix(string(stat), fmt.Sprintf("%d (postgres) T ", pid))
+}
+
+// AdviseContinue returns the cure for a suspended process.
+func (m Member) AdviseContinue(pid int) string {
+	return fmt.Sprintf("a signal has stopped its process %d, so run `sudo -u postgres kill -CONT %[1]d` on %s", pid,
+		m.View.Host.Name)
+}

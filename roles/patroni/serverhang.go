@@ -1,0 +1,101 @@
+package patroni
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/psql"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// hangTimeout is how long a busy server may take to start a session and answer a cheap query.
+const hangTimeout = 20 * time.Second
+
+// readServer reads the server's state, or reports a server that hangs. Patroni keeps its connection, so it does not
+// notice a postmaster that accepts no new ones.
+func readServer(ctx context.Context, o *runner.Observer, isPrimary bool) (s serverState, _ []runner.Finding, _ error) {
+	logs := member.Logs(o.View)
+	what := "PostgreSQL on " + o.Host.Name + " hangs, and does not answer new connections"
+	f := runner.Finding{
+		Layer: runner.LayerDatabase, Kind: runner.FaultCause, Broken: true,
+		Stops: runner.Writes | runner.Reads | runner.Failover,
+	}
+	if pid := logs.Postmaster(ctx, o); memberwatch.IsSuspended(ctx, o, pid) {
+		return s, []runner.Finding{f.Advise(what, logs.AdviseContinue(pid))}, nil
+	}
+	asking, cancel := context.WithTimeout(ctx, hangTimeout)
+	defer cancel()
+	err := member.Server(o.View).Query(asking, o, "postgres", readServerState, nil, &s)
+	if err == nil {
+		return s, nil, nil
+	}
+	if ctx.Err() != nil || !errors.Is(asking.Err(), context.DeadlineExceeded) {
+		return s, nil, fmt.Errorf("cannot query PostgreSQL: %w", err)
+	}
+	advice := "if its disks work and this lasts, run `sudo systemctl restart patroni` on " + o.Host.Name
+	if isPrimary {
+		advice += ", which may cause a failover"
+	}
+	f = f.Advise(what+"; "+logs.Quote(ctx, o), advice)
+	f.What = what
+	return s, []runner.Finding{f}, nil
+}
+
+// replayState is what a replica reports about its startup process.
+type replayState struct {
+	Position string
+	Backlog  int64 // bytes that it has received and not replayed
+	PID      int
+	Waits    string // the type of the process's wait event, and the event
+}
+
+const (
+	// minBacklog is more than a replica that keeps up is behind.
+	minBacklog = 32 << 20
+	// replayPause is how long replay may stand still with a backlog.
+	replayPause = 2 * time.Second
+)
+
+// replayFindings reports a replica that streams and does not replay. Patroni calls such a replica streaming.
+func (s serverState) replayFindings(ctx context.Context, o *runner.Observer) ([]runner.Finding, error) {
+	if s.Replay.Backlog < minBacklog {
+		return nil, nil
+	}
+	if err := modules.Pause(ctx, replayPause); err != nil {
+		return nil, err
+	}
+	var later serverState
+	if err := member.Server(o.View).Query(ctx, o, "postgres", readServerState, nil, &later); err != nil {
+		return nil, fmt.Errorf("cannot query PostgreSQL: %w", err)
+	}
+	if later.Replay.Position != s.Replay.Position {
+		return nil, nil
+	}
+	what := fmt.Sprintf("WAL replay stands still on %s, %d MB behind what it has received", o.Host.Name,
+		later.Replay.Backlog/1e6)
+	f := runner.Finding{Layer: runner.LayerReplication, Kind: runner.FaultCause, Stops: runner.Failover}
+	return []runner.Finding{f.Advise(what, later.Replay.advise(ctx, o))}, nil
+}
+
+// replayConflict matches the wait events of a startup process that a query holds up.
+var replayConflict = regexp.MustCompile(`^(Lock|BufferPin|Buffer) |RecoveryConflict`)
+
+func (s replayState) advise(ctx context.Context, o *runner.Observer) string {
+	switch {
+	case memberwatch.IsSuspended(ctx, o, s.PID):
+		return member.Logs(o.View).AdviseContinue(s.PID)
+	case replayConflict.MatchString(s.Waits):
+		return "it waits for a query (" + s.Waits + "): end that query, or lower max_standby_streaming_delay; see " +
+			psql.Command(o.Host, "SELECT pid, usename, xact_start, query FROM pg_catalog.pg_stat_activity ORDER BY 3")
+	}
+	return fmt.Sprintf("its startup process waits for %s, and %s; %s", cmp.Or(s.Waits, "nothing"),
+		member.Logs(o.View).Quote(ctx, o), journal.NoCure(o.Host.Name, journal.Server))
+}
