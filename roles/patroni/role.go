@@ -149,7 +149,7 @@ type Role struct {
 	// them, except for slots and standby_cluster. "ignore" does neither. The default is "report", because the cluster may
 	// depend on such a setting. A setting that the inventory does contain is always reverted to the inventory's value.
 	// Settings made with ALTER ROLE or ALTER DATABASE are only reported; to reset them, add the "settings" key to that
-	// role or database.
+	// role or database. Memberships that member_of lacks are only reported too.
 	Unmanaged string `yaml:"unmanaged"`
 	// Hosts to skip when bootstrapping a new cluster. Normally the bootstrap waits until every host has announced that it
 	// holds no data. Listing a host here declares that none of its data is needed. If a listed host announces that it does

@@ -42,9 +42,9 @@ type DatabaseRole struct {
 	// The maximum number of concurrent connections of the role. -1 means no limit. So does 0, the default, except with
 	// cluster.hardening: the limit is then 10 less than max_connections.
 	ConnectionLimit int `yaml:"connection_limit"`
-	// The roles that this role is a member of and inherits privileges from. Other memberships are left alone, unless
-	// member_of_exact is true. A role created with NOINHERIT keeps that attribute, and gets these privileges only through
-	// SET ROLE.
+	// The roles that this role is a member of and inherits privileges from. Other memberships get a warning and stay,
+	// unless member_of_exact is true. A role created with NOINHERIT keeps that attribute, and gets these privileges only
+	// through SET ROLE.
 	MemberOf []string `yaml:"member_of"`
 	// Revokes memberships that member_of does not list. It is false by default,
 	// since applications may grant some themselves.
@@ -65,8 +65,9 @@ type DatabaseRole struct {
 type Database struct {
 	// The database's name.
 	Name string `yaml:"name"`
-	// The role that owns the database; the default is postgres. An existing database is transferred to this role. The
-	// postgres database stays owned by postgres, because Patroni and pgrun use it.
+	// The role that owns the database; the default is postgres. An existing database is transferred to this role. Its
+	// tables keep their owner, with a warning. The postgres database stays owned by postgres, because Patroni and pgrun
+	// use it.
 	Owner string `yaml:"owner"`
 	// Extensions to create in this database, in addition to those in postgres.extensions.
 	Extensions []Extension `yaml:"extensions"`
