@@ -80,12 +80,14 @@ func (m *member) findDamage(ctx context.Context, r modules.Reader) []runner.Find
 func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	m := newMember(r, o.View)
 	status, err := m.serviceSpec().Status(ctx, o)
-	if !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool { return f.Kind == runner.FaultDown }) {
+	i := slices.IndexFunc(status.Findings, func(f runner.Finding) bool { return f.Kind == runner.FaultDown })
+	if i < 0 {
 		return status, err
 	}
 	if damage := m.findDamage(ctx, o); len(damage) > 0 {
+		down := status.Findings[i] // it explains the ports that the other members find closed
 		status.Faults, status.Causes, status.Findings = nil, nil, nil
-		status.AddFindings(damage...)
+		status.AddFindings(append(damage, down.With(down.What))...)
 	}
 	return status, err
 }

@@ -1,6 +1,7 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/bits"
@@ -72,14 +73,31 @@ func (s serverState) commandFindings(v *runner.View) []runner.Finding {
 	return []runner.Finding{f.Advise(what, "run site.yml, which sets it, then run `pgrun backup.yml`")}
 }
 
+// classifyStale returns the class of the files that Patroni has not read. Beside a replaced archive_command, an edited
+// configuration is part of the same fault.
+func classifyStale(ofServer []runner.Finding) runner.Finding {
+	if slices.ContainsFunc(ofServer, func(f runner.Finding) bool {
+		return f.Layer == runner.LayerArchive && f.Kind == runner.FaultCause
+	}) {
+		return runner.Finding{Layer: runner.LayerArchive}
+	}
+	return runner.Finding{}
+}
+
 var segmentName = regexp.MustCompile(`^[0-9A-F]{24}$`)
+
+// walDir returns pg_wal, or its target: a Reader follows no link that belongs to postgres.
+func walDir(v *runner.View) string {
+	paths := member.Paths(v)
+	return cmp.Or(paths.WAL, paths.Data+"/pg_wal")
+}
 
 // isCutShort reports whether a file in pg_wal is a segment with a size that no segment has.
 func isCutShort(ctx context.Context, o *runner.Observer, name string) bool {
 	if !segmentName.MatchString(name) {
 		return false
 	}
-	file, _ := modules.Lookup(ctx, o, member.Paths(o.View).Data+"/pg_wal/"+name) // then it is not known to be short
+	file, _ := modules.Lookup(ctx, o, walDir(o.View)+"/"+name) // then it is not known to be short
 	return file != nil && (file.Size < 1<<20 || bits.OnesCount64(uint64(file.Size)) != 1)
 }
 
@@ -88,7 +106,7 @@ const maxShortSegments = 8
 
 // explainShortSegments reports segments that can never be archived, and that keep all later ones waiting.
 func explainShortSegments(ctx context.Context, o *runner.Observer, failed string, canRead bool) runner.Finding {
-	dir, short := member.Paths(o.View).Data+"/pg_wal/archive_status", []string{failed}
+	dir, short := walDir(o.View)+"/archive_status", []string{failed}
 	names, _ := o.ReadDir(ctx, dir) // the next status reports the others
 	for _, name := range names {
 		name, isReady := strings.CutSuffix(name, ".ready")

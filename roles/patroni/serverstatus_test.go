@@ -51,7 +51,7 @@ func TestStatusOfSuspendedProcesses(t *testing.T) {
 		"db1": "PostgreSQL on db1 hangs, and does not answer new connections: a signal has stopped its process 70, so run",
 		"db2": "WAL replay stands still on db2, 128 MB behind what it has received: a signal has stopped its process 71",
 	} {
-		m, in := newMachine(t, host), threeMembers(nil)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, host, m, false)
 		m.Put("/var/lib/postgresql/17/orders/postmaster.pid", "70\n")
 		pid := map[string]int{"db1": 70, "db2": 71}[host]

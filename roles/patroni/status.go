@@ -122,7 +122,7 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	}
 	// Of equal findings the first is shown, and this member's own have the evidence.
 	status.AddFindings(slices.Concat(explainLeadership(ctx, o, node, snapshot), gate.Findings(snapshot))...)
-	status.Faults = append(status.Faults, ofFiles...)
+	status.AddFindings(classifyStale(ofServer).Each(ofFiles)...)
 	status.AddFindings(ofServer...)
 	return errors.Join(unanswered, unknownDelay, region.Status(ctx, o, node, status))
 }

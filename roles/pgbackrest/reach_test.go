@@ -25,6 +25,7 @@ func showBackupHost(t *testing.T, h *fake.Host) (runner.Status, []runner.Finding
 
 // The backup is in segment 3, and each later segment has arrived a minute after the one before.
 func TestStatusSaysHowFarARestoreGets(t *testing.T) {
+	const youngHole = `{"000000010000000000000003-a":{"time":1797814820},"000000010000000000000005-a":{"time":%d}}`
 	switchTimeline := func(h *fake.Host, files string) {
 		h.Say(strings.Replace(full, `"max":"00000001`, `"max":"00000002`, 1), "pgbackrest", "info")
 		h.Say("0000000100000000\n0000000200000000\n"+files, append(listsBackups()[:5], "archive/orders/17-1")...)
@@ -42,9 +43,14 @@ func TestStatusSaysHowFarARestoreGets(t *testing.T) {
 		"a gap before the backup": {func(h *fake.Host) { archiveSegments(h, 1, 3) }, 0, ""},
 		"the backup's own WAL":    {func(h *fake.Host) { archiveSegments(h, 4) }, -1, "none of its backups can be restored"},
 		"in flight": {func(h *fake.Host) {
-			h.Say(fmt.Sprintf(`{"000000010000000000000003-a":{"time":1797814820},"000000010000000000000005-a":{"time":%d}}`,
-				time.Now().Unix()), listsSegments("0000000100000000")...)
-		}, 0, ""},
+			h.Answer(func(modules.Command) (string, error) {
+				archiveSegments(h, 3, 4, 5)
+				return fmt.Sprintf(youngHole, time.Now().Unix()), nil
+			}, listsSegments("0000000100000000")...)
+		}, 2, ""},
+		"only just lost": {func(h *fake.Host) {
+			h.Say(fmt.Sprintf(youngHole, time.Now().Unix()-9), listsSegments("0000000100000000")...)
+		}, 0, "lacks the WAL segment 000000010000000000000004"},
 		"a new timeline": {func(h *fake.Host) { switchTimeline(h, "00000002.history\n") }, 2, ""},
 		"a gap before a new timeline": {func(h *fake.Host) {
 			switchTimeline(h, "00000002.history\n")

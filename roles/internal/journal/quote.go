@@ -86,9 +86,9 @@ const (
 var (
 	fatalLine = regexp.MustCompile(`\b(FATAL|PANIC|ALERT|CRITICAL|EMERG)\b|^fatal error: |\bcrit: `)
 	errorLine = regexp.MustCompile(`\bERROR\b|(?i:\blevel=error\b|\berror: )|^[\w.]+(Error|Exception): |` +
-		`No such file|[Pp]ermission denied|already in use|No space left|Read-only file system`)
+		`No such file|[Pp]ermission denied|already in use|No space left|Read-only file system|^in ".+", line \d+`)
 	exitLine    = regexp.MustCompile(`: (Main process exited|Failed at step|.* timed out\.|.*killed by the OOM killer)`)
-	systemdLine = regexp.MustCompile(`^\S+\.service: `)
+	systemdLine = regexp.MustCompile(`^\S+\.service: |, ignoring: `)
 	warningLine = regexp.MustCompile(`\bWARN(ING)?\b`)
 	// linePrefix matches the time and the process ID with which services begin a line.
 	linePrefix = regexp.MustCompile(`^((ts|time)=\S+ |\d{4}-\d\d-\d\d[ T][\d:.,]+Z? ((\S+ )?\[\d+\] |P\d+ +)?)`)

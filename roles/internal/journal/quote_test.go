@@ -49,9 +49,10 @@ func TestMoreNamesACommandThatReadsTheUnit(t *testing.T) {
 func TestLastFailureLeavesOutEarlierRuns(t *testing.T) {
 	_, last := Deaths([]string{
 		"FATAL: of another day", "Stopped p.service - P.", "p.service: Failed to attach 7 to cgroup: No such file",
-		"yaml.ScannerError: bad", "p.service: Failed with result 'exit-code'.",
+		"Failed to attach 7, ignoring: No such file", "yaml.ScannerError: bad", `in "/etc/p.yml", line 9`,
+		"p.service: Failed with result 'exit-code'.",
 	}, "p.service")
-	if got := strings.Join(ExplainExit(last), "|"); got != "yaml.ScannerError: bad" {
+	if got := strings.Join(ExplainExit(last), "|"); got != `yaml.ScannerError: bad|in "/etc/p.yml", line 9` {
 		t.Error(got)
 	}
 }

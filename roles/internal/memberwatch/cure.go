@@ -2,6 +2,7 @@ package memberwatch
 
 import (
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -21,10 +22,12 @@ func (m Member) adviseStart(logged string) string {
 		return onHost("sudo chmod 700 " + m.Data)
 	case strings.Contains(logged, `"`+m.Data+`" has wrong ownership`):
 		return onHost("sudo chown -R postgres: " + m.Data)
-	case lock != nil && strings.HasPrefix(lock[1], "/"):
-		return onHost("sudo -u postgres find " + lock[1] + " -empty -delete")
 	case lock != nil:
-		return onHost("sudo -u postgres find " + m.Data + "/" + lock[1] + " -empty -delete")
+		file := lock[1]
+		if !path.IsAbs(file) {
+			file = path.Join(m.Data, file)
+		}
+		return onHost(fmt.Sprintf("sudo -u postgres sh -c 'test -s %s || rm -f %[1]s'", file))
 	}
 	return journal.NoCure(host, journal.Server)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -64,7 +65,35 @@ func (s Stanza) readLastPeriods(ctx context.Context, r modules.Reader, c Client,
 	if err != nil {
 		return nil, err
 	}
-	return a.findPeriods([]Backup{last}, arrived, began), nil
+	hole, _ := arrived.findHole(a.segmentNumber(last.Archive.Start))
+	isLost, err := a.awaitSegment(ctx, number, hole, arrived)
+	if isLost {
+		began = math.MaxInt64 // nothing is in flight any more
+	}
+	return a.findPeriods([]Backup{last}, arrived, began), err
+}
+
+// awaitSegment reports whether a segment is lost although later ones have arrived. If they have only just arrived, the
+// segment may be in flight, so it waits until that is known. It adds what arrives meanwhile to arrived.
+func (a *archive) awaitSegment(ctx context.Context, number int, hole uint64, arrived arrivals) (bool, error) {
+	if !arrived.hasLater(hole, math.MaxInt64) {
+		return false, nil
+	}
+	a.names = []string{a.segmentName(hole)[:16]}
+	for end := time.Now().Add(inFlightSeconds * time.Second); arrived[hole] == 0; {
+		if arrived.hasLater(hole, time.Now().Unix()-inFlightSeconds) || time.Now().After(end) { // clocks may differ
+			return true, nil
+		}
+		if err := modules.Pause(ctx, 300*time.Millisecond); err != nil {
+			return false, err
+		}
+		more, err := a.listArrivals(ctx, number)
+		if err != nil {
+			return false, err
+		}
+		maps.Copy(arrived, more)
+	}
+	return false, nil
 }
 
 // openRepository returns the archive of the cluster that one repository currently archives.

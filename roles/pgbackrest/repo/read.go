@@ -137,7 +137,7 @@ func (s Stanza) allUnreadableError() (err error) {
 	return err
 }
 
-// Once returns a reader that runs each pgBackRest command once and caches the result or error. Use it for a single
+// Once returns a reader that lists the backups once per repository and caches the result or error. Use it for a single
 // inspection of a host, not for polling.
 func Once(r modules.Reader) modules.Reader {
 	return &cachingReader{Reader: r, answers: map[string]func() (*modules.Result, error){}}
@@ -149,8 +149,13 @@ type cachingReader struct {
 	answers map[string]func() (*modules.Result, error) // keyed by command line
 }
 
+func listsBackups(argv []string) bool {
+	return len(argv) > 1 && argv[0] == "pgbackrest" &&
+		(argv[1] == "info" || strings.HasPrefix(argv[len(argv)-1], "backup/"))
+}
+
 func (o *cachingReader) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
-	if len(c.Argv) == 0 || c.Argv[0] != "pgbackrest" {
+	if !listsBackups(c.Argv) {
 		return o.Reader.Query(ctx, c)
 	}
 	key := strings.Join(c.Argv, " ")

@@ -27,7 +27,7 @@ func DescribeDamage(ctx context.Context, o *runner.Observer, info repo.Stanza, b
 	if host == "" {
 		files, _ = repo.DamagedFiles(ctx, o, repo.Of(o.View), b) // the damage is reported without them
 	}
-	what = "has pages with wrong checksums"
+	what = "has damaged pages with wrong checksums"
 	if len(files) > maxNamedFiles {
 		files = append(files[:maxNamedFiles], fmt.Sprintf("%d more", len(files)-maxNamedFiles))
 	}
