@@ -57,8 +57,8 @@ func checkAlerts(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	slices.Sort(want)
 	mon.AwaitAlerts(t, 2*time.Minute+30*time.Second, want...)
 	t.Logf("measured: alerts that wait for 2 minutes fire after %.0f s", time.Since(begun).Seconds())
-	harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).WantOutput(t, "PostgreSQL on "+replica.Name+
-		" does not respond")
+	harness.Run(t, "status", "-v", "-i", c.Inventory()).Want(t, harness.ExitRefused).
+		WantOutput(t, "PostgreSQL on "+replica.Name+" does not respond")
 	c.Site(t).Want(t, 0)
 	mon.AwaitAlerts(t, 30*time.Second)
 }

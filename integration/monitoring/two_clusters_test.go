@@ -109,7 +109,7 @@ func checkAlertForOneCluster(t *testing.T, c *harness.Cluster, mon monitor.Prome
 	harness.Exec(t, c.Host("db2"), "systemctl", "stop", "patroni")
 	awaitResults(t, mon, 90*time.Second, `ALERTS{alertname="NoLeader", alertstate="firing"}`, "stock")
 	awaitResults(t, mon, 10*time.Second, `count by (cluster) (ALERTS{alertstate="firing"})`, "stock")
-	harness.Run(t, "status", "-i", c.Inventory(), "--output", "text").Want(t, harness.ExitRefused).
+	harness.Run(t, "status", "-v", "-i", c.Inventory(), "--output", "text").Want(t, harness.ExitRefused).
 		WantOutput(t, "orders: healthy").WantOutput(t, "stock: unhealthy").WantOutput(t, "NoLeader: stock has no leader")
 	harness.Run(t, "status", "-i", c.Inventory(), "-l", "orders").Want(t, 0)
 }

@@ -4,6 +4,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -43,12 +44,18 @@ func Order(events []runner.Event, hosts []string) []runner.Event {
 	})
 	slices.SortStableFunc(faults, func(a, b runner.Event) int {
 		return cmp.Or(cmp.Compare(a.Finding.Layer, b.Finding.Layer), cmp.Compare(a.Finding.Kind, b.Finding.Kind),
-			compareBool(isFirstHand(b), isFirstHand(a)), cmp.Compare(places[a.Host], places[b.Host]))
+			cmp.Compare(distanceOf(a), distanceOf(b)), cmp.Compare(places[a.Host], places[b.Host]))
 	})
 	return faults
 }
 
-func isFirstHand(e runner.Event) bool { return suspectsOf(e)[0] == e.Host }
+// distanceOf is low for a report that is about the reporting host, and few others.
+func distanceOf(e runner.Event) int {
+	if suspectsOf(e)[0] != e.Host {
+		return math.MaxInt
+	}
+	return len(e.Finding.Hosts)
+}
 
 // toStatusEvent turns the failure of a host that could not be queried into a fault.
 func toStatusEvent(e runner.Event) runner.Event {

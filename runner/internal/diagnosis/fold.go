@@ -92,8 +92,10 @@ func canCause(cause, e runner.Event) bool {
 	case f.Layer == runner.LayerHost:
 		return false
 	case c.Layer == runner.LayerProcedure: // it has stopped services, but a cause may be why it did not finish
-		return f.Layer == runner.LayerProcedure || f.Layer > runner.LayerMachine && f.Layer < runner.LayerOther &&
-			f.Kind != runner.FaultCause
+		if f.Layer == runner.LayerProcedure {
+			return !f.Broken // as two primaries are
+		}
+		return f.Layer > runner.LayerMachine && f.Layer < runner.LayerOther && f.Kind != runner.FaultCause
 	case cause.Host == e.Host && canCauseOnHost(cause, e):
 		return true
 	case !sharesHost(cause, e):
@@ -138,8 +140,10 @@ func canCauseSymptom(cause, e runner.Event) bool {
 		return false
 	case f.Layer == runner.LayerOther: // the role has not said what it depends on
 		return len(f.Hosts) > 0 && c.Layer <= runner.LayerDatabase && c.Layer != runner.LayerEtcd
+	case c.Layer == f.Layer && c.Kind == runner.FaultSymptom: // without suspects, a fault is the host's own
+		return len(f.Hosts) > 0 && (c.Broken || cause.Role == e.Role)
 	case c.Layer == f.Layer:
-		return c.Kind != runner.FaultSymptom || c.Broken || cause.Role == e.Role
+		return true
 	case c.Layer <= runner.LayerNetwork:
 		return true
 	case c.Layer <= runner.LayerDatabase: // one member of etcd may be missing without any effect

@@ -131,6 +131,20 @@ func TestOneCauseIsOneFault(t *testing.T) {
 				loseQuorum("db1", runner.FaultSymptom, "db2", "db3"), noStream),
 			causes: []string{"inactive"},
 		},
+		"a member's own report has the cure": {
+			events: append(missMember("db3", "db1")[:1], newFault("db3", "etcd", "own", runner.Finding{Layer: runner.LayerEtcd})),
+			causes: []string{"own"},
+		},
+		"two faults of one service": {
+			events: list(newFault("backup1", "pgbackrest", "timer", runner.Finding{Layer: runner.LayerArchive}),
+				newFault("backup1", "pgbackrest", "deleted", runner.Finding{Layer: runner.LayerArchive}), noArchive),
+			causes: []string{"timer", "deleted", "no archive"},
+		},
+		"a stopped cluster does not hide two primaries": {
+			events: list(newFault("db1", "", "stopped", runner.Finding{Layer: runner.LayerProcedure}), noWriter,
+				newFault("db2", "", "two", runner.Finding{Layer: runner.LayerProcedure, Broken: true})),
+			causes: []string{"stopped", "two"},
+		},
 		"a replica does not stop the archive or the balancer": {
 			events: list(noStream, noArchive, noWriter), causes: []string{"no stream", "no writer", "no archive"},
 		},

@@ -53,7 +53,7 @@ func (s replayStatus) lastCommit() time.Time { return time.UnixMicro(int64(s.Com
 func (s replayStatus) refuseLagging(v *runner.View, source rest.Answers) error {
 	if !s.Streams {
 		refusal := runner.Refusing("%s is not streaming from %s", v.Cluster, partnerName(v)).
-			Next("`pgrun status` names the cause").Next("if the source is lost, see region-failover.yml")
+			Next("if the source is lost, see region-failover.yml")
 		if _, s := Foreign(v); s {
 			return refusal
 		}
@@ -103,6 +103,9 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 	status.Add(details.FactBehind, lag)
 	if why := replay.refuseLagging(o.View, source); why != nil {
 		f := runner.Finding{Text: why.Error(), Layer: runner.LayerReplication}
+		if !replay.Streams {
+			f.Text += "; on " + o.Host.Name + ", " + member.Logs(o.View).Quote(ctx, o)
+		}
 		if hasWriter { // otherwise the source may be stopped on purpose, or lost
 			f.Broken, f.Settles, f.Hosts = !replay.Streams, time.Minute, []string{o.Host.Name, writer.Name}
 		}
