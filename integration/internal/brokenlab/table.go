@@ -98,6 +98,9 @@ func (r Row) checkCure(s *scene, fault harness.Event) {
 	} else if !slices.ContainsFunc(steps, Step.isSite) {
 		s.t.Error("site.yml repaired the fault, but status did not advise it")
 	}
+	if r.impact.restore != nil { // a gap in the archive shows only once a later segment has arrived
+		s.AwaitArchived(s.t, s.switchWAL())
+	}
 	s.awaitHealthy()
 	s.isHealed = true
 }
