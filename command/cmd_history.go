@@ -63,7 +63,7 @@ func passPeriod(c *cli.Context) (history.Period, error) {
 		return history.Period{}, usageError{err}
 	}
 	period := history.Period{Since: w.Since.Time, Until: w.Until.Time}
-	return period, c.Set("extra-vars", history.PeriodVariable+"="+period.Encode())
+	return period, c.Set("extra-vars", history.PeriodVariable+"="+period.Encode(time.Now()))
 }
 
 func (p *program) showHistory(c *cli.Context, run statusRun) error {

@@ -36,6 +36,7 @@ type incident struct {
 func TestHistory(t *testing.T) {
 	t.Parallel()
 	c := brokenlab.StartOnDisks(t, "history")
+	t.Run("Logs", func(t *testing.T) { testLogs(t, c) })
 	for _, step := range []struct {
 		name string
 		test func(*testing.T, incident)
@@ -228,8 +229,8 @@ umount --lazy /srv/wal; rmdir /srv/wal; mv /srv/wal.new /srv/wal; systemctl star
 	i.switchOver(t, small.leader)
 	awaitHealthy(t, i.Cluster)
 	harness.Exec(t, small.leader, "sh", "-c", `fallocate -l $(($(stat -f -c %a*%S /srv/wal))) /srv/wal/filler
-runuser -u postgres -- psql -c "SELECT pg_logical_emit_message(false, '', repeat('a', 1000000))
-  FROM generate_series(1, 2000)" >/dev/null 2>&1 || true`)
+runuser -u postgres -- psql -c "SELECT pg_logical_emit_message(false, '', repeat('a', 1000))
+  FROM generate_series(1, 2000000)" >/dev/null 2>&1 || true`)
 	small.awaitSuccessor(t)
 	small.wantChange(t, 0, "failover", "disk-full", "No space left on device")
 }

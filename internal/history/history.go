@@ -39,21 +39,31 @@ func (p Period) Includes(t time.Time) bool {
 	return !t.Before(p.Since) && (p.Until.IsZero() || !t.After(p.Until))
 }
 
-// Encode returns the value of PeriodVariable.
-func (p Period) Encode() string { return fmt.Sprintf("%d..%d", p.Since.Unix(), p.Until.Unix()) }
+// Encode returns the value of PeriodVariable. now is the controller's time.
+func (p Period) Encode(now time.Time) string {
+	return fmt.Sprintf("%d..%d..%d", p.Since.Unix(), p.Until.Unix(), now.Unix())
+}
 
-// margin widens the period on a host: a cause precedes its failover, and clocks differ.
-const margin = time.Hour
-
-func decodePeriod(value string) (p Period, err error) {
-	var since, until int64
-	if _, err := fmt.Sscanf(value, "%d..%d", &since, &until); err != nil {
+// decodePeriod returns a period that includes the one asked about, however much the host's clock differs.
+func decodePeriod(value string, now time.Time) (p Period, err error) {
+	var since, until, sent int64
+	if _, err := fmt.Sscanf(value, "%d..%d..%d", &since, &until, &sent); err != nil {
 		return p, fmt.Errorf("%s is %q: `pgrun history` sets it", PeriodVariable, value)
 	}
-	if p.Since = time.Unix(since, 0).Add(-margin); until != p.Until.Unix() {
-		p.Until = time.Unix(until, 0).Add(margin)
+	if p.Since = time.Unix(since, 0); until != p.Until.Unix() {
+		p.Until = time.Unix(until, 0)
 	}
-	return p, nil
+	return p.widen(now.Sub(time.Unix(sent, 0)).Abs() + time.Minute), nil
+}
+
+// margin is how much more than the period is read: a cause or a run may begin long before the change of leader.
+const margin = time.Hour
+
+func (p Period) widen(by time.Duration) Period {
+	if p.Since = p.Since.Add(-by); !p.Until.IsZero() {
+		p.Until = p.Until.Add(by)
+	}
+	return p
 }
 
 // NewAction returns a role's part of Action.
@@ -62,7 +72,7 @@ func NewAction(show func(context.Context, *runner.Observer, Period) (runner.Stat
 		Name:  Action,
 		Takes: []runner.Variable{{Name: PeriodVariable, What: "the time that `pgrun history` asks about", Required: true}},
 		Show: func(ctx context.Context, o *runner.Observer) (runner.Status, error) {
-			period, err := decodePeriod(o.Given[PeriodVariable])
+			period, err := decodePeriod(o.Given[PeriodVariable], time.Now())
 			if err != nil {
 				return runner.Status{}, err
 			}
@@ -78,7 +88,7 @@ func ShowHost(ctx context.Context, o *runner.Observer, p Period) (status runner.
 		return status, err
 	}
 	record.Add(&status, boots...)
-	runs, err := readRuns(ctx, o, p)
+	runs, err := readRuns(ctx, o, p.widen(margin))
 	if err != nil {
 		return status, err
 	}

@@ -59,15 +59,16 @@ func TestRunIsReadAsItWasLogged(t *testing.T) {
 
 func TestPeriodReachesTheHost(t *testing.T) {
 	since := time.Unix(1_800_000_000, 0)
-	open, err := decodePeriod(Period{Since: since}.Encode())
-	if err != nil || !open.Since.Equal(since.Add(-margin)) || !open.Until.IsZero() {
+	open, err := decodePeriod(Period{Since: since}.Encode(since), since)
+	if err != nil || !open.Since.Equal(since.Add(-time.Minute)) || !open.Until.IsZero() {
 		t.Errorf("%v, %v", open, err)
 	}
-	closed, err := decodePeriod(Period{Since: since, Until: since}.Encode())
-	if err != nil || !closed.Until.Equal(since.Add(margin)) {
+	ahead := since.Add(9 * time.Hour)
+	closed, err := decodePeriod(Period{Since: since, Until: since}.Encode(since), ahead)
+	if err != nil || !closed.Includes(ahead) || closed.Includes(ahead.Add(time.Hour)) {
 		t.Errorf("%v, %v", closed, err)
 	}
-	if _, err := decodePeriod("soon"); err == nil {
+	if _, err := decodePeriod("soon", since); err == nil {
 		t.Error("a word was accepted")
 	}
 }

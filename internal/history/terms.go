@@ -109,6 +109,8 @@ type Log func(q hostlog.Query, visit func(hostlog.Entry)) error
 
 // CollectTerms reads all of Patroni's lines, and the much larger other logs only around each start and end of a term.
 func CollectTerms(read Log, p Period, boots []Boot, now time.Time) (Member, []Term, error) {
+	asked := p
+	p = p.widen(margin)
 	r := termReader{Member: Member{Seen: map[string]time.Time{}}}
 	err := read(hostlog.Query{Services: []hostlog.Service{hostlog.Patroni}, Since: p.Since, Until: p.Until}, r.add)
 	if err != nil { // the rest of the log is not known, so the last term does not end here
@@ -124,7 +126,13 @@ func CollectTerms(read Log, p Period, boots []Boot, now time.Time) (Member, []Te
 	}
 	terms := r.terms[max(0, len(r.terms)-maxTerms):]
 	for i := len(terms) - 1; i >= 0; i-- { // the newest first, since time may run out
-		err = cmp.Or(err, terms[i].examineStart(read), terms[i].examineEnd(read, boots))
+		t := &terms[i]
+		if asked.Includes(t.First.Time) {
+			err = cmp.Or(err, t.examineStart(read))
+		}
+		if t.IsOver && cmp.Or(t.closed, now).After(asked.Since) && (asked.Until.IsZero() || t.Last.Time.Before(asked.Until)) {
+			err = cmp.Or(err, t.examineEnd(read, boots))
+		}
 	}
 	return r.Member, terms, err
 }
@@ -279,9 +287,13 @@ func (t *Term) add(sign Sign) {
 	}
 }
 
+func hasSign(signs []Sign, kind SignKind) bool {
+	return slices.ContainsFunc(signs, func(s Sign) bool { return s.Kind == kind })
+}
+
 // examineStart finds whether the old primary had shut down in order. Its own logs may be out of reach.
 func (t *Term) examineStart(read Log) error {
-	if t.Start != Promoted {
+	if t.Start != Promoted || !hasSign(t.Before, PeerSilent) && !hasSign(t.Before, PeerRefused) {
 		return nil
 	}
 	var found []Sign
@@ -302,12 +314,12 @@ func (t *Term) examineStart(read Log) error {
 
 // examineEnd adds the signs of the other services.
 func (t *Term) examineEnd(read Log, boots []Boot) error {
-	if !t.IsOver {
-		return nil
-	}
 	query := hostlog.Query{
 		Services: []hostlog.Service{hostlog.Postgres, hostlog.Kernel, hostlog.Etcd, hostlog.PgBouncer, hostlog.HAProxy},
 		Since:    t.Last.Time.Add(-LookBack), Until: t.Last.Time.Add(MaxFailover),
+	}
+	if hasSign(t.After, Switchover) && !hasSign(t.After, Silence) { // only the time of the shutdown is missing
+		query.Services = []hostlog.Service{hostlog.Postgres}
 	}
 	if !t.closed.IsZero() && t.closed.Before(query.Until) {
 		query.Until = t.closed
