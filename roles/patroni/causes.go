@@ -130,6 +130,9 @@ func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, sna
 	if node.Up() {
 		what += " and does not stream"
 	}
+	if line := member.Logs(o.View).FindRepeated(ctx, o, unusableWAL); line != "" && leader.Up() {
+		return []runner.Finding{f.Advise(what+"; it keeps logging: "+line, "if this persists, "+reinitAdvice(o.Host.Name))}
+	}
 	return []runner.Finding{f.Advise(what+"; "+o.Host.Name+" has logged no persistent failure",
 		"wait; if this lasts, "+journal.NoCure(o.Host.Name, conf.Unit))}
 }
@@ -150,6 +153,10 @@ var (
 	damagedData = regexp.MustCompile(`could not locate (a valid|required) checkpoint|incorrect checksum|invalid page|` +
 		`could not (open|read) (file|directory) "(global|base|pg_\w+)[/"].*No such file|is not a valid data directory|` +
 		`required WAL directory|not a child of this server's history|not in this server's history|identifier differs`)
+	// unusableWAL matches the messages with which recovery waits for other WAL than it finds. They are not errors.
+	unusableWAL = regexp.MustCompile(`(invalid (magic number|resource manager|contrecord|record length)|` +
+		`record with incorrect prev-link|unexpected (pageaddr|timeline)|incorrect resource manager data|` +
+		`new timeline \d+ forked off|there is no contrecord)[^"\n]*`)
 	// rejectedLogin matches the leader's reasons for rejecting a replica.
 	rejectedLogin = regexp.MustCompile(`password authentication failed|no password supplied|pg_hba.conf|` +
 		`not permitted to log in|to start (WAL sender|walsender)|role ".*" does not exist`)

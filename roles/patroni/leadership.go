@@ -93,7 +93,7 @@ const readCommitsWait = `SELECT pg_catalog.to_json(
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication
     WHERE sync_state OPERATOR(pg_catalog.=) ANY ('{sync,quorum}'))
   OR EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE wait_event OPERATOR(pg_catalog.=) 'SyncRep'
-    AND state_change OPERATOR(pg_catalog.<) (pg_catalog.now() OPERATOR(pg_catalog.-) interval '5 s')
+    AND pg_catalog.now() OPERATOR(pg_catalog.-) state_change OPERATOR(pg_catalog.>) '5 s'
     AND backend_xid IS NOT NULL));
 `
 

@@ -121,6 +121,19 @@ func (m Member) QuoteErrors(ctx context.Context, r modules.Reader, pattern *rege
 	return "the server logged: " + journal.Clean(pattern.FindString(found[0]))
 }
 
+// FindRepeated returns a message that matches a pattern, and that the server logs again and again, or "".
+func (m Member) FindRepeated(ctx context.Context, r modules.Reader, pattern *regexp.Regexp) string {
+	const minRepeats = 4 // a replica that follows a new leader logs such a line once or twice
+	counts := map[string]int{}
+	for _, line := range m.serverLog(ctx, r, time.Now().Add(-connectWindow)) {
+		message := pattern.FindString(line)
+		if counts[message]++; message != "" && counts[message] >= minRepeats {
+			return journal.Clean(message)
+		}
+	}
+	return ""
+}
+
 // quoteEvery keeps a fast wait from reading the logs at each poll.
 const quoteEvery = 5 * time.Second
 
