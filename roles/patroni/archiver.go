@@ -73,6 +73,28 @@ func (s serverState) commandFindings(v *runner.View) []runner.Finding {
 	return []runner.Finding{f.Advise(what, "run site.yml, which sets it, then run `pgrun backup.yml`")}
 }
 
+// tailTimeout is how long the status waits for the repositories. Other findings report one that does not respond.
+const tailTimeout = 3 * time.Second
+
+// lostTailFindings reports WAL that the archiver has given away, and that is newer than all that any repository has. A
+// repository would show that gap only once a later segment arrives.
+func (s serverState) lostTailFindings(ctx context.Context, o *runner.Observer, node rest.Node) []runner.Finding {
+	hosts := runner.Names(o.Group(runner.Backups))
+	isDown := func(host string) bool { return slices.Contains(o.Failed, host) }
+	if o.Host.Archive() == nil || !segmentName.MatchString(s.Archived) || slices.ContainsFunc(hosts, isDown) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
+	defer cancel()
+	info, _ := repo.Read(ctx, o, repo.Of(o.View))
+	if newest := info.NewestSegmentOf(node.System); newest == "" || newest >= s.Archived || info.Failure() != nil {
+		return nil
+	}
+	f := runner.Finding{Layer: runner.LayerArchive, Stops: runner.Restore, Hosts: append(hosts, o.Host.Name)}
+	return []runner.Finding{f.Advise(fmt.Sprintf("the backups lack the WAL segment %s, which %s counts as archived",
+		s.Archived, o.Host.Name), "run `pgrun backup.yml`")}
+}
+
 // classifyStale returns the class of the files that Patroni has not read. Beside a replaced archive_command, an edited
 // configuration is part of the same fault.
 func classifyStale(ofServer []runner.Finding) runner.Finding {

@@ -16,6 +16,7 @@ import (
 type serverState struct {
 	Segment   string   // that the archiver last failed on, if it has not succeeded since
 	At        int64    // the time of that failure
+	Archived  string   // the file that the archiver last succeeded with
 	Stalled   float64  // seconds for which WAL has waited while nothing was archived
 	Overrides []string // settings of ALTER SYSTEM that break archiving or writes
 	Paused    bool     // WAL replay
@@ -32,6 +33,7 @@ type serverState struct {
 const readServerState = `SELECT pg_catalog.json_build_object(
 'segment', CASE WHEN last_failed_time OPERATOR(pg_catalog.>) coalesce(last_archived_time, '-infinity')
   AND waiting IS NOT NULL THEN last_failed_wal END,
+'archived', last_archived_wal,
 'at', extract(epoch FROM last_failed_time)::pg_catalog.int8,
 'stalled', CASE WHEN waiting IS NOT NULL THEN extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-)
   greatest(waiting, last_archived_time, pg_catalog.pg_postmaster_start_time())) END,
@@ -77,6 +79,9 @@ func (r *Role) serverFindings(ctx context.Context, o *runner.Observer, node rest
 	switch {
 	case node.TakesWrites():
 		all = slices.Concat(all, s.archiverFindings(ctx, o), s.commandFindings(o.View))
+		if !slices.ContainsFunc(all, func(f runner.Finding) bool { return f.Stops&runner.Restore != 0 }) {
+			all = append(all, s.lostTailFindings(ctx, o, node)...)
+		}
 	case r.isDelayed():
 	case s.Paused:
 		all = append(all, pausedReplayFinding(o.View, node))

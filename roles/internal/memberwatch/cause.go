@@ -28,11 +28,17 @@ const (
 
 // WhySilent explains why Patroni does not respond. It returns nil unless the log shows a persistent failure.
 func (m Member) WhySilent(ctx context.Context, r modules.Reader) error {
+	if _, err := conf.Read(ctx, r); errors.Is(err, conf.ErrMalformed) {
+		return modules.Hint(conf.ErrMalformed, "correct it; if you cannot, run `sudo mv %s %[1]s.broken` on %s, then run "+
+			"site.yml, which writes it again", conf.Path, m.View.Host.Name)
+	}
+	m.isDiagnosis = true
 	return m.checkCrashLoop(ctx, r, time.Now().Add(-failureWindow))
 }
 
 // WhyDown explains why the server is not running. It returns nil unless there is a persistent failure.
 func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) error {
+	m.isDiagnosis = true
 	since := time.Now().Add(-failureWindow)
 	if unit, _ := r.Unit(ctx, conf.Unit); unit != nil && unit.Started.After(since) && unit.Started.Before(time.Now()) {
 		since = unit.Started // earlier messages are about another fault

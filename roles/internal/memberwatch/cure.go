@@ -28,6 +28,8 @@ func (m Member) adviseStart(logged string) string {
 			file = path.Join(m.Data, file)
 		}
 		return onHost(fmt.Sprintf("sudo -u postgres sh -c 'test -s %s || rm -f %[1]s'", file))
+	case !m.isDiagnosis:
+		return "see the diagnosis below; " + journal.More(host, journal.Server)
 	}
 	return journal.NoCure(host, journal.Server)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestCuresForAServerThatDoesNotStart(t *testing.T) {
-	m := Member{View: &runner.View{Host: runner.Peer{Name: "db2"}}, Data: "/data"}
+	m := Member{View: &runner.View{Host: runner.Peer{Name: "db2"}}, Data: "/data", isDiagnosis: true}
 	for logged, want := range map[string]string{
 		`data directory "/data" has invalid permissions`:          "run `sudo chmod 700 /data` on db2, then run site.yml",
 		`data directory "/data" has wrong ownership`:              "run `sudo chown -R postgres: /data` on db2",

@@ -22,6 +22,8 @@ import (
 type Member struct {
 	View *runner.View
 	Data string // PGDATA
+
+	isDiagnosis bool // no diagnosis follows that could know a cure
 }
 
 // exitMessage matches the errors that initdb, Patroni and Python log before Patroni exits. initdb's error appears on
@@ -40,11 +42,7 @@ func (m Member) checkCrashLoop(ctx context.Context, r modules.Reader, since time
 	if len(messages) == 0 {
 		messages = last[max(0, len(last)-3):]
 	}
-	failure := fmt.Errorf("%s keeps failing: %s", conf.Unit, strings.Join(messages, "; "))
-	if slices.ContainsFunc(last, func(line string) bool { return strings.HasPrefix(line, "yaml.") }) {
-		return modules.Hint(failure, "%s is not valid YAML: run site.yml, which writes it again", conf.Path)
-	}
-	return m.WithLog(ctx, r, since, failure)
+	return m.WithLog(ctx, r, since, fmt.Errorf("%s keeps failing: %s", conf.Unit, strings.Join(messages, "; ")))
 }
 
 // checkPartialCopy returns an error if the data directory has files but no pg_control, as after an interrupted clone.

@@ -56,13 +56,16 @@ const Verify = "verify-full"
 // Verifies reports whether the member verifies the TLS certificate of its upstream server.
 func (o Own) Verifies() bool { return o.PostgreSQL.Authentication["replication"].SSLMode == Verify }
 
+// ErrMalformed is the error of Read for a file that is not valid YAML.
+var ErrMalformed = errors.New(Path + " defines this member's identity, but cannot be read as YAML")
+
 // Read reads Patroni's configuration file on the host.
 func Read(ctx context.Context, r modules.Reader) (Own, error) {
 	var own Own
 	text, err := r.ReadFile(ctx, Path, 0)
 	if err == nil && yaml.Unmarshal(text, &own) != nil {
 		// the parser's error may contain a secret
-		err = errors.New(Path + " defines this member's identity, but cannot be read as YAML")
+		err = ErrMalformed
 	}
 	return own, err
 }

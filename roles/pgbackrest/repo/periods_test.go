@@ -47,3 +47,12 @@ func TestPeriods(t *testing.T) {
 		}
 	}
 }
+
+func TestNewestSegmentIsOfTheRunningCluster(t *testing.T) {
+	s, err := Parse([]byte(`[{"archive":[{"database":{"id":1,"repo-key":1},"max":"09"},
+{"database":{"id":2,"repo-key":1},"max":"03"},{"database":{"id":1,"repo-key":2},"max":"04"}],
+"db":[{"id":1,"repo-key":1,"system-id":7},{"id":2,"repo-key":1,"system-id":8},{"id":1,"repo-key":2,"system-id":8}]}]`))
+	if got := s.NewestSegmentOf("8") + s.NewestSegmentOf("6"); err != nil || got != "04" {
+		t.Errorf("%s, %v", got, err)
+	}
+}

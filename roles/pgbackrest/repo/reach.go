@@ -113,6 +113,16 @@ func (s Stanza) newestSegment(of Place) string {
 	return ""
 }
 
+// NewestSegmentOf returns the last segment that any repository has of the cluster with a system identifier, or "".
+func (s Stanza) NewestSegmentOf(system string) (name string) {
+	for _, known := range s.Archive {
+		if s.systemID(known.Database) == system {
+			name = max(name, known.Max)
+		}
+	}
+	return name
+}
+
 // maxGuessedDirs limits dirsBetween, since a stray file may have any name.
 const maxGuessedDirs = 64
 
