@@ -107,7 +107,8 @@ etcdctl() {
     --cert=/etc/ssl/pgrun/pgrun.crt --key=/etc/ssl/pgrun/pgrun.key "$@"
 }
 haproxy_cli() {
-  perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new("/run/haproxy/admin.sock"); print $s "@ARGV\n"; print <$s>' "$1"
+  perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new("/run/haproxy/admin.sock");
+    print $s "@ARGV\n"; print <$s>' "$1"
 }
 damage() { yes | head -c 200 | dd of="$1" bs=1 seek="$2" conv=notrunc; }
 save() { mkdir -p /own/saved; rm -rf "/own/saved$1"; cp --archive --parents "$1" /own/saved; }
