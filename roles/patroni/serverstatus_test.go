@@ -27,7 +27,8 @@ func TestStatusOfConnections(t *testing.T) {
 }
 
 func TestStatusOfEmptySegments(t *testing.T) {
-	const wal, first, second = "/var/lib/postgresql/17/orders/pg_wal/", "000000010000000000000005", "000000010000000000000006"
+	const wal = "/var/lib/postgresql/17/orders/pg_wal/"
+	const first, second = "000000010000000000000005", "000000010000000000000006"
 	m, in := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, in, "db1", m, false)
 	m.unarchived = `{"segment":"` + first + `","at":1797814820}`

@@ -67,7 +67,8 @@ func TestStatusSaysHowFarARestoreGets(t *testing.T) {
 			until = time.Unix(1797814820+60*int64(x.minutes), 0)
 		}
 		got := record.List[observed.Archive](s)
-		if len(got) != 1 || got[0].Repository != "backup1" || !got[0].Until.Equal(until) || got[0].Current != (x.fault == "") {
+		if len(got) != 1 || got[0].Repository != "backup1" || !got[0].Until.Equal(until) ||
+			got[0].Current != (x.fault == "") {
 			t.Errorf("%s: %+v, want until %s", name, got, until)
 		}
 		if len(findings) != min(1, len(x.fault)) ||

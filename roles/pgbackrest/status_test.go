@@ -60,7 +60,8 @@ func TestStatusOfRestoreTest(t *testing.T) {
 		}
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
 		got, fault := fmt.Sprint(s.Facts), strings.Join(s.Faults, "")
-		if err != nil || !strings.Contains(got, x.fact) || !strings.HasPrefix(fault, x.fault) || x.fault == "" && fault != "" {
+		if err != nil || !strings.Contains(got, x.fact) || !strings.HasPrefix(fault, x.fault) ||
+			x.fault == "" && fault != "" {
 			t.Errorf("%s, %s: %s, %s, %v", x.report, x.state, got, fault, err)
 		}
 	}

@@ -131,7 +131,7 @@ func parseLine(line string) (string, severity) {
 		levels := map[string]severity{"fatal": fatal, "panic": fatal, "error": failure, "warn": warning}
 		return Clean(entry.Msg), levels[entry.Level]
 	}
-	level := routine
+	var level severity
 	switch {
 	case strings.HasPrefix(line, "panic: "):
 		level = failure // etcd logs the same before, with the error

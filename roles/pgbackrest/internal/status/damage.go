@@ -14,7 +14,8 @@ import (
 )
 
 // damagedPage matches pgBackRest's warning. A file of another host is preceded by that host's address.
-var damagedPage = regexp.MustCompile(`(?:invalid page checksums? found|page misalignment) in file (?:(\S+):)?(/[^\s:]+)`)
+var damagedPage = regexp.MustCompile(
+	`(?:invalid page checksums? found|page misalignment) in file (?:(\S+):)?(/[^\s:]+)`)
 
 // maxNamedFiles is how many damaged files a message names.
 const maxNamedFiles = 3
@@ -50,7 +51,9 @@ func DescribeDamage(ctx context.Context, o *runner.Observer, info repo.Stanza, b
 
 // findDamage returns the server and the files of the last damage that the backups of this host have logged since b's
 // full backup began. The repository does not record the server.
-func findDamage(ctx context.Context, o *runner.Observer, info repo.Stanza, b repo.Backup) (host string, files []string) {
+func findDamage(
+	ctx context.Context, o *runner.Observer, info repo.Stanza, b repo.Backup,
+) (host string, files []string) {
 	began := b.Timestamp.Start
 	for _, prior := range info.Backups {
 		if slices.Contains(b.Reference, prior.Label) {
