@@ -241,6 +241,9 @@ linters:
         linters: [cyclop, errcheck, funlen, misspell, revive]
       - path: ^(integration|runner/roletest|modules/fake)/
         linters: [gochecknoglobals]
+      # Tables of patterns, which must be compiled outside of functions.
+      - path: ^internal/history/signs\.go$
+        linters: [gochecknoglobals]
       # Types are constants that Go cannot write as such.
       - source: 'reflect\.TypeFor\['
         linters: [gochecknoglobals]

@@ -120,7 +120,8 @@ func (i incident) onLeader(t *testing.T, script, repair string) {
 func testSwitchover(t *testing.T, i incident) {
 	// Any user of a host can write to journald.
 	harness.Exec(t, i.leader, "runuser", "-u", "nobody", "--", "sh", "-c", `printf 'SYSLOG_IDENTIFIER=pgrun\nMESSAGE=a\n`+
-		`PGRUN_RUN={"id":"1","cluster":"production","playbook":"forged.yml","began":"%s"}\n' $(date -uIs) | logger --journald`)
+		`PGRUN_RUN={"id":"1","cluster":"production","playbook":"forged.yml","began":"%s"}\n' $(date -uIs) |
+  logger --journald`)
 	run(t, i.Cluster, "switchover.yml", "--check")
 	run(t, i.Cluster, "switchover.yml").Want(t, 0)
 	if e := i.wantChange(t, 0, "switchover", "", ""); e.During.Playbook != "switchover.yml" {

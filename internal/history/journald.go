@@ -106,13 +106,13 @@ type Run struct {
 
 // LogCommand returns the command that writes the run to journald.
 func (r Run) LogCommand() modules.Command {
+	const fields = "SYSLOG_IDENTIFIER=pgrun\nPRIORITY=5\nMESSAGE=%s\nPGRUN_RUN=%s\n"
 	message := fmt.Sprintf("%q by %q is changing this host", r.Playbook, r.User)
 	if !r.Ended.IsZero() {
 		message = fmt.Sprintf("%q by %q has ended: changed=%d failed=%t", r.Playbook, r.User, r.Changed, r.Failed)
 	}
 	return modules.Command{
-		Argv:  []string{"logger", "--journald"},
-		Stdin: fmt.Appendf(nil, "SYSLOG_IDENTIFIER=pgrun\nPRIORITY=5\nMESSAGE=%s\nPGRUN_RUN=%s\n", message, record.New(r).Data),
+		Argv: []string{"logger", "--journald"}, Stdin: fmt.Appendf(nil, fields, message, record.New(r).Data),
 	}
 }
 

@@ -21,8 +21,9 @@ func (s *session) sendEvent(e runner.Event) {
 
 // logRun writes a run that has changed something to journald, for `pgrun history`. An error does not fail the run.
 func (s *session) logRun(ended time.Time) {
-	// A worker without the lock acts for another one, which logs the run.
-	if s.setup == nil || s.setup.Check || s.setup.Shows || s.setup.Unlocked || s.worker.Host == nil {
+	// A delegate has no lock or no playbook. The host for which it acts logs the run.
+	if s.setup == nil || s.setup.Check || s.setup.Shows || s.setup.Unlocked || s.setup.Playbook == "" ||
+		s.worker.Host == nil {
 		return
 	}
 	id := sha256.Sum256([]byte(s.setup.Owner))

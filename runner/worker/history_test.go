@@ -38,6 +38,7 @@ func TestOnlyChangingRunsAreLogged(t *testing.T) {
 		box := newOutbox(wire.New[wire.Reply, wire.Request](strings.NewReader(""), io.Discard))
 		s := newSession(Worker{Host: host}, box)
 		s.setup, c.setup.User, c.setup.Given = &c.setup, "ann@desk", map[string]string{"token": "hidden"}
+		s.setup.Playbook = "site.yml"
 		for range 3 {
 			s.engine.Tell(runner.Event{Event: runner.EventStep, State: c.state})
 		}

@@ -1,6 +1,7 @@
 package historyreport
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -210,30 +211,40 @@ func (e evidence) explainLostLock(v *verdict, lost history.Sign) {
 	}
 }
 
-// explainSilence explains a gap in Patroni's log. That alone proves nothing, since journald may have lost the lines.
-func (e evidence) explainSilence(v *verdict, gap history.Sign) {
-	boot, isBooted := e.findBoot()
-	isBooted = isBooted && (gap.End.IsZero() || boot.Time.Before(gap.End))
-	isReset := isBooted && !isFound(boot.Shutdown)
-	end := gap.End
-	if end.IsZero() {
-		end = gap.Time.Add(history.MaxFailover)
+// findReset returns the boot that ends a gap in Patroni's log, if no shutdown precedes it.
+func (e evidence) findReset(gap history.Sign) history.Line {
+	if boot, _ := e.findBoot(); !isFound(boot.Shutdown) && (gap.End.IsZero() || boot.Time.Before(gap.End)) {
+		return boot.Line
 	}
-	alive, lockLost := e.findBetween(history.Alive, gap.Time.Add(e.ttl/2), end), e.find(history.LockLost)
+	return history.Line{}
+}
+
+// findWatchdog returns the lines that show that a watchdog has ended the gap. alive is the host's last line in it.
+func (e evidence) findWatchdog(gap history.Sign, alive history.Line) []history.Line {
 	armed := e.findBetween(history.WatchdogArmed, time.Time{}, gap.Time)
 	fired := e.findBetween(history.WatchdogFired, gap.Time, gap.Time.Add(e.ttl))
-	seen := e.findInElection(history.PeerSilent)
-	switch {
 	// An armed watchdog ends a host within the ttl after Patroni's last loop.
-	case isReset && (isFound(fired) || isFound(armed) && isFound(alive) && alive.Time.Before(gap.Time.Add(e.ttl))):
-		e.conclude(v, Watchdog, "the watchdog reset %s, since Patroni had stopped feeding it", armed, gap.Line, alive,
-			fired, boot.Line)
-	case isFound(alive) && (isFound(lockLost) || len(seen) > 0):
+	if isFound(fired) || isFound(armed) && isFound(alive) && alive.Time.Before(gap.Time.Add(e.ttl)) {
+		return []history.Line{armed, alive, fired}
+	}
+	return nil
+}
+
+// explainSilence explains a gap in Patroni's log. That alone proves nothing, since journald may have lost the lines.
+func (e evidence) explainSilence(v *verdict, gap history.Sign) {
+	alive := e.findBetween(history.Alive, gap.Time.Add(e.ttl/2), cmp.Or(gap.End, gap.Time.Add(history.MaxFailover)))
+	reset, watchdog := e.findReset(gap), e.findWatchdog(gap, alive)
+	lockLost, seen := e.find(history.LockLost), e.findInElection(history.PeerSilent)
+	isConfirmed := isFound(lockLost) || len(seen) > 0
+	switch {
+	case isFound(reset) && watchdog != nil:
+		e.conclude(v, Watchdog, "the watchdog reset %s, since Patroni had stopped feeding it",
+			append(watchdog, gap.Line, reset)...)
+	case isFound(alive) && isConfirmed:
 		e.conclude(v, PatroniHung, "Patroni on %s hung, while other services ran", gap.Line, alive, lockLost)
-	case isReset && !isFound(alive) && (len(seen) > 0 || boot.Time.Before(e.at.Add(history.MaxFailover))):
-		e.conclude(v, HostLost, "%s went down without a shutdown (power, reset, watchdog or kernel crash)", gap.Line,
-			boot.Line)
-	case !isReset && (isFound(lockLost) || len(seen) > 0):
+	case isFound(reset) && !isFound(alive) && (len(seen) > 0 || reset.Time.Before(e.at.Add(history.MaxFailover))):
+		e.conclude(v, HostLost, "%s went down without a shutdown (power, reset, watchdog or kernel crash)", gap.Line, reset)
+	case !isFound(reset) && isConfirmed:
 		e.conclude(v, Hung, "Patroni or all of %s hung: nothing was logged there", gap.Line, lockLost)
 	default:
 		return
@@ -256,7 +267,8 @@ func (e evidence) findInElection(kinds ...history.SignKind) (lines []Quote) {
 // judgeFromOutside has only the successor's log.
 func (e evidence) judgeFromOutside() verdict {
 	v := verdict{cause: NotKnown, why: "not known: " + e.unread}
-	failed, shutDown := e.findInElection(history.PeerSilent, history.PeerRefused), e.findInElection(history.PrimaryShutDown)
+	failed := e.findInElection(history.PeerSilent, history.PeerRefused)
+	shutDown := e.findInElection(history.PrimaryShutDown)
 	if len(shutDown) > 0 {
 		v.lost, v.precision, v.isSuccessorsTime = shutDown[0].Time, About, true
 	}

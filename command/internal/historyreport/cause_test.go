@@ -34,7 +34,9 @@ func TestCauses(t *testing.T) {
 
 		"stopped":                 {"2" + stopping + "3" + shutDown + refused, "failover db1>db2 patroni-stopped exact 20"},
 		"PostgreSQL's line first": {"2" + shutDown + "2.1" + stopping, "failover db1>db2 patroni-stopped exact 21"},
-		"rebooted":                {"2 db1 shutdown\n2" + stopping + "60 db1 boot\n", "failover db1>db2 host-shut-down exact 21"},
+		"rebooted": {
+			"2 db1 shutdown\n2" + stopping + "60 db1 boot\n", "failover db1>db2 host-shut-down exact 21",
+		},
 		"stopped, and rebooted later": {
 			"2" + stopping + "50 db1 shutdown\n60 db1 boot\n", "failover db1>db2 patroni-stopped exact 21",
 		},
@@ -58,14 +60,17 @@ func TestCauses(t *testing.T) {
 			"-9" + kernelKill + "-9" + crashed + "3" + stopping, "failover db1>db2 patroni-stopped exact 20",
 		},
 		"disk full": {
-			`1 db1 postgres [7] app@app PANIC: could not write to file "pg_wal/xlogtemp.7": No space left on device` + "\n1" + crashed,
+			`1 db1 postgres [7] app@app PANIC: could not write to file "pg_wal/xlogtemp.7": No space left on device` +
+				"\n1" + crashed,
 			"failover db1>db2 disk-full exact 22",
 		},
 		"a user's words": {
 			"1 db1 postgres [7] app@app ERROR: PANIC: could not write to file: No space left on device\n2" + crashed,
 			"failover db1>db2 postgres-crashed exact 21",
 		},
-		"etcd":                         {"7" + noEtcd + "9" + demoting + "9.2" + shutDown + timedOut, "failover db1>db2 etcd-unreachable exact 14"},
+		"etcd": {
+			"7" + noEtcd + "9" + demoting + "9.2" + shutDown + timedOut, "failover db1>db2 etcd-unreachable exact 14",
+		},
 		"an etcd error before a crash": {"2" + noEtcd + "4" + crashed, "failover db1>db2 postgres-crashed exact 19"},
 		"a lock that was deleted":      {"5" + lockFailed, "failover db1>db2 not-known exact 18"},
 
@@ -78,7 +83,9 @@ func TestCauses(t *testing.T) {
 			"failover db1>db2 host-lost at-most 23",
 		},
 		"power cut, and a quick boot": {"8 db1 boot\n12" + notRunning, "failover db1>db2 host-lost at-most 23"},
-		"watchdog":                    {armed + "14" + connection + "60 db1 boot\n" + timedOut, "failover db1>db2 watchdog at-most 23"},
+		"watchdog": {
+			armed + "14" + connection + "60 db1 boot\n" + timedOut, "failover db1>db2 watchdog at-most 23",
+		},
 		"watchdog, by the kernel": {
 			"15 db1 kernel softdog: Initiating system reboot\n60 db1 boot\n", "failover db1>db2 watchdog at-most 23",
 		},
@@ -109,12 +116,17 @@ func TestMissingEvidence(t *testing.T) {
 		scene
 		want string
 	}{
-		"dead":           {scene{log: before + timedOut + promotion, down: "db1"}, "failover db1>db2 host-lost about 21"},
-		"dead and asked": {scene{log: before + timedOut + requested + promotion, down: "db1"}, "failover db1>db2 host-lost about 21"},
-		"shut down":      {scene{log: before + ended + timedOut + promotion, down: "db1"}, "failover db1>db2 not-known about 3"},
-		"port closed":    {scene{log: before + refused + promotion, down: "db1"}, "failover db1>db2 not-known"},
+		"dead": {scene{log: before + timedOut + promotion, down: "db1"}, "failover db1>db2 host-lost about 21"},
+		"dead and asked": {
+			scene{log: before + timedOut + requested + promotion, down: "db1"}, "failover db1>db2 host-lost about 21",
+		},
+		"shut down": {
+			scene{log: before + ended + timedOut + promotion, down: "db1"}, "failover db1>db2 not-known about 3",
+		},
+		"port closed": {scene{log: before + refused + promotion, down: "db1"}, "failover db1>db2 not-known"},
 		"back, and lost again": {
-			scene{log: before + timedOut + promotion + "90 db2 patroni INFO: Setting leader to db2, quorum to 0 of 1 (db1)\n", down: "db1"},
+			scene{log: before + timedOut + promotion +
+				"90 db2 patroni INFO: Setting leader to db2, quorum to 0 of 1 (db1)\n", down: "db1"},
 			"failover db1>db2 not-known",
 		},
 		"lost after a switchover": {scene{log: before + requested + promotion, down: "db1"}, "switchover db1>db2"},
@@ -159,7 +171,8 @@ func TestKinds(t *testing.T) {
 		"it recovers": {scene{log: before + "1" + crashed + "5" + notRunning + goesOn}, ""},
 		"bootstrap":   {scene{log: "0 db1 patroni INFO: initialized a new cluster\n" + goesOn}, "bootstrap >db1"},
 		"same leader, slow promotion": {
-			scene{log: before + "7" + noEtcd + "9" + demoting + again + again + goesOn}, "restart db1>db1 etcd-unreachable exact 11",
+			scene{log: before + "7" + noEtcd + "9" + demoting + again + again + goesOn},
+			"restart db1>db1 etcd-unreachable exact 11",
 		},
 		"pre_promote fails": {
 			scene{log: before + "1" + crashed + "10 db1 patroni INFO: promoted self to leader because I had the session lock\n" +

@@ -121,9 +121,9 @@ func (c *cluster) buildReport() Report {
 			r.Entries = append(r.Entries, e)
 		}
 	}
-	for _, t := range c.findPatroni().Timelines {
+	for i, t := range c.findPatroni().Timelines {
 		if !t.Time.IsZero() && c.correct(t.Leader, t.Time).Before(c.period.Since) {
-			r.Earlier++
+			r.Earlier = i + 1 // including those that have no time
 		}
 	}
 	return r

@@ -56,7 +56,9 @@ func (s scene) parseLog(t *testing.T, host string) (entries []hostlog.Entry, boo
 		switch f[2] {
 		case "leads", "follows":
 			other := map[string]string{"db1": "db2", "db2": "db1"}[host]
-			role := map[string]string{"leads": "the leader with the lock", "follows": "a secondary, and following a leader (" + other + ")"}
+			role := map[string]string{
+				"leads": "the leader with the lock", "follows": "a secondary, and following a leader (" + other + ")",
+			}
 			for until, _ := strconv.ParseFloat(e.Text, 64); second <= until; second += 5 {
 				entries = append(entries, hostlog.Entry{
 					Time: at(second).Add(s.ahead[host]), Service: hostlog.Patroni,
@@ -107,7 +109,9 @@ func (s scene) build(t *testing.T) Report {
 		record.Add(&status, member)
 		record.Add(&status, terms...)
 		record.Add(&status, boots...)
-		record.Add(&status, history.Patroni{TTL: 20 * time.Second, HasTimelines: true, Timelines: s.timelines, Restores: s.restores})
+		record.Add(&status, history.Patroni{
+			TTL: 20 * time.Second, HasTimelines: true, Timelines: s.timelines, Restores: s.restores,
+		})
 		for _, r := range status.Records {
 			c.Event(runner.Event{Event: runner.EventRecord, Host: host, Action: history.Action, Record: r})
 		}

@@ -45,7 +45,7 @@ func (s Starter) String() string { return s.Playbook + " by " + s.User }
 
 func (e Entry) describeRun() string {
 	r := e.Run
-	text := r.Starter.String()
+	text := r.String()
 	if r.Login != "" {
 		text += " (login " + r.Login + ")"
 	}

@@ -47,7 +47,8 @@ warning: db2: its history is incomplete: cannot read /var/log
 }
 
 func TestJSONNamesHostsAndClocks(t *testing.T) {
-	r := scene{log: before + timedOut + promotion, down: "db1", ahead: map[string]time.Duration{"db2": time.Minute}}.build(t)
+	ahead := map[string]time.Duration{"db2": time.Minute}
+	r := scene{log: before + timedOut + promotion, down: "db1", ahead: ahead}.build(t)
 	var text strings.Builder
 	if err := WriteJSON(&text, []Report{r}); err != nil {
 		t.Fatal(err)
