@@ -148,8 +148,12 @@ func testPatronictl(t *testing.T, i incident) {
 }
 
 func testStoppedPatroni(t *testing.T, i incident) {
-	i.onLeader(t, "systemctl stop patroni", "systemctl start patroni")
+	i.onLeader(t, "true", "systemctl start patroni")
+	run(t, i.Cluster, "exec", i.leader.Name, "-b", "-a", "systemctl stop patroni").Want(t, 0)
 	i.awaitSuccessor(t)
+	if runs := i.readHistory(t, 0, "run"); runs[0].Run.Playbook != "exec" {
+		t.Errorf("the runs are %+v", runs)
+	}
 	i.wantChange(t, 0, "failover", "patroni-stopped", "Stopping patroni.service")
 }
 

@@ -140,8 +140,9 @@ func (c *Collector) Build(name string, peers []runner.Peer, isQueried func(host 
 		if h := c.hosts[p.Name]; h != nil && isQueried(p.Name) {
 			own := *h
 			own.isQueried = true
-			// Clusters may share a backup host.
-			own.runs = slices.DeleteFunc(slices.Clone(h.runs), func(r history.Run) bool { return r.Cluster != name })
+			// Clusters may share a backup host. A run that has only tasks knows no cluster.
+			isOthers := func(r history.Run) bool { return r.Cluster != "" && r.Cluster != name }
+			own.runs = slices.DeleteFunc(slices.Clone(h.runs), isOthers)
 			all.hosts = append(all.hosts, &own)
 		}
 	}

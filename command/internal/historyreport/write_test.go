@@ -11,7 +11,7 @@ import (
 )
 
 func TestText(t *testing.T) {
-	begun := history.Run{ID: "1", Cluster: "shop", Playbook: "exec", User: "ann@desk", Login: "admin", Began: at(1)}
+	begun := history.Run{ID: "1", Playbook: "exec", User: "ann@desk", Login: "admin", Began: at(1)}
 	ended := begun
 	ended.Ended, ended.Changed, ended.Failed = at(4), 2, true
 	cut := history.Run{ID: "2", Cluster: "shop", Playbook: "site.yml\n2026 forged\x1b[2J", User: "bob@desk", Began: at(50)}
