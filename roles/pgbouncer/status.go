@@ -32,7 +32,9 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 		}
 		active, waiting = active+number(pool["cl_active"]), waiting+number(pool["cl_waiting"])
 	}
-	return []runner.Fact{{Name: details.FactClients, Value: strconv.Itoa(active + waiting)}, {Name: "waiting", Value: strconv.Itoa(waiting)}}, nil
+	return []runner.Fact{
+		{Name: details.FactClients, Value: strconv.Itoa(active + waiting)}, {Name: "waiting", Value: strconv.Itoa(waiting)},
+	}, nil
 }
 
 // readPools returns the pools of all processes.
