@@ -73,3 +73,12 @@ func (l *Lab) Here(text string) string {
 func (l *Lab) Named(text string) string {
 	return clusterNamePattern.ReplaceAllString(text, "$1 "+l.Name)
 }
+
+// HostsOf returns the names of an example's hosts. A lab must have them all: any other would keep the example's
+// address, which may be a real machine's.
+func HostsOf(text string) (names []string) {
+	for _, found := range hostAddressPattern.FindAllStringSubmatch(text, -1) {
+		names = append(names, found[1])
+	}
+	return names
+}

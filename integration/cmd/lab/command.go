@@ -38,20 +38,34 @@ func runSubcommand(ctx context.Context, config lab.Config, inventory string, arg
 }
 
 func startLab(ctx context.Context, config lab.Config, inventory string) error {
+	var text []byte
+	if inventory != "" {
+		var err error
+		if text, err = os.ReadFile(inventory); err != nil {
+			return err
+		}
+	}
+	config.Hosts = withHostsOf(config.Hosts, string(text))
 	l, err := lab.Up(ctx, config)
 	if err != nil {
 		return err
 	}
 	if inventory != "" {
-		text, err := os.ReadFile(inventory)
-		if err != nil {
-			return err
-		}
 		if err := l.Describe(ctx, filepath.Join("bin", "pgrun"), l.Named(string(text))); err != nil {
 			return err
 		}
 	}
 	return printHosts(l)
+}
+
+// withHostsOf adds the hosts of an example that are not named yet.
+func withHostsOf(hosts []string, example string) []string {
+	for _, name := range lab.HostsOf(example) {
+		if !slices.Contains(hosts, name) {
+			hosts = append(hosts, name)
+		}
+	}
+	return hosts
 }
 
 func printHosts(l *lab.Lab) error {
