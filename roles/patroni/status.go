@@ -66,7 +66,8 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 // withdrawFaults removes all findings but the causes.
 func withdrawFaults(status *runner.Status) {
 	status.Faults = nil
-	status.Findings = slices.DeleteFunc(status.Findings, func(f runner.Finding) bool { return f.Kind != runner.FaultCause })
+	isNoCause := func(f runner.Finding) bool { return f.Kind != runner.FaultCause }
+	status.Findings = slices.DeleteFunc(status.Findings, isNoCause)
 }
 
 // runningStatus adds the status of a running Patroni and its server.
@@ -75,7 +76,8 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 	if err != nil {
 		status.AddFindings(r.explainSilence(ctx, o)...)
 		status.AddFindings(ownFault(runner.FaultDown).Advise(
-			fmt.Sprintf("Patroni runs, but does not respond (%v); %s", err, journal.Quote(ctx, o, conf.Unit, journal.Recently())),
+			fmt.Sprintf("Patroni runs, but does not respond (%v); %s", err,
+				journal.Quote(ctx, o, conf.Unit, journal.Recently())),
 			"if this lasts, run `sudo systemctl restart patroni` on "+o.Host.Name))
 		return nil
 	}

@@ -40,7 +40,9 @@ func TestConnectTimeoutSparesAHostThatHasAccepted(t *testing.T) {
 	}
 	defer listener.Close()
 	go delayedListener{listener, 3 * timeout}.forwardTo(s.address())
-	d := s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) { o.ConnectTimeout, o.AcceptNewHostKeys = timeout, true })
+	d := s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) {
+		o.ConnectTimeout, o.AcceptNewHostKeys = timeout, true
+	})
 	slow := s.connection()
 	slow.Port = listener.Addr().(*net.TCPAddr).Port
 	client, err := d.Open(t.Context(), slow, "db1")
