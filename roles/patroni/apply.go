@@ -33,7 +33,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, packages); err != nil {
 		return err
 	}
-	if err := inOrder(r.checkBeforeApply, r.warnOfIgnoredPriority)(ctx, t); err != nil {
+	if err := inOrder(refuseSuspendedServer, r.checkBeforeApply, r.warnOfIgnoredPriority)(ctx, t); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {

@@ -99,3 +99,12 @@ func (s replayState) advise(ctx context.Context, o *runner.Observer) string {
 	return fmt.Sprintf("its startup process waits for %s, and %s; %s", cmp.Or(s.Waits, "nothing"),
 		member.Logs(o.View).Quote(ctx, o), journal.NoCure(o.Host.Name, journal.Server))
 }
+
+// refuseSuspendedServer ends a run whose first query would wait until its timeout.
+func refuseSuspendedServer(ctx context.Context, t *runner.Target) error {
+	logs := member.Logs(t.View)
+	if pid := logs.Postmaster(ctx, t); memberwatch.IsSuspended(ctx, t, pid) {
+		return runner.Refusing("PostgreSQL on %s hangs", t.Host.Name).Next("%s", logs.AdviseContinue(pid))
+	}
+	return nil
+}

@@ -64,3 +64,14 @@ func TestStatusOfSuspendedProcesses(t *testing.T) {
 		}
 	}
 }
+
+func TestApplyRefusesASuspendedServer(t *testing.T) {
+	m, in := newMachine(t, "db1"), threeMembers(nil)
+	apply(t, in, "db1", m, false)
+	m.Put("/var/lib/postgresql/17/orders/postmaster.pid", "70\n")
+	m.Put("/proc/70/stat", "70 (postgres) T 1 70")
+	if _, err := in.Apply(t, "db1", "patroni", m, false); !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "kill -CONT 70") {
+		t.Errorf("got %v, want a refusal with the cure", err)
+	}
+}
