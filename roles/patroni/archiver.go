@@ -91,8 +91,9 @@ func (s serverState) lostTailFindings(ctx context.Context, o *runner.Observer, n
 		return nil
 	}
 	f := runner.Finding{Layer: runner.LayerArchive, Stops: runner.Restore, Hosts: append(hosts, o.Host.Name)}
-	return []runner.Finding{f.Advise(fmt.Sprintf("the backups lack the WAL segment %s, which %s counts as archived",
-		s.Archived, o.Host.Name), "run `pgrun backup.yml`")}
+	what := fmt.Sprintf("no repository has the WAL segment %s that archive_command on %s has accepted", s.Archived,
+		o.Host.Name)
+	return []runner.Finding{f.Advise(what, "run `pgrun backup.yml`")}
 }
 
 // classifyStale returns the class of the files that Patroni has not read. Beside a replaced archive_command, an edited

@@ -80,7 +80,8 @@ func dependentAbilities(v *runner.View, disk filesystem, disks []filesystem) (ne
 }
 
 // diskError matches what the kernel logs before it makes a file system read-only.
-var diskError = regexp.MustCompile(`I/O error|-fs error|(?i:remounting filesystem read-only)|XFS .*(Corruption|Shutting)`)
+var diskError = regexp.MustCompile(
+	`I/O error|-fs error|(?i:remounting filesystem read-only)|XFS .*(Corruption|Shutting)`)
 
 func explainReadOnly(ctx context.Context, o *runner.Observer, f runner.Finding, disk filesystem) runner.Finding {
 	what, logged := fmt.Sprintf("%s on %s is mounted read-only", disk, o.Host.Name), "the kernel has logged no disk error"

@@ -29,8 +29,8 @@ const (
 // WhySilent explains why Patroni does not respond. It returns nil unless the log shows a persistent failure.
 func (m Member) WhySilent(ctx context.Context, r modules.Reader) error {
 	if _, err := conf.Read(ctx, r); errors.Is(err, conf.ErrMalformed) {
-		return modules.Hint(conf.ErrMalformed, "correct it; if you cannot, run `sudo mv %s %[1]s.broken` on %s, then run "+
-			"site.yml, which writes it again", conf.Path, m.View.Host.Name)
+		return modules.Hint(conf.ErrMalformed, "correct it; if you cannot, run `sudo systemctl stop patroni && sudo mv %s "+
+			"%[1]s.broken` on %s, then run site.yml, which writes it again", conf.Path, m.View.Host.Name)
 	}
 	m.isDiagnosis = true
 	return m.checkCrashLoop(ctx, r, time.Now().Add(-failureWindow))

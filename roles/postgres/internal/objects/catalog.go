@@ -64,7 +64,8 @@ SELECT pg_catalog.json_build_object(
     'noinherit', NOT rolinherit, 'limit', rolconnlimit, 'password', coalesce(rolpassword, ''),
     'until', CASE WHEN pg_catalog.isfinite(rolvaliduntil) THEN extract(epoch FROM rolvaliduntil)::pg_catalog.int8 ELSE 0 END,
     'ended', coalesce(rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now(), false),
-    'sessions', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_activity s WHERE s.usesysid OPERATOR(pg_catalog.=) a.oid),
+    'sessions', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_activity s
+      WHERE s.usesysid OPERATOR(pg_catalog.=) a.oid),
     'pooled', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_activity s
       WHERE s.usesysid OPERATOR(pg_catalog.=) a.oid AND s.state OPERATOR(pg_catalog.=) 'idle'
       AND s.application_name OPERATOR(pg_catalog.~) '(^| - )[][0-9a-f.:]+:[0-9]+$')))
