@@ -80,8 +80,9 @@ var backupRows = []Row{
 		},
 	},
 	{
+		// site.yml repairs the command. The gap that is left is only a warning, as in archive_gap.
 		name: "archive_command_replaced", source: "https://github.com/autobase-tech/autobase/issues/393",
-		facts: []string{"LEADER", "archive_command"}, failsRun: true, impact: impact{restore: impaired},
+		facts: []string{"LEADER", "archive_command"}, impact: impact{restore: impaired},
 		inject: func(s *scene) {
 			s.shell(s.leader, "sed -i 's/archive_command: .*/archive_command: cd ./' "+patroniConfig+
 				"; systemctl reload patroni")
@@ -119,8 +120,10 @@ var backupRows = []Row{
 		name:  "page_damaged",
 		facts: []string{"REPLICA", `base/\d+/\d+`, "damaged|checksum"}, impact: impact{restore: states{"yes", "partly"}},
 		inject: func(s *scene) {
-			file := harness.SQL(s.t, s.leader, "DROP TABLE IF EXISTS damaged; "+
-				"CREATE TABLE damaged AS SELECT generate_series(1, 1000); SELECT pg_relation_filepath('damaged')")
+			// Autovacuum would log an image of the page, which repairs it on the replica.
+			file := harness.SQL(s.t, s.leader, `DROP TABLE IF EXISTS damaged;
+CREATE TABLE damaged WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 1000);
+SELECT pg_relation_filepath('damaged')`)
 			s.takeBackup() // its checkpoint reaches the replica, which the next backup reads
 			s.shell(s.replica, "sql CHECKPOINT; damage $data/"+file+" 6000")
 			s.run("backup.yml", "-e", "type=full").WantMentions(s.t, "damaged")
