@@ -1,14 +1,17 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -23,6 +26,7 @@ type serverState struct {
 	Free      *int     // connections left for applications
 	Command   string   // archive_command in quotes, if archive_mode is on
 	Replay    replayState
+	ReadOnly  []readOnlyScope
 	Limit     int      // max_connections
 	Holder    struct { // the role with the most sessions
 		Role     string
@@ -41,6 +45,11 @@ const readServerState = `SELECT pg_catalog.json_build_object(
   WHERE sourcefile OPERATOR(pg_catalog.~~) '%/postgresql.auto.conf'
   AND (name OPERATOR(pg_catalog.=) ANY ('{archive_command,archive_library}')
     OR name OPERATOR(pg_catalog.=) 'default_transaction_read_only' AND setting OPERATOR(pg_catalog.~*) '^(on|[ty1])')),
+'readonly', ARRAY(SELECT pg_catalog.json_build_object('database', d.datname, 'role', r.rolname)
+  FROM pg_catalog.pg_db_role_setting s CROSS JOIN pg_catalog.unnest(s.setconfig) item
+  LEFT JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) s.setdatabase
+  LEFT JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) s.setrole
+  WHERE item OPERATOR(pg_catalog.~*) '^default_transaction_read_only=(on|[ty1])'),
 'paused', CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END,
 'free', pg_catalog.current_setting('max_connections')::pg_catalog.int8
   OPERATOR(pg_catalog.-) pg_catalog.current_setting('superuser_reserved_connections')::pg_catalog.int8
@@ -78,7 +87,7 @@ func (r *Role) serverFindings(ctx context.Context, o *runner.Observer, node rest
 	all := slices.Concat(s.overrideFindings(o.View, node.TakesWrites()), s.connectionFindings(o.View, node.TakesWrites()))
 	switch {
 	case node.TakesWrites():
-		all = slices.Concat(all, s.archiverFindings(ctx, o), s.commandFindings(o.View))
+		all = slices.Concat(all, s.archiverFindings(ctx, o), s.commandFindings(o.View), s.readOnlyFindings(o.View))
 		if !slices.ContainsFunc(all, func(f runner.Finding) bool { return f.Stops&runner.Restore != 0 }) {
 			all = append(all, s.lostTailFindings(ctx, o, node)...)
 		}
@@ -136,6 +145,53 @@ func (s serverState) overrideFindings(v *runner.View, isPrimary bool) (findings 
 		findings = append(findings, f)
 	}
 	return findings
+}
+
+// readOnlyScope is what ALTER DATABASE or ALTER ROLE has made read-only. An empty name stands for all.
+type readOnlyScope struct{ Database, Role string }
+
+const readOnlySetting = "default_transaction_read_only"
+
+// plainName matches the names that need no quotes in SQL or in a shell.
+var plainName = regexp.MustCompile(`^[a-z0-9_]*$`)
+
+// readOnlyFindings reports the inventory's databases that are read-only for their owners, unless the inventory says so.
+// Other roles are often read-only on purpose.
+func (s serverState) readOnlyFindings(v *runner.View) (findings []runner.Finding) {
+	section := postgresSection(v)
+	for _, scope := range s.ReadOnly {
+		i := slices.IndexFunc(section.Databases, func(d postgres.Database) bool {
+			return cmp.Or(scope.Database, d.Name) == d.Name && cmp.Or(scope.Role, d.Owner) == d.Owner &&
+				d.Settings[readOnlySetting] == nil
+		})
+		if i < 0 || slices.ContainsFunc(section.Roles, func(r postgres.DatabaseRole) bool {
+			return r.Name == scope.Role &&
+				(r.Settings[readOnlySetting] != nil || r.SettingsIn[scope.Database][readOnlySetting] != nil)
+		}) {
+			continue
+		}
+		f := runner.Finding{Layer: runner.LayerClients, Kind: runner.FaultCause, Hinders: runner.Writes}
+		findings = append(findings, f.Advise(readOnlySetting+" is on in the database "+section.Databases[i].Name,
+			"if that is wanted, add it to the inventory's settings; otherwise "+scope.adviseReset(v)))
+	}
+	return findings
+}
+
+// adviseReset also ends the idle sessions, since those of a pool would keep the setting.
+func (s readOnlyScope) adviseReset(v *runner.View) string {
+	if !plainName.MatchString(s.Database + s.Role) {
+		return "reset it with ALTER DATABASE or ALTER ROLE, and let the clients reconnect"
+	}
+	target, sessions := "ROLE ALL", "state = 'idle' AND client_addr IS NOT NULL AND backend_type = 'client backend'"
+	if s.Role != "" {
+		target, sessions = `ROLE \"`+s.Role+`\"`, "state = 'idle' AND usename = '"+s.Role+"'"
+	}
+	if s.Database != "" {
+		target, sessions = target+` IN DATABASE \"`+s.Database+`\"`, "state = 'idle' AND datname = '"+s.Database+"'"
+	}
+	return sqlAdvice(v, "SET "+readOnlySetting+" = off", "ALTER "+target+" RESET "+readOnlySetting,
+		"SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE "+sessions) +
+		", which also ends idle sessions"
 }
 
 // minFreeConnections is fewer than full pools leave: their sizes keep 22 connections for Patroni, pgrun and monitoring.

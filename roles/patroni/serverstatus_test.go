@@ -75,3 +75,27 @@ func TestApplyRefusesASuspendedServer(t *testing.T) {
 		t.Errorf("got %v, want a refusal with the cure", err)
 	}
 }
+
+func TestStatusNamesADatabaseThatIsReadOnlyForItsOwner(t *testing.T) {
+	const plain = "{name: app, owner: app}"
+	const frozen = "{name: app, owner: app, settings: {default_transaction_read_only: on}}"
+	for _, c := range []struct{ database, scope, want string }{
+		{plain, `{"database":"app"}`, `ALTER ROLE ALL IN DATABASE \"app\" RESET`},
+		{plain, `{"role":"app"}`, `ALTER ROLE \"app\" RESET`},
+		{plain, `{"role":"reports"}`, ""},
+		{plain, `{"database":"other"}`, ""},
+		{frozen, `{"database":"app"}`, ""},
+	} {
+		m := newMachine(t, "db1")
+		apply(t, threeMembers(nil), "db1", m, false)
+		m.unarchived = `{"readonly":[` + c.scope + `]}`
+		in := threeMembers(map[string]string{"postgres": "{roles: [{name: app}], databases: [" + c.database + "]}"})
+		status, err := in.Action(t, "db1", "patroni", "status").Show(t.Context(), in.Observer(t, "db1", "patroni", m))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if f, found := findFinding(status, "read_only"); found != (c.want != "") || !strings.Contains(f.Text, c.want) {
+			t.Errorf("%s, %s: got %q", c.database, c.scope, f.Text)
+		}
+	}
+}
