@@ -98,7 +98,7 @@ func showLogs(ctx context.Context, hosts []logmerge.Host, o logmerge.Options, ou
 		}
 	case <-ctx.Done():
 		select {
-		case <-result: // the last lines are written
+		case <-result: //nolint:errcheck // the last lines are written, and the exit code is that of ^C
 		case <-time.After(time.Second): // nobody reads the output
 		}
 	}

@@ -7,6 +7,7 @@ import "time"
 // Layout is what the inventory promises. The controller reports it, so that it is known even if no host responds.
 type Layout struct {
 	Members, Etcd, Balancers []string
+	BackupHosts              []string
 	HasVirtualIP             bool
 	HasBackups               bool
 }

@@ -19,7 +19,8 @@ func TestStatusOfWaitingClients(t *testing.T) {
 	}{
 		"busy": {pools: "shop,app,35,9,35,1\n"},
 		"full": {pools: full, hosts: "[lb1 db1]", want: "11 clients have waited up to 30 s at the full pool of the " +
-			"database shop, where the role app holds 35 connections: to end its sessions that have been in a transaction for 5 s, " +
+			"database shop, where the role app holds 35 connections: to end its sessions " +
+			"that have been in a transaction for 5 s, " +
 			"which rolls their open transactions back, run `sudo -u postgres psql -p 5432 -c \"SELECT " +
 			"pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE datname = 'shop' AND usename = " +
 			"'app' AND xact_start < now() - interval '5 s'\"` on db1; or, "},

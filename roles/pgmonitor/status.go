@@ -67,11 +67,12 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 		status.Add("PgBouncer's exporter", "no package")
 	}
 	for _, e := range expected {
-		down, err := service.Down(ctx, o, e.title, e.unitName(o.View)+".service")
+		down, err := service.DownAs(ctx, o, e.title, e.unitName(o.View)+".service",
+			runner.Finding{Layer: runner.LayerMonitoring})
 		if err != nil {
 			return status, err
 		}
-		status.Faults = append(status.Faults, down.Faults...)
+		status.AddFindings(down.Findings...)
 	}
 	if !isMonitorHost(o.View) {
 		return status, nil

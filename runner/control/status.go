@@ -39,7 +39,7 @@ func (r *run) reportLayouts() {
 		groups := r.plan.fleet.clusters[r.plan.Cluster(hosts[0])]
 		layout := observed.Layout{
 			Members: runner.Names(groups["postgres"]), Etcd: runner.Names(groups["etcd"]),
-			Balancers: runner.Names(groups["balancers"]),
+			Balancers: runner.Names(groups["balancers"]), BackupHosts: runner.Names(groups[runner.Backups]),
 		}
 		for _, p := range groups[""] {
 			isShared := func(endpoint runner.Door) bool { return endpoint.Shared }

@@ -107,14 +107,18 @@ func faultText(e runner.Event) string {
 	return e.Why
 }
 
-// isFolded reports whether a run's diagnosis shows a fault only with -v. A repeat of the cause adds its host to the
-// cause's line.
-func (v *view) isFolded(e runner.Event) bool {
-	if !e.Effect {
+// foldEffect counts a fault that a run's diagnosis shows only with -v, and reports whether e is one. A repeat of the
+// cause adds its host to the cause's line.
+func (v *view) foldEffect(e runner.Event) bool {
+	switch {
+	case e.Step != runner.StepDiagnosis || e.Event == runner.EventStart:
+	case !e.Effect:
 		v.lastCause = e
-		return false
+	case !v.Verbose && faultText(e) != faultText(v.lastCause):
+		v.folded++
+		return true
 	}
-	return !v.Verbose && faultText(e) != faultText(v.lastCause)
+	return false
 }
 
 func (v *view) formatFolded() string {

@@ -61,8 +61,7 @@ func newView(o Options) *view {
 func (v *view) handleEvent(e runner.Event) string {
 	v.alignFor(e)
 	v.live.update(e, v.Now())
-	if e.Step == runner.StepDiagnosis && e.Event != runner.EventStart && v.isFolded(e) {
-		v.folded++
+	if v.foldEffect(e) {
 		return ""
 	}
 	switch e.Event {

@@ -78,11 +78,22 @@ func (f Fault) explains(e runner.Event) bool {
 	if e.Finding.Layer > runner.LayerNetwork && slices.Contains(f.cutOff, e.Host) {
 		return true
 	}
-	if e.Finding.Layer == runner.LayerMonitoring { // an alert does not say which fault it repeats
-		return f.Cause.Finding.Layer < runner.LayerOther && !isOnlySSH(f.Cause)
+	if e.Finding.Layer == runner.LayerMonitoring {
+		return canCauseMonitoring(f.Cause, e)
 	}
 	leadsTo := func(known runner.Event) bool { return canCause(known, e) }
 	return leadsTo(f.Cause) || slices.ContainsFunc(f.Repeats, leadsTo) || slices.ContainsFunc(f.Effects, leadsTo)
+}
+
+// canCauseMonitoring is canCause for an alert, which does not say which fault it repeats, or for an exporter, which
+// stops with its service.
+func canCauseMonitoring(cause, e runner.Event) bool {
+	c := cause.Finding
+	if e.Finding.Kind != runner.FaultSymptom {
+		return cause.Host == e.Host && c.Layer < runner.LayerOther && c.Kind != runner.FaultSymptom
+	}
+	isExporter := c.Layer == runner.LayerMonitoring && c.Kind == runner.FaultDown
+	return isExporter || c.Layer < runner.LayerOther && !isOnlySSH(cause)
 }
 
 // canCause reports whether e may follow from a fault that comes before it.
@@ -91,11 +102,8 @@ func canCause(cause, e runner.Event) bool {
 	switch {
 	case f.Layer == runner.LayerHost:
 		return false
-	case c.Layer == runner.LayerProcedure: // it has stopped services, but a cause may be why it did not finish
-		if f.Layer == runner.LayerProcedure {
-			return !f.Broken // as two primaries are
-		}
-		return f.Layer > runner.LayerMachine && f.Layer < runner.LayerOther && f.Kind != runner.FaultCause
+	case c.Layer == runner.LayerProcedure:
+		return canFollowProcedure(f)
 	case cause.Host == e.Host && canCauseOnHost(cause, e):
 		return true
 	case !sharesHost(cause, e):
@@ -111,6 +119,15 @@ func canCause(cause, e runner.Event) bool {
 	}
 	// A cause that a host suspects elsewhere is only as deep as that host can see.
 	return len(f.Hosts) > 0 && c.Layer <= runner.LayerNetwork
+}
+
+// canFollowProcedure reports whether an unfinished procedure explains a fault. It has stopped services, but a cause may
+// be why it did not finish.
+func canFollowProcedure(f runner.Finding) bool {
+	if f.Layer == runner.LayerProcedure {
+		return !f.Broken // as two primaries are
+	}
+	return f.Layer > runner.LayerMachine && f.Layer < runner.LayerOther && f.Kind != runner.FaultCause
 }
 
 // canCauseOnHost is canCause for two faults that one host reports.

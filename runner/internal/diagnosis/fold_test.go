@@ -132,7 +132,8 @@ func TestOneCauseIsOneFault(t *testing.T) {
 			causes: []string{"inactive"},
 		},
 		"a member's own report has the cure": {
-			events: append(missMember("db3", "db1")[:1], newFault("db3", "etcd", "own", runner.Finding{Layer: runner.LayerEtcd})),
+			events: append(missMember("db3", "db1")[:1],
+				newFault("db3", "etcd", "own", runner.Finding{Layer: runner.LayerEtcd})),
 			causes: []string{"own"},
 		},
 		"two faults of one service": {
@@ -144,6 +145,11 @@ func TestOneCauseIsOneFault(t *testing.T) {
 			events: list(newFault("db1", "", "stopped", runner.Finding{Layer: runner.LayerProcedure}), noWriter,
 				newFault("db2", "", "two", runner.Finding{Layer: runner.LayerProcedure, Broken: true})),
 			causes: []string{"stopped", "two"},
+		},
+		"an exporter stops with its service": {
+			events: list(stopService("db2", "pgbouncer", runner.LayerClients), alert,
+				stopService("db2", "pgmonitor", runner.LayerMonitoring), stopService("db3", "other", runner.LayerMonitoring)),
+			causes: []string{"inactive", "inactive"},
 		},
 		"a replica does not stop the archive or the balancer": {
 			events: list(noStream, noArchive, noWriter), causes: []string{"no stream", "no writer", "no archive"},

@@ -236,7 +236,7 @@ func (v views) assessRestore() runner.Verdict {
 		return no("the inventory has no backups")
 	}
 	if len(v.archives) == 0 {
-		return unknown("no repository was read")
+		return v.explainNoRepository()
 	}
 	best := slices.MaxFunc(v.archives, func(a, b observed.Archive) int {
 		return cmp.Or(compareBool(a.Current, b.Current), a.Until.Compare(b.Until))
@@ -254,6 +254,20 @@ func (v views) assessRestore() runner.Verdict {
 	}
 	if why != "" {
 		verdict.State, verdict.Why = runner.VerdictPartly, verdict.Why+"; "+why
+	}
+	return verdict
+}
+
+// explainNoRepository does not say "no" for a backup host that is down: its repository may be in S3.
+func (v views) explainNoRepository() runner.Verdict {
+	verdict := unknown("no repository was read")
+	for _, e := range v.faults {
+		if isDead(e) && slices.Contains(v.layout.BackupHosts, e.Host) {
+			verdict = unknown("the backup host %s is down", e.Host)
+		}
+	}
+	if slices.ContainsFunc(v.faults, v.stopsArchiving) {
+		verdict.Why += "; new WAL is not archived"
 	}
 	return verdict
 }

@@ -93,7 +93,8 @@ func TestImpact(t *testing.T) {
 		change       func(*scene)
 		states, text string // writes, reads, failover, restore; a part of their reasons
 	}{
-		"healthy":     {func(*scene) {}, "yes yes yes yes", "on db1, through lb1; on db2, db3, through lb1; to db2; up to 2026"},
+		"healthy": {func(*scene) {}, "yes yes yes yes",
+			"on db1, through lb1; on db2, db3, through lb1; to db2; up to 2026"},
 		"dead leader": {(*scene).killLeader, "no yes no yes", "a failover is under way; the lock of db1 expires in 12 s"},
 		"dead leader during a pause": {func(s *scene) {
 			s.killLeader()
@@ -144,6 +145,11 @@ func TestImpact(t *testing.T) {
 			block("db2", runner.Finding{Stops: runner.Writes | runner.Reads}), "yes yes yes yes", "on db3, through lb1",
 		},
 		"failing archiver": {block("db1", runner.Finding{Stops: runner.Restore}), "yes yes yes partly", "not archived"},
+		"a dead backup host": {func(s *scene) {
+			block("db1", runner.Finding{Stops: runner.Restore})(s)
+			s.faults = append(s.faults, failLogin("backup1"), breakLink("db1", "backup1", 0))
+			s.archives, s.layout.BackupHosts = nil, []string{"backup1"}
+		}, "yes yes yes unknown", "the backup host backup1 is down; new WAL is not archived"},
 		"a gap": {func(s *scene) {
 			s.archives[0].Current, s.archives[0].Why = false, "a gap"
 		}, "yes yes yes partly", "up to 2026-12-29 12:00:00Z, from backup1; a gap"},

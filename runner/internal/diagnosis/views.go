@@ -144,7 +144,7 @@ func subjectOf(e runner.Event) string {
 func summarize(e runner.Event) string {
 	const maxLength = 100
 	if what := e.Finding.What; what != "" && len(what) <= maxLength {
-		return what
+		return subjectOf(e) + ": " + what
 	}
 	return fmt.Sprintf("%s has a fault on %s", cmp.Or(e.Role, "the cluster"), subjectOf(e))
 }
