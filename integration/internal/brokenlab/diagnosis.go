@@ -82,7 +82,7 @@ func (s *scene) observe(command string) observation {
 	defer kill()
 	log := &eventLog{begun: time.Now()}
 	timer := time.AfterFunc(silenceTimeout, func() {
-		if !log.hasChanged.Load() {
+		if !log.hasChanged.Load() && !s.mayWaitOut {
 			kill()
 		}
 	})

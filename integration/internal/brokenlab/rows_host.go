@@ -16,7 +16,7 @@ var hostRows = []Row{
 	{
 		name:  "leader_host_dead",
 		facts: []string{"LEADER", `\b(down|dead|off)\b|does not respond|unreachable`}, failsRun: true,
-		impact: impact{failover: no}, never: "recover-quorum",
+		impact: impact{failover: no}, never: "recover-quorum", mayPass: true,
 		inject: func(s *scene) {
 			s.powerOff(s.leader)
 			s.checkFailoverUnderWay()
@@ -27,7 +27,7 @@ var hostRows = []Row{
 	{
 		name:  "leader_cut_off",
 		facts: []string{"LEADER", "cut off"}, failsRun: true,
-		impact: impact{failover: no}, never: "recover-quorum",
+		impact: impact{failover: no}, never: "recover-quorum", mayPass: true,
 		inject: func(s *scene) {
 			s.cutLink(s.leader, s.replica)
 			s.cutLink(s.leader, s.otherReplica)

@@ -29,7 +29,7 @@ type scene struct {
 	acknowledged                  []int64
 	sessions                      sessions
 	deadHost                      *lab.Host
-	isHealed                      bool
+	isHealed, mayWaitOut          bool
 }
 
 const clientTimeout = 3 * time.Second

@@ -25,6 +25,9 @@ type Row struct {
 	// failsRun is set if the fault breaks a promise of the inventory: site.yml must then repair it or fail.
 	failsRun bool
 	impact   impact
+	// mayPass is set if no host can know that the fault lasts, since a silent peer may be booting. site.yml may then
+	// wait until its own timeout.
+	mayPass bool
 	// never is a regular expression that no fault may match, not even a folded one.
 	never string
 	// inject returns once the services themselves show the fault.
@@ -79,6 +82,7 @@ func Check(t *testing.T, c *harness.Cluster, rows []Row) {
 
 func (r Row) check(s *scene) {
 	s.t.Logf("leader %s, replica %s %s", s.leader.Name, s.replica.Name, r.source)
+	s.mayWaitOut = r.mayPass
 	r.inject(s)
 	s.t.Logf("error of a write to the broken cluster: %v", s.writeRow(s.t.Context()))
 	fault := r.checkStatus(s)
