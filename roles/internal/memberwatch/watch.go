@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -113,7 +115,10 @@ func (w *Watch) checkMember(ctx context.Context, r modules.Reader) error {
 		w.wal = missingWAL{server: n.Started}
 	}
 	if w.start.hasFailedTwice(n, w.Loop+attemptDuration) {
-		return w.WithLog(ctx, r, runner.Began(ctx), errNoStart)
+		if !isRewinding(journal.Read(ctx, r, conf.Unit, runner.Began(ctx))) {
+			return w.WithLog(ctx, r, runner.Began(ctx), errNoStart)
+		}
+		w.start = failedStart{}
 	}
 	if n.Up() {
 		w.copy = failedCopies{}
@@ -156,6 +161,20 @@ func (s *failedStart) hasFailedTwice(n rest.Node, loop time.Duration) bool {
 		s.since = time.Now()
 	}
 	return s.again || time.Since(s.since) >= loop
+}
+
+// isRewinding reports whether Patroni's log shows a pg_rewind that the server has yet to start from. Until then,
+// Patroni reports the start that failed before it.
+func isRewinding(lines []string) bool {
+	for _, line := range slices.Backward(lines) {
+		switch {
+		case strings.Contains(line, "running pg_rewind"), strings.Contains(line, "pg_rewind exit code=0"):
+			return true
+		case strings.Contains(line, "pg_rewind exit code="), strings.Contains(line, "postmaster pid="):
+			return false
+		}
+	}
+	return false
 }
 
 // failedCopies holds the failed copies, and when the first and the last were seen.
