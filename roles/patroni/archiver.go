@@ -53,7 +53,9 @@ func (s serverState) archiverFindings(ctx context.Context, o *runner.Observer) [
 		return nil
 	}
 	logged := "archive_command has logged no error of pgBackRest"
-	if message := member.Logs(o.View).LastArchiveError(ctx, o); message != "" {
+	if s.Segment == "" { // an error in the log would be that of an earlier fault
+		logged = "It has not failed so far"
+	} else if message := member.Logs(o.View).LastArchiveError(ctx, o); message != "" {
 		logged = "pgBackRest logged: " + message
 	}
 	f.What, f.Text = what, fmt.Sprintf("%s: the backups lack everything written since then, and the unarchived WAL fills "+

@@ -20,7 +20,7 @@ type serverState struct {
 	Segment   string   // that the archiver last failed on, if it has not succeeded since
 	At        int64    // the time of that failure
 	Archived  string   // the file that the archiver last succeeded with
-	Stalled   float64  // seconds for which WAL has waited while nothing was archived
+	Stalled   float64  // seconds for which WAL has waited while nothing was archived, at most since the promotion
 	Overrides []string // settings of ALTER SYSTEM that break archiving or writes
 	Paused    bool     // WAL replay
 	Free      *int     // connections left for applications
@@ -40,7 +40,9 @@ const readServerState = `SELECT pg_catalog.json_build_object(
 'archived', last_archived_wal,
 'at', extract(epoch FROM last_failed_time)::pg_catalog.int8,
 'stalled', CASE WHEN waiting IS NOT NULL THEN extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-)
-  greatest(waiting, last_archived_time, pg_catalog.pg_postmaster_start_time())) END,
+  greatest(waiting, last_archived_time, pg_catalog.pg_postmaster_start_time(),
+    (SELECT pg_catalog.max(modification) FROM pg_catalog.pg_ls_waldir()
+    WHERE name OPERATOR(pg_catalog.~~) '%.history'))) END,
 'overrides', ARRAY(SELECT name FROM pg_catalog.pg_show_all_file_settings()
   WHERE sourcefile OPERATOR(pg_catalog.~~) '%/postgresql.auto.conf'
   AND (name OPERATOR(pg_catalog.=) ANY ('{archive_command,archive_library}')

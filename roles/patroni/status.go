@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/record"
@@ -63,6 +64,9 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 	return status, err
 }
 
+// hangWindow leaves out what Patroni logged while it still worked.
+const hangWindow = 15 * time.Second
+
 // withdrawFaults removes all findings but the causes.
 func withdrawFaults(status *runner.Status) {
 	status.Faults = nil
@@ -77,7 +81,7 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		status.AddFindings(r.explainSilence(ctx, o)...)
 		status.AddFindings(ownFault(runner.FaultDown).Advise(
 			fmt.Sprintf("Patroni runs, but does not respond (%v); %s", err,
-				journal.Quote(ctx, o, conf.Unit, journal.Recently())),
+				journal.Quote(ctx, o, conf.Unit, time.Now().Add(-hangWindow))),
 			"if this lasts, run `sudo systemctl restart patroni` on "+o.Host.Name))
 		return nil
 	}
