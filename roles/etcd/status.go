@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,10 +10,12 @@ import (
 
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -41,6 +44,11 @@ func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy e
 		if damage := m.findDamage(ctx, o); len(damage) > 0 {
 			return damage, silent
 		}
+		if m.hangs(ctx, o) {
+			f := runner.Finding{Layer: runner.LayerEtcd, Kind: runner.FaultDown, Settles: electionTime}
+			return []runner.Finding{f.Advise("etcd runs, but does not respond, as when it hangs or its disk stalls",
+				"if this lasts, run `sudo systemctl restart --no-block etcd` there")}, silent
+		}
 		if wrong := m.refuseWrongData(ctx, o); runner.IsRefused(wrong) && m.clusterClient(o.Get).Health(ctx) == nil {
 			return []runner.Finding{{Layer: runner.LayerEtcd, Kind: runner.FaultCause, Text: wrong.Error()}}, silent
 		}
@@ -55,6 +63,18 @@ func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy e
 		findings = append(findings, m.explainNoLeader(ctx, o, others)...)
 	}
 	return findings, silent
+}
+
+// hangs reports whether a member that has started ignores a request which needs no quorum.
+func (m *member) hangs(ctx context.Context, o *runner.Observer) bool {
+	if u, _ := o.Unit(ctx, unit); u == nil || u.ActiveState != "active" {
+		return false
+	}
+	_, err := o.Get(ctx, modules.Request{
+		URL: m.me.Client.URL("/version"), Deadline: api.ShortDeadline, TLS: pki.TLS(m.me.Client),
+	})
+	_, timedOut := errors.AsType[*modules.NoAnswerError](err)
+	return timedOut
 }
 
 // explainNoLeader returns why this member has no leader: it is cut off from a quorum, or there is none.
