@@ -135,6 +135,8 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/worker/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/observed$
+            - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/history$
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/override$

@@ -99,7 +99,7 @@ func (r *Role) Actions() []runner.Action {
 func checkHealthy(ctx context.Context, o *runner.Observer) error {
 	published, _ := virtual.Of(o.Host)
 	if silent := published.Silent(ctx, o); silent != "" {
-		return errors.New(silent)
+		return modules.Hint(errors.New(silent), "run site.yml, and check the network between the balancers")
 	}
 	return nil
 }

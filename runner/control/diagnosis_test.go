@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -73,6 +75,36 @@ func TestEveryRunEndsWithTheDiagnosis(t *testing.T) {
 		}
 		if got := fmt.Sprint(summary.Kinds, " ", strings.Join(reported, ", "), problems); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// holder is a role whose host has the virtual IP.
+type holder struct{ patient }
+
+func (*holder) Actions() []runner.Action {
+	return []runner.Action{{Name: "status", Show: func(context.Context, *runner.Observer) (s runner.Status, _ error) {
+		record.Add(&s, observed.VirtualIP{Held: true})
+		return s, nil
+	}}}
+}
+
+func TestAVirtualIPOnTwoHostsIsAFault(t *testing.T) {
+	const hosts = "postgres: {hosts: {db1: {ansible_host: 10.0.0.1}, db2: {ansible_host: 10.0.0.2}}}"
+	for limit, want := range map[string]int{"db1,db2": 1, "db1": 0} {
+		l := newLab(t)
+		l.more = runner.Registry{{Name: "holder", Group: "postgres", New: func() runner.Role { return &holder{} }}}
+		l.run(hosts, "- {hosts: db1, roles: [{role: thing, action: change}]}", func(o *Options) {
+			o.Playbook.Plays[0].BuiltIn, o.Limit, o.Patience = true, limit, time.Millisecond
+		})
+		got := 0
+		for _, e := range l.events {
+			if e.Event == runner.EventWarning && strings.HasPrefix(e.Why, "db1 and db2 each have the virtual IP") {
+				got++
+			}
+		}
+		if got != want {
+			t.Errorf("%s: %d warnings, want %d", limit, got, want)
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -32,7 +34,14 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 	default:
 		return // a worker sends no others
 	}
+	r.noteEvent(host, e)
+	r.emitEvent(e)
+}
+
+// noteEvent keeps what the recap counts, and what a status compares between hosts.
+func (r *run) noteEvent(host string, e runner.Event) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	if e.Event == runner.EventStep {
 		r.countStep(host, e)
 	}
@@ -42,8 +51,9 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 		}
 		r.versions[host][e.Role] = e.Why
 	}
-	r.mu.Unlock()
-	r.emitEvent(e)
+	if ip, _ := record.Parse[observed.VirtualIP](e); ip.Held && !slices.Contains(r.ipHolders, host) {
+		r.ipHolders = append(r.ipHolders, host)
+	}
 }
 
 // figureName matches valid names in Event.Figures.

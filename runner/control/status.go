@@ -3,6 +3,8 @@ package control
 import (
 	"context"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/record"
@@ -31,6 +33,7 @@ func (r *run) collectStatus(ctx context.Context) {
 		_, _ = r.dispatch(ctx, l, r.plan.Plays[0].Play, request) // the error is already reported
 	})
 	r.compareVersions()
+	r.compareIPHolders()
 }
 
 // reportLayouts reports what the inventory promises for each cluster, whichever of its hosts the run includes.
@@ -78,5 +81,28 @@ func (r *run) compareVersions() {
 	r.mu.Unlock()
 	for _, fault := range faults {
 		r.emitEvent(fault)
+	}
+}
+
+// compareIPHolders reports a virtual IP that several balancers have. Each of them sees nothing wrong.
+func (r *run) compareIPHolders() {
+	r.mu.Lock()
+	byCluster := r.byCluster(slices.Sorted(slices.Values(r.ipHolders)))
+	r.ipHolders = nil
+	r.mu.Unlock()
+	for _, holders := range byCluster {
+		if len(holders) < 2 {
+			continue
+		}
+		f := runner.Finding{
+			Layer: runner.LayerClients, Kind: runner.FaultCause, Hosts: holders, Hinders: runner.Writes | runner.Reads,
+			Settles: 15 * time.Second, // the hosts do not look at the same moment
+		}
+		f = f.Advise(strings.Join(holders, " and ")+" each have the virtual IP, so connections may break",
+			"open the firewalls between them for VRRP (IP protocol 112) or Corosync; or, if keepalived hangs on one of "+
+				"them, restart it there")
+		r.emitEvent(runner.Event{
+			Event: runner.EventStatus, Host: holders[0], State: runner.Failed, Why: f.Text, Cause: true, Finding: f,
+		})
 	}
 }

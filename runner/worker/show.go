@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"
 	"github.com/pgrun/pgrun/runner/wire"
@@ -20,7 +22,8 @@ func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Fail
 		return slices.Contains(r.Inspect.LeftOut, p.Name)
 	})
 	fresh.engine.Send = func(e runner.Event) {
-		if e.State == runner.Failed || e.Step == runner.FactVersion { // the controller compares the versions
+		_, isVirtualIP := record.Parse[observed.VirtualIP](e)
+		if e.State == runner.Failed || e.Step == runner.FactVersion || isVirtualIP { // the controller compares these two
 			s.engine.Tell(e)
 		}
 	}
