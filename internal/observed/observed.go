@@ -37,7 +37,10 @@ type Member struct {
 }
 
 // Etcd is the state of the reporting host's etcd member.
-type Etcd struct{ InQuorum bool }
+type Etcd struct {
+	InQuorum bool
+	IsFull   bool // the alarm NOSPACE, with which all members reject writes
+}
 
 // Balancer lists the servers to which the reporting host's HAProxy sends clients.
 type Balancer struct {

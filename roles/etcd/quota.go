@@ -18,11 +18,20 @@ func (m *member) quotaBytes() int64 { return int64(m.QuotaMB) << 20 }
 // hasRoom reports whether a database is well below a quota.
 func hasRoom(size, quota int64) bool { return size <= quota/5*4 }
 
+// suggestQuotaMB doubles the quota until there is room. So members whose sizes differ a little give the same advice.
+func (m *member) suggestQuotaMB(size int64) int64 {
+	quota := 2 * max(int64(m.QuotaMB), 1)
+	for size>>20 > quota/5*4 {
+		quota *= 2
+	}
+	return quota
+}
+
 // quotaFindings reports a database that has reached its quota or is close to it.
 func (m *member) quotaFindings(s api.Status) []runner.Finding {
 	advice := fmt.Sprintf("raise etcd.quota_mb to %d, then run site.yml; or delete the keys that fill it, compact and "+
 		"defragment etcd, and do the same with the present quota; see `sudo %s get --prefix --keys-only /` there",
-		2*max(int64(m.QuotaMB), s.Size>>20), api.Ctl(m.me.Client))
+		m.suggestQuotaMB(s.Size), api.Ctl(m.me.Client))
 	const text = "etcd is full (alarm NOSPACE) and rejects writes, so no replica could take over: "
 	full := runner.Finding{Layer: runner.LayerEtcd, Kind: runner.FaultCause, Broken: true}
 	switch room := hasRoom(s.Size, m.quotaBytes()); {

@@ -27,7 +27,7 @@ func (r *Role) observeQuorum(ctx context.Context, o *runner.Observer) (status ru
 	etcd := newMember(r, o.View).localClient(o.Get)
 	etcd.Deadline = api.ShortDeadline
 	s, _ := etcd.Status(ctx) // a member that does not respond has no leader
-	record.Add(&status, observed.Etcd{InQuorum: s.Leader != 0})
+	record.Add(&status, observed.Etcd{InQuorum: s.Leader != 0, IsFull: s.IsFull()})
 	return status
 }
 

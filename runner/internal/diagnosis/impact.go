@@ -177,6 +177,8 @@ func (v views) assessFailover() runner.Verdict {
 		return no("Patroni cannot read etcd")
 	case view.Paused:
 		return no("Patroni is paused")
+	case slices.ContainsFunc(v.layout.Etcd, func(host string) bool { return v.etcd[host].IsFull }):
+		return no("etcd is full, and rejects writes")
 	}
 	candidates, refusal := v.listCandidates(view, leader.Name)
 	if len(candidates) == 0 {
