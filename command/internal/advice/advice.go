@@ -23,7 +23,7 @@ type Completer struct {
 }
 
 var (
-	command      = regexp.MustCompile("`pgrun (status|[a-z-]+\\.yml)[^`]*`")
+	command      = regexp.MustCompile("`pgrun (status|logs|history|[a-z-]+\\.yml)[^`]*`")
 	barePlaybook = regexp.MustCompile(`\b([Rr]un) ([a-z-]+\.yml(?: -e \w+=[\w.-]*\w)*)($|[,;:.]| to )`)
 	plainWord    = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 )

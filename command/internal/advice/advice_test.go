@@ -22,6 +22,7 @@ func TestAdviceCanBePasted(t *testing.T) {
 		"run major-upgrade.yml.":                "run `pgrun major-upgrade.yml -e consent=orders -i 'my hosts' -l db1,db2`.",
 		"`pgrun destroy.yml -e consent=orders`": "`pgrun destroy.yml -e consent=orders -i 'my hosts' -l db1,db2`",
 		"`pgrun restore.yml --check`":           "`pgrun restore.yml --check -i 'my hosts' -l db1,db2`",
+		"`pgrun logs -l db1` shows more":        "`pgrun logs -l db1 -i 'my hosts'` shows more",
 		"run site.yml without --tags":           "run site.yml without --tags",
 		"see `pgrun role etcd`":                 "see `pgrun role etcd`",
 	} {
