@@ -39,11 +39,7 @@ func (s Stanza) ReadPeriods(ctx context.Context, r modules.Reader, c Client, num
 	if err := a.listNewestPath(ctx, number, backups[len(backups)-1]); err != nil {
 		return nil, err
 	}
-	arrived, err := a.listArrivals(ctx, number)
-	if err != nil {
-		return nil, err
-	}
-	return a.findPeriods(backups, arrived, began), nil
+	return a.listPeriods(ctx, number, backups, began)
 }
 
 // keepPresent drops the backups that the repository lists although somebody has deleted their files.

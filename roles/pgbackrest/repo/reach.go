@@ -61,16 +61,27 @@ func (s Stanza) readLastPeriods(ctx context.Context, r modules.Reader, c Client,
 	a.names = slices.DeleteFunc(a.names, func(name string) bool {
 		return !segmentDir.MatchString(name) || name[:8] < last.Archive.Start[:8] || name[8:] < last.Archive.Start[8:16]
 	})
+	return a.listPeriods(ctx, number, []Backup{last}, began)
+}
+
+// listPeriods lists the WAL, and returns the periods once it is known whether a hole after the newest backup stays.
+func (a *archive) listPeriods(ctx context.Context, number int, backups []Backup, now int64) ([]Period, error) {
 	arrived, err := a.listArrivals(ctx, number)
 	if err != nil {
 		return nil, err
 	}
-	hole, _ := arrived.findHole(a.segmentNumber(last.Archive.Start))
+	hole, _ := arrived.findHole(a.segmentNumber(backups[len(backups)-1].Archive.Start))
 	isLost, err := a.awaitSegment(ctx, number, hole, arrived)
-	if isLost {
-		began = math.MaxInt64 // nothing is in flight any more
+	if !isLost {
+		return a.findPeriods(backups, arrived, now), err
 	}
-	return a.findPeriods([]Backup{last}, arrived, began), err
+	periods := a.findPeriods(backups, arrived, math.MaxInt64) // nothing is in flight any more
+	for i, p := range periods {
+		if p.Until == math.MaxInt64 {
+			periods[i].Until = max(p.From, now)
+		}
+	}
+	return periods, nil
 }
 
 // awaitSegment reports whether a segment is lost although later ones have arrived. If they have only just arrived, the
