@@ -154,8 +154,9 @@ func TestPage(t *testing.T) {
 	}
 
 	harness.Must(t, c.Start(t.Context(), dead))
+	c.AwaitMembers(t, 3*time.Minute)
+	run(t, c, "backup.yml").Want(t, 0) // the gap is a fault until then
 	awaitHealthy(t, c)
-	run(t, c, "backup.yml").Want(t, 0)
 	checkPage(t, "mended", writePage(t, c, "status", 0), expectation{headings: []string{"is healthy"}, gaps: 1})
 	harness.Exec(t, c.Host("backup1"), "sh", "-ec", "rm -r /var/lib/pgbackrest/backup/*/*F")
 	if strings.Contains(writePage(t, c, "status", harness.ExitRefused), "Restorable: ") {
