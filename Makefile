@@ -62,7 +62,7 @@ demo: docker
 picture: bin/pgrun
 	@test -e .lab/inventory.yml || $(MAKE) --no-print-directory demo
 	bin/pgrun status -i .lab/inventory.yml --output html > .lab/cluster.html
-	$(GO) run ./integration/cmd/screenshot -width 1000 -height 700 < .lab/cluster.html > .lab/status.png
+	$(GO) run ./integration/cmd/screenshot -width 1000 -height 850 < .lab/cluster.html > .lab/status.png
 	mv .lab/status.png docs/status.png
 
 demo-down: demo-aws-down

@@ -74,7 +74,7 @@ func (v views) explainNoLeader() runner.Verdict {
 	case view.Paused:
 		return no("the leader %s is lost, and Patroni is paused", view.Leader)
 	case view.LockLeft <= 0:
-		return no("the leader %s is lost, and still has the lock", view.Leader)
+		return no("the leader %s is lost; a failover follows when its lock expires", view.Leader)
 	}
 	seconds := int(view.LockLeft / time.Second)
 	verdict := no("a failover is under way; the lock of %s expires in %d s", view.Leader, seconds)
