@@ -74,7 +74,7 @@ func (r *run) compareVersions() {
 			faults = append(faults, runner.Event{
 				Event: runner.EventStatus, Host: members[0], State: runner.Failed,
 				Why:     "different versions of " + difference + ". They are incompatible: run rolling-upgrade.yml",
-				Finding: runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Certain: true},
+				Finding: runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Certain: true, Hosts: members},
 			})
 		}
 	}
