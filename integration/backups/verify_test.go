@@ -44,8 +44,9 @@ func verifyHostileBackup(t *testing.T, c *harness.Cluster) {
 	if after := harness.Exec(t, backup, "ls", "/var/lib/pgbackrest/backup/production"); after != before {
 		t.Errorf("the repository had\n%s\nand has\n%s", before, after)
 	}
-	harness.Exec(t, backup, "sh", "-exc", "cd /var/lib/pgbackrest; rm by-superuser; test ! -e by-owner; test -e "+
-		"archive/production/archive.info")
+	// From PostgreSQL 17 on, an inert server fires no event trigger.
+	harness.Exec(t, backup, "sh", "-exc", "cd /var/lib/pgbackrest; test ! -e by-superuser; test ! -e by-owner; "+
+		"test -e archive/production/archive.info")
 
 	harness.SQL(t, leader, "ALTER DATABASE app RESET transaction_timeout")
 	// every login gets a warning about the unknown text search configuration
