@@ -21,7 +21,7 @@ func (l delayedListener) forwardTo(address string) {
 		return
 	}
 	defer client.Close()
-	time.Sleep(l.delay)
+	time.Sleep(l.delay) // the slowness under test
 	host, err := net.Dial("tcp", address)
 	if err != nil {
 		return

@@ -61,7 +61,7 @@ func (s *scene) keepClientWaiting() {
 	s.sessions.waiting.Go(func() {
 		for ctx.Err() == nil {
 			_, _ = s.endpoint.Bool(ctx, "SELECT true") // its errors are the fault itself
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)         // paces a client that is rejected at once
 		}
 	})
 	s.awaitShell(s.balancer, poolerConsole+`'SHOW POOLS' --expanded | grep -E '^maxwait +\| [0-9]{2}'`)
