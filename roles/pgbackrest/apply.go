@@ -68,6 +68,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 // applyConfig writes pgBackRest's files and makes the service load them.
 func (r *Role) applyConfig(ctx context.Context, t *runner.Target) error {
 	s, l := r.serviceSpec(t.View), layoutOf(t.View)
+	warnOfFormerHosts(ctx, t)
 	queue, err := r.queueLimitMB(ctx, t.Observer)
 	if err != nil {
 		return err

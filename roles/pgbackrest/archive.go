@@ -37,14 +37,20 @@ func (r *Role) ensureArchive(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
+	var tested string // the digest of the configuration, if this run has tested it
 	if gone := t.Unreached(t.Group("postgres")); len(gone) > 0 && !created {
 		t.Skip(ctx, archiveCheckName, "pgBackRest would query all members, and "+strings.Join(gone, ", ")+
 			" cannot be reached")
-	} else if err := t.Ensure(ctx, archiveCheckStep(t, created)); err != nil {
+	} else if err := t.Ensure(ctx, archiveCheckStep(t, created, &tested)); err != nil {
 		return err
 	}
 	if err := r.takeUrgentBackups(ctx, t); err != nil {
 		return err
+	}
+	if tested != "" {
+		if err := r.ensureRestorable(ctx, t, tested); err != nil {
+			return err
+		}
 	}
 	return t.Ensure(ctx, backupMetricsStep(t.View))
 }
@@ -230,8 +236,9 @@ const (
 )
 
 // archiveCheckStep makes the leader switch WAL segments and waits until all repositories have the completed segment.
-// Once the check has passed, it is repeated only for a new repository or a changed configuration.
-func archiveCheckStep(t *runner.Target, created bool) modules.Module {
+// It is due for a new repository, and for a configuration that ensureRestorable has not recorded. It then sets tested
+// to that configuration's digest.
+func archiveCheckStep(t *runner.Target, created bool, tested *string) modules.Module {
 	digestPath := layoutOf(t.View).checkedDigestPath()
 	return modules.Func{Name: archiveCheckName, Find: func(ctx context.Context, r modules.Reader) (*modules.Change,
 		error) {
@@ -243,12 +250,13 @@ func archiveCheckStep(t *runner.Target, created bool) modules.Module {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) || !created && string(tried) == now {
 			return nil, err
 		}
+		*tested = now
 		apply := func(ctx context.Context, h modules.Host) error {
 			if err := checkArchive(ctx, h, t, created); err != nil {
 				return modules.Hint(err, "`pgrun status` quotes the error of the leader's archive_command. "+
 					"If a lot of WAL was waiting to be archived, run this again once that backlog is cleared")
 			}
-			return h.WriteFile(ctx, modules.Content{Path: digestPath, Data: []byte(now), Attributes: modules.Root(0o600)})
+			return nil
 		}
 		return &modules.Change{Summary: "tested", Waits: true, Deadline: t.Patience + 2*pushDeadline, Apply: apply}, nil
 	}}

@@ -81,7 +81,8 @@ func (r *Role) takesBackups(v *runner.View) bool {
 
 // helperRepo converts p to the type used by the helper commands that archive WAL.
 func (r *Role) helperRepo(p repository) archive.Repository {
-	at := archive.Repository{Number: p.number, Name: p.stableName(), Hosted: p.host.Name != ""}
+	at := archive.Repository{Number: p.number, Name: p.stableName(), Hosted: p.host.Name != "",
+		Guest: p.host.Guest()}
 	if at.Hosted {
 		at.Host, at.Port = fmt.Sprint(p.host.Address), fmt.Sprint(hostInfoOf(p.host).Answers)
 	} else if p.s3 {

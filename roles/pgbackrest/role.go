@@ -26,6 +26,8 @@ const Name = "pgbackrest"
 // group is the inventory group of the hosts that have a repository.
 const group = runner.Backups
 
+const defaultPort = 8432
+
 // Role is the pgbackrest section of the inventory.
 type Role struct {
 	// The password that encrypts all repositories (AES-256). Backups cannot be read without it, so keep a copy outside the
@@ -75,7 +77,7 @@ type Schedule struct {
 // New returns the pgbackrest role with its default settings.
 func New() runner.Role {
 	return &Role{
-		Encrypt: true, KeepDays: 14, Folder: "/var/lib/pgbackrest", Port: 8432,
+		Encrypt: true, KeepDays: 14, Folder: "/var/lib/pgbackrest", Port: defaultPort,
 		Schedule: Schedule{Full: "Sun 01:00", Diff: "Mon..Sat 01:00", Trial: "Sun 06:00"},
 	}
 }

@@ -48,6 +48,7 @@ type Repository struct {
 	Host   string `json:"host,omitempty"` // "" for a directory
 	Port   string `json:"port,omitempty"`
 	Hosted bool   `json:"hosted,omitempty"` // on a backup host
+	Guest  bool   `json:"guest,omitempty"`  // that host uses the machine of another cluster's
 }
 
 // Config returns the path of pgBackRest's configuration for archiving to this repository only.

@@ -1,0 +1,132 @@
+package pgbackrest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// ensureRestorable takes a backup if a restore from one of this host's repositories would not reach the present. A
+// repository that was copied from another host lacks the WAL since. That gap shows only after the archive check has
+// added a later segment. The digest is recorded last, so that the run after an interrupted one repeats both.
+func (r *Role) ensureRestorable(ctx context.Context, t *runner.Target, digest string) error {
+	var has repo.Stanza
+	known, err := t.Known(ctx, "the backups", func(ctx context.Context) (err error) {
+		has, err = repo.Read(ctx, t, repo.Of(t.View))
+		return err
+	})
+	if err != nil || !known || has.Status.Lock.Backup.Held { // the next run looks at the backup that is running
+		return err
+	}
+	kind, why, err := r.findNeededBackup(ctx, t.Observer, has)
+	if err != nil {
+		return err
+	}
+	if kind != "" {
+		t.Warn("%s", why)
+		if err := r.takeBackup(ctx, t, kind, true); err != nil {
+			return err
+		}
+	}
+	record := func(ctx context.Context, h modules.Host) error {
+		if kind != "" {
+			if err := r.verifyRestorable(ctx, t.Observer); err != nil {
+				return err
+			}
+		}
+		return h.WriteFile(ctx, modules.Content{
+			Path: layoutOf(t.View).checkedDigestPath(), Data: []byte(digest), Attributes: modules.Root(0o600),
+		})
+	}
+	return t.Ensure(ctx, modules.Always("a restore reaches the present",
+		modules.Change{Summary: "tested", Waits: true, Apply: record}))
+}
+
+func (r *Role) verifyRestorable(ctx context.Context, o *runner.Observer) error {
+	has, err := repo.Read(ctx, o, repo.Of(o.View))
+	if err != nil {
+		return err
+	}
+	kind, why, err := r.findNeededBackup(ctx, o, has)
+	if kind == "" {
+		return err
+	}
+	return modules.Hint(fmt.Errorf("even after a new backup, %s", why), "run `pgrun backup.yml -e type=full`")
+}
+
+// findNeededBackup returns the type of the backup after which all of this host's repositories can be restored to the
+// present, and why it is needed. The type is "" if they can already.
+func (r *Role) findNeededBackup(ctx context.Context, o *runner.Observer, has repo.Stanza) (kind, why string, _ error) {
+	for _, p := range r.backupTargets(o.View) {
+		if !has.BackedUp(p.number) { // check mode has not taken the first backup
+			continue
+		}
+		last, _ := has.Last(p.number)
+		removed, err := repo.Removed(ctx, o, repo.Of(o.View), last)
+		if err != nil {
+			return "", "", err
+		}
+		if removed != "" {
+			return "full", fmt.Sprintf("%s lacks the files of the backup %s", p, removed), nil
+		}
+		reach, err := has.ReadReach(ctx, o, repo.Of(o.View), p.number)
+		switch {
+		case runner.IsRefused(err):
+			kind, why = "incr", fmt.Sprintf("%s lacks the history of a timeline that began after its newest backup", p)
+		case err != nil:
+			return "", "", fmt.Errorf("the WAL in %s cannot be listed: %w", p, err)
+		case reach.Until.IsZero():
+			return "full", fmt.Sprintf("no backup in %s leads to the present data", p), nil
+		case reach.Missing != "":
+			kind, why = "incr", fmt.Sprintf("%s lacks the WAL segment %s, so no moment between %s and the next backup can "+
+				"be restored from it", p, reach.Missing, reach.Until.UTC().Format(time.RFC3339))
+		}
+	}
+	return kind, why, nil
+}
+
+// warnOfFormerHosts names the backup hosts that this database host has archived to until now, and that have left the
+// group. No role runs there any more, so their timers would go on.
+func warnOfFormerHosts(ctx context.Context, t *runner.Target) {
+	if !t.Host.In("postgres") {
+		return
+	}
+	var former archive.Settings
+	text, _ := t.ReadFile(ctx, settingsPath, modules.MaxFile) // a new host has none
+	if json.Unmarshal(text, &former) != nil {
+		return
+	}
+	for _, old := range former.Repositories {
+		if old.Hosted && !slices.ContainsFunc(t.Peers(), func(p runner.Peer) bool { return hasTakenOver(p, old) }) {
+			t.Warn("%s", adviseOnFormerHost(t.Cluster, old))
+		}
+	}
+}
+
+// hasTakenOver reports whether a host of the inventory now has the service of a former backup host.
+func hasTakenOver(p runner.Peer, old archive.Repository) bool {
+	if p.Address.String() != old.Host {
+		return false
+	}
+	return p.In("postgres") || p.In(group) && (p.Name == old.Name || strconv.Itoa(hostInfoOf(p).Answers) == old.Port)
+}
+
+func adviseOnFormerHost(cluster string, old archive.Repository) string {
+	var suffix, unless string
+	if old.Guest {
+		suffix = "-" + cluster
+	} else if old.Port != strconv.Itoa(defaultPort) { // 0.4.0 did not record guests
+		unless = ". If it was a guest, those are its owner's units: see \"Remove a guest\" in docs/shared-backup-host.md"
+	}
+	return fmt.Sprintf("the former backup host %s gets no more WAL, but its service and timers go on: unless it is lost, "+
+		"run `sudo systemctl disable --now pgbackrest%s $(ls /etc/systemd/system | "+
+		"grep -xE 'pgrun-(backup-[a-z]+|missing-wal)%[2]s.timer')` on %s%s", old.Name, suffix, old.Host, unless)
+}
