@@ -1,0 +1,2 @@
+// Package packages tests where packages come from, and which versions hosts get.
+package packages
