@@ -25,9 +25,9 @@ type pooledLab struct {
 	conninfo string // of port 6432 at the virtual IP
 }
 
-func startPooledLab(t *testing.T) pooledLab {
-	c := harness.StartLab(t, lab.Config{Name: "pooled", Extras: lab.Extras{Stage: "former"},
-		Hosts: []string{"db1", "db2", "db3", "lb1", "lb2", "app1"}})
+func startPooledLab(t *testing.T, config lab.Config) pooledLab {
+	config.Hosts = []string{"db1", "db2", "db3", "lb1", "lb2", "app1"}
+	c := harness.StartLab(t, config)
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.ReadExample(t, "reference")))
 	c.RewriteInventory(t, "rto: norm", "rto: fast")
 	c.Site(t).Want(t, 0)
@@ -40,7 +40,17 @@ func startPooledLab(t *testing.T) pooledLab {
 // TestPooledFailover checks that clients of a pooler on the balancers wait for a new leader, and for how long.
 func TestPooledFailover(t *testing.T) {
 	t.Parallel()
-	c := startPooledLab(t)
+	startPooledLab(t, lab.Config{Name: "pooled", Extras: lab.Extras{Stage: "former"}}).checkClientsWait(t)
+}
+
+// TestPooledFailoverOnDebian12 has the HAProxy that is nearest to Ubuntu 24.04's.
+func TestPooledFailoverOnDebian12(t *testing.T) {
+	t.Parallel()
+	config := lab.Config{Name: "pooled12", Release: "bookworm", Extras: lab.Extras{Stage: "pooler"}}
+	startPooledLab(t, config).checkClientsWait(t)
+}
+
+func (c pooledLab) checkClientsWait(t *testing.T) {
 	harness.Exec(t, c.app, "psql", c.conninfo, "-c",
 		"CREATE TABLE writes (client text, at timestamptz DEFAULT clock_timestamp())")
 	t.Run("cancel", func(t *testing.T) {
@@ -128,7 +138,11 @@ func (c pooledLab) awaitWriters(t *testing.T, count int) {
 }
 
 func (c pooledLab) checkLostLeader(t *testing.T) {
-	c.AwaitSyncReplica(t, "quorum_standby")
+	role := "quorum_standby"
+	if c.Release == "bookworm" { // Patroni 3 has no quorum commit
+		role = "sync_standby"
+	}
+	c.AwaitSyncReplica(t, role)
 	lost, budget := c.Leader(t), harness.FailoverGap
 	if c.IsEtcdLeader(t, lost) {
 		budget += 5 * time.Second

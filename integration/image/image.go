@@ -37,6 +37,9 @@ var clientStages []byte
 //go:embed fixture.Dockerfile
 var fixtureStages []byte
 
+//go:embed pooler.Dockerfile
+var poolerStages []byte
+
 //go:embed kernel.Dockerfile
 var kernelStages []byte
 
@@ -49,7 +52,7 @@ var browserStages []byte
 // dockerfileFor returns the Dockerfile that contains a stage.
 func dockerfileFor(stage string) []byte {
 	for _, more := range [][]byte{
-		awsStages, ansibleStages, clientStages, fixtureStages, kernelStages, arm64Stages, browserStages,
+		awsStages, ansibleStages, clientStages, fixtureStages, poolerStages, kernelStages, arm64Stages, browserStages,
 	} {
 		if bytes.Contains(more, []byte(" AS "+stage+"\n")) {
 			return slices.Concat(dockerfile, more)

@@ -19,7 +19,17 @@ import (
 // TestLostQuorum loses most hosts of one cluster in several ways, and follows the printed advice while a client writes.
 func TestLostQuorum(t *testing.T) {
 	t.Parallel()
-	q := &quorumLab{Cluster: harness.StartLab(t, lab.Config{Name: "quorum", Ready: true,
+	checkLostQuorum(t, "trixie")
+}
+
+// TestLostQuorumOnDebian12 has etcd 3.4, as Ubuntu 24.04 does.
+func TestLostQuorumOnDebian12(t *testing.T) {
+	t.Parallel()
+	checkLostQuorum(t, "bookworm")
+}
+
+func checkLostQuorum(t *testing.T, release string) {
+	q := &quorumLab{Cluster: harness.StartLab(t, lab.Config{Name: "quorum-" + release, Release: release, Ready: true,
 		Hosts: []string{"db1", "db2", "db3", "db4", "db5", "vote1", "vote2", "lb1"}})}
 	harness.Must(t, q.Describe(t.Context(), harness.Binary(t), quorumInventory("db1 db2 db3 vote1 vote2", "db1 db2 db3")))
 	q.Site(t).Want(t, 0)
