@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -16,13 +17,17 @@ import (
 // source is an apt source on the host.
 type source struct {
 	uris, suites []string
-	signedBy     string // the path of the signing key, or the key itself
+	options      map[string]string // by name, in lower case
 }
 
-// refuseConflict fails if another file lists the same repository with a different key: apt would then read no sources
-// at all.
+// refuseConflict fails if another file lists the same repository with a different key or other checks: apt would then
+// read no sources at all.
 func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) error {
 	files, err := sourceFiles(ctx, t)
+	if err != nil {
+		return err
+	}
+	aptVersion, err := apt.InstalledVersion(ctx, t, "apt")
 	if err != nil {
 		return err
 	}
@@ -35,9 +40,10 @@ func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) 
 			return err
 		}
 		for _, s := range parseSources(file, string(text)) {
-			if uri, suite := s.findOverlap(ours); uri != "" && s.signedBy != "" && s.signedBy != ownKey {
-				return runner.Refusing("apt_repo: %s on %s already lists the repository %s %s, "+
-					"with a different signing key", file, t.Host.Name, uri, suite).
+			uri, suite := s.findOverlap(ours)
+			if conflict := s.findConflict(file, aptVersion); uri != "" && conflict != "" {
+				return runner.Refusing("apt_repo: %s on %s already lists the repository %s %s, %s",
+					file, t.Host.Name, uri, suite, conflict).
 					Because("with such a conflict, apt reads no source at all").
 					Next("remove the entry from that file, since pgrun adds the repository itself").
 					Next("or keep the entry, and tell pgrun to add no repository (apt_repo: {source: distribution})")
@@ -62,16 +68,54 @@ func sourceFiles(ctx context.Context, r modules.Reader) ([]string, error) {
 	return files, nil
 }
 
-// findOverlap returns the URI and suite that the source shares with a repository, or "" if there are none.
+// findConflict describes how a source of the same repository conflicts with pgrun's, or returns "". apt accepts an
+// entry without a time limit only before those that have one. Before version 3, the same holds for the key.
+func (s source) findConflict(file, aptVersion string) string {
+	isAfterOurs := path.Dir(file) == sourcesDir && path.Base(file) > ownSources
+	switch key := s.options["signed-by"]; {
+	case key == "" && isAfterOurs && apt.Older(aptVersion, "3"):
+		return "without a signing key"
+	case key != "" && key != ownKey:
+		return "with a different signing key"
+	}
+	names := []string{"trusted", "check-valid-until", "check-date"}
+	if !isAfterOurs {
+		names = append(names, "valid-until-min", "valid-until-max", "date-max-future")
+	}
+	if path.Ext(file) == ".list" { // apt ignores these in the deb822 format
+		switches := []string{"allow-insecure", "allow-weak", "allow-downgrade-to-insecure", "inrelease-path"}
+		names = append(names, slices.DeleteFunc(switches, func(name string) bool { return isOff(s.options[name]) })...)
+	}
+	for _, name := range names {
+		if s.options[name] != "" {
+			return "with the option " + name
+		}
+	}
+	return ""
+}
+
+func isOff(value string) bool {
+	return slices.Contains([]string{"no", "false", "off", "0"}, strings.ToLower(value))
+}
+
+// identifyRepository returns what apt compares of a URI: neither the scheme nor the credentials.
+func identifyRepository(uri string) string {
+	if u, err := url.Parse(uri); err == nil {
+		uri = u.Host + u.Path
+	}
+	return strings.TrimRight(uri, "/")
+}
+
+// findOverlap returns the location and suite that the source shares with a repository, or "" if there are none.
 func (s source) findOverlap(ours apt.Repository) (uri, suite string) {
 	for _, uri := range s.uris {
-		same := func(other string) bool { return strings.TrimRight(other, "/") == strings.TrimRight(uri, "/") }
+		same := func(other string) bool { return identifyRepository(other) == identifyRepository(uri) }
 		if !slices.ContainsFunc(ours.URIs, same) {
 			continue
 		}
 		for _, suite := range s.suites {
 			if slices.Contains(ours.Suites, suite) {
-				return uri, suite
+				return identifyRepository(uri), suite
 			}
 		}
 	}
@@ -94,13 +138,12 @@ func parseLines(text string) []source {
 		if kind != "deb" && kind != "deb-src" {
 			continue
 		}
-		var s source
+		s := source{options: map[string]string{}}
 		if options, after, ok := strings.Cut(rest, "]"); ok {
 			rest = after
 			for option := range strings.FieldsSeq(strings.TrimLeft(options, " [")) {
-				if value, ok := strings.CutPrefix(strings.ToLower(option), "signed-by="); ok {
-					s.signedBy = option[len(option)-len(value):]
-				}
+				name, value, _ := strings.Cut(option, "=")
+				s.options[strings.ToLower(name)] = value
 			}
 		}
 		if words := strings.Fields(rest); len(words) > 1 {
@@ -118,8 +161,8 @@ func parseStanzas(text string) []source {
 	for line := range strings.Lines(text + "\n\n") {
 		switch {
 		case strings.TrimSpace(line) == "":
-			if off := []string{"no", "false", "off", "0"}; len(fields) > 0 && !slices.Contains(off, strings.ToLower(fields["enabled"])) {
-				list = append(list, source{strings.Fields(fields["uris"]), strings.Fields(fields["suites"]), fields["signed-by"]})
+			if len(fields) > 0 && !isOff(fields["enabled"]) {
+				list = append(list, source{strings.Fields(fields["uris"]), strings.Fields(fields["suites"]), fields})
 			}
 			fields, field = map[string]string{}, ""
 		case line[0] == '#':

@@ -23,7 +23,7 @@ func TestAnotherSourceOfTheSameSuiteIsRefused(t *testing.T) {
 		"with tabs":           {list, "deb\t[signed-by=" + key + "]\thttps://apt.postgresql.org/pub/repos/apt\ttrixie-pgdg main\n", true},
 		"its sources":         {list, "deb-src [signed-by=" + key + "] https://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", true},
 		"another suite":       {list, "deb [signed-by=" + key + "] https://apt.postgresql.org/pub/repos/apt bookworm-pgdg main\n", false},
-		"another protocol":    {list, "deb [signed-by=" + key + "] http://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", false},
+		"another protocol":    {list, "deb [signed-by=" + key + "] http://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", true},
 		"without a key":       {list, "deb https://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", false},
 		"commented out":       {list, "# deb [signed-by=" + key + "] https://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", false},
 		"the same key":        {list, "deb [signed-by=/etc/apt/keyrings/pgrun.asc] https://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", false},
@@ -44,6 +44,52 @@ func TestAnotherSourceOfTheSameSuiteIsRefused(t *testing.T) {
 				t.Errorf("it does not help: %v", err)
 			}
 		})
+	}
+}
+
+// The expected results are those of apt-cache policy, 2.6. Only the first differs in 3.0.
+func TestConflictsDependOnTheOrderOfFiles(t *testing.T) {
+	const entry, key = "://apt.postgresql.org/pub/repos/apt trixie-pgdg main", "signed-by=" + ownKey
+	const stanza = "Types: deb\nURIs: http://apt.postgresql.org/pub/repos/apt\nSuites: trixie-pgdg\nSigned-By: " + ownKey
+	for _, c := range []struct {
+		text          string
+		before, after bool // whether it is refused in a file that apt reads before, or after, pgrun's
+	}{
+		{"deb http" + entry, false, true},
+		{"deb [" + key + " arch=amd64] http" + entry, false, false},
+		{"deb [signed-by=/k] https://me:secret@apt.postgresql.org/pub/repos/apt/ trixie-pgdg main", true, true},
+		{"deb [signed-by=/k] https://apt.postgresql.org:443/pub/repos/apt trixie-pgdg main", false, false},
+		{"deb [trusted=yes] https" + entry, true, true},
+		{"deb [" + key + " trusted=no] https" + entry, true, true},
+		{"deb [" + key + " check-valid-until=no] https" + entry, true, true},
+		{"deb [" + key + " valid-until-max=5] https" + entry, true, false},
+		{"deb [" + key + " allow-insecure=yes] https" + entry, true, true},
+		{"deb [" + key + " allow-insecure=no] https" + entry, false, false},
+		{stanza + "\nTrusted: yes", true, true},
+		{stanza + "\nAllow-Insecure: yes", false, false},
+	} {
+		ending := ".list"
+		if strings.HasPrefix(c.text, "Types") {
+			ending = ".sources"
+		}
+		for name, want := range map[string]bool{"pgdg": c.before, "postgresql": c.after} {
+			h := fake.New()
+			h.Install(fake.Package{Name: "apt", Version: "2.6.1"})
+			h.Put(sourcesDir+"/"+name+ending, c.text+"\n")
+			_, err := newInventory("").Apply(t, "db1", Name, h, true)
+			if runner.IsRefused(err) != want || err != nil && (!want || strings.Contains(err.Error(), "secret")) {
+				t.Errorf("%s in %s: the error is %v", c.text, name, err)
+			}
+		}
+	}
+}
+
+func TestApt3AcceptsAnEntryWithoutAKey(t *testing.T) {
+	h := fake.New()
+	h.Install(fake.Package{Name: "apt", Version: "3.0.3"})
+	h.Put(sourcesDir+"/postgresql.list", "deb http://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n")
+	if _, err := newInventory("").Apply(t, "db1", Name, h, true); err != nil {
+		t.Error(err)
 	}
 }
 
