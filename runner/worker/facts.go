@@ -3,12 +3,15 @@ package worker
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"runtime"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -22,12 +25,23 @@ func findFacts() runner.Facts {
 	release := keyValues(readFileOrEmpty("/etc/os-release"), "=")
 	facts.OS, facts.Version, facts.Codename = release["ID"], release["VERSION_ID"], release["VERSION_CODENAME"]
 	facts.Hostname, _ = os.Hostname()
-	facts.Container = len(readFileOrEmpty("/run/systemd/container")) > 0
+	facts.Container = isContainer("/run/systemd/container")
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {
 		facts.Kernel = unix.ByteSliceToString(name.Release[:])
 	}
 	return facts
+}
+
+// isContainer reports whether this host shares another one's kernel. systemd writes the marker only if the container's
+// runtime has set a variable, but systemd-detect-virt knows further signs.
+func isContainer(marker string) bool {
+	if len(readFileOrEmpty(marker)) > 0 {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	return exec.CommandContext(ctx, "systemd-detect-virt", "--container", "--quiet").Run() == nil
 }
 
 // totalMemory returns the memory of the machine, or the limit of the container if
