@@ -60,6 +60,9 @@ func newestVersions(t *testing.T, c *harness.Cluster) {
 			t.Errorf("%s is %s, want %s or later", name, version, minVersion)
 		}
 	}
+	if jit := harness.SQL(t, c.Host("db1"), "SELECT pg_catalog.pg_jit_available()"); jit != "t" {
+		t.Errorf("pg_jit_available() returns %q", jit)
+	}
 	unit := harness.Exec(t, c.Host("db1"), "systemctl", "show", "--property=Type,TimeoutStartUSec", "patroni")
 	if !strings.Contains(unit, "Type=notify") || !strings.Contains(unit, "TimeoutStartUSec=infinity") {
 		t.Errorf("Patroni's unit should wait for a quorum without a limit:\n%s", unit)

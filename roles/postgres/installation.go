@@ -171,11 +171,20 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 func (r *Role) Install(version int) apt.Packages {
 	return apt.Packages{
 		Names:    r.PackageNames(version),
-		Optional: []string{timezones.Package},
+		Optional: append(jitPackages(version), timezones.Package),
 		Hold:     true,
 		Services: []string{"postgresql"},
 		Preseed:  map[string]string{"/etc/postgresql-common/createcluster.d/pgrun.conf": "create_main_cluster = off\n"},
 	}
+}
+
+// jitPackages returns the package with the JIT compiler, which the server's package only recommends since 18. It
+// depends on the server's exact version, so apt upgrades it with the server and at no other time.
+func jitPackages(version int) []string {
+	if version < 18 {
+		return nil
+	}
+	return []string{"postgresql-" + strconv.Itoa(version) + "-jit"}
 }
 
 // PackageNames returns the packages that are upgraded together on a database host.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
@@ -127,7 +128,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		Logs:     r.tuningParameters().Logs(),
 		LogGroup: "postgres",
 		Units:    []string{"postgresql"},
-		Packages: append(wanted.Packages, "postgresql-common"),
+		Packages: slices.Concat(wanted.Packages, jitPackages(wanted.Major), []string{"postgresql-common"}),
 		Doors:    []runner.Door{{Purpose: runner.DoorServer, Address: v.Host.Address, Port: r.Port}},
 	}
 }
