@@ -3,7 +3,10 @@ package os
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -15,6 +18,7 @@ import (
 const (
 	chrony         = "chrony.service"
 	chronySources  = "/etc/chrony/sources.d/pgrun.sources"
+	chronyConfig   = "/etc/chrony/conf.d/pgrun.conf"
 	timesyncd      = "systemd-timesyncd.service"
 	timesyncdFile  = "/etc/systemd/timesyncd.conf.d/pgrun.conf"
 	writtenByPgrun = "# Written by pgrun.\n"
@@ -57,28 +61,32 @@ func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if unit.LoadState != "not-found" { // timesyncd and chrony conflict with each other
-		return t.Ensure(ctx, daemonSteps(timesyncd, timesyncdFile, "[Time]\nNTP="+strings.Join(r.TimeServers, " ")+"\n")...)
+		text := "[Time]\nNTP=" + strings.Join(r.TimeServers, " ") + "\n"
+		return t.Ensure(ctx, daemonSteps(timesyncd, map[string]string{timesyncdFile: text})...)
 	}
 	var sources strings.Builder
 	for _, name := range r.TimeServers {
 		fmt.Fprintf(&sources, "server %s iburst prefer\n", name)
 	}
+	// Ubuntu's own servers use NTS. By default chrony then ignores all others while none of those is reachable.
+	files := map[string]string{chronySources: sources.String(), chronyConfig: "authselectmode ignore\n"}
 	return t.Ensure(ctx, append([]modules.Module{apt.Packages{Names: []string{"chrony"}, Services: []string{"chrony"}}},
-		daemonSteps(chrony, chronySources, sources.String())...)...)
+		daemonSteps(chrony, files)...)...)
 }
 
-// daemonSteps runs a time daemon with a drop-in file from pgrun.
-func daemonSteps(unit, file, text string) []modules.Module {
-	return []modules.Module{
-		modules.Directory{Path: file[:strings.LastIndex(file, "/")], Attributes: modules.Root(0o755)},
-		modules.File{Path: file, Content: writtenByPgrun + text, Attributes: modules.Root(0o644)},
-		modules.Service{Name: unit, Restart: []string{file}, RestartAtOnce: true},
+// daemonSteps runs a time daemon with drop-in files from pgrun, given as path and text.
+func daemonSteps(unit string, files map[string]string) (steps []modules.Module) {
+	paths := slices.Sorted(maps.Keys(files))
+	for _, file := range paths {
+		steps = append(steps, modules.Directory{Path: path.Dir(file), Attributes: modules.Root(0o755)},
+			modules.File{Path: file, Content: writtenByPgrun + files[file], Attributes: modules.Root(0o644)})
 	}
+	return append(steps, modules.Service{Name: unit, Restart: paths, RestartAtOnce: true})
 }
 
 // removeTimeServers removes the time servers that an earlier run configured.
 func removeTimeServers(ctx context.Context, t *runner.Target) error {
-	for file, name := range map[string]string{chronySources: chrony, timesyncdFile: timesyncd} {
+	for file, name := range map[string]string{chronySources: chrony, chronyConfig: chrony, timesyncdFile: timesyncd} {
 		stat, err := modules.Lookup(ctx, t, file)
 		if err != nil {
 			return err
@@ -92,7 +100,7 @@ func removeTimeServers(ctx context.Context, t *runner.Target) error {
 		}
 		var steps []modules.Module
 		if unit.Running() {
-			steps = daemonSteps(name, file, "")
+			steps = daemonSteps(name, map[string]string{file: ""})
 		}
 		// Delete the file last. After an interruption, it tells the next run that the old servers may still be in use.
 		if err := t.Ensure(ctx, append(steps, modules.File{Path: file, Absent: true})...); err != nil {

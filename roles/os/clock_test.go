@@ -28,6 +28,13 @@ func TestTimeServers(t *testing.T) {
 		if err != nil || !strings.HasSuffix(h.Content(want[0]), want[1]) {
 			t.Errorf("%q: %v\n%s", running, err, steps)
 		}
+		isChrony, changes := want[0] == chronySources, 3
+		if isChrony {
+			changes = 6
+		}
+		if strings.HasSuffix(h.Content(chronyConfig), "\nauthselectmode ignore\n") != isChrony {
+			t.Errorf("%q: unreachable NTS servers must not keep chrony from the others\n%s", running, steps)
+		}
 		if strings.Contains(h.Log(), "apt-get") != (running == "") {
 			t.Errorf("%q: packages\n%s", running, h.Log())
 		}
@@ -35,7 +42,7 @@ func TestTimeServers(t *testing.T) {
 			t.Errorf("%q, the second run: %v\n%s", running, err, steps)
 		}
 		if steps, err = newInventory("").Apply(t, "db1", Name, h, false); err != nil || h.Content(want[0]) != "" ||
-			len(steps.Changed()) != 3 {
+			h.Content(chronyConfig) != "" || len(steps.Changed()) != changes {
 			t.Errorf("%q, without servers: %v\n%s", running, err, steps)
 		}
 	}
