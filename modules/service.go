@@ -291,7 +291,7 @@ func (m Service) reportForeignDropIns(unit *Unit) {
 	for _, place := range unit.DropIns {
 		byHand := strings.HasPrefix(place, "/etc/systemd/") || strings.HasPrefix(place, "/run/systemd/")
 		// written by pgrun, but not listed in Restart because it needs no restart
-		ours := path.Base(place) == "pgrun-disks.conf"
+		ours := path.Base(place) == "pgrun-disks.conf" || path.Base(place) == "pgrun_core.conf"
 		if byHand && !ours && own(place) && !slices.Contains(m.Restart, place) {
 			m.Foreign(place)
 		}

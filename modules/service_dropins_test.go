@@ -14,7 +14,7 @@ func TestServiceReportsForeignDropIns(t *testing.T) {
 	for _, place := range []string{
 		own, "/etc/systemd/system/etcd.service.d/zz.conf", "/run/systemd/system/etcd.service.d/50-limit.conf",
 		"/usr/lib/systemd/system/etcd.service.d/debian.conf", "/run/systemd/system/service.d/zzz-lxc-service.conf",
-		"/etc/systemd/system/patroni.service.d/zz.conf",
+		"/etc/systemd/system/patroni.service.d/zz.conf", "/etc/systemd/system/etcd.service.d/pgrun_core.conf",
 	} {
 		h.Put(place, "[Service]\n")
 	}

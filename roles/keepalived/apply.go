@@ -51,6 +51,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		Home: "/nonexistent", Shell: "/usr/sbin/nologin"}); err != nil {
 		return err
 	}
+	if err := r.addressSpec(t.View).ConfigureNetworkd(ctx, t); err != nil {
+		return err
+	}
 	return r.serviceSpec(t.View).Apply(ctx, t,
 		modules.Directory{Path: "/etc/keepalived", Attributes: modules.Root(0o755)},
 		program.Install(),

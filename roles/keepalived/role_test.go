@@ -53,8 +53,9 @@ func setAddresses(h *fake.Host, addresses ...string) {
 	for _, a := range addresses {
 		list += `,{"family":"inet","local":"` + a + `","prefixlen":24}`
 	}
-	h.Say(`[{"ifname":"lo","addr_info":[{"local":"127.0.0.1","prefixlen":8}]},{"ifname":"eth0","addr_info":[`+list+`]},
-{"ifname":"eth1","addr_info":[{"local":"192.0.2.11","prefixlen":28}]}]`, "ip", "-json", "address")
+	h.Say(`[{"ifname":"lo","addr_info":[{"local":"127.0.0.1","prefixlen":8}]},
+{"ifname":"eth0","ifindex":2,"addr_info":[`+list+`]},
+{"ifname":"eth1","ifindex":3,"addr_info":[{"local":"192.0.2.11","prefixlen":28}]}]`, "ip", "-json", "address")
 }
 
 func TestApply(t *testing.T) {

@@ -23,6 +23,9 @@ func (r *Role) applyGuard(ctx context.Context, t *runner.Target) error {
 			modules.File{Path: needrestartGuard, Absent: true},
 		)
 	}
+	if hasEndpoint(t, runner.DoorWrites) { // its restart can take the addresses that clients use off the interface
+		units = append(units, "systemd-networkd")
+	}
 	return t.Ensure(ctx,
 		modules.File{Path: aptGuard, Content: renderBlacklist(packages), Attributes: modules.Root(0o644)},
 		modules.Directory{Path: "/etc/needrestart/conf.d", Attributes: modules.Root(0o755)},

@@ -47,6 +47,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, r.addressSpec(t.View).Kernel()); err != nil {
 		return err
 	}
+	if err := r.addressSpec(t.View).ConfigureNetworkd(ctx, t); err != nil {
+		return err
+	}
 	if err := s.Apply(ctx, t,
 		modules.Directory{Path: "/etc/corosync", Attributes: modules.Root(0o755)},
 		modules.File{Path: keyPath, Content: key, Attributes: modules.Root(0o400)},

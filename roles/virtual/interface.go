@@ -17,6 +17,7 @@ import (
 type Interface struct {
 	Name     string
 	Networks []netip.Prefix // the host's addresses, each with its prefix length
+	index    int
 }
 
 // Interfaces returns the host's network interfaces with their current addresses.
@@ -27,6 +28,7 @@ func Interfaces(ctx context.Context, r modules.Reader) ([]Interface, error) {
 	}
 	var list []struct {
 		Name      string `json:"ifname"`
+		Index     int    `json:"ifindex"`
 		Addresses []struct {
 			Local  netip.Addr `json:"local"`
 			Length int        `json:"prefixlen"`
@@ -37,7 +39,7 @@ func Interfaces(ctx context.Context, r modules.Reader) ([]Interface, error) {
 	}
 	interfaces := make([]Interface, len(list))
 	for i, one := range list {
-		interfaces[i].Name = one.Name
+		interfaces[i].Name, interfaces[i].index = one.Name, one.Index
 		for _, a := range one.Addresses {
 			interfaces[i].Networks = append(interfaces[i].Networks, netip.PrefixFrom(a.Local, a.Length))
 		}

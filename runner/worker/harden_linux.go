@@ -13,7 +13,7 @@ func hardenProcess() error {
 	if err := unix.Getrlimit(unix.RLIMIT_CORE, &limit); err != nil {
 		return fmt.Errorf("cannot disable core dumps: %w", err)
 	}
-	limit.Cur = 0
+	limit.Cur = min(1, limit.Max) // at 0, the kernel still pipes a dump to a program such as apport
 	if err := unix.Setrlimit(unix.RLIMIT_CORE, &limit); err != nil {
 		return fmt.Errorf("cannot disable core dumps: %w", err)
 	}
