@@ -28,6 +28,7 @@ import (
 // PostgreSQL's units. Struct tags normalize string fields: config:"onoff" turns any boolean word into "on" or "off",
 // config:"folder" strips trailing slashes, and config:"lower" converts to lower case. The tag elsewhere:"a b" lists the
 // names that other tools use for the key. Decode rejects those names, and its message suggests pgrun's name.
+// The tag excludes:"a" names a key that must not be set together with this one.
 func Decode(f *Files, n *yaml.Node, into any, path string, p *Problems) {
 	out := reflect.ValueOf(into)
 	if out.Kind() != reflect.Pointer || out.IsNil() {

@@ -32,6 +32,7 @@ func (d *decoder) decodeStruct(n *yaml.Node, out reflect.Value, path string) {
 		name, value := n.Content[i], n.Content[i+1]
 		if index, ok := known.index[name.Value]; ok {
 			d.warnColonless(name, path)
+			d.reportExcluded(n, i, known.rivals[name.Value], path)
 			if field := out.FieldByIndex(index); !decodeNormalized(known.kinds[name.Value], value, field) {
 				d.decodeValue(value, field, JoinPath(path, name.Value))
 			}
@@ -42,6 +43,18 @@ func (d *decoder) decodeStruct(n *yaml.Node, out reflect.Value, path string) {
 			continue
 		}
 		d.reportUnknownKey(n, i, out, path)
+	}
+}
+
+// reportExcluded reports a key that is set together with its rival. The struct cannot show that if the rival has a
+// default.
+func (d *decoder) reportExcluded(n *yaml.Node, at int, rival, path string) {
+	if rival == "" || IsNull(n.Content[at+1]) {
+		return
+	}
+	if key, value := Get(n, rival); key != nil && !IsNull(value) {
+		d.addProblem(n.Content[at], JoinPath(path, n.Content[at].Value),
+			"cannot be combined with %s (%s): remove one of them, or set it to null here", rival, d.files.Pos(key))
 	}
 }
 
@@ -103,14 +116,18 @@ type fields struct {
 	names []string
 	kinds map[string]string // config tag of each string field
 	other map[string]string // maps each name in an elsewhere tag to the field's real key
-	rest  []int             // the inline map, which takes all other keys
+	// rivals maps a key to the one in its excludes tag.
+	rivals map[string]string
+	rest   []int // the inline map, which takes all other keys
 }
 
 func (d *decoder) fieldsOf(t reflect.Type) *fields {
 	if known, ok := d.fields[t]; ok {
 		return known
 	}
-	known := &fields{index: map[string][]int{}, kinds: map[string]string{}, other: map[string]string{}}
+	known := &fields{
+		index: map[string][]int{}, kinds: map[string]string{}, other: map[string]string{}, rivals: map[string]string{},
+	}
 	known.collectFields(t, nil)
 	d.fields[t] = known
 	return known
@@ -146,6 +163,7 @@ func (k *fields) noteTags(name string, field reflect.StructField) {
 	if field.Type.Kind() == reflect.String {
 		k.kinds[name] = field.Tag.Get("config")
 	}
+	k.rivals[name] = field.Tag.Get("excludes")
 	for other := range strings.FieldsSeq(field.Tag.Get("elsewhere")) {
 		k.other[other] = name
 	}

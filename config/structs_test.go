@@ -13,6 +13,7 @@ type spelled struct {
 	Folder   string        `yaml:"folder" config:"folder"`
 	Provider string        `yaml:"provider" config:"lower"`
 	Locale   string        `yaml:"locale" elsewhere:"lc_collate lc_ctype"`
+	Count    int           `yaml:"count" excludes:"delay"`
 }
 
 func decodeSpelled(text string) (spelled, error) {
@@ -28,6 +29,7 @@ func TestValuesAsDBAsWriteThem(t *testing.T) {
 		"delay: 5min": {Delay: 5 * time.Minute}, "delay: 1 h": {Delay: time.Hour}, "delay: 1.5d": {Delay: 36 * time.Hour},
 		"delay: 1h30m": {Delay: 90 * time.Minute}, "delay: 20ms": {Delay: 20 * time.Millisecond},
 		"folder: /mnt/wal/": {Folder: "/mnt/wal"}, "folder: /": {Folder: "/"}, "provider: ICU": {Provider: "icu"},
+		"{count: 2, delay: null}": {Count: 2}, "{count: null, delay: 1h}": {Delay: time.Hour},
 	} {
 		got, err := decodeSpelled(text)
 		if err != nil {
@@ -42,6 +44,7 @@ func TestValuesAsDBAsWriteThem(t *testing.T) {
 func TestOtherSpellingsAreRefusedWithTheRightOne(t *testing.T) {
 	for text, want := range map[string]string{
 		"lc_ctype: C": `did you mean "locale"`, "delay: 1 week": "30s, 5m, 1h", "delay: 999999999d": "30s, 5m, 1h",
+		"count: 2\ndelay: 1h": "role.count: cannot be combined with delay (f.yml:2",
 	} {
 		_, err := decodeSpelled(text)
 		if err == nil {
