@@ -18,10 +18,10 @@ PLAYBOOK is a file, or a built-in playbook: site.yml brings all hosts to the
 state that the inventory describes, rolling-upgrade.yml installs newer minor
 versions one host at a time, system-upgrade.yml the updates of the system.
 The others are reboot, restart, switchover, pause, resume,
-reinit, remove-node, rotate-ca, backup, backup-verify, restore, restore-undo,
-restore-copy, major-upgrade, major-upgrade-undo, region-switchover,
-region-failover, region-rejoin, recover-quorum and drill, each with .yml.
-Flags may come before or after PLAYBOOK.
+reinit, remove-node, rotate-ca, backup, backup-verify, backup-expire, restore,
+restore-undo, restore-copy, major-upgrade, major-upgrade-undo,
+region-switchover, region-failover, region-rejoin, recover-quorum and drill,
+each with .yml. Flags may come before or after PLAYBOOK.
 
   pgrun init                                 write inventory.yml for your hosts
   pgrun site.yml -i inventory.yml --check    what would change

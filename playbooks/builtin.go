@@ -26,9 +26,10 @@ func BuiltIns() []string {
 	return names
 }
 
-// MayChangeCluster is false for the built-in playbooks that only take or read backups.
+// MayChangeCluster is false for the built-in playbooks that only take, read or delete backups.
 func (b *Playbook) MayChangeCluster() bool {
-	return !b.BuiltIn || !slices.Contains([]string{"backup.yml", "backup-verify.yml", "restore-copy.yml"}, b.Path)
+	return !b.BuiltIn ||
+		!slices.Contains([]string{"backup.yml", "backup-expire.yml", "backup-verify.yml", "restore-copy.yml"}, b.Path)
 }
 
 // BuiltIn returns the text of a built-in playbook.

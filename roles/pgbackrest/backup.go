@@ -122,7 +122,7 @@ func isBackupComplete(ctx context.Context, r modules.Reader, t *runner.Target, u
 // backupError returns the reason for a failed backup, from the unit's log in journald.
 func backupError(ctx context.Context, r modules.Reader, t *runner.Target, unit string, began time.Time) error {
 	began = began.Truncate(time.Second)
-	why := repo.Failure(strings.Join(journal.Read(ctx, r, unit, began), "\n"), t.Cluster)
+	why := repo.Failure(strings.Join(journal.Read(ctx, r, unit, began), "\n"))
 	if why == nil {
 		why = errors.New(journal.Quote(ctx, r, unit, began))
 	}

@@ -118,8 +118,12 @@ func (r *Role) writeRepo(f *configFile, v *runner.View, p repository) {
 		f.setOption(p.optionKey("cipher-pass"), r.CipherPass.Reveal())
 	}
 	f.setOption(p.optionKey("bundle"), "y") // otherwise each small file needs its own request
-	f.setOption(p.optionKey("retention-full-type"), "time")
-	f.setOption(p.optionKey("retention-full"), r.KeepDays)
+	unit, retention := "time", r.KeepDays
+	if r.KeepFull > 0 {
+		unit, retention = "count", r.KeepFull
+	}
+	f.setOption(p.optionKey("retention-full-type"), unit)
+	f.setOption(p.optionKey("retention-full"), retention)
 }
 
 // writeTLS writes the TLS options that authenticate this host to another one.

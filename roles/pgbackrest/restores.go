@@ -7,10 +7,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Procedures returns the restore, the point-in-time copy and the pgBackRest upgrade. Clusters that share a machine are
-// upgraded together, since a machine has only one pgBackRest version.
+// Procedures returns the restore, the deletion of backups, the point-in-time copy and the pgBackRest upgrade. Clusters
+// that share a machine are upgraded together, since a machine has only one pgBackRest version.
 func (*Role) Procedures() []runner.Procedure {
-	return []runner.Procedure{plans.Procedure(), cloning.Procedure(), {
+	return []runner.Procedure{plans.Procedure(), cloning.Procedure(), expireProcedure(), {
 		Name: "restore-copy", Playbook: "restore-copy.yml", Scope: runner.OneCluster | runner.AllHosts,
 		Steps: []runner.Step{{Role: Name, Action: "copy"}},
 	}, {
@@ -19,11 +19,11 @@ func (*Role) Procedures() []runner.Procedure {
 	}}
 }
 
-// restoreActions returns the actions of restore.yml in order, followed by those of restore-undo.yml and
-// restore-copy.yml.
+// restoreActions returns the actions of restore.yml in order, followed by those of restore-undo.yml,
+// restore-copy.yml and backup-expire.yml.
 func (r *Role) restoreActions() []runner.Action {
 	member := func(v *runner.View) bool { return v.Host.In("postgres") && r.Wanted(v) }
-	return []runner.Action{
+	return append([]runner.Action{
 		{Name: "archive-stopped", Wanted: member, Do: restore.ArchiveStopped},
 		{Name: "restorable", Wanted: member, Unanimous: true, Takes: restore.Variables(),
 			Do: unlessStandby(restore.Restorable)},
@@ -42,5 +42,5 @@ func (r *Role) restoreActions() []runner.Action {
 		{Name: "forget-restore", Wanted: member, Unanimous: true, Do: restore.Forget},
 		{Name: "copyable", Wanted: member, Unanimous: true, Needs: requireBackupHost, Do: restore.Copyable},
 		{Name: "copy", Wanted: isBackupHost, Takes: restore.CopyVariables(), Do: withLocales(r.runCopy)},
-	}
+	}, r.expireActions()...)
 }

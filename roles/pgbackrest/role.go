@@ -38,6 +38,10 @@ type Role struct {
 	// How many days back the cluster can be restored. An older backup is deleted once a later full backup has reached this
 	// age.
 	KeepDays int `yaml:"keep_days"`
+	// How many full backups each repository keeps, in place of keep_days. Older ones are deleted after the next backup,
+	// with those that depend on them and their WAL. One that you take by hand counts too, and the disk must hold one more
+	// while it is taken. The default, 0, keeps backups by age.
+	KeepFull int `yaml:"keep_full" excludes:"keep_days"`
 	// The directory of the repository on the hosts of the backup group. It should be on a separate disk.
 	Folder string `yaml:"folder" config:"folder"`
 	// A repository in S3-compatible storage, in addition to or instead of those on the hosts of the backup group.

@@ -106,6 +106,7 @@ func TestValidate(t *testing.T) {
 		{password, "db1", ""},
 		{"", "db1", "cipher_pass: is missing"},
 		{"encrypt: false", "db1", ""},
+		{password + "\nkeep_full: -1", "backup1", "keep_full: -1 is not a number of full backups"},
 		{password + "\nkeep_days: 0", "backup1", "keep_days: 0 would keep no backup"},
 		{password + "\nfolder: /etc/backups", "backup1", "folder: "},
 		{password + "\nqueue_max_mb: 3", "db1", "queue_max_mb: 3 is too small"},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -27,9 +28,7 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("cipher_pass", "is missing: this password encrypts the backups. Generate it with `openssl rand -base64 "+
 			"48`, keep a copy outside the cluster, and set `cipher_pass: !file secrets/cipher_pass`")
 	}
-	if r.KeepDays < 1 {
-		v.Problem("keep_days", "%d would keep no backup; use 1 or more", r.KeepDays)
-	}
+	r.validateRetention(v)
 	if r.QueueMaxMB < 0 || r.QueueMaxMB > 0 && r.QueueMaxMB < 64 {
 		v.Problem("queue_max_mb", "%d is too small for a few WAL segments; use 64 or more, or 0 for a quarter of the disk",
 			r.QueueMaxMB)
@@ -44,6 +43,15 @@ func (r *Role) Validate(v *runner.View) {
 	r.validatePlacement(v)
 	if v.Host.In("postgres") {
 		validateParameters(v)
+	}
+}
+
+func (r *Role) validateRetention(v *runner.View) {
+	if r.KeepDays < 1 {
+		v.Problem("keep_days", "%d would keep no backup; use 1 or more", r.KeepDays)
+	}
+	if r.KeepFull < 0 || r.KeepFull > expire.MaxCount {
+		v.Problem("keep_full", "%d is not a number of full backups; use 1 or more", r.KeepFull)
 	}
 }
 

@@ -233,9 +233,7 @@ func fullDiskRefusal(v *runner.View, mount, wrong string) *runner.Refusal {
 		return full.Because("when the disk of the repository is full, no WAL can be archived, "+
 			"and the disks of the database hosts fill up").
 			Next("if the backup repository fills the disk, make the disk bigger").
-			Next("or delete the oldest full backup and those that depend on it: "+
-				"`pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres "+
-				"(`pgbackrest info --stanza=%[1]s` lists them)", v.Cluster)
+			Next("or delete old backups: `pgrun backup-expire.yml --check -e keep_full=1` shows what that frees")
 	}
 	return full.Because("a full disk stops PostgreSQL and etcd").
 		Next("if WAL fills the disk, `pgrun status` names the slot or the failing archive that keeps it; remove nothing " +

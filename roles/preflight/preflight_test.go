@@ -164,7 +164,7 @@ func TestAFullBackupHost(t *testing.T) {
 	c := inventory(trixieFacts())
 	c.Hosts[0].Groups = []string{"backup", "etcd"}
 	_, err := c.Apply(t, "db1", Name, h, false)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "pgbackrest expire --stanza=main --set=") ||
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "backup-expire.yml --check") ||
 		strings.Contains(err.Error(), "names the slot") {
 		t.Errorf("%v", err)
 	}

@@ -77,7 +77,7 @@ func isForOneCluster(playbook string) bool {
 	return slices.Contains([]string{
 		"backup.yml", "pause.yml", "recover-quorum.yml", "reinit.yml", "restart.yml", "restore-copy.yml", "restore.yml",
 		"resume.yml", "switchover.yml", "clone.yml", "destroy.yml", "start.yml", "stop.yml",
-		"major-upgrade.yml", "major-upgrade-undo.yml",
+		"major-upgrade.yml", "major-upgrade-undo.yml", "backup-expire.yml",
 	}, playbook)
 }
 
@@ -88,6 +88,7 @@ func lacksConsent(words []string) bool {
 	}
 	return !slices.ContainsFunc(words, settles) && slices.Contains([]string{
 		"restore.yml", "major-upgrade.yml", "major-upgrade-undo.yml", "recover-quorum.yml", "destroy.yml", "drill.yml",
+		"backup-expire.yml",
 	}, words[1])
 }
 

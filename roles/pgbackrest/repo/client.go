@@ -196,7 +196,7 @@ var errorLine = regexp.MustCompile(`ERROR: \[(\d{1,3})\]: (.*)`)
 
 // Failure returns the last error in a backup's log, or nil if there is none. Earlier errors belong to attempts that
 // were retried.
-func Failure(log, stanza string) error {
+func Failure(log string) error {
 	all := errorLine.FindAllStringSubmatch(log, -1)
 	if all == nil {
 		return nil
@@ -208,9 +208,8 @@ func Failure(log, stanza string) error {
 	}
 	if code == codeWrite || strings.Contains(output, "No space left on device") {
 		return modules.Hint(errors.New(output), "check with `df -h` whether the disk of the repository is full. If it is, "+
-			"make it bigger. Or, if there are several full backups, delete the oldest one and the backups that depend on it: "+
-			"run `pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres (`pgbackrest info --stanza=%[1]s` lists the "+
-			"labels). A lower pgbackrest.keep_days makes backups expire earlier, starting with the next backup", stanza)
+			"make it bigger. Or delete old backups: `pgrun backup-expire.yml --check -e keep_full=1` shows what that "+
+			"frees. A lower pgbackrest.keep_days or keep_full makes backups expire earlier, starting with the next backup")
 	}
 	if known := explainCode(code, output); known != nil {
 		return known

@@ -68,13 +68,15 @@ type Backup struct {
 	Label     string                       `json:"label"`
 	Type      string                       `json:"type"`      // full, diff or incr
 	Reference []string                     `json:"reference"` // the labels of the backups that it depends on
+	Prior     string                       `json:"prior"`     // the backup that it builds on, or ""
 	Database  Place                        `json:"database"`
 	Error     bool                         `json:"error"` // pages with wrong checksums
 	Archive   struct{ Start, Stop string } `json:"archive"`
 	Info      struct {
 		Size       int64 `json:"size"` // of the database
 		Repository struct {
-			Size int64 `json:"size"` // of the backup, including those that it depends on
+			Size  int64 `json:"size"`  // of the backup, including those that it depends on
+			Delta int64 `json:"delta"` // of the backup alone
 		} `json:"repository"`
 	} `json:"info"`
 	LSN       struct{ Start, Stop string } `json:"lsn"`       // the WAL between them belongs to the backup

@@ -218,7 +218,7 @@ func (u Unit) explainFailure(ctx context.Context, o *runner.Observer, began time
 	what := fmt.Sprintf("the %s backup started at %s failed; %s", u.Kind, formatMinute(began),
 		journal.Quote(ctx, o, u.Name, began))
 	advice := "run `pgrun backup.yml` to try again; " + journal.More(o.Host.Name, u.Name)
-	cause := repo.Failure(strings.Join(journal.Read(ctx, o, u.Name, began), "\n"), o.Cluster)
+	cause := repo.Failure(strings.Join(journal.Read(ctx, o, u.Name, began), "\n"))
 	if known, ok := errors.AsType[*modules.HintError](cause); ok {
 		advice = known.Hint + ". Then " + advice
 	}
