@@ -157,9 +157,6 @@ func (m *movingLab) recoverOnNewHost(t *testing.T) {
 		harness.Must(t, m.Host(name).Kill(t.Context()))
 	}
 	m.describe(t, "db4", "backup2")
-	// By this schedule the last backup is overdue, as it is when a recovery begins a day late.
-	harness.WriteFile(t, m.Inventory(), regexp.MustCompile(`diff: "[^"]*"`).
-		ReplaceAllString(string(harness.ReadFile(t, m.Inventory())), `$0`))
 	m.followRefusal(t, "db4")
 	m.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "restore.yml -e latest=true")
 	harness.Run(t, "restore.yml", "-i", m.Inventory(), "-e", "latest=true", "-e", "consent=minimum").Want(t, 0)

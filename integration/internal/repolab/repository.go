@@ -3,8 +3,6 @@
 package repolab
 
 import (
-	"bytes"
-	"crypto"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -12,17 +10,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/crypto/openpgp"           //nolint:staticcheck // frozen, but it signs what apt verifies
-	"golang.org/x/crypto/openpgp/armor"     //nolint:staticcheck // the same
-	"golang.org/x/crypto/openpgp/clearsign" //nolint:staticcheck // the same
-	"golang.org/x/crypto/openpgp/packet"    //nolint:staticcheck // the same
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
@@ -33,19 +27,18 @@ import (
 type Repository struct {
 	URI     string
 	dir     string
-	signer  *openpgp.Entity
+	keyring string         // gpg's home directory
 	entries map[int]string // the index entries of each release
 }
 
-// Start serves an empty repository until the test ends.
+// Start serves an empty repository until the test ends. It needs gpg on this machine.
 func Start(t *testing.T, c *harness.Cluster) *Repository {
 	t.Helper()
-	signer, err := openpgp.NewEntity("lab", "", "", &packet.Config{DefaultHash: crypto.SHA256,
-		Time: func() time.Time { return time.Now().Add(-time.Hour) }})
-	harness.Must(t, err)
 	listener, err := net.Listen("tcp", net.JoinHostPort(c.Subnet.Masked().Addr().Next().String(), "0"))
 	harness.Must(t, err)
-	r := &Repository{dir: t.TempDir(), signer: signer, entries: map[int]string{}}
+	r := &Repository{dir: t.TempDir(), keyring: t.TempDir(), entries: map[int]string{}}
+	t.Cleanup(func() { harness.Must(t, exec.Command("gpgconf", "--homedir", r.keyring, "--kill", "gpg-agent").Run()) })
+	r.runGPG(t, "", "--passphrase=", "--quick-generate-key", "lab", "ed25519", "sign", "never")
 	files := http.FileServer(http.Dir(r.dir))
 	server := &httptest.Server{Listener: listener, Config: &http.Server{ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
@@ -62,13 +55,21 @@ func Start(t *testing.T, c *harness.Cluster) *Repository {
 // Section returns the value of apt_repo that selects the repository, as one line of YAML.
 func (r *Repository) Section(t *testing.T) string {
 	t.Helper()
-	var key bytes.Buffer
-	w, err := armor.Encode(&key, openpgp.PublicKeyType, nil)
-	harness.Must(t, err)
-	harness.Must(t, r.signer.Serialize(w))
-	harness.Must(t, w.Close())
-	return fmt.Sprintf("{source: mirror, uris: [%q], suites: [./], fingerprint: \"%X\", key: %q}", r.URI,
-		r.signer.PrimaryKey.Fingerprint, key.String()+"\n")
+	_, rest, _ := strings.Cut(r.runGPG(t, "", "--with-colons", "--list-keys"), "\nfpr:")
+	return fmt.Sprintf("{source: mirror, uris: [%q], suites: [./], fingerprint: %q, key: %q}", r.URI,
+		strings.TrimLeft(rest, ":")[:40], r.runGPG(t, "", "--armor", "--export"))
+}
+
+func (r *Repository) runGPG(t *testing.T, input string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	gpg := exec.CommandContext(t.Context(), "gpg", append([]string{"--batch", "--homedir", r.keyring}, args...)...)
+	gpg.Stdin, gpg.Stderr = strings.NewReader(input), &stderr
+	out, err := gpg.Output()
+	if err != nil {
+		t.Fatalf("gpg %q: %v: %s", args, err, &stderr)
+	}
+	return string(out)
 }
 
 // Use makes the repository the source of an inventory that Lab.Describe has written. Debian's mirror stays.
@@ -142,13 +143,8 @@ func (r *Repository) writeIndex(t *testing.T) {
 	for _, release := range slices.Sorted(maps.Keys(r.entries)) {
 		index += r.entries[release]
 	}
-	var signed bytes.Buffer
-	w, err := clearsign.Encode(&signed, r.signer.PrivateKey, nil)
-	harness.Must(t, err)
-	_, err = fmt.Fprintf(w, "Origin: lab\nDate: %s\nSHA256:\n %x %d Packages\n",
+	release := fmt.Sprintf("Origin: lab\nDate: %s\nSHA256:\n %x %d Packages\n",
 		time.Now().UTC().Format(time.RFC1123), sha256.Sum256([]byte(index)), len(index))
-	harness.Must(t, err)
-	harness.Must(t, w.Close())
 	harness.WriteFile(t, filepath.Join(r.dir, "Packages"), index)
-	harness.WriteFile(t, filepath.Join(r.dir, "InRelease"), signed.String()+"\n")
+	harness.WriteFile(t, filepath.Join(r.dir, "InRelease"), r.runGPG(t, release, "--clearsign"))
 }
