@@ -96,6 +96,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
+            - github.com/pgrun/pgrun/internal/bundle$
             - github.com/pgrun/pgrun/modules
           deny: *ours
         contract:
@@ -110,6 +111,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/wire/**", "${base-path}/runner/report/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/bundle$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/modules$
@@ -138,6 +140,7 @@ linters:
             - github.com/pgrun/pgrun/internal/observed$
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/history$
+            - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
@@ -178,6 +181,7 @@ linters:
           files: ["${base-path}/roles/**", "!$test"]
           allow:
             - github.com/pgrun/pgrun/internal/partner$
+            - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
@@ -200,6 +204,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**/*_test.go"]
           allow:
+            - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
