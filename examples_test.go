@@ -83,6 +83,8 @@ func prepareRuns(t *testing.T, text []byte, path string) {
 		extra = []string{"to=milan"}
 	case "reinit.yml", "remove-node.yml": // these require a target host
 		extra = []string{"host=db2"}
+	case "bundle.yml":
+		extra = []string{"to=" + t.TempDir()}
 	case "drill.yml":
 		extra = []string{"kill=leader", "consent=" + clusterOf(text)}
 	case "rotate-ca.yml":

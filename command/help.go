@@ -20,8 +20,8 @@ versions one host at a time, system-upgrade.yml the updates of the system.
 The others are reboot, restart, switchover, pause, resume,
 reinit, remove-node, rotate-ca, backup, backup-verify, backup-expire, restore,
 restore-undo, restore-copy, major-upgrade, major-upgrade-undo,
-region-switchover, region-failover, region-rejoin, recover-quorum and drill,
-each with .yml. Flags may come before or after PLAYBOOK.
+region-switchover, region-failover, region-rejoin, recover-quorum, bundle and
+drill, each with .yml. Flags may come before or after PLAYBOOK.
 
   pgrun init                                 write inventory.yml for your hosts
   pgrun site.yml -i inventory.yml --check    what would change

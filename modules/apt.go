@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/bundle"
 )
 
 // The files apt*.go implement package apt. They live here because release 0.1.0 exported their names from this package,
@@ -30,6 +32,11 @@ const (
 // aptRun runs apt or dpkg in a transient systemd unit, so that dpkg keeps running if pgrun or its SSH session ends. If
 // the command fails, the error includes the last lines of its output.
 func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) error {
+	if c := bundle.From(ctx); c != nil && argv[0] == "apt-get" {
+		if err := fetchFromBundle(ctx, h, c, argv); err != nil {
+			return err
+		}
+	}
 	// If pgrun is interrupted, its next run waits for this unit to finish.
 	if err := MakeMissingDir(ctx, h, path.Dir(aptLog)); err != nil {
 		return err
@@ -41,7 +48,7 @@ func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) e
 		"systemd-run", "--unit=" + aptUnit, "--description=packages for pgrun", "--collect", "--wait", "--quiet",
 		"--service-type=exec", "--property=StandardOutput=append:" + aptLog, "--property=StandardError=append:" + aptLog,
 	}
-	for _, variable := range aptEnvironment() {
+	for _, variable := range append(aptEnvironment(), aptSourceEnv(ctx)...) {
 		wrapped = append(wrapped, "--setenv="+variable)
 	}
 	wrapped = append(wrapped, unitOptions...)
@@ -115,6 +122,9 @@ func aptHint(err *ExitError) error {
 
 // updateLists fetches all package lists.
 func updateLists(ctx context.Context, h Host, env ...string) error {
+	if c := bundle.From(ctx); c != nil {
+		return updateBundleIndex(ctx, h, c)
+	}
 	if err := aptUpdate(ctx, h, env); err != nil {
 		return fmt.Errorf("fetching package lists: %w", err)
 	}
@@ -148,6 +158,9 @@ func aptUpdate(ctx context.Context, h Host, env []string, options ...string) err
 // hasFreshLists reports whether apt's package lists exist and are recent. They are recent if any of the files named in
 // stamps is younger than age.
 func hasFreshLists(ctx context.Context, r Reader, age time.Duration, stamps ...string) (bool, error) {
+	if c := bundle.From(ctx); c != nil {
+		return hasBundleIndex(ctx, r, c)
+	}
 	names, err := r.ReadDir(ctx, aptLists)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
@@ -227,6 +240,7 @@ func (s AptSession) Simulate(ctx context.Context, h Host, args ...string) (strin
 
 // Run runs apt-get and returns its combined stdout and stderr.
 func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, error) {
+	ctx = bundle.With(ctx, nil) // the caller's arguments are meant for the host's own sources
 	if err := prepareApt(ctx, h, s.lockWait()); err != nil {
 		return "", err
 	}

@@ -27,7 +27,7 @@ func Offers(ctx context.Context, r Reader, names ...string) (map[string]Offer, e
 	if err := checkPackageNames(names); err != nil {
 		return nil, err
 	}
-	result, err := r.Query(ctx, Command{Argv: append([]string{"apt-cache", "policy"}, names...)})
+	result, err := r.Query(ctx, Command{Argv: append([]string{"apt-cache", "policy"}, names...), Env: aptSourceEnv(ctx)})
 	if err != nil {
 		return nil, fmt.Errorf("querying apt for versions: %w", err)
 	}

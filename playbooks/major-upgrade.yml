@@ -10,6 +10,9 @@
     - {role: patroni, action: major-return}
     - {role: patroni, action: major-rejoin}
     - {role: patroni, action: major-returned}
+- name: bundle
+  hosts: all
+  roles: [{action: read-bundle}]
 - name: psql of the new version
   hosts: all
   roles: [{action: major-client}]

@@ -12,9 +12,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions returns the role's only action, check.
+// Actions returns check, and the actions that make a bundle and take one up.
 func (r *Role) Actions() []runner.Action {
-	return []runner.Action{{Name: "check", Unanimous: true, Do: r.checkHost}}
+	return []runner.Action{
+		{Name: "check", Unanimous: true, Do: r.checkHost},
+		{Name: "read-bundle", Unanimous: true, Wanted: usesBundle, Do: ensureIndex},
+		r.downloadAction(),
+	}
 }
 
 // checkHost runs before any host is changed. It fails if the package source cannot be set up, or if any role would
@@ -40,6 +44,8 @@ func (r *Role) refuseSource(ctx context.Context, t *runner.Target) error {
 		return refuseConflict(ctx, t, r.buildRepository(t.Facts.Codename))
 	case Folder:
 		return r.checkDirectory(ctx, t)
+	case Bundle:
+		return checkBundle(ctx, t)
 	}
 	return nil
 }
@@ -47,6 +53,8 @@ func (r *Role) refuseSource(ctx context.Context, t *runner.Target) error {
 // Validate reports options that are invalid for the chosen package source.
 func (r *Role) Validate(v *runner.View) {
 	switch r.Source {
+	case Bundle:
+		r.validateBundle(v)
 	case PGDG, Mirror:
 		r.validateRepository(v)
 	case Folder:
@@ -58,10 +66,34 @@ func (r *Role) Validate(v *runner.View) {
 	case Distribution:
 		r.validateUnused(v)
 	default:
-		v.Problem("source", "%q is not a source: choose \"pgdg\", \"distribution\", \"mirror\" or \"folder\"", r.Source)
+		v.Problem("source", `%q is not a source: choose "pgdg", "distribution", "mirror", "bundle" or "folder"`, r.Source)
 	}
-	if r.Path != "" && r.Source != Folder {
-		v.Problem("path", "applies only to `source: folder`")
+	if r.Path != "" && r.Source != Folder && r.Source != Bundle {
+		v.Problem("path", "applies only to `source: folder` and `source: bundle`")
+	}
+	if r.From != "" && r.Source != Bundle {
+		v.Problem("from", "applies only to `source: bundle`")
+	}
+	for _, name := range r.Packages {
+		if !packageName.MatchString(name) {
+			v.Problem("packages", "%q is not the name of a Debian package", name)
+		}
+	}
+}
+
+var packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
+
+func (r *Role) validateBundle(v *runner.View) {
+	if r.Path == "" {
+		v.Problem("path", "is missing: set it to the directory that `pgrun bundle.yml -e to=DIR` fills")
+	}
+	switch r.origin() {
+	case PGDG, Mirror:
+		r.validateRepository(v)
+	case Distribution:
+		r.validateUnused(v)
+	default:
+		v.Problem("from", `%q is not a source of a bundle: choose "pgdg", "distribution" or "mirror"`, r.From)
 	}
 }
 
@@ -81,7 +113,7 @@ func (r *Role) validateUnused(v *runner.View) {
 }
 
 func (r *Role) validateRepository(v *runner.View) {
-	if r.Source == Mirror && len(r.URIs) == 0 {
+	if r.origin() == Mirror && len(r.URIs) == 0 {
 		v.Problem("uris", "is missing: set it to the mirror's URL, as in [https://mirror.example.com/pgdg]")
 	}
 	for _, uri := range r.URIs {

@@ -24,6 +24,7 @@ const (
 	Distribution = "distribution"
 	Mirror       = "mirror"
 	Folder       = "folder"
+	Bundle       = "bundle"
 )
 
 // Fingerprint is the full fingerprint of the key that signs apt.postgresql.org. Short key IDs can be forged.
@@ -45,9 +46,12 @@ var pgdgKey []byte
 type Role struct {
 	// Where the packages come from. `pgdg` is apt.postgresql.org, which offers every supported major version for every
 	// distribution release soon after it is published. `mirror` is a copy of that repository, or another signed one.
-	// `folder` is a directory of .deb files on the host, for hosts without a network. `distribution` uses only the
-	// repositories that the host already has.
+	// `distribution` uses only the repositories that the host already has. For hosts without a network, `bundle` is a
+	// directory on the controller that bundle.yml has filled, and `folder` one on the host that you fill yourself.
 	Source string `yaml:"source"`
+	// With source `bundle`, where bundle.yml gets the packages for a newer one: `pgdg` (the default), `mirror` or
+	// `distribution`. The keys uris to fingerprint then describe that repository.
+	From string `yaml:"from"`
 	// The repository's URLs. With source `pgdg` the default is https://apt.postgresql.org/pub/repos/apt; with `mirror` a
 	// URL is required. To use a proxy, set Acquire::http::Proxy in a file in /etc/apt/apt.conf.d; that applies to all of
 	// apt's sources.
@@ -63,10 +67,14 @@ type Role struct {
 	Key string `yaml:"key"`
 	// The fingerprint of the key, all 40 digits. A key whose fingerprint differs is refused.
 	Fingerprint string `yaml:"fingerprint"`
-	// The directory on the host, for source: folder. It needs a package index (Packages, Packages.gz or Packages.xz), as
-	// written by `dpkg-scanpackages`. Nothing in it is signed, so the directory, its contents and its parents must belong
-	// to root, be writable only by root, and not be symbolic links.
+	// With source `bundle`, the directory on the machine where pgrun runs; a relative path starts at the file that sets
+	// it. With source `folder`, the directory on the host. That needs a package index (Packages, Packages.gz or
+	// Packages.xz), as written by `dpkg-scanpackages`. Nothing in it is signed, so the directory, its contents and its
+	// parents must belong to root, be writable only by root, and not be symbolic links.
 	Path string `yaml:"path"`
+	// Further packages to install, such as your tools, or what your own tasks and roles need. A bundle includes them.
+	// They are not put on hold.
+	Packages []string `yaml:"packages"`
 }
 
 // New returns the role with its default settings.
@@ -80,12 +88,19 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.ensureSource(ctx, t); err != nil {
 		return err
 	}
-	return installAll(ctx, t)
+	if err := installAll(ctx, t); err != nil || len(r.Packages) == 0 {
+		return err
+	}
+	return t.Ensure(ctx, apt.Packages{Names: r.Packages})
 }
 
 // ensureSource adds the repository, or removes one from an earlier run.
 func (r *Role) ensureSource(ctx context.Context, t *runner.Target) error {
-	if err := r.refuseSource(ctx, t); err != nil {
+	refuse := r.refuseSource
+	if r.Source == Bundle && !t.Tagged { // the checks have simulated the installation
+		refuse = ensureIndex
+	}
+	if err := refuse(ctx, t); err != nil {
 		return err
 	}
 	switch r.Source {
@@ -138,6 +153,8 @@ func (r *Role) Publish(*runner.View) any {
 	switch {
 	case r.Source == Folder:
 		return published{Source: Folder, URIs: []string{r.directoryURI()}}
+	case r.Source == Bundle:
+		return published{Source: Bundle}
 	case r.Source == Distribution || len(r.URIs) > 0:
 		return published{Source: r.Source, URIs: r.URIs}
 	}
@@ -146,20 +163,20 @@ func (r *Role) Publish(*runner.View) any {
 
 func (r *Role) directoryURI() string { return "file:" + strings.TrimRight(r.Path, "/") }
 
-// Adds reports whether pgrun adds an apt source to the host.
+// Adds reports whether pgrun adds an apt source to the host. A bundle is none: apt reads it from the checks on.
 func Adds(v *runner.View) bool {
 	data, _ := runner.Published[published](v.Host, Name)
-	return data.Source != Distribution
+	return data.Source != Distribution && data.Source != Bundle
 }
 
 // Awaited reports whether the inventory names a mirror or a package directory that is not yet among apt's sources. In
 // that case the available package versions are unknown.
 func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
 	data, _ := runner.Published[published](o.Host, Name)
-	if len(data.URIs) == 0 {
+	if len(data.URIs) == 0 && data.Source != Bundle {
 		return false, nil
 	}
-	there, err := hasSourceURIs(ctx, o, data.URIs)
+	there, err := data.isSetUp(ctx, o)
 	return err == nil && !there, err
 }
 
@@ -174,11 +191,7 @@ func Offered(ctx context.Context, o *runner.Observer, name string) (string, erro
 		return "", nil
 	}
 	if data, _ := runner.Published[published](o.Host, Name); data.Source != Distribution {
-		uris := data.URIs
-		if len(uris) == 0 {
-			uris = []string{pgdgURI}
-		}
-		there, err := hasSourceURIs(ctx, o, uris)
+		there, err := data.isSetUp(ctx, o)
 		if err != nil {
 			return "", err
 		}
@@ -191,6 +204,17 @@ func Offered(ctx context.Context, o *runner.Observer, name string) (string, erro
 		return "", context.Cause(ctx)
 	}
 	return candidates[name], nil
+}
+
+// isSetUp reports whether apt reads the source that pgrun adds.
+func (p published) isSetUp(ctx context.Context, r modules.Reader) (bool, error) {
+	switch {
+	case p.Source == Bundle:
+		return hasIndex(ctx, r)
+	case len(p.URIs) == 0:
+		return hasSourceURIs(ctx, r, []string{pgdgURI})
+	}
+	return hasSourceURIs(ctx, r, p.URIs)
 }
 
 // hasSourceURIs reports whether pgrun's apt source has these URIs.

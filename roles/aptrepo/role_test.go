@@ -94,3 +94,21 @@ func TestRepository(t *testing.T) {
 		t.Errorf("the mirror is %+v", mirror)
 	}
 }
+
+func TestValidateBundle(t *testing.T) {
+	for section, want := range map[string]string{
+		"{source: bundle, path: 'my bundle'}":                        "",
+		"{source: bundle}":                                           "problem: path: is missing",
+		"{source: bundle, path: b, from: folder}":                    "problem: from: \"folder\" is not a source",
+		"{source: bundle, path: b, from: mirror}":                    "problem: uris: is missing",
+		"{source: bundle, path: b, from: mirror, uris: [https://x]}": "",
+		"{source: bundle, path: b, from: distribution, suites: [x]}": "problem: suites: applies only",
+		"{from: pgdg}":                "problem: from: applies only",
+		"{packages: [htop, --purge]}": "problem: packages: \"--purge\"",
+	} {
+		got := strings.Join(newInventory(section).Validate(t, "db1", Name).Lines(), "\n")
+		if want == "" && got != "" || !strings.HasPrefix(got, want) {
+			t.Errorf("%q reports %q, want %q", section, got, want)
+		}
+	}
+}

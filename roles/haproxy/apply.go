@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -270,4 +271,12 @@ func checkBackends(ctx context.Context, t *runner.Target) error {
 			}
 			return "", nil
 		}})
+}
+
+// BundleNeeds returns the version that the inventory pins.
+func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
+	if r.Version == "" {
+		return bundle.Needs{}
+	}
+	return bundle.Needs{Required: []string{"haproxy=" + r.Version}}
 }

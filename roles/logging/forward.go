@@ -158,6 +158,8 @@ func (p templateData) serviceStep() modules.Service {
 	return modules.Service{Name: unit, RestartAtOnce: true, Restart: files}
 }
 
+func rsyslogPackages() []string { return []string{"rsyslog", "rsyslog-gnutls", "ca-certificates"} }
+
 // installRsyslog installs rsyslog. The package's own service would copy everything from journald to /var/log/syslog, so
 // that service stays stopped unless it was already running.
 func installRsyslog(ctx context.Context, t *runner.Target) error {
@@ -169,8 +171,11 @@ func installRsyslog(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, apt.Packages{Names: []string{"rsyslog", "rsyslog-gnutls", "ca-certificates"}, Services: []string{"rsyslog"}}); err != nil || own.Running() || forwards != nil {
+	if err := t.Ensure(ctx, apt.Packages{Names: rsyslogPackages(), Services: []string{"rsyslog"}}); err != nil {
 		return err
+	}
+	if own.Running() || forwards != nil {
+		return nil
 	}
 	return t.Ensure(ctx, modules.Service{Name: "rsyslog", Stopped: true, Disabled: true})
 }

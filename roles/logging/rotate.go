@@ -3,6 +3,7 @@ package logging
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
@@ -39,4 +40,13 @@ func ensureRotation(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	return t.Ensure(ctx, apt.Packages{Names: []string{logrotate}}, modules.Service{Name: rotateTimer})
+}
+
+// BundleNeeds returns the packages that a bundle must have for the role.
+func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
+	needs := bundle.Needs{Required: []string{logrotate}}
+	if r.Forward != "" {
+		needs.Required = append(needs.Required, rsyslogPackages()...)
+	}
+	return needs
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -108,4 +109,12 @@ func removeTimeServers(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	return nil
+}
+
+// BundleNeeds returns chrony, which only a host without another time daemon gets.
+func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
+	if len(r.TimeServers) == 0 {
+		return bundle.Needs{}
+	}
+	return bundle.Needs{Optional: []string{"chrony"}}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -205,4 +206,12 @@ func (r *Role) reloadCorosync(ctx context.Context, t *runner.Target) error {
 // Evacuation moves the virtual IPs to another balancer before a reboot.
 func (*Role) Evacuation() runner.Evacuation {
 	return runner.Evacuation{Rank: virtual.Rank, Gate: checkHealthy, Do: virtual.Evacuate}
+}
+
+// BundleNeeds leaves it to the sources which of the distributions' names for the agents a bundle has.
+func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
+	common := r.aptPackages(runner.Facts{OS: "debian"}).Names
+	return bundle.Needs{Optional: slices.DeleteFunc(r.claimedPackages(), func(name string) bool {
+		return slices.Contains(common, name) && slices.Contains(r.aptPackages(runner.Facts{OS: "ubuntu"}).Names, name)
+	})}
 }

@@ -3,6 +3,7 @@ package pgbackrest
 import (
 	"encoding/json"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/modules"
@@ -63,4 +64,9 @@ func (r *Role) backupSettings(v *runner.View) backup.Settings {
 		s.CatchUp = l.backupUnit("incr")
 	}
 	return s
+}
+
+// BundleNeeds returns the optional packages of the server on a backup host.
+func (*Role) BundleNeeds(v *runner.View) bundle.Needs {
+	return bundle.Needs{Optional: aptPackages(v).Optional}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/pgmonitor/dashboards"
@@ -89,4 +90,16 @@ func dashboardStep(t *runner.Target, path, text string) modules.Module {
 		}
 		return change, err
 	}}
+}
+
+// BundleNeeds returns Grafana, and the exporter that monitoring can do without.
+func (r *Role) BundleNeeds(v *runner.View) bundle.Needs {
+	var needs bundle.Needs
+	if r.Grafana && isMonitorHost(v) {
+		needs.Required = []string{grafana}
+	}
+	if v.Host.In("poolers") {
+		needs.Optional = []string{poolerExporter}
+	}
+	return needs
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -217,4 +218,13 @@ func (r *Role) refuseUnprepared(ctx context.Context, o *runner.Observer, data st
 		}
 	}
 	return err
+}
+
+// BundleNeeds returns the optional packages of the server, and the tools for the file system of its volume.
+func (r *Role) BundleNeeds(v *runner.View) bundle.Needs {
+	needs := bundle.Needs{Optional: r.Install(r.wantedInstallation(v).Major).Optional}
+	if r.Volume != nil {
+		needs.Required = []string{storage.ToolsOf(r.Volume.Filesystem)}
+	}
+	return needs
 }

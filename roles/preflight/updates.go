@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -96,7 +97,10 @@ func offersDigest(ctx context.Context, r modules.Reader, held map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(held)) {
 		fmt.Fprintf(sum, "%s %s\n", name, held[name])
 	}
-	for _, place := range []string{"/var/lib/apt/lists", "/etc/apt", "/etc/apt/sources.list.d", "/etc/apt/preferences.d", "/etc/apt/apt.conf.d"} {
+	for _, place := range []string{
+		"/var/lib/apt/lists", "/etc/apt", "/etc/apt/sources.list.d", "/etc/apt/preferences.d", "/etc/apt/apt.conf.d",
+		bundle.HostIndex,
+	} {
 		stat, err := r.Lstat(ctx, place)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue

@@ -58,7 +58,7 @@ func (r *run) needsDiagnosis(summary Summary) bool {
 	switch {
 	case summary.Kinds[runner.KindInterrupted], summary.Kinds[runner.KindLocked], r.diagnosed.explainsFailure:
 		return false
-	case r.plan.hasScope(runner.Destroys):
+	case r.plan.hasScope(runner.Destroys), r.plan.bundles.writer != nil:
 		return false
 	case !summary.OK():
 		return true

@@ -37,6 +37,8 @@ type Plan struct {
 	source         string            // the cluster that this run only reads; "": none
 	ungroupedHosts []string          // hosts that built-in plays skip because no role uses their groups
 
+	bundles bundles
+
 	planner     *plan.Planner // nil without tasks
 	assignments map[assignmentKey]*plan.Assignment
 	tasked      map[string]bool // hosts that have tasks
@@ -83,6 +85,9 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		signers: map[string]*signer{}, scopes: collectScopes(o)}
 	p.collectVariables()
 	o.Inventory.Groups, o.Inventory.Sections = o.Registry.Groups(), o.Registry.Names()
+	if play, makesBundle := findBundlePlay(o.Playbook); makesBundle {
+		return p, p.prepareBundle(ctx, play)
+	}
 	allowed := p.withoutSource(p.allowedHosts())
 	p.allowed = allowed
 	plays := p.selectPlays(allowed)
@@ -114,6 +119,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	for _, name := range p.Hosts {
 		p.buildSetup(ctx, p.fleet.byName[name])
 	}
+	p.attachBundles()
 	p.checkMonitorPasswords(ctx)
 	p.checkReplicatedSecrets(ctx)
 	p.resolveSourceLogins(ctx)

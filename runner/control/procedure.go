@@ -86,7 +86,7 @@ func (r *run) stateReaders() []*link {
 
 // guardDowntime ends the run before its first play if it has roles for a host that is stopped or half destroyed.
 func (r *run) guardDowntime() {
-	if r.isStopped() || r.plan.hasScope(runner.Lifecycle) {
+	if r.isStopped() || r.plan.hasScope(runner.Lifecycle) || r.plan.bundles.writer != nil {
 		return
 	}
 	for _, l := range r.activeLinks(r.plan.Hosts) {

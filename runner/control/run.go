@@ -94,6 +94,9 @@ func newRun(ctx context.Context, plan *Plan, operator Operator) *run {
 func (r *run) releaseContexts() {
 	r.cancelConnect()
 	r.markInterrupted()
+	if writer := r.plan.bundles.writer; writer != nil {
+		writer.Close()
+	}
 }
 
 func (r *run) executePlan(ctx context.Context) {
@@ -294,6 +297,7 @@ func (r *run) openLink(ctx context.Context, host string) (*link, error) {
 	may := responders{wire.AskSign: r.plan.signers[host].handle, wire.AskReach: again.handle, wire.AskHold: poolers.handle}
 	may[wire.AskRelay], may[wire.AskEcho] = r.relayResponder(host), r.echoFile
 	may[consult.Kind] = r.consultResponder(host)
+	r.addBundleResponders(host, may)
 	return r.startWorker(ctx, connection, may, r.plan.peerFrames(host), r.plan.setups[host])
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -86,6 +87,9 @@ type Setup struct {
 
 	Tagged bool         `json:"tagged,omitempty"` // the run has --tags or --skip-tags
 	Watch  runner.Watch `json:"watch,omitzero"`
+
+	// Bundle is set for a host that installs from a bundle of packages, or makes one.
+	Bundle *bundle.Setup `json:"bundle,omitempty"`
 }
 
 // Apply asks the worker to apply roles in order.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
@@ -79,6 +80,21 @@ func (s *session) requestHold(ctx context.Context, action string) error {
 // requestConsultation requests a read-only action on the other hosts of the cluster.
 func (s *session) requestConsultation(ctx context.Context, action string) ([]byte, error) {
 	return s.askController(ctx, consult.Kind, []byte(action), errNoOtherHost)
+}
+
+// bundleClient returns the access to the host's bundle of packages, or nil if it has none. Roles use it, but tasks do
+// not: as with Ansible, they install from the host's own sources.
+func (s *session) bundleClient() *bundle.Client {
+	if s.setup == nil || s.setup.Bundle == nil {
+		return nil
+	}
+	return &bundle.Client{
+		Setup:  *s.setup.Bundle,
+		System: bundle.System{OS: s.facts.OS, Codename: s.facts.Codename, Architecture: s.facts.Arch},
+		Ask: func(ctx context.Context, kind string, body []byte) ([]byte, error) {
+			return s.askController(ctx, kind, body, errNoOtherHost)
+		},
+	}
 }
 
 // fetchFile requests a file that a host has offered.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/run"
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -80,7 +81,7 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 		s.round.end()
 	} else {
 		var done func()
-		ctx, done = s.round.begin(ctx, r.Quiet)
+		ctx, done = s.round.begin(bundle.With(ctx, s.bundleClient()), r.Quiet)
 		defer done()
 	}
 	switch {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -122,6 +123,12 @@ func (p Pending) RefuseUnsafe(v *runner.View) error {
 
 // Download refuses unsafe updates, and fetches the others, so that a failing mirror cannot stop a run halfway.
 func Download(ctx context.Context, t *runner.Target) error {
+	if bundle.From(ctx) != nil { // the system's updates come from its own sources, whose lists nothing has refreshed yet
+		ctx = bundle.With(ctx, nil)
+		if err := t.Ensure(ctx, apt.Lists{MaxAge: time.Minute}); err != nil {
+			return err
+		}
+	}
 	pending, err := Find(ctx, t)
 	if err != nil {
 		return err

@@ -1,0 +1,60 @@
+package modules
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pgrun/pgrun/internal/bundle"
+)
+
+// If the context has a bundle, the bundle's index takes the place of apt's sources and lists, and the controller that
+// of the mirror.
+
+// aptSourceEnv returns the environment that confines apt to the bundle, if there is one.
+func aptSourceEnv(ctx context.Context) []string {
+	if bundle.From(ctx) == nil {
+		return nil
+	}
+	return []string{"APT_CONFIG=" + bundle.HostConfig}
+}
+
+// hasBundleIndex reports whether the host has the index of the run's bundle.
+func hasBundleIndex(ctx context.Context, r Reader, c *bundle.Client) (bool, error) {
+	config, err := readOptional(ctx, r, bundle.HostConfig, 0)
+	if err != nil {
+		return false, err
+	}
+	index, err := readOptional(ctx, r, bundle.HostIndex, bundle.MaxIndex)
+	return c.IsCurrent(config, index), err
+}
+
+func updateBundleIndex(ctx context.Context, h Host, c *bundle.Client) error {
+	index, err := c.FetchIndex(ctx)
+	if err != nil {
+		return err
+	}
+	if err := writeRoot(ctx, h, bundle.HostIndex, []byte(index), 0o644); err != nil {
+		return err
+	}
+	return writeRoot(ctx, h, bundle.HostConfig, []byte(bundle.AptConfig), 0o644)
+}
+
+// fetchFromBundle puts the files that an apt-get command will install into apt's cache.
+func fetchFromBundle(ctx context.Context, h Host, c *bundle.Client, argv []string) error {
+	result, err := h.Exec(ctx, Command{
+		Argv: slices.Insert(slices.Clone(argv), 2, "--simulate"), Env: append(aptSourceEnv(ctx), "LC_ALL=C"),
+	})
+	if err != nil {
+		return Hint(err, "%s", c.ExplainMisfit())
+	}
+	text, err := h.ReadFile(ctx, bundle.HostIndex, bundle.MaxIndex)
+	if err != nil {
+		return err
+	}
+	index, err := bundle.ParseIndex(string(text))
+	if err != nil {
+		return err
+	}
+	files := index.Select(bundle.ParseSimulation(string(result.Stdout)))
+	return c.FetchFiles(ctx, bundle.AptCache, files, func(percent int64) { Status(ctx, "%d %% received", percent) })
+}

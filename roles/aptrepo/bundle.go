@@ -1,0 +1,190 @@
+package aptrepo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/bundle"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// BundleSettings tells the controller which bundle the host installs from, and where a new one comes from.
+func (r *Role) BundleSettings() bundle.Settings {
+	settings := bundle.Settings{From: r.origin(), IsFromSet: r.Source != Bundle || r.From != "", URIs: r.URIs}
+	switch r.Source {
+	case Bundle:
+		settings.Path = r.Path
+	case Folder:
+		settings.From = ""
+	}
+	return settings
+}
+
+// origin returns the source that offers the packages in the first place.
+func (r *Role) origin() string {
+	switch {
+	case r.Source != Bundle:
+		return r.Source
+	case r.From != "":
+		return r.From
+	}
+	return PGDG
+}
+
+// BundleNeeds adds the small tools that several roles install when they first need them. With those in every bundle,
+// turning on the firewall or adding a locale takes no new one.
+func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
+	return bundle.Needs{Required: r.Packages, Optional: []string{"locales", "nftables"}}
+}
+
+func usesBundle(v *runner.View) bool { return runner.Section[*Role](v).Source == Bundle }
+
+// ensureIndex gives the host the index of its bundle. It refuses a bundle that is damaged, or for another system.
+func ensureIndex(ctx context.Context, t *runner.Target) error {
+	c := bundle.From(ctx)
+	if c == nil {
+		return errors.New("the controller serves no bundle to this host")
+	}
+	return t.Ensure(ctx, modules.Func{Name: "index of the bundle", Find: func(ctx context.Context, r modules.Reader) (
+		*modules.Change, error,
+	) {
+		isCurrent, err := hasIndex(ctx, r)
+		if err != nil || isCurrent {
+			return nil, err
+		}
+		text, err := c.FetchIndex(ctx)
+		if err != nil {
+			return nil, runner.Refuse("%w", err)
+		}
+		summary, err := describeIndex(ctx, t, text)
+		if err != nil {
+			return nil, err
+		}
+		refresh, err := apt.Lists{}.Check(ctx, r)
+		if err != nil || refresh == nil {
+			return nil, err
+		}
+		return &modules.Change{Summary: summary, Brings: true, Apply: refresh.Apply}, nil
+	}})
+}
+
+// hasIndex reports whether apt's candidates are those of the run's bundle.
+func hasIndex(ctx context.Context, r modules.Reader) (bool, error) {
+	refresh, err := apt.Lists{}.Check(ctx, r)
+	return err == nil && refresh == nil && bundle.From(ctx) != nil, err
+}
+
+// describeIndex names the versions that a bundle brings for the cluster's packages. Check mode learns of them no other
+// way.
+func describeIndex(ctx context.Context, t *runner.Target, text string) (string, error) {
+	index, err := bundle.ParseIndex(text)
+	if err != nil {
+		return "", err
+	}
+	before, err := t.ReadFile(ctx, bundle.HostIndex, bundle.MaxIndex)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	known, _ := bundle.ParseIndex(string(before)) // a damaged index is replaced
+	installed, err := apt.InstalledPackages(ctx, t)
+	if err != nil {
+		return "", err
+	}
+	summary := fmt.Sprintf("%d packages", len(index))
+	for _, p := range index {
+		have := installed[p.Name]
+		if have.Selection == "hold" && have.Version != p.Version && !known.Has(p.Name+"="+p.Version) {
+			summary += ", " + p.Name + " " + apt.FromTo(have.Version, p.Version)
+		}
+	}
+	return summary, nil
+}
+
+// checkBundle refuses a host that could not install what it lacks. So a bad bundle ends a run before any host has
+// installed anything.
+func checkBundle(ctx context.Context, t *runner.Target) error {
+	if err := ensureIndex(ctx, t); err != nil {
+		return err
+	}
+	c := bundle.From(ctx)
+	installed, err := apt.InstalledPackages(ctx, t)
+	if err != nil {
+		return err
+	}
+	var missing []string
+	for _, needs := range c.Needs {
+		missing = append(missing, slices.DeleteFunc(slices.Clone(needs.Required), func(spec string) bool {
+			name, _, _ := strings.Cut(spec, "=")
+			return installed[name].Installed()
+		})...)
+	}
+	// apt resolves nothing while dpkg is interrupted. The installation repairs that first.
+	if len(missing) == 0 || isInterrupted(installed) {
+		return nil
+	}
+	const step = "the bundle fits this host"
+	switch isCurrent, err := hasIndex(ctx, t); {
+	case err != nil:
+		return err
+	case !isCurrent:
+		t.Skip(ctx, step, "unknown until the host has its index")
+		return nil
+	}
+	return t.Ensure(ctx, modules.Func{Name: step, Find: func(ctx context.Context, r modules.Reader) (
+		*modules.Change, error,
+	) {
+		return nil, refuseMisfit(ctx, r, c, missing)
+	}})
+}
+
+func isInterrupted(installed map[string]apt.Package) bool {
+	for _, p := range installed {
+		if p.Interrupted() {
+			return true
+		}
+	}
+	return false
+}
+
+func refuseMisfit(ctx context.Context, r modules.Reader, c *bundle.Client, missing []string) error {
+	text, err := c.FetchIndex(ctx)
+	if err != nil {
+		return runner.Refuse("%w", err)
+	}
+	index, err := bundle.ParseIndex(text)
+	if err != nil {
+		return err
+	}
+	result, err := r.Query(ctx, modules.Command{
+		Argv: append([]string{"apt-get", "--simulate", "install", "--no-install-recommends", "--"}, missing...),
+		Env:  []string{"APT_CONFIG=" + bundle.HostConfig, "LC_ALL=C"},
+	})
+	if exit, isExit := errors.AsType[*modules.ExitError](err); isExit {
+		return runner.Refusing("apt cannot install this host's packages from the bundle: %s", explainUnmet(result, exit)).
+			Next("%s", c.ExplainMisfit())
+	}
+	if err != nil {
+		return err
+	}
+	if err := index.Select(bundle.ParseSimulation(string(result.Stdout))).CheckHostSpace(); err != nil {
+		return runner.Refusing("%w", err).Next("free some space, or enlarge the disk")
+	}
+	return nil
+}
+
+// explainUnmet returns apt's unmet dependencies, which it prints to stdout, or else its error.
+func explainUnmet(result *modules.Result, exit *modules.ExitError) string {
+	text := exit.Stderr
+	if result != nil {
+		if _, unmet, found := strings.Cut(string(result.Stdout), "unmet dependencies:\n"); found {
+			text = unmet
+		}
+	}
+	return strings.Join(strings.Fields(modules.LastLines(text, 6)), " ")
+}
