@@ -56,3 +56,16 @@ func (h *Host) Iptables(ctx context.Context, args ...string) error {
 	_, err = docker.Run(ctx, nil, "nsenter", argv...)
 	return err
 }
+
+// CutFromMirrors leaves the host no network but the lab's other hosts, and connections that this machine opens to it.
+func (l *Lab) CutFromMirrors(ctx context.Context, h *Host) error {
+	gateway := l.Subnet.Masked().Addr().Next().String()
+	if err := h.Iptables(ctx, "-A", "OUTPUT", "-d", gateway, "-p", "tcp", "--syn", "-j", "REJECT"); err != nil {
+		return err
+	}
+	// Docker's resolver on the loopback interface would forward queries.
+	if err := h.Iptables(ctx, "-A", "OUTPUT", "-d", "127.0.0.11", "-j", "REJECT"); err != nil {
+		return err
+	}
+	return h.Iptables(ctx, "-A", "OUTPUT", "!", "-o", "lo", "!", "-d", l.Subnet.String(), "-j", "REJECT")
+}
