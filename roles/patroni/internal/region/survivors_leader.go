@@ -2,10 +2,13 @@ package region
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/naming"
@@ -48,23 +51,58 @@ func (g Region) relaxStrictMode(ctx context.Context, t *runner.Target) error {
 	if slices.ContainsFunc(askSurvivors(ctx, t, t.Observer), canConfirm) {
 		return nil
 	}
-	var isStrict bool
+	var isStrict, isSynchronous bool
 	err := t.Ensure(ctx, modules.Until{Name: "Patroni's settings are known",
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
 			live, err := rest.Of(t.Host).Config(ctx, r)
-			isStrict = rest.On(live[key])
+			isStrict, isSynchronous = rest.On(live[key]), rest.On(live["synchronous_mode"])
 			return "", err
 		}})
 	if err != nil {
 		return err
 	}
-	if !isStrict {
-		return nil
+	var steps []modules.Module
+	if isStrict {
+		t.Warn("%s is turned off until the next site.yml, because no replica is left to confirm commits", key)
+		steps = append(steps, procedure.Always(key+": false", func(ctx context.Context, h modules.Host) error {
+			return g.API(t.Host).PatchConfig(ctx, h, settings.Map{key: false})
+		}))
 	}
-	t.Warn("%s is turned off until the next site.yml, because no replica is left to confirm commits", key)
-	return t.Ensure(ctx, procedure.Always(key+": false", func(ctx context.Context, h modules.Host) error {
-		return g.API(t.Host).PatchConfig(ctx, h, settings.Map{key: false})
-	}))
+	if isSynchronous { // also after a run that was killed in between
+		steps = append(steps, g.clearStandbyNames(t))
+	}
+	return t.Ensure(ctx, steps...)
+}
+
+// clearStandbyNames returns the step for Patroni 3, which keeps strict mode's synchronous_standby_names = '*' until a
+// replica streams, or until synchronous_mode is turned off. If the worker dies before the mode is back on, the next
+// site.yml restores it, as it does strict mode.
+func (g Region) clearStandbyNames(t *runner.Target) modules.Module {
+	const key = "synchronous_mode"
+	commits := untilCommitsSucceed(t)
+	commits.Deadline = 2 * time.Minute
+	toggle := func(ctx context.Context, h modules.Host) error {
+		if err := g.API(t.Host).PatchConfig(ctx, h, settings.Map{key: false}); err != nil {
+			return err
+		}
+		err := modules.Wait(ctx, h, commits)
+		return errors.Join(err, g.API(t.Host).PatchConfig(context.WithoutCancel(ctx), h, settings.Map{key: true}))
+	}
+	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		version, err := apt.InstalledVersion(ctx, r, "patroni")
+		if err != nil {
+			return nil, err
+		}
+		if !apt.Older(version, "4") {
+			return nil, nil
+		}
+		why, err := commits.Met(ctx, r)
+		if why == "" {
+			return nil, err
+		}
+		return &modules.Change{Summary: key + " is turned off and on again", Apply: toggle}, nil
+	}
+	return modules.Func{Name: "synchronous_standby_names", Find: find}
 }
 
 // untilKeysExpired waits until etcd has forgotten the lost members. Until then site.yml would refuse to run without

@@ -1,9 +1,12 @@
 package region_test
 
 import (
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 )
@@ -35,6 +38,26 @@ func TestSurvivorIsPromoted(t *testing.T) {
 		w.wantPrimary("db1")
 		wantParts(t, w.paris.etcd.Value(w.paris.key("config")), `"synchronous_mode_strict":false`)
 		if again := w.recoverQuorum().wantSuccess("may be lost"); len(again.changes) > 0 {
+			t.Errorf("a second run has changed %q", again.changes)
+		}
+	})
+}
+
+// Patroni 3 does not take strict mode's '*' out of synchronous_standby_names by itself.
+func TestSurvivorWithPatroni3Commits(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		left := w.loseLeader()
+		left.Install(fake.Package{Name: "patroni", Version: "3.0.2-1"})
+		w.paris.patchConfig(`{"synchronous_mode": true, "synchronous_mode_strict": true}`)
+		config := func() string { return w.paris.etcd.Value(w.paris.key("config")) }
+		isCleared := false
+		left.answers["synchronous_standby_names"] = func(modules.Command) (string, error) {
+			isCleared = isCleared || strings.Contains(config(), `"synchronous_mode":false`)
+			return strconv.FormatBool(isCleared), nil
+		}
+		w.recoverQuorum().wantSuccess("db1 has taken over")
+		wantParts(t, config(), `"synchronous_mode":true`, `"synchronous_mode_strict":false`)
+		if again := w.recoverQuorum().wantSuccess(); len(again.changes) > 0 {
 			t.Errorf("a second run has changed %q", again.changes)
 		}
 	})
