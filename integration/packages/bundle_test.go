@@ -141,10 +141,6 @@ func TestBundleOfOneHost(t *testing.T) {
 		return len(files) > 20
 	})
 	o.Site(t).Want(t, 4).WantOutput(t, "is not complete")
-	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		_, err := o.spare.Exec(ctx, "flock", "--nonblock", "/var/cache/pgrun-bundle", "true")
-		return err
-	})
 	if r := harness.Run(t, o.bundleArgs("bundle")...).Want(t, 0); countKept(t, r) < 20 {
 		t.Errorf("the second run has started over:\n%s", r.Stdout)
 	}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Where a host keeps the index of its bundle. Only pgrun's own apt commands read it, through APT_CONFIG: /etc/apt stays
@@ -95,9 +98,21 @@ func (c *Client) IsCurrent(config, index []byte) bool {
 
 // ExplainMisfit says what to do if apt cannot install from the bundle.
 func (c *Client) ExplainMisfit() string {
-	return "the bundle lacks a package, or is older than this host's system: run `pgrun bundle.yml -e to=" + c.Path +
-		"`, or set the host up from the image that its peers have"
+	return "the bundle lacks a package, or is older than this host's system: run " + FormatCommand(c.Path) +
+		", or set the host up from the image that its peers have"
 }
+
+// FormatCommand returns the command that makes or completes a bundle, in backticks.
+func FormatCommand(dir string) string {
+	variable := ToVariable + "=" + dir
+	if !plainPath.MatchString(dir) { // -e splits name=value at spaces
+		text, _ := json.Marshal(dir) // a string has no error
+		variable = "'{" + ToVariable + ": " + strings.ReplaceAll(string(text), "'", `'\''`) + "}'"
+	}
+	return "`pgrun bundle.yml -e " + variable + "` (-l HOST or --local says who downloads)"
+}
+
+var plainPath = regexp.MustCompile(`^[\w:./+-]+$`)
 
 // FetchIndex returns the text of the bundle's index. It fails if the bundle is damaged, or is for another system.
 func (c *Client) FetchIndex(ctx context.Context) (string, error) {

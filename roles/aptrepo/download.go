@@ -108,7 +108,7 @@ func (j *bundleJob) close() {
 }
 
 func (j *bundleJob) resolve(ctx context.Context, h modules.Host, sources download.Sources) (err error) {
-	if j.workspace, err = download.Open(h, sources); err != nil {
+	if j.workspace, err = download.Open(ctx, h, sources); err != nil {
 		return err
 	}
 	j.index, err = j.workspace.Resolve(ctx, j.client.Needs)

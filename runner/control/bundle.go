@@ -105,7 +105,7 @@ func (p *Plan) checkBundle(m *member, role string, setup *bundle.Setup) {
 	needs := p.fleet.listNeeds(m)
 	if missing := b.ListMissing(needs); len(missing) > 0 {
 		v.Problem("path", "the bundle %s lacks %s, which the inventory needs: add that with %s, or make a new bundle",
-			setup.Path, strings.Join(missing, ", "), b.Advice())
+			setup.Path, strings.Join(missing, ", "), bundle.FormatCommand(setup.Path))
 	}
 	setup.Digest, setup.Needs = digest, []bundle.Needs{needs}
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/bundle"
@@ -38,7 +39,7 @@ type Workspace struct {
 }
 
 // Open prepares the workspace. Close it afterwards.
-func Open(h modules.Host, sources Sources) (*Workspace, error) {
+func Open(ctx context.Context, h modules.Host, sources Sources) (*Workspace, error) {
 	cache := "/var/cache"
 	if os.Geteuid() != 0 {
 		var err error
@@ -47,21 +48,32 @@ func Open(h modules.Host, sources Sources) (*Workspace, error) {
 		}
 	}
 	w := &Workspace{dir: filepath.Join(cache, "pgrun-bundle"), host: h}
-	for _, dir := range []string{"lists/partial", "packages"} {
-		if err := os.MkdirAll(w.path(dir), 0o755); err != nil {
-			return nil, err
-		}
-	}
-	lock, err := bundle.Lock(w.dir)
-	if err != nil {
+	if err := w.awaitLock(ctx); err != nil {
 		return nil, err
 	}
-	w.lock = lock
 	if err := w.writeConfiguration(sources); err != nil {
 		w.Close()
 		return nil, err
 	}
 	return w, nil
+}
+
+// awaitLock waits for another run, such as a killed one whose download is still in flight.
+func (w *Workspace) awaitLock(ctx context.Context) (err error) {
+	for {
+		for _, dir := range []string{"lists/partial", "packages"} { // the other run removes them at its end
+			if err := os.MkdirAll(w.path(dir), 0o755); err != nil {
+				return err
+			}
+		}
+		if w.lock, err = bundle.Lock(w.dir); !errors.Is(err, syscall.EWOULDBLOCK) {
+			return err
+		}
+		modules.Status(ctx, "another run of bundle.yml is using %s; waiting for it", w.dir)
+		if err := modules.Pause(ctx, time.Second); err != nil {
+			return err
+		}
+	}
 }
 
 // Close lets other runs use the workspace.

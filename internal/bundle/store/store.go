@@ -52,9 +52,6 @@ func (b *Bundle) ListMissing(needs bundle.Needs) (missing []string) {
 	return missing
 }
 
-// Advice returns the command that makes or completes the bundle.
-func (b *Bundle) Advice() string { return "`pgrun bundle.yml -e to=" + b.dir + "`" }
-
 func (b *Bundle) readContents() (contents, error) {
 	if err := checkOwners(b.dir); err != nil {
 		return contents{}, err
@@ -62,15 +59,15 @@ func (b *Bundle) readContents() (contents, error) {
 	info, err := ReadInfo(b.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return contents{}, fmt.Errorf("%s is not a bundle, since it has no %s: make one with %s",
-			b.dir, bundle.InfoFile, b.Advice())
+			b.dir, bundle.InfoFile, bundle.FormatCommand(b.dir))
 	}
 	if err != nil {
 		return contents{}, err
 	}
 	index, err := readIndex(b.dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return contents{}, fmt.Errorf("the bundle %s is not complete, since it has no file %s: %s continues it",
-			b.dir, bundle.IndexFile, b.Advice())
+		return contents{}, fmt.Errorf("the bundle %s is not complete, since it has no file %s: continue it with %s",
+			b.dir, bundle.IndexFile, bundle.FormatCommand(b.dir))
 	}
 	if err != nil {
 		return contents{}, err
@@ -144,7 +141,7 @@ func (b *Bundle) verifyFiles() error {
 
 func (b *Bundle) explainDamage(err error) error {
 	return fmt.Errorf("the bundle %s is damaged (%w): copy that file again from where the bundle was made, or run %s",
-		b.dir, err, b.Advice())
+		b.dir, err, bundle.FormatCommand(b.dir))
 }
 
 // ServeIndex answers bundle.AskIndex.
