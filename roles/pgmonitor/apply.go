@@ -142,6 +142,9 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	}
 	claims.Units = append(claims.Units, prometheus, alertmanager)
 	claims.Packages = append(claims.Packages, monitorPackages().Names...)
+	if r.Grafana {
+		claims.Packages = append(claims.Packages, grafana)
+	}
 	claims.Ports = append(claims.Ports,
 		runner.Port{Number: r.PrometheusPort, Key: "prometheus_port", What: "Prometheus", Unit: prometheus},
 		runner.Port{Number: r.AlertmanagerPort, Key: "alertmanager_port", What: "Alertmanager", Unit: alertmanager})

@@ -60,7 +60,8 @@ func (r *Role) provisionGrafana(ctx context.Context, t *runner.Target) error {
 		steps = append(steps, dashboardStep(t, dashboardsDir+"/"+d.Name+".json", text))
 	}
 	if r.Grafana {
-		steps = append(steps, modules.Service{Name: grafanaUnit, RestartAtOnce: true, Restart: []string{grafanaLocal, datasource, provider}})
+		read := []string{grafanaLocal, datasource, provider, "/var/lib/dpkg/info/" + grafana + ".md5sums"}
+		steps = append(steps, modules.Service{Name: grafanaUnit, RestartAtOnce: true, Restart: read})
 	}
 	return t.Ensure(ctx, steps...)
 }

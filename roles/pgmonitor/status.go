@@ -33,9 +33,25 @@ func (r *Role) Actions() []runner.Action {
 	}
 }
 
-func (r *Role) downloadPackages(ctx context.Context, t *runner.Target) error {
-	packages, err := r.hostPackages(ctx, t.Observer)
+// upgradedPackages returns all that the role has on hold. A new host has nothing: it is left to site.yml.
+func (r *Role) upgradedPackages(ctx context.Context, o *runner.Observer) (apt.Packages, error) {
+	all, err := r.hostPackages(ctx, o)
 	if err != nil {
+		return all, err
+	}
+	installed, err := apt.InstalledPackages(ctx, o)
+	if !slices.ContainsFunc(all.Names, func(name string) bool { return installed[name].Installed() }) {
+		return apt.Packages{}, err
+	}
+	if r.Grafana && isMonitorHost(o.View) && installed[grafana].Installed() {
+		all.Names, all.Services = append(all.Names, grafana), append(all.Services, grafanaUnit)
+	}
+	return all, nil
+}
+
+func (r *Role) downloadPackages(ctx context.Context, t *runner.Target) error {
+	packages, err := r.upgradedPackages(ctx, t.Observer)
+	if err != nil || len(packages.Names) == 0 {
 		return err
 	}
 	packages.Latest, packages.Fetch = true, true
@@ -45,8 +61,8 @@ func (r *Role) downloadPackages(ctx context.Context, t *runner.Target) error {
 // upgradePackages upgrades the packages and then reapplies the role, because the exporters' flags differ between
 // versions.
 func (r *Role) upgradePackages(ctx context.Context, t *runner.Target) error {
-	packages, err := r.hostPackages(ctx, t.Observer)
-	if err != nil {
+	packages, err := r.upgradedPackages(ctx, t.Observer)
+	if err != nil || len(packages.Names) == 0 {
 		return err
 	}
 	packages.Latest = true
