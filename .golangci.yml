@@ -97,6 +97,8 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/internal/bundle$
+            - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/versions$
             - github.com/pgrun/pgrun/modules
           deny: *ours
         contract:
@@ -183,6 +185,7 @@ linters:
             - github.com/pgrun/pgrun/internal/partner$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/versions$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
@@ -220,6 +223,8 @@ linters:
             - github.com/pgrun/pgrun/roles
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/roletest$
+            - github.com/pgrun/pgrun/inventory$
+            - github.com/pgrun/pgrun/playbooks$
           deny: *ours
         hostcmd:
           list-mode: lax

@@ -25,6 +25,9 @@ func (m Packages) applyChanges(ctx context.Context, h Host) error {
 		if err := m.writePreseedFiles(ctx, h); err != nil {
 			return err
 		}
+		if err := m.writeVersionPins(ctx, h); err != nil {
+			return err
+		}
 		if err := m.installPlanned(ctx, h, p); err != nil {
 			return err
 		}
@@ -158,6 +161,9 @@ func (m Packages) installArgv(p *packagePlan) []string {
 	}
 	if m.Fetch {
 		argv = append(argv, "--download-only")
+	}
+	if m.renderVersionPins() != "" {
+		argv = append(argv, "-o", "Dir::Etc::Preferences="+versionPinsPath)
 	}
 	return append(append(argv, "--"), p.installArgs()...)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -24,14 +25,74 @@ func (o Offer) Upgradable() bool {
 //
 // Deprecated: Use apt.Offers.
 func Offers(ctx context.Context, r Reader, names ...string) (map[string]Offer, error) {
-	if err := checkPackageNames(names); err != nil {
+	text, err := queryPolicy(ctx, r, names)
+	if err != nil {
 		return nil, err
+	}
+	return parsePolicy(text), nil
+}
+
+func queryPolicy(ctx context.Context, r Reader, names []string) (string, error) {
+	if err := checkPackageNames(names); err != nil {
+		return "", err
 	}
 	result, err := r.Query(ctx, Command{Argv: append([]string{"apt-cache", "policy"}, names...), Env: aptSourceEnv(ctx)})
 	if err != nil {
-		return nil, fmt.Errorf("querying apt for versions: %w", err)
+		return "", fmt.Errorf("querying apt for versions: %w", err)
 	}
-	return parsePolicy(string(result.Stdout)), nil
+	return string(result.Stdout), nil
+}
+
+// policyVersion matches a line of the version table whose priority allows an installation.
+var policyVersion = regexp.MustCompile(`^ (?:   |\*\*\*) (\S+) [1-9]`)
+
+// AvailableVersions returns the versions of each package that apt has and no pin forbids, the newest first.
+func AvailableVersions(ctx context.Context, r Reader, names ...string) (map[string][]string, error) {
+	text, err := queryPolicy(ctx, r, names)
+	available, name := map[string][]string{}, ""
+	for line := range strings.Lines(text) {
+		if !strings.HasPrefix(line, " ") {
+			name = strings.TrimSuffix(line, ":\n")
+		} else if found := policyVersion.FindStringSubmatch(line); found != nil {
+			available[name] = append(available[name], found[1])
+		}
+	}
+	return available, err
+}
+
+// versionPinsPath replaces /etc/apt/preferences during the installation of exact versions.
+const versionPinsPath = "/run/pgrun/apt.pref"
+
+var binaryRebuild = regexp.MustCompile(`\+b\d+$`)
+
+// renderVersionPins makes apt prefer each exact version for all packages that have it. Packages of one source often
+// depend on each other's exact version, and apt tries only the candidate of a dependency.
+func (m Packages) renderVersionPins() string {
+	var exact []string
+	for _, version := range m.Versions {
+		if version != "" && !strings.HasSuffix(version, "*") {
+			exact = append(exact, version, binaryRebuild.ReplaceAllString(version, ""))
+		}
+	}
+	slices.Sort(exact)
+	text := ""
+	for _, version := range slices.Compact(exact) {
+		text += "Package: /./\nPin: version " + version + "\nPin-Priority: 999\n\n"
+	}
+	return text
+}
+
+// writeVersionPins writes the pins, if there are any, followed by the host's own.
+func (m Packages) writeVersionPins(ctx context.Context, h Host) error {
+	pins := m.renderVersionPins()
+	if pins == "" {
+		return nil
+	}
+	own, err := readOptional(ctx, h, "/etc/apt/preferences", MaxFile)
+	if err != nil {
+		return err
+	}
+	return writeRoot(ctx, h, versionPinsPath, append([]byte(pins), own...), 0o644)
 }
 
 // Candidates returns the version of each package that apt would install. Packages without a candidate are omitted.

@@ -14,7 +14,8 @@ func builtInCatalog() Catalog {
 	all := func(name string) CatalogAction { return CatalogAction{Name: name} }
 	return Catalog{
 		{Name: "preflight", Actions: []CatalogAction{all("ready")}}, {Name: "cluster"}, {Name: "pki", Actions: []CatalogAction{all("leave"), all("replaceable"), all("introduce"), all("sign"), all("forget")}}, {Name: "os"},
-		{Name: "apt_repo", Actions: []CatalogAction{all("read-bundle"), all("download-bundle")}},
+		{Name: "apt_repo", Actions: []CatalogAction{all("read-bundle"), all("download-bundle"),
+			{Name: "check", Takes: []string{"versions_of"}}}},
 		{Name: "firewall", Actions: []CatalogAction{all("check"), all("tighten")}},
 		{Name: "pgbackrest", Actions: []CatalogAction{
 			all("archivable"), all("archive"), {Name: "backup", Takes: []string{"type"}},

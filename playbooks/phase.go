@@ -134,7 +134,8 @@ func (c Catalog) validatePhase(play Play, phase RoleEntry, p *config.Problems) {
 			"remove \"serial\" from the play")
 	}
 	for _, name := range phase.With {
-		if known && !slices.Contains(takes, name) {
+		// A library's registry may lack the role whose variable a built-in playbook names.
+		if known && !play.BuiltIn && !slices.Contains(takes, name) {
 			p.Add(phase.WithPos, "with", "%s takes no variable %q%s", phase.Action, name, config.DidYouMean(name, takes))
 		}
 	}

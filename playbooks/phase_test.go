@@ -38,7 +38,7 @@ all, balancers (balancers): haproxy [balancers haproxy] [];
 some, etcd (db*,&etcd): etcd: restart [mine etcd] [];
 some, postgres (db*,&postgres): patroni: restart [mine postgres patroni] [force];
 some, balancers (db*,&balancers): haproxy: restart [mine balancers haproxy] [];
-before, every host (all): firewall: check [always] [];
+before, every host (all): apt_repo: check [always] []; firewall: check [always] [];
 before, etcd (etcd): etcd: check [always] [];
 before, postgres (postgres): postgres: check [always] []; patroni: check [always] [];
 one (etcd): etcd: ready [] [];

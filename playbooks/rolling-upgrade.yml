@@ -1,6 +1,6 @@
 # Upgrades to the newest minor versions, one host at a time, with the cluster
-# in service. Nothing changes before every gate has passed on every host; a
-# second run does nothing.
+# in service. Only the package source changes before every gate has passed on
+# every host; a second run does nothing.
 - name: bundle
   hosts: all
   any_errors_fatal: true

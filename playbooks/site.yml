@@ -4,11 +4,12 @@
 
 # No host is changed if any of these checks fails. They look for members that are not in
 # the inventory, hosts that would become different members, and settings that PostgreSQL
-# could not run with.
+# could not run with. Only a new host gets its package source here, so that the versions
+# on offer can be compared with those of its peers.
 - name: checks
   hosts: all
   tags: [always]
-  roles: [{action: check}]
+  roles: [{action: check, with: [versions_of]}]
 
 # A locale is installed on all running members before the leader uses it.
 - name: locales

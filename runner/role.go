@@ -129,7 +129,7 @@ type Action struct {
 	// the status. Show gets no secrets, because the user may not have access to them.
 	Show func(ctx context.Context, o *Observer) (Status, error)
 	// SameVersion marks a status whose FactVersion must be equal on all hosts of a cluster, because different versions are
-	// incompatible.
+	// incompatible. With Alike, it marks the values as installed versions, so that the refusal advises an upgrade.
 	SameVersion bool
 }
 

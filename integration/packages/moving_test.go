@@ -166,3 +166,36 @@ func (m *movingLab) recoverOnNewHost(t *testing.T) {
 		t.Errorf("%s rows, want %d", got, m.rows)
 	}
 }
+
+// The source has one host and no backup host, so it runs no server of pgBackRest.
+func TestCloneGetsTheSourcesVersions(t *testing.T) {
+	t.Parallel()
+	m := startMovingLab(t, "moving-clone", "db1", "db2")
+	source := m.Host("db1")
+	harness.Exec(t, source, "sh", "-c", "mkdir /srv/backups && mount -t tmpfs -o mode=755 none /srv/backups")
+	text, _, _ := strings.Cut(harness.ReadExample(t, "bare-minimum"), "  hosts:\n")
+	harness.Must(t, m.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(text+`  hosts:
+    db1: {ansible_host: 10.0.0.11, pgbackrest: {cipher_pass: !file secrets/backups, shared_folder: /srv/backups}}
+    db2: {ansible_host: 10.0.0.12, cluster: {name: staging}}
+  children:
+    etcd: {hosts: {db1: {}, db2: {}}}
+    postgres: {hosts: {db1: {}, db2: {}}}
+`)))
+	m.source.Use(t, m.Cluster)
+	m.publish(t, "db1")
+	m.Site(t, "-l", "db1").Want(t, 0)
+	m.writeRows(t, source)
+	m.publish(t, "db1")
+
+	m.Site(t, "-l", "db2", "-e", "versions_of=minimum").Want(t, 0)
+	m.wantRelease(t, 1, "db2", "postgresql-17", "libpq5", "patroni", "etcd-server")
+	harness.Run(t, "clone.yml", "-i", m.Inventory(), "-l", "db2", "-e", "from=minimum").Want(t, 0)
+	if got := harness.AppSQL(t, m.Host("db2"), "SELECT count(*) FROM kept"); got != fmt.Sprint(m.rows) {
+		t.Errorf("%s rows, want %d", got, m.rows)
+	}
+
+	harness.Run(t, "rolling-upgrade.yml", "-i", m.Inventory(), "-l", "db1").Want(t, 0)
+	m.wantRelease(t, 2, "db1", strings.Fields(harness.Exec(t, source, "sh", "-c",
+		"apt-mark showhold | grep -vx python3-etcd"))...)
+	m.writeRows(t, source)
+}

@@ -20,6 +20,10 @@ const Peers = "peers"
 // NoPrimary is the action of a member that refuses if its PostgreSQL may accept writes.
 const NoPrimary = "no-primary"
 
+// Versions is the action that reports a fact for each package on hold: its version. The controller runs it once in a
+// run, and repeats the answers.
+const Versions = "versions"
+
 // Reachable is the value of a fact of Routes and Peers.
 const Reachable = "reachable"
 
@@ -29,6 +33,7 @@ type Answer struct {
 	Facts   map[string]string `json:"facts,omitempty"`
 	Refusal string            `json:"refusal,omitempty"`
 	Unknown string            `json:"unknown,omitempty"` // why the host gave no result
+	Foreign bool              `json:"foreign,omitempty"` // the host belongs to another cluster
 }
 
 // Controller sends the request for an action, and returns a list of Answer as JSON.

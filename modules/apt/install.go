@@ -3,8 +3,10 @@ package apt
 
 import (
 	"context"
+	"maps"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/versions"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -13,7 +15,8 @@ import (
 type Packages struct {
 	Names []string
 	// Versions maps names to the wanted versions, in dpkg's format; a trailing * is a wildcard. A package without an entry
-	// stays at its installed version.
+	// stays at its installed version. If it is missing and Hold is set, it gets the version that the cluster's other
+	// hosts have on hold, where apt offers that.
 	Versions map[string]string
 	Hold     bool              // put the packages on hold, so that only pgrun upgrades them
 	Latest   bool              // upgrade to the candidate version
@@ -28,7 +31,31 @@ type Packages struct {
 
 func (m Packages) String() string { return modules.Packages(m).String() }
 
-// Check compares the wanted packages with dpkg's status file. It queries apt only if m.Latest or m.Fetch is set.
+// Check compares the wanted packages with dpkg's status file. It queries apt only if m.Latest or m.Fetch is set, or if
+// other hosts have a missing package on hold.
 func (m Packages) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	change, err := modules.Packages(m).Check(ctx, r)
+	if err != nil || change == nil || !change.Brings || !m.Hold || m.Latest {
+		return change, err
+	}
+	chosen, err := m.choosePeerVersions(ctx, r)
+	if err != nil || len(chosen) == 0 {
+		return change, err
+	}
+	maps.Copy(chosen, m.Versions)
+	m.Versions = chosen
 	return modules.Packages(m).Check(ctx, r)
+}
+
+// choosePeerVersions returns the peers' versions of the missing packages, where apt would choose others.
+func (m Packages) choosePeerVersions(ctx context.Context, r modules.Reader) (map[string]string, error) {
+	chosen, err := versions.ReadPeers(ctx).Choose(ctx, r, m.Names...)
+	if err != nil || len(chosen) == 0 {
+		return nil, err
+	}
+	offers, err := Offers(ctx, r, m.Names...)
+	maps.DeleteFunc(chosen, func(name, version string) bool {
+		return offers[name].Installed != "" || offers[name].Candidate == version
+	})
+	return chosen, err
 }

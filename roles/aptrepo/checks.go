@@ -7,15 +7,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions returns check, and the actions that make a bundle and take one up.
+// Actions returns the checks, and the actions that make a bundle and take one up.
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
-		{Name: "check", Unanimous: true, Do: r.checkHost},
+		{Name: "check", Unanimous: true, Takes: []runner.Variable{versionsOf()}, Do: r.checkHost},
+		{Name: "ready", Do: r.prepareUpgrade},
+		{Name: consult.Versions, Show: showHeld},
 		{Name: "read-bundle", Unanimous: true, Wanted: usesBundle, Do: ensureIndex},
 		r.downloadAction(),
 	}
@@ -28,6 +31,9 @@ func (r *Role) checkHost(ctx context.Context, t *runner.Target) error {
 		if err := r.refuseSource(ctx, t); err != nil {
 			return err
 		}
+	}
+	if err := r.comparePeers(ctx, t); err != nil {
+		return err
 	}
 	// On database hosts, the postgres role's check validates the installations instead. That check runs after etcd's, so
 	// if both etcd and Patroni refuse a change, etcd's advice comes first, as it must.

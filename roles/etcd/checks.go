@@ -25,6 +25,9 @@ func (r *Role) checkMembers(ctx context.Context, t *runner.Target) error {
 	if err := m.refuseOtherCluster(ctx, t); err != nil {
 		return err
 	}
+	if err := refuseNewHost(ctx, t.Observer); err != nil {
+		return err
+	}
 	var listed []api.Member
 	known, err := api.Known(ctx, t, "members of etcd", unit, func(ctx context.Context, now modules.Reader) (err error) {
 		listed, err = m.listMembers(ctx, now.Get)

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
+	"github.com/pgrun/pgrun/roles/internal/newhost"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -119,11 +122,33 @@ func (m *member) refuseInstalled(ctx context.Context, r modules.Reader, c *clust
 // downgraded, and all members must reach one minor version before any moves to the next. In addition, etcd 3.6
 // resurrects removed members if its data was written by a 3.5 release older than 3.5.26.
 func (c *cluster) refuseVersion(host, version string) error {
+	who, oldest := c.oldestRelease()
+	return refuseBeside(host, version, who, oldest)
+}
+
+// refuseNewHost applies the rules of refuseVersion to a host without etcd, before anything is installed.
+func refuseNewHost(ctx context.Context, o *runner.Observer) error {
+	next, err := newhost.PredictVersion(ctx, o, serverPackage, aptrepo.Offered)
+	if err != nil {
+		return err
+	}
+	members := next.Peers.Own().Holding(serverPackage)
+	members = slices.DeleteFunc(members, func(a consult.Answer) bool {
+		return !slices.Contains(runner.Names(o.Group(Name)), a.Host) // a former member keeps its packages
+	})
+	if len(members) == 0 {
+		return nil
+	}
+	releaseOf := func(a consult.Answer) release { return parseRelease(a.Facts[serverPackage]) }
+	oldest := slices.MinFunc(members, func(a, b consult.Answer) int { return releaseOf(a).compare(releaseOf(b)) })
+	return refuseBeside(o.Host.Name, next.Version, oldest.Host, releaseOf(oldest))
+}
+
+func refuseBeside(host, version, who string, oldest release) error {
 	next := parseRelease(version)
 	if !next.isKnown() {
 		return nil
 	}
-	who, oldest := c.oldestRelease()
 	runs := fmt.Sprintf("%d.%d.%d", oldest.major, oldest.minor, oldest.patch)
 	beside := runner.Refusing("etcd: %s on %s cannot run beside %s on %s", version, host, runs, who)
 	const offers = "(`apt-cache madison " + serverPackage + "` lists the available versions)"

@@ -6,7 +6,6 @@ import (
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/history"
-	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -22,23 +21,21 @@ func (r *Role) Actions() []runner.Action {
 	for i := range actions {
 		wanted := r.Wanted
 		switch actions[i].Name {
-		case "restart", "upgrade", "healthy", "recovered":
+		case "restart", "healthy", "recovered":
 			wanted = func(v *runner.View) bool { return r.Wanted(v) && r.runsTLSServer(v) }
 		case "ready":
-			actions[i].Do = r.withIdleCheck(actions[i].Do)
+			actions[i].Do = r.withUpgradeChecks(actions[i].Do)
 		case "status":
 			actions[i].Show, actions[i].SameVersion = r.showStatus, true
 		}
 		actions[i].Wanted = wanted
 	}
 	return append(append(actions, service.Reload(r.serviceSpec),
-		runner.Action{Name: "check", Wanted: func(v *runner.View) bool {
-			return r.takesBackups(v) ||
-				len(r.sharedRepos(v)) > 0
-		}, Unanimous: true, Do: r.runPreflight},
+		runner.Action{Name: "check", Wanted: r.Wanted, Unanimous: true, Do: r.runPreflight},
 		runner.Action{Name: runner.ActionIdle, Wanted: r.takesBackups, Do: refuseRebootDuringBackup},
 		runner.Action{Name: "archivable", Wanted: r.backsUpToOneOfSeveral, Unanimous: true, Do: r.checkArchivable},
-		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installedVersion, Do: withLocales(r.ensureArchive)},
+		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installedVersion, SameVersion: true,
+			Do: withLocales(r.ensureArchive)},
 		runner.Action{Name: "backup", Wanted: r.takesBackups, Do: r.backupAction(true), Takes: []runner.Variable{
 			{Name: "type", What: "full, diff or incr; the default is incr, which copies the changes since the last backup",
 				Valid: validateBackupType},
@@ -54,26 +51,6 @@ func (r *Role) Actions() []runner.Action {
 	), append(r.restoreActions(), r.upgradeActions()...)...)
 }
 
-// withIdleCheck adds a check to the "ready" action: an upgrade must not interrupt a running backup, or the WAL
-// archiving of a guest (another cluster that shares the backup host).
-func (r *Role) withIdleCheck(ready func(context.Context, *runner.Target) error) func(context.Context,
-	*runner.Target) error {
-	return func(ctx context.Context, t *runner.Target) error {
-		if err := refuseUnknownGuests(ctx, t); err != nil {
-			return err
-		}
-		if err := ready(ctx, t); err != nil || !r.takesBackups(t.View) {
-			return err
-		}
-		has, err := repo.Read(ctx, t, repo.Of(t.View))
-		if err == nil && has.Status.Lock.Backup.Held {
-			err = runner.Refusing("a backup of %s is running, and the upgrade would interrupt it", t.Cluster).
-				Next("run again when `pgrun status` shows the new backup")
-		}
-		return err
-	}
-}
-
 func refuseRebootDuringBackup(ctx context.Context, t *runner.Target) error {
 	has, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil {
@@ -84,15 +61,6 @@ func refuseRebootDuringBackup(ctx context.Context, t *runner.Target) error {
 	}
 	return runner.Refusing("a backup of %s is running, and a reboot would interrupt it", t.Cluster).
 		Next("run the same command again when `pgrun status` shows the new backup")
-}
-
-// installedVersion returns the version to compare across hosts, since pgBackRest only talks to its own version.
-func installedVersion(ctx context.Context, o *runner.Observer) (map[string]string, error) {
-	version, err := apt.InstalledVersion(ctx, o, "pgbackrest")
-	if err != nil || version == "" {
-		return nil, err
-	}
-	return map[string]string{"pgBackRest": apt.Upstream(version)}, nil
 }
 
 // historyAction reports the backups and restore tests that have failed.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/versions"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
 	"github.com/pgrun/pgrun/roles/imds"
@@ -200,7 +201,7 @@ func (s *S3) checkInstalledVersion(ctx context.Context, o *runner.Observer) erro
 		return err
 	}
 	return s.refuseVersion(o, version, "upgrade pgBackRest before you add this bucket: "+
-		"set apt_repo to a source that has a newer version, such as pgdg, and run site.yml and rolling-upgrade.yml")
+		"set apt_repo to a source that has a newer version, such as pgdg, and run `"+versions.UpgradeCommand(Name)+"`")
 }
 
 // checkCandidateVersion refuses a bucket name if apt would install a pgBackRest version that does not support the name.

@@ -97,16 +97,16 @@ func (s Service) refuseUpgrade(t *runner.Target, err error) error {
 // candidateVersions returns the package versions that an upgrade would install, so that the caller can check that all
 // hosts get the same ones. It returns nil if the inventory pins a version.
 func (s Service) candidateVersions(ctx context.Context, o *runner.Observer) (map[string]string, error) {
-	if len(s.Packages.Versions) > 0 {
-		return nil, nil
+	if installed, err := s.isInstalled(ctx, o); !installed || len(s.Packages.Versions) > 0 {
+		return nil, err
 	}
 	return apt.UpstreamCandidates(ctx, o, s.Packages.Names[0])
 }
 
 // downloadPackages fetches the packages in advance, so that the upgrade itself is short.
 func (s Service) downloadPackages(ctx context.Context, t *runner.Target) error {
-	if t.Host.Guest() {
-		return nil
+	if installed, err := s.isInstalled(ctx, t); !installed || t.Host.Guest() {
+		return err
 	}
 	if err := t.Ensure(ctx, apt.Lists{MaxAge: time.Hour}); err != nil {
 		return err
@@ -124,6 +124,13 @@ func (s Service) checkCandidate(ctx context.Context, o *runner.Observer) error {
 		return nil
 	}
 	return s.Suits(ctx, o)
+}
+
+// isInstalled reports whether there is anything to upgrade. A new host is left to site.yml, which also writes the
+// configuration.
+func (s Service) isInstalled(ctx context.Context, r modules.Reader) (bool, error) {
+	version, err := apt.InstalledVersion(ctx, r, s.Packages.Names[0])
+	return version != "", err
 }
 
 func (s Service) isPresent(ctx context.Context, o *runner.Observer) (bool, error) {
@@ -170,8 +177,8 @@ func (s Service) upgradeDue(ctx context.Context, o *runner.Observer) (string, er
 	if present, err := s.isPresent(ctx, o); err != nil || !present {
 		return "", err
 	}
-	if installed, err := apt.InstalledVersion(ctx, o, s.Packages.Names[0]); err != nil || installed == "" {
-		return "", err // not installed: that is left to site.yml, which also writes the configuration
+	if installed, err := s.isInstalled(ctx, o); !installed {
+		return "", err
 	}
 	change, err := s.latestPackages().Check(ctx, o)
 	if err != nil {

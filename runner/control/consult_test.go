@@ -24,6 +24,10 @@ func (*consulted) Actions() []runner.Action {
 			status.Add("db1", "seen by "+o.Host.Name)
 			return status, nil
 		}},
+		{Name: consult.Versions, Show: func(_ context.Context, o *runner.Observer) (status runner.Status, _ error) {
+			status.Add("db1", "held by "+o.Host.Name)
+			return status, nil
+		}},
 		{Name: runner.ActionIdle, Do: func(context.Context, *runner.Target) error { return runner.Refuse("it is busy") }},
 	}
 }
@@ -59,6 +63,7 @@ func TestGatesConsultHostsOutsideTheRun(t *testing.T) {
 		"it is asked too":  {action: consult.Routes, hosts: "lb1", want: both},
 		"one is down": {action: consult.Routes, hosts: "db1", down: "lb2",
 			want: "lb1: seen by lb1, lb2: no route to host"},
+		"versions":         {action: consult.Versions, hosts: "all", limit: "db1", want: "lb1: held by lb1, lb2: held by lb2"},
 		"they refuse":      {action: runner.ActionIdle, hosts: "db1", want: "lb1: it is busy, lb2: it is busy"},
 		"any other action": {action: "restart", hosts: "db1"},
 	} {

@@ -144,9 +144,10 @@ func (r *run) closeDelegate(host string) {
 // assistants are workers that act for a step of another host, whatever the tags and --limit select. Their own host may
 // be busy, or not in the run. They get no secrets, take no lock, and leave no record of the run.
 type assistants struct {
-	mu      sync.Mutex
-	holding map[string]*link // by host, from the pause of its pooler until the end of that pause
-	lost    map[string]error // by host; another attempt would only time out again
+	mu       sync.Mutex
+	holding  map[string]*link // by host, from the pause of its pooler until the end of that pause
+	lost     map[string]error // by host; another attempt would only time out again
+	versions sync.Map         // the response to consult.Versions, by cluster
 }
 
 // openAssistant starts a worker for the actions of one role. Its events are dropped.
@@ -209,7 +210,8 @@ func (r *run) consultResponder(from string) responder {
 	asked := 0
 	return func(body []byte) (response, error) {
 		action := string(body)
-		if !slices.Contains([]string{consult.Routes, consult.Peers, consult.NoPrimary, runner.ActionIdle}, action) {
+		known := []string{consult.Routes, consult.Peers, consult.NoPrimary, consult.Versions, runner.ActionIdle}
+		if !slices.Contains(known, action) {
 			return nil, protocolError("a request to run %.20q on other hosts", action)
 		}
 		if asked++; asked > maxConsultations {
@@ -218,13 +220,16 @@ func (r *run) consultResponder(from string) responder {
 		if r.options.Local {
 			return respondNoOtherHost, nil
 		}
-		return func() ([]byte, error) { return json.Marshal(r.consultHosts(from, action)) }, nil
+		if action == consult.Versions {
+			return r.versionsResponse(from), nil
+		}
+		hosts := append(runner.Names(r.plan.Peers(r.plan.Cluster(from))), r.plan.listGuests(from)...)
+		return func() ([]byte, error) { return json.Marshal(r.consultHosts(hosts, action)) }, nil
 	}
 }
 
-// consultHosts runs an action in parallel wherever it is wanted in a host's cluster, and for the guests of its machine.
-func (r *run) consultHosts(from, action string) (answers []*consult.Answer) {
-	hosts := append(runner.Names(r.plan.Peers(r.plan.Cluster(from))), r.plan.listGuests(from)...)
+// consultHosts runs an action in parallel on those of the hosts where it is wanted.
+func (r *run) consultHosts(hosts []string, action string) (answers []*consult.Answer) {
 	var asks []func()
 	r.assistants.mu.Lock() // the views of a cluster share their memo
 	for _, host := range hosts {

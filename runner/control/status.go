@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/versions"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
 )
@@ -71,9 +72,11 @@ func (r *run) compareVersions() {
 	hosts := slices.DeleteFunc(slices.Clone(r.plan.Hosts), func(host string) bool { return r.versions[host] == nil })
 	for _, members := range r.byCluster(hosts) {
 		for _, difference := range findDifferences(members, r.versions) {
+			role, _, _ := strings.Cut(difference, ":")
 			faults = append(faults, runner.Event{
 				Event: runner.EventStatus, Host: members[0], State: runner.Failed,
-				Why:     "different versions of " + difference + ". They are incompatible: run rolling-upgrade.yml",
+				Why: "different versions of " + difference + ". They are incompatible: run `" +
+					versions.UpgradeCommand(role) + "`",
 				Finding: runner.Finding{Layer: runner.LayerArchive, Kind: runner.FaultCause, Certain: true, Hosts: members},
 			})
 		}

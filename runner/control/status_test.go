@@ -126,7 +126,7 @@ all:
 		}
 	}
 	const want = "db1: different versions of page: 2.54 on db1, db3; 2.55 on db2. They are incompatible: run " +
-		"rolling-upgrade.yml"
+		"`pgrun rolling-upgrade.yml -t apt_repo,page`"
 	if problems != "" || !slices.Equal(faults, []string{want}) {
 		t.Errorf("%s%q", problems, faults)
 	}

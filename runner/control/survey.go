@@ -3,12 +3,15 @@ package control
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/versions"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
@@ -170,13 +173,51 @@ func findDifferences(hosts []string, values map[string]map[string]string) []stri
 }
 
 func (r *run) refuseMismatch(host string, play playbooks.Play, p playPart, differences []string) {
+	hint := "if versions differ, give all hosts the same package repository and wait until their mirrors agree. Fix " +
+		"any other differences listed above, then run the same command again"
+	if action, _ := r.lookupAction(playbooks.RoleEntry{Role: p.action.Role, Action: p.action.Name}); action.SameVersion {
+		hint = "run `" + versions.UpgradeCommand(p.action.Role) + "`, then run the same command again"
+	}
 	r.forwardEvent(host, play.Name, runner.Event{
 		Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: "all hosts match", State: runner.Failed,
 		Failure: &runner.Failure{
 			Kind:  runner.KindRefused,
 			Error: "the hosts differ, so the action runs on none of them: " + strings.Join(differences, "; "),
-			Hint: "if versions differ, give all hosts the same package repository and wait until their mirrors agree. Fix " +
-				"any other differences listed above, then run the same command again",
+			Hint:  hint,
 		},
 	})
+}
+
+// versionsResponse answers consult.Versions. All hosts of a cluster get the same answers, so that a host which has
+// installed its packages meanwhile is no model for the others.
+func (r *run) versionsResponse(from string) response {
+	cached, _ := r.assistants.versions.LoadOrStore(r.plan.Cluster(from), response(sync.OnceValues(func() ([]byte, error) {
+		return json.Marshal(r.collectVersions(r.plan.fleet.byName[from]))
+	})))
+	respond, _ := cached.(response)
+	return respond
+}
+
+// collectVersions queries the machines of a host's cluster, and those of the run's source. A standby cluster that has
+// no packages yet follows its partner.
+func (r *run) collectVersions(m *member) []*consult.Answer {
+	ask := func(peers []runner.Peer) []*consult.Answer {
+		var machines []string
+		for _, p := range peers {
+			machines = append(machines, cmp.Or(p.GuestOf, p.Name))
+		}
+		return r.consultHosts(machines, consult.Versions)
+	}
+	answers, model := ask(r.plan.Peers(m.cluster)), m.watch.Source
+	if model == nil && !slices.ContainsFunc(answers, func(a *consult.Answer) bool { return len(a.Facts) > 0 }) {
+		model = m.watch.Partner
+	}
+	if model == nil {
+		return answers
+	}
+	for _, answer := range ask(model.Hosts) {
+		answer.Foreign = true
+		answers = append(answers, answer)
+	}
+	return answers
 }

@@ -38,6 +38,9 @@ func Procedure() runner.Procedure {
 			// For when the archive has a gap, or the operator is looking for a better recovery target.
 			{Role: role, Action: "backup"}, {Role: role, Action: "try"},
 			{Role: role, Action: "copyable"}, {Role: role, Action: "copy"},
+			// For when a new backup host cannot get the members' version of pgBackRest.
+			{Role: "apt_repo", Action: "read-bundle"}, {Role: "apt_repo", Action: "ready"},
+			{Role: role, Action: "ready"}, {Role: role, Action: "download"}, {Role: role, Action: "upgrade"},
 			// For when an etcd member is lost (remove-node.yml -t etcd).
 			{Role: "etcd", Action: "removable"}, {Role: "etcd", Action: "remove"}, {Role: "etcd", Action: "leave"},
 		},

@@ -1,0 +1,93 @@
+// Package newhost compares the package versions that a host is about to get with those of its peers. Each role
+// decides which differences it refuses.
+package newhost
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/versions"
+	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// ListAwaited returns the packages that peers have on hold, and this host does not yet. A host that is set up asks
+// nobody.
+func ListAwaited(ctx context.Context, o *runner.Observer, names ...string) ([]string, error) {
+	installed, err := apt.InstalledPackages(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	missing := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return installed[name].Installed() && installed[name].Selection == "hold"
+	})
+	if len(missing) == 0 {
+		return nil, nil
+	}
+	peers := versions.ReadPeers(ctx)
+	return slices.DeleteFunc(missing, func(name string) bool { return len(peers.Holding(name)) == 0 }), nil
+}
+
+// Prediction is the version of a package that a host will have.
+type Prediction struct {
+	Host, Name  string
+	Version     string // "" if it is unknown, or if the host does not await the package
+	Candidate   string // "" if it is unknown
+	IsInstalled bool   // the host's image came with it
+	Peers       versions.Peers
+}
+
+// CandidateFunc returns apt's candidate for a package, or "" if that is not known yet.
+type CandidateFunc func(ctx context.Context, o *runner.Observer, name string) (string, error)
+
+// PredictVersion returns what the installation of a package would leave on this host.
+func PredictVersion(ctx context.Context, o *runner.Observer, name string, offered CandidateFunc) (Prediction, error) {
+	p := Prediction{Host: o.Host.Name, Name: name}
+	awaited, err := ListAwaited(ctx, o, name)
+	if err != nil || len(awaited) == 0 {
+		return p, err
+	}
+	p.Peers = versions.ReadPeers(ctx)
+	if p.Candidate, err = offered(ctx, o, name); err != nil {
+		return p, err
+	}
+	p.Version, err = apt.InstalledVersion(ctx, o, name)
+	if p.IsInstalled = p.Version != ""; err != nil || p.IsInstalled || p.Candidate == "" {
+		return p, err
+	}
+	chosen, err := p.Peers.Choose(ctx, o, name)
+	p.Version = cmp.Or(chosen[name], p.Candidate)
+	return p, err
+}
+
+// ListDiffering returns those of the peers that have another upstream version.
+func (p Prediction) ListDiffering(peers versions.Peers) versions.Peers {
+	if p.Version == "" {
+		return nil
+	}
+	return peers.Differing(p.Name, p.Version)
+}
+
+// Describe returns the difference from a peer.
+func (p Prediction) Describe(peer consult.Answer) string {
+	verb := "would get"
+	if p.IsInstalled {
+		verb = "has"
+	}
+	return fmt.Sprintf("%s %s %s %s, but %s has %s", p.Host, verb, p.Name, apt.Upstream(p.Version), peer.Host,
+		apt.Upstream(peer.Facts[p.Name]))
+}
+
+// IsSourceBehind reports whether a peer has a newer upstream version than apt offers here.
+func (p Prediction) IsSourceBehind(peer consult.Answer) bool {
+	return apt.Older(p.Candidate, apt.Upstream(peer.Facts[p.Name]))
+}
+
+// RefuseSource refuses a host whose source is behind a peer. No upgrade ends that difference.
+func (p Prediction) RefuseSource(peer consult.Answer, why string) error {
+	return runner.Refusing("%s", p.Describe(peer)).Because("%s, and apt has none as new on %s", why, p.Host).
+		Next("give %s the package sources of %s (apt_repo), or wait until its mirror has that version", p.Host, peer.Host)
+}

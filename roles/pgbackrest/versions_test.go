@@ -1,0 +1,60 @@
+package pgbackrest_test
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/runner"
+)
+
+func TestUnhealthyBackupsAndAnUpgrade(t *testing.T) {
+	holding := func(version string) consult.Answer {
+		return consult.Answer{Host: "db1", Facts: map[string]string{"pgbackrest": version}}
+	}
+	for name, x := range map[string]struct {
+		peer    consult.Answer
+		refused bool
+	}{
+		"the same version":     {holding("2.55.1-2"), true},
+		"an unreachable host":  {consult.Answer{Host: "db1", Unknown: "no route"}, true},
+		"a new host elsewhere": {consult.Answer{Host: "lb1"}, true},
+		"another version":      {holding("2.56.0-1"), false},
+		"a new database host":  {consult.Answer{Host: "db1"}, false},
+	} {
+		for state, info := range map[string]string{"overdue": overdue(), "no backup": nothing, "unreadable": noAnswer()} {
+			c, h := newInventory(t, password), newMachine()
+			h.Install(fake.Package{Name: "pgbackrest", Version: "2.55.1-1"})
+			h.Say("Normalized form: x\n Next elapse: Mon 2024-01-01 01:00:00 UTC\n Iter. #2: Tue 2024-01-02 01:00:00 UTC\n",
+				"systemd-analyze", "calendar")
+			h.Say(info, "pgbackrest", "info")
+			ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
+				return json.Marshal([]consult.Answer{x.peer})
+			})
+			target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
+			err := c.Action(t, "backup1", "pgbackrest", "ready").Do(ctx, target)
+			if runner.IsRefused(err) != x.refused || !x.refused && (err != nil || len(steps.Warnings()) != 1) {
+				t.Errorf("%s, %s: %v, warnings %q", name, state, err, steps.Warnings())
+			}
+		}
+	}
+}
+
+func overdue() string { return strings.ReplaceAll(full, "1797814820", "1700000000") }
+
+func TestUpgradeLeavesANewHostAlone(t *testing.T) {
+	c, h := newInventory(t, password), newMachine()
+	target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
+	download := c.Action(t, "backup1", "pgbackrest", "download")
+	if offers, err := download.Alike(t.Context(), target.Observer); err != nil || len(offers) > 0 {
+		t.Errorf("it is compared with the others: %v, %v", offers, err)
+	}
+	for _, action := range []runner.Action{c.Action(t, "backup1", "pgbackrest", "ready"), download} {
+		if err := action.Do(t.Context(), target); err != nil || h.Log() != "" {
+			t.Errorf("%s: %v\n%s", action.Name, err, h.Log())
+		}
+	}
+}
