@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -13,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/playbooks"
+	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 	"github.com/pgrun/pgrun/runner/report"
 )
@@ -52,7 +54,12 @@ func completeAdvice(c *cli.Context, plan *control.Plan, to report.Reporter) repo
 			flags = append(flags, "--"+name)
 		}
 	}
-	return advice.Completer{Reporter: to, Flags: flags, Limit: plan.ClusterLimit, Cluster: plan.Cluster}
+	return advice.Completer{Reporter: to, Flags: flags, Limit: plan.ClusterLimit, Cluster: plan.Cluster,
+		SharesMachine: func(host string) bool { return slices.ContainsFunc(plan.Peers(plan.Cluster(host)), sharesMachine) }}
+}
+
+func sharesMachine(p runner.Peer) bool {
+	return p.Guest() || slices.ContainsFunc(p.Claims, func(c runner.Claims) bool { return c.Guest != "" })
 }
 
 func (p *program) stdoutReporter(c *cli.Context, next string) report.Reporter {

@@ -25,39 +25,14 @@ func (o Offer) Upgradable() bool {
 //
 // Deprecated: Use apt.Offers.
 func Offers(ctx context.Context, r Reader, names ...string) (map[string]Offer, error) {
-	text, err := queryPolicy(ctx, r, names)
-	if err != nil {
-		return nil, err
-	}
-	return parsePolicy(text), nil
-}
-
-func queryPolicy(ctx context.Context, r Reader, names []string) (string, error) {
 	if err := checkPackageNames(names); err != nil {
-		return "", err
+		return nil, err
 	}
 	result, err := r.Query(ctx, Command{Argv: append([]string{"apt-cache", "policy"}, names...), Env: aptSourceEnv(ctx)})
 	if err != nil {
-		return "", fmt.Errorf("querying apt for versions: %w", err)
+		return nil, fmt.Errorf("querying apt for versions: %w", err)
 	}
-	return string(result.Stdout), nil
-}
-
-// policyVersion matches a line of the version table whose priority allows an installation.
-var policyVersion = regexp.MustCompile(`^ (?:   |\*\*\*) (\S+) [1-9]`)
-
-// AvailableVersions returns the versions of each package that apt has and no pin forbids, the newest first.
-func AvailableVersions(ctx context.Context, r Reader, names ...string) (map[string][]string, error) {
-	text, err := queryPolicy(ctx, r, names)
-	available, name := map[string][]string{}, ""
-	for line := range strings.Lines(text) {
-		if !strings.HasPrefix(line, " ") {
-			name = strings.TrimSuffix(line, ":\n")
-		} else if found := policyVersion.FindStringSubmatch(line); found != nil {
-			available[name] = append(available[name], found[1])
-		}
-	}
-	return available, err
+	return parsePolicy(string(result.Stdout)), nil
 }
 
 // versionPinsPath replaces /etc/apt/preferences during the installation of exact versions.

@@ -56,6 +56,9 @@ func TestRunsThatAnOpenRestoreAdmits(t *testing.T) {
 	if !p.Admits(stepsOf("remove-node.yml", "etcd"), db) || !p.Admits(stepsOf("site.yml"), vote) {
 		t.Error("etcd cannot be repaired")
 	}
+	if !p.Admits(stepsOf("rolling-upgrade.yml", "apt_repo", "pgbackrest"), db) {
+		t.Error("a new backup host cannot get the members' version of pgBackRest")
+	}
 	if p.Admits(stepsOf("rolling-upgrade.yml"), vote) {
 		t.Error("a host without a database may be upgraded")
 	}

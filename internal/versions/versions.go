@@ -4,9 +4,13 @@ package versions
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -61,7 +65,7 @@ func (p Peers) Choose(ctx context.Context, r modules.Reader, names ...string) (m
 	if len(holders) == 0 {
 		return nil, nil
 	}
-	available, err := modules.AvailableVersions(ctx, r, names...)
+	available, err := listAvailable(ctx, r, names)
 	if err != nil {
 		return nil, err
 	}
@@ -76,6 +80,30 @@ func (p Peers) Choose(ctx context.Context, r modules.Reader, names ...string) (m
 		}
 	}
 	return chosen, nil
+}
+
+// policyVersion matches a line of apt's version table whose priority allows an installation.
+var policyVersion = regexp.MustCompile(`^ (?:   |\*\*\*) (\S+) [1-9]`)
+
+// listAvailable returns the versions of each package that apt has and no pin forbids, the newest first.
+func listAvailable(ctx context.Context, r modules.Reader, names []string) (map[string][]string, error) {
+	policy := modules.Command{Argv: append([]string{"apt-cache", "policy"}, names...)}
+	if bundle.From(ctx) != nil {
+		policy.Env = []string{"APT_CONFIG=" + bundle.HostConfig}
+	}
+	result, err := r.Query(ctx, policy)
+	if err != nil {
+		return nil, fmt.Errorf("querying apt for versions: %w", err)
+	}
+	available, name := map[string][]string{}, ""
+	for line := range strings.Lines(string(result.Stdout)) {
+		if !strings.HasPrefix(line, " ") {
+			name = strings.TrimSuffix(line, ":\n")
+		} else if found := policyVersion.FindStringSubmatch(line); found != nil {
+			available[name] = append(available[name], found[1])
+		}
+	}
+	return available, nil
 }
 
 // findOffered returns the first peer's version that is available. Another build of it will do, as on another release

@@ -48,7 +48,7 @@ func (r *Role) comparePeers(ctx context.Context, t *runner.Target) error {
 	if err != nil || len(names) == 0 {
 		return err
 	}
-	if !t.Tagged { // with tags, the role may be skipped
+	if !t.Tagged && !t.Check { // with tags, the role may be skipped; check mode lists the change with the role's others
 		if err := r.ensureSource(ctx, t); err != nil {
 			return err
 		}

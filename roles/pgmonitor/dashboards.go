@@ -93,12 +93,9 @@ func dashboardStep(t *runner.Target, path, text string) modules.Module {
 	}}
 }
 
-// BundleNeeds returns Grafana, and the exporter that monitoring can do without.
+// BundleNeeds returns the exporter that monitoring can do without.
 func (r *Role) BundleNeeds(v *runner.View) bundle.Needs {
 	var needs bundle.Needs
-	if r.Grafana && isMonitorHost(v) {
-		needs.Required = []string{grafana}
-	}
 	if v.Host.In("poolers") {
 		needs.Optional = []string{poolerExporter}
 	}

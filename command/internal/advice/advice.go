@@ -20,6 +20,8 @@ type Completer struct {
 	Limit func(host string) []string
 	// Cluster returns the name of a host's cluster, or "".
 	Cluster func(host string) string
+	// SharesMachine reports whether a host's cluster shares a machine with another. They are upgraded together.
+	SharesMachine func(host string) bool
 }
 
 var (
@@ -61,8 +63,12 @@ func (c Completer) completeText(text, host string) string {
 		if cluster := c.Cluster(host); cluster != "" && lacksConsent(words) {
 			flags = append([]string{"-e", "consent=" + cluster}, flags...)
 		}
-		if hosts := c.Limit(host); len(hosts) > 0 && isForOneCluster(words[1]) && !slices.Contains(words, "-l") {
-			flags = append(slices.Clip(flags), "-l", strings.Join(hosts, ","))
+		switch hosts := strings.Join(c.Limit(host), ","); {
+		case hosts == "" || !isForOneCluster(words[1]) && (!isPartialUpgrade(words) || c.SharesMachine(host)):
+		case slices.Contains(words, "-l"):
+			quoted = strings.Replace(quoted, " -l 'all,", " -l '"+hosts+",", 1)
+		default:
+			flags = append(slices.Clip(flags), "-l", hosts)
 		}
 		var more strings.Builder
 		for _, flag := range flags {
@@ -79,6 +85,11 @@ func isForOneCluster(playbook string) bool {
 		"resume.yml", "switchover.yml", "clone.yml", "destroy.yml", "start.yml", "stop.yml",
 		"major-upgrade.yml", "major-upgrade-undo.yml", "backup-expire.yml",
 	}, playbook)
+}
+
+// isPartialUpgrade reports whether a command upgrades only some roles, which is advised to repair one cluster.
+func isPartialUpgrade(words []string) bool {
+	return words[1] == "rolling-upgrade.yml" && slices.Contains(words, "-t")
 }
 
 // lacksConsent reports whether a command would be rejected, without a terminal, for want of -e consent.

@@ -28,9 +28,26 @@ func TestAdviceCanBePasted(t *testing.T) {
 	} {
 		got := &recorder{}
 		c := Completer{got, []string{"-i", "my hosts"}, func(string) []string { return []string{"db1", "db2"} },
-			func(string) string { return "orders" }}
+			func(string) string { return "orders" }, func(string) bool { return false }}
 		if c.Event(runner.Event{Event: runner.EventStatus, Why: text}); got.last.Why != want {
 			t.Errorf("got %q, want %q", got.last.Why, want)
+		}
+	}
+}
+
+func TestPartialUpgradeStaysInItsCluster(t *testing.T) {
+	const upgrade = "`pgrun rolling-upgrade.yml"
+	for _, x := range []struct{ host, flags, want string }{
+		{"db1", "", ""},
+		{"db1", " -t pgbackrest", " -t pgbackrest -l db1,db2"},
+		{"db1", " -t pgbackrest -l 'all,!db2'", " -t pgbackrest -l 'db1,db2,!db2'"},
+		{"guest1", " -t pgbackrest", " -t pgbackrest"},
+	} {
+		got := &recorder{}
+		c := Completer{Reporter: got, Limit: func(string) []string { return []string{"db1", "db2"} },
+			Cluster: func(string) string { return "orders" }, SharesMachine: func(host string) bool { return host == "guest1" }}
+		if c.Event(runner.Event{Host: x.host, Why: upgrade + x.flags + "`"}); got.last.Why != upgrade+x.want+"`" {
+			t.Errorf("%+v: got %s", x, got.last.Why)
 		}
 	}
 }
