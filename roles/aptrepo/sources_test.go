@@ -23,7 +23,6 @@ func TestAnotherSourceOfTheSameSuiteIsRefused(t *testing.T) {
 		"with tabs":           {list, "deb\t[signed-by=" + key + "]\thttps://apt.postgresql.org/pub/repos/apt\ttrixie-pgdg main\n", true},
 		"its sources":         {list, "deb-src [signed-by=" + key + "] https://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", true},
 		"another suite":       {list, "deb [signed-by=" + key + "] https://apt.postgresql.org/pub/repos/apt bookworm-pgdg main\n", false},
-		"another protocol":    {list, "deb [signed-by=" + key + "] http://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", true},
 		"without a key":       {list, "deb https://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", false},
 		"commented out":       {list, "# deb [signed-by=" + key + "] https://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", false},
 		"the same key":        {list, "deb [signed-by=/etc/apt/keyrings/pgrun.asc] https://apt.postgresql.org/pub/repos/apt trixie-pgdg main\n", false},
@@ -56,6 +55,7 @@ func TestConflictsDependOnTheOrderOfFiles(t *testing.T) {
 		before, after bool // whether it is refused in a file that apt reads before, or after, pgrun's
 	}{
 		{"deb http" + entry, false, true},
+		{"deb [signed-by=/k] http" + entry, true, true},
 		{"deb [" + key + " arch=amd64] http" + entry, false, false},
 		{"deb [signed-by=/k] https://me:secret@apt.postgresql.org/pub/repos/apt/ trixie-pgdg main", true, true},
 		{"deb [signed-by=/k] https://apt.postgresql.org:443/pub/repos/apt trixie-pgdg main", false, false},
