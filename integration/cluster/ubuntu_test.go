@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -29,7 +30,11 @@ func restartNetworkd(t *testing.T, c *harness.Cluster) {
 		harness.Exec(t, h, "sh", "-c", "systemctl restart systemd-networkd && "+
 			"/usr/lib/systemd/systemd-networkd-wait-online --interface eth0 --timeout 30")
 	}
+	readStates := func(h *lab.Host) string {
+		return harness.Exec(t, h, "journalctl", "--unit=keepalived", "--output=cat", "--grep=Entering")
+	}
 	first := findAddressHolder(t, c)
+	before := readStates(first)
 	for _, h := range c.Balancers() {
 		// Like netplan, write below /run. The lab's gateway stays, for apt.
 		harness.Exec(t, h, "sh", "-c", `mkdir -p /run/systemd/network &&
@@ -40,23 +45,22 @@ func restartNetworkd(t *testing.T, c *harness.Cluster) {
 		}
 	}
 	restart(first)
-	harness.Eventually(t, 30*time.Second, func(ctx context.Context) error {
-		_, err := first.Exec(ctx, "journalctl", "--unit=keepalived", "--grep=no longer has|Entering BACKUP STATE$")
-		return err
+	harness.Eventually(t, 30*time.Second, func(context.Context) error {
+		if readStates(first) == before {
+			return errors.New("keepalived has not lost the address")
+		}
+		return nil
 	})
 
 	c.Site(t).Want(t, 0)
 	holder := findAddressHolder(t, c)
-	readChanges := func() string {
-		return harness.Exec(t, holder, "journalctl", "--unit=keepalived", "--output=cat", "--grep=Entering")
-	}
-	before := readChanges()
+	before = readStates(holder)
 	w := c.StartWriting(t, "networkd")
 	restart(holder)
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "systemd-networkd restarts", handoverGap)
-	if now := findAddressHolder(t, c); now != holder || readChanges() != before {
-		t.Errorf("%s had the address, and now %s:\n%s", holder.Name, now.Name, readChanges())
+	if now := findAddressHolder(t, c); now != holder || readStates(holder) != before {
+		t.Errorf("%s had the address, and now %s:\n%s", holder.Name, now.Name, readStates(holder))
 	}
 }
 
@@ -75,11 +79,12 @@ func pipeCoreDumps(t *testing.T, c *harness.Cluster) {
 	c.CheckHealthy(t)
 
 	harness.Exec(t, db, "systemctl", "restart", "etcd", "patroni")
+	harness.AwaitAnswer(t, db, "postgres",
+		"SELECT pg_catalog.pg_read_file('/proc/self/limits') ~ 'core file size +1 +1 +bytes'", "t")
 	c.AwaitMembers(t, 2*time.Minute)
-	limits := harness.Exec(t, db, "sh", "-ec", `
-		grep core /proc/$(pgrep -o -x postgres)/limits /proc/$(pgrep -x etcd)/limits
+	limits := harness.Exec(t, db, "sh", "-ec", `grep core /proc/$(pgrep -x etcd)/limits
 		systemd-run --unit=pgrun-job --quiet --pipe grep core /proc/self/limits`)
-	if strings.Count(strings.Join(strings.Fields(limits), " "), "size 1 1 bytes") != 3 {
-		t.Errorf("PostgreSQL, etcd and a job of pgrun have the limits\n%s", limits)
+	if strings.Count(strings.Join(strings.Fields(limits), " "), "size 1 1 bytes") != 2 {
+		t.Errorf("etcd and a job of pgrun have the limits\n%s", limits)
 	}
 }
