@@ -42,5 +42,3 @@ func TestBenchBundle(t *testing.T) {
 	f.addRow("production from bare hosts, from the bundle", formatSeconds(bundled), "")
 	f.checkAtMost(t, "  ratio to the baseline", "%.2f", durationRatio(bundled, mirror), 1)
 }
-
-func formatSeconds(d time.Duration) string { return d.Round(100 * time.Millisecond).String() }

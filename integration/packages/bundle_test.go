@@ -31,7 +31,8 @@ func startOfflineLab(t *testing.T, name string, hosts ...string) offlineLab {
 	for _, h := range c.Hosts {
 		harness.Must(t, c.CutFromMirrors(t.Context(), h))
 	}
-	if _, err := c.Hosts[0].Exec(t.Context(), "apt-get", "update", "-o", "Acquire::Retries=0", "--error-on=any"); err == nil {
+	_, err := c.Hosts[0].Exec(t.Context(), "apt-get", "update", "-o", "Acquire::Retries=0", "--error-on=any")
+	if err == nil {
 		t.Fatal("the hosts reach a mirror")
 	}
 	return o
@@ -56,7 +57,9 @@ func (o offlineLab) rewriteVars(t *testing.T, old, replacement string) {
 	harness.WriteFile(t, path, strings.Replace(text, old, replacement, 1))
 }
 
-func listInstalled(t *testing.T, h *lab.Host) string { return harness.Exec(t, h, "dpkg-query", "--show") }
+func listInstalled(t *testing.T, h *lab.Host) string {
+	return harness.Exec(t, h, "dpkg-query", "--show")
+}
 
 // TestBundle builds the production example without a mirror, and upgrades it from a second bundle.
 func TestBundle(t *testing.T) {
@@ -167,7 +170,8 @@ func TestBundleOfOneHost(t *testing.T) {
 	harness.SQL(t, db, "CREATE TABLE kept AS SELECT generate_series(1, 1000)")
 
 	o.rewriteVars(t, "postgres_version: "+former, "postgres_version: "+o.Postgres())
-	upgrade := []string{"major-upgrade.yml", "-i", o.Inventory(), "-e", "consent=" + harness.SQL(t, db, "SHOW cluster_name")}
+	consent := "consent=" + harness.SQL(t, db, "SHOW cluster_name")
+	upgrade := []string{"major-upgrade.yml", "-i", o.Inventory(), "-e", consent}
 	harness.Run(t, upgrade...).Want(t, 4).WantOutput(t, "lacks postgresql-"+o.Postgres())
 	harness.Run(t, o.bundleArgs("bundle")...).Want(t, 0)
 	harness.Run(t, upgrade...).Want(t, 0)

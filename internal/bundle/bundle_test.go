@@ -23,7 +23,7 @@ func TestParseIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := Digest("b") + "  bash_5_all.deb\n" + Digest("a") + "  zsh_1%3a5.9~rc1-1+b2_all.deb\n"; index.Sums() != want {
+	if index.Sums() != Digest("b")+"  bash_5_all.deb\n"+Digest("a")+"  zsh_1%3a5.9~rc1-1+b2_all.deb\n" {
 		t.Errorf("sums:\n%s", index.Sums())
 	}
 	if text := index.Text(); strings.Contains(text, "shadow") || !strings.Contains(text, "\n Filename: stays\n") {
@@ -32,7 +32,9 @@ func TestParseIndex(t *testing.T) {
 	if again, _ := ParseIndex(index.Text()); !slices.Equal(again, index) {
 		t.Errorf("read back as %v", again)
 	}
-	for spec, want := range map[string]bool{"bash": true, "bash=5": true, "zsh=1:5.*": true, "bash=4*": false, "ba": false} {
+	for spec, want := range map[string]bool{
+		"bash": true, "bash=5": true, "zsh=1:5.*": true, "bash=4*": false, "ba": false,
+	} {
 		if index.Has(spec) != want {
 			t.Errorf("Has(%q) is not %v", spec, want)
 		}

@@ -67,7 +67,7 @@ func (p Package) Verify(path string) error {
 		return err
 	}
 	if have := fmt.Sprintf("%x", sum.Sum(nil)); have != p.SHA256 {
-		return fmt.Errorf("%s %w: SHA256 %.16s... instead of %.16s...", p.File, ErrChecksum, have, p.SHA256)
+		return fmt.Errorf("%s %w: its SHA256 begins with %.16s, not %.16s", p.File, ErrChecksum, have, p.SHA256)
 	}
 	return nil
 }

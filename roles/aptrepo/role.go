@@ -73,7 +73,7 @@ type Role struct {
 	// parents must belong to root, be writable only by root, and not be symbolic links.
 	Path string `yaml:"path"`
 	// Further packages to install, such as your tools, or what your own tasks and roles need. A bundle includes them.
-	// They are not put on hold.
+	// They are not put on hold, and their installation starts no service.
 	Packages []string `yaml:"packages"`
 }
 

@@ -99,12 +99,16 @@ func TestAnotherRunRepairsABundle(t *testing.T) {
 	must(t, err)
 }
 
+func writeFormat(dir string, format int) error {
+	return os.WriteFile(dir+"/bundle.json", fmt.Appendf(nil, `{"format": %d}`, format), 0)
+}
+
 func TestBadBundles(t *testing.T) {
 	for want, damage := range map[string]func(dir string) error{
 		"is not a bundle":       os.RemoveAll,
 		"is not complete":       func(dir string) error { return os.Remove(dir + "/Packages") },
 		"Packages is damaged":   func(dir string) error { return os.Truncate(dir+"/Packages", 50) },
-		"has format 2":          func(dir string) error { return os.WriteFile(dir+"/bundle.json", []byte(`{"format":2}`), 0) },
+		"has format 2":          func(dir string) error { return writeFormat(dir, 2) },
 		"chmod o-w":             func(dir string) error { return os.Chmod(filepath.Dir(dir), 0o777) },
 		"it is writable by eve": func(dir string) error { return os.Chmod(dir+"/Packages", 0o666) },
 		"use one of your own":   func(dir string) error { return os.Chmod(dir, 0o777|os.ModeSticky) },
