@@ -91,12 +91,17 @@ func (m *movingLab) followRefusal(t *testing.T, newHost string) {
 	if got := harness.Exec(t, m.Host(newHost), "apt-mark", "showhold"); got != "" {
 		t.Errorf("the refused run installed %s", got)
 	}
+	m.runPrintedUpgrade(t, r)
+}
+
+func (m *movingLab) runPrintedUpgrade(t *testing.T, r harness.Result) {
+	t.Helper()
 	found := upgradeCommand.FindStringSubmatch(r.Output())
 	if found == nil {
 		t.Fatalf("no command in the refusal:\n%s", harness.Tail(r.Stdout, 3000))
 	}
 	began := time.Now()
-	harness.Run(t, append(strings.Fields(found[1]), "-i", m.Inventory())...).Want(t, 0)
+	harness.Run(t, strings.Fields(found[1])...).Want(t, 0)
 	t.Logf("measured: %s took %s", found[1], time.Since(began).Round(time.Second))
 }
 
@@ -198,4 +203,25 @@ func TestCloneGetsTheSourcesVersions(t *testing.T) {
 	m.wantRelease(t, 2, "db1", strings.Fields(harness.Exec(t, source, "sh", "-c",
 		"apt-mark showhold | grep -vx python3-etcd"))...)
 	m.writeRows(t, source)
+}
+
+// Release 0.4.0 left this state: the new backup host has a newer pgBackRest, and can get no first backup.
+func TestVersionsThatDifferAlready(t *testing.T) {
+	t.Parallel()
+	m := startMovingLab(t, "differing", "db1", "backup1", "backup2")
+	m.source.Publish(t, m.Host("db1"), 1, "pgbackrest")
+	m.describe(t, "db1", "backup1")
+	m.Site(t).Want(t, 0)
+	m.source.Publish(t, m.Host("db1"), 2, "pgbackrest")
+	m.source.Withdraw(t, 1)
+	harness.Must(t, m.Host("backup1").Kill(t.Context()))
+	m.describe(t, "db1", "backup2")
+	m.Site(t).Want(t, harness.ExitRefused) // which sets up the source
+	harness.Exec(t, m.Host("backup2"), "sh", "-c",
+		"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends pgbackrest && apt-mark hold pgbackrest")
+
+	m.runPrintedUpgrade(t, m.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "the hosts differ"))
+	m.Site(t).Want(t, 0)
+	m.wantRelease(t, 2, "db1 backup2", "pgbackrest")
+	m.writeRows(t, m.Host("db1"))
 }

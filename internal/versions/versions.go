@@ -1,4 +1,5 @@
-// Package versions chooses the package versions of a new host: those that its peers have on hold, where apt offers them.
+// Package versions chooses the package versions of a new host: those that its peers have on hold, where apt offers
+// them.
 package versions
 
 import (
@@ -43,7 +44,9 @@ func (p Peers) Models(name string) Peers {
 
 // Differing returns the hosts that have another upstream version of a package.
 func (p Peers) Differing(name, version string) Peers {
-	return slices.DeleteFunc(p.Holding(name), func(a consult.Answer) bool { return isSameUpstream(a.Facts[name], version) })
+	return slices.DeleteFunc(p.Holding(name), func(a consult.Answer) bool {
+		return isSameUpstream(a.Facts[name], version)
+	})
 }
 
 func countHeld(a consult.Answer, names []string) (count int) {

@@ -63,7 +63,8 @@ func TestGatesConsultHostsOutsideTheRun(t *testing.T) {
 		"it is asked too":  {action: consult.Routes, hosts: "lb1", want: both},
 		"one is down": {action: consult.Routes, hosts: "db1", down: "lb2",
 			want: "lb1: seen by lb1, lb2: no route to host"},
-		"versions":         {action: consult.Versions, hosts: "all", limit: "db1", want: "lb1: held by lb1, lb2: held by lb2"},
+		"versions": {action: consult.Versions, hosts: "all", limit: "db1",
+			want: "lb1: held by lb1, lb2: held by lb2"},
 		"they refuse":      {action: runner.ActionIdle, hosts: "db1", want: "lb1: it is busy, lb2: it is busy"},
 		"any other action": {action: "restart", hosts: "db1"},
 	} {
