@@ -2,6 +2,7 @@ package modules
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/bundle"
@@ -37,6 +38,36 @@ func updateBundleIndex(ctx context.Context, h Host, c *bundle.Client) error {
 		return err
 	}
 	return writeRoot(ctx, h, bundle.HostConfig, []byte(bundle.AptConfig), 0o644)
+}
+
+// predictOffers returns what apt will offer once it has the index: the highest version. Without it, --check and
+// --max-outage would miss the restarts of every upgrade from a bundle.
+func predictOffers(ctx context.Context, r Reader, index bundle.Index, names []string) (map[string]Offer, error) {
+	installed, err := InstalledPackages(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	offers := map[string]Offer{}
+	for _, name := range names {
+		if p := installed[name]; p.Installed() {
+			offers[name] = Offer{Installed: p.Version, Candidate: p.Version}
+		}
+	}
+	for _, p := range index {
+		offer := offers[p.Name]
+		if !slices.Contains(names, p.Name) || offer.Candidate == p.Version {
+			continue
+		}
+		_, err := r.Query(ctx, Command{Argv: []string{"dpkg", "--compare-versions", p.Version, "gt", offer.Candidate}})
+		if exit, isExit := errors.AsType[*ExitError](err); isExit && exit.Code == 1 {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		offers[p.Name] = Offer{Installed: offer.Installed, Candidate: p.Version}
+	}
+	return offers, nil
 }
 
 // fetchFromBundle puts the files that an apt-get command will install into apt's cache.

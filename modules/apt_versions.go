@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
@@ -27,6 +28,9 @@ func (o Offer) Upgradable() bool {
 func Offers(ctx context.Context, r Reader, names ...string) (map[string]Offer, error) {
 	if err := checkPackageNames(names); err != nil {
 		return nil, err
+	}
+	if c := bundle.From(ctx); c != nil && c.Unwritten != nil {
+		return predictOffers(ctx, r, c.Unwritten, names)
 	}
 	result, err := r.Query(ctx, Command{Argv: append([]string{"apt-cache", "policy"}, names...), Env: aptSourceEnv(ctx)})
 	if err != nil {

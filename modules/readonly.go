@@ -35,6 +35,7 @@ func readOnly() map[string]commandRule {
 		"crm_mon":        func(_ Command, args []string) bool { return slices.Equal(args, []string{"--output-as", "xml"}) },
 		"dd":             ddRead,
 		"df":             allowAll,
+		"dpkg":           allowFirstArg("--compare-versions"),
 		"haproxy":        allowOnlyArg("-v"),
 		"head":           allowFirstArg("-c"),
 		"ip":             ipRead,

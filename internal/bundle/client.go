@@ -76,6 +76,8 @@ type Client struct {
 	Setup
 	System System // of this host
 	Ask    func(ctx context.Context, kind string, body []byte) ([]byte, error)
+	// Unwritten is the index that check mode has not given to apt. It then stands in for apt's candidates.
+	Unwritten Index
 }
 
 type clientKey struct{}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 
@@ -55,22 +54,25 @@ func ensureIndex(ctx context.Context, t *runner.Target) error {
 		*modules.Change, error,
 	) {
 		isCurrent, err := hasIndex(ctx, r)
-		if err != nil || isCurrent {
+		if err != nil || isCurrent || c.Unwritten != nil {
 			return nil, err
 		}
 		text, err := c.FetchIndex(ctx)
 		if err != nil {
 			return nil, runner.Refuse("%w", err)
 		}
-		summary, err := describeIndex(ctx, t, text)
+		index, err := bundle.ParseIndex(text)
 		if err != nil {
 			return nil, err
+		}
+		if t.Check {
+			c.Unwritten = index
 		}
 		refresh, err := apt.Lists{}.Check(ctx, r)
 		if err != nil || refresh == nil {
 			return nil, err
 		}
-		return &modules.Change{Summary: summary, Brings: true, Apply: refresh.Apply}, nil
+		return &modules.Change{Summary: fmt.Sprintf("%d packages", len(index)), Brings: true, Apply: refresh.Apply}, nil
 	}})
 }
 
@@ -78,32 +80,6 @@ func ensureIndex(ctx context.Context, t *runner.Target) error {
 func hasIndex(ctx context.Context, r modules.Reader) (bool, error) {
 	refresh, err := apt.Lists{}.Check(ctx, r)
 	return err == nil && refresh == nil && bundle.From(ctx) != nil, err
-}
-
-// describeIndex names the versions that a bundle brings for the cluster's packages. Check mode learns of them no other
-// way.
-func describeIndex(ctx context.Context, t *runner.Target, text string) (string, error) {
-	index, err := bundle.ParseIndex(text)
-	if err != nil {
-		return "", err
-	}
-	before, err := t.ReadFile(ctx, bundle.HostIndex, bundle.MaxIndex)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", err
-	}
-	known, _ := bundle.ParseIndex(string(before)) // a damaged index is replaced
-	installed, err := apt.InstalledPackages(ctx, t)
-	if err != nil {
-		return "", err
-	}
-	summary := fmt.Sprintf("%d packages", len(index))
-	for _, p := range index {
-		have := installed[p.Name]
-		if have.Selection == "hold" && have.Version != p.Version && !known.Has(p.Name+"="+p.Version) {
-			summary += ", " + p.Name + " " + apt.FromTo(have.Version, p.Version)
-		}
-	}
-	return summary, nil
 }
 
 // checkBundle refuses a host that could not install what it lacks. So a bad bundle ends a run before any host has

@@ -82,10 +82,9 @@ func (s *session) requestConsultation(ctx context.Context, action string) ([]byt
 	return s.askController(ctx, consult.Kind, []byte(action), errNoOtherHost)
 }
 
-// bundleClient returns the access to the host's bundle of packages, or nil if it has none. Roles use it, but tasks do
-// not: as with Ansible, they install from the host's own sources.
-func (s *session) bundleClient() *bundle.Client {
-	if s.setup == nil || s.setup.Bundle == nil {
+// newBundleClient returns the access to the host's bundle of packages, or nil if it has none.
+func (s *session) newBundleClient() *bundle.Client {
+	if s.setup.Bundle == nil {
 		return nil
 	}
 	return &bundle.Client{

@@ -40,6 +40,8 @@ type session struct {
 	began  time.Time
 
 	firstChange sync.Once
+	// bundle is for roles. Tasks install from the host's own sources, as with Ansible.
+	bundle *bundle.Client
 
 	left    atomic.Pointer[[]string] // hosts that left the run; atomic because it is updated while a step runs
 	partner runner.Side
@@ -81,7 +83,7 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 		s.round.end()
 	} else {
 		var done func()
-		ctx, done = s.round.begin(bundle.With(ctx, s.bundleClient()), r.Quiet)
+		ctx, done = s.round.begin(bundle.With(ctx, s.bundle), r.Quiet)
 		defer done()
 	}
 	switch {
@@ -177,6 +179,7 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 		s.lock = lock
 	}
 	s.setup, s.facts = setup, s.worker.Facts()
+	s.bundle = s.newBundleClient()
 	if setup.Check {
 		s.engine.Preview = modules.NewPreview(s.worker.Host)
 	}
