@@ -68,6 +68,7 @@ func TestScopesOfActions(t *testing.T) {
 	for step, want := range map[runner.Step]runner.Scope{
 		{Role: "pgbackrest", Action: "restorable"}: runner.AllHosts | runner.OneCluster,
 		{Role: "pgbackrest", Action: "copy"}:       runner.AllHosts | runner.OneCluster,
+		{Role: "pgbackrest", Action: "expire"}:     runner.AllHosts | runner.OneCluster,
 		{Role: "pgbackrest", Action: "undo"}:       runner.AllHosts,
 		{Role: "pgbackrest", Action: "download"}:   runner.SharedMachines,
 		{Role: "pki", Action: "sign"}:              runner.AllHosts | runner.MaySign,

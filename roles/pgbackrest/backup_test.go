@@ -19,8 +19,10 @@ func TestBackupFails(t *testing.T) {
 		{tried + "2026-12-21 08:00:00.000 P00  ERROR: [082]: WAL segment 000000010000000000000009 was not archived\n            HINT: check archive_command\n",
 			"the backup failed: WAL segment 000000010000000000000009 was not archived",
 			"`pgrun logs -l backup1 --service pgbackrest` shows more"},
-		{"P00  ERROR: [064]: raised from local-1 protocol: unable to write '/var/lib/pgbackrest/backup/orders/1'\n", "unable to write '/var/lib/pgbackrest/backup/orders/1'", "backup-expire.yml"},
-		{"P00  ERROR: [052]: unable to sync file 'x' after write: [28] No space left on device\n", "No space left on device", "backup-expire.yml"},
+		{"P00  ERROR: [064]: raised from local-1 protocol: unable to write '/var/lib/pgbackrest/backup/orders/1'\n",
+			"unable to write '/var/lib/pgbackrest/backup/orders/1'", "backup-expire.yml"},
+		{"P00  ERROR: [052]: unable to sync file 'x' after write: [28] No space left on device\n",
+			"No space left on device", "backup-expire.yml"},
 	} {
 		c, h := newInventory(t, password), newMachine()
 		h.Say(full, "pgbackrest", "info")

@@ -164,7 +164,7 @@ func refuseRequest(has repo.Stanza, chosen []Repository) error {
 			for _, b := range set {
 				size += b.Info.Repository.Delta
 			}
-			sets = append(sets, fmt.Sprintf("%s (%s with the %d that depend on it)", full.Label, repo.Size(size), len(set)-1))
+			sets = append(sets, fmt.Sprintf("%s (%s; dependent backups: %d)", full.Label, repo.Size(size), len(set)-1))
 		}
 		lists = append(lists, fmt.Sprintf("%s has %d: %s", p.Title, len(sets), strings.Join(sets, ", ")))
 	}

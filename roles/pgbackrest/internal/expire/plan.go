@@ -225,7 +225,7 @@ func describeLabels(backups []repo.Backup) string {
 			count++
 		}
 		if count > 1 {
-			first += fmt.Sprintf(" with the %d that depend on it", count-1)
+			first += fmt.Sprintf(" (dependent backups: %d)", count-1)
 		}
 		parts, backups = append(parts, first), backups[count:]
 	}

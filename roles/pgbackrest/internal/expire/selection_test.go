@@ -103,7 +103,7 @@ func TestLossesOfFormerData(t *testing.T) {
 }
 
 func TestManyLabelsAreCounted(t *testing.T) {
-	const want = "1 with the 5 that depend on it, 7, 8 with the 1 that depend on it"
+	const want = "1 (dependent backups: 5), 7, 8 (dependent backups: 1)"
 	if got := describeLabels(parseBackups("FIIDIIFFD")); got != want {
 		t.Error(got)
 	}
