@@ -22,7 +22,8 @@ func expireProcedure() runner.Procedure {
 // expireActions returns the actions of backup-expire.yml.
 func (r *Role) expireActions() []runner.Action {
 	takes := expire.Variables(func(v *runner.View) (names []string) {
-		for _, p := range r.allRepos(v) {
+		// The controller takes variables from a role with default settings, so r is not the host's section.
+		for _, p := range runner.Section[*Role](v).allRepos(v) {
 			names = append(names, p.stableName())
 		}
 		return names

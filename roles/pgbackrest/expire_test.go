@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/pgbackrest"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -124,5 +125,20 @@ func TestRetentionByCount(t *testing.T) {
 	text := h.Content("/etc/pgbackrest/pgbackrest.conf")
 	if err != nil || !strings.Contains(text, "repo1-retention-full-type=count\nrepo1-retention-full=3\n") {
 		t.Errorf("%v\n%s", err, text)
+	}
+}
+
+func TestExpireVariables(t *testing.T) {
+	action, _ := runner.ActionOf(pgbackrest.New(), "expire") // as the controller does
+	view, _ := newInventory(t, password+storage).View(t, "db1", "pgbackrest")
+	for given, isValid := range map[string]bool{
+		"repository=s3": true, "repository=folder": false, "keep_full=1": true, "keep_full=0": false, "keep_full=x": false,
+		"set=" + olderLabel: true, "set=latest": false, "set=../" + olderLabel: false,
+	} {
+		name, value, _ := strings.Cut(given, "=")
+		i := slices.IndexFunc(action.Takes, func(v runner.Variable) bool { return v.Name == name })
+		if err := action.Takes[i].Valid(view, value); (err == nil) != isValid {
+			t.Errorf("%s: %v", given, err)
+		}
 	}
 }
