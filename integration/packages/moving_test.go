@@ -177,8 +177,9 @@ func TestCloneGetsTheSourcesVersions(t *testing.T) {
 	t.Parallel()
 	m := startMovingLab(t, "moving-clone", "db1", "db2")
 	source := m.Host("db1")
-	harness.Exec(t, source, "sh", "-c", "mkdir /srv/backups && mount -t tmpfs -o mode=755 none /srv/backups")
+	harness.Exec(t, source, "sh", "-c", "mkdir /srv/backups && mount -t tmpfs -o mode=777 none /srv/backups")
 	text, _, _ := strings.Cut(harness.ReadExample(t, "bare-minimum"), "  hosts:\n")
+	text = regexp.MustCompile(`(?m)^    pki: .*\n`).ReplaceAllString(text, "") // two clusters must not share a CA
 	harness.Must(t, m.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(text+`  hosts:
     db1: {ansible_host: 10.0.0.11, pgbackrest: {cipher_pass: !file secrets/backups, shared_folder: /srv/backups}}
     db2: {ansible_host: 10.0.0.12, cluster: {name: staging}}
