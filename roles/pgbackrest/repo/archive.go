@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -61,6 +62,19 @@ func (s Stanza) Lacking(ctx context.Context, r modules.Reader, c Client, system 
 	}), nil
 }
 
+// isTemporary reports whether a file is still being written. On a full disk it stays, empty, and each further attempt
+// renews its time.
+func isTemporary(name string) bool { return strings.HasSuffix(name, ".pgbackrest.tmp") }
+
+// parseListing returns the complete files in the JSON output of repo-ls.
+func parseListing(text string) (files map[string]struct{ Time int64 }, err error) {
+	if err := json.Unmarshal([]byte(text), &files); err != nil {
+		return nil, fmt.Errorf("pgbackrest repo-ls: %w", err)
+	}
+	maps.DeleteFunc(files, func(name string, _ struct{ Time int64 }) bool { return isTemporary(name) })
+	return files, nil
+}
+
 // listDir appends the entries of an archive directory to a.names.
 func (a *archive) listDir(ctx context.Context, dir string) error {
 	for repository, path := range a.dirs {
@@ -68,7 +82,7 @@ func (a *archive) listDir(ctx context.Context, dir string) error {
 		if err != nil {
 			return err
 		}
-		a.names = append(a.names, strings.Fields(text)...)
+		a.names = append(a.names, slices.DeleteFunc(strings.Fields(text), isTemporary)...)
 	}
 	return nil
 }
@@ -80,9 +94,9 @@ func (a *archive) archivedAt(ctx context.Context, name string) (at time.Time, er
 		if err != nil {
 			return at, err
 		}
-		var files map[string]struct{ Time int64 }
-		if err := json.Unmarshal([]byte(text), &files); err != nil {
-			return at, fmt.Errorf("pgbackrest repo-ls: %w", err)
+		files, err := parseListing(text)
+		if err != nil {
+			return at, err
 		}
 		for file, of := range files {
 			if then := time.Unix(of.Time, 0); strings.HasPrefix(file, name) && then.After(at) {

@@ -3,7 +3,6 @@ package repo
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
@@ -167,9 +166,9 @@ func (s Stanza) Missing(list string, now time.Time, get func(file string) (strin
 	if len(s.Archive) == 0 {
 		return nil, nil
 	}
-	var files map[string]struct{ Time int64 }
-	if err := json.Unmarshal([]byte(list), &files); err != nil {
-		return nil, fmt.Errorf("pgbackrest repo-ls: %w", err)
+	files, err := parseListing(list)
+	if err != nil {
+		return nil, err
 	}
 	current := s.Archive[len(s.Archive)-1]
 	backups := slices.DeleteFunc(slices.Clone(s.Backups), func(b Backup) bool { return b.Database != current.Database })

@@ -3,8 +3,6 @@ package repo
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -93,9 +91,9 @@ func (a *archive) listArrivals(ctx context.Context, number int) (arrivals, error
 			if err != nil {
 				return err
 			}
-			var files map[string]struct{ Time int64 }
-			if err := json.Unmarshal([]byte(text), &files); err != nil {
-				return fmt.Errorf("pgbackrest repo-ls: %w", err)
+			files, err := parseListing(text)
+			if err != nil {
+				return err
 			}
 			mu.Lock()
 			defer mu.Unlock()

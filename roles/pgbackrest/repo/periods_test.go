@@ -2,8 +2,13 @@ package repo
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
 )
 
 // Segment n is archived at the time 100n, and a backup ends 5 s before its last segment is.
@@ -54,5 +59,29 @@ func TestNewestSegmentIsOfTheRunningCluster(t *testing.T) {
 "db":[{"id":1,"repo-key":1,"system-id":7},{"id":2,"repo-key":1,"system-id":8},{"id":1,"repo-key":2,"system-id":8}]}]`))
 	if got := s.NewestSegmentOf("8") + s.NewestSegmentOf("6"); err != nil || got != "04" {
 		t.Errorf("%s, %v", got, err)
+	}
+}
+
+func TestAFailedPushIsNoSegment(t *testing.T) {
+	const dir, complete, failed = "0000000100000000", "000000010000000000000001", "000000010000000000000002"
+	h := fake.New()
+	h.Answer(func(c modules.Command) (string, error) {
+		if slices.Contains(c.Argv, "--output=json") {
+			return fmt.Sprintf(`{"%s-ab.zst": {"time": 100}, "%s-cd.zst.pgbackrest.tmp": {"time": 200}}`, complete, failed), nil
+		}
+		return complete + "-ab.zst\n" + failed + "-cd.zst.pgbackrest.tmp\n", nil
+	}, "pgbackrest", "repo-ls")
+	a := archive{Reader: h, bits: 24, dirs: map[int]string{1: "archive"}, names: []string{dir}}
+	if err := a.parseHistory("", 1); err != nil {
+		t.Fatal(err)
+	}
+	if arrived, err := a.listArrivals(t.Context(), 1); !maps.Equal(arrived, arrivals{1: 100}) {
+		t.Errorf("arrived: %v, %v", arrived, err)
+	}
+	if at, err := a.archivedAt(t.Context(), failed); !at.IsZero() {
+		t.Errorf("archived at %s, %v", at, err)
+	}
+	if err := a.listDir(t.Context(), dir); !slices.Equal(a.names, []string{dir, complete + "-ab.zst"}) {
+		t.Errorf("listed: %q, %v", a.names, err)
 	}
 }
