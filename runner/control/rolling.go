@@ -95,6 +95,12 @@ func (r *run) markActed(host string) bool {
 	return r.acted[cluster]
 }
 
+func (r *run) hasActed(host string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.acted[r.plan.Cluster(host)]
+}
+
 // nothingToDo returns true if no host needs the action, or if the action is a postponed restart.
 func (r *run) nothingToDo(due []candidate, waiting []*link, play playbooks.Play, p playPart, hosts []string) bool {
 	switch {

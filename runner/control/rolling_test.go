@@ -104,3 +104,34 @@ func TestNoteAfterAFailedSwitchover(t *testing.T) {
 		}
 	}
 }
+
+// reconnecter is a role whose service cannot be queried for a moment after each restart.
+type reconnecter struct{ restarts, failures *atomic.Int32 }
+
+func (*reconnecter) Validate(*runner.View) {}
+
+func (*reconnecter) Apply(context.Context, *runner.Target) error { return nil }
+
+func (r *reconnecter) Actions() []runner.Action {
+	rank := func(context.Context, *runner.Observer) (int, error) {
+		if r.failures.Load() < r.restarts.Load() {
+			r.failures.Add(1)
+			return 0, io.EOF
+		}
+		return 0, nil
+	}
+	restart := func(context.Context, *runner.Target) error {
+		r.restarts.Add(1)
+		return nil
+	}
+	return []runner.Action{{Name: "restart", OneByOne: true, Rank: rank, Do: restart}}
+}
+
+func TestSurveyAfterARollingStepMayWait(t *testing.T) {
+	l, role := newLab(t), reconnecter{new(atomic.Int32), new(atomic.Int32)}
+	l.more = runner.Registry{{Name: "reconnecter", New: func() runner.Role { return &role }}}
+	const play = "- {hosts: all, roles: [{role: reconnecter, action: restart}]}\n"
+	if summary, _ := l.run(oneHost, play+play, nil); !summary.OK() || role.restarts.Load() != 2 {
+		t.Errorf("%d restarts; %+v", role.restarts.Load(), summary)
+	}
+}

@@ -40,6 +40,8 @@ func (r *run) surveyHosts(ctx context.Context, play playbooks.Play, p playPart, 
 	}
 	r.forEach(links, func(l *link) {
 		l.play.Store(&play.Name)
+		question := question
+		question.After = p.oneByOne && r.hasActed(l.host)
 		reply, err := l.call(ctx, r.withClusterState(l.host, wire.Request{Survey: &question}))
 		switch {
 		case err != nil:

@@ -38,7 +38,7 @@ func (s *session) wantsAction(a wire.Action) bool {
 
 // surveyAction reports whether this host needs an action. It also returns the host's rank, which orders the hosts.
 func (s *session) surveyAction(ctx context.Context, a wire.Action) wire.Surveyed {
-	result, err := s.readSurvey(ctx, a)
+	result, err := s.readSurveyOnceSettled(ctx, a)
 	if err == nil && result.Why != "" && !a.Next {
 		result.Refused = s.checkEarlyGate(ctx, a)
 	}
@@ -47,6 +47,23 @@ func (s *session) surveyAction(ctx context.Context, a wire.Action) wire.Surveyed
 	}
 	result.Why = s.engine.Masked(result.Why)
 	return result
+}
+
+// readSurveyOnceSettled gives the services a moment after a rolling step. Patroni, for one, does not answer until it has
+// reconnected to a restarted etcd.
+func (s *session) readSurveyOnceSettled(ctx context.Context, a wire.Action) (wire.Surveyed, error) {
+	for began := time.Now(); ; {
+		result, err := s.readSurvey(ctx, a)
+		if err == nil {
+			return result, nil
+		}
+		if !a.After || s.setup.Check || runner.IsRefused(err) || time.Since(began) >= shortSettleTime {
+			return result, err
+		}
+		if err := modules.Pause(ctx, time.Second); err != nil {
+			return result, err
+		}
+	}
 }
 
 // probeActions returns wire.Done.Idle. An error is left to the action's own survey, which reports it.
