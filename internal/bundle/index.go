@@ -161,6 +161,15 @@ func (x Index) Has(spec string) bool {
 	})
 }
 
+// ListVersions returns the versions of each package, in the reverse order of their files' names.
+func (x Index) ListVersions() map[string][]string {
+	versions := map[string][]string{}
+	for _, p := range slices.Backward(x) {
+		versions[p.Name] = append(versions[p.Name], p.Version)
+	}
+	return versions
+}
+
 var simulatedInstall = regexp.MustCompile(`(?m)^Inst ([^\s:]+)\S* (?:\[\S+\] )?\((\S+) `)
 
 // ParseSimulation returns what `apt-get --simulate` would install, each as NAME=VERSION.

@@ -91,7 +91,10 @@ var policyVersion = regexp.MustCompile(`^ (?:   |\*\*\*) (\S+) [1-9]`)
 // listAvailable returns the versions of each package that apt has and no pin forbids, the newest first.
 func listAvailable(ctx context.Context, r modules.Reader, names []string) (map[string][]string, error) {
 	policy := modules.Command{Argv: append([]string{"apt-cache", "policy"}, names...)}
-	if bundle.From(ctx) != nil {
+	if c := bundle.From(ctx); c != nil {
+		if c.Unwritten != nil {
+			return c.Unwritten.ListVersions(), nil
+		}
 		policy.Env = []string{"APT_CONFIG=" + bundle.HostConfig}
 	}
 	result, err := r.Query(ctx, policy)

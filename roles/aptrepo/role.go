@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -206,10 +207,13 @@ func Offered(ctx context.Context, o *runner.Observer, name string) (string, erro
 	return candidates[name], nil
 }
 
-// isSetUp reports whether apt reads the source that pgrun adds.
+// isSetUp reports whether the candidates are those of the source that pgrun adds.
 func (p published) isSetUp(ctx context.Context, r modules.Reader) (bool, error) {
 	switch {
 	case p.Source == Bundle:
+		if c := bundle.From(ctx); c != nil && c.Unwritten != nil {
+			return true, nil
+		}
 		return hasIndex(ctx, r)
 	case len(p.URIs) == 0:
 		return hasSourceURIs(ctx, r, []string{pgdgURI})
