@@ -164,6 +164,14 @@ func TestAHostReadsNothingButPackages(t *testing.T) {
 	}
 }
 
+func TestAHostMayLackAptsCache(t *testing.T) {
+	c, dir := newFakeController(t), filepath.Join(t.TempDir(), "apt", "archives")
+	if err := CheckSpace(dir, 1); err != nil {
+		t.Error(err)
+	}
+	c.wantFetched(t, dir, c.index.Size())
+}
+
 func TestFilesMustFitTheDisk(t *testing.T) {
 	_, err := NewReceiver(t.TempDir(), Index{{Size: 1 << 60}})
 	if _, is := errors.AsType[*SpaceError](err); !is {

@@ -94,13 +94,21 @@ func (e *SpaceError) Error() string {
 // CheckSpace returns a *SpaceError if the bytes do not fit into dir.
 func CheckSpace(dir string, bytes int64) error {
 	var disk syscall.Statfs_t
-	if err := syscall.Statfs(dir, &disk); err != nil {
+	if err := syscall.Statfs(findExisting(dir), &disk); err != nil {
 		return fmt.Errorf("free space of %s: %w", dir, err)
 	}
 	if free := int64(disk.Bavail) * int64(disk.Bsize); bytes > 0 && free < bytes+spareSpace {
 		return &SpaceError{Dir: dir, Free: free, Need: bytes}
 	}
 	return nil
+}
+
+// findExisting returns dir, or its nearest parent that exists. apt makes its cache only when it needs it.
+func findExisting(dir string) string {
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir) {
+		return findExisting(filepath.Dir(dir))
+	}
+	return dir
 }
 
 // CheckHostSpace returns a *SpaceError if this host cannot both store and install the packages.
@@ -110,7 +118,7 @@ func (x Index) CheckHostSpace() error {
 		installed += p.InstalledSize
 	}
 	var cache, usr syscall.Stat_t
-	if syscall.Stat(AptCache, &cache) == nil && syscall.Stat("/usr", &usr) == nil && cache.Dev == usr.Dev {
+	if syscall.Stat(findExisting(AptCache), &cache) == nil && syscall.Stat("/usr", &usr) == nil && cache.Dev == usr.Dev {
 		return CheckSpace("/usr", files+installed)
 	}
 	return cmp.Or(CheckSpace(AptCache, files), CheckSpace("/usr", installed))
@@ -140,6 +148,9 @@ type Receiver struct {
 
 // NewReceiver returns a Receiver for the given files. It fails if they do not fit into dir.
 func NewReceiver(dir string, files Index) (*Receiver, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
 	r := &Receiver{dir: dir, queue: slices.Clone(files), isFresh: map[string]bool{}}
 	return r, CheckSpace(dir, r.Remaining())
 }
