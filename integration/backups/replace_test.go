@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
@@ -44,6 +45,7 @@ func TestReplaceAndExpire(t *testing.T) {
 		{"after its loss", replaceLostHost},
 		{"expire", expireAndRestore},
 		{"retention by count", retainByCount},
+		{"with a copy of a former timeline", replaceWithFormerTimeline},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
 			return
@@ -157,4 +159,28 @@ func replaceLostHost(t *testing.T, c *harness.Cluster) {
 	swapBackupHost(t, c, "backup1", "backup2").WantMentions(t, "full backup")
 	c.Hosts = slices.DeleteFunc(c.Hosts, func(h *lab.Host) bool { return h.Name == "backup1" })
 	wantRowsInCopy(t, c, "backup2", "latest=true", "400")
+}
+
+// replaceWithFormerTimeline sets the backup host up again, from a copy that lacks the newest timeline.
+func replaceWithFormerTimeline(t *testing.T, c *harness.Cluster) {
+	db, host := c.Host("db1"), c.Host("backup2")
+	target, segment := addRows(t, c)
+	c.AwaitArchived(t, segment)
+	rows, data := harness.InApp(t, db, "SELECT count(*) FROM kept"), harness.SQL(t, db, "SHOW data_directory")
+	harness.Exec(t, host, "cp", "-a", repositoryDir, "/var/tmp/older")
+	harness.Exec(t, db, "systemctl", "restart", "patroni") // it comes back on a new timeline
+	c.AwaitMembers(t, 2*time.Minute)
+	harness.AwaitAnswer(t, db, "postgres", "SELECT pg_is_in_recovery()", "f")
+	_, segment = addRows(t, c)
+	c.AwaitArchived(t, segment)
+	harness.Exec(t, host, "sh", "-ec", "systemctl stop pgbackrest; rm -r /etc/pgbackrest "+repositoryDir+"/*; "+
+		"cp -a /var/tmp/older/. "+repositoryDir)
+
+	r := harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, 0).WantMentions(t, "no moment before the next backup")
+	advice := regexp.MustCompile("as postgres: `([^`]+)`").FindStringSubmatch(r.Output())
+	if advice == nil {
+		t.Fatalf("no command archives the history file:\n%s", r.Stdout)
+	}
+	harness.Exec(t, db, "runuser", "-u", "postgres", "--", "sh", "-c", strings.Replace(advice[1], "DATA", data, 1))
+	wantRowsInCopy(t, c, "backup2", target, rows)
 }

@@ -3,6 +3,7 @@ package pgbackrest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -78,9 +79,11 @@ func (r *Role) findNeededBackup(ctx context.Context, o *runner.Observer, has rep
 			return "full", fmt.Sprintf("%s lacks the files of the backup %s", p, removed), nil
 		}
 		reach, err := has.ReadReach(ctx, o, repo.Of(o.View), p.number)
+		lostHistory, isRefused := errors.AsType[*runner.Refusal](err)
 		switch {
-		case runner.IsRefused(err):
-			kind, why = "incr", fmt.Sprintf("%s lacks the history of a timeline that began after its newest backup", p)
+		case isRefused:
+			kind, why = "incr", fmt.Sprintf("no moment before the next backup can be restored from %s, since %v. To get "+
+				"back those whose WAL it has, %s. Do so for each later timeline too", p, lostHistory.What, lostHistory.Steps[0])
 		case err != nil:
 			return "", "", fmt.Errorf("the WAL in %s cannot be listed: %w", p, err)
 		case reach.Until.IsZero():
