@@ -52,6 +52,9 @@ type Difference struct {
 	Lacking []string // NAME=VERSION
 	Dropped []string // damaged files that the offer does not replace
 	Changes bool
+	// What the bundle has afterwards, with its older versions.
+	Packages int
+	Size     int64
 }
 
 // Settings are a host's part of the inventory, for the controller.
@@ -111,7 +114,7 @@ func FormatCommand(dir string) string {
 		text, _ := json.Marshal(dir) // a string has no error
 		variable = "'{" + ToVariable + ": " + strings.ReplaceAll(string(text), "'", `'\''`) + "}'"
 	}
-	return "`pgrun bundle.yml -e " + variable + "` (-l HOST or --local says who downloads)"
+	return "`pgrun bundle.yml -e " + variable + "` (docs/bundles.md says how to choose the host that downloads)"
 }
 
 var plainPath = regexp.MustCompile(`^[\w:./+-]+$`)

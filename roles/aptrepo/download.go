@@ -44,7 +44,7 @@ func (r *Role) downloadBundle(ctx context.Context, t *runner.Target) error {
 	}
 	t.Report(fmt.Sprintf("%s has %d packages (%d MB) for %s, from the source %s; %s lists them. To install from it: "+
 		"apt_repo: {source: bundle, path: %[1]s, from: %[5]s}",
-		c.Path, len(job.index), job.index.Size()/1e6, c.System, job.info.Source, bundle.SumsFile), 0)
+		c.Path, job.difference.Packages, job.difference.Size/1e6, c.System, job.info.Source, bundle.SumsFile), 0)
 	return job.workspace.Remove()
 }
 

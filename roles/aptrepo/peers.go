@@ -119,6 +119,10 @@ func judgeVersion(ctx context.Context, t *runner.Target, name string) error {
 	if isServer && t.Host.In("postgres") && !next.IsInstalled && len(members) > 0 && !isMatched {
 		return next.RefuseSource(members[0], "an older release may be unable to use the data of a newer one")
 	}
-	t.Warn("%s: rolling-upgrade.yml gives all hosts the newest", next.Describe(differing[0]))
+	advice := "rolling-upgrade.yml gives all hosts the newest"
+	if next.IsSourceBehind(differing[0]) {
+		advice = next.AdviseOnSource(differing[0]) + "; then " + advice
+	}
+	t.Warn("%s: %s", next.Describe(differing[0]), advice)
 	return nil
 }

@@ -159,8 +159,8 @@ func listProxies() []string {
 // Resolve fetches the package lists, and returns all that an empty system needs for each of the sets.
 func (w *Workspace) Resolve(ctx context.Context, sets []bundle.Needs) (bundle.Index, error) {
 	if _, err := w.runApt(ctx, "apt-get", "update"); err != nil {
-		return nil, modules.Hint(err, "this host must reach the package sources: choose another one with -l HOST, or "+
-			"this machine with --local; apt_repo.from says which sources")
+		return nil, modules.Hint(err, "this host must reach the package sources: choose another one with -l HOST, a "+
+			"spare machine with `-i ADDRESS, -l ADDRESS`, or this machine with --local; apt_repo.from says which sources")
 	}
 	var specs []string
 	for _, set := range sets {

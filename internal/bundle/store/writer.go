@@ -101,6 +101,7 @@ func (w *Writer) planChanges(before, offered bundle.Index) (difference bundle.Di
 	}
 	sums, _ := os.ReadFile(filepath.Join(w.dir, bundle.SumsFile)) // an unreadable one is replaced
 	difference.Changes = len(lacking) > 0 || !slices.Equal(w.index, before) || string(sums) != w.index.Sums()
+	difference.Packages, difference.Size = len(w.index), w.index.Size()
 	return difference, lacking
 }
 

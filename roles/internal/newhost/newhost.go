@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/versions"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -37,6 +38,7 @@ type Prediction struct {
 	Version     string // "" if it is unknown, or if the host does not await the package
 	Candidate   string // "" if it is unknown
 	IsInstalled bool   // the host's image came with it
+	HasBundle   bool   // the host installs from one
 	Peers       versions.Peers
 }
 
@@ -45,7 +47,7 @@ type CandidateFunc func(ctx context.Context, o *runner.Observer, name string) (s
 
 // PredictVersion returns what the installation of a package would leave on this host.
 func PredictVersion(ctx context.Context, o *runner.Observer, name string, offered CandidateFunc) (Prediction, error) {
-	p := Prediction{Host: o.Host.Name, Name: name}
+	p := Prediction{Host: o.Host.Name, Name: name, HasBundle: bundle.From(ctx) != nil}
 	awaited, err := ListAwaited(ctx, o, name)
 	if err != nil || len(awaited) == 0 {
 		return p, err
@@ -89,5 +91,14 @@ func (p Prediction) IsSourceBehind(peer consult.Answer) bool {
 // RefuseSource refuses a host whose source is behind a peer. No upgrade ends that difference.
 func (p Prediction) RefuseSource(peer consult.Answer, why string) error {
 	return runner.Refusing("%s", p.Describe(peer)).Because("%s, and apt has none as new on %s", why, p.Host).
-		Next("give %s the package sources of %s (apt_repo), or wait until its mirror has that version", p.Host, peer.Host)
+		Next("%s", p.AdviseOnSource(peer))
+}
+
+// AdviseOnSource says how a host whose source is behind gets a peer's version.
+func (p Prediction) AdviseOnSource(peer consult.Answer) string {
+	if p.HasBundle {
+		return "set apt_repo.path to the bundle from which " + peer.Host + " was last upgraded, or to a newer one"
+	}
+	return fmt.Sprintf("give %s the package sources of %s (apt_repo), or wait until its mirror has that version",
+		p.Host, peer.Host)
 }

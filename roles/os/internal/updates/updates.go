@@ -126,7 +126,7 @@ func Download(ctx context.Context, t *runner.Target) error {
 	if bundle.From(ctx) != nil { // the system's updates come from its own sources, whose lists nothing has refreshed yet
 		ctx = bundle.With(ctx, nil)
 		if err := t.Ensure(ctx, apt.Lists{MaxAge: time.Minute}); err != nil {
-			return err
+			return fmt.Errorf("the system's updates come from the host's own sources, not from the bundle: %w", err)
 		}
 	}
 	pending, err := Find(ctx, t)
