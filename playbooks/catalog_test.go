@@ -13,7 +13,11 @@ func builtInCatalog() Catalog {
 	one := func(name string) CatalogAction { return CatalogAction{Name: name, OneByOne: true} }
 	all := func(name string) CatalogAction { return CatalogAction{Name: name} }
 	return Catalog{
-		{Name: "preflight", Actions: []CatalogAction{all("ready")}}, {Name: "cluster"}, {Name: "pki", Actions: []CatalogAction{all("leave"), all("replaceable"), all("introduce"), all("sign"), all("forget")}}, {Name: "os"},
+		{Name: "preflight", Actions: []CatalogAction{all("ready")}}, {Name: "cluster"},
+		{Name: "pki", Actions: []CatalogAction{
+			all("leave"), all("replaceable"), all("introduce"), all("sign"), all("forget"),
+		}},
+		{Name: "os"},
 		{Name: "apt_repo", Actions: []CatalogAction{all("read-bundle"), all("download-bundle"),
 			{Name: "check", Takes: []string{"versions_of"}}}},
 		{Name: "firewall", Actions: []CatalogAction{all("check"), all("tighten")}},

@@ -59,7 +59,9 @@ func newServer(t *testing.T, repositories int) *server {
 		}
 		t.Cleanup(func() { _ = l.Close() })
 		host, port, _ := net.SplitHostPort(l.Addr().String())
-		s.Repositories = append(s.Repositories, Repository{n, fmt.Sprint("backup", n), host, port, true})
+		s.Repositories = append(s.Repositories, Repository{
+			Number: n, Name: fmt.Sprint("backup", n), Host: host, Port: port, Hosted: true,
+		})
 	}
 	s.writeFile("global/pg_control", "identity and more")
 	return s
