@@ -230,7 +230,7 @@ func fullDiskRefusal(v *runner.View, mount, wrong string) *runner.Refusal {
 		return full.Because("messages are lost, and a service that cannot open its log does not start")
 	}
 	if v.Host.In("backup") {
-		return full.Because("when the disk of the repository is full, no WAL can be archived, "+
+		return full.Because("when the disk of the repository is full, no WAL can be archived, " +
 			"and the disks of the database hosts fill up").
 			Next("if the backup repository fills the disk, make the disk bigger").
 			Next("or delete old backups: `pgrun backup-expire.yml --check -e keep_full=1` shows what that frees")
