@@ -246,8 +246,8 @@ func checkBadBundles(t *testing.T, o offlineLab) {
 	harness.Exec(t, o.Host("db1"), "umount", "/var/cache/apt/archives")
 }
 
-// checkLocalBundle has the spare machine make a bundle without root, and the database host install from a path of its
-// own.
+// checkLocalBundle has the spare machine make a bundle without root and systemd, as in a container, and the database
+// host install from a path of its own.
 func checkLocalBundle(t *testing.T, o offlineLab) {
 	db := o.Host("db1")
 	o.rewriteVars(t, "packages: [tree]", "packages: [tree, sl]")
@@ -263,7 +263,7 @@ func checkLocalBundle(t *testing.T, o offlineLab) {
 	harness.Exec(t, db, "dpkg-query", "--status", "sl")
 
 	harness.Exec(t, o.spare, "chown", "-R", lab.User, "/opt/lab")
-	harness.Exec(t, o.spare, "runuser", "-u", lab.User, "--", program, "bundle.yml", "-i", "/opt/lab/inventory.yml",
-		"--local", "-e", "to=/opt/lab/own")
+	harness.Exec(t, o.spare, "unshare", "--mount", "sh", "-ec", "mount -t tmpfs empty /run; runuser -u "+lab.User+" -- "+
+		program+" bundle.yml -i /opt/lab/inventory.yml --local -e to=/opt/lab/own")
 	harness.Exec(t, o.spare, "sh", "-ec", "cd /opt/lab/own; sha256sum --check --quiet SHA256SUMS; ls sl_*.deb")
 }
