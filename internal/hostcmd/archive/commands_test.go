@@ -159,7 +159,7 @@ func TestSettingsAreAStoredFormat(t *testing.T) {
 	s := newServer(t, 0)
 	s.writeFile("archive.json", `{"stanza": "orders", "member": "db1", "data": "/d", "wal": "/w", "queue_mb": 64,
 		"repositories": [{"number": 1, "name": "backup1", "host": "10.0.0.31", "port": "8432", "hosted": true}]}`)
-	const want = "&{{orders db1 /d /w 64 [{1 backup1 10.0.0.31 8432 true}] <nil>} " +
+	const want = "&{{orders db1 /d /w 64 [{1 backup1 10.0.0.31 8432 true false}] <nil>} " +
 		"/run/postgresql/pgbackrest /var/spool/pgbackrest /var/log/pgbackrest 15 600 2s []}"
 	if a, err := loadArchiver(s.dir + "/archive.json"); err != nil || fmt.Sprint(a) != want {
 		t.Errorf("%v, %v", a, err)
