@@ -1,26 +1,22 @@
 // Package docs carries the generated reference of the roles in the binary:
-// roles.md, which `go generate` writes from the roles' structs. It writes alerts.md too.
+// the pages in roles/, which `go generate` writes from the roles' structs. It writes roles.md and alerts.md too.
 package docs
 
-import (
-	_ "embed"
-	"strings"
-)
+import "embed"
 
-//go:generate go run ./generate roles.md alerts.md
+//go:generate go run ./generate
 
-// reference is that of all roles, as Markdown.
+// reference has a page of Markdown for each role.
 //
-//go:embed roles.md
-var reference string
+//go:embed roles/*.md
+var reference embed.FS
 
 // Role returns a role's part of the reference, as `pgrun role NAME` shows it,
 // and whether it has one.
 func Role(name string) (string, bool) {
-	_, rest, found := strings.Cut(reference, "\n## "+name+"\n")
-	if !found {
+	text, err := reference.ReadFile("roles/" + name + ".md")
+	if err != nil {
 		return "", false
 	}
-	text, _, _ := strings.Cut(rest, "\n## ")
-	return "## " + name + "\n" + text, true
+	return "#" + string(text), true // the output has always begun with "## NAME"
 }

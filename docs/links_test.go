@@ -19,12 +19,26 @@ var (
 	heading   = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	notInSlug = regexp.MustCompile(`[^\pL\pN _-]`)
 	// A page of docs/, with the section that a message quotes before it, or an anchor after it.
-	namedPage = regexp.MustCompile(`(?:"([^"\\\n]+)\\?" in )?\b(docs/[\w-]+\.md(?:#[\w-]+)?)`)
+	namedPage = regexp.MustCompile(`(?:"([^"\\\n]+)\\?" in )?\b(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 )
 
 func TestLinksResolve(t *testing.T) {
 	for _, broken := range brokenLinks(t, os.DirFS("..")) {
 		t.Error(broken)
+	}
+}
+
+// Released binaries, and the files that they have written, go on naming these.
+func TestPagesThatReleasesNameResolve(t *testing.T) {
+	for _, target := range []string{
+		"adoption.md", "ansible.md", "audit.md", "aws.md", "backups.md#disaster-recovery", "backups.md#stop-taking-backups",
+		"certificates.md", "clones.md", "day-two.md", "delayed-replica.md", "major-upgrade.md#backups-from-before",
+		"major-upgrade.md#the-last-resort", "playbooks.md", "regions.md", "sites.md", "storage.md",
+		"system-upgrade.md#a-new-release-of-the-system",
+	} {
+		if err := resolve(os.DirFS("."), target); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

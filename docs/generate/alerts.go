@@ -18,7 +18,7 @@ func alertList() string {
 	var text strings.Builder
 	text.WriteString(`# Alerts
 
-The alerts that the monitor hosts send ([pgmonitor](roles.md#pgmonitor)): how long a fault must last, what
+The alerts that the monitor hosts send ([pgmonitor](roles/pgmonitor.md)): how long a fault must last, what
 its impact is, and what to do. No alert fires in a healthy cluster, or during a restart, upgrade
 or switchover by pgrun. ` + "`make generate`" + ` writes this list.
 

@@ -10,22 +10,23 @@ import (
 )
 
 func main() {
-	if err := run(os.Args[1:]); err != nil {
+	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "generate:", err)
 		os.Exit(1)
 	}
 }
 
-func run(args []string) error {
-	if len(args) != 2 {
-		return fmt.Errorf("usage: generate REFERENCE ALERTS (the two files to write; run it in the docs directory)")
-	}
-	text, err := renderReference("..", roles.Registry())
+// run writes into the working directory, which go generate makes docs.
+func run() error {
+	pages, err := renderReference("..", roles.Registry())
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(args[0], []byte(text), 0o644); err != nil {
-		return err
+	pages["alerts.md"] = alertList()
+	for name, text := range pages {
+		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+			return err
+		}
 	}
-	return os.WriteFile(args[1], []byte(alertList()), 0o644)
+	return nil
 }

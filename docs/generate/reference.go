@@ -10,11 +10,20 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+// rolesDir has the pages of the roles, and nothing else.
+const rolesDir = "roles"
+
 const head = `# The roles
 
-Each role is a section of the inventory. This page lists its keys; a key that is
-omitted or null gets its default. ` + "`pgrun role NAME`" + ` shows the section for one role.
-The page is generated from the source by ` + "`make generate`" + `.
+Each role is a section of the inventory. Its page lists its keys; a key that is omitted or null gets its default.
+` + "`pgrun role NAME`" + ` prints the same text. ` + "`make generate`" + ` writes these pages from the source.
+
+| role | purpose |
+|---|---|
+`
+
+const actionsOfPlaybooks = `
+## Actions
 
 An action is an operation that a role runs in a separate play. The built-in playbooks use these actions:
 
@@ -39,22 +48,35 @@ An action is an operation that a role runs in a separate play. The built-in play
 - ` + "`switchover`" + `, ` + "`pause`" + `, ` + "`resume`" + ` and ` + "`reinit`" + ` have playbooks of the same names.
 `
 
-// page accumulates the text of the reference.
+// page accumulates the text of one role's reference.
 type page struct {
 	strings.Builder
 	comments *commentIndex
 }
 
-// renderReference returns the reference for a registry whose source is under root.
-func renderReference(root string, registry runner.Registry) (string, error) {
-	p := page{comments: &commentIndex{root: root, parsed: map[string]map[string]string{}}}
-	p.WriteString(head)
+// renderReference returns the index and a page for each role, by their paths below docs. The source is under root.
+func renderReference(root string, registry runner.Registry) (map[string]string, error) {
+	comments := &commentIndex{root: root, parsed: map[string]map[string]string{}}
+	pages := map[string]string{}
+	var rows strings.Builder
 	for _, entry := range registry {
+		p := page{comments: comments}
 		if err := p.writeRole(entry); err != nil {
-			return "", fmt.Errorf("role %s: %w", entry.Name, err)
+			return nil, fmt.Errorf("role %s: %w", entry.Name, err)
 		}
+		name := path.Join(rolesDir, entry.Name+".md")
+		pages[name] = p.String()
+		fmt.Fprintf(&rows, "| [%s](%s) | %s |\n", entry.Name, name, findPurpose(entry.Name, p.String()))
 	}
-	return p.String(), nil
+	pages["roles.md"] = head + rows.String() + actionsOfPlaybooks
+	return pages, nil
+}
+
+// findPurpose returns the first sentence of a role's page, without the role's name.
+func findPurpose(role, text string) string {
+	_, body, _ := strings.Cut(text, "\n")
+	sentence, _, _ := strings.Cut(strings.Join(strings.Fields(body), " "), ". ")
+	return strings.TrimPrefix(sentence, role+" ")
 }
 
 func (p *page) writeRole(entry runner.Entry) error {
@@ -68,7 +90,7 @@ func (p *page) writeRole(entry runner.Entry) error {
 	if rest, ok := strings.CutPrefix(about, "Package "+path.Base(v.Type().PkgPath())); ok {
 		about = entry.Name + rest
 	}
-	fmt.Fprintf(p, "\n## %s\n\n%s", entry.Name, about)
+	fmt.Fprintf(p, "# %s\n\n%s", entry.Name, about)
 	if entry.Group != "" {
 		fmt.Fprintf(p, "\nIt runs on the hosts in the group `%s`.\n", entry.Group)
 	}

@@ -18,12 +18,23 @@ func TestReferenceIsFresh(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile("../roles.md")
+	for name, text := range want {
+		got, err := os.ReadFile("../" + name)
+		if err != nil {
+			t.Fatalf("%v: run `make generate`", err)
+		}
+		if string(got) != text {
+			t.Errorf("docs/%s is out of date: run `make generate`", name)
+		}
+	}
+	files, err := os.ReadDir("../" + rolesDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if string(got) != want {
-		t.Error("docs/roles.md is out of date: run `make generate`")
+	for _, file := range files {
+		if name := rolesDir + "/" + file.Name(); want[name] == "" {
+			t.Errorf("docs/%s is the page of no role: remove it", name)
+		}
 	}
 }
 

@@ -16,9 +16,9 @@ type Task struct {
 
 var item = regexp.MustCompile(`(?m)^[0-9]+\. \[(.+)\]\((.+\.md)#.+\)$`)
 
-// Tasks returns the sections that day-two.md lists, in order. Each depends on the changes made by the earlier ones.
+// Tasks returns the sections in the numbered list of the manual's index. Each depends on the changes of the earlier ones.
 func Tasks(docs fs.FS) ([]Task, error) {
-	list, err := fs.ReadFile(docs, "day-two.md")
+	list, err := fs.ReadFile(docs, "README.md")
 	if err != nil {
 		return nil, err
 	}
@@ -31,13 +31,13 @@ func Tasks(docs fs.FS) ([]Task, error) {
 		}
 		_, rest, found := strings.Cut(string(content), "\n## "+title+"\n")
 		if !found {
-			return nil, fmt.Errorf("day-two.md lists %q, but %s has no such section", title, page)
+			return nil, fmt.Errorf("README.md lists %q, but %s has no such section", title, page)
 		}
 		text, _, _ := strings.Cut(rest, "\n## ")
 		tasks = append(tasks, Task{Page: page, Title: title, Text: text})
 	}
 	if len(tasks) == 0 {
-		return nil, errors.New("day-two.md lists no sections")
+		return nil, errors.New("README.md lists no sections")
 	}
 	return tasks, nil
 }

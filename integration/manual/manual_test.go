@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/integration/manual"
 )
 
-// An example in a section that day-two.md does not list would never be run.
+// An example in a section that README.md does not list would never be run.
 func TestEveryExampleIsInATask(t *testing.T) {
 	docs := os.DirFS("../../docs")
 	tasks, err := manual.Tasks(docs)
@@ -29,15 +29,15 @@ func TestEveryExampleIsInATask(t *testing.T) {
 			t.Fatal(err)
 		}
 		if shown := len(example.FindAll(text, -1)); shown != n {
-			t.Errorf("%s has %d diff and console blocks, but the sections that day-two.md lists have %d", page, shown, n)
+			t.Errorf("%s has %d diff and console blocks, but the sections that README.md lists have %d", page, shown, n)
 		}
 	}
 }
 
 func listing(list string) fs.FS {
 	return fstest.MapFS{
-		"day-two.md": {Data: []byte(list)},
-		"a.md":       {Data: []byte("# A\n\n## One\nfirst\n### Part\n## Two\nsecond\n")},
+		"README.md": {Data: []byte(list)},
+		"a.md":      {Data: []byte("# A\n\n## One\nfirst\n### Part\n## Two\nsecond\n")},
 	}
 }
 

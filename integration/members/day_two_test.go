@@ -19,7 +19,7 @@ import (
 	"github.com/pgrun/pgrun/integration/manual"
 )
 
-// TestDayTwo follows the sections that docs/day-two.md links to, in order, with the inventory of the README. Every
+// TestDayTwo follows the links of "Day two" in docs/README.md, in order, with the inventory of the README. Every
 // inventory diff must apply, and every command must succeed and print the lines shown, apart from numbers. A client
 // writes throughout.
 func TestDayTwo(t *testing.T) {
@@ -58,7 +58,7 @@ func TestDayTwo(t *testing.T) {
 	password, err := c.Secret("app") // the last section has rotated it
 	harness.Must(t, err)
 	w.Password = password
-	w.Finish(t, "everything in docs/day-two.md, beside other tests", time.Minute)
+	w.Finish(t, "all tasks of day two, beside other tests", time.Minute)
 }
 
 var (
