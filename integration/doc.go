@@ -7,9 +7,7 @@
 //
 // The directories:
 //
-//   - gate, cluster, deployment, members, backups, upgrades, regions, monitoring, releases, settings, broken, chaos,
-//     aws and ansible hold the tests, by subject. groups.txt gives each group its directory. bench holds those of make
-//     bench.
+//   - Those that groups.txt names hold the tests, by subject. bench holds those of make bench.
 //   - internal holds the code that several of them use: harness for all, the other packages for one subject each.
 //   - lab, cloud, image, docker, client and manual provide hosts, an AWS, images, clients and the manual's commands.
 //   - testdata is shared; harness.Testdata and harness.RepoPath find files from any directory.

@@ -16,7 +16,7 @@ type Task struct {
 
 var item = regexp.MustCompile(`(?m)^[0-9]+\. \[(.+)\]\((.+\.md)#.+\)$`)
 
-// Tasks returns the sections in the numbered list of the manual's index. Each depends on the changes of the earlier ones.
+// Tasks returns the sections in the numbered list of the manual's index. Each depends on the earlier ones.
 func Tasks(docs fs.FS) ([]Task, error) {
 	list, err := fs.ReadFile(docs, "README.md")
 	if err != nil {
