@@ -39,6 +39,8 @@ all:
       statistics_password: !file secrets/statistics
     pgbouncer:
       password: !file secrets/pooler
+      # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
+      application_name_add_host: false    # cluster.hardening turns it on
     # This key encrypts the backups: keep a copy of secrets/backups in another place.
     pgbackrest:
       cipher_pass: !file secrets/backups

@@ -175,7 +175,7 @@ func findDamagedBackup(t *testing.T, c *harness.Cluster) string {
 func heldOnBalancers(t *testing.T, c *harness.Cluster) {
 	c.RewriteInventory(t,
 		"and wait.\n      hosts: {db1: {}, db2: {}, db3: {}}", "and wait.\n      hosts: {lb1: {}, lb2: {}}",
-		"    pgmonitor:", "    pgbouncer: {password: !file secrets/pooler}\n    pgmonitor:")
+		"    pgbouncer:\n", "    pgbouncer:\n      password: !file secrets/pooler\n")
 	c.Site(t).Want(t, 0)
 	former, e := c.Leader(t), c.Endpoint(t, 6432)
 	e.Patience = 2 * harness.MaxHold

@@ -18,6 +18,9 @@ all:
     pgbackrest: {cipher_pass: !file secrets/backups}
     # Without a receiver only `pgrun status` and the pages of Prometheus show the alerts.
     pgmonitor: {password: !file secrets/monitor}
+    pgbouncer:
+      # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
+      application_name_add_host: false    # cluster.hardening turns it on
   hosts:
     db1: {ansible_host: 10.0.0.11}
     db2: {ansible_host: 10.0.0.12}

@@ -15,6 +15,8 @@ all:
     pgbouncer:
       password: !file secrets/pooler
       processes: 2                  # each uses one core of a balancer
+      # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
+      application_name_add_host: false    # cluster.hardening turns it on
   hosts:
     db1: {ansible_host: 10.0.0.11}
     db2: {ansible_host: 10.0.0.12}

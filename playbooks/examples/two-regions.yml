@@ -14,7 +14,10 @@ all:
       networks: [10.1.0.0/24, 10.2.0.0/24]    # clients of both regions must reach both clusters
     pki: {required: true, members: true}
     pgbackrest: {cipher_pass: !file secrets/backups}
-    pgbouncer: {password: !file secrets/pooler}
+    pgbouncer:
+      password: !file secrets/pooler
+      # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
+      application_name_add_host: false    # cluster.hardening turns it on
   hosts:
     db1: {ansible_host: 10.1.0.11}
     db2: {ansible_host: 10.1.0.12}

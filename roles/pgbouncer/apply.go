@@ -182,6 +182,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 			"Monitor": monitorUser(t.View), "Databases": listedDatabases(t.View), "TLS": usesTLS(t.View),
 			"Certificate": pki.CertificatePath(Name), "Key": pki.KeyPath(Name), "Authority": pki.AuthorityPath,
 			"Hardened": runner.Section[*cluster.Role](t.View).IsHardened(), "Ciphers": audit.Ciphers,
+			"AddHost": r.ApplicationNameAddHost,
 		}},
 	}, surplus...)
 	if err := s.Apply(ctx, t, append(certificates, files...)...); err != nil {

@@ -61,6 +61,11 @@ type Role struct {
 	// patroni.rto promises, but at least 30 s, plus 5 s: 46 s with `norm`. That also limits the wait for a connection of a
 	// full pool. With false, clients get errors until there is a leader. Planned work holds them either way.
 	WaitForFailover bool `yaml:"wait_for_failover"`
+	// Whether PgBouncer adds the client's address to application_name, so that PostgreSQL's log and pg_stat_activity show
+	// it. That costs a round trip whenever a server connection passes to another client, or about a fifth of the rate of
+	// short queries, so `pgrun init` writes false. With cluster.hardening it is on even then. The setting of the same name
+	// in `parameters` overrides both.
+	ApplicationNameAddHost bool `yaml:"application_name_add_host"`
 	// Further settings for the section `[pgbouncer]` of pgbouncer.ini, such as `{idle_transaction_timeout: 5min}`. They
 	// override pgrun's values; ignore_startup_parameters adds to them. Unknown names and invalid values are refused, and
 	// so are settings for addresses, files, logins, ciphers and pool sizes. Changing listen_backlog, pkt_buf or
@@ -70,7 +75,8 @@ type Role struct {
 
 // New returns the role with its default settings.
 func New() runner.Role {
-	return &Role{Port: 6432, PoolMode: "transaction", MaxClients: 5000, Processes: 1, WaitForFailover: true}
+	return &Role{Port: 6432, PoolMode: "transaction", MaxClients: 5000, Processes: 1, WaitForFailover: true,
+		ApplicationNameAddHost: true}
 }
 
 // Validate reports invalid settings.

@@ -121,7 +121,9 @@ func (d Role) refuseSessions(live *liveRole) error {
 	}
 	return refusal.Next("first set `nologin: true` on the role to block new sessions").
 		Next("end the sessions with `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '%s'`",
-			strings.ReplaceAll(d.Name, "'", "''"))
+			strings.ReplaceAll(d.Name, "'", "''")).
+		// Without application_name_add_host, the server cannot tell a pooler's sessions from others.
+		Next("or, if they are idle and come through PgBouncer, wait: it closes each a minute after its last use")
 }
 
 // adviseRelease returns the statements that free a role from its objects and privileges in each database.

@@ -17,6 +17,8 @@ imds:
 pgbouncer:
   password: !ssm /pgrun/{{ .Name }}/pooler
   processes: 2                  # each uses one core of a balancer
+  # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
+  application_name_add_host: false    # cluster.hardening turns it on
 pgbackrest:
   # Keep a copy of secrets/backups elsewhere: without it nobody can read a backup.
   cipher_pass: !ssm /pgrun/{{ .Name }}/backups
