@@ -25,8 +25,9 @@ import (
 var starter []byte
 
 const initHelp = `FILE is inventory.yml by default. The CA certificate is written to ca.crt beside
-it, and the CA key and the passwords to secrets/. Existing files are never
-overwritten. On a terminal, and without flags, init asks for what it needs.
+it, the CA key and the passwords to secrets/, and a schema for editors to
+inventory.schema.json. Existing files are never overwritten. On a terminal, and
+without flags, init asks for what it needs.
 For the topology aws, init writes inventory/ and the other files into DIR.
 
       --topology NAME      bare-minimum, simple, reference, production,
@@ -110,14 +111,18 @@ func (p *program) initFile(c *cli.Context, path string) error {
 			return err
 		}
 	}
-	return scaffold.Write(p.stdout, path, hardenIfAsked(c, text))
+	return p.writeInventory(c, path, text)
 }
 
-func hardenIfAsked(c *cli.Context, text []byte) []byte {
-	if c.Bool("hardened") {
-		return scaffold.Harden(text)
+func (p *program) writeInventory(c *cli.Context, path string, text []byte) error {
+	jsonSchema, err := p.buildSchema()
+	if err != nil {
+		return err
 	}
-	return text
+	if c.Bool("hardened") {
+		text = scaffold.Harden(text)
+	}
+	return scaffold.Write(p.stdout, path, text, jsonSchema)
 }
 
 // initFrom writes the inventory for a standby cluster of a running PostgreSQL server. It queries the server before it
@@ -147,7 +152,7 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 			"fix the flags or the source server:\n")
 		return err
 	}
-	if err := scaffold.Write(p.stdout, path, hardenIfAsked(c, text)); err != nil {
+	if err := p.writeInventory(c, path, text); err != nil {
 		return err
 	}
 	source.Tell(p.stdout, p.stderr, path, cmp.Or(c.String("name"), "main"))
@@ -203,5 +208,9 @@ func (p *program) initAWS(c *cli.Context) error {
 		}
 	}
 	cluster.IsHardened = c.Bool("hardened")
-	return cluster.Write(p.stdout, cmp.Or(c.Args().First(), "."))
+	jsonSchema, err := p.buildSchema()
+	if err != nil {
+		return err
+	}
+	return cluster.Write(p.stdout, cmp.Or(c.Args().First(), "."), jsonSchema)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/docs"
 	"github.com/pgrun/pgrun/runner"
@@ -70,3 +71,35 @@ func (p *program) roleList() string {
 	}
 	return b.String()
 }
+
+const schemaHelp = `With it, an editor that runs yaml-language-server completes, explains and
+checks the keys. init writes the file; write it again after an upgrade of pgrun.
+The first line of an inventory names it, relative to the inventory:
+
+  # yaml-language-server: $schema=inventory.schema.json
+
+In group_vars and host_vars, add #/definitions/variables to the file's path.
+The editor reports tags such as !file until its settings list them:
+
+  "yaml.customTags": ["!file", "!env", "!vault", "!ssm", "!secretsmanager",
+    "!command sequence", "!unsafe", "!unsafe sequence", "!unsafe mapping"]`
+
+func (p *program) schemaCommand() *cli.Command {
+	return &cli.Command{
+		Name: "schema", Usage: "Prints the JSON Schema of the inventory",
+		UsageText: "pgrun schema > " + schema.FileName, Description: schemaHelp,
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return usagef("schema takes no argument: it prints one schema for all inventories")
+			}
+			text, err := p.buildSchema()
+			if err != nil {
+				return err
+			}
+			_, err = p.stdout.Write(text)
+			return err
+		},
+	}
+}
+
+func (p *program) buildSchema() ([]byte, error) { return schema.Build(p.registry, releaseNumber) }

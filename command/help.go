@@ -42,6 +42,7 @@ Commands (pgrun COMMAND --help)
   put-secrets              upload the secret files to AWS Parameter Store
   user-data                print cloud-init user data that builds the cluster
   role [NAME]              print a role's keys, with defaults and explanations
+  schema                   print the inventory's JSON Schema, for editors
   completion SHELL         print the completion script for bash, zsh or fish
   man                      print the man page
   version                  print the version, as --version does

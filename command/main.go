@@ -118,7 +118,7 @@ func (p *program) subcommands() []*cli.Command {
 		withSudo(withTrust(p.drillCommand())), withTrust(p.connectCommand()), withSudo(withTrust(p.auditCommand())),
 		withSudo(withTrust(p.historyCommand())),
 		p.userDataCommand(), p.roleCommand(), p.completionCommand(), p.completeCommand(), p.manCommand(), p.versionCommand(),
-		withSudo(withTrust(p.logsCommand())), p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(),
+		withSudo(withTrust(p.logsCommand())), p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(), p.schemaCommand(),
 	}
 	commands = append(commands, p.bootCommands()...)
 	for _, cmd := range commands {

@@ -39,7 +39,7 @@ func awsDir(t *testing.T, regions string) (string, scaffold.AWSCluster) {
 			t.Fatal(err)
 		}
 	}
-	if err := cluster.Write(t.Output(), dir); err != nil {
+	if err := cluster.Write(t.Output(), dir, []byte("{}")); err != nil {
 		t.Fatal(err)
 	}
 	replaceIn(t, dir, "cluster.auto.tfvars", "# ssh_keys", "github_repository = \"acme/db\"\n\nssh_keys")

@@ -45,8 +45,9 @@ func newLoader(paths []string, p *config.Problems) *loader {
 	return l
 }
 
-// ignored matches the files in an inventory directory that Ansible ignores.
-var ignored = regexp.MustCompile(`^\.|^(host_vars|group_vars|vars_plugins)$|(~|\.(pyc|pyo|swp|bak|rpm|md|txt|rst|orig|cfg|retry))$`)
+// ignored matches the files in an inventory directory that Ansible ignores, and the JSON Schema that init writes.
+var ignored = regexp.MustCompile(`^\.|^(host_vars|group_vars|vars_plugins|inventory\.schema\.json)$|` +
+	`(~|\.(pyc|pyo|swp|bak|rpm|md|txt|rst|orig|cfg|retry))$`)
 
 // addPath adds an inventory file, or all files in a directory in name order.
 func (l *loader) addPath(path string, depth int) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
@@ -157,8 +158,8 @@ func (c AWSCluster) awsFiles() []string {
 // passwordParameter matches each SSM parameter that holds a password, but not ca.key.
 var passwordParameter = regexp.MustCompile(`(?m)!ssm /pgrun/[^/]+/([a-z]+)$`)
 
-// Write creates the inventory and its secrets in a directory, and prints the next steps.
-func (c AWSCluster) Write(out io.Writer, dir string) error {
+// Write creates the inventory, its secrets and its JSON Schema in a directory, and prints the next steps.
+func (c AWSCluster) Write(out io.Writer, dir string, jsonSchema []byte) error {
 	for _, name := range []string{"inventory", "cluster.auto.tfvars"} {
 		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
 			return usagef("%s exists already and is left as it is; name another directory: pgrun init --topology aws DIR",
@@ -175,6 +176,10 @@ func (c AWSCluster) Write(out io.Writer, dir string) error {
 		if err := c.writeFile(dir, name); err != nil {
 			return err
 		}
+	}
+	// The schema is not in inventory/, whose files Ansible reads and the instances get.
+	if err := ensureSchema(out, dir, jsonSchema); err != nil {
+		return err
 	}
 	next, err := c.renderTemplate("next.txt")
 	if err != nil {
@@ -201,6 +206,9 @@ func (c AWSCluster) writeFile(dir, name string) error {
 	}
 	if c.IsHardened {
 		text = Harden(text)
+	}
+	if strings.Contains(name, "/group_vars/") {
+		text = withSchemaLine(strings.Repeat("../", strings.Count(name, "/"))+schema.FileName+schema.Variables, text)
 	}
 	path := filepath.Join(dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

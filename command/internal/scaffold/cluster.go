@@ -1,4 +1,5 @@
-// Package scaffold writes the output of pgrun init: an inventory based on a topology, its passwords and its CA.
+// Package scaffold writes the output of pgrun init: an inventory based on a topology, its passwords, its CA and its
+// JSON Schema.
 package scaffold
 
 import (
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
@@ -102,9 +104,9 @@ func networksOf(hosts []newHost) string {
 	return strings.Join(networks, ", ")
 }
 
-// Write creates an inventory file and its secrets, and prints the next steps.
-func Write(out io.Writer, path string, text []byte) error {
-	if err := createFile(path, text, 0o644); err != nil {
+// Write creates an inventory file, its secrets and its JSON Schema, and prints the next steps.
+func Write(out io.Writer, path string, text, jsonSchema []byte) error {
+	if err := createFile(path, withSchemaLine(schema.FileName, text), 0o644); err != nil {
 		return err
 	}
 	if err := MakeAuthority(out, filepath.Dir(path)); err != nil {
@@ -113,13 +115,17 @@ func Write(out io.Writer, path string, text []byte) error {
 	if err := makeSecrets(filepath.Dir(path), passwordFile, text); err != nil {
 		return err
 	}
+	if err := ensureSchema(out, filepath.Dir(path), jsonSchema); err != nil {
+		return err
+	}
 	if bytes.Contains(text, []byte("i_accept_split_brain: true")) {
 		fmt.Fprintf(out, "This inventory has no fencing: if a balancer hangs, "+
 			"two balancers may hold the shared address at once. To prevent that, set pacemaker.fencing in %s.\n\n", path)
 	}
 	_, err := fmt.Fprintf(out, "wrote %s, and what it needs: passwords in secrets/, and a CA for TLS, whose "+
-		"certificate is ca.crt.\nMake sure that the inventory lists your hosts, then see what would happen:\n\n  pgrun "+
-		"site.yml -i %s --check\n", path, path)
+		"certificate is ca.crt.\nEditors complete and check its keys with %s: see pgrun schema --help.\n"+
+		"Make sure that the inventory lists your hosts, then see what would happen:\n\n  pgrun site.yml -i %s --check\n",
+		path, schema.FileName, path)
 	return err
 }
 
