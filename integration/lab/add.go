@@ -26,6 +26,21 @@ type Extras struct {
 	Boot    string            // shell commands before systemd starts, at every boot
 	Disk    string            // name of a volume at /disk, which lasts as long as the lab
 	Devices []string          // devices of the local machine to pass through
+	Reboots bool              // the host comes back after a reboot by itself; otherwise it waits for PowerOn
+}
+
+// A container's systemd exits with 0 after a reboot as after a power-off. With this drop-in a reboot exits with 133,
+// as under systemd-nspawn, so Docker's policy on-failure starts the host again. No policy applies after docker kill.
+const (
+	rebootDropInPath = "/etc/systemd/system/systemd-reboot.service.d/lab.conf"
+	rebootDropIn     = "[Unit]\nSuccessAction=exit-force\nSuccessActionExitStatus=133\n"
+)
+
+func (e Extras) restartPolicy() container.RestartPolicy {
+	if e.Reboots {
+		return container.RestartPolicy{Name: container.RestartPolicyOnFailure}
+	}
+	return container.RestartPolicy{}
 }
 
 func (e Extras) containerEnv() map[string]string {
@@ -38,7 +53,12 @@ func (e Extras) containerFiles(key *key) []testcontainers.ContainerFile {
 	files := []testcontainers.ContainerFile{
 		{Reader: bytes.NewReader(key.authorized), ContainerFilePath: "/home/admin/.ssh/authorized_keys", FileMode: 0o644},
 	}
-	for path, text := range e.Files {
+	texts := map[string]string{}
+	if e.Reboots {
+		texts[rebootDropInPath] = rebootDropIn
+	}
+	maps.Copy(texts, e.Files)
+	for path, text := range texts {
 		files = append(files,
 			testcontainers.ContainerFile{Reader: strings.NewReader(text), ContainerFilePath: path, FileMode: 0o644})
 	}

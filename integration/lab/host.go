@@ -84,6 +84,7 @@ func (h *Host) create(ctx context.Context, from hostTemplate, key *key) error {
 // a nested container cannot get.
 func configureContainer(c *container.HostConfig, from hostTemplate) {
 	c.CgroupnsMode = container.CgroupnsModePrivate
+	c.RestartPolicy = from.restartPolicy()
 	c.CapAdd = []string{"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "SYS_PTRACE", "SYS_NICE", "IPC_LOCK"}
 	c.SecurityOpt = []string{"seccomp=unconfined", "apparmor=unconfined"}
 	c.MaskedPaths, c.ReadonlyPaths = []string{}, []string{} // what systempaths=unconfined means: sysctl is writable

@@ -50,7 +50,7 @@ type Lab struct {
 
 // Default returns the configuration that make demo uses.
 func Default() Config {
-	return Config{Name: "demo", Hosts: []string{"db1", "db2", "db3", "lb1"}}.withDefaults()
+	return Config{Hosts: []string{"db1", "db2", "db3", "lb1"}, Extras: Extras{Reboots: true}}.withDefaults()
 }
 
 func (c Config) withDefaults() Config {

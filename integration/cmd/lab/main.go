@@ -37,6 +37,7 @@ func run(ctx context.Context, args []string) error {
 		"Debian release: bookworm, trixie or forky (in development)")
 	flags.BoolVar(&config.Bare, "bare", false, "hosts without cached packages")
 	flags.BoolVar(&config.Ready, "ready", false, "hosts with the packages of a cluster installed")
+	flags.StringVar(&config.Stage, "stage", "", "hosts of this stage of integration/image, such as former")
 	flags.BoolVar(&config.Older, "older", false, "hosts that see only older package versions until the publish subcommand")
 	inventory := flags.String("inventory", "", "an inventory from playbooks/examples to use instead of the lab's own; "+
 		"its hosts are started too, and it needs bin/pgrun")
