@@ -72,3 +72,40 @@ func TestNothingIsInstalledOnARefusedHost(t *testing.T) {
 		}
 	}
 }
+
+// Each further run of apt would cost seconds: in site.yml for logrotate, and in reboot.yml for nftables.
+func TestToolsComeWithThePackagesOfAllRoles(t *testing.T) {
+	for name, x := range map[string]struct {
+		balancers          int
+		isMasked, isTagged bool
+		want               string
+	}{
+		"two balancers":        {balancers: 2, want: "haproxy logrotate nftables"},
+		"nobody to hand over":  {balancers: 1, want: "haproxy logrotate"},
+		"a masked timer":       {balancers: 2, isMasked: true, want: "haproxy nftables"},
+		"tags may skip a role": {balancers: 1, isTagged: true, want: "haproxy"},
+	} {
+		sections := map[string]string{"apt_repo": "source: distribution", "keepalived": "virtual_ips: [10.0.0.20]",
+			"haproxy": "statistics_password: a-password-of-16"}
+		c := roletest.Cluster{Registry: roles.Registry(), Tagged: x.isTagged, Hosts: []roletest.Host{
+			{Name: "lb1", Address: "10.0.0.21", Groups: []string{"balancers"}, Sections: sections},
+			{Name: "lb2", Address: "10.0.0.22", Groups: []string{"balancers"}, Sections: sections},
+		}[:x.balancers]}
+		h := bareHost()
+		for _, tool := range []string{"keepalived", "logrotate", "nftables"} {
+			h.Offer(fake.Package{Name: tool, Version: "99.0"})
+		}
+		if x.isMasked {
+			h.SetUnit(modules.Unit{Name: "logrotate.timer", LoadState: "masked"})
+		}
+		if steps, err := c.Apply(t, "lb1", "apt_repo", h, false); err != nil {
+			t.Fatalf("%s: %v\n%s", name, err, steps)
+		}
+		log := h.Log()
+		if strings.Count(log, "apt-get install") != 1 || !strings.Contains(log, " -- keepalived "+x.want+"\n") ||
+			!strings.Contains(log, "apt-mark hold keepalived haproxy\n") ||
+			strings.Contains(log, "nftables.service") != strings.Contains(x.want, "nftables") {
+			t.Errorf("%s:\n%s", name, log)
+		}
+	}
+}

@@ -39,7 +39,10 @@ func (m Together) mergeMissing(installed map[string]Package) Packages {
 	one := Packages{Hold: true, Versions: map[string]string{}, Preseed: map[string]string{}}
 	all := false // true if the services of some package are unknown
 	for _, part := range m {
-		one.Optional = append(one.Optional, part.Optional...)
+		if len(part.Optional) > 0 { // they may come along with another part's packages
+			one.Optional = append(one.Optional, part.Optional...)
+			one.Services = append(one.Services, part.Services...)
+		}
 		names := slices.DeleteFunc(slices.Clone(part.Names), func(name string) bool {
 			return installed[name].Installed() || slices.Contains(one.Names, name)
 		})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -29,6 +30,14 @@ func installAll(ctx context.Context, t *runner.Target) error {
 	}
 	if len(together) == 0 {
 		return nil
+	}
+	timer, err := t.Unit(ctx, tools.LogrotateTimer)
+	if err != nil {
+		return err
+	}
+	// The role logging wants it on every host, unless an administrator has masked its timer. Tags may skip that role.
+	if timer.LoadState == "not-found" && !t.Tagged {
+		together = append(together, apt.Packages{Optional: []string{tools.Logrotate}})
 	}
 	return t.Ensure(ctx, together)
 }

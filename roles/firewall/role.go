@@ -24,7 +24,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -73,8 +73,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	case !r.isEnabled():
 		return removeFirewall(ctx, t)
 	}
-	// Keep the package's own service from starting: it would load unrelated rules.
-	if err := t.Ensure(ctx, apt.Packages{Names: []string{"nftables"}, Services: []string{"nftables"}}); err != nil {
+	if err := t.Ensure(ctx, tools.Nftables()); err != nil {
 		return err
 	}
 	ruleset, ssh, err := r.buildRuleset(ctx, t.Observer)

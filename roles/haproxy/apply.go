@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"syscall"
 	"time"
@@ -15,9 +16,11 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
@@ -142,7 +145,7 @@ func (p *templateData) keepHealthSocket(ctx context.Context, t *runner.Target) e
 
 // Installation returns HAProxy's package. It fails if the host has an HAProxy that pgrun did not set up.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return r.aptPackages(), refuseForeign(ctx, o)
+	return tools.AddNftables(r.aptPackages(), cluster.Replicates(o.View)), refuseForeign(ctx, o)
 }
 
 func (r *Role) aptPackages() apt.Packages {
@@ -262,9 +265,10 @@ func checkBackends(ctx context.Context, t *runner.Target) error {
 				if _, err := patroniOf(p).Node(ctx, r); err != nil {
 					continue // HAProxy routes no clients there
 				}
-				// The pooler does not speak HTTP, so only a refused connection counts as a failure.
-				if _, err := r.Get(ctx, modules.Request{URL: runner.HTTP(endpoint.Address, endpoint.Port).URL("/")}); errors.Is(err,
-					syscall.ECONNREFUSED) {
+				// Only a refused connection shows that nothing listens.
+				address := netip.AddrPortFrom(endpoint.Address, uint16(endpoint.Port))
+				_, err := r.Get(ctx, modules.Request{URL: "tcp://" + address.String(), Deadline: routeTimeout})
+				if errors.Is(err, syscall.ECONNREFUSED) {
 					return fmt.Sprintf("no pooler listens on port %d of %s: run site.yml for the group poolers too", endpoint.Port,
 						p.Name), nil
 				}

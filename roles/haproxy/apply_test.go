@@ -2,7 +2,6 @@ package haproxy_test
 
 import (
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -258,7 +257,7 @@ func TestPoolersThatDoNotListenAreWaitedFor(t *testing.T) {
 			for _, host := range []string{"1", "2", "3"} {
 				b.Serve("GET", "http://10.0.0."+host+":8008/patroni", 200, `{"state":"running"}`)
 				if listens {
-					b.Handle("GET", "http://10.0.0."+host+":6432/", func(modules.Request) (*modules.Response, error) { return nil, io.ErrUnexpectedEOF })
+					b.Serve("GET", "tcp://10.0.0."+host+":6432", 0, "") // PgBouncer would leave an HTTP request unanswered
 				}
 			}
 			pooled := "pooler_port: 6432"

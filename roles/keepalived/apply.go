@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
@@ -109,7 +110,7 @@ func checkHealthy(ctx context.Context, o *runner.Observer) error {
 
 // Installation returns keepalived's package. It fails if the host has a keepalived that pgrun did not set up.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return aptPackages(), refuseForeign(ctx, o)
+	return tools.AddNftables(aptPackages(), len(virtual.Others(o.View)) > 0), refuseForeign(ctx, o)
 }
 
 func aptPackages() apt.Packages {

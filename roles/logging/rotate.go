@@ -7,12 +7,13 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/runner"
 )
 
 const (
-	logrotate   = "logrotate"
-	rotateTimer = "logrotate.timer"
+	logrotate   = tools.Logrotate
+	rotateTimer = tools.LogrotateTimer
 )
 
 // isOffline reports whether packages come from a directory, which may have been filled without logrotate.

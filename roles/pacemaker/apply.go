@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
@@ -97,7 +98,7 @@ func (r *Role) Actions() []runner.Action {
 
 // Installation returns the packages. It fails if the host has a Pacemaker cluster that pgrun did not set up.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return r.aptPackages(o.Facts), refuseForeign(ctx, o)
+	return tools.AddNftables(r.aptPackages(o.Facts), len(virtual.Others(o.View)) > 0), refuseForeign(ctx, o)
 }
 
 func (r *Role) aptPackages(facts runner.Facts) apt.Packages {

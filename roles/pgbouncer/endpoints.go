@@ -14,9 +14,8 @@ import (
 // ensureEndpoints arranges for PgBouncer's port to be closed while there is no server to route to. It applies only to
 // the clusters of a primary/standby pair.
 func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
-	// On a balancer, the haproxy role closes the port. A pooler behind a balancer can keep its port open.
-	isBalancer := t.Host.In("balancers")
-	if !cluster.Replicates(t.View) || !isOnBalancer(t.View) && t.Size("balancers") > 0 {
+	isBalancer := t.Host.In("balancers") // there, the haproxy role closes the port
+	if !hasPortToClose(t.View) {
 		if isBalancer {
 			return nil
 		}
@@ -37,4 +36,9 @@ func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 		Writes: hostcmd.Route{Ports: []int{r.Port}}, Pooler: endpoints.PoolerPath,
 		Server: fmt.Sprint("/var/run/postgresql/.s.PGSQL.", runner.Section[*postgres.Role](t.View).Port),
 	})
+}
+
+// hasPortToClose reports whether the cluster has a partner, and the pooler is not behind a balancer.
+func hasPortToClose(v *runner.View) bool {
+	return cluster.Replicates(v) && (isOnBalancer(v) || v.Size("balancers") == 0)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -184,7 +185,7 @@ func certificateClaims(v *runner.View) []runner.Certificate {
 
 // Installation returns the step that installs PgBouncer. It fails if the installed or available version is too old.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return aptPackages(o.View), r.serviceSpec(o.View).RefuseOld(ctx, o)
+	return tools.AddNftables(aptPackages(o.View), hasPortToClose(o.View)), r.serviceSpec(o.View).RefuseOld(ctx, o)
 }
 
 // aptPackages returns PgBouncer's packages. On a host without PostgreSQL they include psql, which pgrun and operators

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -38,7 +38,7 @@ func Evacuate(ctx context.Context, t *runner.Target) error {
 	}
 	t.Plan(3*time.Second, "another balancer takes %s; new connections wait, and open sessions are closed", published)
 	// One step, which always runs to its end: an interrupted run leaves no service stopped.
-	return t.Ensure(ctx, apt.Packages{Names: []string{"nftables"}, Services: []string{"nftables"}},
+	return t.Ensure(ctx, tools.Nftables(),
 		modules.Always("hand over the virtual IPs", modules.Change{
 			Summary: "another balancer takes " + published.String(),
 			Apply:   func(ctx context.Context, h modules.Host) error { return published.drainAndMove(ctx, h, t) },

@@ -12,9 +12,9 @@ import (
 
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -64,7 +64,7 @@ func Install(ctx context.Context, t *runner.Target, e hostcmd.Endpoints) error {
 	}
 	own := modules.Root(0o644)
 	return t.Ensure(ctx,
-		apt.Packages{Names: []string{"nftables"}, Services: []string{"nftables"}}, program.Install(), settings,
+		tools.Nftables(), program.Install(), settings,
 		modules.File{Path: servicePath, Content: serviceText(), Attributes: own},
 		modules.File{Path: timerPath, Content: timerText, Attributes: own},
 		modules.Service{Name: unit + ".timer", Starts: unit + ".service", Restart: []string{timerPath}, RestartAtOnce: true},
