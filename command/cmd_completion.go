@@ -16,16 +16,16 @@ import (
 	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/command/internal/shell"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles/service"
-	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-const completionHelp = `It completes commands, flags, playbooks, tags and roles, and the hosts and
-groups of the selected inventory. Completion contacts no host and reads no
-secret. The Debian package installs the scripts; otherwise add a line:
+const completionHelp = `It completes commands, flags, playbooks with their variables, tags and roles,
+and the hosts and groups of the selected inventory. It contacts no host and
+reads no secret. The Debian package installs the scripts; otherwise add a line:
 
   ~/.bashrc                     eval "$(pgrun completion bash)"
   ~/.zshrc, after compinit      eval "$(pgrun completion zsh)"
@@ -72,7 +72,7 @@ func (p *program) completeLine(line shell.Line) []shell.Choice {
 	app, args := p.newApp(), slices.Concat(line.Before, []string{line.Word + cursor}, line.After)
 	t := completer{program: p, command: findSubcommand(app, args)}
 	if t.command == nil {
-		t.command = &cli.Command{Flags: app.Flags, Description: helpTemplate}
+		t.command = &cli.Command{Flags: app.Flags, Description: helpReference}
 	}
 	t.argParser = argParser{known: flagsByName(t.command.Flags), lenient: true}
 	_ = t.parse(args) // lenient parsing does not fail
@@ -126,7 +126,7 @@ func (t completer) flagNames(word string) []shell.Choice {
 // completeArgument completes a positional argument. The first one is the subcommand or the playbook.
 func (t completer) completeArgument(place int, word string) []shell.Choice {
 	switch {
-	case place == 0:
+	case place == 0, place == 1 && t.command.Name == helpName:
 		return append(t.subcommandNames(word), t.playbookNames(word)...)
 	case t.command.Name == "vault":
 		return vaultArgument(place, word)
@@ -149,7 +149,7 @@ func (t completer) completeArgument(place int, word string) []shell.Choice {
 }
 
 func (t completer) subcommandNames(word string) []shell.Choice {
-	help := helptext.Parse(helpTemplate)
+	help := helptext.Parse(helpReference)
 	var choices []shell.Choice
 	for _, cmd := range t.newApp().VisibleCommands() {
 		choices = append(choices, matchingChoices(word, helptext.About(help, cmd.Name), cmd.Name)...)
@@ -159,8 +159,13 @@ func (t completer) subcommandNames(word string) []shell.Choice {
 
 func (t completer) playbookNames(word string) []shell.Choice {
 	inventories := t.inventoryPaths()
-	files := fileNames(word, func(path string) bool { return isYAML(path) && !slices.Contains(inventories, path) })
-	return append(files, matchingChoices(word, "built-in playbook", playbooks.BuiltIns()...)...)
+	choices := fileNames(word, func(path string) bool { return isYAML(path) && !slices.Contains(inventories, path) })
+	for _, group := range playbookinfo.BuiltIns() {
+		for _, h := range group.Playbooks {
+			choices = append(choices, matchingChoices(word, h.Phrase(), h.Name)...)
+		}
+	}
+	return choices
 }
 
 // completeValue completes the value of a flag.
@@ -196,22 +201,34 @@ func (t completer) completeVariable(word string) []shell.Choice {
 		return fileNames(path, anyFile)
 	}
 	name, value, named := strings.Cut(lastPiece(word, " "), "=")
-	switch {
-	case !named:
-		var choices []shell.Choice
-		for _, v := range t.playbookVariables() {
+	var choices []shell.Choice
+	for _, v := range playbookinfo.Variables(t.loadPlaybook(), t.registry) {
+		switch {
+		case !named:
 			choices = append(choices, matchingChoices(name, v.What, v.Name+"=")...)
+		case v.Name == name:
+			return t.completeForm(v.Form, value)
 		}
-		return choices
-	case name == "host", name == "to":
-		return hostNames(value, t.loadHosts())
-	case name == "consent":
-		return matchingChoices(value, "", t.clusterNames()...)
 	}
-	return matchingChoices(value, "", fixedValues(name)...)
+	return choices
 }
 
-// fixedValues returns the allowed values of a flag or variable, or nil if they are not a fixed set.
+// completeForm completes the value of a playbook's variable. See runner.Variable.Form.
+func (t completer) completeForm(form, word string) []shell.Choice {
+	switch form {
+	case "HOST":
+		return hostNames(word, t.loadHosts())
+	case "CLUSTER":
+		return matchingChoices(word, "", t.clusterNames()...)
+	case "DIR":
+		return fileNames(word, func(string) bool { return false })
+	case strings.ToUpper(form): // another placeholder
+		return nil
+	}
+	return matchingChoices(word, "", strings.Split(form, "|")...)
+}
+
+// fixedValues returns the allowed values of a flag, or nil if they are not a fixed set.
 func fixedValues(name string) []string {
 	switch name {
 	case "output":
@@ -226,16 +243,6 @@ func fixedValues(name string) []string {
 		return append(scaffold.Topologies(), scaffold.AWSTopology)
 	case "kill":
 		return []string{service.Leader, service.Replica, service.Balancer, service.Etcd}
-	case "type":
-		return []string{"full", "diff", "incr"}
-	case "force", "end":
-		return []string{"true"}
-	case "latest":
-		return []string{"true", "incomplete"}
-	case "keep":
-		return []string{"leader"}
-	case "without":
-		return []string{"archive"}
 	}
 	return nil
 }
@@ -303,36 +310,6 @@ func (t completer) loadPlaybook() *playbooks.Playbook {
 		name = t.arguments[0]
 	}
 	return playbooks.Load(name, &config.Files{}, &config.Problems{}).Expand(control.Catalog(t.registry))
-}
-
-// playbookVariables returns the variables that the playbook accepts from -e.
-func (t completer) playbookVariables() []runner.Variable {
-	var taken []runner.Variable
-	for _, play := range t.loadPlaybook().Plays {
-		for _, entry := range play.Roles {
-			for _, v := range t.findAction(entry).Takes {
-				if v.Required || v.Consent || slices.Contains(entry.With, v.Name) {
-					taken = append(taken, v)
-				}
-			}
-		}
-	}
-	return taken
-}
-
-func (t completer) findAction(entry playbooks.RoleEntry) runner.Action {
-	role, ok := t.registry.Find(entry.Role)
-	if !ok {
-		return runner.Action{}
-	}
-	if actor, ok := role.New().(runner.Actor); ok {
-		for _, action := range actor.Actions() {
-			if action.Name == entry.Action {
-				return action
-			}
-		}
-	}
-	return runner.Action{}
 }
 
 // completePattern completes one term of --limit.

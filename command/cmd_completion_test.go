@@ -61,7 +61,7 @@ func completionsOf(typed string) string {
 func TestComplete(t *testing.T) {
 	inCompletionDir(t)
 	for typed, want := range map[string]string{
-		"s":                                   "site.yml stage/ start.yml status stop.yml switchover.yml system-upgrade.yml",
+		"s":                                   "schema site.yml stage/ start.yml status stop.yml switchover.yml system-upgrade.yml",
 		"m":                                   "major-upgrade-undo.yml major-upgrade.yml man mine.yml",
 		"logs --service etcd,p":               "etcd,patroni etcd,pgbackrest etcd,pgbouncer etcd,postgres",
 		"inv":                                 "inventory",
@@ -98,6 +98,12 @@ func TestComplete(t *testing.T) {
 		"reinit.yml -e 'a=b host=l":           "a=b host=lb1",
 		"restore.yml -e consent=":             "consent=orders",
 		"backup.yml -e type=":                 "type=diff type=full type=incr",
+		"destroy.yml -e backups=":             "backups=delete backups=keep",
+		"region-failover.yml -e to=":          "to=orders",
+		"bundle.yml -e to=":                   "to=stage/",
+		"restore.yml -e time=":                "",
+		"stop.yml -e ":                        "consent= force=",
+		"help sto":                            "stop.yml",
 		"site.yml -e @b":                      "@broken.yml",
 		"-t etc":                              "etcd",
 		"mine.yml --skip-tags base,":          "base,base base,early",

@@ -32,9 +32,9 @@ import (
 // runPlaybookCommand implements `pgrun PLAYBOOK`.
 func (p *program) runPlaybookCommand(c *cli.Context) error {
 	if c.NArg() == 0 && c.NumFlags() == 0 {
-		return cli.ShowAppHelp(c)
+		return p.showHelp(c)
 	}
-	name, err := playbookName(c)
+	name, err := p.playbookName(c)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
 		return usagef("--no-restart only postpones restarts caused by inventory changes, but %s itself interrupts "+
 			"services: leave the flag out", options.Playbook.Path)
 	}
-	if err := p.askConsent(c, plan, options.Playbook.Path); err != nil {
+	if err := p.askConsent(c, plan, options.Playbook); err != nil {
 		return err
 	}
 	if shown.reporter, err = p.newReporter(c, howToConnect(options)); err != nil {
@@ -174,10 +174,7 @@ func (p *program) loadRunOptions(c *cli.Context, name string, more ...string) (c
 	problems := &config.Problems{}
 	paths, err := inventorySources(c)
 	if err != nil {
-		if _, missing := os.Stat(name); missing != nil && name != "" {
-			playbooks.Load(name, &config.Files{}, problems) // report a mistyped playbook name first
-		}
-		return control.Options{}, cmp.Or(problems.Err(), err)
+		return control.Options{}, err
 	}
 	inv := loadInventory(c, inventory.Options{
 		Playbook: filepath.Dir(name), Paths: paths, Extra: append(c.StringSlice("extra-vars"), more...),

@@ -61,18 +61,18 @@ func TestHelpIsComplete(t *testing.T) {
 			if len(name) == 1 {
 				shown = "-" + name + ", "
 			}
-			if name != "key-file" && !strings.Contains(helpTemplate, shown) {
+			if name != "key-file" && !strings.Contains(generalHelp(), shown) {
 				t.Errorf("the help does not tell of %s", shown)
 			}
 		}
 	}
 	p := &program{}
 	for _, cmd := range p.newApp().VisibleCommands() {
-		if !strings.Contains(helpTemplate, "\n  "+cmd.Name) {
+		if !strings.Contains(generalHelp(), "\n  "+cmd.Name) {
 			t.Errorf("the help does not mention the command %s", cmd.Name)
 		}
 	}
-	for line := range strings.Lines(helpTemplate) {
+	for line := range strings.Lines(generalHelp()) {
 		if len(line) > 81 {
 			t.Errorf("wider than 80 columns: %s", line)
 		}
@@ -97,10 +97,10 @@ func TestNormalizeArgs(t *testing.T) {
 		{"site.yml --limit=-x=y", "--limit=-x=y -- site.yml"},
 		{"site.yml --extra-vars=", "--extra-vars= -- site.yml"},
 		{"site.yml --key-file k", "--private-key=k -- site.yml"},
-		{"site.yml -h", "--help"},
+		{"site.yml -h", "help -- site.yml"},
 		{"--version", "version --"},
 		{"site.yml --version -i a", "version --"},
-		{"inventory --host a --help", "inventory --help"},
+		{"inventory --host a --help", "help -- inventory"},
 		{"-- -odd.yml", "-- -odd.yml"},
 		{"inventory -i a --host db1", "inventory --inventory=a --host=db1 -- "},
 		{"-i a inventory --graph", "inventory --inventory=a --graph -- "},

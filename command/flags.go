@@ -119,7 +119,8 @@ func normalizeArgs(app *cli.App, args []string) ([]string, error) {
 		a.arguments = a.arguments[1:]
 	}
 	if slices.Contains(a.flags, "--help") {
-		return append(arranged, "--help"), nil
+		topics := slices.Concat(arranged[1:], a.arguments) // the subcommand, or else the playbook
+		return append([]string{args[0], helpName, "--"}, topics[:min(1, len(topics))]...), nil
 	}
 	if slices.Contains(a.flags, "--version") {
 		return []string{args[0], "version", "--"}, nil

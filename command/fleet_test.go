@@ -46,13 +46,13 @@ func (*settled) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host, 
 }
 
 func (*settled) Actions() []runner.Action {
-	return []runner.Action{{
+	return append(consentActions(), []runner.Action{{
 		Name: "restart", OneByOne: true,
 		Due: func(context.Context, *runner.Observer) (string, error) { return "", nil },
 	}, {Name: "interrupt", Do: interruptWrites}, {Name: "status", Show: func(context.Context,
 		*runner.Observer) (runner.Status, error) {
 		return runner.Status{}, nil
-	}}}
+	}}}...)
 }
 
 type clusterName struct {

@@ -1,34 +1,41 @@
 package command
 
 import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/command/internal/manual"
+	"github.com/pgrun/pgrun/command/internal/playbookhelp"
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/playbooks"
 )
 
-// The help is written by hand, so that it fits 80 columns and has a logical order. A test checks it against the flags.
-const helpTemplate = `pgrun builds and runs highly available PostgreSQL clusters.
+// generalHelp returns the text of pgrun --help. The playbooks in it come from their headers. The rest is written by
+// hand, so that it fits 80 columns and has a logical order; a test checks that against the flags.
+func generalHelp() string { return helpIntro + playbookhelp.ListBuiltIns() + helpReference }
+
+const helpIntro = `pgrun builds and runs highly available PostgreSQL clusters.
 
   pgrun PLAYBOOK [flags]
   pgrun COMMAND [flags]
 
-PLAYBOOK is a file, or a built-in playbook: site.yml brings all hosts to the
-state that the inventory describes, rolling-upgrade.yml installs newer minor
-versions one host at a time, system-upgrade.yml the updates of the system.
-The others are reboot, restart, switchover, pause, resume,
-reinit, remove-node, rotate-ca, backup, backup-verify, backup-expire, restore,
-restore-undo, restore-copy, major-upgrade, major-upgrade-undo,
-region-switchover, region-failover, region-rejoin, recover-quorum, bundle and
-drill, each with .yml. Flags may come before or after PLAYBOOK.
+PLAYBOOK is a file, or one of the built-in playbooks. pgrun PLAYBOOK --help
+shows what it does, what it interrupts or deletes, its variables and an example.
+Flags may come before or after PLAYBOOK.
 
   pgrun init                                 write inventory.yml for your hosts
   pgrun site.yml -i inventory.yml --check    what would change
   pgrun site.yml -i inventory.yml            do it, over SSH
   pgrun site.yml -i inventory.yml --local    the same, on the host itself
 
-Commands (pgrun COMMAND --help)
+`
+
+const helpReference = `Commands (pgrun COMMAND --help)
   init                     write an inventory for your hosts, and its secrets
   inventory                show groups, hosts, and where their values come from
   status                   show the leader, the services, and the cluster health
@@ -102,6 +109,44 @@ const subcommandTemplate = `{{.UsageText}}
 {{.Description}}{{end}}
 `
 
+// playbookFlagsHelp ends the help of each playbook.
+const playbookFlagsHelp = `Common flags (pgrun --help lists all, and the exit codes)
+  -i, --inventory FILE     the inventory (default: inventory.yml)
+  -l, --limit PATTERN      only these hosts or groups
+  -C, --check              change nothing: show what would happen
+`
+
+// helpCommand replaces that of package cli, which knows no playbooks. normalizeArgs turns pgrun PLAYBOOK --help into it.
+func (p *program) helpCommand() *cli.Command {
+	return &cli.Command{Name: helpName, Aliases: []string{"h"}, Hidden: true, Action: p.showHelp,
+		Usage: "Explains a playbook or a command", UsageText: "pgrun help [PLAYBOOK|COMMAND]"}
+}
+
+const helpName = "help"
+
+func (p *program) showHelp(c *cli.Context) error {
+	name := c.Args().First()
+	if name == "" {
+		_, err := io.WriteString(p.stdout, generalHelp())
+		return err
+	}
+	if cmd := c.App.Command(name); cmd != nil {
+		cli.HelpPrinter(p.stdout, subcommandTemplate, cmd)
+		return nil
+	}
+	if !isFile(name) && slices.Contains(playbooks.BuiltIns(), name+".yml") {
+		name += ".yml"
+	}
+	if err := p.refuseUnknownPlaybook(name); err != nil {
+		return err
+	}
+	// Problems are left to a run: without the inventory and its settings, a correct playbook may have some.
+	help := playbookhelp.Describe(playbooks.Load(name, &config.Files{}, &config.Problems{}), p.registry)
+	_, err := fmt.Fprintf(p.stdout, "%s\n\n%s\n\n%s", help.Usage(),
+		cmp.Or(help.Body(), "It has no opening comment, which would be shown here."), playbookFlagsHelp)
+	return err
+}
+
 func (p *program) manCommand() *cli.Command {
 	return &cli.Command{
 		Name: "man", Usage: "Prints the man page", UsageText: "pgrun man > pgrun.1",
@@ -110,7 +155,11 @@ func (p *program) manCommand() *cli.Command {
 			if c.Args().Present() {
 				return usagef("man takes no argument: pgrun COMMAND --help explains one command")
 			}
-			return manual.Write(p.stdout, p.newApp(), commitDate())
+			page := manual.Page{App: p.newApp(), Help: generalHelp(), Date: commitDate()}
+			for _, name := range playbooks.BuiltIns() {
+				page.Playbooks = append(page.Playbooks, playbookhelp.DescribeBuiltIn(name, p.registry))
+			}
+			return page.Write(p.stdout)
 		},
 	}
 }

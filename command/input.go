@@ -1,10 +1,11 @@
 package command
 
 import (
-	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
+	"github.com/pgrun/pgrun/command/internal/consent"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -73,31 +75,53 @@ func splitTags(c *cli.Context, flag string) []string {
 }
 
 // playbookName returns the playbook argument, of which there must be exactly one.
-func playbookName(c *cli.Context) (string, error) {
-	switch c.NArg() {
-	case 0:
-		return "", usagef("which playbook? Name a file or a built-in playbook: "+
-			"%s (pgrun --help)", strings.Join(playbooks.BuiltIns(), ", "))
-	case 1:
-		name := c.Args().First()
-		if why := missingCommandHint(name); why != "" {
-			return "", usagef("there is no pgrun %s: %s", name, why)
-		}
+func (p *program) playbookName(c *cli.Context) (string, error) {
+	if c.NArg() == 0 {
+		return "", usagef("which playbook? Name a file or a built-in playbook, such as site.yml: `pgrun --help` lists them")
+	}
+	name := c.Args().First()
+	if err := p.refuseUnknownPlaybook(name); err != nil {
+		return "", err
+	}
+	switch {
+	case c.NArg() == 1:
 		return name, nil
+	case strings.Contains(c.Args().Get(1), "="):
+		return "", usagef("a variable needs -e before it: -e %s=...", strings.Split(c.Args().Get(1), "=")[0])
 	}
 	return "", usagef("one playbook at a time: %s (to run several, combine them with import_playbook)",
 		strings.Join(c.Args().Slice(), ", "))
 }
 
-// missingCommandHint suggests an alternative for a subcommand that Ansible users may expect but pgrun lacks.
-func missingCommandHint(name string) string {
-	if _, err := os.Stat(name); err == nil {
-		return "" // a playbook
+// refuseUnknownPlaybook returns an error with the nearest command or playbook, unless name is a file or built in.
+func (p *program) refuseUnknownPlaybook(name string) error {
+	if isFile(name) || slices.Contains(playbooks.BuiltIns(), name) {
+		return nil
 	}
 	if name == "ping" {
-		return "use `pgrun exec all -m ping` to test the login on every host"
+		return usagef("there is no pgrun ping: use `pgrun exec all -m ping` to test the login on every host")
 	}
-	return ""
+	var commands, stems []string
+	for _, cmd := range p.newApp().VisibleCommands() {
+		commands = append(commands, cmd.Name)
+	}
+	for _, builtIn := range playbooks.BuiltIns() {
+		stems = append(stems, strings.TrimSuffix(builtIn, ".yml"))
+	}
+	stem := strings.TrimSuffix(name, ".yml")
+	near := config.Nearest(stem, slices.Concat(commands, stems))
+	if slices.Contains(commands, near) && (stem == name || stem == near) { // status.yml means the command too
+		return usagef("there is no command or playbook %q (did you mean `pgrun %s`?)", name, near)
+	}
+	var problems config.Problems
+	playbooks.Load(name, &config.Files{}, &problems)
+	return problems.Err()
+}
+
+// isFile reports whether something has this path, or may have: the loader explains why it cannot be read.
+func isFile(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // validateSite checks an inventory as site.yml would, without contacting any host.
@@ -184,38 +208,72 @@ func isNamedFile(c *cli.Context, playbook, path string) bool {
 	})
 }
 
-// askConsent previews a playbook that needs confirmation, and asks the user to confirm by typing the cluster name.
-// Scripts pass the name on the command line instead.
-func (p *program) askConsent(c *cli.Context, plan *control.Plan, name string) error {
-	variable := plan.Unagreed()
-	if variable == "" {
+// askConsent shows on a terminal the plan of a playbook that needs consent, and asks for the cluster's name. Scripts
+// pass the name on the command line instead.
+func (p *program) askConsent(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
+	if !isInteractive() {
+		return refuseUnagreed(c, plan, book)
+	}
+	if plan.ConsentPrompt() == "" {
 		return nil
 	}
-	if !isTerminal(os.Stdin) {
-		how := "-e " + variable + "=NAME"
-		if c.Command.Name == "drill" {
-			how = "--yes NAME"
-		}
-		return usagef("%s needs your consent: preview it with --check, then confirm with %s, "+
-			"where NAME is the name of the cluster", name, how)
+	if err := p.showPlan(c, plan, book); err != nil {
+		return err
 	}
-	shown, err := p.newReporter(c, "")
+	typed, err := consent.Ask(plan, book, os.Stdin, p.stderr)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if typed == "" {
+		return usagef("no name was typed; nothing was changed")
+	}
+	var wrong *config.Error
+	if err = plan.Agree(typed); errors.As(err, &wrong) {
+		return usagef("%s; nothing was changed", wrong.Problems[0].Message)
+	}
+	return err
+}
+
+// refuseUnagreed refuses a run that must not start without consent.
+func refuseUnagreed(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
+	if plan.Unagreed() == "" {
+		return nil
+	}
+	how := "-e " + plan.Unagreed() + "=NAME"
+	if c.Command.Name == "drill" {
+		how = "--yes NAME"
+	}
+	return usagef("%s needs your consent: preview it with --check, then confirm with %s, where NAME is %s",
+		book.Path, how, plan.ConsentPrompt())
+}
+
+// showPlan shows what --check would, and returns the exit code of a run that would not succeed.
+func (p *program) showPlan(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
+	screen, isJSON := p.stdout, c.String("output") == "json"
+	if isJSON || !isTerminal(p.stdout) && isTerminal(p.stderr) {
+		screen = p.stderr
+	}
+	reporters := []report.Reporter{
+		textReporter(screen, report.Options{Verbose: c.Bool("verbose"), Diff: c.Bool("diff"), Check: true}),
+	}
+	var events bytes.Buffer // a script expects one recap: the plan's only if no run follows
+	if isJSON {
+		reporters = append(reporters, report.JSON(&events))
+	}
+	shown, err := withLogFile(c, reporters...)
 	if err != nil {
 		return err
 	}
-	summary := control.Run(c.Context, plan.Preview(), control.Operator{Report: shown.Event, Stop: make(chan struct{})})
-	shown.Event(summary.Recap())
-	if err := shown.Close(); err != nil {
+	summary, err := consent.ShowPlan(c.Context, plan, completeAdvice(c, plan, shown))
+	if err != nil {
 		return err
 	}
-	if !summary.OK() {
-		fmt.Fprintf(p.stderr, "pgrun: nothing was changed: %s would not succeed\n", name)
-		return exitCode(report.ExitCode(summary.Kinds, false))
+	if summary.OK() {
+		return nil
 	}
-	fmt.Fprint(p.stderr, "\nTo continue, type the name of the cluster: ")
-	typed, err := bufio.NewReader(os.Stdin).ReadString('\n')
-	if err != nil {
-		return usagef("nothing was changed: %v", err)
+	if _, err := events.WriteTo(p.stdout); err != nil {
+		return err
 	}
-	return plan.Agree(strings.TrimSpace(typed))
+	fmt.Fprintf(p.stderr, "pgrun: nothing was changed: %s would not succeed\n", book.Path)
+	return exitCode(report.ExitCode(summary.Kinds, false))
 }

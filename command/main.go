@@ -1,6 +1,7 @@
 // Package command implements pgrun's command line. Each subcommand is in a file cmd_NAME.go.
 //
 //	pgrun PLAYBOOK [flags]     run a playbook, a file or a built-in one
+//	pgrun PLAYBOOK --help      explain it
 //	pgrun init                 write an inventory, its passwords and its CA
 //	pgrun inventory            show the inventory
 //	pgrun version
@@ -107,7 +108,7 @@ func (p *program) newApp() *cli.App {
 		DisableSliceFlagSeparator: true, // a comma in -e or -i is not a separator
 		ExitErrHandler:            func(*cli.Context, error) {},
 		OnUsageError:              onUsageError,
-		CustomAppHelpTemplate:     helpTemplate,
+		HideHelp:                  true, // see helpCommand
 	}
 }
 
@@ -119,6 +120,7 @@ func (p *program) subcommands() []*cli.Command {
 		withSudo(withTrust(p.historyCommand())),
 		p.userDataCommand(), p.roleCommand(), p.completionCommand(), p.completeCommand(), p.manCommand(), p.versionCommand(),
 		withSudo(withTrust(p.logsCommand())), p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(), p.schemaCommand(),
+		p.helpCommand(),
 	}
 	commands = append(commands, p.bootCommands()...)
 	for _, cmd := range commands {

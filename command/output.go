@@ -22,7 +22,11 @@ import (
 // newReporter returns the reporters selected by the flags. next is a hint shown to the user after a run that changed
 // something.
 func (p *program) newReporter(c *cli.Context, next string) (report.Reporter, error) {
-	reporters := []report.Reporter{p.stdoutReporter(c, next)}
+	return withLogFile(c, p.stdoutReporter(c, next))
+}
+
+// withLogFile adds the reporter of --log-file to others.
+func withLogFile(c *cli.Context, reporters ...report.Reporter) (report.Reporter, error) {
 	if path := c.String("log-file"); path != "" {
 		log, err := report.Log(path)
 		if err != nil {
@@ -70,11 +74,16 @@ func (p *program) stdoutReporter(c *cli.Context, next string) report.Reporter {
 	case c.Command.Name == execName && !o.Verbose:
 		o.Color = shouldColor(p.stdout)
 		return report.Answers(p.stdout, p.stderr, o)
-	case !shouldColor(p.stdout):
-		return report.Plain(p.stdout, o)
+	}
+	return textReporter(p.stdout, o)
+}
+
+func textReporter(f *os.File, o report.Options) report.Reporter {
+	if !shouldColor(f) {
+		return report.Plain(f, o)
 	}
 	o.Color = true
-	return report.Terminal(p.stdout, func() (int, int) { return terminalSize(p.stdout) }, o)
+	return report.Terminal(f, func() (int, int) { return terminalSize(f) }, o)
 }
 
 // howToConnect returns a hint about `pgrun connect` to show after site.yml. It returns "" with --local, because pgrun

@@ -80,6 +80,7 @@ func (l *loader) reportNonAssignment(at int, word string) {
 // action, not role settings. The second result reports whether the variable was set. If it was set several times, the
 // last value wins.
 func (i *Inventory) TakeExtra(name string, p *config.Problems) (value string, given bool) {
+	i.parameters = append(i.parameters, name)
 	for _, l := range i.extra {
 		var kept []*yaml.Node
 		for at := 0; at+1 < len(l.node.Content); at += 2 {

@@ -70,6 +70,8 @@ type Inventory struct {
 	hosts  map[string]*Host
 	extra  []layer
 
+	parameters []string // the -e variables that the playbook's actions take
+
 	implicit          []*Host  // localhost
 	lists             []string // the sources that are lists of hosts
 	playbook, working string   // directories

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,17 +79,33 @@ func (c checker) checkKey(key *yaml.Node) {
 	case slices.Contains(unsupportedVars(), name):
 		c.unfollowed[name] = true
 	case c.named[name]:
-	case findTypoTarget(name, c.known) != "":
-		c.problems.Add(pos, "", "unknown variable %q (did you mean %q?)", name, findTypoTarget(name, c.known))
+	case c.findMeant(name, pos) != "":
+		c.problems.Add(pos, "", "unknown variable %q (did you mean %q?)", name, c.findMeant(name, pos))
 	case findTypoTarget(name, connectionVars()) != "":
 		c.problems.Add(pos, "", "unknown connection variable %q (did you mean %q?)", name,
 			findTypoTarget(name, connectionVars()))
 	// an error, because the user passed it for this run and it would have no effect
 	case pos.File == "-e" && c.inv.tasked == nil:
-		c.problems.Add(pos, "", "unknown variable %q%s: no role reads it", name, config.Suggest(name, c.known))
+		c.problems.Add(pos, "", "unknown variable %q%s: no role reads it%s", name, config.Suggest(name, c.known),
+			c.listParameters())
 	default:
 		c.unknown[name] = true
 	}
+}
+
+// findMeant returns the playbook's variable or the role that an unknown variable is a typo of, or "".
+func (c checker) findMeant(name string, pos config.Pos) string {
+	if pos.File != "-e" || c.inv.tasked != nil { // tasks may read any variable
+		return findTypoTarget(name, c.known)
+	}
+	return cmp.Or(config.Nearest(name, c.inv.parameters), findTypoTarget(name, c.known))
+}
+
+func (c checker) listParameters() string {
+	if len(c.inv.parameters) == 0 {
+		return ""
+	}
+	return ", and the playbook takes only " + strings.Join(c.inv.parameters, ", ")
 }
 
 // warnIgnored emits one warning for all unknown variables, and one for all unsupported ones.

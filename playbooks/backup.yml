@@ -1,6 +1,13 @@
-# Takes a backup now: pgrun backup.yml -e type=full. Without a type it is incr, which is what
-# has changed since the last backup. Timers on the backup host take backups by themselves.
-# The run waits until the backup is complete, and fails if that fails. After ^C the backup continues.
+# Takes a backup now, and waits for it.
+# Timers take backups by themselves too. The run fails if the backup does. After
+# ^C the backup continues.
+#
+# Interrupts: nothing
+# Deletes: the backups that the retention no longer keeps
+# Example: pgrun backup.yml -e type=full
+# Manual: docs/backups.md#schedule
+# Purpose: Back up and restore
+
 - name: backup
   hosts: all
   roles: [{role: pgbackrest, action: backup, with: [type]}]

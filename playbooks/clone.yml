@@ -1,9 +1,22 @@
-# Fills a cluster from the backups of another one: pgrun clone.yml -e from=NAME -l HOSTS
-# NAME's repository is only read. The cluster must be running (site.yml), and be empty or a clone.
-# To refresh a clone, add -e consent=CLONE, where CLONE is its name: its current data is deleted.
-# The default target is all that NAME has archived; or give time, xid, lsn, name or set.
-# Subscriptions and pg_cron's jobs are off in the clone, and only the inventory's passwords work.
-# To resume an interrupted run, repeat the command.
+# Fills a cluster from the backups of another one.
+# First describe the clone in the same inventory: put its hosts into the groups
+# etcd and postgres, and into a group such as staging, whose variables give them
+# their own cluster.name, CA and passwords. One host is enough. Build it with
+# site.yml, and choose it with -l. It must be empty, or a clone already.
+#
+# The source's repository is only read. The default target is all that the source
+# has archived, which can be minutes behind. Subscriptions and pg_cron's jobs are
+# off in the clone, and only the inventory's passwords work. A refresh needs
+# consent, also in a script. To resume an interrupted run, repeat the command.
+#
+# Interrupts: the clone's clients; nothing in the source
+# Deletes: in a refresh, all of the clone's current data
+# Example: pgrun site.yml -l staging -e versions_of=orders
+# Example: pgrun clone.yml -l staging -e from=orders
+# Example: pgrun clone.yml -l staging -e from=orders -e consent=staging
+# Manual: docs/clones.md
+# Purpose: Back up and restore
+
 - name: the cluster is empty or a clone
   hosts: postgres
   any_errors_fatal: true

@@ -1,7 +1,14 @@
-# Removes a cluster's services, data, keys and state: pgrun destroy.yml -e consent=NAME, where NAME
-# is the cluster name. With --check it only lists them. To resume an interrupted run, repeat the command.
-# The backups are kept, unless -e backups=delete is given.
-# It is refused while clients are connected; -e force=true disconnects them.
+# Removes a cluster's services, data and keys.
+# With --check it only lists them. It is refused while clients are connected. To
+# resume an interrupted run, repeat the command.
+#
+# Interrupts: all clients, for good
+# Deletes: all databases, etcd's data, keys and certificates; with backups=delete, the backups too
+# Example: pgrun destroy.yml --check
+# Example: pgrun destroy.yml -e consent=orders
+# Manual: docs/stop-and-destroy.md#destroy
+# Purpose: Build and change
+
 - name: check the hosts
   hosts: all
   any_errors_fatal: true

@@ -1,6 +1,14 @@
-# Kills a part of the cluster as a crash would, while one of its hosts writes. All acknowledged
-# writes must survive. Run it with `pgrun drill --kill leader`; --check shows
-# what would be killed. The host starts the killed service again by itself.
+# Kills a service, and measures the impact on clients.
+# A host of the cluster writes meanwhile, and all acknowledged writes must
+# survive. The killed service starts again by itself. pgrun drill does the same.
+#
+# Interrupts: what a crash would: for the leader, all writes until a replica has taken over
+# Deletes: the rows of unlogged tables, if the leader is killed
+# Example: pgrun drill.yml -e kill=leader --check
+# Example: pgrun drill.yml -e kill=leader -e consent=orders
+# Manual: docs/maintenance.md#test-a-failover
+# Purpose: Maintain
+
 - name: check the cluster's health
   hosts: all
   any_errors_fatal: true

@@ -37,13 +37,14 @@ type Options struct {
 	CollectionsPath []string // where collections are installed, in addition to collections/ next to the playbook
 	ForceHandlers   bool     // the default of force_handlers
 	StartAt         string   // the name of the first task to run, which may have wildcards
+	BuiltIn         bool     // load the built-in playbook, even if there is a file of its name
 }
 
 // LoadWith is Load with options.
 func LoadWith(path string, o Options, files *config.Files, p *config.Problems) *Playbook {
 	l := newLoader(o, files, p)
 	book := &Playbook{Path: path, Library: l.library}
-	book.BuiltIn = l.loadSource(source{written: path, path: path}, config.Pos{File: path}, nil)
+	book.BuiltIn = l.loadSource(source{written: path, path: path, builtIn: o.BuiltIn}, config.Pos{File: path}, nil)
 	if book.Plays = l.plays; o.StartAt != "" {
 		book.Plays = l.skipUntil(o.StartAt)
 	}
@@ -122,15 +123,45 @@ func (l *loader) readSource(s source, from config.Pos) (*yaml.Node, source, bool
 
 // reportMissing reports a playbook that is neither a file nor built in.
 func (l *loader) reportMissing(s source, from config.Pos) {
-	base, hint := filepath.Base(s.written), "; the built-in playbooks are "+strings.Join(BuiltIns(), ", ")
-	near := config.Nearest(base, BuiltIns())
+	base, hint := filepath.Base(s.written), "; `pgrun --help` lists the built-in playbooks"
+	files, _ := filepath.Glob(filepath.Join(filepath.Dir(s.path), "*.y*ml")) // an odd directory name gives no hint
+	file, near := nearestPlaybook(base, files), nearestPlaybook(base, BuiltIns())
 	switch {
 	case near == base:
 		hint = "; to use the built-in playbook, omit the directory: " + base
+	case file != "" && config.Distance(base, filepath.Base(file)) <= config.Distance(base, near), file != "" && near == "":
+		hint = " (did you mean " + filepath.Join(filepath.Dir(s.written), filepath.Base(file)) + "?)"
 	case near != "":
 		hint = " (did you mean the built-in " + near + "?)"
 	}
 	l.problems.Add(from, "", "there is no playbook %q%s", s.written, hint)
+}
+
+// nearestPlaybook returns the path whose name is a likely spelling of name, or "". Extensions do not count. Failing
+// that, it returns the only path that has all words of name, as region-failover.yml has those of failover.yml.
+func nearestPlaybook(name string, paths []string) string {
+	stem := func(path string) string { return strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)) }
+	split := func(stem string) []string {
+		return strings.FieldsFunc(strings.ToLower(stem), func(r rune) bool { return r == '-' || r == '_' })
+	}
+	var stems []string
+	for _, path := range paths {
+		stems = append(stems, stem(path))
+	}
+	// Names are short, and a wrong guess such as site.yml for pitr.yml would do harm if it were followed.
+	near := config.Nearest(stem(name), stems)
+	if near != "" && 3*config.Distance(strings.ToLower(stem(name)), strings.ToLower(near)) <= len(stem(name)) {
+		return paths[slices.Index(stems, near)]
+	}
+	words := split(stem(name))
+	partial := slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+		has := split(stem(path))
+		return slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(has, word) })
+	})
+	if len(partial) != 1 {
+		return ""
+	}
+	return partial[0]
 }
 
 // isSame reports whether two sources are the same playbook, even if their names differ.

@@ -131,7 +131,7 @@ func TestProblems(t *testing.T) {
 			"p.yml:1:31: hosts: is not allowed beside import_playbook, which imports whole plays",
 			"p.yml:1:43: become: is not allowed beside import_playbook, which imports whole plays"}},
 		{"import of nothing", "- import_playbook: nowhere.yml\n- import_playbook:\n- import_playbook: sub/site.yml", []string{
-			`p.yml:1:20: there is no playbook "nowhere.yml"; the built-in playbooks are ` + strings.Join(BuiltIns(), ", "),
+			`p.yml:1:20: there is no playbook "nowhere.yml"; ` + "`pgrun --help` lists the built-in playbooks",
 			"p.yml:2:19: import_playbook: must be the name of a playbook",
 			`p.yml:3:20: there is no playbook "sub/site.yml"; to use the built-in playbook, omit the directory: site.yml`}},
 		{"imports itself", "- import_playbook: ./p.yml", []string{"p.yml:1:20: import_playbook: the playbook imports itself: p.yml imports p.yml"}},
@@ -212,9 +212,8 @@ func TestFileBeforeBuiltIn(t *testing.T) {
 func TestNoSuchPlaybook(t *testing.T) {
 	t.Chdir(writeFiles(t, map[string]string{"folder/x": ""}))
 	for name, want := range map[string]string{
-		"sitee.yml": `sitee.yml: there is no playbook "sitee.yml" (did you mean the built-in site.yml?)`,
-		"elsewhere.yml": `elsewhere.yml: there is no playbook "elsewhere.yml"; the built-in playbooks are ` +
-			strings.Join(BuiltIns(), ", "),
+		"sitee.yml":     `sitee.yml: there is no playbook "sitee.yml" (did you mean the built-in site.yml?)`,
+		"elsewhere.yml": `elsewhere.yml: there is no playbook "elsewhere.yml"; ` + "`pgrun --help` lists the built-in playbooks",
 		"./site.yml": `./site.yml: there is no playbook "./site.yml"; ` +
 			`to use the built-in playbook, omit the directory: site.yml`,
 		"folder": "folder: is a directory, not a file",

@@ -1,7 +1,15 @@
-# Rolls back a major upgrade, using the rollback replica on the old version. All writes since the upgrade
-# are lost. Restore the old cluster.postgres_version, see with --check what would be lost, and run
-# pgrun major-upgrade-undo.yml -e consent=NAME, where NAME is the cluster name.
-# An upgrade that was interrupted before the new version could start is aborted, and nothing is lost.
+# Rolls back to the old major version.
+# First put the old cluster.postgres_version back into the inventory. The
+# rollback replica becomes the leader, and the others copy it. An upgrade that
+# was interrupted before the new version could start is aborted without a loss.
+#
+# Interrupts: all clients, until the old version runs
+# Deletes: all writes since the upgrade, with the new version's data
+# Example: pgrun major-upgrade-undo.yml --check
+# Example: pgrun major-upgrade-undo.yml -e consent=orders
+# Manual: docs/major-upgrade.md#rollback
+# Purpose: Upgrade
+
 - name: roll back an interrupted upgrade
   hosts: postgres
   roles:

@@ -1,9 +1,18 @@
-# Upgrades PostgreSQL to the major version that cluster.postgres_version was raised to:
-# pgrun major-upgrade.yml -e consent=NAME, where NAME is the cluster name.
-# -e rehearse=true only does a test run, while clients write. Until the new version accepts writes, any failure
-# rolls back to the old one. With three or more members, a rollback replica then stays on the old version:
-# -e finish=true upgrades it and removes the old data, and major-upgrade-undo.yml rolls back to it.
-# To resume an interrupted run, repeat the command.
+# Upgrades PostgreSQL to a new major version.
+# First raise cluster.postgres_version in the inventory, and rehearse. Until the
+# new version accepts writes, any failure rolls back to the old one. With three
+# or more members, a rollback replica then stays on the old version: finish
+# upgrades it, and major-upgrade-undo.yml rolls back to it. To resume an
+# interrupted run, repeat the command.
+#
+# Interrupts: all sessions and writes, while pg_upgrade runs; a rehearsal interrupts nothing
+# Deletes: the old version's data, but for that of the rollback replica; with finish, that too
+# Example: pgrun major-upgrade.yml -e rehearse=true
+# Example: pgrun major-upgrade.yml -e consent=orders
+# Example: pgrun major-upgrade.yml -e finish=true -e consent=orders
+# Manual: docs/major-upgrade.md
+# Purpose: Upgrade
+
 - name: roll back an interrupted upgrade
   hosts: postgres
   roles:

@@ -1,7 +1,16 @@
-# Makes the survivors serve after most hosts are lost for good: pgrun recover-quorum.yml -e consent=CLUSTER
-# Commits that only the lost hosts had are lost; --check shows since when. The lost hosts may be unreachable,
-# or missing from the inventory. The run is refused while one of them responds to a survivor.
-# To resume an interrupted run, repeat the command. Afterwards remove or replace the lost hosts, and run site.yml.
+# Makes the survivors serve after most hosts are lost.
+# Make sure that the lost hosts are off for good. They may be unreachable, or
+# missing from the inventory. The run is refused while one of them responds to a
+# survivor. Afterwards remove or replace them, and run site.yml. To resume an
+# interrupted run, repeat the command.
+#
+# Interrupts: etcd, and the sessions of a replica that is promoted
+# Deletes: commits that only the lost hosts had, even acknowledged ones; --check shows since when
+# Example: pgrun recover-quorum.yml --check
+# Example: pgrun recover-quorum.yml -e consent=orders
+# Manual: docs/lost-quorum.md#make-the-survivors-serve
+# Purpose: Recover, and change region
+
 - name: check that the missing members are gone
   hosts: all
   any_errors_fatal: true

@@ -1,7 +1,15 @@
-# Promotes a standby cluster whose source is lost: pgrun region-failover.yml -e to=NAME -e consent=NAME,
-# where NAME names the standby cluster. Unreplicated writes are lost; --check shows since when.
-# For one cluster that spans several sites, to= is the surviving site and consent= is the cluster name.
-# Hosts in the lost region may be unreachable. To resume an interrupted run, repeat the command.
+# Promotes a standby cluster whose source is lost.
+# Hosts in the lost region may be unreachable. For one cluster that spans several
+# sites, to is the surviving site, and consent is the cluster's name. To resume
+# an interrupted run, repeat the command.
+#
+# Interrupts: the source, whose members are fenced when they can be reached
+# Deletes: commits that were not replicated; --check shows since when
+# Example: pgrun region-failover.yml -e to=milan --check
+# Example: pgrun region-failover.yml -e to=milan -e consent=milan
+# Manual: docs/regions.md#failover
+# Purpose: Recover, and change region
+
 - name: check that the source accepts no writes
   hosts: postgres
   roles: [{role: patroni, action: region-lost}]

@@ -1,6 +1,14 @@
-# Reinitializes a cluster as a standby of the cluster that accepts writes. Use it for a source that is back
-# after a failover, or a standby cluster that can no longer follow. Its old data is kept beside the new data.
-# pgrun region-rejoin.yml -e consent=NAME, where NAME is the cluster to reinitialize.
+# Makes a former source the standby cluster.
+# It reinitializes the cluster from the one that accepts writes. Use it for a
+# source that is back after a failover, or for a standby cluster that can no
+# longer follow.
+#
+# Interrupts: all clients of the cluster that rejoins
+# Deletes: commits that only this cluster has. Its old data is moved aside, and stays until you delete it
+# Example: pgrun region-rejoin.yml -e consent=paris
+# Manual: docs/regions.md#the-former-source-rejoins
+# Purpose: Recover, and change region
+
 - name: check that the other cluster is the primary
   hosts: postgres
   any_errors_fatal: true

@@ -1,8 +1,15 @@
-# Promotes a standby cluster and makes its source the standby, without losing data:
-# pgrun region-switchover.yml -e to=NAME, where NAME is the standby cluster. A source that pgrun does not
-# manage must be stopped first, and -e checkpoint= is its latest checkpoint location from pg_controldata.
-# If data would be lost, such as the rows of unlogged tables, it also needs -e consent=NAME.
-# To resume an interrupted run, repeat the command.
+# Swaps a standby cluster and its source, as planned.
+# The standby cluster is promoted, and the source becomes its standby. A source
+# that pgrun does not manage must be stopped first, and needs checkpoint, from
+# pg_controldata. If data would be lost, a script needs consent too. To resume an
+# interrupted run, repeat the command.
+#
+# Interrupts: all sessions, and writes until the promotion
+# Deletes: the rows of unlogged tables, and the position of logical slots; no other commit
+# Example: pgrun region-switchover.yml -e to=milan
+# Manual: docs/regions.md#switchover
+# Purpose: Recover, and change region
+
 - name: check the health of both clusters
   hosts: postgres
   any_errors_fatal: true

@@ -1,10 +1,16 @@
-# Takes a host out of its cluster: pgrun remove-node.yml -e host=db3
-# The host may be missing from the inventory, or permanently lost. If it can be
-# reached, its services are stopped for good; its data stays. A bogus member
-# entry in etcd is removed too, if no Patroni responds for it. A second
-# run does nothing. Afterwards take the host out of the inventory and run site.yml.
-# With -t etcd only its etcd is removed, and PostgreSQL stays. Afterwards take the host out of
-# the group etcd and run site.yml.
+# Takes a host out of its cluster, even a lost one.
+# If the host can be reached, its services are stopped for good. It may also be
+# missing from the inventory. Afterwards take it out of the inventory, and run
+# site.yml. To replace it, put the new host into its groups before that run. With
+# -t etcd, only its etcd is removed; then take it out of the group etcd. A bogus
+# member entry in etcd is removed too, if no Patroni responds for it.
+#
+# Interrupts: the host's sessions; if it is the leader, a switchover comes first
+# Deletes: its membership of etcd and Patroni, and its keys for etcd; its data stays
+# Example: pgrun remove-node.yml -e host=db3
+# Manual: docs/hosts.md#remove-a-host
+# Purpose: Build and change
+
 - name: check that it can leave etcd
   hosts: etcd
   tags: [etcd]

@@ -1,8 +1,15 @@
-# Makes a copy of the cluster at a point in time, on the backup host, for recovering single tables:
-# pgrun restore-copy.yml -e time=2026-11-21T14:05Z
-# In place of time: latest=true, xid, lsn, name (a restore point) or set (a backup). The cluster
-# keeps running, and keeps its data. At the end, the run shows how to recover a table from the copy,
-# which runs until pgrun restore-copy.yml -e end=true deletes it.
+# Runs an earlier state aside, to get back tables.
+# It restores a copy on the backup host, while the cluster keeps its data. Give
+# one target: time, latest, xid, lsn or name; or only set. The run then shows how
+# to bring a table back. The copy runs until you delete it with end.
+#
+# Interrupts: nothing
+# Deletes: with end, the copy
+# Example: pgrun restore-copy.yml -e time=2026-11-21T14:05Z
+# Example: pgrun restore-copy.yml -e end=true
+# Manual: docs/backups.md#get-back-a-dropped-table
+# Purpose: Back up and restore
+
 - name: the archive has all WAL
   hosts: postgres
   roles: [{role: pgbackrest, action: copyable}]

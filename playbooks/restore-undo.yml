@@ -1,6 +1,14 @@
-# Aborts a restore that has not replaced the data yet. All members start with the data that they had,
-# and Patroni chooses the leader. If the host that restored is lost for good, take it out of the inventory
-# first: then this works even after the data was replaced.
+# Aborts an interrupted restore.
+# All members start with the data that they had, and Patroni chooses the leader.
+# That works until the restore has replaced the data. If the host that restored
+# is lost for good, take it out of the inventory first: then it works even later.
+#
+# Interrupts: nothing that the restore has not stopped
+# Deletes: the restored copy; if a lost host was already the leader on it, all writes to it
+# Example: pgrun restore-undo.yml
+# Manual: docs/backups.md#an-interrupted-restore
+# Purpose: Back up and restore
+
 - name: the former data is in its place
   hosts: postgres # runs even if a host is unreachable, to explain what to do
   roles: [{role: pgbackrest, action: undo, with: [without]}]

@@ -1,13 +1,26 @@
-# Restores a cluster to an earlier point in time: pgrun restore.yml -e time=2026-11-21T14:05Z
-# -e consent=NAME, where NAME is the cluster name. With --check it shows what would be lost.
-# In place of time: latest=true, xid, lsn, name (a restore point) or set (a backup). With timeline,
-# data that an earlier restore discarded can be recovered too.
-# One host restores the data while the cluster still serves; then all members stop, the
-# restored data replaces the old data, and the replicas clone it. The old data is
-# moved aside, not deleted. To resume an interrupted run, repeat the command.
-# restore-undo.yml aborts it as long as the data has not been replaced.
-# On new hosts, run site.yml first, and then this with latest=true: it is refused while the former
-# hosts still respond or archive.
+# Restores the cluster to a point in time (PITR).
+# Give one target: time, latest, xid, lsn or name; or only set. pgrun status
+# shows since when the cluster can be restored. For single tables, use
+# restore-copy.yml.
+#
+# One host restores while the cluster still serves. Then all members stop, the
+# restored data replaces the old data, and the replicas copy it. Afterwards run
+# site.yml, since roles and passwords are those of that time. To resume an
+# interrupted run, repeat the command. restore-undo.yml aborts it, as long as the
+# data has not been replaced.
+#
+# On new hosts, run site.yml first, and then this with latest=true. That is
+# refused while the former hosts still respond or archive.
+#
+# Interrupts: all clients, from the members' stop until the leader runs on the restored data
+# Deletes: all writes after the target, in all databases. The old data is moved aside on each host, and stays
+#   until you delete it
+# Example: pgrun restore.yml -e time=2026-11-21T14:05Z --check
+# Example: pgrun restore.yml -e time=2026-11-21T14:05Z -e consent=orders
+# Example: pgrun restore.yml -e "time='2026-11-21 15:05:00+01'"
+# Manual: docs/backups.md#point-in-time-recovery
+# Purpose: Back up and restore
+
 - name: members that are down archive what they have
   hosts: postgres
   roles: [{role: pgbackrest, action: archive-stopped}]

@@ -1,7 +1,16 @@
-# Replaces a cluster's CA with pki.next_certificate while clients write. First all
-# hosts trust the new CA, then it signs all certificates, and then the hosts stop
-# trusting the old one. If a run is interrupted, the next one continues it. Clients that
-# verify the server need both certificates before the first run.
+# Replaces the cluster's CA while clients write.
+# First run pgrun init --next, and add pki.next_certificate and pki.next_key to
+# the inventory. Clients that verify the server need both certificates before the
+# run. All hosts trust the new CA, then it signs all certificates, and then the
+# hosts stop trusting the old one. To resume an interrupted run, repeat the
+# command.
+#
+# Interrupts: no client; the members of etcd restart one at a time
+# Deletes: nothing
+# Example: pgrun rotate-ca.yml
+# Manual: docs/certificates.md#replace-the-ca
+# Purpose: Build and change
+
 - name: check that the CA can be replaced
   hosts: all
   any_errors_fatal: true

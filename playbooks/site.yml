@@ -1,5 +1,16 @@
-# Brings every host to the state that the inventory describes. Each phase goes
-# through the roles in their order, on the hosts of each. Groups that the inventory
+# Brings all hosts to the state of the inventory.
+# It builds a new cluster, applies changed settings, users and databases, and
+# repairs what is stopped. To add a replica, put its host into the group postgres
+# and run this. A second run changes nothing. --no-restart postpones restarts.
+#
+# Interrupts: only for restarts that are due: one host at a time, the leader after a switchover
+# Deletes: only what the inventory marks with state: absent; a database also needs drop_data
+# Example: pgrun site.yml --check --diff
+# Example: pgrun site.yml
+# Manual: docs/playbooks.md#build-the-cluster
+# Purpose: Build and change
+
+# Each phase goes through the roles in their order, on the hosts of each. Groups that the inventory
 # does not have are left out.
 
 # No host is changed if any of these checks fails. They look for members that are not in

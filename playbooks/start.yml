@@ -1,6 +1,13 @@
-# Starts a cluster that stop.yml has stopped, with the same leader. Hosts that cannot be reached
+# Starts a stopped cluster, with the same leader.
+# It undoes stop.yml, also one that was interrupted. Hosts that cannot be reached
 # stay stopped: run it again when they are back.
-# If the former leader is lost, -e force=true lets Patroni choose another.
+#
+# Interrupts: nothing
+# Deletes: nothing; with force, the rows of unlogged tables
+# Example: pgrun start.yml
+# Manual: docs/stop-and-destroy.md#start
+# Purpose: Build and change
+
 - name: check the hosts
   hosts: all
   any_errors_fatal: true

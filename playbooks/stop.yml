@@ -1,6 +1,13 @@
-# Stops a cluster without a failover, and with all WAL archived. It stays stopped, also after
-# reboots, until start.yml. To resume an interrupted run, repeat the command.
-# -e force=true interrupts a running backup, and accepts WAL that cannot be archived.
+# Stops a whole cluster, without a failover.
+# All WAL is archived first. The cluster stays stopped, also after reboots, until
+# start.yml. To resume an interrupted run, repeat the command.
+#
+# Interrupts: all clients, backups and monitoring, until start.yml
+# Deletes: nothing
+# Example: pgrun stop.yml
+# Manual: docs/stop-and-destroy.md#stop
+# Purpose: Build and change
+
 - name: check the hosts
   hosts: all
   any_errors_fatal: true

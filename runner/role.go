@@ -140,8 +140,15 @@ type Variable struct {
 	Name     string
 	What     string // its meaning, for a message: "the host to remove"
 	Required bool
+	// Form shows the value in help and completion: a placeholder in capitals, or choices such as "keep|delete". The
+	// placeholders HOST, CLUSTER and DIR are completed.
+	Form string
 	// Consent marks the variable that Consent() returns. A playbook need not name it in `with`.
 	Consent bool
+	// Optional marks a consent that only a terminal asks for. Without a terminal, the run continues without it.
+	Optional bool
+	// When names another variable. Consent is needed only if the operator sets that variable.
+	When string
 	// Unless names another variable. If the operator sets that variable, the run interrupts nothing and needs no consent.
 	Unless string
 	// Departs marks a variable that names a host to remove from the cluster. The run does not fail if that host is

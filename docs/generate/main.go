@@ -1,5 +1,5 @@
 // Generate writes the role reference from the roles' structs. It gets keys and types by reflection, defaults from New,
-// and descriptions from doc comments. It also writes the list of alerts.
+// and descriptions from doc comments. It also writes the list of alerts, and the table of playbooks.
 package main
 
 import (
@@ -23,6 +23,13 @@ func run() error {
 		return err
 	}
 	pages["alerts.md"] = alertList()
+	page, err := os.ReadFile("playbooks.md")
+	if err != nil {
+		return err
+	}
+	if pages["playbooks.md"], err = renewPlaybookTable(string(page), roles.Registry()); err != nil {
+		return err
+	}
 	for name, text := range pages {
 		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
 			return err

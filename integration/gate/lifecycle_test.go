@@ -49,7 +49,8 @@ func TestLifecycle(t *testing.T) {
 func stopStartAndDestroy(t *testing.T, c *harness.Cluster) {
 	leader := c.Leader(t)
 	harness.SQL(t, leader, "CREATE UNLOGGED TABLE unlogged AS SELECT 7")
-	harness.Run(t, "stop.yml", "-i", c.Inventory()).Want(t, 0).WantOutput(t, "all WAL before that is archived")
+	harness.RunOnTerminal(t, "production", "stop.yml", "-i", c.Inventory()).Want(t, 0).
+		WantOutput(t, "all WAL before that is archived")
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).WantOutput(t, ": stopped")
 	harness.Run(t, "start.yml", "-i", c.Inventory()).Want(t, 0)
 	c.AwaitWritable(t, time.Minute)

@@ -18,7 +18,7 @@ import (
 // downloadAction makes a bundle. The controller runs it on one host, and tells that what the others need.
 func (r *Role) downloadAction() runner.Action {
 	return runner.Action{Name: bundle.DownloadAction, Do: r.downloadBundle, Takes: []runner.Variable{{
-		Name: bundle.ToVariable, What: "the bundle's directory on this machine", Required: true,
+		Name: bundle.ToVariable, Form: "DIR", What: "the bundle's directory on this machine", Required: true,
 	}}}
 }
 

@@ -18,7 +18,7 @@ const listsAge = 30 * time.Second
 
 // versionsOf is the variable of site.yml that names the source of a future clone.
 func versionsOf() runner.Variable {
-	return runner.Variable{Name: "versions_of", Source: true,
+	return runner.Variable{Name: "versions_of", Form: "CLUSTER", Source: true,
 		What: "the cluster whose package versions a new cluster gets, such as the source of a clone"}
 }
 

@@ -48,7 +48,10 @@ func Removal(handle string) string {
 // Departing is the variable that names the host to take out of the cluster.
 const Departing = "host"
 
-// Departs declares the variable that names the host to remove (-e host=NAME), for the actions that need it.
+// Departs declares the variable that names the host to remove (-e host=NAME), and the consent to that.
 func Departs() []runner.Variable {
-	return []runner.Variable{{Name: Departing, What: "the host to take out of the cluster", Required: true, Departs: true}}
+	return []runner.Variable{
+		{Name: Departing, Form: "HOST", What: "the host to take out of the cluster", Required: true, Departs: true},
+		runner.OptionalConsent(),
+	}
 }

@@ -347,8 +347,10 @@ func (r *Role) Actions() []runner.Action {
 	}, work.Actions(), cloneActions(), shutdown.Actions(work.Member), []runner.Action{
 		{
 			Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.checkReinit, Do: r.runReinit,
-			Takes: []runner.Variable{{Name: "host", What: "the replica whose data is deleted and copied from the leader",
-				Required: true, Valid: maintenance.ValidMember}},
+			Takes: []runner.Variable{{
+				Name: "host", Form: "HOST", What: "the replica whose data is deleted and copied from the leader",
+				Required: true, Valid: maintenance.ValidMember,
+			}, runner.OptionalConsent()},
 		},
 	}, requirePrimary(drills.Actions()), removals.Actions(), requirePrimary(upgrade.Actions()), r.asRegion().Actions())
 }

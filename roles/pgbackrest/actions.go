@@ -37,8 +37,8 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installedVersion, SameVersion: true,
 			Do: withLocales(r.ensureArchive)},
 		runner.Action{Name: "backup", Wanted: r.takesBackups, Do: r.backupAction(true), Takes: []runner.Variable{
-			{Name: "type", What: "full, diff or incr; the default is incr, which copies the changes since the last backup",
-				Valid: validateBackupType},
+			{Name: "type", Form: "full|diff|incr", Valid: validateBackupType,
+				What: "the type of backup; the default is incr, which copies the changes since the last backup"},
 		}},
 		runner.Action{Name: regions.Archive, Wanted: r.Wanted, Do: r.archiveAfterFailover},
 		runner.Action{Name: cloning.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},

@@ -35,7 +35,8 @@ func Killed(o *runner.Observer) string { return o.Given[killVariable] }
 // without consent.
 func DrillVariables() []runner.Variable {
 	return []runner.Variable{
-		{Name: killVariable, What: "leader, replica, balancer or etcd", Required: true, Valid: validKilled},
+		{Name: killVariable, Form: "leader|replica|balancer|etcd", What: "leader, replica, balancer or etcd",
+			Required: true, Valid: validKilled},
 		runner.Consent(),
 	}
 }

@@ -1,29 +1,22 @@
 package control
 
 import (
-	"maps"
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // collectVariables collects the -e variables that the playbook's actions read, and reports missing ones. It removes the
 // collected variables from the host variables, so that they are not flagged as unknown.
 func (p *Plan) collectVariables() {
-	o := p.options
 	p.given = map[string]string{}
-	seen := map[string]bool{}
-	for _, play := range o.Playbook.Plays {
-		for _, entry := range play.Roles {
-			action, _ := findAction(o.Registry, entry)
-			for _, v := range action.Takes {
-				if !seen[v.Name] && (v.Required || v.Consent || slices.Contains(entry.With, v.Name)) {
-					seen[v.Name] = true
-					p.collectVariable(v)
-				}
-			}
-		}
+	for _, v := range playbookinfo.Variables(p.options.Playbook, p.options.Registry) {
+		p.collectVariable(v)
 	}
 }
 
@@ -35,7 +28,7 @@ func (p *Plan) collectVariable(v runner.Variable) {
 		p.given[v.Name] = value
 	case given:
 		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is empty: set it to %s", v.What)
-	case p.needsConsent(v):
+	case p.needsConsent(v) && !v.Optional:
 		p.pendingConsent = v.Name
 	case v.Required && !o.ListOnly:
 		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is missing: pass -e %s=NAME, where NAME is %s", v.Name, v.What)
@@ -56,17 +49,68 @@ func (p *Plan) collectVariable(v runner.Variable) {
 }
 
 func (p *Plan) needsConsent(v runner.Variable) bool {
-	return v.Consent && !p.options.Check && !p.options.ListOnly && p.given[v.Unless] == ""
+	return v.Consent && !p.options.Check && !p.options.ListOnly && p.given[v.Name] == "" && p.given[v.Unless] == "" &&
+		(v.When == "" || p.given[v.When] != "")
 }
 
-// Unagreed returns the name of the consent variable if the operator has yet to confirm the run, and "" otherwise.
+// Unagreed returns the name of the consent variable if the run must not start before the operator confirms it, and ""
+// otherwise.
 func (p *Plan) Unagreed() string { return p.pendingConsent }
+
+// ConsentPrompt returns what an operator at a terminal has to type before the run starts, such as "the name of the
+// cluster", or "" if there is nothing to confirm. Unlike Unagreed, it includes an optional consent.
+func (p *Plan) ConsentPrompt() string {
+	v, hosts := p.findOpenConsent()
+	if v.Optional && v.Valid == nil && len(p.consentingClusters(hosts)) > 1 {
+		return "the names of all these clusters, joined by commas"
+	}
+	return v.What
+}
+
+// findOpenConsent returns the consent that the operator has not given yet, and the hosts of the action that takes it.
+func (p *Plan) findOpenConsent() (runner.Variable, []string) {
+	for entry, hosts := range p.roleEntries() {
+		action, _ := findAction(p.options.Registry, entry)
+		for _, v := range action.Takes {
+			if p.needsConsent(v) && (p.pendingConsent == "" || !v.Optional) {
+				return v, hosts
+			}
+		}
+	}
+	if p.pendingConsent != "" { // tags have left out its action
+		v := runner.Consent()
+		v.Name = p.pendingConsent
+		return v, nil
+	}
+	return runner.Variable{}, nil
+}
 
 // Agree records the operator's consent. It returns an error if the value is not valid consent.
 func (p *Plan) Agree(value string) error {
-	p.given[p.pendingConsent] = value
+	v, _ := p.findOpenConsent()
+	p.given[cmp.Or(v.Name, p.pendingConsent)] = value
 	p.validateVariables()
 	return p.options.Problems.Err()
+}
+
+// consentingClusters returns the clusters that an optional consent must name.
+func (p *Plan) consentingClusters(hosts []string) []string {
+	if cluster := p.Cluster(p.removedHost); cluster != "" { // a removal runs everywhere, but changes one cluster
+		return []string{cluster}
+	}
+	return p.clustersOf(hosts)
+}
+
+// validateOptionalConsent returns an error unless the value names each cluster that an action changes.
+func (p *Plan) validateOptionalConsent(value string, hosts []string) error {
+	clusters, named := p.consentingClusters(hosts), strings.Split(strings.ReplaceAll(value, " ", ""), ",")
+	switch {
+	case !slices.ContainsFunc(clusters, func(cluster string) bool { return !slices.Contains(named, cluster) }):
+		return nil
+	case len(clusters) == 1:
+		return fmt.Errorf("%q is not the name of the cluster, which is %s", value, clusters[0])
+	}
+	return fmt.Errorf("%q does not name all clusters of the run, which are %s", value, strings.Join(clusters, ","))
 }
 
 // validateVariables reports whether the -e variables of each action are valid for every host that runs the action. A
@@ -77,27 +121,41 @@ func (p *Plan) validateVariables() bool {
 		action, _ := findAction(p.options.Registry, entry)
 		for _, v := range action.Takes {
 			value, given := p.given[v.Name]
-			if !given || v.Valid == nil {
+			if !given {
 				continue
 			}
-			var suits []string
-			wrong := map[string]error{}
-			for _, host := range hosts {
-				if err := v.Valid(p.fleet.roleView(p.fleet.byName[host], entry.Role), value); err != nil {
-					wrong[err.Error()] = err
-				} else {
-					suits = append(suits, host)
-				}
-			}
-			for _, text := range slices.Sorted(maps.Keys(wrong)) {
+			suits, wrong := p.validateValue(v, value, entry.Role, hosts)
+			for _, text := range wrong {
 				if !reported[text] {
 					reported[text] = true
-					p.options.Problems.Add(config.Pos{File: "-e"}, v.Name, "%v%s", wrong[text], p.selectClusterHint(suits))
+					p.options.Problems.Add(config.Pos{File: "-e"}, v.Name, "%s%s", text, p.selectClusterHint(suits))
 				}
 			}
 		}
 	}
 	return len(reported) == 0
+}
+
+// validateValue returns the hosts for which a variable's value is valid, and the sorted errors of the others.
+func (p *Plan) validateValue(v runner.Variable, value, role string, hosts []string) (suits, wrong []string) {
+	if v.Valid == nil {
+		if !v.Optional {
+			return hosts, nil
+		}
+		if err := p.validateOptionalConsent(value, hosts); err != nil {
+			return nil, []string{err.Error()}
+		}
+		return hosts, nil
+	}
+	for _, host := range hosts {
+		if err := v.Valid(p.fleet.roleView(p.fleet.byName[host], role), value); err != nil {
+			wrong = append(wrong, err.Error())
+		} else {
+			suits = append(suits, host)
+		}
+	}
+	slices.Sort(wrong)
+	return suits, slices.Compact(wrong)
 }
 
 // selectClusterHint suggests a --limit when a value is valid for some of the run's clusters only.

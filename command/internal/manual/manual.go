@@ -10,6 +10,7 @@ import (
 	"text/template"
 
 	"github.com/pgrun/pgrun/command/internal/helptext"
+	"github.com/pgrun/pgrun/command/internal/playbookhelp"
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -18,10 +19,17 @@ import (
 //go:embed pgrun.1.tmpl
 var pageText string
 
-// page holds the parts of the main help that become separate sections.
-type page struct {
-	App                                    *cli.App
-	Date                                   string
+// Page is what the man page is made of.
+type Page struct {
+	App       *cli.App
+	Help      string // the general help
+	Playbooks []playbookhelp.Help
+	Date      string
+}
+
+// parts holds the parts of the general help that become separate sections.
+type parts struct {
+	Page
 	Synopsis, Description, Examples, Exits []helptext.Block
 	Options                                []section
 }
@@ -32,24 +40,24 @@ type section struct {
 	Entries []helptext.Block
 }
 
-// Write writes the man page of an app. It takes the main help from the app's CustomAppHelpTemplate.
-func Write(w io.Writer, app *cli.App, date string) error {
+// Write writes the man page.
+func (page Page) Write(w io.Writer) error {
 	t, err := template.New("man").Funcs(template.FuncMap{
 		"roff": escapeRoff, "blocks": formatBlocks, "parse": helptext.Parse,
 	}).Parse(pageText)
 	if err != nil {
 		return err
 	}
-	p := page{App: app, Date: date}
+	p := parts{Page: page}
 	// the first paragraph repeats the app's Usage
-	for _, part := range strings.Split(app.CustomAppHelpTemplate, "\n\n")[1:] {
+	for _, part := range strings.Split(page.Help, "\n\n")[1:] {
 		p.addPart(helptext.Parse(part))
 	}
 	return t.Execute(w, p)
 }
 
 // addPart adds a part of the main help to the matching section.
-func (p *page) addPart(part []helptext.Block) {
+func (p *parts) addPart(part []helptext.Block) {
 	switch first := part[0]; {
 	case first.Term != "" && len(first.Lines) == 0:
 		p.Synopsis = append(p.Synopsis, part...)
@@ -59,7 +67,7 @@ func (p *page) addPart(part []helptext.Block) {
 		p.Description = append(p.Description, first)
 	case first.Text() == "Exit codes":
 		p.Exits = part[1:]
-	// only lists of flags; the list of subcommands is skipped, since each has its own help
+	// only lists of flags; those of playbooks and subcommands are skipped, since each has its own help
 	case strings.HasPrefix(part[1].Term, "-"):
 		p.Options = append(p.Options, section{first.Text(), part[1:]})
 	}

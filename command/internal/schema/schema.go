@@ -128,7 +128,9 @@ func describeVariables(registry runner.Registry) *node {
 func describeHostVariables() map[string]*node {
 	text := func(about string) *node { return &node{Types: scalarTypes(), Description: about} }
 	// There is no pattern, because these may also come from a tag.
-	number := func(about string) *node { return &node{Types: []string{"integer", "string", "null"}, Description: about} }
+	number := func(about string) *node {
+		return &node{Types: []string{"integer", "string", "null"}, Description: about}
+	}
 	secret := func(about string) *node {
 		return &node{Types: append(scalarTypes(), "array"), Description: about + " It is a secret, such as !env NAME."}
 	}

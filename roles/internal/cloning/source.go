@@ -14,7 +14,8 @@ import (
 // From returns the variable that names the source.
 func From() runner.Variable {
 	return runner.Variable{
-		Name: "from", What: "the cluster whose backups are read", Required: true, Source: true, Valid: validateSource,
+		Name: "from", Form: "CLUSTER", What: "the cluster whose backups are read", Required: true, Source: true,
+		Valid: validateSource,
 	}
 }
 

@@ -11,18 +11,27 @@ import (
 
 // Actions returns the steps that are the same on all hosts.
 func Actions() []runner.Action {
-	force := runner.Variable{Name: "force", What: "true or false", Valid: allowEither("true", "false")}
-	backups := runner.Variable{Name: "backups", What: "keep or delete", Valid: allowEither("keep", "delete")}
+	force := func(what string) runner.Variable {
+		return runner.Variable{Name: "force", Form: "true", What: "true, to " + what, Valid: allowEither("true", "false")}
+	}
+	backups := runner.Variable{Name: "backups", Form: "keep|delete", Valid: allowEither("keep", "delete"),
+		What: "delete, to delete the backups too; the default is keep"}
 	consent := []runner.Variable{runner.Consent()}
 	return []runner.Action{
-		{Name: "stop-check", Takes: []runner.Variable{force}, Do: checkStop},
+		{Name: "stop-check", Do: checkStop, Takes: []runner.Variable{
+			force("interrupt a running backup, and accept WAL that cannot be archived"), runner.OptionalConsent(),
+		}},
 		{Name: "stop-begin", Do: beginStop},
 		{Name: "stop-services", Do: During(Stopping, finishStop)},
-		{Name: "start-check", Takes: []runner.Variable{force}, Do: checkStart},
+		{Name: "start-check", Do: checkStart, Takes: []runner.Variable{
+			force("let Patroni choose another leader if the former one is lost"),
+		}},
 		{Name: "start-begin", Do: beginStart},
 		{Name: "start-services", Do: During(Starting, startServices)},
 		{Name: "start-close", Do: During(Starting, finishStart)},
-		{Name: "destroy-check", Takes: []runner.Variable{force}, Do: checkDestroy},
+		{Name: "destroy-check", Do: checkDestroy, Takes: []runner.Variable{
+			force("disconnect clients, and accept WAL that cannot be archived"),
+		}},
 		{Name: "destroy-begin", Takes: []runner.Variable{runner.Consent(), backups}, Do: beginDestroy},
 		{Name: "destroy-schedule", Do: During(Destroying, stopSchedule)},
 		{Name: "destroy-services", Do: During(Destroying, stopEverything)},

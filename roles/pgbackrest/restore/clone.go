@@ -27,10 +27,12 @@ type cloneJob struct {
 // CloneActions returns the members' actions of clone.yml.
 func CloneActions() []runner.Action {
 	consent := runner.Consent()
-	consent.Consent = false // an empty cluster needs none, so the hosts decide
+	consent.What += " that is filled"
+	consent.Optional = true // an empty cluster needs none, so the hosts decide
 	check := cloneAction(cloning.Check, (*cloneJob).checkCluster)
 	check.Takes = append(Targets(), cloning.From(), consent, runner.Variable{
-		Name: "ignore", What: dataFaults + " accepts even data that lacks files or has a database that cannot be read",
+		Name: "ignore", Form: dataFaults,
+		What:  dataFaults + ", to accept even data that lacks files or has a database that cannot be read",
 		Valid: acceptOnly(dataFaults, "leave the variable out to refuse such data"),
 	})
 	return []runner.Action{

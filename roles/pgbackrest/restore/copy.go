@@ -27,8 +27,11 @@ type Copy struct {
 
 // CopyVariables returns the variables of restore-copy.yml, which set the recovery target or delete the copy.
 func CopyVariables() []runner.Variable {
-	return append(Targets(), runner.Variable{Name: "end", What: "\"true\" stops the copy and deletes it",
-		Valid: acceptOnly("true", "leave the variable out to make a copy")})
+	end := runner.Variable{Name: "end", Form: "true", What: "true, to stop the copy and delete it",
+		Valid: acceptOnly("true", "leave the variable out to make a copy")}
+	consent := runner.OptionalConsent()
+	consent.When = end.Name
+	return append(Targets(), end, consent)
 }
 
 // Copyable refuses a target that cannot be restored, before anything is copied. It also makes the leader archive its

@@ -48,11 +48,11 @@ var (
 // Variables returns the variables for the target, the restoring host and the operator's consent.
 func Variables() []runner.Variable {
 	return append(Targets(),
-		runner.Variable{Name: "host", What: "the database host that runs the restore; by default the leader"},
-		runner.Variable{Name: "keep", What: "\"leader\" deletes the replicas' old data, for disks too small to hold both " +
-			"the old and the restored data",
+		runner.Variable{Name: "host", Form: "HOST", What: "the database host that runs the restore; by default the leader"},
+		runner.Variable{Name: "keep", Form: "leader", What: "leader, to delete the replicas' old data, for disks too " +
+			"small to hold both the old and the restored data",
 			Valid: acceptOnly("leader", "leave the variable out to keep the old data on all hosts")},
-		runner.Variable{Name: "ignore", Valid: validIgnore, What: dataFaults +
+		runner.Variable{Name: "ignore", Form: dataFaults + "|" + formerHosts, Valid: validIgnore, What: dataFaults +
 			" restores even data that lacks files or objects, or has a database that cannot be read; " + formerHosts +
 			" confirms that what responds at the addresses of the backup's hosts is not its cluster; " +
 			"separate the two values with a comma to give both"},
@@ -98,13 +98,14 @@ func Targets() []runner.Variable {
 		}
 	}
 	return []runner.Variable{
-		{Name: "time", What: "a point in time such as 2026-11-21T14:05Z: transactions committed before it are restored",
+		{Name: "time", Form: "TIME",
+			What: "a point in time such as 2026-11-21T14:05Z: transactions committed before it are restored",
 			Valid: func(_ *runner.View, value string) error {
 				_, err := timestamp.Parse(value)
 				return err
 			}},
-		{Name: "latest", What: "\"true\" restores everything that was archived; \"incomplete\" stops at the first gap in " +
-			"the WAL",
+		{Name: "latest", Form: "true|incomplete",
+			What: "\"true\" restores everything that was archived; \"incomplete\" stops at the first gap in the WAL",
 			Valid: func(_ *runner.View, value string) error {
 				if value == "true" || value == "incomplete" {
 					return nil
@@ -112,18 +113,21 @@ func Targets() []runner.Variable {
 				return fmt.Errorf("%q is neither \"true\" nor \"incomplete\": name another target, or leave the variable out",
 					value)
 			}},
-		{Name: "xid", What: "the last transaction to restore", Valid: valid("a transaction ID", xidForm.MatchString)},
-		{Name: "lsn", What: "a position in the WAL such as 0/5000060",
+		{Name: "xid", Form: "XID", What: "the last transaction to restore",
+			Valid: valid("a transaction ID", xidForm.MatchString)},
+		{Name: "lsn", Form: "LSN", What: "a position in the WAL such as 0/5000060",
 			Valid: valid("a position in the WAL; use a value such as 0/5000060", lsnForm.MatchString)},
-		{Name: "name", What: "a restore point created by pg_create_restore_point", Valid: valid("the name of a restore point",
-			restorePointForm.MatchString)},
+		{Name: "name", Form: "NAME", What: "a restore point created by pg_create_restore_point",
+			Valid: valid("the name of a restore point", restorePointForm.MatchString)},
 		{
 			Name:  "set",
+			Form:  "LABEL",
 			What:  "the backup to start from (" + repo.Lists + "); without another target, the restore stops at its end",
 			Valid: valid("a backup; use a value such as 20261121-010003F", repo.IsLabel),
 		},
-		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; for a time target, " +
-			"pgrun finds it by default", Valid: valid("a timeline; use its number, or \"latest\"", timelineForm.MatchString)},
+		{Name: "timeline", Form: "NUMBER", What: "the timeline to follow, for a target from before an earlier restore; " +
+			"for a time target, pgrun finds it by default",
+			Valid: valid("a timeline; use its number, or \"latest\"", timelineForm.MatchString)},
 	}
 }
 

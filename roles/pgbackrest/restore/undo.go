@@ -18,9 +18,10 @@ import (
 // UndoVariables returns the variables of restore-undo.yml.
 func UndoVariables() []runner.Variable {
 	return []runner.Variable{{
-		Name: "without", What: "\"archive\" continues even if no repository can be read; transactions that only the " +
-			"archive has are lost", Valid: acceptOnly("archive", "leave the variable out to require a readable archive"),
-	}}
+		Name: "without", Form: "archive",
+		What:  "archive, to continue even if no repository can be read; transactions that only the archive has are lost",
+		Valid: acceptOnly("archive", "leave the variable out to require a readable archive"),
+	}, runner.OptionalConsent()}
 }
 
 // Undo rolls back a restore. Every member gets its old data back, but none is started yet.

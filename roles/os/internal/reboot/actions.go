@@ -31,9 +31,12 @@ type Work struct {
 
 // Actions returns the actions of both playbooks.
 func (w Work) Actions() []runner.Action {
+	consent := runner.OptionalConsent()
+	consent.When = outageVariable
 	takes := []runner.Variable{{
-		Name: outageVariable, What: "true, to reboot also a host that the cluster cannot do without", Valid: validateTrue,
-	}}
+		Name: outageVariable, Form: "true", What: "true, to reboot also a host that the cluster cannot do without",
+		Valid: validateTrue,
+	}, consent}
 	return []runner.Action{
 		{
 			Name: ActionReboot, OneByOne: true, Takes: takes, Due: findRebootDue, Rank: rankHost,

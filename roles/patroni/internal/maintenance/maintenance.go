@@ -51,17 +51,17 @@ func (w Work) Actions() []runner.Action {
 			Early: w.checkBeforeRestarts, Before: w.checkRestartable, Gate: w.Healthy, Settle: member.Settle,
 			Do: outage.Watched(w.Member, w.runRestart),
 			Takes: []runner.Variable{
-				{Name: "force", What: "true, to restart PostgreSQL even if no restart is pending", GoesOn: "since",
-					Valid: validTrue},
-				{Name: "since", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL on hosts where it started before " +
-					"that time",
+				{Name: "force", Form: "true", What: "true, to restart PostgreSQL even if no restart is pending",
+					GoesOn: "since", Valid: validTrue},
+				{Name: "since", Form: "TIME", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL on hosts where " +
+					"it started before that time",
 					Valid: validTime},
 			},
 		},
 		{
 			Name: "switchover", OneByOne: true, Once: true, Due: switchoverDue, Early: w.Unused, Before: w.checkHealthyAndIdle,
 			Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.handOver),
-			Takes: []runner.Variable{{Name: "to", What: "the replica that takes over; by default the best one",
+			Takes: []runner.Variable{{Name: "to", Form: "HOST", What: "the replica that takes over; by default the best one",
 				Valid: ValidMember}},
 		},
 		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: memberRank, Early: requireSuccessor,
@@ -71,7 +71,7 @@ func (w Work) Actions() []runner.Action {
 		{Name: "pause", OneByOne: true, Once: true, Due: pauseDue(false), Before: w.Healthy, Do: w.setPause(true)},
 		{
 			Name: "resume", OneByOne: true, Once: true, Due: pauseDue(true), Before: w.checkResumable, Do: w.runResume,
-			Takes: []runner.Variable{{Name: "force",
+			Takes: []runner.Variable{{Name: "force", Form: "true",
 				What: "true, to resume although the leader is down: a replica then takes over at once", Valid: validTrue}},
 		},
 	}

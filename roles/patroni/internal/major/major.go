@@ -46,8 +46,9 @@ func (u Upgrade) Actions() []runner.Action {
 	consent.Unless = "rehearse"
 	return []runner.Action{
 		{Name: upgrading.Rehearse, Do: u.runRehearsal, Takes: []runner.Variable{
-			{Name: "rehearse", What: "true, to test the upgrade without downtime", Valid: validTrue},
-			{Name: "finish", What: "true, to remove the old data, after which no rollback is possible", Valid: validTrue},
+			{Name: "rehearse", Form: "true", What: "true, to test the upgrade without downtime", Valid: validTrue},
+			{Name: "finish", Form: "true", What: "true, to remove the old data, after which no rollback is possible",
+				Valid: validTrue},
 			consent,
 		}},
 		{Name: upgrading.Begin, Do: u.beginUpgrade},

@@ -20,31 +20,36 @@ import (
 
 // Actions returns the actions of region-switchover.yml, region-failover.yml, region-rejoin.yml and recover-quorum.yml.
 func (g Region) Actions() []runner.Action {
-	to := runner.Variable{Name: "to", What: "the standby cluster that takes over", Required: true, Valid: validSide}
-	survivor := runner.Variable{Name: "to", What: "the standby cluster, or the site, that takes over", Required: true,
-		Survives: true, Valid: validSurvivor}
-	consent := runner.Consent()
-	consent.Valid = validName
-	ifLost := consent // a switchover requires consent only if it would lose something
-	ifLost.Unless = to.Name
+	to := runner.Variable{Name: "to", Form: "CLUSTER", What: "the standby cluster that takes over", Required: true,
+		Valid: validSide}
+	survivor := runner.Variable{Name: "to", Form: "CLUSTER", What: "the standby cluster, or the site, that takes over",
+		Required: true, Survives: true, Valid: validSurvivor}
+	consent := func(cluster string) runner.Variable {
+		v := runner.Consent()
+		v.What, v.Valid = v.What+" that "+cluster, validName
+		return v
+	}
+	ifLost := consent("takes over") // without a terminal, a switchover requires consent only if it would lose something
+	ifLost.Optional = true
 	return append([]runner.Action{
 		{Name: regions.Switchable, Unanimous: true, Do: g.readAction((*job).checkSwitchover), Takes: []runner.Variable{to, {
-			Name: "checkpoint", What: "the latest checkpoint location of a stopped source that pgrun does not manage",
-			Valid: validCheckpoint,
+			Name: "checkpoint", Form: "LSN", Valid: validCheckpoint,
+			What: "the latest checkpoint location of a stopped source that pgrun does not manage",
 		}, ifLost}},
 		{Name: regions.Prepare, Do: g.writeAction((*job).prepareSwitchover)},
 		{Name: regions.Demote, Do: g.duringProcedure(regions.Switchover, (*job).demoteSource)},
 		{Name: regions.Promote, Do: g.duringProcedure(regions.Switchover, (*job).promoteStandby)},
 		{Name: regions.Follow, Do: g.duringProcedure(regions.Switchover, (*job).resumeSource)},
 
-		{Name: regions.Lost, Unanimous: true, Do: g.checkFailover, Takes: []runner.Variable{survivor, consent}},
+		{Name: regions.Lost, Unanimous: true, Do: g.checkFailover,
+			Takes: []runner.Variable{survivor, consent("takes over")}},
 		{Name: regions.Fence, Do: g.fenceSource},
 		{Name: regions.Force, Do: g.forceFailover},
 		{Name: regions.Settle, Do: g.finishFailover},
 
 		{Name: regions.Rejoinable, Unanimous: true, Do: g.readAction((*job).checkRejoin), Needs: needsPartner,
-			Takes: []runner.Variable{consent, {
-				Name: ignoreFailover().Variable, Valid: validRejoinOverride,
+			Takes: []runner.Variable{consent("becomes the standby"), {
+				Name: ignoreFailover().Variable, Form: "failover", Valid: validRejoinOverride,
 				What: "failover, to give up the commits of a stopped cluster that has taken over",
 			}}},
 		{Name: regions.Begin, Do: g.writeAction((*job).beginRejoin)},

@@ -40,9 +40,10 @@ func Variables(listNames func(*runner.View) []string) []runner.Variable {
 		return nil
 	}
 	return []runner.Variable{
-		{Name: "set", What: "the label of the backup to delete", Valid: validateLabel},
-		{Name: "keep_full", What: "how many full backups each repository keeps", Valid: validateCount},
-		{Name: "repository", What: "the only repository to delete from: a backup host, s3 or folder", Valid: validateName},
+		{Name: "set", Form: "LABEL", What: "the label of the backup to delete", Valid: validateLabel},
+		{Name: "keep_full", Form: "NUMBER", What: "how many full backups each repository keeps", Valid: validateCount},
+		{Name: "repository", Form: "NAME", What: "the only repository to delete from: a backup host, s3 or folder",
+			Valid: validateName},
 		runner.Consent(),
 	}
 }

@@ -1,0 +1,52 @@
+// Package consent shows on a terminal what a run would do, and asks the operator to confirm it.
+package consent
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/term"
+
+	"github.com/pgrun/pgrun/command/internal/playbookhelp"
+	"github.com/pgrun/pgrun/playbooks"
+	"github.com/pgrun/pgrun/runner/control"
+	"github.com/pgrun/pgrun/runner/report"
+)
+
+// ShowPlan runs a plan in check mode, and closes the reporter.
+func ShowPlan(ctx context.Context, plan *control.Plan, shown report.Reporter) (control.Summary, error) {
+	summary := control.Run(ctx, plan.Preview(), control.Operator{Report: shown.Event, Stop: make(chan struct{})})
+	shown.Event(summary.Recap())
+	return summary, shown.Close()
+}
+
+// Ask says what is at stake, and returns the line that the operator types.
+func Ask(plan *control.Plan, book *playbooks.Playbook, keyboard, screen *os.File) (string, error) {
+	question := fmt.Sprintf("\n%s on %s\n%sTo continue, type %s: ", book.Path, strings.Join(listClusters(plan), ", "),
+		playbookhelp.FormatImpact(playbookhelp.ReadHeader(book)), plan.ConsentPrompt())
+	fmt.Fprint(screen, question)
+	if !term.IsTerminal(int(screen.Fd())) {
+		// With all output in a file, the run would seem to hang. If the terminal is read-only, nothing more can be done.
+		fmt.Fprint(keyboard, "\nThe plan is in the redirected output."+question)
+	}
+	typed, err := bufio.NewReader(keyboard).ReadString('\n')
+	if err != nil {
+		fmt.Fprintln(screen)
+		return "", err
+	}
+	return strings.TrimSpace(typed), nil
+}
+
+func listClusters(plan *control.Plan) []string {
+	var clusters []string
+	for _, host := range plan.Hosts {
+		if cluster := plan.Cluster(host); cluster != "" && !slices.Contains(clusters, cluster) {
+			clusters = append(clusters, cluster)
+		}
+	}
+	return clusters
+}
