@@ -244,7 +244,7 @@ func (r *renderer) derivedSecret(n *yaml.Node, path []int) *yaml.Node {
 // never rendered again.
 func (r *renderer) copyResult(n, of, place *yaml.Node) *yaml.Node {
 	made := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Style: n.Style}
-	if value.IsText(n) {
+	if value.IsText(n) || value.IsDate(n) { // no role has a key of the type date
 		made = value.Text(n.Value)
 	}
 	for _, child := range n.Content {

@@ -89,6 +89,9 @@ func (r *run) evalCall(n *node, c *call, f *frame) *yaml.Node {
 	if m, has := r.macros[ifElse(n.kind == kindCall, f.get(n.name), value.Get(c.in, n.name))]; has {
 		return r.callMacro(m, c)
 	}
+	if n.kind == kindCall && n.name == "super" {
+		return r.callSuper(n, f)
+	}
 	if c.in.Tag == tagUndefined {
 		return c.in
 	}

@@ -51,8 +51,9 @@ func tableOf(what string) table {
 	for _, part := range map[string][]func() table{
 		builtinFilter:        {valueFilters, listFilters, mappingFilters, textFilters, encodingFilters, pathFilters},
 		builtinTest:          {builtinTests, pathTests},
-		"method of datetime": {textMethods, timeMethods}, "method of timedelta": {durationMethods},
-		builtinFunction: {globalFunctions}, "method of str": {textMethods}, "method of loop": {containerMethods},
+		"method of datetime": {textMethods, timeMethods}, "method of date": {textMethods, timeMethods},
+		"method of timedelta": {durationMethods},
+		builtinFunction:       {globalFunctions}, "method of str": {textMethods}, "method of loop": {containerMethods},
 		"method of list": {containerMethods, mutatingMethods}, "method of dict": {containerMethods, mutatingMethods},
 	}[what] {
 		maps.Copy(all, part())

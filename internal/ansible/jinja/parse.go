@@ -38,6 +38,8 @@ const (
 	kindMacro   // body, default of each parameter
 	kindInclude // file
 	kindImport  // file
+	kindExtends // file
+	kindBlock   // body
 )
 
 type node struct {
@@ -62,6 +64,7 @@ type parser struct {
 	mutates                bool
 	lacksBuiltins          bool
 	library                library
+	blocks                 map[string]*node
 }
 
 var identifier = regexp.MustCompile(`^[\pL_][\pL\pN_]*$`)

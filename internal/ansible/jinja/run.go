@@ -45,6 +45,7 @@ type output struct {
 	first *yaml.Node // the first value written; it keeps its type if it is the only one
 	rest  strings.Builder
 	parts int
+	muted bool // after an extends tag
 }
 
 func (o *output) String() string {
@@ -56,8 +57,10 @@ func (o *output) String() string {
 
 // frame holds the variables that the template itself sets.
 type frame struct {
-	names map[string]*yaml.Node
-	outer *frame
+	names  map[string]*yaml.Node
+	outer  *frame
+	layout *layout    // set in the outermost frame of a template
+	super  *superCall // set in the frame of a block
 }
 
 type macro struct {
@@ -149,7 +152,13 @@ func (r *run) execNode(n *node, f *frame) {
 	}
 	switch r.at = n; n.kind {
 	case kindOutput:
-		r.writeValue(r.evalNode(n.args[0], f))
+		if !r.out.muted {
+			r.writeValue(r.evalNode(n.args[0], f))
+		}
+	case kindBlock:
+		r.execBlock(n, f)
+	case kindExtends:
+		r.execExtends(n, f)
 	case kindIf:
 		r.execNode(n.args[ifElse(r.evalCondition(n.args[0], f), 1, 2)], f)
 	case kindFor:
@@ -195,10 +204,14 @@ func (r *run) enterNesting() (leave func()) {
 
 // captureOutput executes a body and returns its output. A single value keeps its type.
 func (r *run) captureOutput(body *node, f *frame) *yaml.Node {
+	return r.captureWrites(func() { r.execNode(body, f) })
+}
+
+func (r *run) captureWrites(exec func()) *yaml.Node {
 	defer r.enterNesting()()
 	outer, inner := r.out, &output{}
 	r.out = inner
-	r.execNode(body, f)
+	exec()
 	r.out = outer
 	if inner.parts < 2 {
 		return cmp.Or(inner.first, value.Null())
@@ -298,7 +311,9 @@ func (r *run) execInclude(n *node, f *frame) {
 		return
 	}
 	inner := &frame{outer: f}
-	written := r.captureIncluded(n, name, inner)
+	written := r.captureWrites(func() {
+		r.execInFile(n, name, func() { r.execTemplate(r.included[name], name, inner) })
+	})
 	if n.kind == kindInclude {
 		r.writeValue(written)
 	}
@@ -309,20 +324,6 @@ func (r *run) execInclude(n *node, f *frame) {
 	for pair := range slices.Chunk(n.keys, 2) {
 		f.set(pair[1], ifElse(pair[0] == "", exported, getItem(exported, stringNode(pair[0]))))
 	}
-}
-
-// captureIncluded renders an included file. An error is reported at the position of the include tag. The message also
-// gives the position in the innermost included file.
-func (r *run) captureIncluded(tag *node, name string, f *frame) *yaml.Node {
-	var written *yaml.Node
-	err := catchFailure(func() { written = r.captureOutput(r.included[name].body, f) })
-	at := r.at
-	r.at = tag
-	if _, named := errors.AsType[*includedError](err); err != nil && !named {
-		panic(&includedError{name, at.line, err})
-	}
-	failOnError(err)
-	return written
 }
 
 func catchFailure(do func()) (err error) {
@@ -342,7 +343,7 @@ type includedError struct {
 }
 
 func (e *includedError) Error() string {
-	return e.name + ":" + value.Int(e.line).Value + ": " + e.err.Error()
+	return ifElse(e.name == "", "line ", e.name+":") + value.Int(e.line).Value + ": " + e.err.Error()
 }
 
 func (e *includedError) Unwrap() error { return e.err }

@@ -58,8 +58,9 @@ func (p *parser) parseStatement() *node {
 	all := map[string]func(*parser) *node{
 		"if": (*parser).ifTag, "for": (*parser).forTag, "set": (*parser).setTag, "with": (*parser).withTag,
 		"macro": (*parser).macroTag, "filter": (*parser).filterTag, "include": (*parser).includeTag,
-		"import": (*parser).importTag, "from": (*parser).importTag,
-		"raw": func(p *parser) *node { return p.parseBlock("endraw") },
+		"import": (*parser).importTag, "from": (*parser).importTag, "block": (*parser).blockTag,
+		"extends": (*parser).extendsTag,
+		"raw":     func(p *parser) *node { return p.parseBlock("endraw") },
 	}
 	name := p.parseName()
 	if all[name] == nil {

@@ -135,6 +135,7 @@ type Template struct {
 	mutates  bool // the template may modify a list or mapping, so it gets copies of the variables
 	uses     Uses
 	unknown  *Error
+	blocks   map[string]*node
 }
 
 // Parse parses a template. It rejects unsupported filters and tests outside of branches. Every error is an *Error.
@@ -147,7 +148,7 @@ func Parse(source string, o Options) (t *Template, err error) {
 	}()
 	newlines := p.tokenize(source)
 	body := p.parseTemplate()
-	t = &Template{body: body, options: o, newlines: newlines, mutates: p.mutates, uses: usesOf(body)}
+	t = &Template{body: body, options: o, newlines: newlines, mutates: p.mutates, uses: usesOf(body), blocks: p.blocks}
 	if p.lacksBuiltins {
 		if certain := findUnknown(body, false); certain != nil {
 			return nil, certain
@@ -186,7 +187,7 @@ func (t *Template) evalWith(r *run) (n *yaml.Node, err error) {
 		}
 	}()
 	r.initState(t)
-	r.execNode(t.body, &frame{})
+	r.execTemplate(t, "", &frame{})
 	switch out := r.out; {
 	case out.parts == 0 && t.options.Form != InFile:
 		return value.Null(), nil

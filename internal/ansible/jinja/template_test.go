@@ -49,6 +49,9 @@ func (testScope) Include(name string) (string, error) {
 	if name == "itself" {
 		return "{% include 'itself' %}", nil
 	}
+	if name == "own-parent" {
+		return "{% extends 'own-parent' %}", nil
+	}
 	content, err := os.ReadFile("testdata/" + name)
 	return string(content), err
 }
@@ -114,7 +117,7 @@ func TestErrorsHavePositions(t *testing.T) {
 		"a\n {{ a | lowr }}":             `2:9: pgrun has no filter "lowr"`,
 		"{{ a | select('defind') }}":     `1:15: pgrun has no test "defind"`,
 		"\n{% if a %}":                   "2:9: syntax error: {% endif %} is missing",
-		"{% extends 'a' %}":              `1:4: the tag "extends"`,
+		"{% call a() %}":                 `1:4: the tag "call"`,
 		"{{ port $ }}":                   "syntax error",
 		"#jinja2: a: 1\n":                `does not support the setting "a: 1"`,
 		"\n\n{{ conf.no }}":              `3:9: "no" is undefined`,
@@ -123,6 +126,8 @@ func TestErrorsHavePositions(t *testing.T) {
 		"{{ names | sort(revers=1) }}":   `no argument "revers"`,
 		"{{ lookup(name, 'a') }}":        "name in quotes",
 		"{{ " + strings.Repeat("(", 999): "not closed",
+
+		"{% extends 'base.j2' %}\n{% block row %}\n{{ no }}{% endblock %}": `1:12: line 3: "no" is undefined`,
 	} {
 		_, err := newScope(t).evalToJSON(source, InFile)
 		at, ok := errors.AsType[*Error](err)
@@ -143,6 +148,7 @@ func TestRunawayTemplatesAreStopped(t *testing.T) {
 		`{{ '&a [*a]' | from_yaml }}`:                                       "contains itself",
 		`{% macro m() %}{{ m() }}{% endmacro %}{{ m() }}`:                   "calls itself endlessly",
 		`{% macro m(a=m()) %}{% endmacro %}{{ m() }}`:                       "calls itself endlessly",
+		`{% extends 'own-parent' %}`:                                        "extends itself endlessly",
 		`{% include 'itself' %}`:                                            "calls itself endlessly",
 		strings.Repeat(often, 9) + strings.Repeat("{% endfor %}", 9):        "endless loop",
 		`{{ ('a' * 50 ~ '!') is match('(a+)+$') }}`:                         "takes more than",
@@ -166,6 +172,8 @@ func TestUses(t *testing.T) {
 		`{% macro m(a, b=c) %}{{ a ~ d }}{% endmacro %}{{ m(a) }}`:           "[[c] [d] [a]]",
 		`{{ lookup('file', 'a/' ~ b + '.c') }}{{ vars['x_' ~ y].z }}`:        "[[b] [y]] file(a/*.c) vars(x_*)",
 		`{% import 'a.j2' as a %}{{ a.b() }}`:                                "[] include(a.j2)",
+
+		`{% extends 'a' %}{% with a = 1 %}{% block b %}{{ a }}{% endblock %}{% endwith %}`: "[[a]] include(a)",
 	} {
 		uses := must(Parse(source, Options{})).Uses()
 		got := fmt.Sprint(uses.Variables)

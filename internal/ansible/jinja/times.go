@@ -34,9 +34,14 @@ func timeNode(at time.Time, zoned bool) *yaml.Node {
 
 func hasZone(v *yaml.Node) bool { return zoneSuffix.MatchString(v.Value) }
 
-// timeOf reads a datetime. One without a zone is in the given location.
+func dateNode(v *yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: value.TagTime, Value: v.Value[:len(time.DateOnly)]}
+}
+
+// timeOf reads a datetime or a date. One without a zone is in the given location.
 func timeOf(v *yaml.Node, in *time.Location) time.Time {
-	return must(time.ParseInLocation(time.DateTime+ifElse(hasZone(v), "-07:00", ""), v.Value, in))
+	layout := ifElse(value.IsDate(v), time.DateOnly, time.DateTime) + ifElse(hasZone(v), "-07:00", "")
+	return must(time.ParseInLocation(layout, v.Value, in))
 }
 
 // splitDays rounds down, so that the rest is never negative.
@@ -82,7 +87,8 @@ func timeArithmetic(operator string, a, b *yaml.Node) *yaml.Node {
 	if a.Tag == tagDuration {
 		return durationNode(durationOf(a) + step)
 	}
-	return timeNode(timeOf(a, time.UTC).Add(step), hasZone(a))
+	sum := timeNode(timeOf(a, time.UTC).Add(step), hasZone(a))
+	return ifElse(value.IsDate(a), dateNode(sum), sum)
 }
 
 // timeAttribute returns an attribute of a datetime or timedelta, or nil.
@@ -108,7 +114,7 @@ func timeMethods() table {
 	}}
 	return table{
 		"weekday": weekday, "isoweekday": weekday,
-		"date":      fromStringFunc(func(s string) string { return s[:len(time.DateOnly)] }),
+		"date":      {"", func(c *call) *yaml.Node { return dateNode(c.in) }},
 		"isoformat": fromStringFunc(func(s string) string { return strings.Replace(s, " ", "T", 1) }),
 		"strftime": stringBuiltin("format", func(c *call) string {
 			noZone := strings.NewReplacer("%%", "%%", "%z", "", "%Z", "").Replace(c.stringArg(0, ""))

@@ -64,7 +64,12 @@ func (f *usesCollector) visitStatement(n *node) {
 		f.locals = append(f.locals, n.name)
 		f.visitNodes(n.args[1:]...)
 		f.visitScoped(n.keys, n.args[0])
-	case kindInclude, kindImport:
+	case kindBlock: // it may be rendered elsewhere, or not see the variables around it
+		outer := f.locals
+		f.locals = nil
+		f.visitNodes(n.args...)
+		f.locals = outer
+	case kindInclude, kindImport, kindExtends:
 		f.addLookup(PluginInclude, n.args)
 		f.visitNodes(n.args...)
 		for pair := range slices.Chunk(n.keys, 2) {

@@ -84,7 +84,7 @@ func typeName(v *yaml.Node) string {
 	case value.IsMap(v):
 		return "dict"
 	case v.Tag == value.TagTime:
-		return "datetime"
+		return ifElse(value.IsDate(v), "date", "datetime")
 	}
 	return strings.TrimLeft(v.Tag, "!")
 }
@@ -259,7 +259,7 @@ func toSameType(from *yaml.Node, all []*yaml.Node) *yaml.Node {
 
 func isEqual(a, b *yaml.Node) bool {
 	switch {
-	case isNumber(a) && isNumber(b), a.Tag == value.TagTime && b.Tag == a.Tag && hasZone(a) == hasZone(b):
+	case isNumber(a) && isNumber(b), a.Tag == value.TagTime && typeName(a) == typeName(b) && hasZone(a) == hasZone(b):
 		return compareValues(a, b) == 0
 	case typeName(a) != typeName(b) || len(a.Content) != len(b.Content):
 		return false

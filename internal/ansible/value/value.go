@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+	"time"
 
 	"gopkg.in/yaml.v3"
 )
@@ -20,7 +21,7 @@ const (
 	TagUnsafe = "!unsafe" // a string that is never rendered
 	TagList   = "!!seq"
 	TagMap    = "!!map"
-	TagTime   = "!!timestamp" // Python's datetime; the value is its str()
+	TagTime   = "!!timestamp" // Python's datetime or date; the value is its str()
 )
 
 func scalarNode(tag, text string) *yaml.Node {
@@ -72,6 +73,9 @@ func IsTemplate(n *yaml.Node) bool {
 
 // IsText reports whether a typed node is a string.
 func IsText(n *yaml.Node) bool { return n != nil && (n.Tag == TagText || n.Tag == TagUnsafe) }
+
+// IsDate reports whether a typed node is a date without a time.
+func IsDate(n *yaml.Node) bool { return n.Tag == TagTime && len(n.Value) == len(time.DateOnly) }
 
 // IsNull reports whether a typed node is nil or null.
 func IsNull(n *yaml.Node) bool { return n == nil || n.Tag == TagNull }
@@ -131,6 +135,9 @@ func typedScalar(n *yaml.Node) *yaml.Node {
 	case string:
 		if n.Style == 0 && time11.MatchString(n.Value) {
 			return scalarNode(TagTime, strings.Replace(read, "T", " ", 1))
+		}
+		if _, err := time.Parse(time.DateOnly, read); err == nil && n.Style == 0 {
+			return scalarNode(TagTime, read)
 		}
 		return Written(read)
 	}
