@@ -15,6 +15,7 @@ func Specs() []module.Spec {
 		{Names: []string{"apt"}, New: func() module.Module { return newApt() }},
 		{Names: []string{"package"}, New: func() module.Module { return &anyPackage{aptTask: *newApt()} }},
 		{Names: []string{"deb822_repository"}, New: newRepository},
+		{Names: []string{"debconf"}, New: func() module.Module { return &debconf{} }},
 		{Names: []string{"service"}, New: func() module.Module { return &service{} }},
 		{Names: []string{"systemd", "systemd_service"}, New: func() module.Module { return &systemd{} }},
 		{Names: []string{"user"}, New: newUser},

@@ -49,7 +49,7 @@ func checkAndRun(t *testing.T, h *fake.Host, task string, changed bool) string {
 		for line := range strings.Lines(h.Log()) {
 			reads := strings.Contains(line, "--simulate") || strings.HasSuffix(line, " -l\n") ||
 				strings.Contains(line, "pkgnames") || strings.Contains(line, "dpkg-deb") || line[0] == ' ' ||
-				line == "exec locale -a\n"
+				line == "exec locale -a\n" || strings.Contains(line, "debconf-") && !strings.Contains(line, "-set-")
 			if check && !reads {
 				t.Fatalf("%s: check mode did %s", task, line)
 			}
@@ -88,6 +88,8 @@ func TestInvalidParameters(t *testing.T) {
 		"apt: {name: nosuch}":                                   "No package matching 'nosuch' is available",
 		"apt: {deb: /a.deb, state: absent}":                     `only with state "present"`,
 		"package: {name: jq, use: dnf}":                         "must be one of",
+		"debconf: {name: p, question: q}":                       "all or none",
+		"debconf: {name: --listowners}":                         "must be one package",
 		"deb822_repository: {name: a, types: rpm}":              "deb or deb-src",
 		"service: {name: nosuch, state: started}":               "Could not find the requested service nosuch: host",
 		"systemd: {state: started}":                             `the "name" parameter is required`,
@@ -108,6 +110,8 @@ func TestInvalidParameters(t *testing.T) {
 		"openssh_keypair: {path: /k, size: 512}":                "from 1024",
 		"package_facts: {manager: rpm}":                         "only the packages of apt",
 		"sysctl: {name: vm.swappiness}":                         `needs the "value" parameter`,
+
+		`debconf: {name: p, question: q, vtype: text, value: "a\nb"}`: "must be one line",
 	} {
 		for _, check := range []bool{true, false} {
 			_, err := runTask(t, fake.New(), task, check)

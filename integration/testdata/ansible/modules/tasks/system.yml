@@ -12,6 +12,19 @@
   loop: [{name: [de_DE, fr_FR]}, {name: de_DE}, {name: fr_FR, state: absent}, {name: xx_XX}]
   register: locales
   ignore_errors: true
+- name: Answer questions of a package
+  debconf: "{{ {'name': 'twin'} | combine(item) }}"
+  loop:
+    - {question: twin/text, vtype: string, value: "a: b"}
+    - {question: twin/text, vtype: string, value: "a: b"}
+    - {question: twin/text, vtype: string, value: c, unseen: true}
+    - {question: twin/flag, vtype: boolean, value: true}
+    - {question: twin/flag, vtype: boolean, value: "True"}
+    - {question: twin/list, vtype: multiselect, value: [b, a]}
+    - {question: twin/list, vtype: multiselect, value: [a, b]}
+    - {question: twin/word, vtype: password, value: first}
+    - {}
+  register: answers
 - name: Mount and unmount, failures ignored
   mount: "{{ {'path': top ~ '/m n', 'src': 'tmpfs', 'fstype': 'tmpfs'} | combine(item) }}"
   loop:
@@ -91,11 +104,12 @@
     exec > {{ top }}/host.txt
     grep -hv '^#' /etc/fstab /etc/locale.gen /etc/hostname /etc/security/limits.conf
     grep '^tmpfs /mnt' /proc/mounts
+    debconf-show twin | sort; echo GET twin/word | debconf-communicate
     hostname; locale -a; readlink /etc/localtime
     stat -c '%n %a %U' {{ scratch }}/* /var/tmp/twin-key*
     ssh-keygen -lf {{ scratch }}/key | cut -d' ' -f1
 - name: Record the results for the system
   template: {src: results.j2, dest: "{{ top }}/system.txt"}
   vars:
-    results: "{{ [names, locales, mounts, sources, pairs, entries] | map(attribute='results') | flatten }}"
-    keys: [name, ansible_facts, opts, boot, src, sources_added, sources_removed, size, type, comment]
+    results: "{{ [names, locales, answers, mounts, sources, pairs, entries] | map(attribute='results') | flatten }}"
+    keys: [name, ansible_facts, opts, boot, src, sources_added, sources_removed, size, type, comment, current]
