@@ -2,10 +2,13 @@ package commands
 
 import (
 	"cmp"
+	"context"
+	"path"
 	"runtime"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -15,6 +18,9 @@ func (f facts) gatherProcessors() {
 		switch key, text, _ := strings.Cut(line, ":"); strings.TrimSpace(key) {
 		case "processor":
 			cpus++
+			fallthrough
+		case "vendor_id", "model name":
+			f.appendTo("processor", value.Text(strings.TrimSpace(text)))
 		case "physical id":
 			sockets[text] = true
 		}
@@ -23,6 +29,9 @@ func (f facts) gatherProcessors() {
 		return
 	}
 	one := f.readTable("/proc/cpuinfo", ":")
+	if one["flags"] != "" {
+		f.set("flags", value.Texts(strings.Fields(one["flags"])))
+	}
 	cores := max(leadingInt(one["cpu cores"]), 1)
 	f.setInt("processor_vcpus", cpus).setInt("processor_count", cmp.Or(len(sockets), cpus)).
 		setInt("processor_cores", cores).setInt("processor_threads_per_core", max(leadingInt(one["siblings"])/cores, 1))
@@ -44,20 +53,22 @@ func (f facts) gatherMemory() {
 }
 
 // gatherMounts lists the device-backed and network file systems.
-func (f facts) gatherMounts(timeout time.Duration) {
+func (f facts) gatherMounts(ctx context.Context, timeout time.Duration) {
 	machine, ok := f.call.Host.(modules.Machine)
 	if !ok {
 		return
 	}
 	f.appendTo("mounts")
+	uuids := f.readUUIDs(ctx)
 	for line := range strings.Lines(f.read("/proc/mounts")) {
 		fields := strings.Fields(line)
-		if len(fields) < 4 || fields[2] == "none" || fields[0][0] != '/' && !strings.Contains(fields[0], ":/") {
+		if len(fields) < 6 || fields[2] == "none" || fields[0][0] != '/' && !strings.Contains(fields[0], ":/") {
 			continue
 		}
 		dir := strings.ReplaceAll(fields[1], `\040`, " ")
 		o := newObject().setString("mount", dir).setString("device", fields[0]).setString("fstype",
-			fields[2]).setString("options", fields[3])
+			fields[2]).setString("options", fields[3]).setInt("dump", leadingInt(fields[4])).
+			setInt("passno", leadingInt(fields[5])).setString("uuid", cmp.Or(uuids[f.findDevice(ctx, fields[0])], "N/A"))
 		f.appendTo("mounts", o.Node)
 		answered := make(chan modules.Capacity, 1)
 		go func() { // this blocks forever if an NFS server is unreachable
@@ -71,6 +82,29 @@ func (f facts) gatherMounts(timeout time.Duration) {
 			o.setString("note", "timed out reading the size of the file system")
 		}
 	}
+}
+
+// readUUIDs returns the UUIDs of file systems by the kernel's names of their devices.
+func (f facts) readUUIDs(ctx context.Context) map[string]string {
+	const dir = "/dev/disk/by-uuid/"
+	uuids := map[string]string{}
+	names, _ := f.call.Host.ReadDir(ctx, dir) // a container has none
+	for _, uuid := range names {
+		uuids[f.findDevice(ctx, dir+uuid)] = uuid
+	}
+	return uuids
+}
+
+// findDevice returns the kernel's name of a device, such as dm-0 for /dev/mapper/data.
+func (f facts) findDevice(ctx context.Context, name string) string {
+	if !strings.HasPrefix(name, "/dev/") {
+		return name
+	}
+	link, err := f.call.Host.Lstat(ctx, name)
+	if err != nil {
+		return path.Base(name)
+	}
+	return path.Base(cmp.Or(link.Target, name))
 }
 
 func (o object) setCapacity(c modules.Capacity) {

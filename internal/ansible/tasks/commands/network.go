@@ -135,8 +135,13 @@ func (f facts) gatherDNS() {
 		case len(fields) < 2:
 		case fields[0] == "nameserver":
 			dns.appendTo("nameservers", value.Text(fields[1]))
-		case fields[0] == "search":
-			dns.set("search", value.Texts(fields[1:]))
+		case fields[0] == "search", fields[0] == "sortlist":
+			dns.set(fields[0], value.Texts(fields[1:]))
+		case fields[0] == "options":
+			options := dns.addObject("options")
+			for _, option := range fields[1:] {
+				options.set(parseSetting(option, ":"))
+			}
 		case fields[0] == "domain":
 			dns.setString("domain", fields[1])
 		}

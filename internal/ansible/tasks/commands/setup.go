@@ -41,13 +41,14 @@ func (m *setup) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 	}}
 	for _, gather := range []func(){
 		f.gatherDistribution, f.gatherSystem, f.gatherHostnames, f.gatherUser, f.gatherVirtualization, f.gatherProcessors,
-		f.gatherMemory, f.gatherNetwork, f.gatherDNS,
+		f.gatherMemory, f.gatherFirmware, f.gatherKernel, f.gatherIdentities, f.gatherNetwork, f.gatherDNS,
 	} {
 		gather()
 	}
-	f.gatherMounts(toDuration(cmp.Or(m.Timeout, 10)))
+	f.gatherMounts(ctx, toDuration(cmp.Or(m.Timeout, 10)))
 	f.gatherDateTime(time.Now())
 	f.gatherPython(ctx)
+	f.gatherSystemd(ctx)
 	f.set("local", readLocalFacts(ctx, c))
 	kept := newObject()
 	for key, n := range value.Pairs(f.Node) {
@@ -122,6 +123,9 @@ func (f facts) gatherSystem() {
 		setNonEmpty("kernel", f.read("/proc/sys/kernel/osrelease")).setNonEmpty("kernel_version",
 		f.read("/proc/sys/kernel/version")).
 		setNonEmpty("machine_id", f.read("/etc/machine-id")).setNonEmpty("service_mgr", f.read("/proc/1/comm"))
+	if machine == "x86_64" { // Ansible has it on no other
+		f.setString("userspace_architecture", machine)
+	}
 	if f.has("/run/systemd/system") {
 		f.setString("service_mgr", "systemd")
 	}
@@ -148,33 +152,14 @@ func (f facts) gatherUser() {
 	u := f.call.User
 	f.setString("user_id", u.Name).setInt("user_uid", u.UID).setInt("user_gid", u.GID).
 		setString("user_dir", u.Home).setString("user_shell", u.Shell).
-		setInt("effective_user_id", u.UID).setInt("effective_group_id", u.GID)
+		setInt("effective_user_id", u.UID).setInt("effective_group_id", u.GID).
+		setInt("real_user_id", u.UID).setInt("real_group_id", u.GID)
+	if fields := strings.Split(f.readTable("/etc/passwd", ":")[u.Name], ":"); len(fields) > 3 {
+		f.setString("user_gecos", fields[3])
+	}
 	env, all := f.addObject("env"), f.call.Environment()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		env.setString(name, all[name])
-	}
-}
-
-func (f facts) gatherVirtualization() {
-	vendor, product := f.read("/sys/class/dmi/id/sys_vendor"), f.read("/sys/class/dmi/id/product_name")
-	f.setNonEmpty("system_vendor", vendor).setNonEmpty("product_name", product)
-	kind := f.read("/run/systemd/container")
-	if f.has("/.dockerenv") {
-		kind = cmp.Or(kind, "docker")
-	}
-	for _, sign := range [][2]string{
-		{"KVM", "kvm"}, {"QEMU", "kvm"}, {"Amazon EC2", "kvm"}, {"Google", "kvm"}, {"DigitalOcean", "kvm"},
-		{"Hetzner", "kvm"}, {"OpenStack", "openstack"}, {"VMware", "VMware"}, {"Xen", "xen"},
-		{"VirtualBox", "virtualbox"}, {"Virtual Machine", "VirtualPC"},
-	} {
-		if strings.Contains(vendor+" "+product, sign[0]) {
-			kind = cmp.Or(kind, sign[1])
-		}
-	}
-	if kind != "" {
-		f.setString("virtualization_type", kind).setString("virtualization_role", "guest")
-	} else if f.has("/proc/1") {
-		f.setString("virtualization_type", "NA").setString("virtualization_role", "NA")
 	}
 }
 
