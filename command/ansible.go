@@ -160,9 +160,17 @@ func warnUnsupported(c *cli.Context, cfg ansiblecfg.Config) {
 			break
 		}
 	}
-	for _, key := range []string{"any_errors_fatal", "remote_port", "hash_behaviour"} {
-		if s := cfg.Get("defaults", key, "ANSIBLE_"+strings.ToUpper(key)); s.Value != "" {
-			warnf(c, "%s is ignored: set it in the plays or the inventory", s.From)
+	const noPython = "pgrun runs no Python, and has its own modules, filters, tests and lookups"
+	for _, ignored := range []struct{ key, usual, advice string }{
+		{"any_errors_fatal", "false", "set it in the plays"},
+		{"remote_port", "", "set ansible_port in the inventory"},
+		{"hash_behaviour", "replace", "a mapping replaces one of the same name; merge them with the filter combine"},
+		{"library", "", noPython}, {"action_plugins", "", noPython}, {"filter_plugins", "", noPython},
+		{"test_plugins", "", noPython}, {"lookup_plugins", "", noPython},
+	} {
+		s := cfg.Get("defaults", ignored.key, "ANSIBLE_"+strings.ToUpper(ignored.key))
+		if s.Value != "" && !strings.EqualFold(s.Value, ignored.usual) {
+			warnf(c, "%s is ignored: %s", s.From, ignored.advice)
 		}
 	}
 	var unread []string

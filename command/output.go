@@ -118,8 +118,12 @@ func (p *program) printListing(c *cli.Context, plan *control.Plan, book *playboo
 		return p.listJSON(c, plan, book)
 	}
 	if !c.Bool("list-hosts") && !c.Bool("list-tasks") {
-		_, err := fmt.Fprintf(p.stdout, "%s: no problems in %s on %s; secrets were not read\n",
-			playbookTitle(book), report.Count(len(plan.Plays), "play"), report.Count(len(plan.Hosts), "host"))
+		verdict := "no problems"
+		if book.Library != nil && len(book.Library.Unsupported) > 0 {
+			verdict = report.Count(len(book.Library.Unsupported), "unsupported task") + " that no host is certain to reach,"
+		}
+		_, err := fmt.Fprintf(p.stdout, "%s: %s in %s on %s; secrets were not read\n",
+			playbookTitle(book), verdict, report.Count(len(plan.Plays), "play"), report.Count(len(plan.Hosts), "host"))
 		return err
 	}
 	known := control.Catalog(p.registry)

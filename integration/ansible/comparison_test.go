@@ -43,6 +43,7 @@ func TestSameAsAnsible(t *testing.T) {
 			}
 		}
 	})
+	t.Run("facts", func(t *testing.T) { compareFacts(t, w) })
 	for _, book := range [][]string{
 		{"plays/site.yml", "-e", "given=yes"}, {"everyday/site.yml", "-l", "one"},
 		{"files/site.yml", "-l", "one"}, {"system/site.yml", "-l", "one"}, {"commands/site.yml", "-l", "two"},

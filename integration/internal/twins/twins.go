@@ -58,9 +58,9 @@ func Start(t *testing.T, name string) Lab {
 			t.Fatal(err)
 		}
 	}
-	w.writeFile(t, "ansible.cfg", twinSettings)
+	w.WriteFile(t, "ansible.cfg", twinSettings)
 	for _, by := range []string{ByAnsible, ByPgrun} {
-		w.writeFile(t, by+".ini", fmt.Sprintf("[first]\none ansible_host=%s rank=1\n[second]\ntwo ansible_host=%s rank=2\n"+
+		w.WriteFile(t, by+".ini", fmt.Sprintf("[first]\none ansible_host=%s rank=1\n[second]\ntwo ansible_host=%s rank=2\n"+
 			"[both:children]\nfirst\nsecond\n[both:vars]\nteam=payments\n",
 			c.Host(by+"-one").Address, c.Host(by+"-two").Address))
 	}
@@ -68,7 +68,8 @@ func Start(t *testing.T, name string) Lab {
 	return w
 }
 
-func (w Lab) writeFile(t *testing.T, name, text string) {
+// WriteFile writes a file below the directory of the playbooks.
+func (w Lab) WriteFile(t *testing.T, name, text string) {
 	t.Helper()
 	if _, err := w.control.Feed(t.Context(), strings.NewReader(text), "cp", "/dev/stdin", "/srv/"+name); err != nil {
 		t.Fatal(err)

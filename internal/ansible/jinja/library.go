@@ -46,6 +46,12 @@ func (l *library) find(what, name string) builtin {
 	return b
 }
 
+// HasBuiltin reports whether pgrun has a "filter" or a "test" of this name.
+func HasBuiltin(what, name string) bool {
+	_, has := tableOf(what)[name]
+	return has
+}
+
 func tableOf(what string) table {
 	all := make(table, 128)
 	for _, part := range map[string][]func() table{

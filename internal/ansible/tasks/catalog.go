@@ -29,6 +29,13 @@ const (
 	Meta         = "meta"
 	Pause        = "pause"
 	SetFact      = "set_fact"
+	Validate     = "validate_argument_spec"
+)
+
+// The parameters of validate_argument_spec.
+const (
+	ArgumentSpec      = "argument_spec"
+	ProvidedArguments = "provided_arguments"
 )
 
 // Setup is the module that gathers facts.
@@ -171,7 +178,15 @@ type RoleArgs struct {
 	HandlersFrom string `param:"handlers_from"`
 	Public       bool   `param:"public"`
 	Duplicates   *bool  `param:"allow_duplicates"`
-	Validates    bool   `param:"rolespec_validate"` // argument_specs.yml is not read
+	Validates    *bool  `param:"rolespec_validate"`
+}
+
+// ValidateArgs are the parameters of validate_argument_spec.
+type ValidateArgs struct {
+	controlAction
+	Spec     *yaml.Node `param:"argument_spec,required"`
+	Provided *yaml.Node `param:"provided_arguments"`
+	Context  *yaml.Node `param:"validate_args_context"`
 }
 
 func controlSpec[T any, P interface {
@@ -188,6 +203,7 @@ func controlSpecs() []module.Spec {
 		controlSpec[RoleArgs](IncludeRole, ""), controlSpec[TasksArgs](IncludeTasks, "file"),
 		controlSpec[VarsArgs](IncludeVars, "file"), controlSpec[MetaArgs](Meta, "action"),
 		controlSpec[PauseArgs](Pause, ""), controlSpec[RebootArgs](Reboot, ""), files.FetchSpec(),
+		controlSpec[ValidateArgs](Validate, ""),
 		controlSpec[controlAction](SetFact, ""), // accepts any parameter names
 	}
 }
@@ -222,5 +238,6 @@ func (c Catalog) Names() []string {
 // Steers reports whether a task is a control action, such as assert or debug. A control action does nothing on a host,
 // so delegate_to does not apply to it.
 func (t *Task) Steers() bool {
-	return t.Includes() || slices.Contains([]string{Assert, Debug, Fail, IncludeVars, Meta, Pause, SetFact}, t.Module)
+	return t.Includes() ||
+		slices.Contains([]string{Assert, Debug, Fail, IncludeVars, Meta, Pause, SetFact, Validate}, t.Module)
 }

@@ -35,7 +35,7 @@ func (k Keywords) mergeInner(inner Keywords) Keywords {
 		Diff: cmp.Or(inner.Diff, k.Diff), IgnoreErrors: cmp.Or(inner.IgnoreErrors, k.IgnoreErrors),
 		NoLog: cmp.Or(inner.NoLog, k.NoLog), Timeout: cmp.Or(inner.Timeout, k.Timeout),
 		RunOnce: cmp.Or(inner.RunOnce, k.RunOnce), AnyErrorsFatal: cmp.Or(inner.AnyErrorsFatal, k.AnyErrorsFatal),
-		Linear: cmp.Or(inner.Linear, k.Linear),
+		Linear: cmp.Or(inner.Linear, k.Linear), Throttle: cmp.Or(inner.Throttle, k.Throttle),
 	}
 }
 

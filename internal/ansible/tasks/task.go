@@ -71,7 +71,7 @@ type Keywords struct {
 	Become, BecomeUser, CheckMode, DelegateTo, Diff *yaml.Node
 	IgnoreErrors, NoLog, Timeout                    *yaml.Node
 	// These determine where hosts wait for each other, so they cannot be templates.
-	RunOnce, AnyErrorsFatal, Linear *yaml.Node
+	RunOnce, AnyErrorsFatal, Linear, Throttle *yaml.Node
 }
 
 // Loop holds loop or with_*, and loop_control.

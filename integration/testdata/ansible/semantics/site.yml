@@ -1,6 +1,7 @@
 # Each case asserts what Ansible does. It needs no root, and writes only below {{ work }}, also on the controller.
 - import_playbook: roles.yml
 - import_playbook: handlers.yml
+- import_playbook: arguments.yml
 - name: Cases
   hosts: all
   gather_facts: false

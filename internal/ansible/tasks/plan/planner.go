@@ -97,6 +97,9 @@ func (p *Planner) Assign(ctx context.Context, play *taskload.Play, h *inventory.
 	a := &Assignment{planner: p, play: play, host: p.hostFor(h), asked: map[int][]string{}}
 	p.local, a.host.isController = p.local || local, local
 	a.walkUntilStable(ctx)
+	for _, problem := range a.walked.invalid { // earlier walks did not know all variables
+		p.reportUnsupported(problem.Pos, problem.Message, !problem.Warning)
+	}
 	return a
 }
 

@@ -61,7 +61,7 @@ func (r *taskScan) scanTask() {
 		r.scanNode(key)
 		if t.IsExpression(key.Value, n) {
 			r.scanConditions(tasks.Listed(n))
-		} else {
+		} else if key.Value != tasks.ArgumentSpec || t.Module != tasks.Validate || !value.IsMap(n) { // see checkArguments
 			r.scanNode(n)
 		}
 	}
@@ -196,6 +196,7 @@ func (r *taskScan) scanTemplate(n *yaml.Node, form jinja.Form) {
 	if unknown := t.Unknown(); unknown != nil {
 		r.reportUnsupported(r.Library.Files.Pos(n), unknown.Error(), false)
 	}
+	r.warnOfLackingFacts(t.Uses(), r.Library.Files.Pos(n))
 	r.scanParsed(t, n.Value)
 }
 

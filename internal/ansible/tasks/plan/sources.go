@@ -152,6 +152,7 @@ func (r *taskScan) scanTemplateFile(path string, exact bool) {
 		pos := config.Pos{File: r.fileFinder(r.frame).Shown(path), Line: unknown.Line, Column: unknown.Column}
 		r.reportUnsupported(pos, unknown.Error(), false)
 	}
+	r.warnOfLackingFacts(t.Uses(), config.Pos{File: r.fileFinder(r.frame).Shown(path)})
 	outer := r.templatePath
 	r.templatePath = path
 	r.scanParsed(t, string(text))

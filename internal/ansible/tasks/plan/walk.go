@@ -8,6 +8,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/internal/ansible/value"
@@ -44,6 +45,7 @@ type walker struct {
 	scan      *taskScan        // of the task that is being visited
 	mayEnd    bool             // an earlier meta task may have ended the play
 	asked     map[int][]string // see Assignment
+	invalid   []config.Problem // the arguments that their specs do not allow
 	permits   map[permit]bool
 	uploadsTo map[int][]destination // by task ID
 }
@@ -146,6 +148,12 @@ func (r *taskScan) scanItem(vars *yaml.Node) {
 	r.scanIndirectConditions(f)
 	live, sure := r.evalConditions(f)
 	if live {
+		// Conditions and loops whose values are known before the run leave no doubt either.
+		certain := sure && !r.at.uncertain && !r.mayEnd && (vars == nil || vars.Content[1].Tag != tagUnknown)
+		r.reported[r.task.ID] = r.reported[r.task.ID] || certain
+		if r.task.Module == tasks.Validate {
+			r.checkArguments(f, certain && r.frame.IgnoreErrors == nil && r.task.FailedWhen == nil)
+		}
 		inner := r.at
 		inner.conditional = r.conditional
 		inner.Frame, inner.parent, inner.uncertain = r.at.Include(r.task).Item(vars), r.task, r.uncertain || !sure

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
@@ -30,6 +32,19 @@ func (s *step) isRunOnce() bool {
 
 func (s *step) isDelegated() bool { return s.frame.DelegateTo != nil && !s.task.Steers() }
 
+// readThrottle returns how many hosts may run the step at once, or 0 for all.
+func (s *step) readThrottle() int {
+	if s.frame.Throttle == nil || s.task.Steers() || s.isRunOnce() {
+		return 0
+	}
+	limit, _ := strconv.Atoi(s.frame.Throttle.Value) // checked by the controller
+	return limit
+}
+
+func (s *step) isFollowedByBarrier() bool {
+	return s.isDelegated() || tasks.Yes(s.frame.Linear) || s.task.Module == tasks.Fetch || s.readThrottle() > 0
+}
+
 // runWithBarriers runs the step, and waits for the other hosts before and after it if necessary.
 func (s *step) runWithBarriers(ctx context.Context) error {
 	once, fatal := s.isRunOnce(), tasks.Yes(s.frame.AnyErrorsFatal)
@@ -44,7 +59,7 @@ func (s *step) runWithBarriers(ctx context.Context) error {
 	switch {
 	case err != nil && !isFailure(err) && (!exits || !once):
 		return err
-	case once || fatal || s.isDelegated() || tasks.Yes(s.frame.Linear) || s.task.Module == tasks.Fetch:
+	case once || fatal || s.isFollowedByBarrier():
 		return s.waitAfter(ctx, runs, err)
 	}
 	return err
@@ -56,10 +71,13 @@ func (s *step) waitBefore(ctx context.Context, once bool) (bool, error) {
 		s.hostVars = s.resuming.HostVars
 		return true, nil
 	}
-	if !once && !s.isDelegated() && !s.Meets[s.task.ID] {
+	at := s.at.withPosition(before)
+	if limit := s.readThrottle(); limit > 0 { // a barrier releases the hosts with the lowest position first
+		at = at.withPosition(slices.Index(s.AllHosts, s.Host) / limit)
+	} else if !once && !s.isDelegated() && !s.Meets[s.task.ID] {
 		return true, nil
 	}
-	met, err := s.waitAtBarrier(ctx, tasks.Meeting{Position: s.at.withPosition(before).position, Begins: true})
+	met, err := s.waitAtBarrier(ctx, tasks.Meeting{Position: at.position, Begins: true})
 	if err != nil {
 		return false, err
 	}

@@ -112,7 +112,11 @@ func (t *loopResults) summarize() tasks.Outcome {
 
 // failureMessage returns the reason why a task failed.
 func failureMessage(o tasks.Outcome) string {
-	parts := []string{resultField(o.Result.Node, "msg"), o.Why}
+	msg := resultField(o.Result.Node, "msg")
+	if stderr := strings.TrimSpace(resultField(o.Result.Node, "stderr")); stderr != "" {
+		msg = strings.Replace(msg, ": "+stderr, "", 1) // it is shown below the message
+	}
+	parts := []string{msg, o.Why}
 	if hasFlag(o.Result.Node, "failed_when_result") {
 		parts = append(parts, "failed_when is true")
 	}

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/pgrun/pgrun/internal/ansible/argspec"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
@@ -152,6 +154,8 @@ func (s *step) runControlAction(scope *variables.Scope) (tasks.Outcome, error) {
 		return s.includeVars(scope)
 	case tasks.Pause:
 		return s.runPause(scope)
+	case tasks.Validate:
+		return s.validateArguments(scope)
 	case tasks.SetFact:
 		args, err := s.task.Arguments(scope)
 		facts := value.Only(args, func(name string) bool { return name != "cacheable" })
@@ -196,6 +200,36 @@ func (s *step) runAssert(scope *variables.Scope) (tasks.Outcome, error) {
 	outcome.Why = "assert: " + unmet.Value
 	value.Set(value.Set(outcome.Result.Node, "assertion", value.Text(unmet.Value)), "evaluated_to", value.Bool(false))
 	return outcome, err
+}
+
+func (s *step) validateArguments(scope *variables.Scope) (tasks.Outcome, error) {
+	args := s.task.Args
+	if !value.IsMap(value.Get(args, tasks.ArgumentSpec)) {
+		var err error
+		if args, err = s.task.Arguments(scope); err != nil {
+			return tasks.Outcome{}, err
+		}
+	}
+	options, special := value.Get(args, tasks.ArgumentSpec), scope.Special
+	if !value.IsMap(options) {
+		return tasks.Outcome{}, errors.New(tasks.ArgumentSpec + " must be a mapping of options")
+	}
+	scope.Special = func(name string) (*yaml.Node, error) {
+		if name == tasks.VarHostVars || name == tasks.VarLeader { // only the tasks that use them wait for them
+			return nil, argspec.ErrUnchecked
+		}
+		return special(name)
+	}
+	var faults []string
+	for _, fault := range argspec.CheckScope(scope, options, value.Get(args, tasks.ProvidedArguments)) {
+		faults = append(faults, fault.Message)
+	}
+	if faults == nil {
+		return messageOutcome(false, value.Text("The arg spec validation passed")), nil
+	}
+	outcome := failedOutcome("Validation of arguments failed:\n" + strings.Join(faults, "\n"))
+	value.Set(outcome.Result.Node, "argument_errors", value.Texts(faults))
+	return outcome, nil
 }
 
 // dottedName matches what debug's var parameter may render to if it is a template. A host may have supplied the

@@ -17,7 +17,7 @@ import (
 
 // parseAction parses a task's module and parameters. The argument "more" is the value of the task's "args" keyword, or
 // nil.
-func (p *Play) parseAction(t *tasks.Task, key, n, more *yaml.Node) {
+func (p *Play) parseAction(t *tasks.Task, key, n, more *yaml.Node, f tasks.Frame) {
 	spec, _ := p.Catalog.Find(key.Value)
 	t.Module, t.Args = spec.Names[0], value.Map()
 	for _, given := range []*yaml.Node{more, n} {
@@ -34,7 +34,7 @@ func (p *Play) parseAction(t *tasks.Task, key, n, more *yaml.Node) {
 		}
 	}
 	if t.Includes() {
-		p.extractApply(t)
+		p.extractApply(t, f)
 	}
 	p.checkArguments(t, spec, key)
 }
@@ -85,9 +85,9 @@ func (p *Play) checkAgainstModule(t *tasks.Task, spec module.Spec, key *yaml.Nod
 }
 
 // extractApply moves the keywords in an include's "apply" parameter to t.Apply.
-func (p *Play) extractApply(t *tasks.Task) {
+func (p *Play) extractApply(t *tasks.Task, f tasks.Frame) {
 	for key, n := range value.Pairs(value.Get(t.Args, "apply")) {
-		if !p.parseKeyword(&t.Apply, key.Value, n) {
+		if !p.parseKeyword(&t.Apply, key.Value, n, f) {
 			p.reportUnknownKey(key, `"apply" does not accept the keyword`, inheritedKeywords())
 		}
 	}

@@ -2,6 +2,7 @@ package taskload
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
@@ -19,7 +20,7 @@ var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 // inheritedKeywords returns the keywords that are valid on roles, blocks and tasks.
 func inheritedKeywords() []string {
 	return strings.Fields(`any_errors_fatal become become_method become_user check_mode collections connection
-		delegate_to diff environment ignore_errors module_defaults no_log notify run_once tags timeout when`)
+		delegate_to diff environment ignore_errors module_defaults no_log notify run_once tags throttle timeout when`)
 }
 
 // taskKeywords returns the task keywords that are not inherited from a role or block.
@@ -33,7 +34,6 @@ func taskKeywords() []string {
 func unsupportedMessage(key string) string {
 	for _, refused := range []struct{ keys, why string }{
 		{"async poll", "start long-running work as a systemd unit, and wait for it with an \"until\" loop"},
-		{"throttle", "move the task to a separate play, and set \"serial\" on that play"},
 		{"remote_user port", "set ansible_user and ansible_port in the inventory"},
 		{"delegate_facts", "gather facts in a play for the delegate_to host, and read them from hostvars"},
 		{"become_exe become_flags debugger ignore_unreachable", "leave it out"},
@@ -48,7 +48,7 @@ func unsupportedMessage(key string) string {
 }
 
 // parseKeyword parses a keyword that tasks inherit from roles and blocks. It returns false for any other name.
-func (p *Play) parseKeyword(k *tasks.Keywords, name string, n *yaml.Node) bool {
+func (p *Play) parseKeyword(k *tasks.Keywords, name string, n *yaml.Node, f tasks.Frame) bool {
 	if !slices.Contains(inheritedKeywords(), name) {
 		return false
 	}
@@ -67,6 +67,10 @@ func (p *Play) parseKeyword(k *tasks.Keywords, name string, n *yaml.Node) bool {
 		*flags[name] = p.parseStaticBool(n, name)
 	case texts[name] != nil:
 		*texts[name] = p.parseScalar(n, name)
+	case name == "tags":
+		k.Tags = p.parseTags(n, f)
+	case name == "throttle":
+		k.Throttle = p.parseThrottle(n, f)
 	default:
 		p.parseOtherKeyword(k, name, n)
 	}
@@ -86,8 +90,6 @@ func (p *Play) parseOtherKeyword(k *tasks.Keywords, name string, n *yaml.Node) {
 	case "notify":
 		k.Notify = tasks.Listed(p.checkTemplates(n))
 		p.notified = append(p.notified, k.Notify...)
-	case "tags":
-		k.Tags = p.parseTags(n)
 	case "become_method":
 		if !strings.HasSuffix(n.Value, "sudo") {
 			p.addUnsupported(n, "become_method: pgrun supports only sudo")
@@ -160,8 +162,21 @@ func (p *Play) parseScalar(n *yaml.Node, name string) *yaml.Node {
 	return p.checkTemplates(n)
 }
 
-func (p *Play) parseTags(n *yaml.Node) []string {
-	known, err := p.renderEarly(n, p.rootFrame())
+func (p *Play) parseThrottle(n *yaml.Node, f tasks.Frame) *yaml.Node {
+	known, err := p.renderEarly(n, f)
+	if err != nil {
+		p.addUnsupported(n, "throttle: "+err.Error())
+		return nil
+	}
+	limit, err := strconv.Atoi(known.Value)
+	if err != nil {
+		p.addProblem(n, "throttle: must be a number of hosts, or 0 for all")
+	}
+	return value.Int(limit)
+}
+
+func (p *Play) parseTags(n *yaml.Node, f tasks.Frame) []string {
+	known, err := p.renderEarly(n, f)
 	if err != nil {
 		p.addProblem(n, "tags: %v", err)
 	}

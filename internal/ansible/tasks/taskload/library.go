@@ -37,18 +37,23 @@ type Library struct {
 	// Guessing is set while a file is loaded that no task may ever use. All its faults then go to Problems.
 	Guessing bool
 
-	tasks     []*tasks.Task
-	positions []config.Pos     // parallel to tasks
-	faults    []config.Problem // errors in the tasks currently being loaded
-	openTasks int              // how many tasks and blocks are being loaded
-	layers    []*yaml.Node
-	sources   []*yaml.Node
-	keys      map[*yaml.Node]string // the key of each node in sources
+	tasks         []*tasks.Task
+	positions     []config.Pos     // parallel to tasks
+	faults        []config.Problem // errors in the tasks currently being loaded
+	openTasks     int              // how many tasks and blocks are being loaded
+	layers        []*yaml.Node
+	sources       []*yaml.Node
+	pluginDirs    map[string]bool       // the roles and playbooks that checkPlugins has seen
+	pythonModules map[string]string     // by name, the files of their modules
+	keys          map[*yaml.Node]string // the key of each node in sources
 }
 
 // NewLibrary returns an empty Library.
 func NewLibrary(files *config.Files, problems *config.Problems) *Library {
-	return &Library{Files: files, Problems: problems, Catalog: tasks.NewCatalog(), Unsupported: map[int][]config.Problem{}}
+	return &Library{
+		Files: files, Problems: problems, Catalog: tasks.NewCatalog(), Unsupported: map[int][]config.Problem{},
+		pluginDirs: map[string]bool{}, pythonModules: map[string]string{},
+	}
 }
 
 // Task returns the task with the given ID, or nil.

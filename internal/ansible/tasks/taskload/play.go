@@ -53,6 +53,7 @@ func (l *Library) Begin(n *yaml.Node, file string) *Play {
 	}
 	p := &Play{Library: l, Dir: dir, node: own, bodies: map[string]*loadedBody{}, varFiles: map[string]loadedVars{}}
 	p.Root, p.ForceHandlers = p.newTask(n, tasks.Frame{Dir: dir}), l.ForcesHandlers
+	p.checkPlugins(dir)
 	p.Vars = []tasks.Layer{p.parseVars(value.Get(own, "vars"))}
 	for key, v := range value.Pairs(own) {
 		p.parsePlayKey(key.Value, v)
@@ -83,7 +84,7 @@ func (p *Play) parsePlayKey(name string, n *yaml.Node) {
 		}
 		p.Root.Linear = value.Bool(strategy == "linear")
 	default:
-		p.parseKeyword(&p.Root.Keywords, name, n)
+		p.parseKeyword(&p.Root.Keywords, name, n, p.rootFrame())
 	}
 }
 

@@ -96,7 +96,7 @@ func (p *Play) parseRoleEntry(n *yaml.Node, f tasks.Frame) *tasks.Task {
 	t, params := p.newTask(n, f), value.Map()
 	for key, v := range value.Pairs(n) {
 		switch {
-		case key.Value == "role", key.Value == "name", p.parseKeyword(&t.Keywords, key.Value, v):
+		case key.Value == "role", key.Value == "name", p.parseKeyword(&t.Keywords, key.Value, v, f):
 		case key.Value == "vars":
 			t.Vars = p.parseVars(v)
 		case unsupportedMessage(key.Value) != "":
@@ -179,6 +179,7 @@ func (p *Play) loadRole(by *tasks.Task, a *tasks.RoleArgs, f tasks.Frame) *tasks
 		p.loading = append(p.loading, opened)
 		defer func() { p.loading = p.loading[:len(p.loading)-1] }()
 	}
+	p.checkPlugins(path)
 	t := p.newTask(nil, f)
 	t.Role = p.newRole(by, a, path, by.Module == "" && len(f.Roles) > 0)
 	f = f.Enter(by).Enter(t)
@@ -188,6 +189,7 @@ func (p *Play) loadRole(by *tasks.Task, a *tasks.RoleArgs, f tasks.Frame) *tasks
 	if a.Public {
 		p.Defaults, p.RoleVars = append(p.Defaults, t.Role.Defaults...), append(p.RoleVars, t.Role.Vars...)
 	}
+	t.Block = append(t.Block, p.newValidation(by, a, f)...)
 	if file := p.roleFile(by, path, "tasks", a.TasksFrom); file != "" {
 		t.Block = append(t.Block, p.loadTaskFile(file, f)...)
 	}
@@ -212,14 +214,19 @@ func (p *Play) addHandlers(by *tasks.Task, role *tasks.Role, handlers []*tasks.T
 // roleFile returns the path of a file in a role's subdirectory, such as tasks/, or "" if the file is missing. A missing
 // file is an error only if the playbook names it explicitly.
 func (p *Play) roleFile(by *tasks.Task, role, part, name string) string {
+	path := findRoleFile(role, part, cmp.Or(name, "main"))
+	if path == "" && name != "" {
+		p.addProblemAt(p.Pos(by), "%s has no file %q", displayPath(filepath.Join(role, part)), name)
+	}
+	return path
+}
+
+func findRoleFile(role, part, name string) string {
 	for _, end := range []string{".yml", ".yaml", ".json", ""} {
-		path := filepath.Join(role, part, cmp.Or(name, "main")+end)
+		path := filepath.Join(role, part, name+end)
 		if _, err := os.Stat(path); err == nil {
 			return path
 		}
-	}
-	if name != "" {
-		p.addProblemAt(p.Pos(by), "%s has no file %q", displayPath(filepath.Join(role, part)), name)
 	}
 	return ""
 }

@@ -62,7 +62,7 @@ func (p *Play) parseBlock(n *yaml.Node, f tasks.Frame) *tasks.Task {
 			t.Always = p.parseTaskList(v, f)
 		case "name", "vars":
 		default:
-			if !p.parseKeyword(&t.Keywords, key.Value, v) {
+			if !p.parseKeyword(&t.Keywords, key.Value, v, f) {
 				p.reportUnknownKey(key, "a block has no keyword", append(inheritedKeywords(), "rescue", "always", "name", "vars"))
 			}
 		}
@@ -73,13 +73,13 @@ func (p *Play) parseBlock(n *yaml.Node, f tasks.Frame) *tasks.Task {
 // moduleAlternative suggests a replacement for a well-known Ansible module that pgrun lacks, or returns "".
 func moduleAlternative(name string) string {
 	for _, known := range []struct{ names, instead string }{
-		{"apk dnf dnf5 pacman rpm_key seboolean sefcontext selinux yum yum_repository zypper",
+		{"apk dnf dnf5 pacman rpm_key seboolean sefcontext selinux seport yum yum_repository zypper",
 			"pgrun manages Debian and Ubuntu, so remove the tasks for other systems"},
 		{"add_host group_by", "define groups in the inventory; the fact pgrun_leader is true on the leader"},
 		{"apt_key", "use deb822_repository"},
 		{"postgresql_pg_hba postgresql_schema postgresql_set",
 			"declare the object or setting in the postgres section of the inventory, or use postgresql_query"},
-		{"git pip raw synchronize", "use the command or shell module; docs/ansible.md lists what is supported"},
+		{"git pip raw synchronize ufw", "use the command or shell module; docs/ansible.md lists what is supported"},
 	} {
 		if slices.Contains(strings.Fields(known.names), name) {
 			return known.instead
@@ -94,6 +94,11 @@ func (p *Play) reportUnknownKey(key *yaml.Node, lacks string, known []string) {
 		return
 	}
 	short := key.Value[strings.LastIndex(key.Value, ".")+1:]
+	if file := p.pythonModules[short]; file != "" {
+		p.addUnsupported(key, fmt.Sprintf("pgrun runs no Python, and so not the module %s: use the command or script "+
+			"module", file))
+		return
+	}
 	if instead := moduleAlternative(short); instead != "" {
 		p.addUnsupported(key, fmt.Sprintf("pgrun has no module %q: %s", key.Value, instead))
 		return
@@ -108,14 +113,14 @@ func (p *Play) reportUnknownKey(key *yaml.Node, lacks string, known []string) {
 func (p *Play) parseTask(n *yaml.Node, f tasks.Frame) *tasks.Task {
 	t, before := p.newTask(n, f), len(p.faults)
 	defer p.beginTask(t)()
-	actions := p.parseTaskKeys(t, n)
+	actions := p.parseTaskKeys(t, n, f)
 	if name := value.Get(n, "name"); !value.IsNull(name) {
 		t.Name = p.parseScalar(name, "name")
 	}
 	t.Vars = p.parseVars(value.Get(n, "vars"))
 	switch {
 	case len(actions) == 2:
-		p.parseAction(t, actions[0], actions[1], value.Get(n, "args"))
+		p.parseAction(t, actions[0], actions[1], value.Get(n, "args"), f)
 	case len(actions) > 2:
 		p.addProblem(actions[2], "the task has both %s and %s: split it into two tasks, or, if one is a parameter, indent "+
 			"it below its module",
@@ -130,7 +135,7 @@ func (p *Play) parseTask(n *yaml.Node, f tasks.Frame) *tasks.Task {
 }
 
 // parseTaskKeys parses the keywords of a task. It returns the YAML key and value of each module that the task names.
-func (p *Play) parseTaskKeys(t *tasks.Task, n *yaml.Node) (actions []*yaml.Node) {
+func (p *Play) parseTaskKeys(t *tasks.Task, n *yaml.Node, f tasks.Frame) (actions []*yaml.Node) {
 	for key, v := range value.Pairs(n) {
 		_, isModule := p.Catalog.Find(key.Value)
 		switch name := key.Value; {
@@ -140,7 +145,7 @@ func (p *Play) parseTaskKeys(t *tasks.Task, n *yaml.Node) (actions []*yaml.Node)
 			p.parseLoop(t, key, v, value.Get(n, "loop_control"))
 		case slices.Contains(taskKeywords(), name):
 			p.parseTaskKeyword(t, name, v)
-		case p.parseKeyword(&t.Keywords, name, v):
+		case p.parseKeyword(&t.Keywords, name, v, f):
 		case isModule:
 			actions = append(actions, key, v)
 		default:

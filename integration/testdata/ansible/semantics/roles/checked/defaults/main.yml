@@ -1,0 +1,1 @@
+checked_port: 1
