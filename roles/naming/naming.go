@@ -50,8 +50,10 @@ const Departing = "host"
 
 // Departs declares the variable that names the host to remove (-e host=NAME), and the consent to that.
 func Departs() []runner.Variable {
+	consent := runner.OptionalConsent()
+	consent.What = "the name of the host's cluster"
 	return []runner.Variable{
 		{Name: Departing, Form: "HOST", What: "the host to take out of the cluster", Required: true, Departs: true},
-		runner.OptionalConsent(),
+		consent,
 	}
 }
