@@ -83,7 +83,8 @@ func encodeJSON(n *node) ([]byte, error) {
 
 // describeGroups describes a mapping of groups. It names those that roles run on, so that editors offer them.
 func describeGroups(registry runner.Registry) *node {
-	roles := map[string][]string{}
+	// These two roles run on other hosts too, so the registry gives them no group.
+	roles := map[string][]string{"backup": {"pgbackrest's repository"}, "monitor": {"pgmonitor's Prometheus"}}
 	for _, entry := range registry {
 		if entry.Group != "" {
 			roles[entry.Group] = append(roles[entry.Group], entry.Name)

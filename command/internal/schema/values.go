@@ -123,8 +123,13 @@ func (d *describer) describeStruct(v reflect.Value, path string, hasDefaults boo
 	if len(mapping.Properties) == 0 {
 		return &node{Types: scalarTypes()}
 	}
-	mapping.Types, mapping.Pattern, mapping.PatternError = append(scalarTypes(), "object"), "", ""
-	return mapping
+	textOrMapping := &node{Types: append(scalarTypes(), "object")}
+	// Without tags, the type is meant to be written as a string: the decoder takes its fields, but editors offer none.
+	isTagged := func(f reflect.StructField) bool { return f.Tag.Get("yaml") != "" }
+	if slices.ContainsFunc(reflect.VisibleFields(v.Type()), isTagged) {
+		textOrMapping.Properties, textOrMapping.Others = mapping.Properties, mapping.Others
+	}
+	return textOrMapping
 }
 
 // addKeys adds the fields of a struct to a mapping.
