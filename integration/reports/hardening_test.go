@@ -114,7 +114,11 @@ func checkHardened(t *testing.T, c *harness.Cluster, pooler *lab.Host) {
 	t.Helper()
 	leader := c.Leader(t)
 	const oldTLS = "psql -w 'host=%s port=%d user=app sslmode=require ssl_max_protocol_version=TLSv1.2'"
+	// The examples turn the client's address off.
+	pooledName := fmt.Sprintf("PGPASSWORD=%s psql -h %s -p 6432 -U app -c 'SHOW application_name'", c.Secrets(t)["app"],
+		pooler.Address)
 	for script, want := range map[string]string{
+		pooledName: "psql - " + leader.Address.String() + ":",
 		"PGPASSWORD=" + c.Secrets(t)["app"] + " runuser -u admin -- psql -h localhost -U app -c 'SELECT 6 * 7 AS n'": " 42\n",
 		"su - postgres -c umask":                                                "0077",
 		"runuser -u nobody -- psql -w":                                          "Permission denied",

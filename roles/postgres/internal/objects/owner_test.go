@@ -44,7 +44,8 @@ func TestRefusedDropNamesItsStatements(t *testing.T) {
 		!strings.HasPrefix(got[1], "run `REASSIGN OWNED BY \"bob\" TO \"app\"` and then") {
 		t.Errorf("%q", got)
 	}
-	for pooled, want := range map[int]string{2: "run this again in a minute", 1: "WHERE usename = 'bob'"} {
+	for pooled, want := range map[int]string{2: "run this again in a minute", 1: "WHERE usename = 'bob'",
+		0: "come through PgBouncer, wait"} {
 		err := Role{Name: "bob"}.refuseSessions(&liveRole{Sessions: 2, Pooled: pooled})
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%d pooled: %v", pooled, err)
