@@ -50,12 +50,12 @@ func TestBenchClients(t *testing.T) {
 	harness.SQL(t, leader, "CHECKPOINT")
 	for _, p := range paths {
 		client.checkSession(t, p)
-		client.measureRate(t, p, 1) // fills the caches and the pools
+		client.measureRate(t, p, "--transactions=300") // fills the caches and the pools
 	}
 	rates, ratios := make([][]float64, len(paths)), make([][]float64, len(paths))
 	for round := range rounds {
 		for i, p := range paths {
-			rates[i] = append(rates[i], client.measureRate(t, p, 3))
+			rates[i] = append(rates[i], client.measureRate(t, p, "--time=3"))
 			ratios[i] = append(ratios[i], rates[i][round]/rates[0][round])
 		}
 	}
@@ -119,10 +119,9 @@ func (c pgbenchClient) checkSession(t *testing.T, p clientPath) {
 var pgbenchRate = regexp.MustCompile(`(?m)^tps = ([0-9.]+) `)
 
 // measureRate returns the transactions a second, without the time to connect. pgbench fails if a client gets an error.
-func (c pgbenchClient) measureRate(t *testing.T, p clientPath, seconds int) float64 {
+func (c pgbenchClient) measureRate(t *testing.T, p clientPath, length string) float64 {
 	t.Helper()
-	out := c.run(t, p, "pgbench", "--select-only", "--no-vacuum", "--client=16", "--jobs=2",
-		"--time="+strconv.Itoa(seconds))
+	out := c.run(t, p, "pgbench", "--select-only", "--no-vacuum", "--client=16", "--jobs=2", length)
 	found := pgbenchRate.FindStringSubmatch(out)
 	if found == nil {
 		t.Fatalf("%s: pgbench printed no rate:\n%s", p.name, out)
