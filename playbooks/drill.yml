@@ -3,7 +3,7 @@
 # survive. The killed service starts again by itself. pgrun drill does the same.
 #
 # Interrupts: what a crash would: for the leader, all writes until a replica has taken over
-# Deletes: the rows of unlogged tables, if the leader is killed
+# Deletes: if the leader is killed, the rows of unlogged tables, and the last commits unless they are synchronous
 # Example: pgrun drill.yml -e kill=leader --check
 # Example: pgrun drill.yml -e kill=leader -e consent=orders
 # Manual: docs/maintenance.md#test-a-failover

@@ -4,7 +4,7 @@
 # was interrupted before the new version could start is aborted without a loss.
 #
 # Interrupts: all clients, until the old version runs
-# Deletes: all writes since the upgrade, with the new version's data
+# Deletes: all writes since the upgrade, with the new version's data, and the rows of unlogged tables
 # Example: pgrun major-upgrade-undo.yml --check
 # Example: pgrun major-upgrade-undo.yml -e consent=orders
 # Manual: docs/major-upgrade.md#rollback

@@ -6,7 +6,7 @@
 # interrupted run, repeat the command.
 #
 # Interrupts: all sessions and writes, while pg_upgrade runs; a rehearsal interrupts nothing
-# Deletes: the old version's data, but for that of the rollback replica; with finish, that too
+# Deletes: with finish, or with fewer than three members, the old version's data: then there is no rollback
 # Example: pgrun major-upgrade.yml -e rehearse=true
 # Example: pgrun major-upgrade.yml -e consent=orders
 # Example: pgrun major-upgrade.yml -e finish=true -e consent=orders

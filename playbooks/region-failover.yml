@@ -4,7 +4,8 @@
 # an interrupted run, repeat the command.
 #
 # Interrupts: the source, whose members are fenced when they can be reached
-# Deletes: commits that were not replicated; --check shows since when
+# Deletes: commits that were not replicated (--check shows since when), the rows of unlogged tables, and the
+#   position of logical slots
 # Example: pgrun region-failover.yml -e to=milan --check
 # Example: pgrun region-failover.yml -e to=milan -e consent=milan
 # Manual: docs/regions.md#failover

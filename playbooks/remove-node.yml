@@ -6,7 +6,8 @@
 # member entry in etcd is removed too, if no Patroni responds for it.
 #
 # Interrupts: the host's sessions; if it is the leader, a switchover comes first
-# Deletes: its membership of etcd and Patroni, and its keys for etcd; its data stays
+# Deletes: its membership of etcd and Patroni, and its keys for etcd; its data stays. A switchover empties
+#   unlogged tables
 # Example: pgrun remove-node.yml -e host=db3
 # Manual: docs/hosts.md#remove-a-host
 # Purpose: Build and change

@@ -4,7 +4,8 @@
 # is lost for good, take it out of the inventory first: then it works even later.
 #
 # Interrupts: nothing that the restore has not stopped
-# Deletes: the restored copy; if a lost host was already the leader on it, all writes to it
+# Deletes: the restored copy; if a lost host was already the leader on it, all writes to it. without=archive may
+#   lose a lost host's last commits
 # Example: pgrun restore-undo.yml
 # Manual: docs/backups.md#an-interrupted-restore
 # Purpose: Back up and restore

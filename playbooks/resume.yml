@@ -3,7 +3,7 @@
 # once.
 #
 # Interrupts: nothing
-# Deletes: nothing
+# Deletes: nothing; with force, the rows of unlogged tables, and commits that the new leader lacks
 # Example: pgrun resume.yml
 # Manual: docs/maintenance.md#pause-patroni
 # Purpose: Maintain

@@ -4,7 +4,8 @@
 # and run this. A second run changes nothing. --no-restart postpones restarts.
 #
 # Interrupts: only for restarts that are due: one host at a time, the leader after a switchover
-# Deletes: only what the inventory marks with state: absent; a database also needs drop_data
+# Deletes: what the inventory marks with state: absent; a database also needs drop_data. A switchover empties
+#   unlogged tables
 # Example: pgrun site.yml --check --diff
 # Example: pgrun site.yml
 # Manual: docs/playbooks.md#build-the-cluster

@@ -3,7 +3,7 @@
 # stay stopped: run it again when they are back.
 #
 # Interrupts: nothing
-# Deletes: nothing; with force, the rows of unlogged tables
+# Deletes: nothing; with force, the rows of unlogged tables, and commits that the new leader lacks
 # Example: pgrun start.yml
 # Manual: docs/stop-and-destroy.md#start
 # Purpose: Build and change
