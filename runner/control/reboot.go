@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -17,6 +18,20 @@ import (
 // maxReconnectPause is the longest pause between two logins to a host that reboots. A booting host may reject them,
 // and sshd blocks an address with more than one failed login in five seconds.
 const maxReconnectPause = 6 * time.Second
+
+// unconnectedError is an attempt to log in that has not reached sshd.
+type unconnectedError interface {
+	error
+	Unconnected()
+}
+
+// chooseReconnectPause returns the pause after a failed attempt. sshd cannot count one that it has not seen.
+func chooseReconnectPause(err error) time.Duration {
+	if _, is := errors.AsType[unconnectedError](err); is {
+		return time.Second
+	}
+	return maxReconnectPause
+}
 
 // findRebooter returns the role with that name if it is a Rebooter, or nil.
 func (p *Plan) findRebooter(role string) runner.Rebooter {
@@ -257,19 +272,20 @@ func (r *run) awaitBoot(
 	ctx, cancel := context.WithTimeout(r.connecting, timeout)
 	defer cancel()
 	began, state, reported := time.Now(), "it is shutting down", ""
-	for {
+	for pause := maxReconnectPause; ; {
 		if state != reported {
 			reported = state
 			progress.Why, progress.MS = fmt.Sprintf("%s; waiting up to %s", state, timeout), time.Since(began).Milliseconds()
 			r.emitEvent(progress)
 		}
-		if modules.Pause(ctx, min(maxReconnectPause, timeout/5)) != nil {
+		if modules.Pause(ctx, min(pause, timeout/5)) != nil {
 			break
 		}
 		l, err := open(ctx)
 		if err == nil {
 			return l, nil
 		}
+		pause = chooseReconnectPause(err)
 		if ctx.Err() == nil {
 			state = fmt.Sprintf("%.300s", err)
 		}

@@ -3,10 +3,12 @@ package control
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pgrun/pgrun/runner"
@@ -97,4 +99,26 @@ func TestControllerIsNeverRebooted(t *testing.T) {
 			t.Errorf("%s: %v", address, err)
 		}
 	}
+}
+
+type refusedError struct{ error }
+
+func (refusedError) Unconnected() {}
+
+func TestOnlyAttemptsThatSshdSawAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failures := []error{errors.New("shutting down"), refusedError{io.EOF}, refusedError{io.EOF}, errors.New("nologin")}
+		var attempts []int
+		began := time.Now()
+		r := &run{connecting: t.Context(), reporting: make(chan struct{}, 1)}
+		_, err := r.awaitBoot(runner.Event{}, time.Hour, "", func(context.Context) (*link, error) {
+			if attempts = append(attempts, int(time.Since(began).Seconds())); len(attempts) > len(failures) {
+				return nil, nil
+			}
+			return nil, &runner.FailureError{Err: failures[len(attempts)-1]}
+		})
+		if want := []int{6, 12, 13, 14, 20}; err != nil || !slices.Equal(attempts, want) {
+			t.Errorf("attempts after %v s, want %v: %v", attempts, want, err)
+		}
+	})
 }

@@ -25,6 +25,9 @@ type connectError struct{ error }
 
 func (e *connectError) Unwrap() error { return e.error }
 
+// Unconnected tells the controller that no sshd has seen the attempt.
+func (*connectError) Unconnected() {}
+
 func noConnection(hint, format string, args ...any) *runner.FailureError {
 	return &runner.FailureError{Kind: runner.KindUnreachable, Hint: hint, Err: &connectError{fmt.Errorf(format, args...)}}
 }
