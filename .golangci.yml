@@ -144,6 +144,7 @@ linters:
             - github.com/pgrun/pgrun/internal/history$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/groups$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
@@ -185,6 +186,7 @@ linters:
             - github.com/pgrun/pgrun/internal/partner$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/groups$
             - github.com/pgrun/pgrun/internal/versions$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$

@@ -26,7 +26,8 @@ func TestDemoSurvivesReboots(t *testing.T) {
 		if restarts := inspectHost(t, h, "{{.RestartCount}}"); restarts != "1" {
 			t.Errorf("%s has rebooted %s times", h.Name, restarts)
 		}
-		if runs := harness.Exec(t, h, "grep", "-c", "^Commandline: .* --no-remove ", "/var/log/apt/history.log"); runs != "1" {
+		runs := harness.Exec(t, h, "grep", "-c", "^Commandline: .* --no-remove ", "/var/log/apt/history.log")
+		if runs != "1" {
 			t.Errorf("pgrun ran apt %s times on %s", runs, h.Name)
 		}
 	}

@@ -91,6 +91,17 @@ func TestRebootOfBalancers(t *testing.T) {
 	}
 }
 
+// TestRebootOfMonitor reboots a host that cannot take the maintenance lock.
+func TestRebootOfMonitor(t *testing.T) {
+	t.Parallel()
+	m := startMachines(t, "reboot-monitor", "db1", "mon1")
+	inventory := harness.ReadFile(t, harness.Testdata(t, "monitored.yml"))
+	harness.Must(t, m.Describe(t.Context(), harness.Binary(t), string(inventory)))
+	m.Site(t).Want(t, 0)
+	m.run(t, "reboot.yml", "-l", "mon1").Want(t, 0)
+	m.wantShutdowns(t, "mon1")
+}
+
 func listPlannedReboots(r harness.Result) (hosts []string) {
 	for _, e := range r.Events {
 		if e.Event == "plan" && strings.HasPrefix(e.Why, "reboot: ") {

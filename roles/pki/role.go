@@ -26,6 +26,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/groups"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/runner"
@@ -135,16 +136,10 @@ func (r *Role) Publish(*runner.View) any {
 	return fmt.Sprintf("%x %t %t", sha256.Sum256([]byte(r.CACertificate+r.NextCertificate)), r.Required, r.Members)
 }
 
-// runsService reports whether a host runs a service of the cluster. Such hosts take the maintenance lock in etcd and
-// query Patroni.
-func runsService(host runner.Peer) bool {
-	return slices.ContainsFunc([]string{"etcd", "postgres", "poolers", "balancers", "backup"}, host.In)
-}
-
 // Claims declares pgrun's client certificate for etcd and Patroni. Anyone with its key can change the leader, so only
 // hosts that run a cluster service get the certificate.
 func (r *Role) Claims(v *runner.View) runner.Claims {
-	if !r.Between() || !runsService(v.Host) {
+	if !r.Between() || !groups.RunsService(v.Host) {
 		return runner.Claims{}
 	}
 	return runner.Claims{Certificates: []runner.Certificate{{Purpose: pgrunPurpose, Owner: "root", Client: true}}}
@@ -153,7 +148,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 // Apply maintains pgrun's own client certificate and replaces server certificates that have the wrong key usage. Other
 // pgrun roles create their certificates by calling Ensure.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
-	if r.Between() && !runsService(t.Host) {
+	if r.Between() && !groups.RunsService(t.Host) {
 		return t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(pgrunPurpose), Absent: true})
 	}
 	if err := Ensure(ctx, t, Name); err != nil {

@@ -1,6 +1,9 @@
 package worker
 
-import "github.com/pgrun/pgrun/runner"
+import (
+	"github.com/pgrun/pgrun/internal/groups"
+	"github.com/pgrun/pgrun/runner"
+)
 
 // listEvacuations implements Observer.Evacuations.
 func (s *session) listEvacuations() (list []runner.BoundEvacuation) {
@@ -18,10 +21,11 @@ func (s *session) listEvacuations() (list []runner.BoundEvacuation) {
 	return list
 }
 
-// needsMaintenanceLock is true for a rolling step, except for a reboot in a cluster that only has monitor hosts.
+// needsMaintenanceLock is true for a rolling step, except for the reboot of a monitor host, or in a cluster without etcd.
 func (s *session) needsMaintenanceLock(role string, action runner.Action, t *runner.Target) bool {
 	rebooter, is := s.roles[role].(runner.Rebooter)
-	if is && rebooter.CanReboot(action.Name) && t.Size("etcd")+t.Size("postgres") == 0 {
+	hasNoLock := groups.IsOnlyMonitor(t.Host) || t.Size("etcd")+t.Size("postgres") == 0
+	if is && rebooter.CanReboot(action.Name) && hasNoLock {
 		return false
 	}
 	return action.OneByOne && !t.Check

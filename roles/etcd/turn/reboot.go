@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/groups"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -16,7 +17,7 @@ const forReboot = "a reboot; if that run was interrupted, run it again or wait f
 // KeepThroughReboot moves the maintenance lock, which this host holds, to a lease that lasts for the timeout without
 // renewal. Releasing the former lease then leaves the lock in place.
 func KeepThroughReboot(ctx context.Context, etcd api.Client, v *runner.View, timeout time.Duration) error {
-	if len(etcd.Endpoints) == 0 { // a cluster of monitor hosts has no lock
+	if len(etcd.Endpoints) == 0 || groups.IsOnlyMonitor(v.Host) {
 		return nil
 	}
 	id, err := etcd.Grant(ctx, timeout)
@@ -29,7 +30,7 @@ func KeepThroughReboot(ctx context.Context, etcd api.Client, v *runner.View, tim
 
 // ReleaseAfterReboot releases the lock of KeepThroughReboot, unless it has expired.
 func ReleaseAfterReboot(ctx context.Context, etcd api.Client, v *runner.View) error {
-	if len(etcd.Endpoints) == 0 {
+	if len(etcd.Endpoints) == 0 || groups.IsOnlyMonitor(v.Host) {
 		return nil
 	}
 	kv, _, err := etcd.Get(ctx, queue{cluster: v.Cluster}.lockKey())

@@ -1,8 +1,12 @@
 package turn
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/runner"
 )
 
 func TestLockLastsThroughReboot(t *testing.T) {
@@ -25,4 +29,17 @@ func TestLockLastsThroughReboot(t *testing.T) {
 	turn.Release()
 	wantHolder(ReleaseAfterReboot(t.Context(), etcd, db2.View), "db1")
 	wantHolder(ReleaseAfterReboot(t.Context(), etcd, db1.View), "")
+}
+
+// A monitor host has no certificate for etcd.
+func TestMonitorHostRebootsWithoutEtcd(t *testing.T) {
+	_, etcd := threeMembers()
+	etcd.Send = fake.New().Send
+	for groups, needsEtcd := range map[string]bool{"monitor": false, "monitor backup": true} {
+		v := &runner.View{Host: runner.Peer{Name: "mon1", Groups: strings.Fields(groups)}}
+		kept, released := KeepThroughReboot(t.Context(), etcd, v, time.Hour), ReleaseAfterReboot(t.Context(), etcd, v)
+		if (kept != nil) != needsEtcd || (released != nil) != needsEtcd {
+			t.Errorf("%s: %v, %v", groups, kept, released)
+		}
+	}
 }
