@@ -21,8 +21,8 @@ const (
 )
 
 // Take waits until this host holds its cluster's maintenance lock. The returned context is canceled when the lock is
-// lost. Among hosts that arrive at the same time, the lowest rank goes first. The string argument names the lock's
-// purpose in messages.
+// lost. Among hosts that arrive at the same time with --local, the lowest rank goes first. The string argument names
+// the lock's purpose in messages.
 func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, rank int) (context.Context, runner.Turn, error) {
 	if len(etcd.Endpoints) == 0 {
 		return nil, runner.Turn{}, runner.Refuse("cluster %s has no host in the group etcd, but the maintenance "+
@@ -59,7 +59,7 @@ func (q queue) waitForLock(ctx context.Context, t *runner.Target) error {
 	if err := q.enqueueHost(ctx); err != nil {
 		return fmt.Errorf("cannot queue for the maintenance lock of cluster %s: %w", q.cluster, err)
 	}
-	if q.rank > 0 {
+	if q.rank > 0 && t.Local { // otherwise the controller sends one host after the other, by rank
 		if err := modules.Pause(ctx, headStart); err != nil {
 			return err
 		}

@@ -268,3 +268,23 @@ func TestLockIsConfirmedBeforeAStep(t *testing.T) {
 		t.Errorf("etcd does not answer: %v", err)
 	}
 }
+
+// Only hosts that configure themselves can arrive at the same time in the wrong order.
+func TestOnlyALocalRunYieldsToLowerRanks(t *testing.T) {
+	for isLocal, want := range map[bool]time.Duration{false: 0, true: headStart} {
+		synctest.Test(t, func(t *testing.T) {
+			_, etcd := threeMembers()
+			to, _ := newTarget(t, "db1")
+			to.Local = isLocal
+			began := time.Now()
+			_, turn, err := Take(t.Context(), to, etcd, "restart", 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer turn.Release()
+			if waited := time.Since(began); waited != want {
+				t.Errorf("--local is %t: waited %s, want %s", isLocal, waited, want)
+			}
+		})
+	}
+}
