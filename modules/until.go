@@ -122,7 +122,7 @@ func (m Until) poll(ctx context.Context, r Reader, missing string) error {
 			missing = now
 		}
 		if m.Every == 0 {
-			pause = min(pause*3/2, maxPollInterval)
+			pause = min(pause*11/10, maxPollInterval) // a wait overshoots by about a tenth of its length
 		}
 	}
 }

@@ -128,26 +128,8 @@ func (r *Role) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
 	}
 	wait := modules.Until{Name: "a replica is synchronous", Met: look, Deadline: t.Patience}
 	wait.Failed = t.EndOnCause(r.collectStatus)
-	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		change, err := wait.Check(ctx, reader)
-		if change == nil {
-			return nil, err
-		}
-		change.Apply = func(ctx context.Context, h modules.Host) error {
-			// Wake the leader, which needs several HA loops to choose a synchronous replica.
-			wait.Met = func(ctx context.Context, reader modules.Reader) (string, error) {
-				for _, p := range t.Group("postgres") {
-					if p.Name == leader {
-						_ = r.asMember().API(p).Wake(ctx, h) // on failure the wait just takes longer
-					}
-				}
-				return look(ctx, reader)
-			}
-			return modules.Wait(ctx, h, wait)
-		}
-		return change, nil
-	}
-	return t.Ensure(ctx, modules.Func{Name: wait.Name, Find: find})
+	// The leader needs several HA loops to choose a synchronous replica.
+	return t.Ensure(ctx, r.asMember().WakeWhileWaiting(t.View, func() string { return leader }, wait))
 }
 
 func (r *Role) buildConfig(ctx context.Context, t *runner.Target) ([]byte, error) {

@@ -169,6 +169,8 @@ func (w Work) restartMember(
 	}
 	if isLeader {
 		restart = outage.Holding(t, restart)
+	} else {
+		restart = w.WakeLeaderDuring(t.View, restart)
 	}
 	return t.Ensure(ctx, out.During(restart), w.untilRejoined(t))
 }

@@ -109,7 +109,7 @@ func (w Work) switchLeader(ctx context.Context, t *runner.Target, out *outage.Ou
 		return nil
 	}
 	failed := w.WatchStart(t.View)
-	return t.Ensure(ctx, modules.Until{Name: "this host streams from the new leader", Deadline: member.Settle,
+	streams := modules.Until{Name: "this host streams from the new leader", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			if err := failed.Hopeless(ctx, reader); err != nil {
 				return "", err
@@ -119,7 +119,8 @@ func (w Work) switchLeader(ctx context.Context, t *runner.Target, out *outage.Ou
 				out.Successor = leader
 			}
 			return health.Followed(snapshot, t.Host.Name, timeline), nil
-		}})
+		}}
+	return t.Ensure(ctx, w.WakeWhileWaiting(t.View, func() string { return t.Host.Name }, streams))
 }
 
 // requireSuccessor refuses on a leader that will have to hand over, if the balancers reach no replica that could take
@@ -154,7 +155,7 @@ func (w Work) beforeSwitchover(ctx context.Context, t *runner.Target, choice hea
 // untilFullQuorum waits until every eligible replica is in the synchronous quorum. A switchover works before then, but
 // takes 2 s longer (see health.Successor).
 func (w Work) untilFullQuorum(t *runner.Target, choice health.Successor) modules.Module {
-	return modules.Until{Name: "any replica can take over", Deadline: w.Timing.Loops(4), Optional: true,
+	wait := modules.Until{Name: "any replica can take over", Deadline: w.Timing.Loops(4), Optional: true,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
 			missing := choice.OutOfQuorum(snapshot.Clusters[t.Host.Name], snapshot)
@@ -163,6 +164,7 @@ func (w Work) untilFullQuorum(t *runner.Target, choice health.Successor) modules
 			}
 			return "commits do not wait for " + strings.Join(missing, ", ") + " yet", nil
 		}}
+	return w.WakeWhileWaiting(t.View, func() string { return t.Host.Name }, wait)
 }
 
 // readClientSlots returns this host's replication slots that are used by clients rather than members. The first result

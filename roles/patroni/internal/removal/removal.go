@@ -231,7 +231,8 @@ func (r Removal) runLeave(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	if err := t.Ensure(ctx, stoppedService(), r.dropKey(t, t.Host.Name, "its Patroni is stopped")); err != nil {
+	stop := r.WakeLeaderDuring(t.View, stoppedService())
+	if err := t.Ensure(ctx, stop, r.dropKey(t, t.Host.Name, "its Patroni is stopped")); err != nil {
 		return err
 	}
 	if t.Check {
