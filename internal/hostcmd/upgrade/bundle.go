@@ -4,15 +4,18 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -56,15 +59,12 @@ func runBundle(_ context.Context, args []string, std helper.Stdio) (int, error) 
 	if err != nil {
 		return 1, err
 	}
-	b := bundler{data: args[1], old: map[inode]string{}, archive: tar.NewWriter(packed)}
-	err = walkData(args[0], func(name string, info fs.FileInfo) error {
-		b.old[inodeOf(info)] = name
-		return nil
-	})
+	b := bundler{data: args[1], archive: tar.NewWriter(packed)}
+	own, links, err := classifyFiles(args[0], b.data)
 	if err != nil {
 		return 1, err
 	}
-	if err := walkData(b.data, b.addEntry); err != nil {
+	if err := b.addAll(own, links); err != nil {
 		return 1, err
 	}
 	for _, finish := range []func() error{b.archive.Close, packed.Close, out.flush} {
@@ -76,41 +76,114 @@ func runBundle(_ context.Context, args []string, std helper.Stdio) (int, error) 
 	return 0, nil
 }
 
+// link is a file that pg_upgrade has linked.
+type link struct {
+	entry
+	old     string // its name in the old data
+	minSize int64
+}
+
+// classifyFiles returns what a replica needs of the new data: the directories and files to copy, and the files to link.
+func classifyFiles(oldData, newData string) (own []entry, links []link, _ error) {
+	old := map[inode]string{}
+	err := walkData(oldData, func(name string, info fs.FileInfo) error {
+		old[inodeOf(info)] = name
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	var all []entry
+	unlogged := map[string]bool{}
+	err = walkData(newData, func(name string, info fs.FileInfo) error {
+		if ownFile.MatchString(name) {
+			return fs.SkipDir
+		}
+		if relation, is := strings.CutSuffix(name, "_init"); is {
+			unlogged[relation] = true
+		}
+		all = append(all, entry{name, info})
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, e := range all {
+		found := relationFile.FindStringSubmatch(e.name)
+		switch oldName, isLinked := old[inodeOf(e.info)]; {
+		case found != nil && unlogged[found[1]]: // replicas have only the init fork of an unlogged relation
+		case isLinked && e.info.Mode().IsRegular():
+			links = append(links, link{entry: e, old: oldName})
+		default:
+			own = append(own, e)
+		}
+	}
+	return own, links, nil
+}
+
 type bundler struct {
 	data    string
-	old     map[inode]string
 	archive *tar.Writer
 }
 
-func (b bundler) addEntry(name string, info fs.FileInfo) error {
-	if ownFile.MatchString(name) || b.isUnlogged(name) {
-		return fs.SkipDir
+// addAll reads the ends of the linked files while it compresses the others.
+func (b bundler) addAll(own []entry, links []link) error {
+	var both errgroup.Group
+	both.Go(func() error { return runInParallel(len(links), func(i int) error { return b.measureLink(&links[i]) }) })
+	both.Go(func() error {
+		for _, e := range own {
+			if err := b.addCopy(e); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err := both.Wait(); err != nil {
+		return err
 	}
-	path := filepath.Join(b.data, name)
-	header := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), Format: tar.FormatPAX}
-	old, linked := b.old[inodeOf(info)]
-	switch {
-	case info.IsDir():
-		header.Typeflag = tar.TypeDir
-		return b.archive.WriteHeader(header)
-	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s is neither a file nor a directory", path)
+	for _, l := range links {
+		header := l.newHeader()
+		header.Typeflag, header.Linkname = tar.TypeLink, l.old
+		header.PAXRecords = map[string]string{minSizeKey: fmt.Sprint(l.minSize), maxSizeKey: fmt.Sprint(l.info.Size())}
+		if err := b.archive.WriteHeader(header); err != nil {
+			return err
+		}
 	}
-	file, err := os.Open(path)
+	return nil
+}
+
+func (e entry) newHeader() *tar.Header {
+	return &tar.Header{Name: e.name, Mode: int64(e.info.Mode().Perm()), Format: tar.FormatPAX}
+}
+
+func (b bundler) measureLink(l *link) error {
+	if l.info.Size() == 0 {
+		return nil
+	}
+	file, err := b.openFile(l.name)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	if linked {
-		minSize, err := usedSize(file, info.Size())
-		if err != nil {
-			return err
-		}
-		header.Typeflag, header.Linkname = tar.TypeLink, old
-		header.PAXRecords = map[string]string{minSizeKey: fmt.Sprint(minSize), maxSizeKey: fmt.Sprint(info.Size())}
+	l.minSize, err = usedSize(file, l.info.Size())
+	return err
+}
+
+func (b bundler) addCopy(e entry) error {
+	header := e.newHeader()
+	switch {
+	case e.info.IsDir():
+		header.Typeflag = tar.TypeDir
 		return b.archive.WriteHeader(header)
+	case !e.info.Mode().IsRegular():
+		return fmt.Errorf("%s is neither a file nor a directory", filepath.Join(b.data, e.name))
 	}
-	header.Size = info.Size()
+	file, err := b.openFile(e.name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	header.Size = e.info.Size()
 	if err := b.archive.WriteHeader(header); err != nil {
 		return err
 	}
@@ -118,15 +191,14 @@ func (b bundler) addEntry(name string, info fs.FileInfo) error {
 	return err
 }
 
-// isUnlogged reports whether a file belongs to an unlogged relation. Replicas have only the init fork of such a
-// relation.
-func (b bundler) isUnlogged(name string) bool {
-	found := relationFile.FindStringSubmatch(name)
-	if found == nil {
-		return false
+// openFile leaves the access time alone: each update is a write, which waits while the new data is being flushed.
+func (b bundler) openFile(name string) (*os.File, error) {
+	path := filepath.Join(b.data, name)
+	file, err := os.OpenFile(path, os.O_RDONLY|noAccessTime, 0)
+	if errors.Is(err, fs.ErrPermission) { // only the owner may ask for that
+		return os.Open(path)
 	}
-	_, err := os.Lstat(filepath.Join(b.data, found[1]+"_init"))
-	return err == nil
+	return file, err
 }
 
 // usedSize returns the size of a file without its trailing zero pages. A replica's copy may lack those pages, because

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -67,21 +69,14 @@ func walkData(data string, visit func(name string, info fs.FileInfo) error) erro
 	}
 	var enter func(dir string) error
 	enter = func(dir string) error {
-		entries, err := os.ReadDir(filepath.Join(data, dir))
+		entries, err := listDirectory(data, dir, major)
 		if err != nil {
 			return err
 		}
-		for _, entry := range entries {
-			name := filepath.Join(dir, entry.Name())
-			if filepath.Dir(dir) == tablespaces && !strings.HasPrefix(entry.Name(), "PG_"+major+"_") {
-				continue
-			}
-			info, err := statEntry(data, name)
-			if err == nil {
-				err = visit(name, info)
-			}
-			if err == nil && info.IsDir() {
-				err = enter(name)
+		for _, e := range entries {
+			err := visit(e.name, e.info)
+			if err == nil && e.info.IsDir() {
+				err = enter(e.name)
 			}
 			if err != nil && !errors.Is(err, fs.SkipDir) {
 				return err
@@ -90,6 +85,47 @@ func walkData(data string, visit func(name string, info fs.FileInfo) error) erro
 		return nil
 	}
 	return enter("")
+}
+
+// entry is a file or directory, named relative to its data directory.
+type entry struct {
+	name string
+	info fs.FileInfo
+}
+
+func listDirectory(data, dir, major string) (entries []entry, _ error) {
+	found, err := os.ReadDir(filepath.Join(data, dir))
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range found {
+		if filepath.Dir(dir) != tablespaces || strings.HasPrefix(e.Name(), "PG_"+major+"_") {
+			entries = append(entries, entry{name: filepath.Join(dir, e.Name())})
+		}
+	}
+	return entries, runInParallel(len(entries), func(i int) (err error) {
+		entries[i].info, err = statEntry(data, entries[i].name)
+		return err
+	})
+}
+
+// maxReaders is how many files are looked at together. Clients wait meanwhile, and each file may need the disk.
+const maxReaders = 8
+
+// runInParallel calls do for each index below count.
+func runInParallel(count int, do func(i int) error) error {
+	var readers errgroup.Group
+	for first := range min(count, maxReaders) {
+		readers.Go(func() error {
+			for i := first; i < count; i += maxReaders {
+				if err := do(i); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return readers.Wait()
 }
 
 func statEntry(data, name string) (fs.FileInfo, error) {

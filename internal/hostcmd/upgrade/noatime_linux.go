@@ -1,0 +1,5 @@
+package upgrade
+
+import "syscall"
+
+const noAccessTime = syscall.O_NOATIME

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package upgrade
+
+const noAccessTime = 0
