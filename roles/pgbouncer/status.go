@@ -70,6 +70,24 @@ const lookupWindow = 20 * time.Second
 var failedLookup = regexp.MustCompile(`(server login failed|error in auth_query|error response from auth_query)` +
 	`($| \(|.*(pgbouncer|login))`)
 
+// findLastFailedLookup returns what PgBouncer logged of its last failed lookup, or "". One that the server ended with
+// FATAL does not count: a shutdown does that to any session, and the next lookup works.
+func findLastFailedLookup(lines []string) (failure string) {
+	wasEnded := false
+	for _, line := range lines {
+		at := failedLookup.FindStringIndex(line)
+		switch {
+		case strings.Contains(line, "error in auth_query: FATAL"):
+			wasEnded = true
+		case wasEnded && strings.Contains(line, "error response from auth_query"):
+			wasEnded = false
+		case at != nil:
+			failure = line[at[0]:]
+		}
+	}
+	return failure
+}
+
 // findFailedLookups reports a pooler that cannot look up passwords. A status has no password to try that, so it reads
 // the log, but only if the pool for lookups has been used and has no connection.
 func (r *Role) findFailedLookups(ctx context.Context, o *runner.Observer) []runner.Finding {
@@ -79,13 +97,13 @@ func (r *Role) findFailedLookups(ctx context.Context, o *runner.Observer) []runn
 			continue
 		}
 		lines := journal.Read(ctx, o, unitNames([]process{p})[0], time.Now().Add(-lookupWindow))
-		if last := journal.Matching(lines, failedLookup, 1); len(last) > 0 {
+		if last := findLastFailedLookup(lines); last != "" {
 			const what = "PgBouncer cannot look up passwords, so no client can log in"
 			return []runner.Finding{{
 				Layer: runner.LayerClients, Kind: runner.FaultCause, Settles: lookupWindow, What: what,
 				Stops: poolerAbilities(o.View),
 				Text: fmt.Sprintf("%s; it logged: %s: run site.yml, which sets up its role and function", what,
-					journal.Clean(last[0][failedLookup.FindStringIndex(last[0])[0]:])),
+					journal.Clean(last)),
 			}}
 		}
 	}
