@@ -80,6 +80,7 @@ func withDowntime(catalog Catalog) Catalog {
 		"patroni": "stop-check stop-pause stop-leader stop-members start-leader start-members " +
 			"destroy-check destroy-members",
 		"pgbackrest": "destroy-check destroy-backups",
+		"etcd":       "stop-follower",
 	}
 	for i, role := range catalog {
 		for name := range strings.FieldsSeq(actions[role.Name]) {

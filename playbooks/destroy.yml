@@ -33,6 +33,10 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: destroy-members}]
+- name: stop the followers of etcd
+  hosts: etcd
+  any_errors_fatal: true
+  roles: [{role: etcd, action: stop-follower}]
 - name: stop the other services
   hosts: all
   any_errors_fatal: true

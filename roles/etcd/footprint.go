@@ -24,3 +24,16 @@ func (r *Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Clai
 	f.Data, f.Jobs = append(removed, data), []string{forceNewUnit}
 	return []runner.Footprint{f}, err
 }
+
+// stopFollower stops etcd on a host that is going out of service, unless it is the leader. If all stopped at once, the
+// leader would try for 7 s to hand over to a member that has just gone.
+func (r *Role) stopFollower(ctx context.Context, t *runner.Target) error {
+	status, err := newMember(r, t.View).localClient(t.Get).Status(ctx)
+	if err != nil {
+		return context.Cause(ctx) // it stops with the other services
+	}
+	if status.Leads() {
+		return nil
+	}
+	return lifecycle.StopAhead(ctx, t, unit)
+}

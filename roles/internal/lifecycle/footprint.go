@@ -105,6 +105,19 @@ func (r Record) stopStages(ctx context.Context, t *runner.Target, stages ...runn
 	return t.Ensure(ctx, steps...)
 }
 
+// StopAhead stops one of the units that the running stop.yml or destroy.yml would stop later.
+func StopAhead(ctx context.Context, t *runner.Target, name string) error {
+	record, err := Read(ctx, t, t.Cluster)
+	if err != nil {
+		return err
+	}
+	name = modules.UnitName(name)
+	if record.Phase != Stopping && record.Phase != Destroying || !slices.Contains(record.merge().Units, name) {
+		return nil
+	}
+	return t.Ensure(ctx, stopUnit(name))
+}
+
 func stopUnit(name string) modules.Module {
 	stopped := modules.Service{Name: name, Stopped: true, Disabled: true, Deadline: unitDeadline}
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {

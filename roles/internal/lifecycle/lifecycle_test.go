@@ -254,3 +254,25 @@ func TestNoPartOfAPlaybookRunsByTags(t *testing.T) {
 		}
 	})
 }
+
+func TestStopAheadStopsOnlyWhatTheRunWouldStop(t *testing.T) {
+	onHost(t, func(t *testing.T, h *host) {
+		wantStopped := func(unit string, want bool) {
+			t.Helper()
+			target, _ := h.inventory.Target(t, "db1", "cluster", h.Host, false)
+			if err := lifecycle.StopAhead(t.Context(), target, unit); err != nil {
+				t.Fatal(err)
+			}
+			if u, err := h.Unit(t.Context(), unit); err != nil || u.Running() == want {
+				t.Errorf("%s: %+v, %v", unit, u, err)
+			}
+		}
+		wantStopped("store", false)
+		h.mustRun("stop-begin")
+		wantStopped("foreign", false)
+		wantStopped("store", true)
+		h.mustRun("stop-services")
+		h.mustRun("start")
+		wantStopped("store", false)
+	})
+}
