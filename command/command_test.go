@@ -108,7 +108,7 @@ func TestNormalizeArgs(t *testing.T) {
 		{"-i inventory site.yml", "--inventory=inventory -- site.yml"},
 		{"site.yml inventory", "-- site.yml inventory"},
 	} {
-		got, err := normalizeArgs(app, append([]string{"pgrun"}, strings.Fields(c.args)...))
+		got, err := (&program{}).normalizeArgs(app, append([]string{"pgrun"}, strings.Fields(c.args)...))
 		if want := append([]string{"pgrun"}, strings.Split(c.want, " ")...); err != nil || strings.Join(got, "|") != strings.Trim(strings.Join(want, "|"), "|") {
 			t.Errorf("%s: got %q, %v", c.args, got, err)
 		}
@@ -135,7 +135,7 @@ func TestNormalizeArgs(t *testing.T) {
 		"inventory --become":             "--become: this flag applies to tasks, which only playbooks and pgrun exec run",
 		"inventory --check":              "unknown flag --check (pgrun --help lists them)",
 	} {
-		if _, err := normalizeArgs(app, append([]string{"pgrun"}, strings.Fields(args)...)); err == nil ||
+		if _, err := (&program{}).normalizeArgs(app, append([]string{"pgrun"}, strings.Fields(args)...)); err == nil ||
 			err.Error() != want {
 			t.Errorf("%s: got %v", args, err)
 		}

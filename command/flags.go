@@ -8,6 +8,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/playbooks"
+	"github.com/pgrun/pgrun/runner/control"
 )
 
 // flagsOf returns a subcommand's flags. "shared" is a space-separated list of the playbook flags to reuse; the
@@ -82,10 +84,11 @@ func refusedFlag(name string) string {
 		{"T timeout", "set ansible_timeout (in seconds) in the inventory"},
 		{"list-tags", "--list-tasks shows the tags of each role"},
 		{"yes", "only pgrun drill has this flag; for a playbook such as restore.yml, use -e consent=NAME"},
+		{"y", "to consent, use -e consent=NAME; to see a host's variables as YAML, pgrun inventory --host HOST"},
 		{"inventory-file", "write --inventory"},
 		{"subset", "write --limit"},
 		{"limit l", "pgrun inventory shows all hosts; --host HOST and --explain HOST show one"},
-		{"vars yaml y toml export", "pgrun inventory --host HOST shows a host's variables as YAML; " +
+		{"vars yaml toml export", "pgrun inventory --host HOST shows a host's variables as YAML; " +
 			"--list shows all hosts as JSON"},
 		{"output", "redirect the output with > FILE"},
 		{"playbook-dir", "run pgrun inventory in that directory"},
@@ -99,7 +102,7 @@ func refusedFlag(name string) string {
 
 // normalizeArgs rewrites a command line into the form that package cli can parse: the subcommand, then the flags as
 // --name or --name=value, then the arguments.
-func normalizeArgs(app *cli.App, args []string) ([]string, error) {
+func (p *program) normalizeArgs(app *cli.App, args []string) ([]string, error) {
 	// Package cli stops parsing flags at the first argument. Users may also combine short flags (-CD) or attach a value
 	// (-f5).
 	if len(args) == 0 {
@@ -112,6 +115,9 @@ func normalizeArgs(app *cli.App, args []string) ([]string, error) {
 		arranged = append(arranged, cmd.Name)
 	}
 	a := argParser{known: flagsByName(flags)}
+	if cmd == nil {
+		a.isVariable = p.isVariable
+	}
 	if err := a.parse(args[1:]); err != nil {
 		return nil, err
 	}
@@ -127,6 +133,14 @@ func normalizeArgs(app *cli.App, args []string) ([]string, error) {
 	}
 	arranged = append(arranged, a.flags...)
 	return append(append(arranged, "--"), a.arguments...), nil
+}
+
+func (p *program) isVariable(name string) bool {
+	return slices.ContainsFunc(control.Catalog(p.registry), func(role playbooks.CatalogRole) bool {
+		return slices.ContainsFunc(role.Actions, func(a playbooks.CatalogAction) bool {
+			return slices.Contains(a.Takes, name)
+		})
+	})
 }
 
 // findSubcommand returns the subcommand named by the first argument that is neither a flag nor a flag's value.
@@ -166,6 +180,8 @@ type argParser struct {
 	known            map[string]flag
 	lenient          bool // unknown flags are skipped
 	flags, arguments []string
+	// isVariable reports whether a playbook takes a variable of this name. It is nil for a subcommand.
+	isVariable func(name string) bool
 }
 
 func (a *argParser) parse(args []string) error {
@@ -260,6 +276,9 @@ func (a *argParser) addFlag(f flag, value string, has bool) error {
 func (a *argParser) unknownFlagError(shown, name string) error {
 	if why := refusedFlag(name); why != "" {
 		return a.usageErrorf("%s: %s", shown, why)
+	}
+	if a.isVariable != nil && a.isVariable(name) {
+		return a.usageErrorf("unknown flag %s: a playbook's variable is written -e %s=VALUE", shown, name)
 	}
 	var all []string
 	for name := range a.known {

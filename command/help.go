@@ -116,7 +116,7 @@ const playbookFlagsHelp = `Common flags (pgrun --help lists all, and the exit co
   -C, --check              change nothing: show what would happen
 `
 
-// helpCommand replaces that of package cli, which knows no playbooks. normalizeArgs turns pgrun PLAYBOOK --help into it.
+// helpCommand replaces that of package cli, which knows no playbooks. normalizeArgs turns each --help into it.
 func (p *program) helpCommand() *cli.Command {
 	return &cli.Command{Name: helpName, Aliases: []string{"h"}, Hidden: true, Action: p.showHelp,
 		Usage: "Explains a playbook or a command", UsageText: "pgrun help [PLAYBOOK|COMMAND]"}
@@ -140,11 +140,15 @@ func (p *program) showHelp(c *cli.Context) error {
 	if err := p.refuseUnknownPlaybook(name); err != nil {
 		return err
 	}
-	// Problems are left to a run: without the inventory and its settings, a correct playbook may have some.
-	help := playbookhelp.Describe(playbooks.Load(name, &config.Files{}, &config.Problems{}), p.registry)
+	help := p.describePlaybook(name)
 	_, err := fmt.Fprintf(p.stdout, "%s\n\n%s\n\n%s", help.Usage(),
 		cmp.Or(help.Body(), "It has no opening comment, which would be shown here."), playbookFlagsHelp)
 	return err
+}
+
+// describePlaybook leaves problems to a run: without the inventory and its settings, a correct playbook may have some.
+func (p *program) describePlaybook(name string) playbookhelp.Help {
+	return playbookhelp.Describe(playbooks.Load(name, &config.Files{}, &config.Problems{}), p.registry)
 }
 
 func (p *program) manCommand() *cli.Command {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
 	"github.com/pgrun/pgrun/command/internal/consent"
+	"github.com/pgrun/pgrun/command/internal/playbookhelp"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -83,11 +84,14 @@ func (p *program) playbookName(c *cli.Context) (string, error) {
 	if err := p.refuseUnknownPlaybook(name); err != nil {
 		return "", err
 	}
-	switch {
+	switch next := c.Args().Get(1); {
 	case c.NArg() == 1:
 		return name, nil
-	case strings.Contains(c.Args().Get(1), "="):
-		return "", usagef("a variable needs -e before it: -e %s=...", strings.Split(c.Args().Get(1), "=")[0])
+	case strings.Contains(next, "="):
+		return "", usagef("a variable needs -e before it: -e %s=...", strings.Split(next, "=")[0])
+	case !isYAML(next):
+		return "", usagef("%q: a playbook takes no argument; the usage is `%s`, and `pgrun %s --help` lists its variables",
+			next, p.describePlaybook(name).Usage(), name)
 	}
 	return "", usagef("one playbook at a time: %s (to run several, combine them with import_playbook)",
 		strings.Join(c.Args().Slice(), ", "))
@@ -98,8 +102,8 @@ func (p *program) refuseUnknownPlaybook(name string) error {
 	if isFile(name) || slices.Contains(playbooks.BuiltIns(), name) {
 		return nil
 	}
-	if name == "ping" {
-		return usagef("there is no pgrun ping: use `pgrun exec all -m ping` to test the login on every host")
+	if advice := playbookhelp.AdviseForTerm(name); advice != "" {
+		return usagef("there is no pgrun %s: %s", name, advice)
 	}
 	var commands, stems []string
 	for _, cmd := range p.newApp().VisibleCommands() {

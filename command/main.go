@@ -66,7 +66,7 @@ func (p *program) main(args []string) (code int) {
 		}
 	}()
 	app := p.newApp()
-	args, err := normalizeArgs(app, args)
+	args, err := p.normalizeArgs(app, args)
 	if err == nil {
 		err = app.Run(args)
 	}

@@ -86,8 +86,7 @@ func (c checker) checkKey(key *yaml.Node) {
 			findTypoTarget(name, connectionVars()))
 	// an error, because the user passed it for this run and it would have no effect
 	case pos.File == "-e" && c.inv.tasked == nil:
-		c.problems.Add(pos, "", "unknown variable %q%s: no role reads it%s", name, config.Suggest(name, c.known),
-			c.listParameters())
+		c.problems.Add(pos, "", "unknown variable %q%s", name, c.explainExtra(name))
 	default:
 		c.unknown[name] = true
 	}
@@ -101,11 +100,12 @@ func (c checker) findMeant(name string, pos config.Pos) string {
 	return cmp.Or(config.Nearest(name, c.inv.parameters), findTypoTarget(name, c.known))
 }
 
-func (c checker) listParameters() string {
+// explainExtra returns the end of the message about a variable of -e that nothing reads.
+func (c checker) explainExtra(name string) string {
 	if len(c.inv.parameters) == 0 {
-		return ""
+		return config.Suggest(name, c.known) + ": no role reads it"
 	}
-	return ", and the playbook takes only " + strings.Join(c.inv.parameters, ", ")
+	return `: no role reads it, and the playbook takes only "` + strings.Join(c.inv.parameters, `", "`) + `"`
 }
 
 // warnIgnored emits one warning for all unknown variables, and one for all unsupported ones.

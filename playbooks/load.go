@@ -138,7 +138,7 @@ func (l *loader) reportMissing(s source, from config.Pos) {
 }
 
 // nearestPlaybook returns the path whose name is a likely spelling of name, or "". Extensions do not count. Failing
-// that, it returns the only path that has all words of name, as region-failover.yml has those of failover.yml.
+// that, it returns the only path that has all words of name, as recover-quorum.yml has those of quorum.yml.
 func nearestPlaybook(name string, paths []string) string {
 	stem := func(path string) string { return strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)) }
 	split := func(stem string) []string {
