@@ -1,8 +1,10 @@
 # Fills a cluster from the backups of another one.
-# First describe the clone in the same inventory: put its hosts into the groups
-# etcd and postgres, and into a group such as staging, whose variables give them
-# their own cluster.name, CA and passwords. One host is enough. Build it with
-# site.yml, and choose it with -l. It must be empty, or a clone already.
+# That cluster must be empty, or a clone already. One host is enough.
+#
+# To make one, put its hosts into the groups etcd and postgres of the same
+# inventory, and into a new group such as staging. In that group's vars, set
+# cluster.name, and give pki and patroni a CA and passwords of their own: the
+# first example writes these into a directory. Then build it with site.yml.
 #
 # The source's repository is only read. The default target is all that the source
 # has archived, which can be minutes behind. Subscriptions and pg_cron's jobs are
@@ -11,6 +13,7 @@
 #
 # Interrupts: the clone's clients; nothing in the source
 # Deletes: in a refresh, all of the clone's current data
+# Example: mkdir staging && pgrun init staging/unused.yml < /dev/null
 # Example: pgrun site.yml -l staging -e versions_of=orders
 # Example: pgrun clone.yml -l staging -e from=orders
 # Example: pgrun clone.yml -l staging -e from=orders -e consent=staging

@@ -45,7 +45,7 @@ func TestExamplesUseTheVariablesOfTheirPlaybook(t *testing.T) {
 	given := regexp.MustCompile(`-e "?(\w+)=`)
 	for _, name := range playbooks.BuiltIns() {
 		for _, example := range DescribeBuiltIn(name, roles.Registry()).Examples {
-			takes := DescribeBuiltIn(strings.Fields(example)[1], roles.Registry()).Variables
+			takes := DescribeBuiltIn(strings.Fields(example)[1], roles.Registry()).Variables // none for other commands
 			for _, match := range given.FindAllStringSubmatch(example, -1) {
 				if !slices.ContainsFunc(takes, func(v runner.Variable) bool { return v.Name == match[1] }) {
 					t.Errorf("%s: the playbook has no variable %s", example, match[1])

@@ -143,6 +143,9 @@ func (c *cloneJob) refuseContent(ctx context.Context) error {
 				Next("or, if nobody needs the data of %s, drop it yourself and run this again", c.Cluster)
 		}
 	}
+	if c.Check {
+		c.Plan(0, "%s is empty, so no data is deleted: its members stop, and start on a copy of %s", c.Cluster, c.source)
+	}
 	return nil
 }
 

@@ -164,6 +164,7 @@ func Finish(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	t.Report("the cluster has the data of "+j.plan.Target, 0)
+	t.Report("its roles and passwords are those of that time: run `pgrun site.yml` to apply the inventory's again", 0)
 	t.Warn("the old data is in %s on the database hosts: delete it when it is no longer needed",
 		former+j.oldExternalDirList(ctx))
 	return nil
