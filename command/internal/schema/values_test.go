@@ -122,7 +122,8 @@ func TestKeysAreThoseOfTheReference(t *testing.T) {
 func TestCustomRoleIsDescribed(t *testing.T) {
 	registry := registryWithCustomRole()
 	keys := describeVariables(registry).Properties["greeting"].Properties
-	for name, want := range map[string]string{"text": `"Welcome."`, "every": `"1h"`, "count": "0", "token": "", "loud": ""} {
+	defaults := map[string]string{"text": `"Welcome."`, "every": `"1h"`, "count": "0", "token": "", "loud": ""}
+	for name, want := range defaults {
 		if got := string(keys[name].Default); got != want {
 			t.Errorf("the default of %s is %s, not %s", name, got, want)
 		}
