@@ -68,7 +68,7 @@ func TestConsent(t *testing.T) {
 		"with its reason":    {ifHard, "-l h0 -e hard=true", "\n", true, 4, 0, ""},
 		"one of two":         {optional, "-l h0,h5", "c0\n", true, 4, 0, "which are c0,c1"},
 		"both of two":        {optional, "-l h0,h5", "c1, c0\n", true, 0, 2, "the names of all these clusters"},
-		"the removed host's": {remove, "-e host=h5", "c1\n", true, 0, 6, ""},
+		"the removed host's": {remove, "-e host=h5", "c1\n", true, 0, 6, "wipe.yml on c1\r"},
 		"not the removed's":  {remove, "-e host=h5", "c0\n", true, 4, 0, "which is c1"},
 
 		"a script":              {optional, "-l h0", "", false, 0, 1, ""},

@@ -112,7 +112,7 @@ const subcommandTemplate = `{{.UsageText}}
 // playbookFlagsHelp ends the help of each playbook.
 const playbookFlagsHelp = `Common flags (pgrun --help lists all, and the exit codes)
   -i, --inventory FILE     the inventory (default: inventory.yml)
-  -l, --limit PATTERN      only these hosts or groups
+  -l, --limit PATTERN      only these hosts or groups, or this cluster
   -C, --check              change nothing: show what would happen
 `
 

@@ -218,7 +218,7 @@ func (p *program) askConsent(c *cli.Context, plan *control.Plan, book *playbooks
 	if !isInteractive() {
 		return refuseUnagreed(c, plan, book)
 	}
-	if plan.ConsentPrompt() == "" {
+	if what, _ := plan.ConsentPrompt(); what == "" {
 		return nil
 	}
 	if err := p.showPlan(c, plan, book); err != nil {
@@ -247,8 +247,9 @@ func refuseUnagreed(c *cli.Context, plan *control.Plan, book *playbooks.Playbook
 	if c.Command.Name == "drill" {
 		how = "--yes NAME"
 	}
+	what, _ := plan.ConsentPrompt()
 	return usagef("%s needs your consent: preview it with --check, then confirm with %s, where NAME is %s",
-		book.Path, how, plan.ConsentPrompt())
+		book.Path, how, what)
 }
 
 // showPlan shows what --check would, and returns the exit code of a run that would not succeed.

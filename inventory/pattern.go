@@ -194,7 +194,8 @@ func applyTerm(chosen []*Host, begin byte, hosts []*Host) []*Host {
 	return slices.DeleteFunc(chosen, func(h *Host) bool { return named[h] == (begin == '!') })
 }
 
-// Limit is like Match, but for --limit, where @file expands to the lines of a file.
+// Limit is like Match, but for --limit, where @file expands to the lines of a file. A pattern that names no host or
+// group may be the name of a cluster.
 func (i *Inventory) Limit(pattern string) ([]*Host, error) {
 	var all []string
 	for _, term := range splitTerms(pattern) {
@@ -217,7 +218,22 @@ func (i *Inventory) Limit(pattern string) ([]*Host, error) {
 			return nil, fmt.Errorf("limit %q: %s names no host", pattern, path)
 		}
 	}
-	return i.Match(strings.Join(all, ","))
+	hosts, err := i.Match(strings.Join(all, ","))
+	if err == nil {
+		return hosts, nil
+	}
+	if members := i.listClusterHosts(pattern); len(members) > 0 {
+		return members, nil
+	}
+	return nil, err
+}
+
+// listClusterHosts returns the hosts whose cluster.name is set to name.
+func (i *Inventory) listClusterHosts(name string) []*Host {
+	return slices.DeleteFunc(slices.Clone(i.Hosts), func(h *Host) bool {
+		_, own := config.Get(h.Section("cluster"), "name")
+		return own == nil || own.Value != name
+	})
 }
 
 // splitTerms splits a pattern at commas and colons outside of brackets.

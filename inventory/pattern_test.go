@@ -1,6 +1,7 @@
 package inventory_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -108,6 +109,28 @@ func TestLimitReadsFiles(t *testing.T) {
 	for _, pattern := range []string{"@" + file + "x", "@" + filepath.Join(filepath.Dir(file), "empty")} {
 		if hosts, err := inv.Limit(pattern); err == nil {
 			t.Errorf("%s: %v", pattern, hostNames(hosts))
+		}
+	}
+}
+
+func TestLimitTakesTheNameOfACluster(t *testing.T) {
+	inv := mustLoad(t, `all:
+  hosts:
+    db1: {cluster: {name: orders}}
+    db2: {cluster: {name: billing}}
+    db3: {cluster: {name: orders}}
+    db4: {}
+  children:
+    billing: {hosts: {db4: {}}}
+`)
+	for pattern, want := range map[string][]string{"orders": {"db1", "db3"}, "billing": {"db4"}, "order": nil} {
+		hosts, err := inv.Limit(pattern)
+		var got []string
+		for _, h := range hosts {
+			got = append(got, h.Name)
+		}
+		if fmt.Sprint(got) != fmt.Sprint(want) || (err != nil) != (want == nil) {
+			t.Errorf("%s: got %q, %v", pattern, got, err)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
+	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -58,13 +59,15 @@ func (p *Plan) needsConsent(v runner.Variable) bool {
 func (p *Plan) Unagreed() string { return p.pendingConsent }
 
 // ConsentPrompt returns what an operator at a terminal has to type before the run starts, such as "the name of the
-// cluster", or "" if there is nothing to confirm. Unlike Unagreed, it includes an optional consent.
-func (p *Plan) ConsentPrompt() string {
+// cluster", and the clusters that this concerns. It returns "" if there is nothing to confirm. Unlike Unagreed, it
+// includes an optional consent.
+func (p *Plan) ConsentPrompt() (what string, clusters []string) {
 	v, hosts := p.findOpenConsent()
-	if v.Optional && v.Valid == nil && len(p.consentingClusters(hosts)) > 1 {
-		return "the names of all these clusters, joined by commas"
+	clusters = p.consentingClusters(hosts)
+	if v.Optional && v.Valid == nil && len(clusters) > 1 {
+		return "the names of all these clusters, joined by commas", clusters
 	}
-	return v.What
+	return v.What, clusters
 }
 
 // findOpenConsent returns the consent that the operator has not given yet, and the hosts of the action that takes it.
@@ -80,7 +83,7 @@ func (p *Plan) findOpenConsent() (runner.Variable, []string) {
 	if p.pendingConsent != "" { // tags have left out its action
 		v := runner.Consent()
 		v.Name = p.pendingConsent
-		return v, nil
+		return v, p.Hosts
 	}
 	return runner.Variable{}, nil
 }
@@ -93,7 +96,7 @@ func (p *Plan) Agree(value string) error {
 	return p.options.Problems.Err()
 }
 
-// consentingClusters returns the clusters that an optional consent must name.
+// consentingClusters returns the clusters that an action on these hosts changes.
 func (p *Plan) consentingClusters(hosts []string) []string {
 	if cluster := p.Cluster(p.removedHost); cluster != "" { // a removal runs everywhere, but changes one cluster
 		return []string{cluster}
@@ -124,7 +127,7 @@ func (p *Plan) validateVariables() bool {
 			if !given {
 				continue
 			}
-			suits, wrong := p.validateValue(v, value, entry.Role, hosts)
+			suits, wrong := p.validateValue(v, value, entry, hosts)
 			for _, text := range wrong {
 				if !reported[text] {
 					reported[text] = true
@@ -137,9 +140,12 @@ func (p *Plan) validateVariables() bool {
 }
 
 // validateValue returns the hosts for which a variable's value is valid, and the sorted errors of the others.
-func (p *Plan) validateValue(v runner.Variable, value, role string, hosts []string) (suits, wrong []string) {
+func (p *Plan) validateValue(
+	v runner.Variable, value string, entry playbooks.RoleEntry, hosts []string,
+) (suits, wrong []string) {
 	if v.Valid == nil {
-		if !v.Optional {
+		// Where several clusters are one too many, validateOneCluster says so.
+		if !v.Optional || len(p.clustersOf(hosts)) > 1 && p.entryHasScope(entry, runner.OneCluster) {
 			return hosts, nil
 		}
 		if err := p.validateOptionalConsent(value, hosts); err != nil {
@@ -148,7 +154,7 @@ func (p *Plan) validateValue(v runner.Variable, value, role string, hosts []stri
 		return hosts, nil
 	}
 	for _, host := range hosts {
-		if err := v.Valid(p.fleet.roleView(p.fleet.byName[host], role), value); err != nil {
+		if err := v.Valid(p.fleet.roleView(p.fleet.byName[host], entry.Role), value); err != nil {
 			wrong = append(wrong, err.Error())
 		} else {
 			suits = append(suits, host)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"golang.org/x/term"
@@ -26,8 +25,9 @@ func ShowPlan(ctx context.Context, plan *control.Plan, shown report.Reporter) (c
 
 // Ask says what is at stake, and returns the line that the operator types.
 func Ask(plan *control.Plan, book *playbooks.Playbook, keyboard, screen *os.File) (string, error) {
-	question := fmt.Sprintf("\n%s on %s\n%sTo continue, type %s: ", book.Path, strings.Join(listClusters(plan), ", "),
-		playbookhelp.FormatImpact(playbookhelp.ReadHeader(book)), plan.ConsentPrompt())
+	what, clusters := plan.ConsentPrompt()
+	question := fmt.Sprintf("\n%s on %s\n%sTo continue, type %s: ", book.Path, strings.Join(clusters, ", "),
+		playbookhelp.FormatImpact(playbookhelp.ReadHeader(book)), what)
 	fmt.Fprint(screen, question)
 	if !term.IsTerminal(int(screen.Fd())) {
 		// With all output in a file, the run would seem to hang. If the terminal is read-only, nothing more can be done.
@@ -39,14 +39,4 @@ func Ask(plan *control.Plan, book *playbooks.Playbook, keyboard, screen *os.File
 		return "", err
 	}
 	return strings.TrimSpace(typed), nil
-}
-
-func listClusters(plan *control.Plan) []string {
-	var clusters []string
-	for _, host := range plan.Hosts {
-		if cluster := plan.Cluster(host); cluster != "" && !slices.Contains(clusters, cluster) {
-			clusters = append(clusters, cluster)
-		}
-	}
-	return clusters
 }

@@ -86,7 +86,7 @@ func (h Help) Usage() string {
 func (h Help) Body() string {
 	lines := append([]string{h.Summary}, h.Text...)
 	if h.IsForOneCluster {
-		lines = append(lines, "It works on one cluster at a time: if there are several, choose it with -l.")
+		lines = append(lines, "It works on one cluster at a time: if there are several, give -l CLUSTER.")
 	}
 	parts := []string{strings.Join(lines, "\n"), FormatImpact(h.Header)}
 	if len(h.Variables) > 0 {

@@ -89,7 +89,7 @@ func (c *cloneJob) refuseOverwrite(ctx context.Context) error {
 	case !strings.HasPrefix(mark, c.markPrefix()):
 		return c.refuseContent(ctx)
 	case c.Check || c.Given["consent"] == c.Cluster:
-		c.Plan(0, "%s: a refresh deletes its current data, and needs -e consent=%s", mark, c.Cluster)
+		c.Plan(0, "%s: a refresh deletes its current data, and needs your consent", mark)
 		return nil
 	}
 	return runner.Refusing("%s, and a refresh needs your consent", mark).

@@ -226,8 +226,8 @@ func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string)
 		return err
 	}
 	for _, s := range others {
-		t.Warn("the %s slot %s on %s is not permanent, so a switchover loses it: add it to patroni.slots to keep it",
-			s.Type, s.Name, t.Host.Name)
+		t.Warn("the %s slot %s on %s is not permanent, so a switchover loses it: if a client still needs it, add it "+
+			"to patroni.slots; never add that of a removed member", s.Type, s.Name, t.Host.Name)
 	}
 	if len(permanent) == 0 {
 		return nil

@@ -118,7 +118,7 @@ func (r Removal) checkDeparting(ctx context.Context, t *runner.Target) error {
 func refuseNonMember(ctx context.Context, t *runner.Target, name, members string) error {
 	i := slices.IndexFunc(t.Peers(), func(p runner.Peer) bool { return p.Name == name })
 	if i < 0 {
-		t.Warn("neither Patroni nor the inventory knows a host %q; members are %s", name, members)
+		t.Warn("neither Patroni nor the inventory knows a host %q in %s; members are %s", name, t.Cluster, members)
 		return nil
 	}
 	if p := t.Peers()[i]; p.In("postgres") || p.In("etcd") {
