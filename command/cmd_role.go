@@ -74,7 +74,9 @@ func (p *program) roleList() string {
 
 const schemaHelp = `With it, an editor that runs yaml-language-server completes, explains and
 checks the keys. init writes the file; write it again after an upgrade of pgrun.
-The first line of an inventory names it, relative to the inventory:
+The editor does not mark a mistyped section name, which could be a variable of
+your own, or a value that a role refuses: site.yml --syntax-check finds those.
+The first line of an inventory names the file, relative to the inventory:
 
   # yaml-language-server: $schema=inventory.schema.json
 

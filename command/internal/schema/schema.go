@@ -34,6 +34,7 @@ type node struct {
 	Description string          `json:"description,omitempty"`
 	Types       []string        `json:"type,omitempty"`
 	Default     json.RawMessage `json:"default,omitempty"`
+	Examples    []string        `json:"examples,omitempty"`
 	Minimum     *int            `json:"minimum,omitempty"`
 	Maximum     *int            `json:"maximum,omitempty"`
 	Pattern     string          `json:"pattern,omitempty"`
@@ -118,7 +119,8 @@ func describeVariables(registry runner.Registry) *node {
 	}
 	for _, entry := range registry {
 		reference := readReference(entry.Name)
-		section := (&describer{explanations: reference.keys}).describeValue(reflect.ValueOf(entry.New()), "", true)
+		d := describer{role: entry.Name, explanations: reference.keys, choices: listChoices()}
+		section := d.describeValue(reflect.ValueOf(entry.New()), "", true)
 		section.Description = reference.about
 		variables.Properties[entry.Name] = section
 	}

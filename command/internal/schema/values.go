@@ -36,6 +36,8 @@ func newNode(jsonType, expected, pattern string) *node {
 
 // describer describes the keys of one section as config.Decode reads them.
 type describer struct {
+	role         string
+	choices      map[string]string
 	explanations map[string]string // by the key's name in the reference, such as databases[].owner
 	open         []reflect.Type    // the types that contain the current value
 }
@@ -152,6 +154,7 @@ func (d *describer) addKeys(mapping *node, v reflect.Value, path string, hasDefa
 func (d *describer) describeKey(field reflect.StructField, v reflect.Value, path string, hasDefault bool) *node {
 	key := d.describeValue(v, path, hasDefault)
 	key.Description = cmp.Or(field.Tag.Get("description"), d.explanations[path])
+	offerChoices(key, d.choices[d.role+"."+path])
 	if field.Tag.Get("config") == "onoff" {
 		key.Types = append(key.Types, "boolean")
 	}

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -136,5 +137,28 @@ func TestCustomRoleIsDescribed(t *testing.T) {
 	}
 	if err := compileSchema(t, registry, Variables).Validate(t, "greeting: {txet: a}"); err == nil {
 		t.Error("a mistyped key is valid")
+	}
+}
+
+func TestChoicesAreThoseOfTheReference(t *testing.T) {
+	for name, choices := range listChoices() {
+		role, key, _ := strings.Cut(name, ".")
+		words := strings.FieldsFunc(readReference(role).keys[key], func(r rune) bool {
+			return strings.ContainsRune(" \n.,:;()`\"", r)
+		})
+		for choice := range strings.FieldsSeq(choices) {
+			if !slices.Contains(words, choice) {
+				t.Errorf("the explanation of %s has no %q", name, choice)
+			}
+		}
+	}
+	offered := 0
+	walkKeys(describeVariables(roles.Registry()), "", "", func(n *node, _, _ string) {
+		if len(n.Examples) > 0 && slices.Contains(n.Types, "string") && n.Items == nil {
+			offered++
+		}
+	})
+	if offered != len(listChoices()) {
+		t.Errorf("%d keys offer choices, not %d", offered, len(listChoices()))
 	}
 }
