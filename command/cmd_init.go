@@ -30,8 +30,17 @@ inventory.schema.json. Existing files are never overwritten. On a terminal, and
 without flags, init asks for what it needs.
 For the topology aws, init writes inventory/ and the other files into DIR.
 
-      --topology NAME      bare-minimum, simple, reference, production,
-                           nine-node or aws
+Topologies, with their hosts in order. Only production and aws have backups; for
+another, put a host into the inventory's group backup (docs/backups.md).
+  reference      3 databases with etcd, 2 balancers with PgBouncer
+  production     3 databases with etcd and PgBouncer, 2 balancers, 1 backup
+                 host, 1 monitor host
+  bare-minimum   2 databases with etcd, 1 etcd; no balancer
+  nine-node      3 etcd, 3 databases, 3 balancers with Pacemaker
+  simple         1 etcd, 3 databases, 1 balancer; for learning
+  aws            EC2 instances in one to three regions, with backups in S3
+
+      --topology NAME      one of those above
       --regions REGIONS    for aws: one to three, the leader's first
       --standby NAME       for aws with two regions: create a standby cluster
                            of this name in the second region, instead of one

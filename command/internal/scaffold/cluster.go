@@ -3,7 +3,6 @@
 package scaffold
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"errors"
@@ -127,63 +126,4 @@ func Write(out io.Writer, path string, text, jsonSchema []byte) error {
 		"Make sure that the inventory lists your hosts, then see what would happen:\n\n  pgrun site.yml -i %s --check\n",
 		path, schema.FileName, path)
 	return err
-}
-
-// prompter asks the user questions, one per line.
-type prompter struct {
-	in  *bufio.Reader
-	out io.Writer
-	err error // first error; no more questions are asked after it
-}
-
-// ask returns the answer, or the default for an empty line.
-func (q *prompter) ask(question, fallback string) string {
-	if q.err != nil {
-		return ""
-	}
-	if fallback != "" {
-		question += " [" + fallback + "]"
-	}
-	fmt.Fprintf(q.out, "%s: ", question)
-	answer, err := q.in.ReadString('\n')
-	if err != nil {
-		q.err = usagef("nothing was written: %v", err)
-	}
-	if answer = strings.TrimSpace(answer); answer == "" {
-		return fallback
-	}
-	return answer
-}
-
-// Ask prompts for the values that `pgrun init` needs. Accepting every default gives the example cluster of the default
-// topology.
-func Ask(in io.Reader, out io.Writer) (Cluster, error) {
-	q := &prompter{in: bufio.NewReader(in), out: out}
-	for _, name := range Topologies() {
-		t, err := openTopology(name)
-		if err != nil {
-			return Cluster{}, err
-		}
-		fmt.Fprintf(out, "  %-13s %d hosts  %s\n", name, len(t.hosts), t.summary())
-	}
-	wanted := Cluster{Topology: q.ask("Topology", "reference")}
-	t, err := openTopology(wanted.Topology)
-	if err != nil {
-		return Cluster{}, err
-	}
-	wanted.Hosts = q.ask("Addresses of "+t.hostNames(), t.hostAddresses())
-	hosts, err := t.assignHosts(wanted.Hosts)
-	if err != nil && q.err == nil {
-		return Cluster{}, err
-	}
-	if t.shared != "" {
-		free := t.shared
-		if wanted.Hosts != t.hostAddresses() {
-			free = "" // no free address is known in the user's network
-		}
-		wanted.Address = q.ask("A free address, for the balancers to share", free)
-	}
-	wanted.Networks = q.ask("Networks of your clients", networksOf(hosts))
-	wanted.User = q.ask("User to log in as", "admin")
-	return wanted, q.err
 }

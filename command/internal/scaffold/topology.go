@@ -126,3 +126,11 @@ func (t *topology) describeHosts() string {
 	}
 	return b.String()
 }
+
+// noteMissingBackups returns a remark for the list of topologies, or "" if this one has a backup host.
+func (t *topology) noteMissingBackups() string {
+	if slices.Contains(slices.Concat(t.groups...), "backup") {
+		return ""
+	}
+	return "; no backups"
+}
