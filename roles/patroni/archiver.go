@@ -177,7 +177,7 @@ func wakeArchiver(ctx context.Context, t *runner.Target) error {
 	var s serverState
 	server := member.Server(t.View)
 	_ = server.Query(ctx, t, "postgres", readServerState, nil, &s) // the diagnosis reports the error
-	if s.Segment == "" {
+	if s.Segment == "" || awaitsStanza(ctx, t.Observer) {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Always("the archiver retries", modules.Change{
@@ -186,4 +186,13 @@ func wakeArchiver(ctx context.Context, t *runner.Target) error {
 			return err
 		},
 	}))
+}
+
+// awaitsStanza reports whether a repository has no stanza yet. The run is about to create it, and an archive-push that
+// begins meanwhile loses the race for pgBackRest's lock, and then blocks the archiver for a minute.
+func awaitsStanza(ctx context.Context, o *runner.Observer) bool {
+	ctx, cancel := context.WithTimeout(ctx, slowArchive)
+	defer cancel()
+	info, err := repo.Read(ctx, o, repo.Of(o.View))
+	return err == nil && slices.ContainsFunc(info.Repositories, repo.State.Empty)
 }
