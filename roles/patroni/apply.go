@@ -259,7 +259,8 @@ func (r *Role) correctDrift(ctx context.Context, t *runner.Target, loading, agai
 		Server: member.Server(t.View), Rules: hbaLines(t.View),
 		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
 	}
-	return asked.Converge(ctx, t, func() bool { return loading || wouldChangeSettings(ctx, t) }, again)
+	loads := func() bool { return loading || wouldChangeSettings(ctx, t) }
+	return asked.Converge(member.With(ctx, r.asMember()), t, loads, again)
 }
 
 // verifyMember checks this member's running configuration again, after all members have been changed.

@@ -338,7 +338,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "ready", Do: inOrder(refuseOtherMajor, work.Ready)},
 		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return work.Healthy(ctx, t.Observer) }},
 		{Name: "recovered", Do: func(ctx context.Context, t *runner.Target) error {
-			return t.Ensure(ctx, work.Whole(t))
+			return t.Ensure(ctx, work.WakeSelfWhileWaiting(t.View, work.Whole(t)))
 		}},
 		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.awaitOtherSite, region.WarnOfSilence)},
 		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},

@@ -238,10 +238,11 @@ func (r *Role) runReload(ctx context.Context, t *runner.Target) error {
 		}
 		return err
 	}
-	return t.Ensure(ctx, modules.Until{Name: "the new certificates are in use", Deadline: 2 * time.Minute,
+	wait := modules.Until{Name: "the new certificates are in use", Deadline: 2 * time.Minute,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			return r.findOldCert(ctx, reader, t.Observer)
-		}})
+		}}
+	return t.Ensure(ctx, r.asMember().WakeSelfWhileWaiting(t.View, wait))
 }
 
 // findOldCert returns which service on this host does not yet present a certificate from the new CA, or "".

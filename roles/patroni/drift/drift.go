@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -69,7 +70,7 @@ func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool
 	if !changed {
 		return nil
 	}
-	return t.Ensure(ctx, a.awaitNoDrift(t, x.reloadTimeout()))
+	return t.Ensure(ctx, member.AwaitLoop(ctx, t.View, a.awaitNoDrift(t, x.reloadTimeout())))
 }
 
 // connectionLost is psql's exit code when the connection to the server fails or is closed.
@@ -94,7 +95,7 @@ func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x mem
 	return x, err
 }
 
-func (a Asked) awaitNoDrift(t *runner.Target, within time.Duration) modules.Module {
+func (a Asked) awaitNoDrift(t *runner.Target, within time.Duration) modules.Until {
 	return modules.Until{Name: Step, Deadline: within, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		now, err := a.observeMember(ctx, reader, t.Observer)
 		if err != nil {
@@ -130,7 +131,7 @@ func (a Asked) observeAfterLoop(ctx context.Context, t *runner.Target, x memberS
 	}
 	loop := rest.LoopWait(x.shared) + 3*time.Second
 	end := time.Now().Add(loop)
-	err := t.Ensure(ctx, modules.Until{Name: "Patroni has run one HA loop", Deadline: loop + time.Minute,
+	wait := modules.Until{Name: "Patroni has run one HA loop", Deadline: loop + time.Minute,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			now, err := a.observeMember(ctx, reader, t.Observer)
 			if err == nil { // on error, PostgreSQL or Patroni may be reloading
@@ -140,7 +141,8 @@ func (a Asked) observeAfterLoop(ctx context.Context, t *runner.Target, x memberS
 				return strings.Join(list, "; "), nil
 			}
 			return "", nil
-		}})
+		}}
+	err := t.Ensure(ctx, member.AwaitLoop(ctx, t.View, wait))
 	return x, err
 }
 

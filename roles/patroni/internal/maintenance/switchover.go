@@ -120,7 +120,7 @@ func (w Work) switchLeader(ctx context.Context, t *runner.Target, out *outage.Ou
 			}
 			return health.Followed(snapshot, t.Host.Name, timeline), nil
 		}}
-	return t.Ensure(ctx, w.WakeWhileWaiting(t.View, func() string { return t.Host.Name }, streams))
+	return t.Ensure(ctx, w.WakeSelfWhileWaiting(t.View, streams))
 }
 
 // requireSuccessor refuses on a leader that will have to hand over, if the balancers reach no replica that could take
@@ -164,7 +164,7 @@ func (w Work) untilFullQuorum(t *runner.Target, choice health.Successor) modules
 			}
 			return "commits do not wait for " + strings.Join(missing, ", ") + " yet", nil
 		}}
-	return w.WakeWhileWaiting(t.View, func() string { return t.Host.Name }, wait)
+	return w.WakeSelfWhileWaiting(t.View, wait)
 }
 
 // readClientSlots returns this host's replication slots that are used by clients rather than members. The first result

@@ -12,8 +12,12 @@ import (
 
 // Patroni acts on a change, and publishes its own state, only in its next HA loop: up to loop_wait later.
 
-// wakeTimeout keeps a member that does not respond, or has another password, from delaying a wait.
-const wakeTimeout = time.Second
+const (
+	// wakeTimeout keeps a member that does not respond, or has another password, from delaying a wait.
+	wakeTimeout = time.Second
+	// wakeInterval keeps a fast wait from occupying Patroni.
+	wakeInterval = 400 * time.Millisecond
+)
 
 // wakeMember makes a member run its HA loop now.
 func (m Member) wakeMember(ctx context.Context, h modules.Host, v *runner.View, name string) {
@@ -26,7 +30,7 @@ func (m Member) wakeMember(ctx context.Context, h modules.Host, v *runner.View, 
 	}
 }
 
-// WakeWhileWaiting returns a wait that wakes the member with the given name before each poll. It needs a Deadline.
+// WakeWhileWaiting returns a wait that wakes the member with the given name as it polls. It needs a Deadline.
 func (m Member) WakeWhileWaiting(v *runner.View, name func() string, wait modules.Until) modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		change, err := wait.Check(ctx, r)
@@ -34,9 +38,13 @@ func (m Member) WakeWhileWaiting(v *runner.View, name func() string, wait module
 			return nil, err
 		}
 		change.Apply = func(ctx context.Context, h modules.Host) error {
+			var woken time.Time
 			waking := wait
 			waking.Met = func(ctx context.Context, r modules.Reader) (string, error) {
-				m.wakeMember(ctx, h, v, name())
+				if time.Since(woken) >= wakeInterval {
+					m.wakeMember(ctx, h, v, name())
+					woken = time.Now()
+				}
 				return wait.Met(ctx, r)
 			}
 			return modules.Wait(ctx, h, waking)
@@ -46,12 +54,29 @@ func (m Member) WakeWhileWaiting(v *runner.View, name func() string, wait module
 	return modules.Func{Name: wait.Name, Find: find}
 }
 
+// WakeSelfWhileWaiting is WakeWhileWaiting for this host.
+func (m Member) WakeSelfWhileWaiting(v *runner.View, wait modules.Until) modules.Module {
+	return m.WakeWhileWaiting(v, func() string { return v.Host.Name }, wait)
+}
+
+type memberKey struct{}
+
+// With passes a Member to a public package, whose API cannot name it.
+func With(ctx context.Context, m Member) context.Context {
+	return context.WithValue(ctx, memberKey{}, m)
+}
+
+// AwaitLoop returns a wait for this host's next HA loop. It wakes the member if ctx comes from With.
+func AwaitLoop(ctx context.Context, v *runner.View, wait modules.Until) modules.Module {
+	if m, has := ctx.Value(memberKey{}).(Member); has {
+		return m.WakeSelfWhileWaiting(v, wait)
+	}
+	return wait
+}
+
 // Before a synchronous replica stops, it asks the leader to release it, and looks for the answer every 2 s. The leader
 // is woken several times before the first look, because pgrun does not see when the replica has asked.
-const (
-	releaseWakes    = 3
-	releaseInterval = 400 * time.Millisecond
-)
+const releaseWakes = 3
 
 // WakeLeaderDuring returns a step that stops this host's server, and wakes the leader meanwhile if this host is a
 // synchronous replica.
@@ -72,7 +97,7 @@ func (m Member) WakeLeaderDuring(v *runner.View, stop modules.Module) modules.Mo
 			defer waker.Wait()
 			defer end()
 			waker.Go(func() {
-				for i := 0; i < releaseWakes && modules.Pause(waking, releaseInterval) == nil; i++ {
+				for i := 0; i < releaseWakes && modules.Pause(waking, wakeInterval) == nil; i++ {
 					m.wakeMember(waking, h, v, c.Leader())
 				}
 			})

@@ -57,7 +57,7 @@ func (j *job) promoteStandby(ctx context.Context) error {
 			return nil
 		}
 	}
-	if err := j.Ensure(ctx, j.untilWritable()); err != nil {
+	if err := j.Ensure(ctx, j.region.WakeSelfWhileWaiting(j.View, j.untilWritable())); err != nil {
 		return err
 	}
 	j.region.Run.promoted, j.region.Run.source = true, source

@@ -314,7 +314,7 @@ func (j *job) resumeSource(ctx context.Context) error {
 	}
 	resume[member.SlotsKey] = nil // on a standby the slots are unused, and would retain WAL
 	return j.Ensure(ctx, j.patchStep("resume Patroni, as a standby cluster", resume), j.untilStreaming(),
-		j.region.Whole(j.Target))
+		j.region.WakeSelfWhileWaiting(j.View, j.region.Whole(j.Target)))
 }
 
 // untilStreaming waits until the standby leader streams from the other cluster.

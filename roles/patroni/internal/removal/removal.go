@@ -266,16 +266,21 @@ func (r Removal) retireMember(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	next := t.Host.Name // publishes the tags, on which the leader then acts
+	wait := modules.Until{Name: "the cluster does not depend on this host", Deadline: member.Settle,
+		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
+			d := r.observeCluster(ctx, t.Observer)
+			c, ok := d.Cluster()
+			if !ok {
+				return "no remaining member responds", nil
+			}
+			if own, _ := c.Member(t.Host.Name); rest.On(own.Tags["nosync"]) {
+				next = c.Leader()
+			}
+			return whyStillNeeded(c, t.Host.Name, yields)
+		}}
 	return t.Ensure(ctx, conf.File(resigned), conf.Service(),
-		modules.Until{Name: "the cluster does not depend on this host", Deadline: member.Settle,
-			Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-				d := r.observeCluster(ctx, t.Observer)
-				c, ok := d.Cluster()
-				if !ok {
-					return "no remaining member responds", nil
-				}
-				return whyStillNeeded(c, t.Host.Name, yields)
-			}})
+		r.WakeWhileWaiting(t.View, func() string { return next }, wait))
 }
 
 // whyStillNeeded returns why the cluster still needs the member, or "" if it does not. If yields is true, a switchover
