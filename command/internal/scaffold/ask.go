@@ -102,9 +102,9 @@ func Ask(in io.Reader, out io.Writer) (Cluster, error) {
 	}
 	wanted.Networks = q.askUntilValid("Networks of your clients", networksOf(hosts), checkNetworks)
 	wanted.User = q.ask("User to log in as", "admin")
-	wanted.Name = q.askUntilValid("Name of the cluster, which cannot change later", "main", func(answer string) error {
-		return checkName("--name", answer)
-	})
+	if q.err == nil { // a further question would hang scripts that type the answers
+		fmt.Fprintln(out, "The cluster's name is main. It cannot change later, so edit cluster.name before the first run.")
+	}
 	return wanted, q.err
 }
 
