@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,9 +14,13 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/twins"
 )
 
-// unsteadyFact matches the facts that change between two runs, or that describe the program's own session.
-var unsteadyFact = regexp.MustCompile(`^(date_time\.|env\.|loadavg\.|memory_mb\.|(mem|swap)free_mb|uptime_seconds|` +
-	`mounts\.\d+\.\w+_(available|used)|discovered_interpreter_python)`)
+var (
+	// unsteadyFact matches the facts that change between two runs. The order of a Python set does too.
+	unsteadyFact = regexp.MustCompile(`^(date_time\.|loadavg\.|memory_mb\.|(mem|swap)free_mb|uptime_seconds|` +
+		`mounts\.\d+\.\w+_(available|used)|virtualization_tech_)`)
+	// sessionFact matches those that describe the program's own session.
+	sessionFact = regexp.MustCompile(`^(env\.|_ansible)`)
+)
 
 // compareFacts requires that pgrun has each fact of Ansible with the same value, or warns a task that names it.
 func compareFacts(t *testing.T, w twins.Lab) {
@@ -35,7 +40,14 @@ func compareFacts(t *testing.T, w twins.Lab) {
 	book := "- hosts: one\n  tasks:\n"
 	for path, want := range theirs {
 		switch got, has := ours[path]; {
-		case !has && !strings.HasPrefix(path, "env."):
+		case sessionFact.MatchString(path):
+		case !has:
+			if top, _, _ := strings.Cut(path, "."); top == "devices" || top == "device_links" {
+				path = top // a run prints only 40 warnings
+			}
+			if slices.Contains(lacking, path) {
+				continue
+			}
 			lacking = append(lacking, path)
 			book += fmt.Sprintf("  - debug: {var: \"ansible_facts['%s']\"}\n", strings.ReplaceAll(path, ".", "']['"))
 		case got != want && !unsteadyFact.MatchString(path):
@@ -49,7 +61,7 @@ func compareFacts(t *testing.T, w twins.Lab) {
 			t.Errorf("pgrun lacks %s, which is %s, and does not warn", path, theirs[path])
 		}
 	}
-	t.Logf("Ansible has %d values, of which pgrun lacks %d", len(theirs), len(lacking))
+	t.Logf("Ansible has %d values; pgrun lacks %s", len(theirs), lacking)
 }
 
 // flattenJSON stores the values of a document by their dotted paths. A list of strings is one value.

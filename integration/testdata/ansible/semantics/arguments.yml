@@ -11,4 +11,4 @@
         - {port: "{{ five.stdout }}x", files: []}
         - {port: 2, files: [{name: a, state: absent}]}
         - {port: 2, files: [{state: presnt}]}
-    - assert: {that: "accepted == ['5:none', 1, '2:a', 2]", fail_msg: "{{ accepted }}"}
+    - assert: {that: "accepted == ['5:none', 1, '2:a', 2]", fail_msg: "{{ accepted | string }}"}

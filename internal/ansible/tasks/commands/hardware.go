@@ -59,11 +59,14 @@ func (f facts) gatherMounts(ctx context.Context, timeout time.Duration) {
 		return
 	}
 	f.appendTo("mounts")
-	uuids := f.readUUIDs(ctx)
+	uuids, mounts := f.readUUIDs(ctx), parseMountInfo(f.read("/proc/self/mountinfo"))
 	for line := range strings.Lines(f.read("/proc/mounts")) {
 		fields := strings.Fields(line)
 		if len(fields) < 6 || fields[2] == "none" || fields[0][0] != '/' && !strings.Contains(fields[0], ":/") {
 			continue
+		}
+		if source := mounts[fields[1]]; source.dir != "" && source.dir != "/" { // as Ansible marks them
+			fields[3] += ",bind"
 		}
 		dir := strings.ReplaceAll(fields[1], `\040`, " ")
 		o := newObject().setString("mount", dir).setString("device", fields[0]).setString("fstype",

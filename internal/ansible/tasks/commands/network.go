@@ -118,8 +118,10 @@ func (o object) setAddress(p netip.Prefix) object {
 		for at := range last {
 			last[at] |= ^mask[at]
 		}
-		return o.setString("netmask", net.IP(mask).String()).setString("network", p.Masked().Addr().String()).
-			setString("broadcast", netip.AddrFrom4(last).String())
+		if o.setString("broadcast", netip.AddrFrom4(last).String()); p.Addr().IsLoopback() || p.Bits() > 30 {
+			o.setString("broadcast", "")
+		}
+		return o.setString("netmask", net.IP(mask).String()).setString("network", p.Masked().Addr().String())
 	case p.Addr().IsLoopback():
 		return o.setString("scope", "host")
 	case p.Addr().IsLinkLocalUnicast():

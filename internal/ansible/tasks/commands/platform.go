@@ -29,9 +29,9 @@ func (f facts) gatherKernel() {
 	if f.has("/sys/kernel/security/apparmor") {
 		f.addObject("apparmor").setString("status", "enabled")
 	}
-	// A process sees other mount points than init only if it has another root.
+	// In a chroot, something else than for init is mounted at /, or nothing.
 	own, init := f.read("/proc/self/mountinfo"), f.read("/proc/1/mountinfo")
-	f.set("is_chroot", value.Bool(init != "" && findRootMount(own) != findRootMount(init)))
+	f.set("is_chroot", value.Bool(init != "" && parseMountInfo(own)["/"] != parseMountInfo(init)["/"]))
 	if loads := strings.Fields(f.read("/proc/loadavg")); len(loads) > 2 {
 		o := f.addObject("loadavg")
 		for at, name := range []string{"1m", "5m", "15m"} {
@@ -53,14 +53,18 @@ func (f facts) gatherKernel() {
 	}
 }
 
-// findRootMount returns the device and the directory that are mounted at /, or "".
-func findRootMount(mountinfo string) (root string) {
+// mountSource is the directory of a file system that is mounted somewhere.
+type mountSource struct{ device, dir string }
+
+// parseMountInfo returns the sources by their mount points.
+func parseMountInfo(mountinfo string) map[string]mountSource {
+	sources := map[string]mountSource{}
 	for line := range strings.Lines(mountinfo) {
-		if fields := strings.Fields(line); len(fields) > 4 && fields[4] == "/" {
-			root = fields[2] + fields[3]
+		if fields := strings.Fields(line); len(fields) > 4 {
+			sources[fields[4]] = mountSource{fields[2], fields[3]}
 		}
 	}
-	return root
+	return sources
 }
 
 // parseSetting splits a word into a name and a value, which is true if the word has none.

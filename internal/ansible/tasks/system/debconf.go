@@ -48,12 +48,13 @@ func (m *debconf) formatAnswer() string {
 		for _, choice := range m.Value.Content {
 			choices = append(choices, choice.Value)
 		}
-		return joinSorted(choices)
+		return strings.Join(choices, ", ")
 	}
 	return jinja.Str(m.Value)
 }
 
-func joinSorted(choices []string) string {
+func sortChoices(answer string) string {
+	choices := strings.Split(answer, ",")
 	for at, choice := range choices {
 		choices[at] = strings.TrimSpace(choice)
 	}
@@ -76,6 +77,9 @@ func (m *debconf) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 	}
 	former, known := r.Current[m.Question]
 	answer := strings.TrimSpace(m.formatAnswer())
+	if known && m.Type == "multiselect" && !value.IsText(m.Value) { // as in Ansible, only a first answer keeps its order
+		answer = sortChoices(answer)
+	}
 	if m.Type == "password" {
 		c.Hide(answer)
 	}
@@ -92,13 +96,13 @@ func (m *debconf) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 	return r, c.Make(ctx, &r.Result, change)
 }
 
-// readAnswer returns the present answer in the form of formatAnswer. shown is what debconf-show prints for it.
+// readAnswer returns the present answer in the form in which it is compared. shown is what debconf-show prints for it.
 func (m *debconf) readAnswer(ctx context.Context, c *module.Call, shown string) string {
 	switch {
 	case m.Type == "boolean":
 		return strings.ToLower(shown)
 	case m.Type == "multiselect" && !value.IsText(m.Value):
-		return joinSorted(strings.Split(shown, ","))
+		return sortChoices(shown)
 	case m.Type != "password":
 		return shown
 	}
