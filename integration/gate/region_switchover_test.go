@@ -5,6 +5,7 @@ package gate
 import (
 	"testing"
 
+	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/internal/regionlab"
 	"github.com/pgrun/pgrun/integration/lab"
 )
