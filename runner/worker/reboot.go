@@ -21,7 +21,7 @@ func (s *session) listEvacuations() (list []runner.BoundEvacuation) {
 	return list
 }
 
-// needsMaintenanceLock is true for a rolling step, except for the reboot of a monitor host, or in a cluster without etcd.
+// needsMaintenanceLock is true for a rolling step, except for a reboot of a monitor host or in a cluster without etcd.
 func (s *session) needsMaintenanceLock(role string, action runner.Action, t *runner.Target) bool {
 	rebooter, is := s.roles[role].(runner.Rebooter)
 	hasNoLock := groups.IsOnlyMonitor(t.Host) || t.Size("etcd")+t.Size("postgres") == 0
