@@ -6,7 +6,8 @@ ARCHES  ?= amd64 arm64
 # No path of this machine is in a binary, and the commit is: who builds the same
 # commit with the same Go gets the same bytes.
 # The tag leaves out a Markdown converter that pgrun does not call. It and the functions' alignment save 0.55 MB.
-BUILD    = $(GO) build -buildvcs=auto -tags urfave_cli_no_docs -ldflags "-s -w -funcalign=16"
+# The command line's code runs once, so inlining would only make it larger.
+BUILD    = $(GO) build -buildvcs=auto -tags urfave_cli_no_docs -gcflags ./command/...=-l -ldflags "-s -w -funcalign=16"
 SOURCES := go.mod go.sum $(shell find *.go command config internal inventory modules playbooks roles runner -type f \
              -not -path '*/testdata/*' -not -name '*_test.go' 2>/dev/null)
 LAB     := bin/lab
@@ -140,7 +141,8 @@ endif
 lint: vet linter
 	$(LINTER) run
 	@git cat-file -e 92be421 || { echo "new lines are found by the history: git fetch --unshallow" >&2; exit 1; }
-	$(LINTER) run --config .golangci-new.yml
+	@# Past git's limit of files, a renamed file would count as new.
+	GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=diff.renameLimit GIT_CONFIG_VALUE_0=0 $(LINTER) run --config .golangci-new.yml
 
 # TestEveryBuildTagIsVetted holds these tags against the files.
 vet:

@@ -61,7 +61,8 @@ func completionsOf(typed string) string {
 func TestComplete(t *testing.T) {
 	inCompletionDir(t)
 	for typed, want := range map[string]string{
-		"s":                                   "schema site.yml stage/ start.yml status stop.yml switchover.yml system-upgrade.yml",
+		"s": "schema site.yml stage/ start.yml status stop.yml switchover.yml system-upgrade.yml",
+
 		"m":                                   "major-upgrade-undo.yml major-upgrade.yml man mine.yml",
 		"logs --service etcd,p":               "etcd,patroni etcd,pgbackrest etcd,pgbouncer etcd,postgres",
 		"inv":                                 "inventory",

@@ -212,8 +212,9 @@ func TestFileBeforeBuiltIn(t *testing.T) {
 func TestNoSuchPlaybook(t *testing.T) {
 	t.Chdir(writeFiles(t, map[string]string{"folder/x": ""}))
 	for name, want := range map[string]string{
-		"sitee.yml":     `sitee.yml: there is no playbook "sitee.yml" (did you mean the built-in site.yml?)`,
-		"elsewhere.yml": `elsewhere.yml: there is no playbook "elsewhere.yml"; ` + "`pgrun --help` lists the built-in playbooks",
+		"sitee.yml": `sitee.yml: there is no playbook "sitee.yml" (did you mean the built-in site.yml?)`,
+		"elsewhere.yml": `elsewhere.yml: there is no playbook "elsewhere.yml"; ` +
+			"`pgrun --help` lists the built-in playbooks",
 		"./site.yml": `./site.yml: there is no playbook "./site.yml"; ` +
 			`to use the built-in playbook, omit the directory: site.yml`,
 		"folder": "folder: is a directory, not a file",

@@ -14,7 +14,8 @@ import (
 // through its plan, since the operator is not asked otherwise.
 func TestConsentOnTerminal(t *testing.T) {
 	t.Parallel()
-	p := startPair(t, lab.Config{Name: "consent", Ready: true, Hosts: []string{"db1", "db2", "db3", "backup1"}}, "clone.yml")
+	hosts := []string{"db1", "db2", "db3", "backup1"}
+	p := startPair(t, lab.Config{Name: "consent", Ready: true, Hosts: hosts}, "clone.yml")
 	p.Site(t).Want(t, 0)
 	harness.AppSQL(t, p.source, "CREATE TABLE kept AS SELECT 7 AS n")
 	p.archiveWAL(t)
