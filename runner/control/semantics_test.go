@@ -28,16 +28,17 @@ func TestSemanticsOfAnsible(t *testing.T) {
 
 func TestWhatIsUnknownStopsOnlyAHostThatReachesIt(t *testing.T) {
 	for _, list := range []string{
-		"- {nope: , when: n == 1, ignore_errors: true}",
-		"- {ping: {nope: 1}, loop: '{{ [1] * (n == 1) | int }}'}",
-		"- {block: [{debug: {msg: '{{ 1 | nope }}'}}], when: n == 1}",
-		"- {template: {src: bad.j2, dest: DIR/x}, when: n == 1}",
-		"- debug: {msg: '{{ 1 | nope if n == 1 else 2 }}'}",
-		"- {include_tasks: bad.yml, when: n == 1}",
-		"- {include_role: {name: acme.db.nope}, when: n == 1}",
-		"- {meta: end_host, when: ansible_check_mode or n > 1}\n- nope:",
-		"- {block: [{assert: {that: n > 1}}], rescue: [{nope: }]}",
+		"- {nope: , when: m == 1, ignore_errors: true}",
+		"- {ping: {nope: 1}, loop: '{{ [1] * (m == 1) | int }}'}",
+		"- {block: [{debug: {msg: '{{ 1 | nope }}'}}], when: m == 1}",
+		"- {template: {src: bad.j2, dest: DIR/x}, when: m == 1}",
+		"- debug: {msg: '{{ 1 | nope if m == 1 else 2 }}'}",
+		"- {include_tasks: bad.yml, when: m == 1}",
+		"- {include_role: {name: acme.db.nope}, when: m == 1}",
+		"- {meta: end_host, when: ansible_check_mode or m > 1}\n- nope:",
+		"- {block: [{assert: {that: m > 1}}], rescue: [{nope: }]}",
 	} {
+		list = "- set_fact: {m: '{{ n }}'}\n" + list // a value that is known before the run would make it an error
 		l := newTaskLab(t, "site.yml", onAll(list), "bad.j2", "{{ 1 | nope }}", "bad.yml", "- nope:")
 		summary := l.play(nil)
 		if len(l.warnings) != 1 || !strings.Contains(l.warnings[0].Message, "nope") {
