@@ -58,4 +58,9 @@ RUN mkdir -p /etc/postgresql-common/createcluster.d && echo 'create_main_cluster
  && printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d \
  && apt-get install -y --no-install-recommends postgresql-${POSTGRES} postgresql-client-${POSTGRES} patroni python3-etcd etcd-server etcd-client haproxy \
  && systemctl disable postgresql.service patroni.service etcd.service haproxy.service \
+# Nearly all labs are of trixie. On the other releases, and on cached, pgrun still has to install these.
+ && if [ "${RELEASE}" = trixie ]; then \
+      services="pgbouncer keepalived prometheus prometheus-alertmanager prometheus-node-exporter prometheus-postgres-exporter prometheus-pgbouncer-exporter" \
+   && apt-get install -y --no-install-recommends $services pgbackrest logrotate tzdata-legacy \
+   && systemctl disable $services pgbackrest; fi \
  && rm /usr/sbin/policy-rc.d /etc/postgresql-common/createcluster.d/lab.conf

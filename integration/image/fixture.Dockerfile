@@ -1,7 +1,7 @@
 
 # Stages of trixie for the procedures. Their hosts know Debian 12 as Lab.OfferFormerPostgres leaves it.
 
-# former is installed with Debian 12's PostgreSQL beside the release's own, the pooler and pgBackRest.
+# former is installed with Debian 12's PostgreSQL beside the release's own.
 FROM installed AS former
 RUN printf '%s\n' 'Package: *' 'Pin: release n=bookworm' 'Pin-Priority: 100' > /etc/apt/preferences.d/lab \
  && printf '%s\n' 'Types: deb' 'URIs: http://deb.debian.org/debian' 'Suites: bookworm' 'Components: main' \
@@ -9,8 +9,8 @@ RUN printf '%s\n' 'Package: *' 'Pin: release n=bookworm' 'Pin-Priority: 100' > /
  && echo 'create_main_cluster = off' > /etc/postgresql-common/createcluster.d/lab.conf \
  && printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d \
  && apt-get update \
- && apt-get install -y --no-install-recommends postgresql-15 pgbouncer pgbackrest \
- && systemctl disable postgresql.service pgbouncer.service \
+ && apt-get install -y --no-install-recommends postgresql-15 \
+ && systemctl disable postgresql.service \
  && rm /usr/sbin/policy-rc.d /etc/postgresql-common/createcluster.d/lab.conf
 
 # Debian 12 has no pgvector, so trixie's source is built for 15. The headers are unpacked without their package's

@@ -15,10 +15,8 @@ RUN printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d && chmod +x /usr/sbin
       "Depends: $former" 'Maintainer: the lab' 'Description: the kernel before the update' > /tmp/meta/DEBIAN/control \
  && dpkg-deb --build /tmp/meta /tmp/meta.deb \
  && apt-get install -y --no-install-recommends /tmp/meta.deb initramfs-tools zstd udev kmod apparmor libpam-systemd e2fsprogs \
-      qemu-system-x86 grub-pc-bin apt-utils chrony rsyslog-gnutls logrotate pgbouncer pgbackrest keepalived tzdata-legacy \
-      prometheus prometheus-alertmanager prometheus-node-exporter prometheus-postgres-exporter prometheus-pgbouncer-exporter \
- && systemctl disable rsyslog pgbouncer keepalived \
-      prometheus prometheus-alertmanager prometheus-node-exporter prometheus-postgres-exporter prometheus-pgbouncer-exporter \
+      qemu-system-x86 grub-pc-bin apt-utils chrony rsyslog-gnutls \
+ && systemctl disable rsyslog \
  && apt-get install -y --download-only --no-install-recommends linux-image-cloud-amd64 \
  && cd /var/cache/apt && mv archives /var/lib/lab-packages && cd /var/lib/lab-packages && rm -r lock partial \
  && apt-ftparchive packages . > Packages \
