@@ -15,6 +15,8 @@ type Ledger struct {
 	Errors   int   // attempts that failed, and were repeated
 	ReadOnly int   // failures because the server was read-only (SQLSTATE 25006)
 	Last     error // the last such failure
+
+	gaveUp time.Time // when the writer was stopped, if a row was still waiting
 }
 
 type ack struct {
@@ -50,9 +52,12 @@ type Gap struct {
 // Length returns the duration of the gap.
 func (g Gap) Length() time.Duration { return g.To.Sub(g.From) }
 
-// Longest is the longest gap between two acknowledged rows.
+// Longest is the longest gap between two acknowledged rows, or after the last one if writes never resumed.
 func (l *Ledger) Longest() Gap {
 	var longest Gap
+	if len(l.acked) > 0 && !l.gaveUp.IsZero() {
+		longest = Gap{l.acked[len(l.acked)-1].at, l.gaveUp}
+	}
 	for i := 1; i < len(l.acked); i++ {
 		if gap := (Gap{l.acked[i-1].at, l.acked[i].at}); gap.Length() > longest.Length() {
 			longest = gap

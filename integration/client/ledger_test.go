@@ -84,3 +84,14 @@ func TestLastBefore(t *testing.T) {
 		}
 	}
 }
+
+func TestStallThatNeverEndsIsAGap(t *testing.T) {
+	var l Ledger
+	began := time.Now()
+	l.recordAck(1, began)
+	l.recordAck(2, began.Add(time.Second))
+	l.gaveUp = began.Add(time.Minute)
+	if got := l.Longest().Length(); got != 59*time.Second {
+		t.Errorf("longest gap %s, want 59s", got)
+	}
+}

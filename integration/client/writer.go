@@ -56,6 +56,7 @@ func (w *Writer) Run(ctx context.Context) {
 		case <-tick.C:
 		}
 		if !w.writeUntilAcked(ctx, id) {
+			w.Ledger.gaveUp = time.Now()
 			return
 		}
 	}

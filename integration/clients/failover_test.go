@@ -61,7 +61,7 @@ func (c pooledLab) checkClientsWait(t *testing.T) {
 	})
 	t.Run("switchover", func(t *testing.T) {
 		gap := c.writeDuring(t, 0, func() { harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0) })
-		harness.CheckBudget(t, "pooled switchover", gap, harness.HeldGap)
+		harness.CheckGap(t, "pooled switchover", gap, harness.HeldGap)
 	})
 	t.Run("the leader's host is killed", c.checkLostLeader)
 	t.Run("reload", func(t *testing.T) {
@@ -157,11 +157,11 @@ func (c pooledLab) checkLostLeader(t *testing.T) {
 			t.Errorf("a new client did not wait: %v", err)
 		}
 	})
-	harness.CheckBudget(t, "pooled failover", gap, budget)
+	harness.CheckGap(t, "pooled failover", gap, budget)
 	promoted := findLogEntry(t, c.Leader(t), "database system is ready to accept connections").Timestamp
 	late := c.queryNumber(t, "SELECT extract(epoch FROM min(at) - '"+promoted+"') FROM writes WHERE at > '"+promoted+"'")
 	t.Logf("measured: first commit %.2f s after the promotion", late)
-	harness.CheckBudget(t, "first commit after the promotion", time.Duration(late*float64(time.Second)), resumeBudget)
+	harness.CheckGap(t, "first commit after the promotion", time.Duration(late*float64(time.Second)), resumeBudget)
 	harness.Must(t, c.Start(t.Context(), lost))
 	c.AwaitMembers(t, 2*time.Minute)
 }

@@ -108,7 +108,7 @@ func (c clientLab) checkHungAtPooler(t *testing.T, e endpoint) {
 		})
 		start := time.Now()
 		c.wantLogin(t, e, "app", "connect_timeout=20", true)
-		harness.CheckBudget(t, "a login while PgBouncer's LDAP queue is full", time.Since(start), 4*time.Second)
+		harness.CheckGap(t, "a login while PgBouncer's LDAP queue is full", time.Since(start), 4*time.Second)
 		c.runOnConsole(t, e, "PAUSE", "RESUME")
 		harness.Exec(t, c.Host(e.host), "journalctl", "-u", "pgrun-ldap-watch-pgbouncer", "--grep", "127.0.0.1:3890")
 	})

@@ -30,7 +30,7 @@ func drillStep(what string, bound time.Duration) func(*testing.T, *harness.Clust
 			t.Errorf("figures: %v", figures)
 		}
 		reported := time.Duration(outage) * time.Millisecond
-		harness.CheckBudget(t, "a client's gap beyond what the drill reports", w.Ledger.Longest().Length()-reported,
+		harness.CheckGap(t, "a client's gap beyond what the drill reports", w.Ledger.Longest().Length()-reported,
 			2*time.Second)
 		t.Logf("measured: drill --kill %s: %v, all of it %.1f s", what, figures, r.Took.Seconds())
 		w.Finish(t, "drill --kill "+what, bound)

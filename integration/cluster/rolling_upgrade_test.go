@@ -94,7 +94,7 @@ func checkUpgradeReport(t *testing.T, c *harness.Cluster, r harness.Result) {
 	if switchovers != 1 || gap == 0 {
 		t.Errorf("%d switchovers, longest gap %s", switchovers, gap)
 	}
-	harness.CheckBudget(t, "the gap that pgrun reports", gap, harness.SwitchoverGap)
+	harness.CheckGap(t, "the gap that pgrun reports", gap, harness.SwitchoverGap)
 }
 
 // stopsAtTheFirstBadHost upgrades while one replica cannot install packages. The run must stop at that host and explain

@@ -28,7 +28,7 @@ func TestMajorUpgradeBySize(t *testing.T) {
 	u.SetVersion(t, u.From)
 	harness.Run(t, u.Args("major-upgrade-undo.yml")...).Want(t, 0)
 	const noise = 2 * time.Second
-	harness.CheckBudget(t, "the gap with ten times the data", measureGap(t, u, tenth, 9), small+noise)
+	harness.CheckGap(t, "the gap with ten times the data", measureGap(t, u, tenth, 9), small+noise)
 }
 
 // measureGap adds rows, upgrades, and returns how long a client could not write.
@@ -64,7 +64,7 @@ func TestMajorUpgradeOfManyTables(t *testing.T) {
 		each = 1000
 	}
 	gap, _ := timeUpgrade(t, u, "few")
-	harness.CheckBudget(t, "the gap with 200 tables", gap, 15*time.Second)
+	harness.CheckGap(t, "the gap with 200 tables", gap, 15*time.Second)
 	u.SetVersion(t, u.From)
 	harness.Run(t, u.Args("major-upgrade-undo.yml")...).Want(t, 0)
 
@@ -80,7 +80,7 @@ SELECT format('CREATE DATABASE many%%s TEMPLATE many STRATEGY file_copy', n) FRO
 	bare := timeBareUpgrade(t, u)
 	gap, predicted := timeUpgrade(t, u, "many")
 	t.Logf("measured: %d tables in 10 databases: gap %s, predicted %s, bare pg_upgrade %s", 10*each, gap, predicted, bare)
-	harness.CheckBudget(t, "the gap with many tables", gap, bare*13/10+10*time.Second)
+	harness.CheckGap(t, "the gap with many tables", gap, bare*13/10+10*time.Second)
 	harness.CheckBudget(t, "the error of the prediction", (gap - predicted).Abs(), gap*3/10)
 }
 

@@ -84,5 +84,5 @@ func (w *Traffic) Finish(t *testing.T, what string, bound time.Duration) {
 	if !verdict.Clean() {
 		t.Errorf("lost %v, duplicates %v, foreign %v", verdict.Lost, verdict.Duplicates, verdict.Foreign)
 	}
-	CheckBudget(t, fmt.Sprintf("%s: longest write gap (last error: %v)", what, w.Ledger.Last), gap, bound)
+	CheckGap(t, fmt.Sprintf("%s: longest write gap (last error: %v)", what, w.Ledger.Last), gap, bound)
 }
