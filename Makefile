@@ -19,11 +19,11 @@ LINTER            := bin/tools/$(LINTER_VERSION)/golangci-lint
 export GOTESTSUM  := bin/tools/$(GOTESTSUM_VERSION)/gotestsum
 GOTEST            := integration/gotest.sh
 
-# Labs at once: each needs a core.
+# Tests at once: each lab needs a core.
 LABS    ?= 2
-# For the tests of one group. With the two of the unit tests it ends before CI's limit of 90 minutes does, so that
-# a hang prints its stacks.
-TIMEOUT ?= 40m
+# For one test, with the images that it builds. A hang then prints its stacks.
+TIMEOUT ?= 1h
+RESULTS ?= bin/test
 
 # The same for all that is built, also for tests, so that nothing is compiled twice.
 export CGO_ENABLED := 0
@@ -106,36 +106,31 @@ race: cc $(GOTESTSUM)
 # The gate. The images are built beside the checks; the labs have the machine to themselves.
 test: docker cc
 	@$(MAKE) --no-print-directory -j2 images checks
-	@$(MAKE) --no-print-directory test-all GROUP=gate
+	@$(MAKE) --no-print-directory test-all GROUP=gate SHARD= AGAIN=1 TIMEOUT=40m
 
 checks: bin/pgrun $(GOTESTSUM)
 	@$(MAKE) --no-print-directory -j1 lint api
 	$(GOTEST) unit testname -count 1 -timeout 10m $$($(GO) list ./... | grep -v '^github.com/pgrun/pgrun/runner')
 	@$(MAKE) --no-print-directory race
 
-# The groups of integration/groups.txt, one after the other, also after one has failed. GROUP="a b" chooses some.
-KNOWN := $(shell awk '/^[a-z]/ && !seen[$$1]++ { print $$1 }' integration/groups.txt)
-GROUP ?= $(filter-out gate,$(KNOWN))
-tests-of = $(shell awk '$$1 == "$(1)" { for (i = 3; i <= NF; i++) printf "%s%s", n++ ? "|" : "", $$i }' \
-             integration/groups.txt)
-directory-of = ./integration/$(shell awk '$$1 == "$(1)" { print $$2; exit }' integration/groups.txt)
-
-test-all: bin/pgrun $(GOTESTSUM) docker
-	$(if $(filter-out $(KNOWN),$(or $(GROUP),none)),$(error no group "$(GROUP)": there are $(KNOWN)))
-	@failed=; $(foreach group,$(GROUP),echo "== $(group)"; \
-	  $(GOTEST) $(group) standard-verbose -count 1 -timeout $(TIMEOUT) -parallel $(LABS) -tags integration \
-	    -run '^($(call tests-of,$(group)))$$' $(call directory-of,$(group)) || failed="$$failed $(group)";) \
-	[ -z "$$failed" ] || { echo "groups that failed:$$failed" >&2; exit 1; }
+# The tests of integration/groups.txt from one queue. CONTRIBUTING.md explains the variables.
+test-all: $(if $(LIST),,bin/pgrun docker)
+	@$(GO) build -buildvcs=false -o bin/queue ./integration/cmd/queue
+	@exec bin/queue -labs "$(LABS)" -timeout "$(TIMEOUT)" -results "$(RESULTS)" -shard "$(SHARD)" -since "$(SINCE)" \
+	  $(if $(filter-out 0,$(AGAIN)),-again) $(if $(LIST),-list) $(GROUP)
 
 # Times, on a machine that does nothing else: the table of speeds, then the tests of the gate and of the upgrade's gap,
 # with their budgets enforced. With GROUP, the budgets of those groups instead.
 bench: bin/pgrun docker
-ifeq ($(origin GROUP),file)
-	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./runner/report
-	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration/bench
-	@$(MAKE) --no-print-directory bench GROUP="gate subscribers pooled"
+ifeq ($(GROUP),)
+	@# A missed budget must not hide the later figures.
+	@status=0; \
+	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./runner/report || status=1; \
+	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration/bench || status=1; \
+	$(MAKE) --no-print-directory bench GROUP="gate subscribers pooled bench" || status=1; \
+	exit $$status
 else
-	@PGRUN_BENCH=1 $(MAKE) --no-print-directory test-all LABS=1 TIMEOUT=3h
+	@PGRUN_BENCH=1 $(MAKE) --no-print-directory test-all LABS=1 TIMEOUT=3h AGAIN=1 RESULTS=bin/bench
 endif
 
 lint: vet linter

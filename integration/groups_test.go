@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/integration/internal/suite"
 )
 
 // The tests in this file need no hosts. They check that every other test is compiled and run by some make target.
@@ -22,24 +24,13 @@ func readFile(t *testing.T, path string) string {
 	return string(data)
 }
 
-// grouping is a test's entry in groups.txt.
-type grouping struct{ group, dir, test string }
-
-func readGroupings(t *testing.T) (list []grouping) {
+func readGroupings(t *testing.T) []suite.Test {
 	t.Helper()
-	for line := range strings.Lines(readFile(t, "groups.txt")) {
-		words := strings.Fields(line)
-		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
-			continue
-		}
-		if len(words) < 3 {
-			t.Fatalf("groups.txt: want a group, a directory and tests: %s", line)
-		}
-		for _, test := range words[2:] {
-			list = append(list, grouping{words[0], words[1], test})
-		}
+	tests, err := suite.Read("groups.txt")
+	if err != nil {
+		t.Fatal(err)
 	}
-	return list
+	return tests
 }
 
 // buildConstraint returns nil for a file that has none.
@@ -86,9 +77,9 @@ func TestEveryTestIsInOneGroup(t *testing.T) {
 		}
 	}
 	for _, g := range readGroupings(t) {
-		i := slices.Index(tests, filepath.Join(g.dir, g.test))
+		i := slices.Index(tests, filepath.Join(g.Dir, g.Name))
 		if i < 0 {
-			t.Errorf("groups.txt: %s has %s, which is not a test in %s or is in another group too", g.group, g.test, g.dir)
+			t.Errorf("groups.txt: %s has %s, which is not a test in %s", g.Group, g.Name, g.Dir)
 			continue
 		}
 		tests = slices.Delete(tests, i, i+1)
@@ -98,22 +89,11 @@ func TestEveryTestIsInOneGroup(t *testing.T) {
 	}
 }
 
-// make test-all runs only the first directory of a group.
-func TestEveryGroupIsInOneDirectory(t *testing.T) {
-	dirs := map[string]string{}
-	for _, g := range readGroupings(t) {
-		if dir, ok := dirs[g.group]; ok && dir != g.dir {
-			t.Errorf("groups.txt: %s is in both %s and %s", g.group, dir, g.dir)
-		}
-		dirs[g.group] = g.dir
-	}
-}
-
 func TestContributingNamesEveryGroup(t *testing.T) {
 	text := readFile(t, "../CONTRIBUTING.md")
 	for _, g := range readGroupings(t) {
-		if !strings.Contains(text, "\n| `"+g.group+"` |") {
-			t.Fatalf("CONTRIBUTING.md has no row for the group %s", g.group)
+		if !strings.Contains(text, "\n| `"+g.Group+"` |") {
+			t.Fatalf("CONTRIBUTING.md has no row for the group %s", g.Group)
 		}
 	}
 }

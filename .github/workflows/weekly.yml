@@ -16,31 +16,13 @@ jobs:
       - uses: ./.github/actions/go
       - run: make vuln
 
-  # A job may take 6 hours, and make test-all takes longer. So each group is a job.
-  groups:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 5
-    outputs:
-      list: ${{ steps.groups.outputs.list }}
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          persist-credentials: false
-      - id: groups
-        shell: bash
-        run: |
-          list=$(awk '/^[a-z]/ && $1 != "gate" { print $1 }' integration/groups.txt | jq -Rnc '[inputs] | unique')
-          echo "list=$list" >>"$GITHUB_OUTPUT"
-
   test-all:
-    needs: groups
     strategy:
       fail-fast: false
-      max-parallel: 10 # leaves runners for the gate
       matrix:
-        group: ${{ fromJSON(needs.groups.outputs.list) }}
+        shard: [1, 2, 3]
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v6
         with:
@@ -48,13 +30,13 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/go
       - uses: ./.github/actions/lab
-      # The group arm64 needs root. The timeout includes the images, which the tests build as they need them.
-      - run: sudo env "PATH=$PATH" make test-all "GROUP=$GROUP" TIMEOUT=2h
+      # The group arm64 needs root.
+      - run: sudo env "PATH=$PATH" make test-all "SHARD=$SHARD"
         env:
-          GROUP: ${{ matrix.group }}
+          SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
       - uses: actions/upload-artifact@v6
-        if: failure()
+        if: always()
         with:
-          name: events-${{ matrix.group }}
+          name: results-${{ matrix.shard }}
           path: bin/test
           retention-days: 14

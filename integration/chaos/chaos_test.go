@@ -84,7 +84,7 @@ func (r *round) conclude(began time.Time) string {
 	result := "passed"
 	if r.t.Failed() {
 		result = "FAILED"
-		r.t.Logf("seed %d failed. To repeat it: PGRUN_CHAOS_SEEDS=%[1]d make test-all GROUP=chaos", r.seed)
+		r.t.Logf("seed %d failed. To repeat it: PGRUN_CHAOS_SEEDS=%[1]d make test-all GROUP=chaos AGAIN=1", r.seed)
 		r.saveLogs(r.t, began, history)
 	}
 	row := fmt.Sprintf("%d\t%s\t%s\t%d\t%d\t%d\t%.0f s\t%.0f s\t%s", r.seed, r.operation.name, r.describeFault(),

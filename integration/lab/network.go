@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"strconv"
 	"strings"
 
@@ -30,6 +31,7 @@ func makeNetwork(ctx context.Context, name string, subnet netip.Prefix) (netip.P
 
 func createBridge(ctx context.Context, name string, subnet netip.Prefix) error {
 	_, err := docker.Command(ctx, "network", "create", "--subnet", subnet.String(), "--label", label+"="+name,
+		"--label", ownerLabel+"="+os.Getenv(OwnerVariable),
 		"--opt", "com.docker.network.driver.mtu="+strconv.Itoa(minMTU()), networkName(name))
 	return err
 }

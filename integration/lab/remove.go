@@ -7,6 +7,26 @@ import (
 	"github.com/pgrun/pgrun/integration/docker"
 )
 
+// OwnerVariable is the environment variable that marks the labs of a process for RemoveOwnedBy.
+const OwnerVariable = "PGRUN_LAB_OWNER"
+
+const ownerLabel = label + ".owner"
+
+// RemoveOwnedBy removes the labs that a killed process has left behind.
+func RemoveOwnedBy(ctx context.Context, owner string) error {
+	names, err := docker.Command(ctx, "network", "ls", "--filter", "label="+ownerLabel+"="+owner,
+		"--format", `{{.Label "`+label+`"}}`)
+	if err != nil {
+		return err
+	}
+	for name := range strings.FieldsSeq(names) {
+		if err := removeLab(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // removeLab removes everything that has the lab's label.
 func removeLab(ctx context.Context, name string) error {
 	filter := "label=" + label + "=" + name

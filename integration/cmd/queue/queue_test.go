@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const sampleTests = `package sample
+
+import (
+	"os"
+	"testing"
+	"time"
+)
+
+func TestPasses(t *testing.T) { t.Log("measured: 3 s") }
+func TestFails(t *testing.T)  { t.Error("a row is lost") }
+func TestSkips(t *testing.T)  { t.Run("part", (*testing.T).SkipNow) }
+func TestHangsOnce(t *testing.T) {
+	if os.Mkdir("hanging", 0o700) == nil {
+		<-time.After(time.Minute)
+	}
+}
+`
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+}
+
+func commitAll(t *testing.T) {
+	t.Helper()
+	for _, args := range []string{
+		"init", "add .", "-c user.name=test -c user.email=test@example.com commit --no-gpg-sign --allow-empty -m change",
+	} {
+		_, err := runGit(t.Context(), strings.Fields(args)...)
+		must(t, err)
+	}
+}
+
+func enterSampleRepository(t *testing.T, tests string) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	t.Setenv("PGRUN_KEEP", "")
+	writeFile(t, "go.mod", "module sample\n")
+	writeFile(t, ".gitignore", "/bin/\n")
+	writeFile(t, "integration/groups.txt", "sample sample "+tests)
+	writeFile(t, "integration/sample/sample_test.go", sampleTests)
+	commitAll(t)
+}
+
+// wantRun runs a queue, and checks which tests ran and had their labs removed, and what the output or error mentions.
+func wantRun(ctx context.Context, t *testing.T, o options, tests string, mentions ...string) {
+	t.Helper()
+	var out strings.Builder
+	var ran []string
+	o.labs, o.dir = 1, "bin"
+	q := queue{options: o, out: &out, removeLabs: func(ctx context.Context, owner string) error {
+		if ctx.Err() == nil {
+			ran = append(ran, owner)
+		}
+		return nil
+	}}
+	fmt.Fprintln(&out, "error:", q.run(ctx))
+	if !slices.Equal(ran, strings.Fields(tests)) {
+		t.Errorf("ran %v, want %s:\n%s", ran, tests, &out)
+	}
+	for _, text := range mentions {
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), text) {
+			t.Errorf("no %q in:\n%s", text, &out)
+		}
+	}
+}
+
+func TestOnlyAPassPasses(t *testing.T) {
+	enterSampleRepository(t, "TestPasses:1 TestFails:5 TestSkips:3 TestMissing:4 TestHangsOnce:2")
+	wantRun(t.Context(), t, options{timeout: 2 * time.Second}, "TestFails TestMissing TestSkips TestHangsOnce TestPasses",
+		"a row is lost", "no such test ran", "a skipped test is a failure", "test timed out", "measured: 3 s",
+		"total 1 4 0", "error: 4 failed")
+}
+
+func TestStoppedRunContinues(t *testing.T) {
+	enterSampleRepository(t, "TestFails:3 TestHangsOnce:2 TestPasses:1")
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	go func() {
+		for tick := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-tick {
+			if _, err := os.Stat("integration/sample/hanging"); err == nil {
+				stop()
+			}
+		}
+	}()
+	wantRun(ctx, t, options{}, "TestFails TestHangsOnce", "total 0 1 2", "error: stopped")
+	wantRun(t.Context(), t, options{list: true}, "", "TestHangsOnce not run")
+	wantRun(t.Context(), t, options{}, "TestHangsOnce TestPasses", "total 2 1 0", "error: 1 failed")
+	wantRun(t.Context(), t, options{again: true, names: []string{"TestPasses"}}, "TestPasses", "error: <nil>")
+}
+
+func TestResultsBelongToTheirCode(t *testing.T) {
+	enterSampleRepository(t, "TestFails:2 TestPasses:1")
+	wantRun(t.Context(), t, options{}, "TestFails TestPasses")
+	for _, path := range []string{"new.go", "go.mod"} {
+		writeFile(t, path, "module changed\n")
+		wantRun(t.Context(), t, options{list: true}, "", "total 0 0 2")
+		must(t, os.RemoveAll("new.go"))
+	}
+	commitAll(t)
+	wantRun(t.Context(), t, options{list: true, since: "HEAD"}, "", "total 0 0 2")
+	wantRun(t.Context(), t, options{since: "HEAD~"}, "TestFails", "total 1 1 0")
+	wantRun(t.Context(), t, options{since: "nothing"}, "", "SINCE=nothing: want a commit")
+}
+
+func TestLaterFailureCancelsAPass(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "results.txt")
+	writeFile(t, path, "TestA passed aa 1.0\nTestA failed bb 1.0\n")
+	results, err := readResults(path, revision{current: "cc", earlier: []string{"aa", "bb"}})
+	must(t, err)
+	if len(results) != 0 {
+		t.Errorf("still counts: %v", results)
+	}
+}
+
+func TestDamagedResultIsNamed(t *testing.T) {
+	enterSampleRepository(t, "TestPasses:1")
+	writeFile(t, "bin/results.txt", "TestA passed aa 1.0\nTestB pas")
+	wantRun(t.Context(), t, options{}, "", "results.txt:2: want a test")
+}

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+type verdict string
+
+const (
+	passed verdict = "passed"
+	failed verdict = "failed"
+)
+
+// result is a line of the results file. The file only grows, so those of several machines can be concatenated.
+type result struct {
+	test    string
+	verdict verdict
+	commit  string
+	minutes float64
+}
+
+type resultsByTest map[string]result
+
+func (o options) resultsPath() string { return filepath.Join(o.dir, "results.txt") }
+
+func appendResult(path string, r result) error {
+	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(file, "%s %s %s %.1f\n", r.test, r.verdict, r.commit, r.minutes)
+	return errors.Join(err, file.Close())
+}
+
+// readResults returns the last result of each test that counts at a revision. A failure stands until the code changes,
+// so that continuing a run does not retry it.
+func readResults(path string, at revision) (resultsByTest, error) {
+	results := resultsByTest{}
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return results, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+		if strings.TrimSpace(line) == "" {
+			continue
+		}
+		r, ok := parseResult(line)
+		isEarlier := slices.Contains(at.earlier, r.commit)
+		switch {
+		case !ok:
+			return nil, fmt.Errorf("%s:%d: want a test, passed or failed, a commit and minutes: correct or delete the line",
+				path, i+1)
+		case r.commit == at.current, isEarlier && r.verdict == passed:
+			results[r.test] = r
+		case isEarlier && results[r.test].commit != at.current:
+			delete(results, r.test)
+		}
+	}
+	return results, nil
+}
+
+func parseResult(line string) (result, bool) {
+	words := strings.Fields(line)
+	if len(words) != 4 {
+		return result{}, false
+	}
+	minutes, err := strconv.ParseFloat(words[3], 64)
+	if err != nil {
+		return result{}, false
+	}
+	r := result{test: words[0], verdict: verdict(words[1]), commit: words[2], minutes: minutes}
+	return r, r.verdict == passed || r.verdict == failed
+}

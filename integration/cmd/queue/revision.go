@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/pgrun/pgrun/integration/docker"
+)
+
+const commitLength = 8
+
+// revision names the code under test.
+type revision struct {
+	current string   // the commit; with uncommitted changes, followed by "+" and their digest
+	earlier []string // commits whose passes count too
+}
+
+func runGit(ctx context.Context, args ...string) (string, error) {
+	return docker.Run(ctx, nil, "git", args...)
+}
+
+func readRevision(ctx context.Context, since string) (revision, error) {
+	head, err := runGit(ctx, "rev-parse", "HEAD")
+	if err != nil {
+		return revision{}, err
+	}
+	changes, err := digestChanges(ctx)
+	if err != nil {
+		return revision{}, err
+	}
+	r := revision{current: head[:commitLength] + changes}
+	if since == "" {
+		return r, nil
+	}
+	if _, err := runGit(ctx, "merge-base", "--is-ancestor", "--end-of-options", since, "HEAD"); err != nil {
+		return revision{}, fmt.Errorf("SINCE=%s: want a commit in the history of HEAD", since)
+	}
+	commits, err := runGit(ctx, "rev-list", "HEAD", "--not", since+"^@")
+	for commit := range strings.FieldsSeq(commits) {
+		r.earlier = append(r.earlier, commit[:commitLength])
+	}
+	return r, err
+}
+
+// digestChanges returns "" if the working tree is clean.
+func digestChanges(ctx context.Context) (string, error) {
+	changes, err := runGit(ctx, "diff", "--binary", "--no-ext-diff", "HEAD")
+	if err != nil {
+		return "", err
+	}
+	// Of untracked files only code counts: the run's own output may be among the others.
+	untracked, err := runGit(ctx, "ls-files", "-z", "--others", "--exclude-standard", "*.go", "*.yml", "*.tmpl", "*.sql")
+	if err != nil {
+		return "", err
+	}
+	for path := range strings.FieldsFuncSeq(untracked, func(r rune) bool { return r == 0 }) {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return "", err
+		}
+		changes += path + string(content)
+	}
+	if changes == "" {
+		return "", nil
+	}
+	return fmt.Sprintf("+%.3x", sha256.Sum256([]byte(changes))), nil
+}
