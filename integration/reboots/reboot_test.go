@@ -95,7 +95,7 @@ func TestRebootOfBalancers(t *testing.T) {
 func TestRebootOfMonitor(t *testing.T) {
 	t.Parallel()
 	m := startMachines(t, "reboot-monitor", "db1", "mon1")
-	inventory := harness.ReadFile(t, harness.Testdata(t, "monitored.yml"))
+	inventory := harness.ReadFile(t, harness.Testdata(t, "monitored-member.yml"))
 	harness.Must(t, m.Describe(t.Context(), harness.Binary(t), string(inventory)))
 	m.Site(t).Want(t, 0)
 	m.run(t, "reboot.yml", "-l", "mon1").Want(t, 0)
