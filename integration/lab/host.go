@@ -44,6 +44,18 @@ const overlayScript = `for folder in usr var/lib; do
 done
 `
 
+// copyScript moves two small but busy directories out of Docker's image storage, which may run in user space: every
+// program that starts opens files in /etc. The stamps spare the first boot an update of caches that are current.
+const copyScript = `if [ ! -e /own/copied ]; then
+  cp --archive --parents /etc /var/log /own
+  touch /own/etc/.updated /var/.updated /own/copied
+fi
+for file in hostname hosts resolv.conf; do mount --bind /etc/$file /own/etc/$file; done
+mount --rbind /own/etc /etc
+mount --bind /own/var/log /var/log
+umount /own/etc/hostname /own/etc/hosts /own/etc/resolv.conf
+`
+
 // boot creates the container, starts it and waits for a login.
 func (h *Host) boot(ctx context.Context, from hostTemplate, key *key) error {
 	if err := h.create(ctx, from, key); err != nil {
@@ -63,7 +75,7 @@ func (h *Host) create(ctx context.Context, from hostTemplate, key *key) error {
 		Logger:  quietLogger{},
 		ContainerRequest: testcontainers.ContainerRequest{
 			Image:              from.image,
-			Cmd:                []string{"sh", "-ec", overlayScript + from.Boot + "\nexec /lab-init", "init"},
+			Cmd:                []string{"sh", "-ec", overlayScript + copyScript + from.Boot + "\nexec /lab-init", "init"},
 			Name:               h.Container(),
 			Networks:           []string{networkName(h.lab)},
 			Env:                from.containerEnv(),

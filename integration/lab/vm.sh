@@ -25,7 +25,7 @@ configure_guest() {
 
 make_root_disk() {
 	# A bind mount shows the files without what Docker has mounted on them.
-	for dir in / /usr /var/lib; do mount --bind $dir /mnt$dir; done
+	for dir in / /etc /usr /var/lib; do mount --bind $dir /mnt$dir; done
 	hostname >/mnt/etc/hostname
 	echo "127.0.0.1 localhost" >/mnt/etc/hosts
 	echo "${VM_ADDRESS%/*} $(hostname)" >>/mnt/etc/hosts
