@@ -11,12 +11,10 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// TestMissingProgram removes the binary that archive_command and restore_command call. Failover still works, pgrun
+// checkMissingProgram removes the binary that archive_command and restore_command call. Failover still works, pgrun
 // status reports the cause, and site.yml gets archiving working again.
-func TestMissingProgram(t *testing.T) {
-	t.Parallel()
+func checkMissingProgram(t *testing.T, c *harness.Cluster) {
 	const program = "/usr/libexec/pgrun/pgrun"
-	c := withBackups(t, "no-program")
 	c.AwaitMembers(t, time.Minute)
 	former := c.Leader(t)
 	for _, h := range c.Databases() {

@@ -25,11 +25,13 @@ func TestRestoreKilledAtEveryStep(t *testing.T) {
 	}
 }
 
-// TestUndoKilledAtEveryStep does the same to restore-undo.yml.
+// TestUndoKilledAtEveryStep does the same to restore-undo.yml. checkMissingProgram shares its cluster, and comes first
+// because it counts the failures of archiving.
 func TestUndoKilledAtEveryStep(t *testing.T) {
 	t.Parallel()
 	c := withBackups(t, "undo-steps")
-	if t.Run("rolled back", func(t *testing.T) { killRollbacks(t, c) }) &&
+	if t.Run("missing program", func(t *testing.T) { checkMissingProgram(t, c) }) &&
+		t.Run("rolled back", func(t *testing.T) { killRollbacks(t, c) }) &&
 		t.Run("resumed after a killed rollback", func(t *testing.T) { resumeAfterKilledRollback(t, c) }) &&
 		t.Run("left by an earlier release", func(t *testing.T) { resumeFormerRestores(t, c) }) {
 		c.Site(t).WantUnchanged(t, len(c.Hosts))

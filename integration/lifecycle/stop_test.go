@@ -136,6 +136,7 @@ func TestStopAndStart(t *testing.T) {
 		"resume Patroni", "start poolers and balancers: ")
 	c.run(t, 0, "start.yml")
 	wantAsBefore()
+	t.Run("start without a synchronous replica", c.startWithoutSyncReplica)
 }
 
 // wantAllArchived checks that the repository has the segment before the one that the shutdown checkpoint begins.
@@ -164,10 +165,8 @@ func (c downLab) startWithoutLeader(t *testing.T) {
 	wantRow(t, leader, "SELECT pg_is_in_recovery()", "t")
 }
 
-func TestStartWithoutSyncReplica(t *testing.T) {
-	t.Parallel()
-	c := startDownLab(t, "nosync", "lifecycle.yml", "db1", "db2", "db3", "lb1", "backup1")
-	c.Site(t).Want(t, 0)
+// startWithoutSyncReplica loses the leader for good, so it is the last step on its cluster.
+func (c downLab) startWithoutSyncReplica(t *testing.T) {
 	leader := c.Leader(t)
 	replicas := slices.DeleteFunc(slices.Clone(c.Databases()), func(h *lab.Host) bool { return h == leader })
 	for _, h := range replicas {

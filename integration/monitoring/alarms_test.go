@@ -13,16 +13,11 @@ import (
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/internal/monitor"
-	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestAlarms causes critical faults. Each alert must fire after its documented delay, and resolve once its runbook is
+// checkAlarms causes critical faults. Each alert must fire after its documented delay, and resolve once its runbook is
 // followed.
-func TestAlarms(t *testing.T) {
-	t.Parallel()
-	c, mon := startMonitoredLab(t, lab.Config{Name: "alarms", Ready: true})
-	c.Site(t).Want(t, 0)
-	mon.AwaitTargets(t, 5+3+1+3+3+1+2) // as in TestMonitor
+func checkAlarms(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	c.AwaitMembers(t, time.Minute)
 
 	disk := c.Balancers()[0]

@@ -29,6 +29,7 @@ func TestMonitor(t *testing.T) {
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 
 	checkAlerts(t, c, mon)
+	checkAlarms(t, c, mon)
 }
 
 // startMonitoredLab starts a lab with a monitor host, and writes its inventory.

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRunbooks causes the faults that TestAlarms and TestMonitor do not. Each alert must fire after its documented
+// TestRunbooks causes the faults that TestMonitor does not. Each alert must fire after its documented
 // delay, carry its runbook, and resolve once that is followed. Three faults last for the whole test; the others are
 // brief.
 func TestRunbooks(t *testing.T) {
