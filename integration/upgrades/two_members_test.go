@@ -36,7 +36,8 @@ postgres:
 	e := c.PrintedEndpoint(t)
 	e.Patience = 0
 	describe(u.To)
-	harness.Run(t, "status", "-i", c.Inventory()).WantOutput(t, "run `pgrun major-upgrade.yml -i ")
+	harness.Run(t, "status", "-i", c.Inventory()).
+		WantMentions(t, "run `pgrun major-upgrade.yml -e consent=minimum -i ", "can write      yes")
 	harness.Run(t, "rolling-upgrade.yml", "-i", c.Inventory()).Want(t, harness.ExitRefused).WantOutput(t,
 		"major-upgrade.yml")
 	u.Run(t, "--check").Want(t, harness.ExitWouldChange)

@@ -48,6 +48,20 @@ func TestStatusReportsItsViewOfTheMembers(t *testing.T) {
 	}
 }
 
+// Without a view, the impact would be "no member is running" for a cluster that serves.
+func TestStatusReportsItsViewBeforeAMajorUpgrade(t *testing.T) {
+	status := showMember(t, "db1", func(m *machine) {
+		m.Serve("GET", "http://10.0.0.11:8008/patroni", 200,
+			`{"state":"running","role":"primary","server_version":150018,"patroni":{"version":"4.0.7","scope":"orders"}}`)
+	})
+	if !strings.Contains(fmt.Sprint(status.Causes), "PostgreSQL 15 is running") {
+		t.Errorf("causes: %q", status.Causes)
+	}
+	if views := record.List[observed.Cluster](status); len(views) != 1 || !views[0].Members[0].Primary {
+		t.Errorf("views: %+v", views)
+	}
+}
+
 func TestStatusNamesAPrimaryOutsidePatroni(t *testing.T) {
 	for host, isSecond := range map[string]bool{"db2": true, "db1": false} {
 		status := showMember(t, host, func(m *machine) {

@@ -89,6 +89,8 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		status.Add(details.FactPostgres, rest.VersionText(node.ServerVersion))
 		status.Causes = []string{fmt.Sprintf("PostgreSQL %d is running, but cluster.postgres_version is %d: run "+
 			"major-upgrade.yml, or set postgres_version: %[1]d to get the full status", runs, wanted)}
+		gate, snapshot := r.asMember().Inspect(ctx, o.Reader, o.View)
+		record.Add(status, r.observeCluster(ctx, o, node, gate, snapshot))
 		return nil
 	}
 	var gate health.Gate
