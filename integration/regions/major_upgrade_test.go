@@ -16,7 +16,8 @@ import (
 // again.
 func TestRegionsMajorUpgrade(t *testing.T) {
 	t.Parallel()
-	r := regionlab.Start(t, lab.Config{Name: "regions-major", Ready: true}, "db1 backup1", "db4 backup2")
+	r := regionlab.Start(t, lab.Config{Name: "regions-major", Extras: lab.Extras{Stage: "former"}},
+		"db1 backup1", "db4 backup2")
 	from, err := r.OfferFormerPostgres(t.Context())
 	harness.Must(t, err)
 	(&upgradelab.Upgrade{Cluster: r.Cluster, From: from, To: r.Postgres()}).SetVersion(t, from)

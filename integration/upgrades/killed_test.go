@@ -17,7 +17,8 @@ import (
 // TestMajorUpgradeKilled injects failures into upgrades of the reference example, and kills an upgrade at every step.
 func TestMajorUpgradeKilled(t *testing.T) {
 	t.Parallel()
-	u := deployFormerMajor(t, lab.Config{Name: "major-killed", Ready: true, Hosts: strings.Fields("db1 db2 db3 lb1 lb2")},
+	u := deployFormerMajor(t, lab.Config{Name: "major-killed", Extras: lab.Extras{Stage: "former"},
+		Hosts: strings.Fields("db1 db2 db3 lb1 lb2")},
 		"reference")
 	runSteps(t, u,
 		upgradeStep{"failures roll back", injectFailures}, upgradeStep{"killed", killAtEachStep},

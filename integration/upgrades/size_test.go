@@ -18,7 +18,8 @@ import (
 // the sizes are 1 and 10 GB, which needs 40 GB of disk, and the second write outage must not exceed the first.
 func TestMajorUpgradeBySize(t *testing.T) {
 	t.Parallel()
-	config := lab.Config{Name: "major-size", Ready: true, Hosts: strings.Fields("db1 db2 db3 lb1 lb2")}
+	config := lab.Config{Name: "major-size", Hosts: strings.Fields("db1 db2 db3 lb1 lb2")}
+	config.Stage = "former"
 	u, tenth := deployFormerMajor(t, config, "reference"), 1_300 // rows, one per page
 	if harness.IsBenchmarking() {
 		tenth *= 100
