@@ -37,7 +37,7 @@ postgres:
 	e.Patience = 0
 	describe(u.To)
 	harness.Run(t, "status", "-i", c.Inventory()).
-		WantMentions(t, "run `pgrun major-upgrade.yml -e consent=minimum -i ", "can write      yes")
+		WantMentions(t, "run `pgrun major-upgrade.yml -e consent=minimum -i ", "can write yes")
 	harness.Run(t, "rolling-upgrade.yml", "-i", c.Inventory()).Want(t, harness.ExitRefused).WantOutput(t,
 		"major-upgrade.yml")
 	u.Run(t, "--check").Want(t, harness.ExitWouldChange)
