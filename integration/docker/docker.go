@@ -24,13 +24,13 @@ func Run(ctx context.Context, stdin io.Reader, name string, args ...string) (str
 	cmd.WaitDelay = 5 * time.Second
 	if err := cmd.Run(); err != nil {
 		return stdout.String(), fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err,
-			lastLines(stderr.String()+stdout.String()))
+			LastLines(stderr.String()+stdout.String()))
 	}
 	return stdout.String(), nil
 }
 
-// lastLines returns the end of a long output, which is where the cause of a failure is.
-func lastLines(text string) string {
+// LastLines returns the end of a long output, which is where the cause of a failure is.
+func LastLines(text string) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	return strings.Join(lines[max(0, len(lines)-20):], "\n")
 }

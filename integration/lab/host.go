@@ -3,7 +3,6 @@ package lab
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
-	"github.com/pgrun/pgrun/integration/docker"
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/log"
 )
@@ -130,7 +128,7 @@ func pollUntilReady(ctx context.Context, key *key, ready func(context.Context, *
 }
 
 func (h *Host) checkBooted(ctx context.Context, key *key) error {
-	if out, err := h.Exec(ctx, "systemctl", "is-system-running"); err != nil {
+	if out, err := h.Exec(ctx, "timeout", "15", "systemctl", "is-system-running", "--wait"); err != nil {
 		return fmt.Errorf("systemd: %s: %w", strings.TrimSpace(out), err)
 	}
 	return h.checkLogin(ctx, key)
@@ -143,16 +141,6 @@ func (h *Host) checkLogin(ctx context.Context, key *key) error {
 	}
 	h.keys = strings.Split(strings.TrimSpace(out), "\n")
 	return h.sshHandshake(ctx, key)
-}
-
-// Exec runs a command as root, bypassing sshd, and returns its stdout. Tests use it for assertions.
-func (h *Host) Exec(ctx context.Context, argv ...string) (string, error) {
-	return docker.Command(ctx, append([]string{"exec", h.Container()}, argv...)...)
-}
-
-// Feed is like Exec, with input on stdin.
-func (h *Host) Feed(ctx context.Context, stdin io.Reader, argv ...string) (string, error) {
-	return docker.Run(ctx, stdin, "docker", append([]string{"exec", "--interactive", h.Container()}, argv...)...)
 }
 
 // quietLogger discards testcontainers' progress output.

@@ -5,9 +5,9 @@
 //	defer l.Down(ctx)
 //
 // Up writes everything that pgrun needs to Dir: inventory.yml, key, known_hosts and secrets/. Labs with different names
-// can run side by side. testcontainers creates the containers; everything else uses the docker CLI, because its
-// messages are familiar. Down removes all containers, volumes and the network, which it finds by a label with the lab's
-// name.
+// can run side by side. testcontainers creates the containers and serves Exec; everything else uses the docker CLI,
+// because its messages are familiar. Down removes all containers, volumes and the network, which it finds by a label
+// with the lab's name.
 package lab
 
 import (

@@ -77,7 +77,7 @@ func Eventually(t *testing.T, within time.Duration, check func(context.Context) 
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), Deadline(within))
 	defer cancel()
-	for {
+	for began := time.Now(); ; {
 		err := check(ctx)
 		if err == nil {
 			return
@@ -85,7 +85,17 @@ func Eventually(t *testing.T, within time.Duration, check func(context.Context) 
 		select {
 		case <-ctx.Done():
 			t.Fatalf("timed out after %s: %v", Deadline(within), err)
-		case <-time.After(250 * time.Millisecond):
+		case <-time.After(pollInterval(time.Since(began))):
 		}
 	}
+}
+
+// pollInterval grows with the wait, since most checks start processes on a host and take CPU from what they wait for.
+// make bench measures some waits, and so keeps it short.
+func pollInterval(waited time.Duration) time.Duration {
+	const minInterval, maxInterval = 250 * time.Millisecond, 2 * time.Second
+	if IsBenchmarking() {
+		return minInterval
+	}
+	return min(minInterval+waited/10, maxInterval)
 }
