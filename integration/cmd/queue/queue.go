@@ -100,7 +100,7 @@ func (q *queue) runAndRecord(ctx context.Context, test suite.Test) error {
 		q.report(fmt.Sprintf("%s %s in %.1f minutes%s", r.verdict, test.Name, r.minutes, excerpt))
 		err = q.recordResult(r)
 	}
-	if r.verdict == failed && os.Getenv("PGRUN_KEEP") != "" {
+	if os.Getenv("PGRUN_LAB") != "" || r.verdict == failed && os.Getenv("PGRUN_KEEP") != "" {
 		return err
 	}
 	// A test that was killed or timed out has not removed its hosts, which would slow down all later tests.

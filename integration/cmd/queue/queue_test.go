@@ -56,6 +56,7 @@ func enterSampleRepository(t *testing.T, tests string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	t.Setenv("PGRUN_KEEP", "")
+	t.Setenv("PGRUN_LAB", "")
 	writeFile(t, "go.mod", "module sample\n")
 	writeFile(t, ".gitignore", "/bin/\n")
 	writeFile(t, "integration/groups.txt", "sample sample "+tests)
@@ -138,4 +139,20 @@ func TestDamagedResultIsNamed(t *testing.T) {
 	enterSampleRepository(t, "TestPasses:1")
 	writeFile(t, "bin/results.txt", "TestA passed aa 1.0\nTestB pas")
 	wantRun(t.Context(), t, options{}, "", "results.txt:2: want a test")
+}
+
+func TestEarlierPassHidesNoFailure(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "results.txt")
+	writeFile(t, path, "TestA failed bb 1.0\nTestA passed aa 1.0\n")
+	results, err := readResults(path, revision{current: "bb", earlier: []string{"aa", "bb"}})
+	must(t, err)
+	if results["TestA"].verdict != failed {
+		t.Errorf("results: %v", results)
+	}
+}
+
+func TestKeptLabIsNotRemoved(t *testing.T) {
+	enterSampleRepository(t, "TestPasses:1")
+	t.Setenv("PGRUN_LAB", t.TempDir())
+	wantRun(t.Context(), t, options{}, "", "total 1 0 0")
 }

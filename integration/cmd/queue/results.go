@@ -55,14 +55,14 @@ func readResults(path string, at revision) (resultsByTest, error) {
 			continue
 		}
 		r, ok := parseResult(line)
-		isEarlier := slices.Contains(at.earlier, r.commit)
+		isEarlier := slices.Contains(at.earlier, r.commit) && results[r.test].commit != at.current
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("%s:%d: want a test, passed or failed, a commit and minutes: correct or delete the line",
 				path, i+1)
 		case r.commit == at.current, isEarlier && r.verdict == passed:
 			results[r.test] = r
-		case isEarlier && results[r.test].commit != at.current:
+		case isEarlier:
 			delete(results, r.test)
 		}
 	}
