@@ -53,6 +53,8 @@ func (q *queue) run(ctx context.Context) error {
 	err = q.runTests(ctx, pending)
 	total := q.printTable(tests)
 	switch {
+	case ctx.Err() != nil && q.again:
+		return errors.New("stopped: the same command starts anew; make test-all without AGAIN runs what has no result")
 	case ctx.Err() != nil:
 		return errors.New("stopped: the same command continues")
 	case err != nil:

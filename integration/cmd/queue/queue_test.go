@@ -94,10 +94,9 @@ func TestOnlyAPassPasses(t *testing.T) {
 		"total 1 4 0", "error: 4 failed")
 }
 
-func TestStoppedRunContinues(t *testing.T) {
-	enterSampleRepository(t, "TestFails:3 TestHangsOnce:2 TestPasses:1")
+func cancelAtHang(t *testing.T) context.Context {
 	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
+	t.Cleanup(stop)
 	go func() {
 		for tick := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-tick {
 			if _, err := os.Stat("integration/sample/hanging"); err == nil {
@@ -105,7 +104,17 @@ func TestStoppedRunContinues(t *testing.T) {
 			}
 		}
 	}()
-	wantRun(ctx, t, options{}, "TestFails TestHangsOnce", "total 0 1 2", "error: stopped")
+	return ctx
+}
+
+func TestStoppedRepetitionStartsAnew(t *testing.T) {
+	enterSampleRepository(t, "TestHangsOnce:1")
+	wantRun(cancelAtHang(t), t, options{again: true}, "TestHangsOnce", "the same command starts anew")
+}
+
+func TestStoppedRunContinues(t *testing.T) {
+	enterSampleRepository(t, "TestFails:3 TestHangsOnce:2 TestPasses:1")
+	wantRun(cancelAtHang(t), t, options{}, "TestFails TestHangsOnce", "total 0 1 2", "error: stopped")
 	wantRun(t.Context(), t, options{list: true}, "", "TestHangsOnce not run")
 	wantRun(t.Context(), t, options{}, "TestHangsOnce TestPasses", "total 2 1 0", "error: 1 failed")
 	wantRun(t.Context(), t, options{again: true, names: []string{"TestPasses"}}, "TestPasses", "error: <nil>")
