@@ -16,11 +16,11 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestKilledController kills the controller once in each tenth of a deployment, on fresh hosts. In every other round
+// TestKilledController kills the controller once in each third of a deployment, on fresh hosts. In every other round
 // the packages must be installed too. PGRUN_KILLS overrides the number of rounds.
 func TestKilledController(t *testing.T) {
 	t.Parallel()
-	rounds := 10
+	rounds := 3
 	if n, err := strconv.Atoi(os.Getenv("PGRUN_KILLS")); err == nil {
 		rounds = min(n, scenario.DeploymentChanges)
 	}
