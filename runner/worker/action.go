@@ -210,7 +210,7 @@ func (s *session) runAction(ctx context.Context, a wire.Action) wire.Done {
 
 // failAction reports an action's error, or leaves that to the controller if it lists the risks of all hosts together.
 func (s *session) failAction(ctx context.Context, a wire.Action, err error) wire.Done {
-	risks, isRisk := errors.AsType[*override.Error](err)
+	risks, isRisk := errors.AsType[*override.Error](engine.Cause(ctx, err)) // a check that was stopped found no risk
 	// A longer text means that the error has other parts, which the override may not accept.
 	if isRisk && a.HoldsRisks && err.Error() == risks.Error() {
 		return wire.Done{Failure: s.engine.Failure(risks.WithoutOffer()), Overrides: risks.Options}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"
@@ -143,6 +144,27 @@ func TestAStopBlamesNobody(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A check that a stop cuts short has found no risk, so it must not change the exit code of another host's refusal.
+func TestAStopIsNoRisk(t *testing.T) {
+	asked := make(chan struct{})
+	role := &scripted{actions: []runner.Action{{Name: "act", Do: func(ctx context.Context, target *runner.Target) error {
+		close(asked)
+		<-ctx.Done()
+		var risks override.Risks
+		risks.Add(target.Observer, override.Force(), runner.Refusing("cannot tell: %w", context.Cause(ctx)))
+		return risks.Settle(target)
+	}}}}
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b.setup(false)
+	b.send(wire.Request{Turn: &wire.Action{Role: "scripted", Name: "act", HoldsRisks: true}})
+	<-asked
+	b.send(wire.Request{Stop: true})
+	done := b.receive().Done
+	if done.Failure.Kind != runner.KindInterrupted || len(done.Overrides) > 0 {
+		t.Errorf("%+v, with the overrides %v", done.Failure, done.Overrides)
 	}
 }
 
