@@ -84,6 +84,7 @@ func TestStandbyOfFormat3(t *testing.T) {
 	former := harness.BuildRelease(t, format3)
 	r := regionlab.Start(t, lab.Config{Name: "format-3-standby", Extras: lab.Extras{Stage: "former"}},
 		"db1 lb1 backup1", "db4 lb2 backup2")
+	r.RewriteInventory(t, "application_name_add_host: false", "") // newer than that release
 	former.Run(t, r.Cluster, "site.yml")
 	stored := storeRows(t, r.Sides["paris"])
 	former.Run(t, r.Cluster, "region-switchover.yml", "-e", "to=milan")
