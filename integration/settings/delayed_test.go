@@ -81,13 +81,15 @@ func TestDelayedReplica(t *testing.T) {
 		rule := []string{"OUTPUT", "-p", "tcp", "--dport", "5432", "!", "-o", "lo", "-j", "REJECT"}
 		harness.Must(t, db3.Iptables(t.Context(), append([]string{"-I"}, rule...)...))
 		harness.SQL(t, db3, "SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver")
-		// The leader's WAL sender exits after wal_sender_timeout.
+		status := []string{"status", "-i", c.Inventory(), "-i", second}
+		// The leader's WAL sender exits after wal_sender_timeout. Only -v shows the effects of the blocked port.
 		harness.Eventually(t, 3*time.Minute, func(context.Context) error {
-			if out := harness.Run(t, "status", "-i", c.Inventory(), "-i", second).Stdout; !strings.Contains(out, "no more") {
+			if out := harness.Run(t, append(status, "-v")...).Stdout; !strings.Contains(out, "no more") {
 				return fmt.Errorf("status reports:\n%s", out)
 			}
 			return nil
 		})
+		harness.Run(t, status...).Want(t, harness.ExitRefused).WantMentions(t, "db3 cannot connect to port 5432")
 		harness.Must(t, db3.Iptables(t.Context(), append([]string{"-D"}, rule...)...))
 	})
 }
