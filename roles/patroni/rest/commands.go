@@ -116,7 +116,9 @@ func (a API) postCommand(ctx context.Context, h modules.Host, what, path string,
 // every replica that Patroni could choose.
 func (a API) Switchover(ctx context.Context, h modules.Host, leader string, candidates []string) error {
 	body := map[string]string{"leader": leader}
+	what := fmt.Sprintf("switchover from %s to %s", leader, strings.Join(candidates, " or "))
 	var response *modules.Response
+	var isPending bool
 	for try := range switchoverTries {
 		// With several candidates, the first request lets Patroni choose. Patroni may reject that request because one replica
 		// is unfit, so the retries name each candidate in turn.
@@ -131,8 +133,12 @@ func (a API) Switchover(ctx context.Context, h modules.Host, leader string, cand
 			return nil
 		}
 		// Regardless of the response, the switchover succeeded if a candidate is now the leader.
-		if c, err := a.Cluster(ctx, h); err == nil && slices.Contains(candidates, c.Leader()) {
+		if a.hasLeaderAmong(ctx, h, candidates) {
 			return nil
+		}
+		// Patroni stops waiting for a switchover after 20 s, but goes on with it. Rejected retries do not cancel it.
+		if response.Status == statusUnavailable {
+			isPending = strings.Contains(string(response.Body), "status unknown")
 		}
 		if response.Status != statusPreconditionFailed && response.Status != statusUnavailable {
 			break
@@ -141,7 +147,32 @@ func (a API) Switchover(ctx context.Context, h modules.Host, leader string, cand
 			return err
 		}
 	}
-	return newRefusal(fmt.Sprintf("switchover from %s to %s", leader, strings.Join(candidates, " or ")), response)
+	if isPending {
+		return a.awaitSwitchover(ctx, h, candidates, newRefusal(what, response))
+	}
+	return newRefusal(what, response)
+}
+
+// awaitSwitchover waits for a switchover that Patroni has accepted. last is its response to the last retry.
+func (a API) awaitSwitchover(ctx context.Context, r modules.Reader, candidates []string, last *Refusal) error {
+	for end := time.Now().Add(switchoverDeadline); !a.hasLeaderAmong(ctx, r, candidates); {
+		if time.Now().After(end) {
+			return modules.Hint(fmt.Errorf("%w; it had accepted the switchover, and may still complete it", last),
+				"see `pgrun status` before you try again")
+		}
+		if err := modules.Pause(ctx, switchoverPause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a API) hasLeaderAmong(ctx context.Context, r modules.Reader, candidates []string) bool {
+	c, err := a.Cluster(ctx, r)
+	if err != nil {
+		return false
+	}
+	return slices.Contains(candidates, c.Leader())
 }
 
 // sendRequest sends a modifying request, and retries while the member has not loaded the new password yet.

@@ -167,3 +167,43 @@ func TestASwitchoverToWhicheverIsFit(t *testing.T) {
 		}
 	})
 }
+
+// slowPatroni accepts the first switchover and stops waiting for it after 20 s. db2 leads after the given time.
+func slowPatroni(takes time.Duration) *fake.Host {
+	h, began := fake.New(), time.Now()
+	h.Handle("GET", base+"/cluster", func(modules.Request) (*modules.Response, error) {
+		leader := "db1"
+		if time.Since(began) >= takes {
+			leader = "db2"
+		}
+		return &modules.Response{Status: 200, Body: []byte(`{"members":[{"name":"` + leader + `","role":"leader"}]}`)}, nil
+	})
+	h.Handle("POST", base+"/switchover", func(modules.Request) (*modules.Response, error) {
+		if time.Since(began) > 0 {
+			return &modules.Response{Status: 412, Body: []byte("no good candidates have been found")}, nil
+		}
+		time.Sleep(20 * time.Second)
+		return &modules.Response{Status: 503, Body: []byte("Switchover status unknown")}, nil
+	})
+	return h
+}
+
+func TestASlowSwitchoverIsAwaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if err := api(t).Switchover(t.Context(), slowPatroni(time.Minute), "db1", []string{"db2"}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestAnUnfinishedSwitchoverMayStillHappen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		err := api(t).Switchover(t.Context(), slowPatroni(time.Hour), "db1", []string{"db2"})
+		if err == nil {
+			t.Fatal("no error, although db1 still leads")
+		}
+		if !strings.Contains(err.Error(), "may still") {
+			t.Errorf("the error hides that Patroni has accepted the switchover: %v", err)
+		}
+	})
+}
