@@ -25,6 +25,9 @@ const (
 	maxWrites = 8
 	// maxPooled limits the writes waiting at a pooler. They all fail together when the server does.
 	maxPooled = 2
+	// maxDirect limits the writes in flight without a balancer. Each logs in to replicas too, and more logins would
+	// starve the Patroni of a slow candidate.
+	maxDirect = 2
 	// resumeDeadline is how long clients may be unable to write after a change:
 	// twice what the balancers' checks take with the slowest preset.
 	resumeDeadline = 2 * time.Minute
@@ -51,6 +54,9 @@ func newStream(e Endpoint, several int) *stream {
 	limit := max(1, maxWrites/several)
 	if e.Pooled {
 		limit = min(limit, maxPooled)
+	}
+	if e.Name == membersEndpoint {
+		limit = min(limit, maxDirect)
 	}
 	return &stream{Endpoint: e, maxInFlight: limit, began: time.Now(), ended: make(chan struct{}, 1)}
 }

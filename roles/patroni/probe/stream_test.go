@@ -116,3 +116,14 @@ func TestAWriteOutlastsMembersThatDoNotRespond(t *testing.T) {
 		t.Errorf("the third member gets %s, and a single one %s", left, one.totalTimeout())
 	}
 }
+
+// Without a balancer, each write also logs in to the replicas that precede the leader.
+func TestASlowMemberIsNotFloodedWithLogins(t *testing.T) {
+	s, logins := newStream(Endpoint{Name: membersEndpoint}, 1), 0
+	for s.startAttempt(time.Now()) != nil {
+		logins++
+	}
+	if logins != 2 {
+		t.Errorf("%d logins at once, want 2", logins)
+	}
+}
