@@ -187,7 +187,12 @@ func TestRestoreOfARunningCluster(t *testing.T) {
 	}
 }
 
+// On a real clock, the second simulation's archive may be a second newer, which means that WAL still arrives.
 func TestRestoreListsAllRisksBeforeOneOffer(t *testing.T) {
+	synctest.Test(t, checkAllRisksAreListed)
+}
+
+func checkAllRisksAreListed(t *testing.T) {
 	r := newHosts(t, formerHosts{dial: syscall.EHOSTUNREACH, archived: time.Hour})
 	r.restored.Databases[0].Dictionaries = []census.Dictionary{{Name: "ours", Options: "stopwords = 'ours'"}}
 	if err := r.runActions("prepare"); err != nil {
