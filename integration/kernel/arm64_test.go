@@ -22,14 +22,14 @@ mount -t binfmt_misc none "$dir" || { echo "a private binfmt_misc needs Linux 6.
 printf %s ':arm64:M:16:\x02\x00\xb7\x00::'"$0"':FP' >"$dir/register"
 exec "$@"`
 
-// TestARM64 runs the unit tests of the packages that run on hosts, compiled for arm64, under qemu-user. It does
-// not run beside a virtual machine, since some of them meet pgrun's own timeouts on a busy CPU.
+// TestARM64 runs the unit tests of the packages that run on hosts, compiled for arm64, under qemu-user.
 func TestARM64(t *testing.T) {
 	packages := listWorkerPackages(t)
 	args := []string{"-ec", withEmulator, extractEmulator(t),
 		"nice", "-n", "19", "go", "test", "-vet=off", "-count=1", "-timeout=30m"}
 	cmd := exec.CommandContext(t.Context(), "sh", append(args, packages...)...)
 	cmd.Dir, cmd.Env = harness.RepoPath(t), append(os.Environ(), "GOARCH=arm64", "CGO_ENABLED=0")
+	cmd.ExtraFiles, cmd.Env = []*os.File{openNetlink(t)}, append(cmd.Env, "PGRUN_TEST_NETLINK_FD=3")
 	// A user namespace has its own binfmt_misc, so the machine's stays as it is.
 	same := []syscall.SysProcIDMap{{Size: 1 << 16}}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
@@ -43,6 +43,16 @@ func TestARM64(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("the tests of %d packages on arm64: %v", len(packages), err)
 	}
+}
+
+// openNetlink opens a sock_diag socket for the tests of ldapwatch. qemu-user can use one, but not open it.
+func openNetlink(t *testing.T) *os.File {
+	t.Helper()
+	fd, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, syscall.NETLINK_INET_DIAG)
+	harness.Must(t, err)
+	socket := os.NewFile(uintptr(fd), "netlink")
+	t.Cleanup(func() { harness.Must(t, socket.Close()) })
+	return socket
 }
 
 // listWorkerPackages returns the worker, the roles, the helper commands and their imports, if they have tests.

@@ -103,6 +103,11 @@ func (kernel) abort(c connection) error {
 		"CONFIG_INET_DIAG_DESTROY: %w", err)
 }
 
+// openNetlink is replaced in tests under qemu-user, which cannot open this kind of socket.
+var openNetlink = func() (int, error) {
+	return unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+}
+
 // send returns the sockets in the kernel's reply.
 func (r diagRequest) send() ([]diagSocket, error) {
 	r.Protocol, r.Header.Len, r.Header.Flags = unix.IPPROTO_TCP, uint32(binary.Size(r)), r.Header.Flags|unix.NLM_F_REQUEST
@@ -110,7 +115,7 @@ func (r diagRequest) send() ([]diagSocket, error) {
 	if err != nil {
 		return nil, err
 	}
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+	fd, err := openNetlink()
 	if err != nil {
 		return nil, err
 	}

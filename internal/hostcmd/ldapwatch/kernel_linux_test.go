@@ -4,10 +4,17 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strconv"
+	"syscall"
 	"testing"
 )
 
 func TestTheKernelListsOnlyTheUsersOwnRequests(t *testing.T) {
+	if fd, err := strconv.Atoi(os.Getenv("PGRUN_TEST_NETLINK_FD")); err == nil { // set by TestARM64
+		open := openNetlink
+		t.Cleanup(func() { openNetlink = open })
+		openNetlink = func() (int, error) { return syscall.Dup(fd) }
+	}
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
