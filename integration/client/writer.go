@@ -27,6 +27,8 @@ type Writer struct {
 	conn   *pgx.Conn
 	psql   *psqlLoop // if set, used instead of conn
 	acked  chan struct{}
+
+	RetryPause time.Duration // after a failed write; 0 is 50 ms
 }
 
 // NewWriter creates the table and returns a writer for it.
@@ -91,7 +93,7 @@ func (w *Writer) retryPause() time.Duration {
 	if w.psql != nil {
 		return psqlInterval
 	}
-	return retryInterval
+	return cmp.Or(w.RetryPause, retryInterval)
 }
 
 // recordFailure counts an error and always closes the connection, because the server has died, was demoted, or is a

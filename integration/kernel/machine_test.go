@@ -119,6 +119,7 @@ func (c cluster) startWriting(t *testing.T, table string) *harness.Traffic {
 		writer, err = client.NewWriter(ctx, endpoint, table)
 		return err
 	})
+	writer.RetryPause = time.Second // logins without a pause would starve the guest's shutdown
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {

@@ -26,8 +26,8 @@ const (
 	// maxPooled limits the writes waiting at a pooler. They all fail together when the server does.
 	maxPooled = 2
 	// maxDirect limits the writes in flight without a balancer. Each logs in to replicas too, and more logins would
-	// starve the Patroni of a slow candidate.
-	maxDirect = 2
+	// starve a slow candidate, or the shutdown of a slow leader.
+	maxDirect = 1
 	// resumeDeadline is how long clients may be unable to write after a change:
 	// twice what the balancers' checks take with the slowest preset.
 	resumeDeadline = 2 * time.Minute

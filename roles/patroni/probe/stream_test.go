@@ -123,7 +123,7 @@ func TestASlowMemberIsNotFloodedWithLogins(t *testing.T) {
 	for s.startAttempt(time.Now()) != nil {
 		logins++
 	}
-	if logins != 2 {
-		t.Errorf("%d logins at once, want 2", logins)
+	if logins != 1 {
+		t.Errorf("%d logins at once, want 1", logins)
 	}
 }

@@ -5,6 +5,7 @@ package outage
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -240,12 +241,12 @@ func (m pausingModule) Check(ctx context.Context, r modules.Reader) (*modules.Ch
 	return change, nil
 }
 
-// awaitNewLeader returns when another member holds the leader key, or ctx ends.
+// awaitNewLeader returns when another member holds the leader key, or ctx ends. It polls only if poolers wait for that.
 //
 // It must not poll Patroni's /cluster. After an election in etcd, Patroni rebuilds its cache, and then wakes only one
 // of the threads that wait for it: the request would hang, or else the HA loop that makes the switchover.
 func (m pausingModule) awaitNewLeader(ctx context.Context, r modules.Reader) {
-	if m.from == "" {
+	if m.from == "" || !slices.ContainsFunc(m.target.Peers(), runner.Peer.Holds) {
 		<-ctx.Done()
 		return
 	}

@@ -57,3 +57,24 @@ func TestClientsResumeByTheLeaderKeyAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestTheLeaderKeyIsNotPolledWithoutPoolers(t *testing.T) {
+	c := roletest.Cluster{Registry: roles.Registry(), Hosts: []roletest.Host{
+		{Name: "db1", Address: "10.0.0.1", Groups: []string{"etcd", "postgres"}},
+	}}
+	h := fake.New()
+	h.Handle("POST", "http://10.0.0.1:2379/v3/kv/range", func(modules.Request) (*modules.Response, error) {
+		t.Error("it takes CPU from the leader's shutdown, although no client waits")
+		return nil, errors.New("timeout")
+	})
+	request := modules.Always("switchover", modules.Change{Apply: func(ctx context.Context, _ modules.Host) error {
+		return modules.Pause(ctx, 300*time.Millisecond)
+	}})
+	target, _ := c.Target(t, "db1", "patroni", h, false)
+	h.PutDir("/run/pgrun", modules.Attributes{})
+	h.AddUser("postgres", 100, "/var/lib/postgresql", "/bin/sh")
+	out := &outage.Outage{Watch: &probe.Watch{Probe: &probe.Probe{File: probe.File("main")}}}
+	if err := out.SwitchOver(t.Context(), target, request.Check, "/main/", "db1"); err != nil {
+		t.Fatal(err)
+	}
+}
