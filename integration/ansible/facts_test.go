@@ -78,6 +78,9 @@ func flattenJSON(values map[string]string, path string, text json.RawMessage) {
 		values[path] = string(text)
 		return
 	}
+	if path == "mounts" { // Ansible lists them in the order in which its threads end
+		slices.SortFunc(objects, func(a, b map[string]json.RawMessage) int { return slices.Compare(a["mount"], b["mount"]) })
+	}
 	for at, item := range objects {
 		for key, inner := range item {
 			flattenJSON(values, fmt.Sprintf("%s.%d.%s", path, at, key), inner)

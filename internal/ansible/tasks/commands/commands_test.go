@@ -143,7 +143,7 @@ func TestFacts(t *testing.T) {
 		"proc/sys/kernel/hostname": "db1\n",
 		"proc/meminfo":             "MemTotal:  2097152 kB\n",
 		"proc/cpuinfo":             strings.Repeat("processor\t: 0\nphysical id\t: 0\ncpu cores\t: 2\n", 4),
-		"proc/mounts":              "proc /proc proc rw 0 0\n/dev/sda1 / ext4 rw 0 0\n",
+		"proc/mounts":              "proc /proc proc rw 0 0\n/dev/covered / xfs rw 0 0\n/dev/sda1 / ext4 rw 0 0\n",
 		"proc/cmdline":             "ro console=tty0 console=ttyS0\n",
 		"etc/resolv.conf":          "options ndots:2 rotate\n",
 		"proc/net/route":           "lo 00000000 0200007F 0003 0 0 100 00000000 0 0 0\n",
@@ -160,7 +160,8 @@ func TestFacts(t *testing.T) {
 	got, _ := json.Marshal(outcome)
 	for _, want := range has(
 		`_distribution_version":"13.1"`, `_major_version":"13"`, `_os_family":"Debian"`, `_domain":"example.org"`,
-		`_memtotal_mb":2048`, `_vcpus":4`, `_processor_count":1`, `_mounts":[{"mount":"/",`, `"size_total":`,
+		`_memtotal_mb":2048`, `_vcpus":4`, `_processor_count":1`, `"size_total":`,
+		`_mounts":[{"mount":"/","device":"/dev/sda1",`,
 		`_default_ipv4":{"address":"127.0.0.1"`, `"gateway":"127.0.0.2"`, `_default_ipv6":{}`, `"ansible_lo":{`,
 		`_cmdline":{"ro":true,"console":"ttyS0"}`, `_proc_cmdline":{"ro":true,"console":["tty0","ttyS0"]}`,
 		`"options":{"ndots":"2","rotate":true}`, `"uuid":"12-34"`, `_product_name":"NA"`, `_is_chroot":false`,

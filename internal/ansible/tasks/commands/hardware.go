@@ -5,6 +5,7 @@ import (
 	"context"
 	"path"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,11 +61,7 @@ func (f facts) gatherMounts(ctx context.Context, timeout time.Duration) {
 	}
 	f.appendTo("mounts")
 	uuids, mounts := f.readUUIDs(ctx), parseMountInfo(f.read("/proc/self/mountinfo"))
-	for line := range strings.Lines(f.read("/proc/mounts")) {
-		fields := strings.Fields(line)
-		if len(fields) < 6 || fields[2] == "none" || fields[0][0] != '/' && !strings.Contains(fields[0], ":/") {
-			continue
-		}
+	for _, fields := range parseMounts(f.read("/proc/mounts")) {
 		if source := mounts[fields[1]]; source.dir != "" && source.dir != "/" { // as Ansible marks them
 			fields[3] += ",bind"
 		}
@@ -85,6 +82,20 @@ func (f facts) gatherMounts(ctx context.Context, timeout time.Duration) {
 			o.setString("note", "timed out reading the size of the file system")
 		}
 	}
+}
+
+// parseMounts returns the fields of the lines for gatherMounts. A mount hides earlier ones on the same directory.
+func parseMounts(text string) [][]string {
+	var mounts [][]string
+	for line := range strings.Lines(text) {
+		fields := strings.Fields(line)
+		if len(fields) < 6 || fields[2] == "none" || fields[0][0] != '/' && !strings.Contains(fields[0], ":/") {
+			continue
+		}
+		mounts = slices.DeleteFunc(mounts, func(earlier []string) bool { return earlier[1] == fields[1] })
+		mounts = append(mounts, fields)
+	}
+	return mounts
 }
 
 // readUUIDs returns the UUIDs of file systems by the kernel's names of their devices.
