@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/history"
@@ -180,19 +181,22 @@ func (e evidence) explainExit(v *verdict, first history.Sign) {
 	crashed, released := e.findBetween(history.PostgresCrashed, from, until), e.find(history.LockReleased)
 	boot, _ := e.findBoot()
 	isStopping := first.Kind == history.PatroniStopping
+	// systemd may log a stop that follows a kill, as in a drill, before it notices the kill.
+	exited := e.findBetween(history.PatroniExited, first.Time, until)
+	isKilled := strings.Contains(exited.Text, "status=9/KILL")
 	switch {
 	case isStopping && boot.Shutdown.Time.After(first.Time.Add(-maxShutdownLead)) && boot.Shutdown.Time.Before(until):
 		e.conclude(v, HostShutDown, "%s was shut down or rebooted", boot.Shutdown, first.Line, boot.Line)
 	case isFound(killed):
 		e.conclude(v, OutOfMemory, "%s ran out of memory", killed, crashed, first.Line, released)
-	case isStopping:
+	case isStopping && !isKilled:
 		e.conclude(v, PatroniStopped, "Patroni on %s was stopped", first.Line, e.find(history.PostgresStopped))
 	case first.Kind == history.PostgresStopped:
 		e.conclude(v, PostgresStopped, "PostgreSQL on %s was shut down, and did not come back", first.Line,
 			e.find(history.PostgresDown), released)
 	case isFound(full):
 		e.conclude(v, DiskFull, "a disk of %s was full", full, crashed, released)
-	case first.Kind == history.PatroniExited || isFound(e.findBetween(history.PatroniExited, first.Time, until)):
+	case first.Kind == history.PatroniExited || isFound(exited):
 		e.conclude(v, PatroniDied, "Patroni on %s crashed or was killed", e.find(history.PatroniExited), crashed)
 	case isFound(crashed):
 		e.conclude(v, PostgresCrashed, "PostgreSQL on %s crashed", crashed, e.find(history.PostgresDown), released)

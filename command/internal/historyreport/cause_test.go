@@ -26,6 +26,12 @@ const (
 func TestCauses(t *testing.T) {
 	for name, c := range map[string]struct{ log, want string }{
 		"switchover after a long checkpoint": {"1" + switchover + "20" + shutDown + requested, "switchover db1>db2 exact 3"},
+		"a stop before systemd has noticed the kill": {
+			"2" + stopping + "3" + killed, "failover db1>db2 patroni-died exact 21",
+		},
+		"a kill after the stop has timed out": {
+			"2" + stopping + "12" + killed, "failover db1>db2 patroni-stopped exact 21",
+		},
 		"patronictl failover": {
 			"1 db1 patroni INFO: manual failover: demoting myself\n" + requested, "switchover db1>db2 exact 22",
 		},
