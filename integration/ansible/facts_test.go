@@ -74,6 +74,11 @@ func flattenJSON(values map[string]string, path string, text json.RawMessage) {
 		}
 		return
 	}
+	if path == "interfaces" { // Ansible's order changes from run to run
+		names := strings.Split(strings.Trim(string(text), "[]"), ", ")
+		values[path] = fmt.Sprint(slices.Sorted(slices.Values(names)))
+		return
+	}
 	if err := json.Unmarshal(text, &objects); err != nil {
 		values[path] = string(text)
 		return
