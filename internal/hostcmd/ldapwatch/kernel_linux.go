@@ -50,10 +50,12 @@ func (s diagSocket) asConnection() connection {
 	return connection{netip.AddrPortFrom(address, binary.BigEndian.Uint16(s.ID.RemotePort[:])), socketID{s.Family, s.ID}}
 }
 
-func (k kernel) listConnections() ([]connection, error) {
+func (k kernel) listConnections() ([]connection, error) { return k.listConnectionsWith(openNetlink) }
+
+func (k kernel) listConnectionsWith(open netlinkOpener) ([]connection, error) {
 	var sockets []diagSocket
 	for _, port := range k.ports {
-		more, err := listSockets(connected, port)
+		more, err := listSockets(open, connected, port)
 		if err != nil {
 			return nil, err
 		}
@@ -62,7 +64,7 @@ func (k kernel) listConnections() ([]connection, error) {
 	if len(sockets) == 0 {
 		return nil, nil
 	}
-	listeners, err := listSockets(listening, 0)
+	listeners, err := listSockets(open, listening, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -77,13 +79,13 @@ func (k kernel) listConnections() ([]connection, error) {
 }
 
 // listSockets returns the TCP sockets in some states that lead to a port, or to any if that is 0.
-func listSockets(states uint32, port uint16) ([]diagSocket, error) {
+func listSockets(open netlinkOpener, states uint32, port uint16) ([]diagSocket, error) {
 	var all []diagSocket
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		request := diagRequest{Family: family, States: states}
 		request.Header.Type, request.Header.Flags = unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP
 		binary.BigEndian.PutUint16(request.ID.RemotePort[:], port)
-		sockets, err := request.send()
+		sockets, err := request.send(open)
 		if err != nil {
 			return nil, fmt.Errorf("cannot list TCP connections: %w", err)
 		}
@@ -95,7 +97,7 @@ func listSockets(states uint32, port uint16) ([]diagSocket, error) {
 func (kernel) abort(c connection) error {
 	request := diagRequest{Family: c.socket.family, ID: c.socket.id}
 	request.Header.Type, request.Header.Flags = unix.SOCK_DESTROY, unix.NLM_F_ACK
-	_, err := request.send()
+	_, err := request.send(openNetlink)
 	if err == nil || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) {
 		return nil
 	}
@@ -103,19 +105,21 @@ func (kernel) abort(c connection) error {
 		"CONFIG_INET_DIAG_DESTROY: %w", err)
 }
 
-// openNetlink is replaced in tests under qemu-user, which cannot open this kind of socket.
-var openNetlink = func() (int, error) {
+// netlinkOpener returns a sock_diag socket. Tests under qemu-user have their own, since it cannot open one.
+type netlinkOpener func() (fd int, err error)
+
+func openNetlink() (int, error) {
 	return unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 }
 
 // send returns the sockets in the kernel's reply.
-func (r diagRequest) send() ([]diagSocket, error) {
+func (r diagRequest) send(open netlinkOpener) ([]diagSocket, error) {
 	r.Protocol, r.Header.Len, r.Header.Flags = unix.IPPROTO_TCP, uint32(binary.Size(r)), r.Header.Flags|unix.NLM_F_REQUEST
 	packet, err := binary.Append(nil, binary.NativeEndian, r)
 	if err != nil {
 		return nil, err
 	}
-	fd, err := openNetlink()
+	fd, err := open()
 	if err != nil {
 		return nil, err
 	}

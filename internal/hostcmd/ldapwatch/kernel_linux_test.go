@@ -10,10 +10,9 @@ import (
 )
 
 func TestTheKernelListsOnlyTheUsersOwnRequests(t *testing.T) {
+	open := openNetlink
 	if fd, err := strconv.Atoi(os.Getenv("PGRUN_TEST_NETLINK_FD")); err == nil { // set by TestARM64
-		open := openNetlink
-		t.Cleanup(func() { openNetlink = open })
-		openNetlink = func() (int, error) { return syscall.Dup(fd) }
+		open = func() (int, error) { return syscall.Dup(fd) }
 	}
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -40,7 +39,7 @@ func TestTheKernelListsOnlyTheUsersOwnRequests(t *testing.T) {
 		"that of another user":    {kernel{uid + 1, []uint16{to.Port()}}, 0},
 		"a client from that port": {kernel{uid, []uint16{from.Port()}}, 0},
 	} {
-		found, err := x.kernel.listConnections()
+		found, err := x.kernel.listConnectionsWith(open)
 		if err != nil || len(found) != x.want || x.want == 1 && found[0].server != to {
 			t.Errorf("%s: %v, %v", name, found, err)
 		}
