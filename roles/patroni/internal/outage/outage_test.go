@@ -49,13 +49,7 @@ func TestClientsResumeByTheLeaderKeyAlone(t *testing.T) {
 		}
 		return nil
 	}})
-	target, _ := c.Target(t, "db1", "patroni", h, false)
-	h.PutDir("/run/pgrun", modules.Attributes{})
-	h.AddUser("postgres", 100, "/var/lib/postgresql", "/bin/sh")
-	out := &outage.Outage{Watch: &probe.Watch{Probe: &probe.Probe{File: probe.File("main")}}}
-	if err := out.SwitchOver(t.Context(), target, request.Check, "/main/", "db1"); err != nil {
-		t.Fatal(err)
-	}
+	switchOver(t, c, h, request)
 }
 
 func TestTheLeaderKeyIsNotPolledWithoutPoolers(t *testing.T) {
@@ -70,6 +64,11 @@ func TestTheLeaderKeyIsNotPolledWithoutPoolers(t *testing.T) {
 	request := modules.Always("switchover", modules.Change{Apply: func(ctx context.Context, _ modules.Host) error {
 		return modules.Pause(ctx, 300*time.Millisecond)
 	}})
+	switchOver(t, c, h, request)
+}
+
+func switchOver(t *testing.T, c roletest.Cluster, h *fake.Host, request modules.Func) {
+	t.Helper()
 	target, _ := c.Target(t, "db1", "patroni", h, false)
 	h.PutDir("/run/pgrun", modules.Attributes{})
 	h.AddUser("postgres", 100, "/var/lib/postgresql", "/bin/sh")
