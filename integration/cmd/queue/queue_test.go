@@ -136,7 +136,7 @@ func TestResultsBelongToTheirCode(t *testing.T) {
 
 func TestLaterFailureCancelsAPass(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "results.txt")
-	writeFile(t, path, "TestA passed aa 1.0\nTestA failed bb 1.0\n")
+	writeFile(t, path, "TestA passed aa 1.0\nTestA failed bb 1.0\nTestB failed bb 1.0\nTestB passed aa 1.0\n")
 	results, err := readResults(path, revision{current: "cc", earlier: []string{"aa", "bb"}})
 	must(t, err)
 	if len(results) != 0 {

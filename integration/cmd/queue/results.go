@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -55,17 +55,16 @@ func readResults(path string, at revision) (resultsByTest, error) {
 			continue
 		}
 		r, ok := parseResult(line)
-		isEarlier := slices.Contains(at.earlier, r.commit) && results[r.test].commit != at.current
-		switch {
-		case !ok:
+		if !ok {
 			return nil, fmt.Errorf("%s:%d: want a test, passed or failed, a commit and minutes: correct or delete the line",
 				path, i+1)
-		case r.commit == at.current, isEarlier && r.verdict == passed:
+		}
+		// Concatenated files are not in the order of their commits.
+		if rank := at.rankCommit(r.commit); rank >= 0 && rank >= at.rankCommit(results[r.test].commit) {
 			results[r.test] = r
-		case isEarlier:
-			delete(results, r.test)
 		}
 	}
+	maps.DeleteFunc(results, func(_ string, r result) bool { return r.verdict == failed && r.commit != at.current })
 	return results, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/integration/docker"
@@ -15,7 +16,15 @@ const commitLength = 8
 // revision names the code under test.
 type revision struct {
 	current string   // the commit; with uncommitted changes, followed by "+" and their digest
-	earlier []string // commits whose passes count too
+	earlier []string // commits whose passes count too, the oldest first
+}
+
+// rankCommit returns a greater number for a later commit, and -1 for one whose results do not count.
+func (r revision) rankCommit(commit string) int {
+	if commit == r.current {
+		return len(r.earlier)
+	}
+	return slices.Index(r.earlier, commit)
 }
 
 func runGit(ctx context.Context, args ...string) (string, error) {
@@ -38,7 +47,7 @@ func readRevision(ctx context.Context, since string) (revision, error) {
 	if _, err := runGit(ctx, "merge-base", "--is-ancestor", "--end-of-options", since, "HEAD"); err != nil {
 		return revision{}, fmt.Errorf("SINCE=%s: want a commit in the history of HEAD", since)
 	}
-	commits, err := runGit(ctx, "rev-list", "HEAD", "--not", since+"^@")
+	commits, err := runGit(ctx, "rev-list", "--topo-order", "--reverse", "HEAD", "--not", since+"^@")
 	for commit := range strings.FieldsSeq(commits) {
 		r.earlier = append(r.earlier, commit[:commitLength])
 	}
