@@ -117,7 +117,7 @@ checks: bin/pgrun $(GOTESTSUM)
 test-all: $(if $(LIST),,bin/pgrun docker)
 	@$(GO) build -buildvcs=false -o bin/queue ./integration/cmd/queue
 	@exec bin/queue -labs "$(LABS)" -timeout "$(TIMEOUT)" -results "$(RESULTS)" -shard "$(SHARD)" -since "$(SINCE)" \
-	  $(if $(filter-out 0,$(AGAIN)),-again) $(if $(LIST),-list) $(GROUP)
+	  $(if $(filter-out 0,$(AGAIN)),-again) $(if $(LIST),-list) $(GROUP:%='%')
 
 # Times, on a machine that does nothing else: the table of speeds, then the tests of the gate and of the upgrade's gap,
 # with their budgets enforced. With GROUP, the budgets of those groups instead.
