@@ -17,6 +17,14 @@ func TestPauseNamesUnreachableMembers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m, c := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, c, "db1", m, false)
+			etcd, began := newStore(), time.Now()
+			etcd.serve(m)
+			const nextLoop = time.Second // the REST API reports the pause before that
+			time.AfterFunc(nextLoop, func() {
+				for _, member := range []string{"db1", "db2", "db3"} {
+					etcd.put(membersKey+member, fmt.Sprintf(`{"pause":%t}`, member != name), "")
+				}
+			})
 			for _, host := range []string{"11", "12", "13"} {
 				m.Handle("GET", "http://10.0.0."+host+":8008/patroni", func(modules.Request) (*modules.Response, error) {
 					if name != "" && host == "13" {
@@ -32,6 +40,9 @@ func TestPauseNamesUnreachableMembers(t *testing.T) {
 			target, steps := c.Target(t, "db1", "patroni", m, false)
 			if err := c.Action(t, "db1", "patroni", "pause").Do(t.Context(), target); err != nil {
 				t.Fatalf("%v\n%s", err, steps)
+			}
+			if time.Since(began) < nextLoop {
+				t.Error("the run ended before the HA loops had paused")
 			}
 			got := strings.Join(steps.Warnings(), "\n")
 			if !strings.HasPrefix(got, want) || (got == "") != (want == "") || m.settings["pause"] != true {

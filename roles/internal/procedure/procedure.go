@@ -10,7 +10,6 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -54,23 +53,6 @@ func Checkpoint(server postgres.Server) modules.Module {
 		_, err := h.Exec(ctx, script)
 		return err
 	})
-}
-
-// UntilPaused waits until every member has seen Patroni's pause. It refuses if this host is no longer the primary.
-func UntilPaused(v *runner.View) modules.Until {
-	paused := func(ctx context.Context, r modules.Reader) (string, error) {
-		nodes := rest.TakeSnapshot(ctx, r, v.Group("postgres")).Nodes
-		for p := range v.Each("postgres") {
-			if !nodes[p.Name].Pause {
-				return p.Name + " has not paused yet", nil
-			}
-		}
-		if !nodes[v.Host.Name].TakesWrites() {
-			return "", runner.Refuse("%s is no longer the leader", v.Host.Name)
-		}
-		return "", nil
-	}
-	return modules.Until{Name: "every member has paused", Met: paused, Every: FastPoll}
 }
 
 // Decode returns the state of the named procedure, or nil if that procedure is not in progress.

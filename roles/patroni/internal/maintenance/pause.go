@@ -73,6 +73,9 @@ func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error 
 					return name + " has not read it yet", nil
 				}
 			}
+			if wanted {
+				return w.WhyNotPaused(ctx, reader, t.View, snapshot)
+			}
 			return "", nil
 		}})
 		if err == nil && len(unreachable) > 0 && !t.Check {

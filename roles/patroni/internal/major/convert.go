@@ -78,7 +78,7 @@ func (j *job) prepareLeader(ctx context.Context) error {
 		return err
 	}
 	return j.Ensure(ctx, procedure.Always("run initdb for the new version", initdb), j.setPause(true),
-		procedure.UntilPaused(j.View), procedure.Checkpoint(j.old.Server()))
+		j.upgrade.UntilPaused(j.View), procedure.Checkpoint(j.old.Server()))
 }
 
 // detachReplica stops Patroni on a replica, to prevent a failover.

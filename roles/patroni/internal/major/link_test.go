@@ -2,6 +2,7 @@ package major_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
@@ -19,6 +20,24 @@ func (w *world) interruptLink() {
 		w.failOnce("db2", "upgrade-discard 17")
 		return fake.Exit(1, "broken")
 	}, "upgrade-unbundle")
+}
+
+func TestAReplicaThatPausesLateStillLinks(t *testing.T) {
+	w := newWorld(t, 2)
+	w.cluster.Patience = time.Minute
+	replica := w.member("db2")
+	replica.busyFor = 10
+	w.beforeProgram("db1", func(*machine) error {
+		if replica.listenPort(oldData) == "" {
+			t.Error("db2 has stopped before the leader, so it misses the last WAL")
+		}
+		return nil
+	}, "pg_ctl stop", "--pgdata="+oldData)
+	w.runUpgrade().expectSuccess()
+	w.expectFinished()
+	if got := replica.Content(newData + table); got != "rows of db2" {
+		t.Errorf("db2 has not linked its own files, and has %q", got)
+	}
 }
 
 func TestAReplicaFinishesAnInterruptedLink(t *testing.T) {

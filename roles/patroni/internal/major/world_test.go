@@ -57,6 +57,9 @@ type machine struct {
 	world   *world
 	name    string
 	patroni bool // whether Patroni is running
+	// paused is what the HA loop acts on. It follows the cluster's pause only after busyFor more requests.
+	paused  bool
+	busyFor int
 }
 
 func newWorld(t *testing.T, size int) *world {
@@ -129,7 +132,7 @@ func (m *machine) runJob(verb string) error {
 		m.patroni = true
 	case "stop":
 		m.patroni = false
-		if !m.world.paused {
+		if !m.paused {
 			m.stopServer(m.Content(conf.Path))
 		}
 		if m.world.leader == m.name {
@@ -142,6 +145,7 @@ func (m *machine) runJob(verb string) error {
 // runPatroniLoop does what Patroni would have done since the last request.
 func (w *world) runPatroniLoop() {
 	for _, m := range w.members {
+		m.adoptPause()
 		data := m.Content(conf.Path)
 		if !m.patroni || w.paused {
 			continue
@@ -159,6 +163,17 @@ func (w *world) runPatroniLoop() {
 		if m.listenPort(data) == "" {
 			m.startServer(data, "5432")
 		}
+	}
+}
+
+func (m *machine) adoptPause() {
+	switch {
+	case !m.patroni:
+	case m.paused != m.world.paused && m.busyFor > 0:
+		m.busyFor--
+	default:
+		m.paused = m.world.paused
+		m.world.store.Put("/service/orders/members/"+m.name, fmt.Sprintf(`{"pause": %t}`, m.paused), 0)
 	}
 }
 

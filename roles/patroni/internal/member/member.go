@@ -143,6 +143,7 @@ type Key struct {
 	State string    `json:"state"`
 	Role  string    `json:"role"`
 	API   string    `json:"api_url"` // its REST API
+	Pause bool      `json:"pause"`
 }
 
 // Keys returns the keys of the members in etcd, by name.
@@ -155,7 +156,7 @@ func (m Member) Keys(ctx context.Context, send api.Sender, v *runner.View) (map[
 	keys := map[string]Key{}
 	for _, kv := range list {
 		key := Key{}
-		_ = json.Unmarshal(kv.Value, &key) // best effort: these fields are only displayed
+		_ = json.Unmarshal(kv.Value, &key) // a key that Patroni did not write has no fields
 		key.Lease = kv.Lease
 		keys[strings.TrimPrefix(string(kv.Key), prefix)] = key
 	}

@@ -95,6 +95,9 @@ func (m *server) mockCommand(answer fake.Answer, prefix ...string) {
 
 func (m *server) runLoop() {
 	record := m.side.readRecord()
+	if key := m.side.key("members/" + m.name); m.hasPatroni && (record.Pause || m.side.etcd.Value(key) != "") {
+		m.side.etcd.Put(key, fmt.Sprintf(`{"pause": %t}`, record.Pause), 0)
+	}
 	if m.hasPatroni && !record.Pause {
 		m.runs, m.isPrimary = true, m.side.leader == m.name && !record.Standby()
 	}

@@ -193,7 +193,7 @@ func (j *job) prepareSwitchover(ctx context.Context) error {
 	if port == "" { // an interrupted run stopped the server without recording it
 		return j.Ensure(ctx, pause)
 	}
-	return j.Ensure(ctx, procedure.Checkpoint(member.Server(j.View)), pause, procedure.UntilPaused(j.View))
+	return j.Ensure(ctx, procedure.Checkpoint(member.Server(j.View)), pause, j.region.UntilPaused(j.View))
 }
 
 func (j *job) patchStep(name string, patch settings.Map) modules.Module {

@@ -71,7 +71,11 @@ func (s steps) pauseCluster(ctx context.Context, t *runner.Target, record lifecy
 			return "", err
 		}
 		record.Leader = state.Leader
-		return whyNotPaused(state, takeSnapshot(ctx, r, t)), nil
+		now := takeSnapshot(ctx, r, t)
+		if why := whyNotPaused(state, now); why != "" {
+			return why, nil
+		}
+		return s.WhyNotPaused(ctx, r, t.View, now)
 	}
 	if err := t.Ensure(ctx, modules.Until{Name: "every member has paused", Met: met}); err != nil {
 		return err

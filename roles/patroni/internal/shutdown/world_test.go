@@ -138,6 +138,9 @@ func (w *world) runLoops() {
 		}
 	}
 	for _, m := range w.members() {
+		if m.hasPatroni {
+			w.etcd.Put("/service/orders/members/"+m.name, fmt.Sprintf(`{"pause": %t}`, isPaused), 0)
+		}
 		if m.hasPatroni && !isPaused && !m.isBroken {
 			if w.leader == "" {
 				w.leader = m.name
