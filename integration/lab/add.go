@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +20,7 @@ import (
 // Extras are optional additions to a host.
 type Extras struct {
 	Stage   string            // of the Dockerfile
-	Files   map[string]string // created before the first boot, by path; not under image.Folders
+	Files   map[string]string // created before the first boot, by path
 	Env     map[string]string // environment for Exec
 	Boot    string            // shell commands before systemd starts, at every boot
 	Disk    string            // name of a volume at /disk, which lasts as long as the lab
@@ -50,17 +49,16 @@ func (e Extras) containerEnv() map[string]string {
 }
 
 func (e Extras) containerFiles(key *key) []testcontainers.ContainerFile {
-	files := []testcontainers.ContainerFile{
-		{Reader: bytes.NewReader(key.authorized), ContainerFilePath: "/home/admin/.ssh/authorized_keys", FileMode: 0o644},
-	}
-	texts := map[string]string{}
+	var files []testcontainers.ContainerFile
+	texts := map[string]string{"/home/admin/.ssh/authorized_keys": string(key.authorized)}
 	if e.Reboots {
 		texts[rebootDropInPath] = rebootDropIn
 	}
 	maps.Copy(texts, e.Files)
 	for path, text := range texts {
-		files = append(files,
-			testcontainers.ContainerFile{Reader: strings.NewReader(text), ContainerFilePath: path, FileMode: 0o644})
+		files = append(files, testcontainers.ContainerFile{ // root.sh puts them in place
+			Reader: strings.NewReader(text), ContainerFilePath: "/lab-files" + path, FileMode: 0o644,
+		})
 	}
 	return files
 }
@@ -85,7 +83,7 @@ func (l *Lab) Add(ctx context.Context, name string, address netip.Addr, extras E
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := image.Volumes(ctx, from)
+	volume, err := image.Volume(ctx, from)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +92,7 @@ func (l *Lab) Add(ctx context.Context, name string, address netip.Addr, extras E
 		return nil, err
 	}
 	h := &Host{Name: name, Address: address, lab: l.Name, id: fmt.Sprintf("-%d", address.As4()[3])}
-	if err := h.create(ctx, hostTemplate{from, volumes, extras}, key); err != nil {
+	if err := h.create(ctx, hostTemplate{from, volume, extras}, key); err != nil {
 		return nil, err
 	}
 	if err := pollUntilReady(ctx, key, h.checkLogin); err != nil {

@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"net/netip"
 	"os"
@@ -27,32 +28,27 @@ type Host struct {
 // Container returns the name of the host's Docker container.
 func (h *Host) Container() string { return "pgrun-" + h.lab + "-" + h.Name + h.id }
 
-// hostTemplate is what hosts are created from: an image, and volumes with some of its directories.
+// hostTemplate is what hosts are created from: an image, and a volume with its files.
 type hostTemplate struct {
-	image   string
-	volumes map[string]string
+	image, volume string
 	Extras
 }
 
-// overlayScript mounts overlays on the image's packages and data before systemd starts. A host's changes are written to
-// the local machine's file system. All hosts read the same lower files, so these are cached in memory only once.
-const overlayScript = `for folder in usr var/lib; do
-  mkdir -p /own/$folder /own/work/$folder
-  mount -t overlay -o lowerdir=/image/$folder,upperdir=/own/$folder,workdir=/own/work/$folder $folder /$folder
-done
-`
+//go:embed root.sh
+var rootScript string
 
-// copyScript moves two small but busy directories out of Docker's image storage, which may run in user space: every
-// program that starts opens files in /etc. The stamps spare the first boot an update of caches that are current.
-const copyScript = `if [ ! -e /own/copied ]; then
-  cp --archive --parents /etc /var/log /own
-  touch /own/etc/.updated /var/.updated /own/copied
-fi
-for file in hostname hosts resolv.conf; do mount --bind /etc/$file /own/etc/$file; done
-mount --rbind /own/etc /etc
-mount --bind /own/var/log /var/log
-umount /own/etc/hostname /own/etc/hosts /own/etc/resolv.conf
-`
+// NoSyncVariable is the environment variable that, if set, makes fsync return at once on new hosts. A killed container
+// loses no write either way, since the page cache is the machine's.
+const NoSyncVariable = "PGRUN_LAB_NOSYNC"
+
+// bootScript returns what a host runs at every boot.
+func (from hostTemplate) bootScript() string {
+	options := "redirect_dir=on" // lets a host rename the image's directories
+	if os.Getenv(NoSyncVariable) != "" {
+		options += ",volatile"
+	}
+	return "LAB_OVERLAY=" + options + "\n" + rootScript + from.Boot + "\nexec /lab-init"
+}
 
 // boot creates the container, starts it and waits for a login.
 func (h *Host) boot(ctx context.Context, from hostTemplate, key *key) error {
@@ -73,7 +69,7 @@ func (h *Host) create(ctx context.Context, from hostTemplate, key *key) error {
 		Logger:  quietLogger{},
 		ContainerRequest: testcontainers.ContainerRequest{
 			Image:              from.image,
-			Cmd:                []string{"sh", "-ec", overlayScript + copyScript + from.Boot + "\nexec /lab-init", "init"},
+			Cmd:                []string{"sh", "-ec", from.bootScript(), "init"},
 			Name:               h.Container(),
 			Networks:           []string{networkName(h.lab)},
 			Env:                from.containerEnv(),
@@ -98,11 +94,9 @@ func configureContainer(c *container.HostConfig, from hostTemplate) {
 	c.CapAdd = []string{"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "SYS_PTRACE", "SYS_NICE", "IPC_LOCK"}
 	c.SecurityOpt = []string{"seccomp=unconfined", "apparmor=unconfined"}
 	c.MaskedPaths, c.ReadonlyPaths = []string{}, []string{} // what systempaths=unconfined means: sysctl is writable
-	for dir, volume := range from.volumes {
-		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: volume, Target: "/image" + dir,
-			ReadOnly: true})
-	}
-	c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Target: "/own"})
+	c.Mounts = append(c.Mounts,
+		mount.Mount{Type: mount.TypeVolume, Source: from.volume, Target: "/image", ReadOnly: true},
+		mount.Mount{Type: mount.TypeVolume, Target: "/own"})
 }
 
 // awaitBoot waits until systemd has finished booting and a login with the lab's key works. It also reads the host's

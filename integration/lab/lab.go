@@ -107,12 +107,12 @@ func Up(ctx context.Context, config Config) (*Lab, error) {
 	if err := removeLab(ctx, config.Name); err != nil {
 		return nil, err
 	}
-	volumes, err := image.Volumes(ctx, name)
+	volume, err := image.Volume(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	l := &Lab{Config: config}
-	if err := l.start(ctx, hostTemplate{name, volumes, config.Extras}); err != nil {
+	if err := l.start(ctx, hostTemplate{name, volume, config.Extras}); err != nil {
 		return nil, errors.Join(err, removeLab(context.WithoutCancel(ctx), config.Name))
 	}
 	return l, nil

@@ -76,7 +76,7 @@ func (l *Lab) addVM(ctx context.Context, config VMConfig) (*VM, error) {
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := image.Volumes(ctx, from)
+	volume, err := image.Volume(ctx, from)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (l *Lab) addVM(ctx context.Context, config VMConfig) (*VM, error) {
 		"VM_MAC":     append(net.HardwareAddr{0x52, 0x54}, h.Address.AsSlice()...).String(),
 		"VM_MEMORY":  strconv.Itoa(config.MemoryMB),
 	}}
-	if err := h.create(ctx, hostTemplate{from, volumes, extras}, key); err != nil {
+	if err := h.create(ctx, hostTemplate{from, volume, extras}, key); err != nil {
 		return nil, err
 	}
 	// With the weight of one container among many, the guest is too slow for Patroni's timeouts.

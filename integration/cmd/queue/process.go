@@ -46,6 +46,9 @@ func (q *queue) runTest(ctx context.Context, test suite.Test) (result, string, e
 		"-test.v", "-test.parallel=1", "-test.timeout="+q.timeout.String(), "-test.run=^"+test.Name+"$")
 	cmd.Dir, cmd.Stdout, cmd.Stderr = filepath.Join("integration", test.Dir), log, log
 	cmd.Env = append(cmd.Environ(), lab.OwnerVariable+"="+test.Name)
+	if os.Getenv("PGRUN_BENCH") == "" { // a measurement must include the disk
+		cmd.Env = append(cmd.Env, lab.NoSyncVariable+"=1")
+	}
 	// ^C must reach only the queue, or the test's death could be recorded as a failure.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
