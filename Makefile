@@ -91,6 +91,7 @@ image:
 
 images: image
 	$(GO) run ./integration/cmd/image installed trixie
+	$(GO) run ./integration/cmd/image older trixie
 	$(GO) run ./integration/cmd/image instance trixie
 	$(GO) run ./integration/cmd/image aws trixie
 	$(GO) run ./integration/cmd/image clients trixie

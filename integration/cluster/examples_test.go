@@ -16,7 +16,7 @@ import (
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	for name, config := range map[string]lab.Config{
-		"simple":       {Hosts: []string{"etcd1", "db1", "db2", "db3", "lb1"}},
+		"simple":       {Ready: true, Hosts: []string{"etcd1", "db1", "db2", "db3", "lb1"}},
 		"bare-minimum": {Release: "bookworm", Hosts: []string{"db1", "db2", "vote1"}},
 		"nine-node":    {Release: "bookworm", Hosts: strings.Fields("etcd1 etcd2 etcd3 db1 db2 db3 lb1 lb2 lb3")},
 	} {

@@ -16,7 +16,7 @@ import (
 // the newest versions while a client writes. TestExamples does the same on other topologies and on bookworm.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	c := harness.StartLab(t, lab.Config{Name: "upgrade", Older: true})
+	c := harness.StartLab(t, lab.Config{Name: "upgrade", Older: true, Ready: true})
 	c.Site(t).Want(t, 0)
 	older := c.RunningVersions(t)
 	timeline := lab.Leader(c.AwaitMembers(t, time.Minute)).Timeline

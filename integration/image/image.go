@@ -37,6 +37,9 @@ var clientStages []byte
 //go:embed fixture.Dockerfile
 var fixtureStages []byte
 
+//go:embed older.Dockerfile
+var olderStages []byte
+
 //go:embed pooler.Dockerfile
 var poolerStages []byte
 
@@ -53,6 +56,7 @@ var browserStages []byte
 func dockerfileFor(stage string) []byte {
 	for _, more := range [][]byte{
 		awsStages, ansibleStages, clientStages, fixtureStages, poolerStages, kernelStages, arm64Stages, browserStages,
+		olderStages,
 	} {
 		if bytes.Contains(more, []byte(" AS "+stage+"\n")) {
 			return slices.Concat(dockerfile, more)

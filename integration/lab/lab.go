@@ -71,6 +71,10 @@ func (c Config) imageStage() string {
 	switch {
 	case c.Stage != "":
 		return c.Stage
+	case c.Older && c.Ready:
+		return "older-installed"
+	case c.Older:
+		return "older"
 	case c.Bare:
 		return "bare"
 	case c.Ready:
@@ -87,6 +91,9 @@ func (c Config) validate() error {
 	}
 	if _, ok := image.Releases()[c.Release]; !ok {
 		return fmt.Errorf("release %q: want bookworm, trixie or forky", c.Release)
+	}
+	if c.Older && (c.Bare || c.Stage != "") {
+		return errors.New("older versions come with an image of their own: leave out bare and stage")
 	}
 	if len(c.Hosts) == 0 {
 		return errors.New("a lab needs at least one host")
@@ -134,11 +141,6 @@ func (l *Lab) start(ctx context.Context, from hostTemplate) error {
 	}
 	if err := l.forEachHost(ctx, func(ctx context.Context, h *Host) error { return h.boot(ctx, from, key) }); err != nil {
 		return err
-	}
-	if l.Older {
-		if err := l.forEachHost(ctx, l.holdBack); err != nil {
-			return err
-		}
 	}
 	return l.writeFiles()
 }

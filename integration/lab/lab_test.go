@@ -90,6 +90,7 @@ func TestValidate(t *testing.T) {
 		"a flag":          {Name: "-f", Hosts: []string{"db1"}},
 		"unknown release": {Release: "sarge", Hosts: []string{"db1"}},
 		"no hosts":        {},
+		"older and bare":  {Older: true, Bare: true, Hosts: []string{"db1"}},
 	}
 	for name, config := range cases {
 		t.Run(name, func(t *testing.T) {

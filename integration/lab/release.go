@@ -2,7 +2,6 @@ package lab
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/pgrun/pgrun/integration/image"
@@ -36,36 +35,6 @@ func (l *Lab) Newer(ctx context.Context, h *Host, name string) (bool, error) {
 	return len(versions) > 1, err
 }
 
-// holdBack hides newer PostgreSQL and HAProxy versions in the security suite from apt, so the host sees only the point
-// release. For etcd and Patroni, it sees only the versions of the former release.
-func (l *Lab) holdBack(ctx context.Context, h *Host) error {
-	pins := ""
-	for name, family := range map[string]string{"postgresql-" + l.Postgres(): "postgresql-* libpq5 libpq-dev", "haproxy": "haproxy"} {
-		newer, err := l.Newer(ctx, h, name)
-		if err != nil {
-			return err
-		}
-		if newer {
-			pins += fmt.Sprintf("Package: %s\nPin: release n=%s-security\nPin-Priority: -1\n\n", family, l.Release)
-		}
-	}
-	former := l.Former()
-	if former == "" {
-		_, err := h.Feed(ctx, strings.NewReader(pins), "tee", pin)
-		return err
-	}
-	pins += fmt.Sprintf("Package: etcd-server etcd-client patroni\nPin: release n=%s\nPin-Priority: -1\n", l.Release)
-	if _, err := h.Feed(ctx, strings.NewReader(pins), "tee", pin); err != nil {
-		return err
-	}
-	source := fmt.Sprintf("Types: deb\nURIs: http://deb.debian.org/debian\nSuites: %s\nComponents: main\nSigned-By: /usr/share/keyrings/debian-archive-keyring.gpg\n", former)
-	if _, err := h.Feed(ctx, strings.NewReader(source), "tee", sources); err != nil {
-		return err
-	}
-	_, err := h.Exec(ctx, "apt-get", "update", "-q")
-	return err
-}
-
 // Publish makes the newer versions visible to all held-back hosts, so that there is something to upgrade.
 func (l *Lab) Publish(ctx context.Context) error {
 	return l.forEachHost(ctx, func(ctx context.Context, h *Host) error { return h.Publish(ctx) })
@@ -93,7 +62,7 @@ func (l *Lab) OfferFormerPostgres(ctx context.Context) (string, error) {
 			"Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg\n",
 	}
 	return image.Releases()[former], l.forEachHost(ctx, func(ctx context.Context, h *Host) error {
-		if strings.HasPrefix(h.Name, "mon") {
+		if l.Stage == "former" || strings.HasPrefix(h.Name, "mon") { // that stage has the source already
 			return nil
 		}
 		for path, text := range files {

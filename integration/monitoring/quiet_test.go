@@ -17,7 +17,7 @@ import (
 // pending afterwards.
 func TestPlannedWorkIsQuiet(t *testing.T) {
 	t.Parallel()
-	c, mon := startMonitoredLab(t, lab.Config{Name: "quiet", Older: true})
+	c, mon := startMonitoredLab(t, lab.Config{Name: "quiet", Older: true, Ready: true})
 	c.Site(t).Want(t, 0)
 	began := time.Now()
 	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)

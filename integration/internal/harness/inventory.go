@@ -16,7 +16,7 @@ import (
 
 func StartExample(t *testing.T, name string, config lab.Config) *Cluster {
 	t.Helper()
-	config.Name, config.Ready = name, !config.Older
+	config.Name, config.Ready = name, config.Ready || !config.Older
 	c := StartLab(t, config)
 	Must(t, c.Describe(t.Context(), Binary(t), PostponeBackups(ReadExample(t, name))))
 	c.Site(t).Want(t, 0)
