@@ -20,8 +20,7 @@ import (
 // TestRegionsMaintained monitors both clusters from the standby's region, upgrades their packages and removes a host.
 func TestRegionsMaintained(t *testing.T) {
 	t.Parallel()
-	r := regionlab.Start(t, lab.Config{Name: "regions-maintained", Older: true, Ready: true},
-		"db1 db2 db3", "db4 db5 db6 mon1")
+	r := regionlab.Start(t, lab.Config{Name: "regions-maintained", Older: true}, "db1 db2 db3", "db4 db5 db6 mon1")
 	for _, h := range r.Databases() {
 		harness.Must(t, h.PublishPatroni(t.Context())) // a standby cluster and its source need Patroni 4
 	}
