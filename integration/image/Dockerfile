@@ -22,6 +22,8 @@ RUN valid=yes && if [ "${RELEASE}" = forky ]; then valid=no; fi \
  && apt-get dist-upgrade -y --no-install-recommends \
  && apt-get install -y --no-install-recommends \
       systemd systemd-sysv dbus openssh-server sudo ca-certificates iproute2 procps locales python3-requests python3-yaml \
+# The lab boots a host with pivot_root, which forky has in another package.
+ && { command -v pivot_root || apt-get install -y --no-install-recommends util-linux-extra; } \
  && apt-get clean && rm -rf /var/lib/apt/lists/* \
 # Timers of apt and units that a container cannot have. Each host makes its own host keys, as in a cloud.
  && systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer fstrim.timer \
