@@ -153,7 +153,7 @@ func canCauseOnHost(cause, e runner.Event) bool {
 func canCauseSymptom(cause, e runner.Event) bool {
 	c, f := cause.Finding, e.Finding
 	switch {
-	case c.Layer >= runner.LayerOther:
+	case c.Layer >= runner.LayerOther, isOfAnotherStream(cause, e):
 		return false
 	case f.Layer == runner.LayerOther: // the role has not said what it depends on
 		return len(f.Hosts) > 0 && c.Layer <= runner.LayerDatabase && c.Layer != runner.LayerEtcd
@@ -167,6 +167,19 @@ func canCauseSymptom(cause, e runner.Event) bool {
 		return c.Broken
 	}
 	return f.Layer == runner.LayerClients && c.Stops&runner.Writes != 0
+}
+
+// isOfAnotherStream reports whether e needs a cure of its own, although it shares a WAL sender with a replica's fault.
+// That is so for the sender's own stream, and for a broken stream beside one that only lags. Such faults name the
+// receiver first.
+func isOfAnotherStream(cause, e runner.Event) bool {
+	c, f := cause.Finding, e.Finding
+	isOfReplica := c.Layer == runner.LayerReplication && c.Stops&runner.Writes == 0 // unlike a missing leader
+	if !isOfReplica || f.Layer != c.Layer || slices.Contains(suspectsOf(e), suspectsOf(cause)[0]) {
+		return false
+	}
+	isOfSender := suspectsOf(e)[0] == e.Host && slices.Contains(c.Hosts, e.Host)
+	return isOfSender || c.Kind == runner.FaultSymptom && !c.Broken && f.Broken
 }
 
 // isOnlySSH reports whether pgrun cannot log in to a host that the other hosts do not miss.
