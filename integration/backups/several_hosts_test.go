@@ -28,6 +28,7 @@ func TestSeveralBackupHosts(t *testing.T) {
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 
 	lost, other := c.Host("backup1"), c.Host("vote1")
+	promoteWithStalePadding(t, c, lost, other)
 	harness.Must(t, lost.Cut(t.Context()))
 	for range 3 {
 		c.AwaitWritable(t, 10*time.Second)

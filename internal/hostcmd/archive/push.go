@@ -43,20 +43,21 @@ func (a *archiver) pushOne(file string) error {
 		return errors.New("the repository does not accept the WAL: the file will be archived when there is a leader again")
 	}
 	if !a.diskFull() {
-		return a.archivePush(append(a.longerQueue(), file)...)
+		return a.archivePush(file, a.longerQueue()...)
 	}
 	// Try a normal push first, because the repository may be reachable again. With the 1 MiB limit below, pgBackRest drops
 	// the whole queue without trying to archive it.
 	var refused exitStatus
-	if err := a.archivePush("--archive-timeout=15", file); !errors.As(err, &refused) {
+	if err := a.archivePush(file, "--archive-timeout=15"); !errors.As(err, &refused) {
 		return err
 	}
-	return a.archivePush("--archive-push-queue-max=1MiB", file)
+	return a.archivePush(file, "--archive-push-queue-max=1MiB")
 }
 
 // archivePush runs pgBackRest, and kills it if it delays a server's shutdown for too long.
-func (a *archiver) archivePush(args ...string) error {
-	c := newCommand(slices.Concat([]string{"pgbackrest", "archive-push", "--stanza=" + a.Stanza}, args)...)
+func (a *archiver) archivePush(file string, options ...string) error {
+	argv := append([]string{"pgbackrest", "archive-push", "--stanza=" + a.Stanza}, options...)
+	c := newCommand(append(argv, file)...)
 	if err := c.Start(); err != nil {
 		touchFile(a.failureMarker())
 		return err
@@ -67,6 +68,9 @@ func (a *archiver) archivePush(args ...string) error {
 		select {
 		case err := <-ended:
 			if err == nil {
+				return nil
+			}
+			if a.isHarmlessDuplicate(c.ProcessState.ExitCode(), a.Repositories[0], file) {
 				return nil
 			}
 			touchFile(a.failureMarker())

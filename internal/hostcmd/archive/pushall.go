@@ -151,7 +151,10 @@ func (f *fanOut) pushTo(file string, asked ...Repository) []Repository {
 		if os.Getenv(asyncVariable) != "n" { // async mode archives the whole queue, which refuseDiverged may forbid
 			argv = append(argv, "--spool-path="+f.spoolPath(r))
 		}
-		all.Go(func() { took[i] = runCommand(append(argv, "archive-push", file)...) == 0 })
+		all.Go(func() {
+			code := runCommand(append(argv, "archive-push", file)...)
+			took[i] = code == 0 || f.isHarmlessDuplicate(code, r, file)
+		})
 	}
 	all.Wait()
 	return filter(asked, func(r Repository) bool { return took[slices.Index(asked, r)] })

@@ -1,0 +1,79 @@
+package archive
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+)
+
+// exitDuplicate is the exit code of pgBackRest's archive-push for a segment that is archived with another checksum.
+const exitDuplicate = 45
+
+const (
+	walPageSize       = 8192
+	pageAddressOffset = 8 // of xlp_pageaddr in a page's header
+)
+
+// isHarmlessDuplicate reports whether archive-push has failed with code although the repository has all WAL of a file.
+//
+// After a WAL switch, the rest of a segment is padding. A replica may have old bytes of a recycled file there, where the
+// primary has zeros. Once it is promoted, that segment would block its archiver for good.
+func (a *archiver) isHarmlessDuplicate(code int, r Repository, file string) bool {
+	name := path.Base(file)
+	if code != exitDuplicate || !isSegment(name) {
+		return false
+	}
+	archived := fmt.Sprintf("%s/%s-repo%d-%s", a.Spool, a.Stanza, r.Number, name)
+	defer os.Remove(archived)
+	if a.archiveGet(r, true, name, archived) != 0 {
+		return false
+	}
+	if err := compareWAL(file, archived); err != nil {
+		fmt.Fprintf(os.Stderr, "comparing %s with its copy in repo%d: %v\n", name, r.Number, err)
+		return false
+	}
+	fmt.Fprintf(os.Stderr, "%s differs only in its padding from the copy in repo%d, and counts as archived\n", name,
+		r.Number)
+	return true
+}
+
+// compareWAL fails unless each page of WAL in a segment is the same in its archived copy. Like PostgreSQL, it tells WAL
+// from padding by the address in the page's header.
+func compareWAL(file, archived string) error {
+	own, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer own.Close()
+	other, err := os.Open(archived)
+	if err != nil {
+		return err
+	}
+	defer other.Close()
+	size := fileSize(file)
+	if size == 0 || size != fileSize(archived) {
+		return errors.New("the sizes differ")
+	}
+	page, otherPage := make([]byte, walPageSize), make([]byte, walPageSize)
+	var start uint64
+	for offset := uint64(0); offset < uint64(size); offset += walPageSize {
+		if _, err := io.ReadFull(own, page); err != nil {
+			return err
+		}
+		if _, err := io.ReadFull(other, otherPage); err != nil {
+			return err
+		}
+		address := binary.NativeEndian.Uint64(page[pageAddressOffset:])
+		if offset == 0 {
+			start = address
+		}
+		if address == start+offset && !bytes.Equal(page, otherPage) {
+			return fmt.Errorf("the WAL differs in the page at byte %d", offset)
+		}
+	}
+	return nil
+}
