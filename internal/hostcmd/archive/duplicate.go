@@ -20,8 +20,8 @@ const (
 
 // isHarmlessDuplicate reports whether archive-push has failed with code although the repository has all WAL of a file.
 //
-// After a WAL switch, the rest of a segment is padding. A replica may have old bytes of a recycled file there, where the
-// primary has zeros. Once it is promoted, that segment would block its archiver for good.
+// After a WAL switch, the rest of a segment is padding. A replica may have old bytes of a recycled file there, where
+// the primary has zeros. Once it is promoted, that segment would block its archiver for good.
 func (a *archiver) isHarmlessDuplicate(code int, r Repository, file string) bool {
 	name := path.Base(file)
 	if code != exitDuplicate || !isSegment(name) {
