@@ -81,14 +81,29 @@ func (q *queue) runTests(ctx context.Context, tests []suite.Test) (err error) {
 	if err := q.compileTests(ctx, tests); err != nil {
 		return err
 	}
+	err = q.scheduleTests(ctx, tests)
+	q.report(fmt.Sprintf("this run took %.1f minutes%s", time.Since(began).Minutes(), readCPUTicks().describeSince(cpu)))
+	return err
+}
+
+// scheduleTests starts with the tests that run alone: later, a slot would idle until the other labs end.
+func (q *queue) scheduleTests(ctx context.Context, tests []suite.Test) error {
+	for _, test := range tests {
+		if !test.Alone {
+			continue
+		}
+		if err := q.runAndRecord(ctx, test); err != nil {
+			return err
+		}
+	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(q.labs)
 	for _, test := range tests {
-		group.Go(func() error { return q.runAndRecord(ctx, test) })
+		if !test.Alone {
+			group.Go(func() error { return q.runAndRecord(ctx, test) })
+		}
 	}
-	err = group.Wait()
-	q.report(fmt.Sprintf("this run took %.1f minutes%s", time.Since(began).Minutes(), readCPUTicks().describeSince(cpu)))
-	return err
+	return group.Wait()
 }
 
 // runAndRecord returns an error only if the queue cannot continue. A test that is stopped gets no result.

@@ -27,6 +27,15 @@ func TestHangsOnce(t *testing.T) {
 		<-time.After(time.Minute)
 	}
 }
+func TestPing(t *testing.T) { meet("ping", "pong") }
+func TestPong(t *testing.T) { meet("pong", "ping") }
+
+func meet(own, other string) {
+	os.Mkdir(own, 0o700)
+	for os.Remove(other) != nil {
+		<-time.After(time.Millisecond)
+	}
+}
 `
 
 func must(t *testing.T, err error) {
@@ -92,6 +101,20 @@ func TestOnlyAPassPasses(t *testing.T) {
 	wantRun(t.Context(), t, options{timeout: 2 * time.Second}, "TestFails TestMissing TestSkips TestHangsOnce TestPasses",
 		"a row is lost", "no such test ran", "a skipped test is a failure", "test timed out", "measured: 3 s",
 		"total 1 4 0", "error: 4 failed")
+}
+
+func TestMarkedTestRunsAlone(t *testing.T) {
+	// TestPing and TestPong pass only if they run at once.
+	enterSampleRepository(t, "TestPing:3 TestPasses:2:alone TestPong:1")
+	var out strings.Builder
+	q := queue{
+		options: options{labs: 2, dir: "bin", timeout: time.Minute}, out: &out,
+		removeLabs: func(context.Context, string) error { return nil },
+	}
+	must(t, q.run(t.Context()))
+	if before, _, _ := strings.Cut(out.String(), "passed TestPasses"); strings.Count(before, "started ") != 1 {
+		t.Errorf("another test started before TestPasses ended:\n%s", &out)
+	}
 }
 
 func cancelAtHang(t *testing.T) context.Context {

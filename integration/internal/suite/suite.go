@@ -19,9 +19,10 @@ type Test struct {
 	Name, Group string
 	Dir         string // below integration
 	Minutes     int    // an estimate, which orders the queue and balances the shards
+	Alone       bool   // no other test may run beside it
 }
 
-var entryPattern = regexp.MustCompile(`^(Test\w+):([1-9]\d{0,2})$`)
+var entryPattern = regexp.MustCompile(`^(Test\w+):([1-9]\d{0,2})(:alone)?$`)
 
 // Read returns the tests of a file, the longest first.
 func Read(path string) ([]Test, error) {
@@ -50,13 +51,13 @@ func appendTests(tests []Test, words []string) ([]Test, error) {
 	for _, entry := range words[2:] {
 		found := entryPattern.FindStringSubmatch(entry)
 		if found == nil {
-			return nil, fmt.Errorf("%q: want a test and its minutes, such as TestCluster:7", entry)
+			return nil, fmt.Errorf("%q: want a test and its minutes, such as TestCluster:7 or TestKernel:12:alone", entry)
 		}
 		if slices.ContainsFunc(tests, func(t Test) bool { return t.Name == found[1] }) {
 			return nil, fmt.Errorf("%s is listed twice, but results are recorded by name", found[1])
 		}
 		minutes, _ := strconv.Atoi(found[2]) // the pattern admits only numbers
-		tests = append(tests, Test{Name: found[1], Group: words[0], Dir: words[1], Minutes: minutes})
+		tests = append(tests, Test{Name: found[1], Group: words[0], Dir: words[1], Minutes: minutes, Alone: found[3] != ""})
 	}
 	return tests, nil
 }

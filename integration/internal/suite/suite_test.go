@@ -54,6 +54,7 @@ func TestBadSelection(t *testing.T) {
 	for _, c := range []struct{ line, names, shard, want string }{
 		{"one a", "", "1/1", `groups.txt:6: "one a": want a group`},
 		{"one a TestF", "", "1/1", `groups.txt:6: "TestF": want a test and its minutes`},
+		{"one a TestF:1:along", "", "1/1", "TestKernel:12:alone"},
 		{"two b TestA:1", "", "1/1", "groups.txt:6: TestA is listed twice"},
 		{"", "one three", "1/1", `"three": the groups are bench one two`},
 		{"", "", "0/3", "such as 1/3"},
