@@ -86,7 +86,7 @@ func Make(ctx context.Context, stage, release string) (string, error) {
 	if isUpToDate(ctx, name, want) {
 		return name, nil
 	}
-	unlock, err := lockBuild(release)
+	unlock, err := lockBuild(release) // concurrent builds would each use their own copy of the base image
 	if err != nil {
 		return "", err
 	}
@@ -111,10 +111,9 @@ func isUpToDate(ctx context.Context, name, digest string) bool {
 	return err == nil && strings.TrimSpace(have) == digest
 }
 
-// lockBuild prevents concurrent builds for a release on this machine, which would each use their own copy of the base
-// image.
-func lockBuild(release string) (unlock func(), err error) {
-	f, err := os.OpenFile(filepath.Join(os.TempDir(), "pgrun-lab-"+release+".lock"), os.O_CREATE|os.O_RDWR, 0o600)
+// lockBuild waits until no other build on this machine holds the named lock.
+func lockBuild(name string) (unlock func(), err error) {
+	f, err := os.OpenFile(filepath.Join(os.TempDir(), "pgrun-lab-"+name+".lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -143,17 +142,34 @@ func ensureBaseImage(ctx context.Context, release string) error {
 	return nil
 }
 
+// installDebootstrap installs debootstrap and Debian's keys on this machine, unless it has them.
+func installDebootstrap(ctx context.Context) error {
+	// Two releases may be built at once, and apt-get fails while another one runs.
+	unlock, err := lockBuild("debootstrap")
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	_, missing := exec.LookPath("debootstrap")
+	_, unknown := os.Stat(archiveKeys)
+	if errors.Join(missing, unknown) == nil {
+		return nil
+	}
+	const script = "apt-get update -q && " +
+		"DEBIAN_FRONTEND=noninteractive apt-get install -qy debootstrap debian-archive-keyring"
+	if _, err := docker.Run(ctx, nil, "sh", "-c", script); err != nil {
+		return fmt.Errorf("installing debootstrap and debian-archive-keyring: %w", err)
+	}
+	return nil
+}
+
 // runDebootstrap builds a minimal Debian image from packages.
 func runDebootstrap(ctx context.Context, release, name string) error {
 	if os.Getuid() != 0 {
 		return fmt.Errorf("%s cannot be pulled, and only root can make it with debootstrap", name)
 	}
-	_, missing := exec.LookPath("debootstrap")
-	_, unknown := os.Stat(archiveKeys)
-	if missing != nil || unknown != nil {
-		if _, err := docker.Run(ctx, nil, "sh", "-c", "apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy debootstrap debian-archive-keyring"); err != nil {
-			return fmt.Errorf("installing debootstrap and debian-archive-keyring: %w", err)
-		}
+	if err := installDebootstrap(ctx); err != nil {
+		return err
 	}
 	dir, err := os.MkdirTemp("", "pgrun-lab-")
 	if err != nil {
