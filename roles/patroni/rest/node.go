@@ -106,7 +106,7 @@ func (e *NoEtcdError) Error() string { return e.Err.Error() }
 
 func (e *NoEtcdError) Unwrap() error { return e.Err }
 
-// TakeSnapshot queries all members concurrently.
+// TakeSnapshot queries all members concurrently, and corrects stale lags (see FreshenLags).
 func TakeSnapshot(ctx context.Context, r modules.Reader, members []runner.Peer) Snapshot {
 	type answer struct {
 		member  string
@@ -136,6 +136,7 @@ func TakeSnapshot(ctx context.Context, r modules.Reader, members []runner.Peer) 
 		}
 		s.Clusters[a.member], s.Nodes[a.member] = a.cluster, a.node
 	}
+	s.FreshenLags()
 	return s
 }
 
@@ -158,11 +159,19 @@ func (s Snapshot) Senders() []Sender {
 	return all
 }
 
-// Positions are a server's WAL positions. A leader sets Location; a replica sets the other two.
+// Positions are a server's WAL positions. A primary sets Location; a replica or a standby leader sets the other two.
 type Positions struct {
 	Location int64 `json:"location"`
 	Received int64 `json:"received_location"`
 	Replayed int64 `json:"replayed_location"`
+}
+
+// leaderPosition returns the end of a leader's WAL, or 0 if it is unknown.
+func (n Node) leaderPosition() int64 {
+	if n.HoldsLock() && !n.TakesWrites() {
+		return max(n.WAL.Received, n.WAL.Replayed)
+	}
+	return n.WAL.Location
 }
 
 // FreshenLags recomputes each replica's lag from its own and the leader's live positions, and uses the result if it is
@@ -170,11 +179,11 @@ type Positions struct {
 // looks like a lag of 16 MB.
 func (s Snapshot) FreshenLags() {
 	for _, c := range s.Clusters {
-		leader := s.Nodes[c.Leader()]
+		end := s.Nodes[c.Leader()].leaderPosition()
 		for i, m := range c.Members {
 			own := s.Nodes[m.Name].WAL
-			if has := max(own.Received, own.Replayed); has > 0 && leader.WAL.Location > 0 {
-				c.Members[i].Lag = min(m.Lag, Lag(max(leader.WAL.Location-has, 0)))
+			if has := max(own.Received, own.Replayed); has > 0 && end > 0 {
+				c.Members[i].Lag = min(m.Lag, Lag(max(end-has, 0)))
 			}
 		}
 	}

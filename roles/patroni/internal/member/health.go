@@ -37,7 +37,6 @@ func HoldsLock(ctx context.Context, o *runner.Observer) (bool, error) {
 // against. If a synchronous replica is missing, it also records in the Gate whether synchronous_mode is off.
 func (m Member) Inspect(ctx context.Context, reader modules.Reader, v *runner.View) (health.Gate, rest.Snapshot) {
 	g, snapshot := m.Gate(v), rest.TakeSnapshot(ctx, reader, v.Group("postgres"))
-	snapshot.FreshenLags()
 	cluster, answers := snapshot.Clusters[v.Host.Name]
 	if !answers || !g.LacksStandby(cluster) {
 		return g, snapshot
