@@ -13,6 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
+const countQueued = "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'"
+
 // promoteWithStalePadding promotes a replica whose copy of an archived segment ends in bytes of a recycled file.
 func promoteWithStalePadding(t *testing.T, c *harness.Cluster, repositories ...*lab.Host) {
 	t.Helper()
@@ -37,11 +39,31 @@ func promoteWithStalePadding(t *testing.T, c *harness.Cluster, repositories ...*
 		return err
 	})
 	next := switchSegment(t, c)
-	harness.AwaitAnswer(t, leader, "postgres",
-		"SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'", "0")
+	harness.AwaitAnswer(t, leader, "postgres", countQueued, "0")
 	for _, h := range repositories {
 		awaitSegment(t, c, h, next, time.Minute)
 	}
+}
+
+// promoteWithOldTimelineEnd promotes a former leader whose last segment of timeline 1 differs from the archived copy.
+func promoteWithOldTimelineEnd(t *testing.T, c *harness.Cluster, former, repository *lab.Host) {
+	t.Helper()
+	leader := c.Leader(t)
+	wal := harness.SQL(t, leader, "SHOW data_directory") + "/pg_wal"
+	segment := harness.SQL(t, leader, "SELECT left(name, 24) FROM pg_ls_waldir() WHERE name LIKE '%.partial'")
+	const queue = "rm -f archive_status/$2.done; touch archive_status/$2.ready"
+	runInWAL := func(h *lab.Host, script string) {
+		harness.Exec(t, h, "runuser", "-u", "postgres", "--", "sh", "-ec", "cd $1; "+script, "sh", wal, segment)
+	}
+	// The shutdown checkpoint is the only record, so these bytes follow the timeline's end in the same page.
+	runInWAL(leader, "cp $2.partial $2; echo recycled | dd of=$2 bs=1 seek=8000 conv=notrunc; "+queue)
+	switchSegment(t, c)
+	harness.AwaitAnswer(t, leader, "postgres", countQueued, "0")
+	runInWAL(former, queue)
+	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
+	awaitSegment(t, c, repository, switchSegment(t, c), time.Minute)
+	harness.AwaitAnswer(t, former, "postgres", countQueued, "0")
+	harness.Exec(t, former, "grep", "-r", segment+" is superseded", "/var/log/postgresql")
 }
 
 // TestStalePadding has one repository, and TestSeveralBackupHosts has two.
@@ -54,7 +76,9 @@ func TestStalePadding(t *testing.T) {
 	).Replace(harness.ReadExample(t, "bare-minimum"))
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
 	c.Site(t).Want(t, 0)
+	first := c.Leader(t)
 	promoteWithStalePadding(t, c, c.Host("vote1"))
+	promoteWithOldTimelineEnd(t, c, first, c.Host("vote1"))
 	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"strings"
 )
 
 // exitDuplicate is the exit code of pgBackRest's archive-push for a segment that is archived with another checksum.
@@ -18,13 +19,47 @@ const (
 	pageAddressOffset = 8 // of xlp_pageaddr in a page's header
 )
 
-// isHarmlessDuplicate reports whether archive-push has failed with code although the repository has all WAL of a file.
-//
-// After a WAL switch, the rest of a segment is padding. A replica may have old bytes of a recycled file there, where
-// the primary has zeros. Once it is promoted, that segment would block its archiver for good.
+// isHarmlessDuplicate reports whether archive-push has failed with code for a file that a restore would not miss. Such
+// a file would block the archiver for good.
 func (a *archiver) isHarmlessDuplicate(code int, r Repository, file string) bool {
+	if code != exitDuplicate {
+		return false
+	}
+	if isSuperseded(file) {
+		fmt.Fprintf(os.Stderr, "%s is superseded by a later timeline, and counts as archived: repo%d keeps its own copy\n",
+			path.Base(file), r.Number)
+		return true
+	}
+	return a.hasSameWAL(r, file)
+}
+
+// isSuperseded reports whether a restore to this server's timeline reads a later timeline's segment instead of file.
+//
+// Each member has other bytes after the end of a timeline. PostgreSQL queues such a segment, maybe several failovers
+// later, if it has no status file: as on a former leader, or after a crash.
+func isSuperseded(file string) bool {
+	name, size := strings.TrimSuffix(path.Base(file), ".partial"), fileSize(file)
+	if !isSegment(name) || size == 0 {
+		return false
+	}
+	// The newest history file may be of a timeline that this server never followed, so ask the segments.
+	current := timelineOf(name)
+	entries, _ := os.ReadDir(path.Dir(file))
+	for _, e := range entries {
+		if isSegment(e.Name()) {
+			current = max(current, timelineOf(e.Name()))
+		}
+	}
+	history, _ := os.ReadFile(path.Join(path.Dir(file), current+".history"))
+	switches := parseSwitches(history)
+	return current != timelineOf(name) && len(switches) > 0 && !precedesSwitch(switches, name, size)
+}
+
+// hasSameWAL reports whether a repository's copy of a segment has all its WAL. After a WAL switch, the rest of a
+// segment is padding. A replica may have old bytes of a recycled file there, where the primary has zeros.
+func (a *archiver) hasSameWAL(r Repository, file string) bool {
 	name := path.Base(file)
-	if code != exitDuplicate || !isSegment(name) {
+	if !isSegment(name) {
 		return false
 	}
 	archived := fmt.Sprintf("%s/%s-repo%d-%s", a.Spool, a.Stanza, r.Number, name)

@@ -57,3 +57,35 @@ for to; do :; done; cp spool/archived "$to"; exit %d`, c.pushCode, c.getCode))
 		}
 	}
 }
+
+func TestDuplicateCountsIfItsTimelineHasEnded(t *testing.T) {
+	const history = "1\t0/50000A0\tx\n\n3\t0/B0000A0\tx\n" // of timeline 4
+	for name, c := range map[string]struct {
+		file, history      string
+		timeline, pushCode int
+		isDone             bool
+	}{
+		"the last segment of a timeline":    {segmentName(3, 0, 11), history, 4, exitDuplicate, true},
+		"the same as a partial one":         {segmentName(3, 0, 11) + ".partial", history, 4, exitDuplicate, true},
+		"a diverged segment after it":       {segmentName(1, 0, 6), history, 4, exitDuplicate, true},
+		"an abandoned timeline":             {segmentName(2, 0, 6), history, 4, exitDuplicate, true},
+		"a segment that a restore replays":  {segmentName(3, 0, 10), history, 4, exitDuplicate, false},
+		"the current timeline":              {segmentName(4, 0, 11), history, 4, exitDuplicate, false},
+		"a history that the server ignores": {segmentName(3, 0, 11), history, 3, exitDuplicate, false},
+		"an empty history":                  {segmentName(3, 0, 11), "", 4, exitDuplicate, false},
+		"another error":                     {segmentName(3, 0, 11), history, 4, 82, false},
+	} {
+		for _, repositories := range []int{1, 2} {
+			t.Run(fmt.Sprint(name, "/", repositories), func(t *testing.T) {
+				s := newServer(t, repositories)
+				s.addSegment(c.file, ".ready")
+				s.addSegment(segmentName(c.timeline, 0, 12), ".done")
+				s.writeFile("pg_wal/00000004.history", c.history)
+				s.fakeProgram("pgbackrest", fmt.Sprint("exit ", c.pushCode))
+				if out, code := s.runHelper("wal", "push", "pg_wal/"+c.file); (code == 0) != c.isDone {
+					t.Errorf("exit %d, want done = %t:\n%s", code, c.isDone, out)
+				}
+			})
+		}
+	}
+}

@@ -50,17 +50,21 @@ func (a *archiver) archiveInherited([]string) error {
 	return nil
 }
 
-// inheritedSegments returns the complete segments of earlier timelines that are not yet queued for archiving. A segment
-// that contains a timeline switch is excluded, because it belongs to the next timeline.
+// inheritedSegments returns the complete segments of earlier timelines that are not yet queued for archiving.
 func inheritedSegments(history []byte, segments []string, bytes int64) []string {
-	each := 1 << 32 / bytes // segments per 4 GB, which share their first 16 digits
-	ends := map[int64]int64{}
-	for _, s := range parseSwitches(history) {
-		timeline, _ := strconv.ParseInt(s[1], 10, 64)
-		ends[timeline] = parseHex(s[2])*each + parseHex(s[3])/bytes
-	}
+	switches := parseSwitches(history)
 	return filter(segments, func(name string) bool {
-		return parseHex(name[8:16])*each+parseHex(name[16:]) < ends[parseHex(name[:8])] &&
-			!fileExists("archive_status/"+name+".ready")
+		return precedesSwitch(switches, name, bytes) && !fileExists("archive_status/"+name+".ready")
+	})
+}
+
+// precedesSwitch reports whether a segment is a complete one of an earlier timeline. A segment that contains a timeline
+// switch is not, because it belongs to the next timeline.
+func precedesSwitch(switches [][]string, segment string, bytes int64) bool {
+	each := 1 << 32 / bytes // segments per 4 GB, which share their first 16 digits
+	return slices.ContainsFunc(switches, func(s []string) bool {
+		timeline, _ := strconv.ParseInt(s[1], 10, 64)
+		return timeline == parseHex(timelineOf(segment)) &&
+			parseHex(segment[8:16])*each+parseHex(segment[16:]) < parseHex(s[2])*each+parseHex(s[3])/bytes
 	})
 }
