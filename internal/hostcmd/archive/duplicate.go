@@ -38,21 +38,10 @@ func (a *archiver) isHarmlessDuplicate(code int, r Repository, file string) bool
 // Each member has other bytes after the end of a timeline. PostgreSQL queues such a segment, maybe several failovers
 // later, if it has no status file: as on a former leader, or after a crash.
 func isSuperseded(file string) bool {
-	name, size := strings.TrimSuffix(path.Base(file), ".partial"), fileSize(file)
-	if !isSegment(name) || size == 0 {
-		return false
-	}
+	dir, name := path.Split(file)
 	// The newest history file may be of a timeline that this server never followed, so ask the segments.
-	current := timelineOf(name)
-	entries, _ := os.ReadDir(path.Dir(file))
-	for _, e := range entries {
-		if isSegment(e.Name()) {
-			current = max(current, timelineOf(e.Name()))
-		}
-	}
-	history, _ := os.ReadFile(path.Join(path.Dir(file), current+".history"))
-	switches := parseSwitches(history)
-	return current != timelineOf(name) && len(switches) > 0 && !precedesSwitch(switches, name, size)
+	history := dir + timelineOf(findNewestSegment(dir)) + ".history"
+	return isSupersededBy(history, strings.TrimSuffix(name, ".partial"), fileSize(file))
 }
 
 // hasSameWAL reports whether a repository's copy of a segment has all its WAL. After a WAL switch, the rest of a

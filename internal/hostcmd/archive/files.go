@@ -76,6 +76,17 @@ func isSegment(name string) bool {
 	return len(name) == 24 && strings.Trim(name, "0123456789ABCDEF") == ""
 }
 
+// findNewestSegment returns the last name of a segment in a directory, or "".
+func findNewestSegment(dir string) (newest string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if isSegment(e.Name()) {
+			newest = e.Name()
+		}
+	}
+	return newest
+}
+
 // parseHex returns 0 for an invalid number.
 func parseHex(digits string) int64 {
 	n, _ := strconv.ParseInt(digits, 16, 64)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -88,6 +89,9 @@ func (a *archiver) getFile(name, to string) error {
 	// Use short timeouts, because a slow call delays a promotion, and no client can write meanwhile. The exception is
 	// pg_rewind, which passes an absolute path: a timeout would make the rewind fail permanently.
 	hurry := !strings.HasPrefix(to, "/")
+	if hurry && mayBeDiverged(name) { // pg_rewind needs just that WAL
+		return exitStatus(exitMissing)
+	}
 	var failed []Repository
 	for _, r := range a.listReachable(hurry) {
 		switch a.archiveGet(r, hurry, name, to) {
@@ -102,6 +106,18 @@ func (a *archiver) getFile(name, to string) error {
 		touchFile(a.unreachableMarker(r))
 	}
 	return exitStatus(exitMissing)
+}
+
+// mayBeDiverged reports whether a segment reaches past the end of its timeline, by the newest history that a replica
+// has. PostgreSQL asks for it if the next timeline's segment is not archived yet. It would then replay what a former
+// leader wrote after the switch, and Patroni would see no need to rewind. Without the file, the replica streams.
+func mayBeDiverged(name string) bool {
+	histories, _ := filepath.Glob("pg_wal/????????.history")
+	segment := findNewestSegment("pg_wal") // for the size of segments
+	if len(histories) == 0 || segment == "" {
+		return false
+	}
+	return isSupersededBy(slices.Max(histories), name, fileSize("pg_wal/"+segment))
 }
 
 // getWAL is the restore_command of a restored server. Its arguments are STANZA REPOSITORIES NAME FILE.

@@ -79,3 +79,22 @@ case $3 in --repo=1) exit `+x.first+` ;; --repo=3) exit `+x.second+` ;; esac`)
 		t.Errorf("%d tries", got)
 	}
 }
+
+func TestReplicaGetsNoDivergedSegment(t *testing.T) {
+	s := newServer(t, 1)
+	s.fakeProgram("pgbackrest", "")
+	s.addSegment(segmentName(2, 0, 9), ".done")
+	s.writeFile("pg_wal/00000002.history", "1\t0/50000A0\tx\n")
+	s.writeFile("pg_wal/00000003.history", "1\t0/50000A0\tx\n\n2\t0/B0000A0\tx\n")
+	for name, want := range map[string]int{
+		segmentName(2, 0, 10): 0, segmentName(2, 0, 11): exitMissing, segmentName(2, 0, 12): exitMissing,
+		segmentName(3, 0, 11): 0, segmentName(4, 0, 11): 0, "00000002.history": 0,
+	} {
+		if out, code := s.runHelper("wal", "get", name, "pg_wal/RECOVERYXLOG"); code != want {
+			t.Errorf("%s: exit %d, want %d: %s", name, code, want, out)
+		}
+		if out, code := s.runHelper("wal", "get", name, "/data/pg_wal/"+name); code != 0 {
+			t.Errorf("%s for pg_rewind: exit %d: %s", name, code, out)
+		}
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 )
 
 // archiveInherited makes a new leader archive all the WAL that it still has from earlier timelines. The old leader may
@@ -55,16 +54,5 @@ func inheritedSegments(history []byte, segments []string, bytes int64) []string 
 	switches := parseSwitches(history)
 	return filter(segments, func(name string) bool {
 		return precedesSwitch(switches, name, bytes) && !fileExists("archive_status/"+name+".ready")
-	})
-}
-
-// precedesSwitch reports whether a segment is a complete one of an earlier timeline. A segment that contains a timeline
-// switch is not, because it belongs to the next timeline.
-func precedesSwitch(switches [][]string, segment string, bytes int64) bool {
-	each := 1 << 32 / bytes // segments per 4 GB, which share their first 16 digits
-	return slices.ContainsFunc(switches, func(s []string) bool {
-		timeline, _ := strconv.ParseInt(s[1], 10, 64)
-		return timeline == parseHex(timelineOf(segment)) &&
-			parseHex(segment[8:16])*each+parseHex(segment[16:]) < parseHex(s[2])*each+parseHex(s[3])/bytes
 	})
 }

@@ -162,3 +162,25 @@ func (a *archiver) fetchHistory(timeline int, to string) (found, failed bool) {
 	}
 	return found, failed
 }
+
+// precedesSwitch reports whether a segment is a complete one of an earlier timeline. A segment that contains a timeline
+// switch is not, because it belongs to the next timeline.
+func precedesSwitch(switches [][]string, segment string, size int64) bool {
+	each := 1 << 32 / size // segments per 4 GB, which share their first 16 digits
+	return slices.ContainsFunc(switches, func(s []string) bool {
+		timeline, _ := strconv.ParseInt(s[1], 10, 64)
+		return timeline == parseHex(timelineOf(segment)) &&
+			parseHex(segment[8:16])*each+parseHex(segment[16:]) < parseHex(s[2])*each+parseHex(s[3])/size
+	})
+}
+
+// isSupersededBy reports whether recovery along a history file reads a later timeline instead of a segment. It returns
+// false if that is unknown.
+func isSupersededBy(history, segment string, size int64) bool {
+	if !isSegment(segment) || size == 0 || timelineOf(segment) >= timelineOf(path.Base(history)) {
+		return false
+	}
+	text, _ := os.ReadFile(history)
+	switches := parseSwitches(text)
+	return len(switches) > 0 && !precedesSwitch(switches, segment, size)
+}

@@ -1,0 +1,60 @@
+//go:build integration
+
+package backups
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// hideSegment moves a segment from the archive to /var/tmp, and returns where it was.
+func hideSegment(t *testing.T, repository *lab.Host, segment string) string {
+	t.Helper()
+	path := strings.TrimSpace(harness.Exec(t, repository, "find", "/var/lib/pgbackrest/archive", "-name", segment+"-*"))
+	harness.Exec(t, repository, "mv", path, "/var/tmp/"+segment)
+	return path
+}
+
+// TestDivergedSegment starts a replica after a failover, while the archive has the former leader's last segment but not
+// yet the new leader's first one.
+func TestDivergedSegment(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{Name: "diverged", Ready: true, Hosts: []string{"db1", "db2", "db3", "vote1"}})
+	text := strings.NewReplacer(
+		"  children:\n", "    db3: {ansible_host: 10.0.0.14}\n  children:\n    backup: {hosts: {vote1: {}}}\n",
+		"    patroni:\n", "    pgbackrest: {cipher_pass: !file secrets/backups}\n    patroni:\n",
+		"db2: {}}", "db2: {}, db3: {}}",
+	).Replace(harness.ReadExample(t, "bare-minimum"))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
+	c.Site(t).Want(t, 0)
+	former, repository := c.Leader(t), c.Host("vote1")
+	replicas := slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h == former })
+	successor, late := replicas[0], replicas[1]
+
+	harness.Exec(t, late, "systemctl", "stop", "patroni")
+	harness.AwaitAnswer(t, former, "postgres",
+		"SELECT current_setting('synchronous_standby_names') ~ '"+late.Name+"'", "f")
+	switchSegment(t, c)
+	harness.SQL(t, former, "CREATE TABLE marks AS SELECT 'shared' AS mark")
+	harness.AwaitAnswer(t, successor, "postgres", "TABLE marks", "shared")
+	harness.Must(t, former.Iptables(t.Context(), strings.Fields("-I OUTPUT -p tcp --sport 5432 -j DROP")...))
+	harness.SQL(t, former, "SET synchronous_commit = local; INSERT INTO marks VALUES ('diverged')")
+	diverged := switchSegment(t, c)
+	awaitSegment(t, c, repository, diverged, time.Minute)
+	archived := hideSegment(t, repository, diverged) // or the successor would replay it
+	harness.Must(t, former.Kill(t.Context()))
+
+	harness.AwaitAnswer(t, successor, "postgres", "SELECT pg_is_in_recovery()", "f")
+	first := "00000002" + diverged[8:]
+	awaitSegment(t, c, repository, first, time.Minute)
+	hideSegment(t, repository, first)
+	harness.Exec(t, repository, "mv", "/var/tmp/"+diverged, archived)
+	harness.SQL(t, successor, "SET synchronous_commit = local; INSERT INTO marks VALUES ('new')")
+	harness.Exec(t, late, "systemctl", "start", "patroni")
+	harness.AwaitAnswer(t, late, "postgres", "SELECT string_agg(mark, ' ' ORDER BY mark) FROM marks", "new shared")
+}
