@@ -224,6 +224,8 @@ func (g Region) finishProcedure(ctx context.Context, t *runner.Target) error {
 	if t.Check || regions.SiteTakesOver(t.View) {
 		return nil
 	}
+	// The first cluster that reports an aborted switchover stops the run. The other one must still close its procedure.
+	ctx = context.WithoutCancel(ctx)
 	if err := unblockClients(ctx, t); err != nil { // for a member that was not promoted after all
 		return err
 	}

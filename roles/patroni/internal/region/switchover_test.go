@@ -93,6 +93,16 @@ func TestSwitchoverIsAborted(t *testing.T) {
 	}
 }
 
+// The first cluster that reports the abort stops the run, while the other may still be closing its procedure.
+func TestAbortedSwitchoverClosesInAStoppedRun(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.declareSlot()
+		w.milan.isStalled, w.stopAt = true, "region-close"
+		w.runPlaybook(switchover, "to=milan").wantFailure("aborted with no data loss")
+		w.wantSettled(w.paris)
+	})
+}
+
 func TestSwitchoverIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		arrange func(w *world)

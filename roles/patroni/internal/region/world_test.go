@@ -42,6 +42,7 @@ type world struct {
 	overlaps int
 	// before, if set, is called before each action of a run. The run stops unless it returns true.
 	before func(action string) bool
+	stopAt string           // the action during which the controller stops the run
 	routes []consult.Answer // what the balancers report
 }
 
@@ -349,6 +350,11 @@ func (w *world) runAction(hosts []*worker, name string) error {
 	ctx := consult.WithController(w.t.Context(), func(context.Context, string) ([]byte, error) {
 		return json.Marshal(w.routes)
 	})
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if name == w.stopAt {
+		stop()
+	}
 	var group sync.WaitGroup
 	for i, h := range hosts {
 		action, _ := runner.ActionOf(h.role, name)
