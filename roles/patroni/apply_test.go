@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -443,17 +444,21 @@ func TestRestartIsNotDueWhereNothingRuns(t *testing.T) {
 }
 
 func TestSettingsThatEtcdDoesNotHaveYetAreWaitedFor(t *testing.T) {
+	synctest.Test(t, settingsThatEtcdDoesNotHaveYetAreWaitedFor)
+}
+
+func settingsThatEtcdDoesNotHaveYetAreWaitedFor(t *testing.T) {
 	m, c := newMachine(t, "db1"), threeMembers(objects())
 	apply(t, c, "db1", m, false)
-	asked := 0
+	stored := time.Now().Add(time.Second)
 	m.Handle("GET", "http://10.0.0.11:8008/config", func(modules.Request) (*modules.Response, error) {
-		if asked++; asked == 1 {
+		if time.Now().Before(stored) {
 			return &modules.Response{Status: 502, Body: []byte("<html>Bad Gateway</html>")}, nil
 		}
 		text, err := json.Marshal(m.settings)
 		return &modules.Response{Status: 200, Body: text}, err
 	})
-	if steps := apply(t, c, "db1", m, false); strings.Contains("\n"+steps, "\nfailed: ") || asked < 2 {
-		t.Errorf("asked %d times:\n%s", asked, steps)
+	if steps := apply(t, c, "db1", m, false); strings.Contains("\n"+steps, "\nfailed: ") || time.Now().Before(stored) {
+		t.Errorf("the run failed, or did not wait:\n%s", steps)
 	}
 }

@@ -140,9 +140,15 @@ func (a API) NoteLocales(ctx context.Context, h modules.Host, locales []string) 
 	return a.PatchConfig(ctx, h, map[string]any{ownKey: note})
 }
 
+// responseGrace is how long the other members may take after the first response. It spares healthy members an aborted
+// request.
+const responseGrace = 200 * time.Millisecond
+
 // UsedLocales reads the locales recorded in the dynamic configuration from the first member that responds. The second
-// result is false if no member responds.
+// result is false if no member responds. No request outlives the call.
 func UsedLocales(ctx context.Context, r modules.Reader, members []runner.Peer) (locales []string, runs bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	answers := make(chan map[string]any, len(members))
 	for _, p := range members {
 		go func() {
@@ -153,10 +159,11 @@ func UsedLocales(ctx context.Context, r modules.Reader, members []runner.Peer) (
 		}()
 	}
 	for range members {
-		if live := <-answers; live != nil {
+		if live := <-answers; live != nil && !runs {
 			locales, _ = NotedLocales(live)
-			return locales, true
+			runs = true
+			time.AfterFunc(responseGrace, cancel)
 		}
 	}
-	return nil, false
+	return locales, runs
 }

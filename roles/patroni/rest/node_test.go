@@ -65,19 +65,22 @@ func TestSnapshotHasNoStaleLag(t *testing.T) {
 		url := fmt.Sprintf("http://10.0.0.%d:8008", i+1)
 		h.Serve("GET", url+"/patroni", 200, node)
 		h.Serve("GET", url+"/cluster", 200, `{"members":[{"name":"db1","role":"leader"},{"name":"db2","lag":700}]}`)
-		address, err := runner.ParseAddress(url)
-		if err != nil {
-			t.Fatal(err)
-		}
-		published, err := json.Marshal(rest.Published{REST: address})
-		if err != nil {
-			t.Fatal(err)
-		}
-		peers = append(peers, runner.Peer{
-			Name: fmt.Sprintf("db%d", i+1), Told: map[string]json.RawMessage{"patroni": published},
-		})
+		peers = append(peers, memberAt(t, fmt.Sprintf("db%d", i+1), url))
 	}
 	if replica, _ := rest.TakeSnapshot(t.Context(), h, peers).Clusters["db1"].Member("db2"); replica.Lag != 100 {
 		t.Errorf("a lag %s, want one of 100 bytes", replica.Lag)
 	}
+}
+
+func memberAt(t *testing.T, name, url string) runner.Peer {
+	t.Helper()
+	address, err := runner.ParseAddress(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	published, err := json.Marshal(rest.Published{REST: address})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return runner.Peer{Name: name, Told: map[string]json.RawMessage{"patroni": published}}
 }
