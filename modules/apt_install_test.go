@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,10 +57,13 @@ func TestProgress(t *testing.T) {
 // logOnly is a Reader that provides only apt's log.
 type logOnly struct {
 	Reader
+	mu   sync.Mutex
 	text string
 }
 
 func (l *logOnly) ReadFile(context.Context, string, int64) ([]byte, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.text == "" {
 		return nil, fs.ErrNotExist
 	}
@@ -75,7 +79,9 @@ func TestAptProgressIsReported(t *testing.T) {
 		log := &logOnly{}
 		stop := reportProgress(ctx, log)
 		time.Sleep(1500 * time.Millisecond)
+		log.mu.Lock()
 		log.text = aptOutput
+		log.mu.Unlock()
 		time.Sleep(time.Second)
 		stop()
 		time.Sleep(time.Minute)

@@ -3,6 +3,7 @@ package etcd
 import (
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -183,9 +184,12 @@ func TestOnlyInventoryHostsAreQueried(t *testing.T) {
 		s.Members[1].ClientURLs, s.Members[1].PeerURLs = []string{address}, []string{strings.Replace(address, "2379", "2380", 1)}
 		s.Members[1].Name = "db2"
 		var asked []string
+		var mu sync.Mutex
 		h := fake.New()
 		h.Handle("*", "*", func(r modules.Request) (*modules.Response, error) {
+			mu.Lock()
 			asked = append(asked, r.URL)
+			mu.Unlock()
 			return s.Serve(r)
 		})
 		_ = newInventory("").Action(t, "db1", Name, "restart").Gate(t.Context(), newInventory("").Observer(t, "db1", Name, h))

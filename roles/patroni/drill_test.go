@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,12 +35,13 @@ func TestDrill(t *testing.T) {
 				m, in := newMachine(t, "db1"), threeMembers(nil)
 				in.Given = map[string]string{"kill": "leader", "consent": "orders"}
 				apply(t, in, "db2", m, false)
-				var killed time.Time
+				var killed atomic.Pointer[time.Time]
 				in.Hold = func(_ context.Context, action string) error {
 					if action != runner.ActionStrike {
 						t.Errorf("asks for %s", action)
 					}
-					killed = time.Now()
+					now := time.Now()
+					killed.Store(&now)
 					return c.struck
 				}
 				rows, dropped := 0, false
@@ -58,7 +60,7 @@ func TestDrill(t *testing.T) {
 						return "", fake.Exit(2, "the connection was lost")
 					}
 					time.Sleep(20 * time.Millisecond)
-					if !killed.IsZero() && c.struck == nil && time.Since(killed) < c.down {
+					if at := killed.Load(); at != nil && c.struck == nil && time.Since(*at) < c.down {
 						return "", fake.Exit(2, "server closed the connection")
 					}
 					rows++
