@@ -53,11 +53,32 @@ func (j *job) checkRejoin(ctx context.Context) error {
 	if err := j.refuseLosingRejoin(ctx); err != nil {
 		return err
 	}
-	if j.open == nil && isStreaming(ctx, j, j.View) {
+	switch needed, err := j.needsRejoin(ctx); {
+	case err != nil:
+		return err
+	case !needed:
 		return nil
 	}
 	j.Plan(0, "its data is set aside, and %s is cloned, which needs disk space for a second copy", partnerName(j.View))
 	return wouldChange(ctx, j.Target)
+}
+
+// needsRejoin reports whether a procedure is unfinished, or the cluster does not stream steadily. A WAL receiver that
+// cannot follow the primary is "streaming" for a moment at each retry, so one look is not enough. The pauses differ,
+// so that they do not both match the retries' interval.
+func (j *job) needsRejoin(ctx context.Context) (bool, error) {
+	if j.open != nil {
+		return true, nil
+	}
+	for _, pause := range []time.Duration{0, 1100 * time.Millisecond, 1500 * time.Millisecond} {
+		if err := modules.Pause(ctx, pause); err != nil {
+			return false, err
+		}
+		if !isStreaming(ctx, j, j.View) {
+			return true, context.Cause(ctx)
+		}
+	}
+	return false, nil
 }
 
 // refuseLosingRejoin refuses a rejoin that would take the newest commits out of service.
@@ -94,7 +115,13 @@ func (j *job) beginRejoin(ctx context.Context) error {
 	if !j.isRejoining(ctx) {
 		return j.renewSlot(ctx)
 	}
-	if !j.isJournalWriter() || j.isOpen(regions.Rejoin) || j.open == nil && isStreaming(ctx, j, j.View) {
+	if !j.isJournalWriter() || j.isOpen(regions.Rejoin) {
+		return nil
+	}
+	switch needed, err := j.needsRejoin(ctx); {
+	case err != nil:
+		return err
+	case !needed:
 		return nil
 	}
 	return j.Ensure(ctx, j.beginProcedure(regions.Rejoin, regions.Begin, j.Cluster+" is being made the standby of "+

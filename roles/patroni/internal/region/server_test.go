@@ -212,6 +212,9 @@ func (m *server) nodeStatus() rest.Node {
 }
 
 func (m *server) isStreaming() bool {
+	if m.side.isRejected != nil && m.side.isRejected() {
+		return false
+	}
 	return m.w.isReceiving(m.side) && m.w.member(m.w.partnerOf(m.side).leader).runs
 }
 

@@ -55,6 +55,8 @@ type side struct {
 	// isStalled keeps it from replaying.
 	isStalled bool
 	groups    []string // further groups of its first member
+	// isRejected, if set, reports whether its WAL receiver is between two attempts that the primary rejects.
+	isRejected func() bool
 }
 
 // inWorld runs a test on a fake clock.
