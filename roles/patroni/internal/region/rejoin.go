@@ -81,12 +81,19 @@ func (j *job) needsRejoin(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// refuseLosingRejoin refuses a rejoin that would take the newest commits out of service.
-func (j *job) refuseLosingRejoin(ctx context.Context) error {
-	other := queryPartner(ctx, j, j.Observer)
+func (j *job) refuseWithoutPrimary(other partner.Side) error {
 	if other.Primary == "" {
 		return runner.Refusing("no member of %s responds as the primary, so the data of %s is not discarded", other.Name,
 			j.Cluster).Next("-e consent must name the cluster that becomes the standby: see `pgrun status`")
+	}
+	return nil
+}
+
+// refuseLosingRejoin refuses a rejoin that would take the newest commits out of service.
+func (j *job) refuseLosingRejoin(ctx context.Context) error {
+	other := queryPartner(ctx, j, j.Observer)
+	if err := j.refuseWithoutPrimary(other); err != nil {
+		return err
 	}
 	verdict := partner.Compare(describeOwn(j.View, j.side), other)
 	writer, writes := rest.OwnSide(ctx, j, j.View).Writer()
@@ -123,6 +130,10 @@ func (j *job) beginRejoin(ctx context.Context) error {
 		return err
 	case !needed:
 		return nil
+	}
+	// The stream also ends if the primary has failed since the check. This cluster may then have the only copy.
+	if err := j.refuseWithoutPrimary(queryPartner(ctx, j, j.Observer)); err != nil {
+		return err
 	}
 	return j.Ensure(ctx, j.beginProcedure(regions.Rejoin, regions.Begin, j.Cluster+" is being made the standby of "+
 		partnerName(j.View)))

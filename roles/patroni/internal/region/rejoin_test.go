@@ -1,6 +1,7 @@
 package region_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -21,4 +22,20 @@ func TestRejoinOfAStandbyThatOnlyRetriesToStream(t *testing.T) {
 			w.wantPrimary("db1")
 		})
 	}
+}
+
+func TestRejoinKeepsAStandbyWhoseSourceFailsAfterTheCheck(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.before = func(action string) bool {
+			if action == regions.Begin {
+				w.stopMembers(w.paris)
+			}
+			return action != regions.Verify
+		}
+		result := w.runPlaybook(rejoin, "consent=milan")
+		if standby := w.member("db4"); !standby.runs || strings.Contains(standby.Log(), "mv ") || w.milan.readState() != "" {
+			t.Errorf("milan was stopped or its data moved; the procedure state is %q", w.milan.readState())
+		}
+		result.wantRefused("no member of paris responds as the primary")
+	})
 }
