@@ -24,6 +24,10 @@ const NoPrimary = "no-primary"
 // run, and repeats the answers.
 const Versions = "versions"
 
+// Files is the action of the leader that reports a fact for each file outside its data directory that a database uses:
+// what needs the file, and how to install it.
+const Files = "needed-files"
+
 // Reachable is the value of a fact of Routes and Peers.
 const Reachable = "reachable"
 
