@@ -210,7 +210,10 @@ func (r *run) consultResponder(from string) responder {
 	asked := 0
 	return func(body []byte) (response, error) {
 		action := string(body)
-		known := []string{consult.Routes, consult.Peers, consult.NoPrimary, consult.Versions, runner.ActionIdle}
+		known := []string{
+			consult.Routes, consult.Peers, consult.NoPrimary, consult.Versions, consult.Files, consult.Backups,
+			runner.ActionIdle,
+		}
 		if !slices.Contains(known, action) {
 			return nil, protocolError("a request to run %.20q on other hosts", action)
 		}
