@@ -170,20 +170,6 @@ func joinProblems(v *runner.View, list []filesystem, wrong func(filesystem) stri
 	return strings.Join(all, "; ")
 }
 
-func (r *Role) checkUpgradeSpace(ctx context.Context, o *runner.Observer) (string, error) {
-	list, err := listFilesystems(ctx, o)
-	if err != nil {
-		return "", err
-	}
-	var wrong []string
-	for _, f := range list {
-		if f.available*100 < f.size*int64(r.UpgradeFreePercent) {
-			wrong = append(wrong, fmt.Sprintf("%s is %d %% free, less than preflight.upgrade_free_percent (%d)", f, f.available*100/max(f.size, 1), r.UpgradeFreePercent))
-		}
-	}
-	return strings.Join(wrong, "; "), nil
-}
-
 // fullMB is the free space, in MiB, below which a disk counts as full on an installed host: 16 WAL segments, which a
 // busy server writes within seconds. PostgreSQL stops when there is no space for the next segment, and so does etcd.
 const fullMB = 256

@@ -274,11 +274,6 @@ func TestUpgradable(t *testing.T) {
 	if err := upgradable(healthyHost()); err != nil {
 		t.Errorf("a good host: %v", err)
 	}
-	full := healthyHost()
-	setFreeSpace(full, 19_900_000_000)
-	if err := upgradable(full); !runner.IsRefused(err) || !strings.Contains(err.Error(), "/ is 19 % free") {
-		t.Errorf("a full host: %v", err)
-	}
 	broken := healthyHost()
 	broken.Put("/var/lib/dpkg/status", "Package: etcd-server\nStatus: install ok half-configured\nArchitecture: amd64\nVersion: 3.5\n\n")
 	if err := upgradable(broken); err != nil {

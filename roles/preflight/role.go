@@ -29,7 +29,9 @@ type Role struct {
 	MinDiskMB int `yaml:"min_disk_mb"`
 	// The free space that an upgrade needs, in percent of each file system. If the
 	// disks fill up while the hosts restart one by one, no replica is left to take
-	// over.
+	// over. -1 counts bytes instead: room to download and unpack the packages that
+	// have a newer version, and a margin. That is a tenth of the file system, but
+	// at most 1 GiB, or 10 GiB where PostgreSQL has its data or WAL.
 	UpgradeFreePercent int `yaml:"upgrade_free_percent"`
 	// Releases to accept although pgrun is not tested on them: `[debian 14]`, or
 	// `[debian forky]` before its release. There are none by default, since a
@@ -38,7 +40,7 @@ type Role struct {
 }
 
 // New returns the role with its default settings.
-func New() runner.Role { return &Role{MinMemoryMB: 512, MinDiskMB: 2048, UpgradeFreePercent: 20} }
+func New() runner.Role { return &Role{MinMemoryMB: 512, MinDiskMB: 2048, UpgradeFreePercent: byNeed} }
 
 // BaseRole makes built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
@@ -51,8 +53,8 @@ func (r *Role) Validate(v *runner.View) {
 	if r.MinDiskMB < 0 {
 		v.Problem("min_disk_mb", "%d is negative", r.MinDiskMB)
 	}
-	if r.UpgradeFreePercent < 0 || r.UpgradeFreePercent > 90 {
-		v.Problem("upgrade_free_percent", "%d is not between 0 and 90", r.UpgradeFreePercent)
+	if r.UpgradeFreePercent < byNeed || r.UpgradeFreePercent > 90 {
+		v.Problem("upgrade_free_percent", "%d is neither between 0 and 90, nor -1", r.UpgradeFreePercent)
 	}
 	r.validateReleases(v)
 }

@@ -158,7 +158,13 @@ func (r *Role) prepareUpgrade(ctx context.Context, t *runner.Target) error {
 	} else if waiting != nil {
 		t.Skip(ctx, "reboot", "the system requests one (/run/reboot-required); the upgrade does not need it")
 	}
-	return t.Ensure(ctx, apt.Lists{MaxAge: listsAge})
+	if err := t.Ensure(ctx, apt.Lists{MaxAge: listsAge}); err != nil {
+		return err
+	}
+	if r.UpgradeFreePercent != byNeed {
+		return nil
+	}
+	return runAll(ctx, t, check{"enough disk space for the new packages", checkPackageSpace})
 }
 
 // noteInterrupted reports an interrupted package installation. It does not refuse the host, because an earlier attempt
