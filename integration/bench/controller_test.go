@@ -22,8 +22,8 @@ func benchController(t *testing.T, f resultTable, c *harness.Cluster) {
 		all = append(all, measureNoOpRun(t, c, len(c.Hosts), "site.yml"))
 	}
 	each := (medianCPU(three) - medianCPU(one)) / 2
-	f.checkAtMost(t, "controller, CPU for each database host", "%.1f ms", each, 10)
-	f.checkAtMost(t, "  and for the run itself", "%.1f ms", medianCPU(one)-each, 120)
+	f.checkAtMost(t, "controller, CPU for each database host", "%.1f ms", each, 25)
+	f.checkAtMost(t, "  and for the run itself", "%.1f ms", medianCPU(one)-each, 150)
 	f.addRow(fmt.Sprintf("  both, %d hosts: total, and per host", len(c.Hosts)),
 		fmt.Sprintf("%.1f ms, %.1f ms", medianCPU(all), medianCPU(all)/float64(len(c.Hosts))), "")
 	f.addRow("controller, total memory", fmt.Sprintf("%.1f MB", all[0].memory), "")

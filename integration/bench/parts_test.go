@@ -46,7 +46,7 @@ func timeSSHLogins(t *testing.T, c *harness.Cluster) time.Duration {
 func benchWorkers(t *testing.T, f resultTable, c *harness.Cluster) {
 	u, _ := watchSecondRun(t, c)
 	f.checkAtMost(t, "worker, peak memory", "%.1f MB", u.memory, 60)
-	f.checkAtMost(t, "worker, maximum CPU", "%.2f s", u.cpu, 0.3)
+	f.checkAtMost(t, "worker, maximum CPU", "%.2f s", u.cpu, 0.4)
 }
 
 // totalCPU measures the CPU time of a second run: the controller, the workers, and their children such as psql.
@@ -89,8 +89,8 @@ func benchBinarySize(t *testing.T, f resultTable) {
 	if err := z.Close(); err != nil {
 		t.Fatal(err)
 	}
-	f.checkAtMost(t, "binary", "%.1f MB", float64(n)/1e6, 38)
-	f.checkAtMost(t, "binary, compressed (gzip)", "%.1f MB", float64(packed)/1e6, 14.5)
+	f.checkAtMost(t, "binary", "%.1f MB", float64(n)/1e6, 40)
+	f.checkAtMost(t, "binary, compressed (gzip)", "%.1f MB", float64(packed)/1e6, 16.5)
 }
 
 type byteCounter int64

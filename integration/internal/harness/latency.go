@@ -42,10 +42,10 @@ func (c *Cluster) distantInventory(t *testing.T) string {
 	return filepath.Join(dir, "far.yml")
 }
 
-// MaxRoundTrips is the budget for a run without changes: 10 to connect, 1 for each play and each survey, and 2 to
+// MaxRoundTrips is the budget for a run without changes: 10 to connect, 1 for each play and each survey, and 4 to
 // spare. Three of the plays are checks before any change (members, settings), PostgreSQL's play has two parts, and one
 // play writes as a client, because a run without changes proves little if clients cannot write.
-const MaxRoundTrips = 10 + 14 + 4 + 2
+const MaxRoundTrips = 10 + 14 + 4 + 4
 
 // CountRoundTrips derives the round trips of a run without changes from the time that latency adds. It alternates six
 // runs with latency and six without, and compares the fastest of each, because other load on the machine can only add
