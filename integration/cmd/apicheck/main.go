@@ -11,7 +11,7 @@ import (
 )
 
 // release is the commit of the last release.
-const release = "694b0d32"
+const release = "29e38aed"
 
 func main() {
 	if err := run(); err != nil {
