@@ -83,7 +83,8 @@ demo-aws-down: $(LAB)
 	$(LAB) -name demo-aws down
 	rm -rf .lab/aws
 
-$(LAB): $(shell find integration/cmd/lab integration/lab integration/image integration/docker -type f)
+$(LAB): $(shell find integration/cmd/lab integration/lab integration/image integration/docker \
+          integration/internal/machine -type f)
 	$(GO) build -o $@ ./integration/cmd/lab
 
 image:
@@ -169,6 +170,7 @@ generate:
 
 docker:
 	@integration/docker.sh
+	@$(GO) run ./integration/cmd/machine
 
 cc:
 	@integration/cc.sh

@@ -10,9 +10,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgrun/pgrun/integration/docker"
+	"github.com/pgrun/pgrun/integration/internal/machine"
 )
 
 //go:embed Dockerfile
@@ -52,11 +55,17 @@ var arm64Stages []byte
 //go:embed browser.Dockerfile
 var browserStages []byte
 
+//go:embed stock.Dockerfile
+var stockStages []byte
+
+//go:embed apt-install.sh
+var aptInstallScript string
+
 // dockerfileFor returns the Dockerfile that contains a stage.
 func dockerfileFor(stage string) []byte {
 	for _, more := range [][]byte{
 		awsStages, ansibleStages, clientStages, fixtureStages, poolerStages, kernelStages, arm64Stages, browserStages,
-		olderStages,
+		olderStages, stockStages,
 	} {
 		if bytes.Contains(more, []byte(" AS "+stage+"\n")) {
 			return slices.Concat(dockerfile, more)
@@ -94,6 +103,9 @@ func Make(ctx context.Context, stage, release string) (string, error) {
 	if isUpToDate(ctx, name, want) { // built while waiting for the lock
 		return name, nil
 	}
+	if err := machine.Check(ctx); err != nil {
+		return "", err
+	}
 	if err := ensureBaseImage(ctx, release); err != nil {
 		return "", err
 	}
@@ -101,9 +113,18 @@ func Make(ctx context.Context, stage, release string) (string, error) {
 		"--build-arg", "RELEASE="+release, "--build-arg", "POSTGRES="+Releases()[release], "--label", digestLabel+"="+want,
 		"-")
 	if err != nil {
-		return "", fmt.Errorf("building %s: %w", name, err)
+		return "", fmt.Errorf("building %s: %w", name, explainUnreachableMirror(err))
 	}
 	return name, nil
+}
+
+var unreachableMirror = regexp.MustCompile(`failure resolving|(Could not|Unable to) (resolve|connect to)`)
+
+func explainUnreachableMirror(err error) error {
+	if !unreachableMirror.MatchString(err.Error()) {
+		return err
+	}
+	return fmt.Errorf("%w\nA container cannot reach Debian's mirror. %s", err, machine.FirewallAdvice)
 }
 
 func isUpToDate(ctx context.Context, name, digest string) bool {
@@ -113,10 +134,16 @@ func isUpToDate(ctx context.Context, name, digest string) bool {
 
 // lockBuild waits until no other build on this machine holds the named lock.
 func lockBuild(name string) (unlock func(), err error) {
-	f, err := os.OpenFile(filepath.Join(os.TempDir(), "pgrun-lab-"+name+".lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	// The file may be another user's. In /tmp, not even root may open that with O_CREAT (fs.protected_regular).
+	path := filepath.Join(os.TempDir(), "pgrun-lab-"+name+".lock")
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		f, err = os.Open(path)
+	}
 	if err != nil {
 		return nil, err
 	}
+	_ = f.Chmod(0o644) // for other users, whatever the umask is; only the owner can, and has
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
 		return nil, errors.Join(fmt.Errorf("waiting for another build of images: %w", err), f.Close())
 	}
@@ -130,7 +157,7 @@ func ensureBaseImage(ctx context.Context, release string) error {
 	if _, err := docker.Command(ctx, "image", "inspect", name); err == nil {
 		return nil
 	}
-	pulling, cancel := context.WithTimeout(ctx, 30*time.Second)
+	pulling, cancel := context.WithTimeout(ctx, 15*time.Minute) // a slow link; docker itself gives up on a silent one
 	defer cancel()
 	_, pulled := docker.Command(pulling, "pull", "--quiet", name)
 	if pulled == nil {
@@ -144,20 +171,13 @@ func ensureBaseImage(ctx context.Context, release string) error {
 
 // installDebootstrap installs debootstrap and Debian's keys on this machine, unless it has them.
 func installDebootstrap(ctx context.Context) error {
-	// Two releases may be built at once, and apt-get fails while another one runs.
-	unlock, err := lockBuild("debootstrap")
-	if err != nil {
-		return err
-	}
-	defer unlock()
 	_, missing := exec.LookPath("debootstrap")
 	_, unknown := os.Stat(archiveKeys)
 	if errors.Join(missing, unknown) == nil {
 		return nil
 	}
-	const script = "apt-get update -q && " +
-		"DEBIAN_FRONTEND=noninteractive apt-get install -qy debootstrap debian-archive-keyring"
-	if _, err := docker.Run(ctx, nil, "sh", "-c", script); err != nil {
+	_, err := docker.Run(ctx, nil, "sh", "-c", aptInstallScript, "apt-install", "debootstrap", "debian-archive-keyring")
+	if err != nil {
 		return fmt.Errorf("installing debootstrap and debian-archive-keyring: %w", err)
 	}
 	return nil
@@ -166,12 +186,13 @@ func installDebootstrap(ctx context.Context) error {
 // runDebootstrap builds a minimal Debian image from packages.
 func runDebootstrap(ctx context.Context, release, name string) error {
 	if os.Getuid() != 0 {
-		return fmt.Errorf("%s cannot be pulled, and only root can make it with debootstrap", name)
+		return fmt.Errorf("%s cannot be pulled, and only root can make it with debootstrap: "+
+			"let Docker reach a registry, or run this once as root", name)
 	}
 	if err := installDebootstrap(ctx); err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "pgrun-lab-")
+	dir, err := os.MkdirTemp("/var/tmp", "pgrun-lab-") // Debian 13 mounts /tmp with nodev, which debootstrap refuses
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/pgrun/pgrun/integration/docker"
-	"github.com/pgrun/pgrun/integration/image"
 	"github.com/testcontainers/testcontainers-go"
 )
 
@@ -22,8 +21,9 @@ type Extras struct {
 	Stage   string            // of the Dockerfile
 	Files   map[string]string // created before the first boot, by path
 	Env     map[string]string // environment for Exec
-	Boot    string            // shell commands before systemd starts, at every boot
+	Boot    string            // shell commands before systemd starts, at every boot; $1 is the script that follows
 	Disk    string            // name of a volume at /disk, which lasts as long as the lab
+	Shared  string            // instead of Disk: a directory of the local machine, read-only at /disk
 	Devices []string          // devices of the local machine to pass through
 	Reboots bool              // the host comes back after a reboot by itself; otherwise it waits for PowerOn
 }
@@ -33,6 +33,7 @@ type Extras struct {
 const (
 	rebootDropInPath = "/etc/systemd/system/systemd-reboot.service.d/lab.conf"
 	rebootDropIn     = "[Unit]\nSuccessAction=exit-force\nSuccessActionExitStatus=133\n"
+	rebootExitCode   = 133
 )
 
 func (e Extras) restartPolicy() container.RestartPolicy {
@@ -68,6 +69,9 @@ func (e Extras) attachDevices(c *container.HostConfig, lab string) {
 		c.Devices = append(c.Devices,
 			container.DeviceMapping{PathOnHost: path, PathInContainer: path, CgroupPermissions: "rw"})
 	}
+	if e.Shared != "" {
+		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeBind, Source: e.Shared, Target: "/disk", ReadOnly: true})
+	}
 	if e.Disk != "" {
 		c.Mounts = append(c.Mounts, mount.Mount{
 			Type: mount.TypeVolume, Source: "pgrun-" + lab + "-" + e.Disk, Target: "/disk",
@@ -79,11 +83,7 @@ func (e Extras) attachDevices(c *container.HostConfig, lab string) {
 // Add boots another host, which may reuse the name of an existing one. It returns as soon as a login works, possibly
 // long before the boot finishes. Down removes the host, but Hosts does not list it.
 func (l *Lab) Add(ctx context.Context, name string, address netip.Addr, extras Extras) (*Host, error) {
-	from, err := image.Make(ctx, extras.Stage, l.Release)
-	if err != nil {
-		return nil, err
-	}
-	volume, err := image.Volume(ctx, from)
+	from, err := prepareTemplate(ctx, extras.Stage, l.Release, extras)
 	if err != nil {
 		return nil, err
 	}
@@ -92,10 +92,10 @@ func (l *Lab) Add(ctx context.Context, name string, address netip.Addr, extras E
 		return nil, err
 	}
 	h := &Host{Name: name, Address: address, lab: l.Name, id: fmt.Sprintf("-%d", address.As4()[3])}
-	if err := h.create(ctx, hostTemplate{from, volume, extras}, key); err != nil {
+	if err := h.create(ctx, from, key); err != nil {
 		return nil, err
 	}
-	if err := pollUntilReady(ctx, key, h.checkLogin); err != nil {
+	if err := h.pollUntilReady(ctx, key, h.checkLogin); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return h, l.addKnownHost(h)

@@ -2,7 +2,9 @@ package lab
 
 import (
 	"context"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/integration/docker"
@@ -36,24 +38,29 @@ func (h *Host) runDocker(ctx context.Context, verb string) error {
 
 // Cut disconnects the host from the network. After Heal, its interface has a different name (eth1).
 func (h *Host) Cut(ctx context.Context) error {
-	_, err := docker.Command(ctx, "network", "disconnect", networkName(h.lab), h.Container())
+	_, err := docker.Command(ctx, "network", "disconnect", h.network(), h.Container())
 	return err
 }
 
 // Heal reconnects the host at the same address.
 func (h *Host) Heal(ctx context.Context) error {
-	_, err := docker.Command(ctx, "network", "connect", "--ip", h.Address.String(), networkName(h.lab), h.Container())
+	_, err := docker.Command(ctx, "network", "connect", "--ip", h.Address.String(), h.network(), h.Container())
 	return err
 }
 
 // Iptables changes the host's packet filter from outside, so that nothing need be installed on it.
 func (h *Host) Iptables(ctx context.Context, args ...string) error {
-	pid, err := docker.Command(ctx, "inspect", "--format", "{{.State.Pid}}", h.Container())
+	out, err := docker.Command(ctx, "inspect", "--format", "{{.State.Pid}} {{.Image}}", h.Container())
 	if err != nil {
 		return err
 	}
-	argv := append([]string{"--target", strings.TrimSpace(pid), "--net", "iptables", "--wait"}, args...)
-	_, err = docker.Run(ctx, nil, "nsenter", argv...)
+	pid, image, _ := strings.Cut(strings.TrimSpace(out), " ")
+	argv := []string{"nsenter", "--target", pid, "--net"}
+	if os.Geteuid() != 0 { // a container lends the rights, which takes a second
+		argv = []string{"docker", "run", "--rm", "--network=container:" + h.Container(), "--cap-add=NET_ADMIN",
+			"--env=XTABLES_LOCKFILE=/dev/null", "--volume=/:/machine:ro", image, "chroot", "/machine"}
+	}
+	_, err = docker.Run(ctx, nil, argv[0], slices.Concat(argv[1:], []string{"iptables", "--wait"}, args)...)
 	return err
 }
 

@@ -3,17 +3,18 @@ package lab
 import (
 	"context"
 	_ "embed"
-	"fmt"
 	"net/netip"
 	"os"
-	"strings"
-	"time"
+	"sync"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/log"
+
+	"github.com/pgrun/pgrun/integration/image"
+	"github.com/pgrun/pgrun/integration/internal/machine"
 )
 
 // Host is one machine of a lab.
@@ -31,11 +32,48 @@ func (h *Host) Container() string { return "pgrun-" + h.lab + "-" + h.Name + h.i
 // hostTemplate is what hosts are created from: an image, and a volume with its files.
 type hostTemplate struct {
 	image, volume string
+	appArmor      string // a profile
 	Extras
+}
+
+// prepareTemplate builds the image if need be, and prepares the machine for its hosts.
+func prepareTemplate(ctx context.Context, stage, release string, extras Extras) (from hostTemplate, err error) {
+	from.Extras = extras
+	if from.image, err = image.Make(ctx, stage, release); err != nil {
+		return from, err
+	}
+	if from.volume, err = image.Volume(ctx, from.image); err != nil {
+		return from, err
+	}
+	from.appArmor = prepareKernel(ctx, from.image)
+	return from, nil
+}
+
+var kernel struct {
+	prepared sync.Once
+	appArmor string
+}
+
+// prepareKernel returns the hosts' AppArmor profile. It only warns, since a small lab works on an unprepared kernel.
+func prepareKernel(ctx context.Context, image string) string {
+	kernel.prepared.Do(func() {
+		err := machine.RaiseInotifyLimit(ctx, image)
+		if err != nil {
+			warn(err)
+		}
+		if kernel.appArmor, err = machine.PrepareAppArmor(ctx, image); err != nil {
+			warn(err)
+		}
+	})
+	return kernel.appArmor
 }
 
 //go:embed root.sh
 var rootScript string
+
+// initScript starts systemd, which exits unless it can write to its cgroup. Docker mounts cgroup v2 read-only.
+const initScript = `[ ! -e /sys/fs/cgroup/cgroup.controllers ] || mount -o remount,bind,rw /sys/fs/cgroup
+exec /lab-init`
 
 // NoSyncVariable is the environment variable that, if set, makes fsync return at once on new hosts. A killed container
 // loses no write either way, since the page cache is the machine's.
@@ -47,7 +85,7 @@ func (from hostTemplate) bootScript() string {
 	if os.Getenv(NoSyncVariable) != "" {
 		options += ",volatile"
 	}
-	return "LAB_OVERLAY=" + options + "\n" + rootScript + from.Boot + "\nexec /lab-init"
+	return "LAB_OVERLAY=" + options + "\n" + rootScript + from.Boot + "\nexec sh -ec \"$1\""
 }
 
 // boot creates the container, starts it and waits for a login.
@@ -69,21 +107,26 @@ func (h *Host) create(ctx context.Context, from hostTemplate, key *key) error {
 		Logger:  quietLogger{},
 		ContainerRequest: testcontainers.ContainerRequest{
 			Image:              from.image,
-			Cmd:                []string{"sh", "-ec", from.bootScript(), "init"},
+			Cmd:                []string{"sh", "-ec", from.bootScript(), "init", initScript},
 			Name:               h.Container(),
-			Networks:           []string{networkName(h.lab)},
+			Networks:           []string{h.network()},
 			Env:                from.containerEnv(),
 			Tmpfs:              map[string]string{"/run": "exec", "/run/lock": "", "/tmp": "exec"},
 			Labels:             map[string]string{label: h.lab, label + ".host": h.Name, label + ".address": h.Address.String()},
 			Files:              from.containerFiles(key),
-			ConfigModifier:     func(c *container.Config) { c.Hostname, c.StopSignal = h.Name, "SIGRTMIN+3" },
+			ConfigModifier:     h.configureProcess,
 			HostConfigModifier: func(c *container.HostConfig) { configureContainer(c, from); from.attachDevices(c, h.lab) },
 			EndpointSettingsModifier: func(settings map[string]*network.EndpointSettings) {
-				settings[networkName(h.lab)].IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: h.Address}
+				settings[h.network()].IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: h.Address}
 			},
 		},
 	})
 	return err
+}
+
+// configureProcess gives the host a console, without which systemd's messages would not reach docker logs.
+func (h *Host) configureProcess(c *container.Config) {
+	c.Hostname, c.StopSignal, c.Tty = h.Name, "SIGRTMIN+3", true
 }
 
 // configureContainer grants only what systemd and a database host need. Privileged mode would request capabilities that
@@ -92,49 +135,11 @@ func configureContainer(c *container.HostConfig, from hostTemplate) {
 	c.CgroupnsMode = container.CgroupnsModePrivate
 	c.RestartPolicy = from.restartPolicy()
 	c.CapAdd = []string{"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "SYS_PTRACE", "SYS_NICE", "IPC_LOCK"}
-	c.SecurityOpt = []string{"seccomp=unconfined", "apparmor=unconfined"}
+	c.SecurityOpt = []string{"seccomp=unconfined", "apparmor=" + from.appArmor}
 	c.MaskedPaths, c.ReadonlyPaths = []string{}, []string{} // what systempaths=unconfined means: sysctl is writable
 	c.Mounts = append(c.Mounts,
 		mount.Mount{Type: mount.TypeVolume, Source: from.volume, Target: "/image", ReadOnly: true},
 		mount.Mount{Type: mount.TypeVolume, Target: "/own"})
-}
-
-// awaitBoot waits until systemd has finished booting and a login with the lab's key works. It also reads the host's
-// keys.
-func (h *Host) awaitBoot(ctx context.Context, key *key) error {
-	return pollUntilReady(ctx, key, h.checkBooted)
-}
-
-func pollUntilReady(ctx context.Context, key *key, ready func(context.Context, *key) error) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute) // many hosts may boot at once
-	defer cancel()
-	var last error
-	for {
-		if last = ready(ctx, key); last == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("not up: %w", last)
-		case <-time.After(300 * time.Millisecond):
-		}
-	}
-}
-
-func (h *Host) checkBooted(ctx context.Context, key *key) error {
-	if out, err := h.Exec(ctx, "timeout", "15", "systemctl", "is-system-running", "--wait"); err != nil {
-		return fmt.Errorf("systemd: %s: %w", strings.TrimSpace(out), err)
-	}
-	return h.checkLogin(ctx, key)
-}
-
-func (h *Host) checkLogin(ctx context.Context, key *key) error {
-	out, err := h.Exec(ctx, "sh", "-c", "cat /etc/ssh/ssh_host_*_key.pub")
-	if err != nil {
-		return err
-	}
-	h.keys = strings.Split(strings.TrimSpace(out), "\n")
-	return h.sshHandshake(ctx, key)
 }
 
 // quietLogger discards testcontainers' progress output.

@@ -23,6 +23,7 @@ import (
 
 	"github.com/pgrun/pgrun/integration/docker"
 	"github.com/pgrun/pgrun/integration/image"
+	"github.com/pgrun/pgrun/integration/internal/machine"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -37,7 +38,7 @@ type Config struct {
 	Bare    bool         // no cached packages, to test the full installation
 	Ready   bool         // packages preinstalled, to speed up tests of later steps
 	Older   bool         // apt sees only older versions until Publish
-	Subnet  netip.Prefix // default: a free 10.89.x.0/24
+	Subnet  netip.Prefix // default: a /24 that this machine does not use
 	Hosts   []string     // db*: etcd and postgres; lb*: balancers; others belong to no group
 	Extras               // for all of these hosts
 }
@@ -107,20 +108,19 @@ func Up(ctx context.Context, config Config) (*Lab, error) {
 	if err := config.validate(); err != nil {
 		return nil, err
 	}
-	name, err := image.Make(ctx, config.imageStage(), config.Release)
-	if err != nil {
+	if err := machine.Check(ctx); err != nil {
 		return nil, err
 	}
-	if err := removeLab(ctx, config.Name); err != nil {
+	if err := Remove(ctx, config.Name); err != nil {
 		return nil, err
 	}
-	volume, err := image.Volume(ctx, name)
+	from, err := prepareTemplate(ctx, config.imageStage(), config.Release, config.Extras)
 	if err != nil {
 		return nil, err
 	}
 	l := &Lab{Config: config}
-	if err := l.start(ctx, hostTemplate{name, volume, config.Extras}); err != nil {
-		return nil, errors.Join(err, removeLab(context.WithoutCancel(ctx), config.Name))
+	if err := l.start(ctx, from); err != nil {
+		return nil, errors.Join(err, Remove(context.WithoutCancel(ctx), config.Name))
 	}
 	return l, nil
 }
@@ -142,6 +142,9 @@ func (l *Lab) start(ctx context.Context, from hostTemplate) error {
 	if err := l.forEachHost(ctx, func(ctx context.Context, h *Host) error { return h.boot(ctx, from, key) }); err != nil {
 		return err
 	}
+	if err := l.checkForwarding(ctx); err != nil {
+		return err
+	}
 	return l.writeFiles()
 }
 
@@ -150,7 +153,9 @@ func (l *Lab) prepareDir() (err error) {
 	if l.Dir, err = filepath.Abs(l.Dir); err != nil {
 		return err
 	}
-	for _, name := range []string{"inventory.yml", "key", "key.pub", "known_hosts", "secrets"} {
+	for _, name := range []string{
+		"inventory.yml", "key", "key.pub", "known_hosts", "secrets", "starter.yml", "ca.crt", "group_vars/all.yml",
+	} {
 		if err := os.RemoveAll(filepath.Join(l.Dir, name)); err != nil {
 			return err
 		}
@@ -189,7 +194,7 @@ func Attach(ctx context.Context, config Config) (*Lab, error) {
 }
 
 // Down removes the lab's containers, volumes and network. The directory is kept for inspection until the next Up.
-func (l *Lab) Down(ctx context.Context) error { return removeLab(ctx, l.Name) }
+func (l *Lab) Down(ctx context.Context) error { return Remove(ctx, l.Name) }
 
 // Host finds a host by name.
 func (l *Lab) Host(name string) *Host {

@@ -2,6 +2,8 @@ package lab
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"strings"
 
 	"github.com/pgrun/pgrun/integration/docker"
@@ -20,15 +22,15 @@ func RemoveOwnedBy(ctx context.Context, owner string) error {
 		return err
 	}
 	for name := range strings.FieldsSeq(names) {
-		if err := removeLab(ctx, name); err != nil {
+		if err := Remove(ctx, name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// removeLab removes everything that has the lab's label.
-func removeLab(ctx context.Context, name string) error {
+// Remove removes everything that has a lab's label, also what a failed start has left.
+func Remove(ctx context.Context, name string) error {
 	filter := "label=" + label + "=" + name
 	ids, err := docker.Command(ctx, "ps", "--all", "--quiet", "--filter", filter)
 	if err != nil {
@@ -52,8 +54,13 @@ func removeLab(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if networks := strings.Fields(networks); len(networks) > 0 {
-		_, err = docker.Command(ctx, append([]string{"network", "rm"}, networks...)...)
+	for id := range strings.FieldsSeq(networks) {
+		// Docker keeps a network with a foreign container, or with an endpoint that it has lost track of.
+		if _, err := docker.Command(ctx, "network", "rm", id); err != nil {
+			warn(fmt.Errorf("a network of the lab %s stays, and later labs take another: %w", name, err))
+		}
 	}
-	return err
+	return ctx.Err()
 }
+
+func warn(err error) { fmt.Fprintln(os.Stderr, "lab: warning:", err) }

@@ -11,6 +11,10 @@ for dir in "" /etc /usr /var/lib /var/log; do
 done
 
 if [ ! -e /own/seeded ]; then
+	# The registry's image of Debian lets no package start its service. A server's does.
+	rm -f /mnt/usr/sbin/policy-rc.d
+	# This unit would remove the machine's own binary formats, such as those of qemu-user.
+	ln -sf /dev/null /mnt/etc/systemd/system/systemd-binfmt.service
 	cp --recursive /lab-files/. /mnt
 	# The stamps spare the first boot an update of caches that are current.
 	touch /mnt/etc/.updated /mnt/var/.updated /own/seeded

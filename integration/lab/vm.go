@@ -2,6 +2,7 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -15,7 +16,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/integration/docker"
-	"github.com/pgrun/pgrun/integration/image"
 	"golang.org/x/crypto/ssh"
 )
 
@@ -32,6 +32,8 @@ type VMConfig struct {
 	Name     string            // decides the groups, as in Config.Hosts
 	MemoryMB int               // the machine provides only what the guest touches
 	Files    map[string]string // as in Extras
+	Stage    string            // default: "vm"
+	Disks    string            // a local directory, whose files become the read-only disks /dev/vdc and following
 }
 
 // VM is a host with its own kernel, emulated by QEMU in a container, so it needs no KVM. It runs Debian 13 with the
@@ -72,14 +74,6 @@ func upWithoutHosts(ctx context.Context, config Config) (*Lab, error) {
 }
 
 func (l *Lab) addVM(ctx context.Context, config VMConfig) (*VM, error) {
-	from, err := image.Make(ctx, "vm", "trixie")
-	if err != nil {
-		return nil, err
-	}
-	volume, err := image.Volume(ctx, from)
-	if err != nil {
-		return nil, err
-	}
 	key, err := readKey(filepath.Join(l.Dir, "key"))
 	if err != nil {
 		return nil, err
@@ -90,7 +84,12 @@ func (l *Lab) addVM(ctx context.Context, config VMConfig) (*VM, error) {
 		"VM_MAC":     append(net.HardwareAddr{0x52, 0x54}, h.Address.AsSlice()...).String(),
 		"VM_MEMORY":  strconv.Itoa(config.MemoryMB),
 	}}
-	if err := h.create(ctx, hostTemplate{from, volume, extras}, key); err != nil {
+	extras.Shared = config.Disks
+	from, err := prepareTemplate(ctx, cmp.Or(config.Stage, "vm"), "trixie", extras)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.create(ctx, from, key); err != nil {
 		return nil, err
 	}
 	// With the weight of one container among many, the guest is too slow for Patroni's timeouts.
@@ -147,13 +146,7 @@ func (vm *VM) checkNewBoot(ctx context.Context, former string) error {
 }
 
 // ReadConsole returns all that the guest has written to its serial console, or why that cannot be read.
-func (vm *VM) ReadConsole(ctx context.Context) string {
-	out, err := docker.Run(ctx, nil, "sh", "-c", `docker logs "$0" 2>&1`, vm.Host.Container())
-	if err != nil {
-		return err.Error()
-	}
-	return out
-}
+func (vm *VM) ReadConsole(ctx context.Context) string { return vm.Host.readConsole(ctx) }
 
 // Exec runs a command as root in the guest, over SSH, and returns its stdout.
 func (vm *VM) Exec(ctx context.Context, argv ...string) (string, error) {

@@ -16,7 +16,7 @@ configure_guest() {
 	# No gateway, no resolver and no time servers: the guest's traffic stays in the lab.
 	printf '%s\n' '[Match]' Name=eth0 '[Link]' "MTUBytes=$mtu" '[Network]' "Address=$VM_ADDRESS" \
 		LinkLocalAddressing=no IPv6AcceptRA=no >/etc/systemd/network/lab.network
-	sed -i '/^pool /d' /etc/chrony/chrony.conf
+	[ ! -e /etc/chrony/chrony.conf ] || sed -i '/^pool /d' /etc/chrony/chrony.conf
 	# Neighbours may have seen the container's MAC at this address.
 	echo 'net.ipv4.conf.all.arp_notify = 1' >/etc/sysctl.d/lab.conf
 	# The profiles of a hundred programs that are not installed would be slow to compile.
@@ -56,8 +56,13 @@ if [ ! -e /own/root.img ]; then
 	make_root_disk
 fi
 
+set --
+for file in /disk/*; do
+	[ ! -f "$file" ] || set -- "$@" -drive "file=$file,format=raw,if=virtio,readonly=on"
+done
+
 # Killing QEMU loses the guest's page cache. What the guest has written survives in the machine's, even without a flush.
 exec qemu-system-x86_64 -accel tcg -smp 1 -m "$VM_MEMORY" -nodefaults -nographic -serial stdio \
 	-drive file=/own/boot.img,format=raw,if=virtio -drive file=/own/root.img,format=raw,if=virtio,cache=unsafe \
 	-netdev tap,id=lab,ifname=tap0,script=no,downscript=no -device "virtio-net-pci,netdev=lab,mac=$VM_MAC,romfile=" \
-	-device virtio-rng-pci
+	-device virtio-rng-pci "$@"

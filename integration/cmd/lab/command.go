@@ -19,16 +19,14 @@ func runSubcommand(ctx context.Context, config lab.Config, inventory string, arg
 	if args[0] == "up" {
 		return startLab(ctx, config, inventory)
 	}
+	if args[0] == "down" {
+		return lab.Remove(ctx, config.Name)
+	}
 	l, err := lab.Attach(ctx, config)
 	if err != nil {
-		if args[0] == "down" {
-			return nil // already down
-		}
 		return err
 	}
 	switch args[0] {
-	case "down":
-		return l.Down(ctx)
 	case "list":
 		return printHosts(l)
 	case "publish":
