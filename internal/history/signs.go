@@ -91,25 +91,60 @@ var etcdRules = []rule{
 	{EtcdSlow, regexp.MustCompile(`slow fdatasync|sync duration of .* expected less than|no space left`)},
 }
 
-// postgresRules match a message after its severity. ERROR and WARNING are left out: any user can raise them.
-var postgresRules = []rule{
-	{DiskFull, regexp.MustCompile(`^(?:PANIC|FATAL|LOG): could not [^\n]*: No space left on device`)},
-	{OutOfMemory, regexp.MustCompile(`^PANIC: out of memory`)},
-	{PostgresCrashed, regexp.MustCompile(`^(?:PANIC: |LOG: [\w -]+ \(PID \d+\) was terminated by signal|` +
-		`FATAL: terminating connection due to unexpected postmaster exit)`)},
-	{PostgresStopped, regexp.MustCompile(`^LOG: received \w+ shutdown request`)},
-	{PrimaryShutDown, regexp.MustCompile(`^LOG: replication terminated by primary server`)},
-	{streaming, regexp.MustCompile(`^LOG: (?:re)?started (?:streaming WAL|WAL streaming)`)},
+// postgresRule is a rule for a message of PostgreSQL. Its pattern matches the English severity and the text. Its
+// SQLSTATE and its process count if they are set.
+type postgresRule struct {
+	kind           SignKind
+	state, process string
+	pattern        *regexp.Regexp
 }
+
+// A process's name may have a part in quotes, such as a background worker's type. In every language, the signal's
+// number and name follow the PID.
+const (
+	child    = `^LOG: [^:"\n]*(?:"[^"\n]*"[^:"\n]*)?\(PID \d+\)`
+	bySignal = `\D+\d+[^:\n]*: `
+)
+
+// ERROR and WARNING are left out: any user can raise them. The English words serve logs that have no SQLSTATE.
+var postgresRules = []postgresRule{
+	{kind: DiskFull, state: "53100", pattern: regexp.MustCompile(`^(?:PANIC|FATAL|LOG): `)},
+	{kind: DiskFull, pattern: regexp.MustCompile(`^(?:PANIC|FATAL|LOG): could not [^\n]*: No space left on device`)},
+	{kind: OutOfMemory, state: "53200", pattern: regexp.MustCompile(`^PANIC: `)},
+	{kind: OutOfMemory, pattern: regexp.MustCompile(`^PANIC: out of memory`)},
+	{kind: PostgresCrashed, pattern: regexp.MustCompile(`^PANIC: |` + child + bySignal + `|` +
+		child + ` (?:was terminated by signal|exited with exit code (?:[2-9]|\d\d))|` +
+		`^FATAL: terminating connection due to unexpected postmaster exit`)},
+	{kind: PostgresCrashed, process: "postmaster", pattern: regexp.MustCompile(`^LOG: .*\(PID \d+\)` + bySignal)},
+	{kind: PostgresCrashed, state: "57P01", pattern: regexp.MustCompile(`^FATAL: .*[Pp]ostmaster`)},
+	{kind: PostgresStopped, pattern: regexp.MustCompile(`^LOG: received \w+ shutdown request`)},
+	{kind: lastCheckpoint, process: "checkpointer", pattern: regexp.MustCompile(`^LOG: [^:]+: +shutdown\b`)},
+	{kind: PrimaryShutDown, pattern: regexp.MustCompile(`^LOG: replication terminated by primary server`)},
+	{kind: streaming, pattern: regexp.MustCompile(`^LOG: (?:re)?started (?:streaming WAL|WAL streaming)`)},
+}
+
+// lastCheckpoint stands in for PostgresStopped in a translated log: the flags of a checkpoint stay English.
+const lastCheckpoint SignKind = "last checkpoint"
 
 // streaming cancels PrimaryShutDown, which is also logged at the end of a timeline.
 const streaming SignKind = "streaming"
 
-var severity = regexp.MustCompile(`(?:^| )((?:PANIC|FATAL|LOG|ERROR|WARNING|NOTICE|INFO|DEBUG\d?): )`)
+func classifyPostgres(e hostlog.Entry) (Sign, bool) {
+	m := e.Message
+	first, _, _ := strings.Cut(m.Text, "\n")
+	text := m.Severity + ": " + first
+	for _, r := range postgresRules {
+		if (r.state == "" || r.state == m.State) && (r.process == "" || r.process == m.Process) &&
+			r.pattern.MatchString(text) {
+			return Sign{Kind: r.kind, Line: newLine(e)}, true
+		}
+	}
+	return Sign{}, false
+}
 
 // classify returns the sign that an entry is, if any.
 func classify(e hostlog.Entry) (Sign, bool) {
-	text, rules := e.Text, []rule(nil)
+	var rules []rule
 	switch {
 	case e.BySystemd && e.Source == patroniUnit:
 		rules = systemdRules
@@ -121,13 +156,10 @@ func classify(e hostlog.Entry) (Sign, bool) {
 	case e.Service == hostlog.Etcd:
 		rules = etcdRules
 	case e.Service == hostlog.Postgres:
-		first, _, _ := strings.Cut(text, "\n")
-		if at := severity.FindStringSubmatchIndex(first); at != nil {
-			text, rules = first[at[2]:], postgresRules
-		}
+		return classifyPostgres(e)
 	}
 	for _, r := range rules {
-		if found := r.pattern.FindStringSubmatch(text); found != nil {
+		if found := r.pattern.FindStringSubmatch(e.Text); found != nil {
 			return Sign{Kind: r.kind, Line: newLine(e), Peer: strings.Clone(strings.Join(found[1:], ""))}, true
 		}
 	}

@@ -327,8 +327,8 @@ func (t *Term) examineEnd(read Log, boots []Boot) error {
 	gaps := t.listGaps(boots)
 	alive := make([]Line, len(gaps))
 	err := read(query, func(e hostlog.Entry) {
-		if sign, isSign := classify(e); isSign && sign.Kind != streaming && sign.Kind != PrimaryShutDown {
-			t.add(sign)
+		if sign, isSign := classify(e); isSign {
+			t.addAtEnd(sign)
 		}
 		for i, gap := range gaps {
 			if gap.Includes(e.Time) && e.Service != hostlog.Kernel && !e.Untimed { // the kernel logs before a boot's mark
@@ -344,6 +344,19 @@ func (t *Term) examineEnd(read Log, boots []Boot) error {
 	slices.SortStableFunc(t.After, func(a, b Sign) int { return a.Time.Compare(b.Time) })
 	t.IsExamined = err == nil
 	return err
+}
+
+// addAtEnd adds a sign of another service if it may show how the term ended.
+func (t *Term) addAtEnd(sign Sign) {
+	switch sign.Kind {
+	case streaming, PrimaryShutDown:
+	case lastCheckpoint:
+		if sign.Kind = PostgresStopped; !hasSign(t.After, PostgresStopped) {
+			t.add(sign)
+		}
+	default:
+		t.add(sign)
+	}
 }
 
 // listGaps returns the times in which Patroni was silent, each up to the next boot.

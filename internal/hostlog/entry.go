@@ -59,6 +59,8 @@ type Entry struct {
 	BySystemd bool `json:"-"`
 	// Boot is the ID of the boot, for an entry from journald.
 	Boot string `json:"-"`
+	// Message is set for a message of PostgreSQL. Its text is neither masked nor truncated.
+	Message Message `json:"-"`
 }
 
 const (

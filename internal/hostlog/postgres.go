@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/csv"
 	"encoding/json"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,6 +26,16 @@ type postgresMessage struct {
 	Query     string `json:"internal_query"`
 	Context   string `json:"context"`
 	Statement string `json:"statement"`
+	State     string `json:"state_code"`
+	Process   string `json:"backend_type"`
+	Activity  string `json:"ps"`
+}
+
+func (m postgresMessage) toMessage() Message {
+	return Message{
+		Severity: UntranslateSeverity(m.Severity), State: stateOf(m.State), Process: m.Process, Activity: m.Activity,
+		PID: m.PID, Text: m.Message,
+	}
 }
 
 // toEntry writes the message as the format stderr does.
@@ -46,8 +55,12 @@ func (m postgresMessage) toEntry(zone *time.Location) Entry {
 			text += "\n" + part[0] + ": " + part[1]
 		}
 	}
-	e := Entry{Time: parseTimestamp(m.Timestamp, zone), Service: Postgres, Level: levelOf(m.Severity), Text: text}
-	e.Routine = isRoutine(e, m.Message)
+	return newPostgresEntry(parseTimestamp(m.Timestamp, zone), text, m.toMessage())
+}
+
+func newPostgresEntry(at time.Time, text string, m Message) Entry {
+	e := Entry{Time: at, Service: Postgres, Level: levelOf(m.Severity), Text: text, Message: m}
+	e.Routine = isRoutine(e, m.Text)
 	return e
 }
 
@@ -72,19 +85,28 @@ var csvStart = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3} [^\s,]
 func (csvFormat) continues(line []byte) bool { return !csvStart.Match(line) }
 
 func (f csvFormat) parse(record []byte) Entry {
-	const messageColumn, columns = 13, 20
+	m, isCSV := parseCSV(record)
+	if !isCSV {
+		return unparsedEntry(Postgres, record)
+	}
+	return m.toEntry(f.zone)
+}
+
+func parseCSV(record []byte) (postgresMessage, bool) {
+	const messageColumn, columns = 13, 24
 	reader := csv.NewReader(bytes.NewReader(record))
 	reader.LazyQuotes = true // a truncated record has an open quote
 	c, err := reader.Read()
 	if err != nil || len(c) <= messageColumn {
-		return unparsedEntry(Postgres, record)
+		return postgresMessage{}, false
 	}
 	c = append(c, make([]string, columns)...)
 	pid, _ := strconv.Atoi(c[3])
 	return postgresMessage{
 		Timestamp: c[0], User: c[1], Database: c[2], PID: pid, Client: c[4], Severity: c[11], Message: c[messageColumn],
 		Detail: c[14], Hint: c[15], Query: c[16], Context: c[18], Statement: c[19],
-	}.toEntry(f.zone)
+		Activity: c[7], State: c[12], Process: c[23],
+	}, true
 }
 
 // stderrFormat is log_destination = stderr, with any log_line_prefix. Whatever the destination, this file also gets
@@ -116,12 +138,7 @@ func (f stderrFormat) parse(record []byte) Entry {
 		more, _ = postgresContinuation(strings.TrimSuffix(more, "\n"))
 		text = append(text, more)
 	}
-	e := Entry{
-		Time: parseTimestamp(line.timestamp, f.zone), Service: Postgres, Level: levelOf(line.severity),
-		Text: strings.Join(text, "\n"),
-	}
-	e.Routine = isRoutine(e, line.message)
-	return e
+	return newPostgresEntry(parseTimestamp(line.timestamp, f.zone), strings.Join(text, "\n"), line.toMessage())
 }
 
 // postgresLine is the first line of a message, or of a part of it, in the format stderr.
@@ -131,13 +148,21 @@ func (l postgresLine) String() string {
 	return strings.TrimPrefix(l.prefix+" "+l.severity+": "+l.message, " ")
 }
 
+func (l postgresLine) toMessage() Message {
+	code := verboseState.FindString(l.message)
+	return Message{
+		Severity: UntranslateSeverity(l.severity), State: stateOf(strings.TrimSuffix(code, ": ")), Prefix: l.prefix,
+		Text: l.message[len(code):],
+	}
+}
+
 var (
 	// %m, %t or %n of log_line_prefix.
 	prefixTime = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? (?:[A-Za-z]+|[+-]\d+)|\b\d{10}\.\d{3}\b`)
 	// lc_messages may translate the severity.
 	severityWord = regexp.MustCompile(`(?:LOG|ERROR|FATAL|PANIC|WARNING|NOTICE|INFO|DEBUG|` +
 		`DETAIL|HINT|QUERY|CONTEXT|LOCATION|STATEMENT|BACKTRACE)$`)
-	translatedSeverity = regexp.MustCompile(`\p{Lu}{3,}$`)
+	translatedSeverity = regexp.MustCompile(`(?:\p{Lu}{3,}|[\p{Han}\p{Hangul}\p{Georgian}]{2,})$`)
 )
 
 // parsePostgresLine splits a line at its severity, which PostgreSQL ends with a colon and two spaces.
@@ -145,6 +170,9 @@ func parsePostgresLine(line string) (postgresLine, bool) {
 	before, message, found := strings.Cut(line, ":  ")
 	if !found || isIndented(line) {
 		return postgresLine{}, false
+	}
+	if trimmed := strings.TrimRight(before, " \u00a0"); isPart(trimmed[strings.LastIndexByte(trimmed, ' ')+1:]) {
+		before = trimmed // French has a space before the colon
 	}
 	word := before[strings.LastIndexByte(before, ' ')+1:]
 	severity := severityWord.FindString(word)
@@ -169,8 +197,7 @@ func postgresContinuation(text string) (string, bool) {
 		return text[1:], true
 	}
 	if line, isPostgres := parsePostgresLine(text); isPostgres {
-		parts := []string{"DETAIL", "HINT", "QUERY", "CONTEXT", "LOCATION", "STATEMENT", "BACKTRACE"}
-		return line.severity + ": " + line.message, slices.Contains(parts, line.severity)
+		return line.severity + ": " + line.message, isPart(line.severity)
 	}
 	part := syslogPart.FindString(text)
 	return text[len(part):], part != ""

@@ -51,7 +51,10 @@ func isRoutine(e Entry, message string) bool {
 func isNoise(e Entry, message string) bool {
 	switch e.Service {
 	case Postgres: // Patroni polls a server that starts or stops
-		return strings.Contains(e.Text, " [local] FATAL: the database system is ")
+		isUnready := e.Message.State == "57P03" ||
+			e.Message.IsFatal() && strings.HasPrefix(message, "the database system is ")
+		first, _, _ := strings.Cut(e.Text, "\n")
+		return isUnready && strings.Contains(first, " [local] ")
 	case Etcd: // a check of the port; ten times a second after "peer became inactive"
 		return strings.HasPrefix(message, "rejected connection") && strings.Contains(e.Text, " error=EOF") ||
 			strings.HasPrefix(message, "dropped internal Raft message")
@@ -90,7 +93,8 @@ func isRoutineInfo(e Entry, message string) bool {
 			"replication connection authorized: ", "disconnection: ", "checkpoint starting: ", "checkpoint complete: ",
 			"restartpoint starting: ", "restartpoint complete: ", "recovery restart point at ", "automatic vacuum of ",
 			"automatic analyze of ", "restored log file ", "ending log output to stderr", "redirecting log output ",
-			"statement: ", "execute ", "AUDIT: ", "received replication command: ", "cron job ")
+			"statement: ", "execute ", "AUDIT: ", "received replication command: ", "cron job ") ||
+			isRoutineOfProcess(e.Message)
 	case Patroni:
 		return hasAnyPrefix(message, "no action. ", "Lock owner: ", "PAUSE: no action. ", "server signaled",
 			"establishing a new patroni ") || pgIsReadyLine.MatchString(message)
@@ -107,6 +111,31 @@ func isRoutineInfo(e Entry, message string) bool {
 			!hasAnyPrefix(message, "backup command end", "restore command end", "new backup label", "restore size")
 	}
 	return !systemEvent.MatchString(message)
+}
+
+// The forms that routine messages have in every language.
+var (
+	connectionForm    = regexp.MustCompile(`^[^:="«»]+: ?[^:="«»]+=`)
+	disconnectionForm = regexp.MustCompile(`^[^:]+:[^:]+: ?\d+:\d\d:\d\d\.\d{3}\s`)
+	checkpointForm    = regexp.MustCompile(`:|[0-9A-F]/[0-9A-F]`)
+	segmentName       = regexp.MustCompile(`^[0-9A-F]{24}$`)
+)
+
+// isRoutineOfProcess recognizes a translated message by the process that has logged it.
+func isRoutineOfProcess(m Message) bool {
+	switch {
+	case m.Severity != "LOG" || m.State != "":
+		return false
+	case m.Process == "not initialized", m.Activity == "authentication":
+		return connectionForm.MatchString(m.Text)
+	case m.Process == "checkpointer":
+		return checkpointForm.MatchString(m.Text)
+	case m.Process == "autovacuum worker": // its statistics
+		return strings.Contains(m.Text, "\n")
+	case m.Process == "startup": // a segment from the archive
+		return slices.ContainsFunc(ListQuoted(m.Text), segmentName.MatchString)
+	}
+	return disconnectionForm.MatchString(m.Text)
 }
 
 func hasAnyPrefix(text string, prefixes ...string) bool {

@@ -78,16 +78,17 @@ func continuationOf(e Entry, first, r record) (text string, continues bool) {
 
 func isIndented(line string) bool { return line != "" && (line[0] == ' ' || line[0] == '\t') }
 
-// pgIsReadyLine is the output of pg_isready, which Patroni runs.
-var pgIsReadyLine = regexp.MustCompile(`^\S+:\d+ - (accepting connections|rejecting connections|no response)$`)
+// pgIsReadyLine is the output of pg_isready, which Patroni runs in the language of the host.
+var pgIsReadyLine = regexp.MustCompile(`^\S+:\d+ - [^:]+$`)
 
 var patroniLine = regexp.MustCompile(`^(?:\d{4}-\d\d-\d\d [\d:,]+ )?((DEBUG|INFO|WARNING|ERROR|CRITICAL): )`)
 
 // parsePatroni and the functions below set an entry's level and text, and return the bare message.
 func parsePatroni(e *Entry) string {
 	if line, isPostgres := parsePostgresLine(e.Text); isPostgres {
-		e.Service, e.Level, e.Text = Postgres, levelOf(line.severity), line.String()
-		return line.message
+		e.Message = line.toMessage()
+		e.Service, e.Level, e.Text = Postgres, levelOf(e.Message.Severity), line.String()
+		return e.Message.Text
 	}
 	at := patroniLine.FindStringSubmatchIndex(e.Text)
 	if at == nil {

@@ -69,6 +69,9 @@ func (s scene) parseLog(t *testing.T, host string) (entries []hostlog.Entry, boo
 			shutdown = history.Line{Time: e.Time, Text: "Stopped target"}
 		case "boot":
 			boots = append(boots, history.Boot{Line: history.Line{Time: e.Time, Text: "Reached target"}, Shutdown: shutdown})
+		case "postgres":
+			e.Message, _ = hostlog.ParseMessage(strings.Replace(e.Text, ": ", ":  ", 1))
+			entries = append(entries, e)
 		case "systemd":
 			e.Service, e.BySystemd, e.Source = hostlog.Patroni, true, "patroni.service"
 			fallthrough
