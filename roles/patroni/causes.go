@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/reach"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -149,10 +151,6 @@ func suspectSilent(findings []runner.Finding, snapshot rest.Snapshot) []runner.F
 }
 
 var (
-	// damagedData matches the messages of a server whose files are missing, corrupt or from another history.
-	damagedData = regexp.MustCompile(`could not locate (a valid|required) checkpoint|incorrect checksum|invalid page|` +
-		`could not (open|read) (file|directory) "(global|base|pg_\w+)[/"].*No such file|is not a valid data directory|` +
-		`required WAL directory|not a child of this server's history|not in this server's history|identifier differs`)
 	// unusableWAL matches the messages with which recovery waits for other WAL than it finds. They are not errors.
 	unusableWAL = regexp.MustCompile(`(invalid (magic number|resource manager|contrecord|record length)|` +
 		`record with incorrect prev-link|unexpected (pageaddr|timeline)|incorrect resource manager data|` +
@@ -183,7 +181,7 @@ func explainStoppedServer(ctx context.Context, o *runner.Observer, node, leader 
 	if leader.Up() && strings.Contains(cause.Error(), "postgresql.base.conf") { // which site.yml does not write
 		return []runner.Finding{f.With(cause.Error() + ": copy that file from the leader, or " + reinitAdvice(o.Host.Name))}
 	}
-	if leader.Up() && damagedData.MatchString(cause.Error()) {
+	if leader.Up() && memberwatch.HasDamage(cause) {
 		return []runner.Finding{f.With(cause.Error() + ": " + reinitAdvice(o.Host.Name))}
 	}
 	return f.Each(formatCauses(cause))
@@ -196,7 +194,7 @@ var alteredSetting = regexp.MustCompile(`(?m)^([a-z_][a-z0-9_.]*) = '(.*)'$`)
 func blameAlterSystem(ctx context.Context, o *runner.Observer, message string) string {
 	path := member.Paths(o.View).Data + "/postgresql.auto.conf"
 	text, _ := o.ReadFile(ctx, path, modules.MaxFile) // without the file, no setting is to blame
-	isQuoted := func(value string) bool { return strings.Contains(message, `"`+strings.Trim(value, ` "`)+`"`) }
+	isQuoted := func(value string) bool { return hostlog.HasQuoted(message, strings.Trim(value, ` "`)) }
 	for _, setting := range alteredSetting.FindAllStringSubmatch(string(text), -1) {
 		if name := setting[1]; isQuoted(name) || slices.ContainsFunc(strings.Split(setting[2], ","), isQuoted) {
 			return fmt.Sprintf("%s was set with ALTER SYSTEM: run `sudo -u postgres sed -i '/^%[1]s = /d' %s` on %s, then "+
@@ -214,13 +212,13 @@ func explainNoStream(ctx context.Context, o *runner.Observer, leader string) []r
 		return f.Each(formatCauses(cause))
 	}
 	f.Hosts = []string{o.Host.Name, leader}
-	text := "PostgreSQL of " + o.Host.Name + " recently logged: " + strings.Join(logged, "; ")
+	text := "PostgreSQL of " + o.Host.Name + " recently logged: " + strings.Join(memberwatch.ListTexts(logged), "; ")
 	var advice string
 	text = strings.ReplaceAll(text, "\n", " ")
 	switch {
-	case rejectedLogin.MatchString(text):
+	case hostlog.IsLoginRejected(text, postgres.Replicator), rejectedLogin.MatchString(text):
 		advice = "run site.yml, which sets the replication role, its password and pg_hba.conf on all members"
-	case damagedData.MatchString(text):
+	case slices.ContainsFunc(logged, memberwatch.IsDamage):
 		advice = "if this persists, " + reinitAdvice(o.Host.Name)
 	default:
 		f.Kind, advice = runner.FaultSymptom, "if this persists, "+journal.NoCure(o.Host.Name, conf.Unit)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -134,9 +134,9 @@ func unpreparedDirs(ctx context.Context, r modules.Reader, dirs []string) (left 
 	return left, nil
 }
 
-// notAdmitted matches the errors from a leader that this run has not yet updated with this host's address or a new
+// isNotAdmitted recognizes the errors from a leader that this run has not yet updated with this host's address or a new
 // password.
-var notAdmitted = regexp.MustCompile(`pg_hba\.conf|password authentication`)
+func isNotAdmitted(text string) bool { return hostlog.IsLoginRejected(text, postgres.RewindUser) }
 
 // leaderLocations queries the leader, if it is another member, for its tablespace directories.
 func (r *Role) leaderLocations(ctx context.Context, t *runner.Target, timeout time.Duration) ([]string, error) {
@@ -156,7 +156,7 @@ func (r *Role) leaderLocations(ctx context.Context, t *runner.Target, timeout ti
 		for end := time.Now().Add(timeout); ; {
 			locations, queryErr = r.queryLocations(ctx, h, t.Observer, others[i])
 			var exit *modules.ExitError
-			if !errors.As(queryErr, &exit) || !notAdmitted.MatchString(exit.Stderr) || time.Now().After(end) {
+			if !errors.As(queryErr, &exit) || !isNotAdmitted(exit.Stderr) || time.Now().After(end) {
 				return ctx.Err()
 			}
 			if err := modules.Pause(ctx, time.Second); err != nil {

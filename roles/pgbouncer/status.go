@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -76,8 +77,10 @@ func findLastFailedLookup(lines []string) (failure string) {
 	wasEnded := false
 	for _, line := range lines {
 		at := failedLookup.FindStringIndex(line)
+		_, reply, _ := strings.Cut(line, "error in auth_query: ")
+		severity, _, _ := strings.Cut(reply, ":")
 		switch {
-		case strings.Contains(line, "error in auth_query: FATAL"):
+		case hostlog.UntranslateSeverity(severity) == "FATAL":
 			wasEnded = true
 		case wasEnded && strings.Contains(line, "error response from auth_query"):
 			wasEnded = false

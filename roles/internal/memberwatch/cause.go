@@ -3,7 +3,6 @@ package memberwatch
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
@@ -55,12 +55,15 @@ func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) erro
 // hasFailedToStart reports whether the server's last attempt to start ended before it opened its log. Patroni reports
 // each new attempt as "starting".
 func hasFailedToStart(ctx context.Context, r modules.Reader, since time.Time) bool {
+	var fatal hostlog.Message
 	for _, line := range slices.Backward(journal.Read(ctx, r, conf.Unit, since)) {
-		switch {
-		case strings.Contains(line, "LOG:  redirecting log output"), strings.Contains(line, "LOG:  listening on"):
-			return false
+		switch m, _ := hostlog.ParseMessage(line); {
 		case strings.Contains(line, "postmaster is not running"):
 			return true
+		case m.IsFatal() && !isClientFatal(m):
+			fatal = m
+		case m.Severity == "LOG" && (!fatal.IsFatal() || m.Prefix != fatal.Prefix): // of a process that lives on
+			return false
 		}
 	}
 	return false
@@ -84,12 +87,12 @@ func (m Member) whyNoCopy(ctx context.Context, r modules.Reader) error {
 
 // WhyNoStream returns the persistent failure of a replica that is running but not streaming. If there is none, it
 // returns the server's recent fatal messages, which may result from a fault on the leader.
-func (m Member) WhyNoStream(ctx context.Context, r modules.Reader) (messages []string, err error) {
-	lines := m.serverLog(ctx, r, time.Now().Add(-connectWindow))
-	if gone := datedMatches(lines, walGone); len(gone) > 1 {
+func (m Member) WhyNoStream(ctx context.Context, r modules.Reader) (messages []hostlog.Message, err error) {
+	lines := keepDated(m.serverLog(ctx, r, time.Now().Add(-connectWindow)))
+	if gone := keepGoneWAL(lines); len(gone) > 1 {
 		return nil, m.walGoneError(gone[len(gone)-1])
 	}
-	return fatalAmong(datedMatches(lines, fatalLine)), nil
+	return fatalAmong(lines), nil
 }
 
 // WithLog appends to err the last fatal messages that the server logged since the given time. It reads both Patroni's
@@ -98,33 +101,38 @@ func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, 
 	lines := journal.Read(ctx, r, conf.Unit, since)
 	messages := append(explainConfigErrors(lines), fatalAmong(lines)...)
 	for _, message := range fatalAmong(m.serverLog(ctx, r, since)) {
-		if !slices.Contains(messages, message) {
+		if !slices.Contains(ListTexts(messages), message.Text) {
 			messages = append(messages, message)
 		}
 	}
-	if len(messages) > 0 {
-		err = fmt.Errorf("%w; the server logged: %s", err, strings.Join(messages[max(0, len(messages)-3):], "; "))
+	texts := ListTexts(messages)
+	if len(texts) > 0 {
+		err = fmt.Errorf("%w; the server logged: %s", err, strings.Join(texts[max(0, len(texts)-3):], "; "))
 	}
-	return modules.Hint(err, "%s", m.adviseStart(strings.Join(messages, "\n")))
+	if slices.ContainsFunc(messages, IsDamage) {
+		err = damageError{err}
+	}
+	return modules.Hint(err, "%s", m.adviseStart(ctx, r, texts))
 }
 
 // Quote returns what PostgreSQL or else Patroni has complained about lately, like journal.Quote.
 func (m Member) Quote(ctx context.Context, r modules.Reader) string {
 	since := journal.Recently()
-	messages := fatalAmong(m.serverLog(ctx, r, since))
+	messages := ListTexts(fatalAmong(m.serverLog(ctx, r, since)))
 	if len(messages) == 0 {
 		return journal.Quote(ctx, r, conf.Unit, since)
 	}
 	return "the server logged: " + journal.Clean(strings.Join(messages, "; "))
 }
 
-// QuoteErrors is like Quote, for the last of the server's messages that match a pattern.
-func (m Member) QuoteErrors(ctx context.Context, r modules.Reader, pattern *regexp.Regexp) string {
-	found := journal.Matching(m.serverLog(ctx, r, journal.Recently()), pattern, 1)
-	if len(found) == 0 {
-		return "the server has logged no reason"
+// QuoteErrors is like Quote, for the last of the server's messages that isWanted selects.
+func (m Member) QuoteErrors(ctx context.Context, r modules.Reader, isWanted func(hostlog.Message) bool) string {
+	for _, message := range slices.Backward(parseMessages(m.serverLog(ctx, r, journal.Recently()))) {
+		if isWanted(message) {
+			return "the server logged: " + journal.Clean(message.Text)
+		}
 	}
-	return "the server logged: " + journal.Clean(pattern.FindString(found[0]))
+	return "the server has logged no reason"
 }
 
 // FindRepeated returns a message that matches a pattern, and that the server logs again and again, or "".
@@ -163,19 +171,6 @@ func (m Member) WithQuote(ctx context.Context, r modules.Reader, err error) erro
 		return err
 	}
 	return fmt.Errorf("%w; %s", err, m.Quote(ctx, r))
-}
-
-// explainConfigErrors returns the last error in a configuration file. The FATAL message after it says only that there
-// are errors.
-func explainConfigErrors(lines []string) []string {
-	failed := false
-	for _, line := range slices.Backward(lines) {
-		if _, message, isLog := strings.Cut(line, "LOG:  "); isLog && failed {
-			return []string{message}
-		}
-		failed = failed || strings.Contains(line, "FATAL:  configuration file")
-	}
-	return nil
 }
 
 // serverLog returns the last lines that the server logged since the given time. It reads the newest file in each of two
@@ -241,34 +236,6 @@ func linesSince(text string, written, since time.Time) []string {
 		}
 	}
 	return nil
-}
-
-func fatalAmong(lines []string) []string { return fatalIn(strings.Join(lines, "\n")) }
-
-// fatalLine matches a fatal message in a text log, a CSV log (which doubles quotes) or a JSON log (the string with its
-// quotes).
-var fatalLine = regexp.MustCompile(
-	`(?m)(?:FATAL|PANIC)(?::  (.+)|,[0-9A-Z]{5},"((?:[^"\n]|"")+)|".*?"message":("(?:[^"\\\n]|\\.)*"))`)
-
-// clientFatal matches FATAL messages that only terminate a client's connection.
-var clientFatal = regexp.MustCompile(`^(terminating|password authentication|no pg_hba|pg_hba|role "|database "|` +
-	`sorry|remaining connection|the database system is|connection |canceling|` +
-	`unsupported frontend|no PostgreSQL user|Peer auth)`)
-
-// fatalIn returns the messages in a log that terminated the server.
-func fatalIn(text string) []string {
-	var messages []string
-	for _, m := range fatalLine.FindAllStringSubmatch(text, -1) {
-		message := m[1] + strings.ReplaceAll(m[2], `""`, `"`)
-		if m[3] != "" && json.Unmarshal([]byte(m[3]), &message) != nil {
-			message = m[3] // not valid JSON, so it is shown as it is
-		}
-		message = strings.TrimSpace(message)
-		if !clientFatal.MatchString(message) && !slices.Contains(messages, message) {
-			messages = append(messages, message)
-		}
-	}
-	return messages[max(0, len(messages)-2):]
 }
 
 // backrestError matches an error that pgBackRest prints.

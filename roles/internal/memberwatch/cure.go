@@ -1,35 +1,63 @@
 package memberwatch
 
 import (
+	"context"
 	"fmt"
 	"path"
-	"strings"
 
+	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// brokenLock matches a lock file that a crash has left without content. The server does not remove such a file.
-var brokenLock = regexp.MustCompile(`lock file "([\w./-]*(?:\.s\.PGSQL\.\d+\.lock|postmaster\.pid))" is empty`)
+var lockFile = regexp.MustCompile(`^[\w./-]*(?:\.s\.PGSQL\.\d+\.lock|postmaster\.pid)$`)
 
 // adviseStart returns the cure for the messages with which the server has refused to start.
-func (m Member) adviseStart(logged string) string {
+func (m Member) adviseStart(ctx context.Context, r modules.Reader, logged []string) string {
 	host := m.View.Host.Name
-	onHost := func(command string) string { return fmt.Sprintf("run `%s` on %s, then run site.yml", command, host) }
-	lock := brokenLock.FindStringSubmatch(logged)
-	switch {
-	case strings.Contains(logged, `"`+m.Data+`" has invalid permissions`):
-		return onHost("sudo chmod 700 " + m.Data)
-	case strings.Contains(logged, `"`+m.Data+`" has wrong ownership`):
-		return onHost("sudo chown -R postgres: " + m.Data)
-	case lock != nil:
-		file := lock[1]
-		if !path.IsAbs(file) {
-			file = path.Join(m.Data, file)
+	for _, text := range logged {
+		for _, name := range hostlog.ListQuoted(text) {
+			if command := m.findRepair(ctx, r, name); command != "" {
+				return fmt.Sprintf("run `%s` on %s, then run site.yml", command, host)
+			}
 		}
-		return onHost(fmt.Sprintf("sudo -u postgres sh -c 'test -s %s || rm -f %[1]s'", file))
-	case !m.isDiagnosis:
+	}
+	if !m.isDiagnosis {
 		return "see the diagnosis below; " + journal.More(host, journal.Server)
 	}
 	return journal.NoCure(host, journal.Server)
+}
+
+// findRepair returns the command that repairs a file which a message names, or "". The file itself shows what is wrong
+// with it, whatever the language of the message.
+func (m Member) findRepair(ctx context.Context, r modules.Reader, name string) string {
+	if lockFile.MatchString(name) {
+		if !path.IsAbs(name) {
+			name = path.Join(m.Data, name)
+		}
+		// A crash can leave it without content. The server does not remove such a file.
+		if stat, err := r.Lstat(ctx, name); err != nil || stat.Size > 0 {
+			return ""
+		}
+		return fmt.Sprintf("sudo -u postgres sh -c 'test -s %s || rm -f %[1]s'", name)
+	}
+	if name != m.Data {
+		return ""
+	}
+	const forbidden = 0o027
+	stat, err := r.Lstat(ctx, m.Data)
+	if err == nil && path.IsAbs(stat.Target) {
+		stat, err = r.Lstat(ctx, stat.Target)
+	}
+	switch {
+	case err != nil || !stat.Mode.IsDir():
+		return ""
+	case stat.Owner != postgres.Superuser:
+		return "sudo chown -R postgres: " + m.Data
+	case stat.Mode&forbidden != 0:
+		return "sudo chmod 700 " + m.Data
+	}
+	return ""
 }

@@ -66,34 +66,21 @@ func (m Member) checkPartialCopy(ctx context.Context, r modules.Reader, since ti
 
 var errNoStart = errors.New("PostgreSQL does not start")
 
-// recoveryFailed matches a server exit during recovery. Patroni reports such a server as starting.
-var recoveryFailed = regexp.MustCompile(`startup process \(PID \d+\) (exited with exit code|was terminated)`)
-
 // checkRecovery returns an error if the server's recovery has failed three times. Fewer failures are tolerated, because
 // a former leader's recovery may fail until Patroni rewinds it.
 func (m Member) checkRecovery(ctx context.Context, r modules.Reader, since time.Time) error {
-	if len(datedMatches(m.serverLog(ctx, r, since), recoveryFailed)) < 3 {
+	if countFailedRecoveries(parseMessages(keepDated(m.serverLog(ctx, r, since)))) < 3 {
 		return nil
 	}
 	return m.WithLog(ctx, r, since, errNoStart)
 }
 
-// walGone matches the message of a replica that needs WAL which the leader no longer has.
-var walGone = regexp.MustCompile(`requested WAL segment [0-9A-F]+ has already been removed`)
-
 // walGoneError returns the error for a log line that reports a removed WAL segment.
 func (m Member) walGoneError(line string) error {
 	return modules.Hint(
 		fmt.Errorf("the replica was offline for too long, and no member still has the WAL that it needs: %s",
-			walGone.FindString(line)),
+			findGoneWAL(line)),
 		"reinitialize it from the leader: run `pgrun reinit.yml -e host=%s`", m.View.Host.Name)
-}
-
-// datedMatches returns the matching log lines that have a timestamp. Other lines may be of any age.
-func datedMatches(lines []string, pattern *regexp.Regexp) []string {
-	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
-		return !pattern.MatchString(line) || !logTime.MatchString(line)
-	})
 }
 
 // copyAttempts counts the failed attempts to copy the leader's data since the last success. Only pg_basebackup failures

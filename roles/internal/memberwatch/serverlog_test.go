@@ -45,7 +45,7 @@ func TestFatalMessages(t *testing.T) {
 		"clients":                      {"FATAL:  password authentication failed for user app\nFATAL:  the database system is starting up\n", nil},
 		"each once":                    {"FATAL:  a\nFATAL:  b\nFATAL:  b\nFATAL:  c\n", []string{"b", "c"}},
 	} {
-		if got := fatalIn(c.text); !slices.Equal(got, c.want) {
+		if got := ListTexts(fatalAmong(strings.Split(c.text, "\n"))); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -213,8 +213,8 @@ func (w *Watch) checkMissingWAL(ctx context.Context, r modules.Reader, n rest.No
 		return nil
 	}
 	lines := w.serverLog(ctx, r, runner.Began(ctx))
-	w.wal.messages = fatalAmong(lines)
-	lines = slices.DeleteFunc(lines, func(line string) bool { return !walGone.MatchString(line) })
+	w.wal.messages = ListTexts(fatalAmong(lines))
+	lines = keepGoneWAL(lines)
 	first := w.wal.lastRead.IsZero()
 	w.wal.lastRead = time.Now()
 	if len(lines) == 0 {

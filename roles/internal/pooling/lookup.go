@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -22,6 +23,12 @@ const (
 // lookupTimeout limits the wait for a lookup, which a paused pooler does not make.
 const lookupTimeout = 5 * time.Second
 
+// isPasswordRejected reports whether the server refuses the pooler's role for another reason than pg_hba.conf. The
+// pooler passes the error on in the server's language.
+func isPasswordRejected(text string) bool {
+	return hostlog.HasQuoted(text, Role) && !strings.Contains(text, "pg_hba.conf")
+}
+
 // TryLookup logs in to a pooler as a role that does not exist, which needs no password. where is a connection string.
 func TryLookup(ctx context.Context, h modules.Host, psql, where string) Lookup {
 	login := modules.Script{Bin: psql, Remote: where + " user=pgrun_no_such_role"}.Command()
@@ -30,7 +37,7 @@ func TryLookup(ctx context.Context, h modules.Host, psql, where string) Lookup {
 	switch {
 	case err == nil, strings.Contains(err.Error(), "no such user"):
 		return LookupWorks
-	case strings.Contains(err.Error(), `password authentication failed for user "`+Role+`"`):
+	case isPasswordRejected(err.Error()):
 		return LookupRejected
 	case strings.Contains(err.Error(), "server login has been failing"):
 		return LookupFailing

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -79,11 +80,17 @@ func (j *job) awaitSubscriptions(ctx context.Context) error {
 	}
 	if len(idle) > 0 {
 		j.Warn("these subscriptions receive nothing on %s yet, and their publishers keep the WAL meanwhile: %s; %s",
-			j.Host.Name, census.List(idle), member.Logs(j.View).QuoteErrors(ctx, j, subscriptionError))
+			j.Host.Name, census.List(idle), member.Logs(j.View).QuoteErrors(ctx, j, isSubscriptionError))
 	}
 	return nil
 }
 
-// subscriptionError matches what a subscription's worker logs if it cannot start.
+// isSubscriptionError reports whether a subscription's worker has logged why it cannot start.
+func isSubscriptionError(m hostlog.Message) bool {
+	return m.Severity == "ERROR" && strings.HasPrefix(m.Process, "logical replication") ||
+		subscriptionError.MatchString(m.Text)
+}
+
+// subscriptionError serves the format stderr, which does not name the process.
 var subscriptionError = regexp.MustCompile(`could not (connect to the publisher|start WAL streaming)[^\n]*|` +
 	`logical replication target relation[^\n]*`)
