@@ -151,6 +151,7 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 				"data-checksums",
 				map[string]string{"encoding": "UTF8"},
 				map[string]string{"locale": r.Locale},
+				map[string]string{"lc-messages": "C"}, // not a parameter, which would change existing clusters too
 				map[string]string{"auth-local": "peer"},
 				map[string]string{"auth-host": "scram-sha-256"},
 			}, r.providerOptions()...),

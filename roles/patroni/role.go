@@ -106,7 +106,8 @@ type Role struct {
 	SynchronousSite *bool `yaml:"synchronous_site"`
 
 	// The locale of a new cluster; an existing one keeps its own. C.UTF-8 sorts by code point, so an update of the system
-	// libraries cannot corrupt an index. pgrun generates any other locale on every host.
+	// libraries cannot corrupt an index. pgrun generates any other locale on every host. Messages are in English whatever
+	// the locale, unless postgres.parameters sets lc_messages.
 	Locale string `yaml:"locale" elsewhere:"lc_collate lc_ctype"`
 	// The locale provider of a new cluster: libc, icu or builtin. Setting icu_locale or builtin_locale implies it;
 	// otherwise it is libc.

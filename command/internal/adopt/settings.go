@@ -35,6 +35,7 @@ var (
 		`(plpgsql|pg_trgm|hnsw|ivfflat|auto_explain|pg_stat_statements|pgaudit)\..*|` +
 		`postgis\.(gdal_enabled_drivers|enable_outdb_rasters)|cron\.(database_name|timezone)|` +
 		`pg_partman_bgw\.(dbname|role))$`)
+	english = regexp.MustCompile(`^(C|POSIX|en(_\w+)?)?([.@].*)?$`)
 	// booleans matches values that cannot be secrets, whatever the setting.
 	booleans = regexp.MustCompile(`^(?i:on|off|true|false)$`)
 	// standbyMinimums matches the settings that must be at least as high on a standby as on its source.
@@ -65,6 +66,12 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 			carried[one.Name] = strconv.Itoa(max(running, usual))
 		case one.Name == "shared_preload_libraries":
 			carried[one.Name] = withLibrary(librariesOf(one.Value), defaults[one.Name])
+		case one.Name == "lc_messages":
+			if one.Set && !english.MatchString(one.Value) {
+				s.addWarning([]string{one.Value}, "the source has lc_messages = %s, and the new cluster will have its "+
+					"messages in English, for clients too, since pgrun recognizes more of them. To keep the language, add "+
+					"lc_messages to postgres.parameters")
+			}
 		case one.Name == "wal_level" && one.Running == "logical":
 			carried[one.Name] = one.Running
 		case one.Name == "idle_in_transaction_session_timeout", // pgrun's default would end sessions that the source allows

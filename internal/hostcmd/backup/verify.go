@@ -68,10 +68,13 @@ func sessionEnv(major int) []string {
 	// Event triggers may need libraries that this host lacks, such as pgaudit. Before 17, session_replication_role
 	// disables them.
 	options := modules.SuperuserSessionOptions(major,
-		"session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
+		"lc_messages=C", "session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
 	// Disable encoding conversion: names are read from psql and passed back to it, and a conversion could turn a character
 	// into a backslash.
-	return []string{"PGOPTIONS=" + options, "PGUSER=postgres", "PGCLIENTENCODING=SQL_ASCII"}
+	return []string{
+		"PGOPTIONS=" + options, "PGUSER=postgres", "PGCLIENTENCODING=SQL_ASCII",
+		"LC_MESSAGES=C", // a unit has the host's language, and pg_amcheck's output is parsed
+	}
 }
 
 func (t *restoreTest) runPsql(ctx context.Context, database, option, query string) (string, error) {

@@ -53,7 +53,7 @@ func TestDirectoryBecomesInert(t *testing.T) {
 		}
 		got := readEffective(t, data)
 		for name, value := range want.With(Settings{"port": Port, "restore_command": "false", "work_mem": "9mb"}) {
-			if actual, isSet := got[name]; !isSet || actual != value {
+			if actual, isSet := got[name]; !isSet || actual != strings.ToLower(value) {
 				t.Errorf("%s is %q, want %q", name, actual, value)
 			}
 		}

@@ -23,6 +23,7 @@ func For(major int) Settings {
 		"archive_mode": "off", "archive_command": "", "archive_cleanup_command": "", "recovery_end_command": "",
 		// So do the slots. No client or replica connects, and no commit waits for one.
 		"primary_conninfo": "", "primary_slot_name": "", "listen_addresses": "", "synchronous_standby_names": "",
+		"lc_messages": "C", // pgrun reads this server's errors
 	}
 	if major >= 15 {
 		settings["archive_library"] = ""

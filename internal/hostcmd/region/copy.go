@@ -42,6 +42,7 @@ func CopySource() helper.Command {
 // baseConfiguration has the essential settings that initdb would have written.
 const baseConfiguration = `# Written by pgrun for the copy of a source. Its settings belong in postgres.parameters.
 datestyle = 'iso, mdy'
+lc_messages = 'C'
 timezone = 'Etc/UTC'
 log_timezone = 'Etc/UTC'
 default_text_search_config = 'pg_catalog.english'

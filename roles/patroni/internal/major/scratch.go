@@ -264,5 +264,5 @@ func (j *job) copySchema(ctx context.Context, h modules.Host, s *source, scratch
 			return fmt.Errorf("the schema cannot be restored: %w", err)
 		}
 		return explainRestore(ctx, h, dump, string(result.Stderr), scratch.Major)
-	}, "-c fsync=off -c lc_messages=C")
+	}, "-c fsync=off")
 }
