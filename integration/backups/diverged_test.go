@@ -24,7 +24,17 @@ func hideSegment(t *testing.T, repository *lab.Host, segment string) string {
 // yet the new leader's first one.
 func TestDivergedSegment(t *testing.T) {
 	t.Parallel()
-	c := harness.StartLab(t, lab.Config{Name: "diverged", Ready: true, Hosts: []string{"db1", "db2", "db3", "vote1"}})
+	checkDivergedSegment(t, "diverged", "")
+}
+
+func TestDivergedSegmentNewest(t *testing.T) {
+	t.Parallel()
+	checkDivergedSegment(t, "diverged-newest", "forky")
+}
+
+func checkDivergedSegment(t *testing.T, name, release string) {
+	hosts := []string{"db1", "db2", "db3", "vote1"}
+	c := harness.StartLab(t, lab.Config{Name: name, Release: release, Ready: true, Hosts: hosts})
 	text := strings.NewReplacer(
 		"  children:\n", "    db3: {ansible_host: 10.0.0.14}\n  children:\n    backup: {hosts: {vote1: {}}}\n",
 		"    patroni:\n", "    pgbackrest: {cipher_pass: !file secrets/backups}\n    patroni:\n",

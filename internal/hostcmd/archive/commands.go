@@ -65,7 +65,7 @@ type archiver struct {
 	Settings
 	Locks       string // the lock directory, and the path prefix of marker files that last until a reboot
 	Spool, Logs string
-	Longest     int           // timeout in seconds for a 16 MB segment
+	Longest     int           // seconds for which pgBackRest may hold up a server without progress
 	Overdue     int64         // seconds after which queued WAL may be dropped from a full disk
 	Retry       time.Duration // the interval between queries for the leader
 	options     []string      // for archive-get

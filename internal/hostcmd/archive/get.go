@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -69,14 +68,28 @@ func fileAge(path string) int64 {
 	return max(d, -d)
 }
 
-// archiveGet fetches a file from one repository. If limit is set, pgBackRest is killed after a timeout.
-func (a *archiver) archiveGet(r Repository, limit bool, name, to string) int {
+// pace is how many bytes of a file must arrive within archiver.Longest, time after time, or pgBackRest is killed.
+type pace int64
+
+const (
+	anyPace    pace = 0
+	movingPace pace = 1
+	// A server that replays WAL is better off with streaming, and its promotion waits for the file.
+	replayPace pace = 16 << 20
+)
+
+// archiveGet fetches a file from one repository.
+func (a *archiver) archiveGet(r Repository, least pace, name, to string) int {
 	argv := slices.Concat([]string{"pgbackrest", "archive-get", "--stanza=" + a.Stanza, fmt.Sprint("--repo=", r.Number),
 		"--no-archive-async", "--io-timeout=5"}, a.options, []string{name, to})
-	if limit {
-		argv = append([]string{"timeout", "--foreground", "--signal=KILL", strconv.Itoa(a.Longest)}, argv...)
-	}
-	return runCommand(argv...)
+	size, since := fileSize(to), time.Now()
+	return runUntil(func() bool {
+		// pgBackRest writes the file in place. It shrinks if an earlier attempt has left one.
+		if now := fileSize(to); now < size || now-size >= int64(least) {
+			size, since = now, time.Now()
+		}
+		return time.Since(since) >= time.Duration(a.Longest)*time.Second
+	}, argv...)
 }
 
 // getFile implements restore_command: it fetches a WAL file from the first repository that has it.
@@ -92,9 +105,13 @@ func (a *archiver) getFile(name, to string) error {
 	if hurry && mayBeDiverged(name) { // pg_rewind needs just that WAL
 		return exitStatus(exitMissing)
 	}
+	least := anyPace
+	if hurry {
+		least = replayPace
+	}
 	var failed []Repository
 	for _, r := range a.listReachable(hurry) {
-		switch a.archiveGet(r, hurry, name, to) {
+		switch a.archiveGet(r, least, name, to) {
 		case 0:
 			return nil
 		case exitMissing:

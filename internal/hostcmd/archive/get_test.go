@@ -98,3 +98,34 @@ func TestReplicaGetsNoDivergedSegment(t *testing.T) {
 		}
 	}
 }
+
+// Each 16 MB of this segment arrive in time, but the whole of it does not.
+func TestGetGoesOnWhileALargeSegmentArrives(t *testing.T) {
+	for step, want := range map[string]int{"16M": 0, "1M": exitMissing} {
+		t.Run(step, func(t *testing.T) {
+			t.Parallel()
+			s := newServer(t, 1)
+			s.Longest = 3
+			s.fakeProgram("pgbackrest", `for to; do :; done
+for i in 1 2 3 4 5 6 7 8 9 10 11 12; do truncate -s +`+step+` "$to"; sleep 0.5; done`)
+			if out, code := s.runHelper("wal", "get", segmentName(1, 0, 1), "RECOVERYXLOG"); code != want {
+				t.Errorf("exit %d, want %d: %s", code, want, out)
+			}
+		})
+	}
+}
+
+func TestDuplicateIsComparedWithASlowCopy(t *testing.T) {
+	t.Parallel()
+	s, segment := newServer(t, 1), segmentName(2, 0, 11)
+	s.Longest = 3
+	s.addSegment(segment, ".ready")
+	s.writeFile("pg_wal/"+segment, buildSegment("ab0r"))
+	s.writeFile("spool/archived", buildSegment("ab00"))
+	s.fakeProgram("pgbackrest", `[ $1 = archive-get ] || exit 45
+for to; do :; done
+for i in 1 2 3 4 5 6 7 8 9 10 11 12; do echo >>"$to"; sleep 0.5; done; cp spool/archived "$to"`)
+	if out, code := s.runHelper("wal", "push", "pg_wal/"+segment); code != 0 {
+		t.Errorf("exit %d: %s", code, out)
+	}
+}

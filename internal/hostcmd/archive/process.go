@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"time"
 )
 
 // exitMissing is the exit code of pgBackRest's archive-get, and of a restore_command, for a file that is not archived.
@@ -15,6 +16,14 @@ const exitMissing = 1
 type exitStatus int
 
 func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
+
+// toError returns the error for a program's exit code, which is -1 if the program was killed.
+func toError(code int) error {
+	if code == 0 {
+		return nil
+	}
+	return exitStatus(max(code, 1))
+}
 
 func exitCode(err error) (int, error) {
 	if code, is := errors.AsType[exitStatus](err); is {
@@ -52,6 +61,27 @@ func runCommand(argv ...string) int {
 		fmt.Fprintln(os.Stderr, err)
 	}
 	return c.ProcessState.ExitCode()
+}
+
+// runUntil is runCommand for a program that is killed once isOverdue, which is asked every second, says so.
+func runUntil(isOverdue func() bool, argv ...string) int {
+	c := newCommand(argv...)
+	if err := c.Start(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return -1
+	}
+	ended := make(chan error)
+	go func() { ended <- c.Wait() }()
+	for {
+		select {
+		case <-ended:
+			return c.ProcessState.ExitCode()
+		case <-time.After(time.Second):
+			if isOverdue() {
+				_ = c.Process.Kill()
+			}
+		}
+	}
 }
 
 // captureOutput returns a program's standard output, even if it fails.

@@ -18,7 +18,7 @@ func (a *archiver) pushFile(file string) error {
 	if data, former := dataOf(file); former {
 		_ = os.Chdir(data) // without its history files, only the first timeline is archived
 		err = a.refuseDiverged(file)
-	} else if strings.HasPrefix(file, "pg_wal") && strings.HasSuffix(file, ".history") {
+	} else if strings.HasPrefix(file, "pg_wal") && isHistory(file) {
 		err = a.refuseStray(file)
 	}
 	absolute := strings.HasPrefix(file, "/")
@@ -28,7 +28,7 @@ func (a *archiver) pushFile(file string) error {
 	case len(a.Repositories) > 1:
 		return a.pushAll(file, !absolute && a.diskFull())
 	case absolute: // the queue limit only protects a leader's disk
-		return execProgram("pgbackrest", "archive-push", "--stanza="+a.Stanza, "--reset-archive-push-queue-max", file)
+		return toError(a.newSender(func() bool { return false }, "--reset-archive-push-queue-max").sendFile(file))
 	}
 	return a.pushOne(file)
 }
@@ -47,43 +47,33 @@ func (a *archiver) pushOne(file string) error {
 	}
 	// Try a normal push first, because the repository may be reachable again. With the 1 MiB limit below, pgBackRest drops
 	// the whole queue without trying to archive it.
-	var refused exitStatus
-	if err := a.archivePush(file, "--archive-timeout=15"); !errors.As(err, &refused) {
-		return err
+	if a.archivePush(file, "--archive-timeout=15") == nil {
+		return nil
 	}
 	return a.archivePush(file, "--archive-push-queue-max=1MiB")
 }
 
 // archivePush runs pgBackRest, and kills it if it delays a server's shutdown for too long.
 func (a *archiver) archivePush(file string, options ...string) error {
-	argv := append([]string{"pgbackrest", "archive-push", "--stanza=" + a.Stanza}, options...)
-	c := newCommand(append(argv, file)...)
-	if err := c.Start(); err != nil {
-		touchFile(a.failureMarker())
-		return err
-	}
-	ended := make(chan error)
-	go func() { ended <- c.Wait() }()
-	for left := a.Longest; ; {
-		select {
-		case err := <-ended:
-			if err == nil {
-				return nil
-			}
-			if a.isHarmlessDuplicate(c.ProcessState.ExitCode(), a.Repositories[0], file) {
-				return nil
-			}
-			touchFile(a.failureMarker())
-			return exitStatus(max(c.ProcessState.ExitCode(), 1))
-		case <-time.After(time.Second):
-			if stoppingSince() == 0 {
-				continue
-			}
-			if left--; left <= 0 {
-				_ = c.Process.Kill()
-			}
+	left := a.Longest
+	code := a.newSender(func() bool {
+		if stoppingSince() != 0 {
+			left--
 		}
+		return left <= 0
+	}, options...).sendFile(file)
+	if code != 0 {
+		touchFile(a.failureMarker())
 	}
+	return toError(code)
+}
+
+// newSender returns the sender for the only repository.
+func (a *archiver) newSender(isOverdue func() bool, options ...string) sender {
+	argv := []string{"pgbackrest", "archive-push", "--stanza=" + a.Stanza}
+	return sender{archiver: a, to: a.Repositories[0], spool: a.Spool, argv: argv, push: func(file string) int {
+		return runUntil(isOverdue, slices.Concat(argv, options, []string{file})...)
+	}}
 }
 
 // diskFull reports whether the WAL disk is nearly full and a file has waited ten minutes to be archived.

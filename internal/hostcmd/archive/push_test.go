@@ -109,8 +109,8 @@ func TestAFullDiskDropsNothingIfTheRepositoryIsBack(t *testing.T) {
 	s.queueSegments(1)
 	s.fakeProgram("df", "echo 'Avail 1M-blocks'; echo 150 10000")
 	s.fakeProgram("pgbackrest", `echo "$@"`)
-	const want = "archive-push --stanza=orders --archive-timeout=15 pg_wal/x\n"
-	if out, code := s.runHelper("wal", "push", "pg_wal/x"); code != 0 || out != want {
+	const want = "archive-push --stanza=orders --archive-timeout=15 pg_wal/000000000000000000000001\n"
+	if out, code := s.runHelper("wal", "push", "pg_wal/000000000000000000000001"); code != 0 || out != want {
 		t.Errorf("%d %s", code, out)
 	}
 }

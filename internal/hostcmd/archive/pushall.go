@@ -24,7 +24,7 @@ type fanOut struct {
 	now, stoppingSince int64
 	former             bool     // Patroni is archiving a former leader's queue, one file at a time
 	system             string   // system identifier; keeps spools apart, since an earlier cluster used the same WAL names
-	segments           []string // the queued segments
+	queued             []string // the files that PostgreSQL has yet to archive
 	queueRatio         float64  // the queue's size as a multiple of the limit
 }
 
@@ -72,13 +72,12 @@ func (a *archiver) newFanOut(file string) (*fanOut, error) {
 		return nil, err
 	}
 	_ = os.Mkdir(a.Locks, 0o770)
-	queued, err := listUnarchived()
-	if err != nil {
+	if f.queued, err = listUnarchived(); err != nil {
 		return nil, err
 	}
-	f.segments = filter(queued, isSegment)
-	if n := len(f.segments); n > 0 {
-		f.queueRatio = float64(n) * float64(fileSize("pg_wal/"+f.segments[n-1])) / float64(a.QueueMB<<20)
+	segments := filter(f.queued, isSegment)
+	if n := len(segments); n > 0 {
+		f.queueRatio = float64(n) * float64(fileSize("pg_wal/"+segments[n-1])) / float64(a.QueueMB<<20)
 	}
 	f.stoppingSince = stoppingSince()
 	return f, nil
@@ -136,36 +135,41 @@ func (f *fanOut) spoolPath(r Repository) string {
 	return f.Spool + "/archive/" + f.Stanza + "/" + r.Name + "/" + f.system
 }
 
-// pushTo pushes to the repositories in parallel, and returns those that have the file.
-func (f *fanOut) pushTo(file string, asked ...Repository) []Repository {
+// senderTo returns the sender for one of the repositories.
+func (f *fanOut) senderTo(r Repository) sender {
 	wait := "30"
 	if f.queueRatio > 2 {
 		wait = "2"
 	} else if f.stoppingSince != 0 {
 		wait = "15"
 	}
+	argv := []string{"pgbackrest", "--config=" + r.Config(), "--stanza=" + f.Stanza, "--archive-timeout=" + wait}
+	s := sender{archiver: f.archiver, to: r, spool: f.spoolPath(r), argv: slices.Concat(argv, []string{"archive-push"})}
+	if os.Getenv(asyncVariable) != "n" { // async mode archives the whole queue, which refuseDiverged may forbid
+		argv = append(argv, "--spool-path="+s.spool)
+	}
+	s.push = func(file string) int { return runCommand(slices.Concat(argv, []string{"archive-push", file})...) }
+	return s
+}
+
+// pushTo pushes to the repositories in parallel, and returns those that have the file.
+func (f *fanOut) pushTo(file string, asked ...Repository) []Repository {
 	took := make([]bool, len(asked))
 	var all sync.WaitGroup
 	for i, r := range asked {
-		argv := []string{"pgbackrest", "--config=" + r.Config(), "--stanza=" + f.Stanza, "--archive-timeout=" + wait}
-		if os.Getenv(asyncVariable) != "n" { // async mode archives the whole queue, which refuseDiverged may forbid
-			argv = append(argv, "--spool-path="+f.spoolPath(r))
-		}
-		all.Go(func() {
-			code := runCommand(append(argv, "archive-push", file)...)
-			took[i] = code == 0 || f.isHarmlessDuplicate(code, r, file)
-		})
+		all.Go(func() { took[i] = f.senderTo(r).sendFile(file) == 0 })
 	}
 	all.Wait()
 	return filter(asked, func(r Repository) bool { return took[slices.Index(asked, r)] })
 }
 
-// pushNext archives the first queued segment that repository r lacks; pgBackRest then sends the later ones too. This
-// keeps r up to date while PostgreSQL is stuck on an older segment because another repository is failing.
+// pushNext archives the queued files that repository r lacks. This keeps r up to date while PostgreSQL is stuck on an
+// older file because another repository is failing. Above the queue's limit it only starts pgBackRest on them, so as
+// not to delay dropIfNeeded.
 func (f *fanOut) pushNext(r Repository) {
-	for _, name := range f.segments {
-		if !fileExists(f.spoolPath(r) + "/archive/" + f.Stanza + "/out/" + name + ".ok") {
-			f.pushTo("pg_wal/"+name, r)
+	s := f.senderTo(r)
+	for _, name := range f.queued {
+		if s.lacksFile(name) && (s.pushOrAccept("pg_wal/"+name) != 0 || f.queueRatio > 1) {
 			return
 		}
 	}

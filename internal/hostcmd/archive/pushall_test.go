@@ -138,11 +138,12 @@ func TestArchiveCommandWithSeveralRepositories(t *testing.T) {
 	s.writeFile("global/pg_control", "\x07\x00\x00\x00\x00\x00\x00\x00")
 	s.fakeProgram("df", "echo 'Avail blocks'; echo 150 10000")
 	s.fakeProgram("pgbackrest", `case $1 in *backup2*) echo "$@"; exit 104 ;; esac`)
+	file := "pg_wal/" + segmentName(0, 0, 1)
 	for overdue, want := range map[int64]struct{ code, wait int }{600: {1, 30}, -1: {0, 2}} {
 		s.Overdue = overdue
 		asked := fmt.Sprintf("--config=/etc/pgbackrest/push-backup2.conf --stanza=orders --archive-timeout=%d "+
-			"--spool-path=%s/archive/orders/backup2/7 archive-push pg_wal/x\n", want.wait, s.Spool)
-		if out, code := s.runHelper("wal", "push", "pg_wal/x"); code != want.code || !strings.HasPrefix(out, asked) {
+			"--spool-path=%s/archive/orders/backup2/7 archive-push %s\n", want.wait, s.Spool, file)
+		if out, code := s.runHelper("wal", "push", file); code != want.code || !strings.HasPrefix(out, asked) {
 			t.Errorf("the disk is full, and WAL may wait %d s: %d, %s", overdue, code, out)
 		}
 	}

@@ -157,7 +157,7 @@ func (a *archiver) fetchHistory(timeline int, to string) (found, failed bool) {
 		return timeline == 1, false
 	}
 	for _, r := range a.listReachable(false) {
-		code := a.archiveGet(r, true, fmt.Sprintf("%08X.history", timeline), to)
+		code := a.archiveGet(r, movingPace, fmt.Sprintf("%08X.history", timeline), to)
 		found, failed = found || code == 0, failed || code != exitMissing
 	}
 	return found, failed

@@ -1,0 +1,80 @@
+package archive
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+// sender archives files to one repository, through pgBackRest's asynchronous process. That process takes the queue in
+// the order of the names, and since 2.59 it ends at the first error. A harmless duplicate is such an error, so a file
+// would wait in vain for as long as a duplicate is queued before it.
+type sender struct {
+	*archiver
+	to    Repository
+	spool string                // pgBackRest's spool-path
+	argv  []string              // pgbackrest archive-push, with the options that choose the repository
+	push  func(file string) int // runs the asynchronous archive-push
+}
+
+func isHistory(file string) bool { return strings.HasSuffix(file, ".history") }
+
+// sendFile archives the file that PostgreSQL or Patroni asks for, and returns pgBackRest's exit code.
+func (s sender) sendFile(file string) int {
+	if os.Getenv(asyncVariable) == "n" { // see refuseDiverged
+		return s.pushOrAccept(file)
+	}
+	if isHistory(file) {
+		// After a failure, the asynchronous process must run too: it applies the queue's limit, and logs what it drops.
+		if code := s.pushHistory(file); code == 0 || stoppingSince() != 0 {
+			return code
+		}
+		return s.push(file)
+	}
+	// PostgreSQL works through a list that may be older than archive-inherited, and Patroni goes on after an error. A
+	// synchronous push is no way around the queue: both processes could write the same file in the repository.
+	dir, name := path.Split(file)
+	queued, _ := listUnarchived()
+	for _, earlier := range queued {
+		if earlier >= name || !s.lacksFile(earlier) {
+			continue
+		}
+		if code := s.pushOrAccept(dir + earlier); code != 0 && code != exitDuplicate {
+			return code
+		}
+	}
+	return s.pushOrAccept(file)
+}
+
+// pushHistory archives a history file ahead of the queue. Until it is there, no restore finds the new timeline.
+func (s sender) pushHistory(file string) int {
+	end := time.Now().Add(time.Duration(s.Longest) * time.Second)
+	argv := slices.Concat(s.argv, []string{"--no-archive-async", "--reset-archive-push-queue-max", file})
+	return runUntil(func() bool { return time.Now().After(end) }, argv...)
+}
+
+// pushOrAccept archives a file, or accepts the repository's copy of it.
+func (s sender) pushOrAccept(file string) int {
+	code := s.push(file)
+	if !s.isHarmlessDuplicate(code, s.to, file) {
+		return code
+	}
+	// The file may stay queued. With this mark, the asynchronous process leaves it out.
+	if err := appendTo(s.sentMarker(path.Base(file)), ""); err != nil && !os.IsNotExist(err) {
+		fmt.Fprintln(os.Stderr, err)
+	}
+	return 0
+}
+
+// sentMarker returns the path of pgBackRest's status file for a queued file that the repository has.
+func (s sender) sentMarker(name string) string {
+	return s.spool + "/archive/" + s.Stanza + "/out/" + name + ".ok"
+}
+
+// lacksFile reports whether a queued file has yet to be sent. History files are left to sendFile, after refuseStray.
+func (s sender) lacksFile(name string) bool {
+	return !isHistory(name) && !fileExists(s.sentMarker(name)) && fileExists("pg_wal/"+name)
+}
