@@ -37,8 +37,8 @@ func newExpiringHost(failures ...error) *fake.Host {
 			failures = failures[1:]
 			return "", err
 		}
-		h.Say(strings.NewReplacer(olderLabel, newerLabel, "0000000000000003", "0000000000000005").Replace(full),
-			"pgbackrest", "info")
+		h.Say(strings.NewReplacer(olderLabel, newerLabel, "0000000000000003", "0000000000000005",
+			"0/3000028", "0/5000028").Replace(full), "pgbackrest", "info")
 		return "", nil
 	}, "pgbackrest", "expire")
 	return h

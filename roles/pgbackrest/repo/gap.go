@@ -1,7 +1,6 @@
 package repo
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -27,7 +26,9 @@ func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup
 		return "", until, fmt.Errorf("pgbackrest info has no WAL for the backup %s", from.Label)
 	}
 	a := s.openArchive(r, c, s.systemID(from.Database))
-	a.bits = cmp.Or(s.segmentBits(from.Database), 24)
+	if a.bits, err = s.readSegmentBits(ctx, a, from.Database); err != nil {
+		return "", until, err
+	}
 	if err := a.listDir(ctx, ""); err != nil {
 		return "", until, err
 	}
@@ -130,23 +131,6 @@ func (s Stanza) systemID(at Place) string {
 	return ""
 }
 
-// segmentBits returns log2 of a cluster's WAL segment size, or 0 if the size is unknown.
-func (s Stanza) segmentBits(of Place) int {
-	// Derive the size from a backup's start LSN and segment name: if 0/5000028 is in segment 5, the result is 24. A backup
-	// that starts in the first segment of a 4 GB block does not reveal the size, so try all backups.
-	for _, b := range s.Backups {
-		if b.Database != of || len(b.Archive.Start) != nameLength || nameField(b.Archive.Start, 2) == 0 {
-			continue
-		}
-		for bits := 20; bits <= 30; bits++ {
-			if Position(b.LSN.Start)&math.MaxUint32>>bits == nameField(b.Archive.Start, 2) {
-				return bits
-			}
-		}
-	}
-	return 0
-}
-
 // Position returns an LSN as a number, or 0 if it is unknown.
 func Position(lsn string) uint64 {
 	position, _ := controldata.ParseLSN(lsn)
@@ -172,9 +156,14 @@ func (s Stanza) Missing(list string, now time.Time, get func(file string) (strin
 	}
 	current := s.Archive[len(s.Archive)-1]
 	backups := slices.DeleteFunc(slices.Clone(s.Backups), func(b Backup) bool { return b.Database != current.Database })
-	a, arrived := archive{bits: s.segmentBits(current.Database)}, arrivalTimes(files, current.ID, backups, now)
-	if a.bits == 0 || len(arrived) == 0 {
+	a, arrived := archive{bits: s.deriveSegmentBits(current.Database)}, arrivalTimes(files, current.ID, backups, now)
+	if len(backups) == 0 || len(arrived) == 0 {
 		return nil, nil
+	}
+	if a.bits == 0 {
+		if a.bits, err = readHeaderBits(list, current.ID+"/", get); err != nil {
+			return nil, err
+		}
 	}
 	// Without the history file, a restore can follow only the newest timeline.
 	newest := int(nameField(slices.Max(slices.Collect(maps.Keys(arrived))), 0))

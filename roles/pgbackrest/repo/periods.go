@@ -33,7 +33,9 @@ func (s Stanza) ReadPeriods(ctx context.Context, r modules.Reader, c Client, num
 	if len(backups) == 0 {
 		return nil, err
 	}
-	a.bits = cmp.Or(s.segmentBits(backups[0].Database), 24)
+	if a.bits, err = s.readSegmentBits(ctx, a, backups[0].Database); err != nil {
+		return nil, err
+	}
 	if err := a.listNewestPath(ctx, number, backups[len(backups)-1]); err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package repo
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -49,7 +48,9 @@ func (s Stanza) readLastPeriods(ctx context.Context, r modules.Reader, c Client,
 		return nil, err
 	}
 	last := backups[len(backups)-1]
-	a.bits = cmp.Or(s.segmentBits(last.Database), 24)
+	if a.bits, err = s.readSegmentBits(ctx, a, last.Database); err != nil {
+		return nil, err
+	}
 	if a.names = dirsBetween(last.Archive.Start, s.newestSegment(last.Database)); a.names != nil {
 		err = a.parseHistory("", int(nameField(last.Archive.Start, 0)))
 	} else {
