@@ -3,7 +3,8 @@
 # missing from the inventory. Afterwards take it out of the inventory, and run
 # site.yml. To replace it, put the new host into its groups before that run. With
 # -t etcd, only its etcd is removed; then take it out of the group etcd. A bogus
-# member entry in etcd is removed too, if no Patroni responds for it.
+# member entry in etcd is removed too, if no Patroni responds for it. A backup
+# host's backups do not move: see docs/backups.md#replace-the-backup-host.
 #
 # Interrupts: the host's sessions; if it is the leader, a switchover comes first
 # Deletes: its membership of etcd and Patroni, and its keys for etcd; its data stays. A switchover empties

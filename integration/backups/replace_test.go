@@ -68,8 +68,7 @@ ssh() {
 // swapBackupHost puts a host in place of another, and runs site.yml twice. It returns the first run.
 func swapBackupHost(t *testing.T, c *harness.Cluster, from, to string) harness.Result {
 	t.Helper()
-	entry := func(name string) string { return fmt.Sprintf("%s: {ansible_host: %s}", name, c.Host(name).Address) }
-	c.RewriteInventory(t, entry(from), entry(to))
+	renameBackupHost(t, c, from, to)
 	r := harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, 0).WantMentions(t, "the former backup host "+from)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 	c.Site(t).WantUnchanged(t, 2)
@@ -140,14 +139,7 @@ func replaceWithStaleCopy(t *testing.T, c *harness.Cluster) {
 	c.AwaitArchived(t, segment)
 	r := swapBackupHost(t, c, "backup2", "backup1").WantMentions(t, "lacks the WAL segment", "incr backup")
 	wantRowsInCopy(t, c, "backup1", "latest=true", "300")
-
-	advice := regexp.MustCompile("run `(sudo systemctl disable[^`]+)` on " + c.Host("backup2").Address.String()).
-		FindStringSubmatch(r.Output())
-	if advice == nil {
-		t.Fatalf("no command stops the old host:\n%s", r.Stdout)
-	}
-	harness.Exec(t, c.Host("backup2"), "sh", "-c", advice[1])
-	wantNoUnits(t, c.Host("backup2"))
+	stopFormerHost(t, c.Host("backup2"), r)
 	wipeHost(t, c.Host("backup2"))
 }
 

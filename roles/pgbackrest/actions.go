@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
@@ -44,6 +45,7 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: cloning.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},
 		runner.Action{Name: "begin-backup", Wanted: r.takesBackups, Do: r.backupAction(false)},
 		runner.Action{Name: details.Action, Wanted: r.takesBackups, Show: r.showTimelines},
+		runner.Action{Name: consult.Backups, Wanted: isBackupHost, Show: r.showStoredBackups},
 		r.historyAction(),
 		runner.Action{Name: audit.Action, Wanted: r.takesBackups, Show: r.auditBackups},
 		r.destroyCheckAction(), r.destroyBackupsAction(),

@@ -136,7 +136,7 @@ func (r *Role) stanzaStep(t *runner.Target, p repository, created *bool) modules
 			}
 			return nil, status.RefuseOtherCluster(t.View, members, p, has.Current(p.number))
 		}
-		if err := r.refuseVanished(ctx, reader, p, t.Host.Name); err != nil {
+		if err := r.refuseVanished(ctx, reader, t.View, p); err != nil {
 			return nil, err
 		}
 		return &modules.Change{Summary: "has no stanza for this cluster yet", Deadline: t.Patience + 2*time.Minute,

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -85,7 +88,7 @@ func (r *Role) missingBackupDirs(ctx context.Context, t *runner.Target) ([]strin
 		return nil, nil
 	}
 	// Database hosts would take a recreated, empty directory as proof that there are no backups.
-	return missing, r.refuseVanished(ctx, t, r.backupTargets(t.View)[0], t.Host.Name)
+	return missing, r.refuseVanished(ctx, t, t.View, r.backupTargets(t.View)[0])
 }
 
 // refuseUnmounted refuses a repository whose disk is in fstab but not mounted, since it would appear to have no
@@ -139,12 +142,39 @@ func (p repository) isInitialized(ctx context.Context, r modules.Reader, place s
 
 // refuseVanished refuses to recreate a repository that existed earlier. Its disk may just be unmounted: all backups
 // would then seem lost, and new ones would fill the wrong disk.
-func (r *Role) refuseVanished(ctx context.Context, reader modules.Reader, p repository, host string) error {
-	if created, err := p.isInitialized(ctx, reader, r.repoLocation(p)); err != nil || !created {
+func (r *Role) refuseVanished(ctx context.Context, reader modules.Reader, v *runner.View, p repository) error {
+	place := r.repoLocation(p)
+	if created, err := p.isInitialized(ctx, reader, place); err != nil || !created {
 		return err
 	}
-	return runner.Refusing("%s was initialized earlier, but %s is empty", p, r.repoLocation(p)).
+	const startOver = "the backups are gone for good, run `sudo rm %s` on %s, then run `pgrun site.yml`"
+	config, _ := reader.ReadFile(ctx, layoutOf(v).Config(), modules.MaxFile)
+	owner, others := stanzaOf(string(config)), listOtherClusters(ctx, reader, v, place)
+	switch {
+	// The marker does not name its cluster. Removing it would only hide a wrong name.
+	case owner != "" && owner != v.Cluster && (p.s3 || slices.Contains(others, owner)):
+		return runner.Refusing("%s has backups of the cluster %s, and none of %s", p, owner, v.Cluster).
+			Next("set cluster.name to %s for its hosts; with several inventories, the last one's name counts", owner).
+			Next("or, if %s is a new cluster, give it a repository of its own", v.Cluster)
+	case len(others) > 0:
+		return runner.Refusing("%s has backups of the cluster %s, and none of %s", p, strings.Join(others, " and of "),
+			v.Cluster).
+			Next("check cluster.name, and that the right disk is mounted at %s", place).
+			Next("if both are right, and "+startOver, p.markerPath(), v.Host.Name)
+	}
+	return runner.Refusing("%s was initialized earlier, but %s is empty", p, place).
 		Next("check that its disk is mounted").
-		Next("if it is, and the backups are gone for good, run `sudo rm %s` on %s, then run `pgrun site.yml`",
-			p.markerPath(), host)
+		Next("if it is, and "+startOver, p.markerPath(), v.Host.Name)
+}
+
+// listOtherClusters returns the other clusters that have backups in a repository's directory.
+func listOtherClusters(ctx context.Context, reader modules.Reader, v *runner.View, dir string) []string {
+	if !path.IsAbs(dir) { // S3
+		return nil
+	}
+	names, _ := reader.ReadDir(ctx, dir+"/backup")
+	return slices.DeleteFunc(names, func(name string) bool {
+		files, _ := reader.ReadDir(ctx, dir+"/backup/"+name)
+		return name == v.Cluster || !slices.ContainsFunc(files, repo.IsLabel)
+	})
 }

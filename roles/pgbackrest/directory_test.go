@@ -1,6 +1,7 @@
 package pgbackrest_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -66,5 +67,23 @@ func TestRootOwnedDirStays(t *testing.T) {
 	}
 	if stat, err := h.Lstat(t.Context(), "/var/lib/pgbackrest/backup"); err != nil || stat.Owner != "root" {
 		t.Errorf("%+v, %v", stat, err)
+	}
+}
+
+// Two inventories that are given together can give a backup host the name of the wrong cluster.
+func TestRepositoryOfAnotherNameIsNotEmpty(t *testing.T) {
+	for configured, advisesRemoval := range map[string]bool{"shop": false, "orders": true} {
+		c, h := newInventory(t, unscheduled), newMachine()
+		runServer(h)
+		h.Say(nothing, "pgbackrest", "info")
+		h.Put("/etc/pgbackrest/pgbackrest.conf", "\n[global]\n\n["+configured+"]\n")
+		h.Put("/etc/pgbackrest/repository-backup1", "/var/lib/pgbackrest\n")
+		h.Put("/var/lib/pgbackrest/backup/shop/20261221-010003F/backup.manifest", "")
+		show := c.Action(t, "backup1", "pgbackrest", "status").Show
+		got := fmt.Sprintf("%+v", runner.AllFindings(show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))))
+		if !strings.Contains(got, "has backups of the cluster shop, and none of orders") ||
+			strings.Contains(got, "is empty") || strings.Contains(got, "sudo rm") != advisesRemoval {
+			t.Errorf("a host that is set up for %s: %s", configured, got)
+		}
 	}
 }

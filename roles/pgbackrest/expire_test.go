@@ -19,7 +19,7 @@ const olderLabel, newerLabel = "20261221-010003F", "20261221-020003F"
 func twoFullBackups() string {
 	return strings.Replace(full, `"type":"full"}]`, `"type":"full"},{"archive":{"start":"000000010000000000000005",`+
 		`"stop":"000000010000000000000005"},"database":{"id":1,"repo-key":1},"label":"`+newerLabel+`",`+
-		`"timestamp":{"stop":1797814930},"type":"full"}]`, 1)
+		`"lsn":{"start":"0/5000028"},"timestamp":{"stop":1797814930},"type":"full"}]`, 1)
 }
 
 // newExpiringHost has two full backups. `pgbackrest expire` returns the failures in turn, and then deletes the older.

@@ -5,10 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -97,7 +100,7 @@ func (r *Role) findNeededBackup(ctx context.Context, o *runner.Observer, has rep
 }
 
 // warnOfFormerHosts names the backup hosts that this database host has archived to until now, and that have left the
-// group. No role runs there any more, so their timers would go on.
+// group. No role runs there any more, so their timers would go on, and no restore finds their backups.
 func warnOfFormerHosts(ctx context.Context, t *runner.Target) {
 	if !t.Host.In("postgres") {
 		return
@@ -107,11 +110,107 @@ func warnOfFormerHosts(ctx context.Context, t *runner.Target) {
 	if json.Unmarshal(text, &former) != nil {
 		return
 	}
-	for _, old := range former.Repositories {
-		if old.Hosted && !slices.ContainsFunc(t.Peers(), func(p runner.Peer) bool { return hasTakenOver(p, old) }) {
-			t.Warn("%s", adviseOnFormerHost(t.Cluster, old))
+	gone := slices.DeleteFunc(slices.Clone(former.Repositories), func(old archive.Repository) bool {
+		return !old.Hosted || slices.ContainsFunc(t.Peers(), func(p runner.Peer) bool { return hasTakenOver(p, old) })
+	})
+	if len(gone) == 0 {
+		return
+	}
+	// The configuration still has the former hosts. What cannot be read counts as unknown.
+	has, _ := repo.Read(ctx, t, repo.Of(t.View))
+	next := findSuccessor(ctx, t, former.Repositories)
+	for _, old := range gone {
+		t.Warn("%s", adviseOnFormerHost(t.Cluster, old))
+		if moments := describeLostMoments(has, old, gone); moments != "" && !next.hasBackups {
+			t.Warn("%s", next.describeLoss(t, old, moments))
 		}
 	}
+}
+
+// The facts of consult.Backups.
+const (
+	factFolder  = "folder"
+	factBackups = "backups" // how many
+)
+
+func (r *Role) showStoredBackups(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+	names, err := o.ReadDir(ctx, r.Folder+"/backup/"+o.Cluster)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return status, err
+	}
+	status.Add(factFolder, r.Folder)
+	status.Add(factBackups, strconv.Itoa(len(slices.DeleteFunc(names, func(n string) bool { return !repo.IsLabel(n) }))))
+	return status, nil
+}
+
+// successor is a backup host that a database host has not archived to yet.
+type successor struct {
+	runner.Peer        // the zero Peer if there is none
+	folder      string // "" if the host could not be asked
+	hasBackups  bool   // they are a copy, whose gaps ensureRestorable names
+}
+
+func findSuccessor(ctx context.Context, t *runner.Target, former []archive.Repository) (next successor) {
+	hosts := t.Group(group)
+	i := slices.IndexFunc(hosts, func(p runner.Peer) bool {
+		return !slices.ContainsFunc(former, func(old archive.Repository) bool { return hasTakenOver(p, old) })
+	})
+	if i < 0 {
+		return next
+	}
+	next.Peer = hosts[i]
+	answers, _ := consult.Hosts(ctx, consult.Backups) // there are none with --local
+	for _, a := range answers {
+		if a.Host == next.Name {
+			count, _ := strconv.Atoi(a.Facts[factBackups])
+			next.folder, next.hasBackups = a.Facts[factFolder], count > 0
+		}
+	}
+	return next
+}
+
+// describeLostMoments returns the moments that only a former host can restore, or "" if there are none.
+func describeLostMoments(has repo.Stanza, old archive.Repository, gone []archive.Repository) string {
+	own := slices.IndexFunc(has.Backups, func(b repo.Backup) bool { return b.Database.Repository == old.Number })
+	kept := slices.IndexFunc(has.Backups, func(b repo.Backup) bool {
+		return !slices.ContainsFunc(gone, func(p archive.Repository) bool { return p.Number == b.Database.Repository })
+	})
+	until := "the next backup"
+	if kept >= 0 {
+		until = has.Backups[kept].End().UTC().Format(time.RFC3339)
+	}
+	switch state := has.Of(old.Number); {
+	case state.Number != old.Number || state.Err() != nil:
+		return "the moments before " + until
+	case own < 0 || kept >= 0 && kept < own:
+		return ""
+	}
+	return fmt.Sprintf("the moments from %s until %s", has.Backups[own].End().UTC().Format(time.RFC3339), until)
+}
+
+// describeLoss says what a former host takes with it, and how to get that into the new repository.
+func (next successor) describeLoss(t *runner.Target, old archive.Repository, moments string) string {
+	const manual = "docs/backups.md#replace-the-backup-host"
+	loss := fmt.Sprintf("%s can no longer be restored: their backups stay on the former backup host %s", moments, old.Name)
+	switch {
+	case next.Name == "":
+		return loss + ". To keep them, leave that host in the inventory until they have expired"
+	case next.folder == "":
+		return fmt.Sprintf("%s. Unless you have copied its repository to %s, see %s", loss, next.Name, manual)
+	case old.Guest || next.Guest(): // their files have other owners
+		return fmt.Sprintf("%s, and %s has no copy. To make one, see %s", loss, next.Name, manual)
+	}
+	transfer := fmt.Sprintf("ssh %s sudo tar -C %s -c %s | ssh %s sudo tar -C %[2]s -x", old.Host, path.Dir(next.folder),
+		path.Base(next.folder), next.Address)
+	if t.Check {
+		return fmt.Sprintf("%s, and %s has no copy. Unless %s is lost, stop its service and timers, and before site.yml "+
+			"run `ssh %s 'id postgres || sudo useradd --system --user-group --home-dir /var/lib/postgresql --shell "+
+			"/bin/bash postgres'` and `%s` (%s)", loss, next.Name, old.Name, next.Address, transfer, manual)
+	}
+	return fmt.Sprintf("%s, and %s has no copy. Unless %s is lost, you can get them back, in place of the moments from "+
+		"this run until the copy: when no backup is running, run `ssh %s 'for d in archive backup; do sudo mv -T %s/$d/%s "+
+		"%[5]s/$d.unused || exit; done'`, `%[7]s` and `pgrun backup.yml` (%s)",
+		loss, next.Name, old.Name, next.Address, next.folder, t.Cluster, transfer, manual)
 }
 
 // hasTakenOver reports whether a host of the inventory now has the service of a former backup host.

@@ -1,11 +1,14 @@
 package pgbackrest_test
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -18,8 +21,8 @@ func answerBackups(h *fake.Host, kind string, failure *error) {
 		if *failure != nil {
 			return *failure
 		}
-		h.Say(strings.NewReplacer("010003F", "020003F", "0000000000000003", "0000000000000006").Replace(full),
-			"pgbackrest", "info")
+		h.Say(strings.NewReplacer("010003F", "020003F", "0000000000000003", "0000000000000006",
+			"0/3000028", "0/6000028").Replace(full), "pgbackrest", "info")
 		h.Say("20261221-020003F\n", listsBackups()...)
 		return fake.NothingDone{} // the unit has ended already
 	})
@@ -77,10 +80,71 @@ func TestFormerBackupHostIsNamed(t *testing.T) {
 	} {
 		c, h := newInventory(t, password), newMachine()
 		h.Put("/etc/pgbackrest/archive.json", `{"repositories":[{"hosted":true,`+former+`}]}`)
+		h.Say(nothing, "pgbackrest", "info")
 		steps, err := c.Apply(t, "db1", "pgbackrest", h, false)
 		got := strings.Join(steps.Warnings(), "\n")
 		if err != nil || !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %v, warns %q, want %q", former, err, got, want)
+		}
+	}
+}
+
+func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
+	const (
+		old    = `{"number":1,"hosted":true,"name":"old","host":"10.0.0.30","port":"8432"}`
+		stays  = `,{"number":2,"hosted":true,"name":"backup1","host":"10.0.0.31","port":"8432"}`
+		period = "the moments from 2026-12-21T01:00:20Z until the next backup can no longer be restored"
+		copies = "ssh 10.0.0.30 sudo tar -C /var/lib -c pgbackrest | ssh 10.0.0.31 sudo tar -C /var/lib -x"
+	)
+	inSecond := strings.ReplaceAll(asSecondRepo(full), `"repo-key":1`, `"repo-key":2`)
+	for name, x := range map[string]struct {
+		former, info               string
+		isCheck, isCopied, isLocal bool
+		want                       []string
+	}{
+		"the check":     {former: old, info: full, isCheck: true, want: []string{period, "useradd", copies}},
+		"the run":       {former: old, info: full, want: []string{period, "/$d/orders", copies, "backup.yml"}},
+		"--local":       {former: old, info: full, isLocal: true, want: []string{period, "Unless you have copied"}},
+		"a lost host":   {former: old, info: noAnswer(), want: []string{"the moments before the next backup can no"}},
+		"no successor":  {former: old + stays, info: full, want: []string{period, "leave that host in the inventory"}},
+		"a copy":        {former: old, info: full, isCopied: true},
+		"no backups":    {former: old, info: nothing},
+		"all elsewhere": {former: old + stays, info: inSecond},
+	} {
+		c, h, next, ctx := newInventory(t, password), newMachine(), newMachine(), t.Context()
+		h.Put("/etc/pgbackrest/archive.json", `{"repositories":[`+x.former+`]}`)
+		h.Say(x.info, "pgbackrest", "info")
+		if x.isCopied {
+			next.Put("/var/lib/pgbackrest/backup/orders/20261221-010003F/backup.manifest", "")
+		}
+		if !x.isLocal {
+			ctx = consult.WithController(ctx, func(ctx context.Context, action string) ([]byte, error) {
+				if action != consult.Backups {
+					return []byte("[]"), nil
+				}
+				s, err := c.Action(t, "backup1", "pgbackrest", action).Show(ctx, c.Observer(t, "backup1", "pgbackrest", next))
+				if err != nil {
+					return nil, err
+				}
+				answer := consult.Answer{Host: "backup1", Facts: map[string]string{}}
+				for _, fact := range s.Facts {
+					answer.Facts[fact.Name] = fact.Value
+				}
+				return json.Marshal([]consult.Answer{answer})
+			})
+		}
+		target, steps := c.Target(t, "db1", "pgbackrest", h, x.isCheck)
+		if err := c.Role(t, "db1", "pgbackrest").Apply(ctx, target); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		got := strings.Join(steps.Warnings(), "\n")
+		if strings.Contains(got, "can no longer be restored") != (x.want != nil) {
+			t.Errorf("%s: %s", name, got)
+		}
+		for _, want := range x.want {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s: %s\nwant %s", name, got, want)
+			}
 		}
 	}
 }

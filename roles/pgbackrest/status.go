@@ -24,7 +24,7 @@ func (r *Role) statusHost(v *runner.View) status.Host {
 	l := layoutOf(v)
 	described := func(repositories []repository) (list []status.Repository) {
 		for _, p := range repositories {
-			gone := func(ctx context.Context, o *runner.Observer) error { return r.refuseVanished(ctx, o, p, o.Host.Name) }
+			gone := func(ctx context.Context, o *runner.Observer) error { return r.refuseVanished(ctx, o, o.View, p) }
 			list = append(list, status.Repository{
 				Number: p.number, Name: p.stableName(), Title: p.String(), Host: p.host.Name, RefuseGone: gone,
 			})

@@ -34,7 +34,10 @@ func (t target) findBackup(has repo.Stanza) (repo.Backup, error) {
 		}
 	}
 	return repo.Backup{}, runner.Refusing("the oldest backup ended at %s, so no backup can be recovered to %s",
-		has.Backups[0].End().UTC().Format(time.RFC3339), t.text).Because("no data from that point in time is left")
+		has.Backups[0].End().UTC().Format(time.RFC3339), t.text).
+		Because("the repositories in the inventory have no older backup").
+		Next("if the backup host has been replaced since, the former one may still have older backups: to copy them, " +
+			"see docs/backups.md#replace-the-backup-host")
 }
 
 // namedBackup returns the backup that the operator has chosen.

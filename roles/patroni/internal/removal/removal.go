@@ -82,6 +82,10 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 	if !isRemaining(t.Observer) {
 		return r.checkDeparting(ctx, t)
 	}
+	if name := t.Given[naming.Departing]; slices.Contains(runner.Names(t.Group(runner.Backups)), name) {
+		t.Warn("%s keeps backups, which no restore finds once it has left the inventory: to copy them to a new host "+
+			"first, see docs/backups.md#replace-the-backup-host", name)
+	}
 	keys, err := r.Keys(ctx, t.Get, t.View)
 	if err != nil {
 		return runner.Refuse("%w", err)

@@ -1,0 +1,138 @@
+//go:build integration
+
+package backups
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestBackupsOutOfSight has backups that exist, but that pgrun could take for lost: on a former backup host, under
+// another cluster's name, and with an unusual size of WAL segments.
+func TestBackupsOutOfSight(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{Name: "uncopied", Ready: true, Hosts: []string{"db1", "backup1", "backup2"}})
+	text, _, _ := strings.Cut(harness.ReadExample(t, "bare-minimum"), "  hosts:\n")
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(text+
+		`    pgbackrest: {cipher_pass: !file secrets/backups}
+  children:
+    etcd: {hosts: {db1: {}}}
+    postgres:
+      hosts:
+        db1: {ansible_host: 10.0.0.11}
+    backup:
+      hosts:
+        backup1: {ansible_host: 10.0.0.31}
+`)))
+	c.Site(t).Want(t, 0)
+	harness.AppSQL(t, c.Host("db1"), "CREATE TABLE kept (id int)")
+	target, segment := addRows(t, c)
+	c.AwaitArchived(t, segment)
+	t.Run("under another name", func(t *testing.T) { showUnderOtherName(t, c) })
+	t.Run("copied after the run", func(t *testing.T) { copyAfterRun(t, c, target) })
+	t.Run("copied after the check", func(t *testing.T) { copyAfterCheck(t, c, target) })
+	t.Run("segments of 64 MB", func(t *testing.T) { backUpAtStartOfBlock(t, c) })
+}
+
+const lostMoments = "can no longer be restored"
+
+func showUnderOtherName(t *testing.T, c *harness.Cluster) {
+	c.RewriteInventory(t, "name: minimum", "name: other")
+	defer c.RewriteInventory(t, "name: other", "name: minimum")
+	r := harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).
+		WantMentions(t, "has backups of the cluster minimum, and none of other")
+	if strings.Contains(r.Output(), "rm /etc/pgbackrest") {
+		t.Errorf("status advises a new repository:\n%s", r.Stdout)
+	}
+}
+
+func renameBackupHost(t *testing.T, c *harness.Cluster, from, to string) {
+	t.Helper()
+	entry := func(name string) string { return fmt.Sprintf("%s: {ansible_host: %s}", name, c.Host(name).Address) }
+	c.RewriteInventory(t, entry(from), entry(to))
+}
+
+// runCopyAdvice runs the two ssh commands that a run has printed.
+func runCopyAdvice(t *testing.T, c *harness.Cluster, r harness.Result) {
+	t.Helper()
+	advice := regexp.MustCompile("`(ssh [^`]+)`").FindAllStringSubmatch(r.Output(), 2)
+	if len(advice) != 2 {
+		t.Fatalf("no commands copy the repository:\n%s", r.Stdout)
+	}
+	t.Log(r.Stdout)
+	harness.RunCommand(t, c.Dir, "bash", "-c", fmt.Sprintf(`set -eo pipefail
+ssh() { command ssh -F /dev/null -i key -o UserKnownHostsFile=known_hosts %s@"$@"; }
+%s
+%s`, lab.User, advice[0][1], advice[1][1]))
+}
+
+// stopFormerHost runs the command that a run has printed for the former backup host.
+func stopFormerHost(t *testing.T, h *lab.Host, r harness.Result) {
+	t.Helper()
+	advice := regexp.MustCompile("run `(sudo systemctl disable[^`]+)` on " + h.Address.String()).
+		FindStringSubmatch(r.Output())
+	if advice == nil {
+		t.Fatalf("no command stops the old host:\n%s", r.Stdout)
+	}
+	harness.Exec(t, h, "sh", "-c", advice[1])
+	wantNoUnits(t, h)
+}
+
+func copyAfterRun(t *testing.T, c *harness.Cluster, target string) {
+	harness.Run(t, "remove-node.yml", "-i", c.Inventory(), "--check", "-e", "host=backup1").
+		WantMentions(t, "backup1 keeps backups", "docs/backups.md#replace-the-backup-host")
+	renameBackupHost(t, c, "backup1", "backup2")
+	r := harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, 0).WantMentions(t, "the moments from 2", lostMoments)
+	stopFormerHost(t, c.Host("backup1"), r)
+	harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", target).Want(t, harness.ExitRefused).
+		WantMentions(t, "the former one may still have older backups")
+	runCopyAdvice(t, c, r)
+	harness.Run(t, "backup.yml", "-i", c.Inventory()).Want(t, 0)
+	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
+	wantRowsInCopy(t, c, "backup2", target, "100")
+}
+
+func copyAfterCheck(t *testing.T, c *harness.Cluster, target string) {
+	wipeHost(t, c.Host("backup1"))
+	renameBackupHost(t, c, "backup2", "backup1")
+	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "--check").WantMentions(t, "the moments from 2", lostMoments)
+	stopFormerHost(t, c.Host("backup2"), r)
+	runCopyAdvice(t, c, r)
+	if r = harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, 0); strings.Contains(r.Output(), lostMoments) {
+		t.Errorf("the repository was copied, but the run warns:\n%s", r.Stdout)
+	}
+	wantRowsInCopy(t, c, "backup1", target, "100")
+}
+
+// backUpAtStartOfBlock leaves only a backup that does not reveal the size of segments, and then changes the timeline.
+func backUpAtStartOfBlock(t *testing.T, c *harness.Cluster) {
+	db, host := c.Host("db1"), c.Host("backup1")
+	data := harness.SQL(t, db, "SHOW data_directory")
+	whileStopped := func(script string) {
+		harness.Exec(t, db, "sh", "-ec", "systemctl stop patroni; "+script+"; systemctl start patroni")
+		c.AwaitMembers(t, 2*time.Minute)
+		harness.AwaitAnswer(t, db, "postgres", "SELECT pg_is_in_recovery()", "f")
+	}
+	harness.SQL(t, db, "ALTER SYSTEM SET min_wal_size = '128MB'")
+	whileStopped(fmt.Sprintf("runuser -u postgres -- /usr/lib/postgresql/%s/bin/pg_resetwal --wal-segsize=64 "+
+		"-l %s000000000000003E %s", c.Postgres(), switchSegment(t, c)[:8], data))
+	c.AwaitArchived(t, switchSegment(t, c))
+	harness.SQL(t, db, "SELECT pg_create_restore_point('in the last segment of the block')")
+	harness.Run(t, "backup.yml", "-i", c.Inventory(), "-e", "type=full").Want(t, 0)
+	info := harness.Exec(t, host, "runuser", "-u", "postgres", "--", "sh", "-ec", "pgbackrest expire --stanza=minimum "+
+		"--repo1-retention-full-type=count --repo1-retention-full=1; pgbackrest info --stanza=minimum")
+	if !regexp.MustCompile(`wal start/stop: \w{8}0000000100000000 `).MatchString(info) {
+		t.Fatalf("the backup does not start in the first segment of a block:\n%s", info)
+	}
+	addRows(t, c)
+	whileStopped("true") // it comes back on a new timeline
+	_, segment := addRows(t, c)
+	c.AwaitArchived(t, segment)
+	wantRowsInCopy(t, c, "backup1", "latest=true", "300")
+}
