@@ -15,13 +15,25 @@ const (
 	HostDir    = "/var/lib/pgrun/bundle"
 	HostIndex  = HostDir + "/" + IndexFile
 	HostConfig = HostDir + "/apt.conf"
-	// AptConfig is the content of HostConfig. apt finds the files in its cache.
+	// AptConfig is the content of HostConfig. apt reads it before the host's own files, which would override it. But it
+	// applies the settings below Binary::PROGRAM after all files.
 	AptConfig = `// Written by pgrun.
-Dir::Etc::SourceList "/dev/null";
-Dir::Etc::SourceParts "/dev/null";
-Dir::Cache::pkgcache "";
-Dir::Cache::srcpkgcache "";
 APT::Sources::With:: "` + HostIndex + `";
+Binary::apt-get {` + aptOverrides + `};
+Binary::apt-cache {` + aptOverrides + `};
+`
+	// aptOverrides hide the host's sources. apt fails on a default release that no source has. It finds the files in its
+	// cache. The parents of these keys need their usual values, or apt would replace them by empty ones.
+	aptOverrides = `
+  Dir "/";
+  Dir::Etc "etc/apt/";
+  Dir::Cache "var/cache/apt/";
+  Dir::Etc::SourceList "/dev/null";
+  Dir::Etc::SourceParts "/dev/null";
+  Dir::Cache::pkgcache "";
+  Dir::Cache::srcpkgcache "";
+  Dir::Cache::Archives "` + AptCache + `";
+  APT::Default-Release "";
 `
 	// AptCache is where a host stores the files that it receives.
 	AptCache = "/var/cache/apt/archives"
@@ -104,7 +116,7 @@ func (c *Client) IsCurrent(config, index []byte) bool {
 // ExplainMisfit says what to do if apt cannot install from the bundle.
 func (c *Client) ExplainMisfit() string {
 	return "the bundle lacks a package, or is older than this host's system: run " + FormatCommand(c.Path) +
-		", or set the host up from the image that its peers have"
+		", or set the host up from the image that its peers have; a pin in /etc/apt/preferences.d can also forbid a package"
 }
 
 // FormatCommand returns the command that makes or completes a bundle, in backticks.
