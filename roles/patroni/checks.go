@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
+	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
@@ -64,6 +65,7 @@ func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	own := readInstalled(ctx, t)
+	own.warnOfNoTLS(ctx, t)
 	return inOrder(inParallel(
 		r.asRegion().Refuse,
 		refuseOtherMajor,
@@ -94,6 +96,7 @@ func (r *Role) checkBeforeApply(ctx context.Context, t *runner.Target) error {
 		refuseNoArchive,
 		refuseLockingPoolersOut,
 		sorting.RefuseNewMember,
+		maintenance.RefuseMissingFiles,
 	)(ctx, t)
 }
 

@@ -84,6 +84,22 @@ func (own installedConfig) refuseLostTLS(_ context.Context, t *runner.Target) er
 		Next("or, to turn TLS off, add \"ssl: off\" to postgres.parameters")
 }
 
+// warnOfNoTLS warns before a cluster is built without a CA. A slip in the section's name is enough for that.
+func (own installedConfig) warnOfNoTLS(ctx context.Context, t *runner.Target) {
+	if own.Scope != "" || runner.Section[*pki.Role](t.View).On() {
+		return
+	}
+	if _, runs := rest.UsedLocales(ctx, t, t.Group("postgres")); runs {
+		return
+	}
+	plain := "clients, replicas, etcd and Patroni"
+	if set, _ := postgresSection(t.View).Settings(); rest.Meaning(set["ssl"]) == "on" {
+		plain = "etcd and Patroni"
+	}
+	t.Warn("the new cluster %s has no TLS for %s, since pki.ca_certificate is not set; TLS between its members "+
+		"(pki.members) cannot be turned on later", t.Cluster, plain)
+}
+
 // setInternalTLS sets Patroni's trusted CA and the certificate that Patroni presents to etcd and to REST API clients.
 // The API does not request client certificates, because Patroni would accept a certificate in place of the password.
 func (f *configFile) setInternalTLS(v *runner.View) {

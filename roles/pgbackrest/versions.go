@@ -40,10 +40,14 @@ func refuseOtherVersion(ctx context.Context, t *runner.Target) error {
 	if i := slices.IndexFunc(differing, next.IsSourceBehind); i >= 0 {
 		return next.RefuseSource(differing[i], why)
 	}
-	return runner.Refusing("%s", next.Describe(differing[0])).Because(why).
+	refusal := runner.Refusing("%s", next.Describe(differing[0])).Because(why).
 		Next("run `%s%s`, which upgrades only pgBackRest and restarts no database", versions.UpgradeCommand(Name),
 			excludeSilent(next.Peers.Own())).
 		Next("then run site.yml again")
+	if next.HasBundle {
+		return refusal
+	}
+	return refusal.Next("or, to upgrade nothing: %s", newhost.AdviseOnArchive(t.Observer))
 }
 
 // excludeSilent returns the --limit without which unreachable hosts would end an upgrade.

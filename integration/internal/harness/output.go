@@ -33,4 +33,4 @@ func (r Result) WantOutput(t *testing.T, text string) Result {
 
 // LabWarnings matches the warnings that are expected in containers, and for examples without alert receivers.
 var LabWarnings = regexp.MustCompile(
-	`has no watchdog|the clock is not synchronised|alerts are sent to nobody`)
+	`has no watchdog|the clock is not synchronised|alerts are sent to nobody|has no TLS for`)

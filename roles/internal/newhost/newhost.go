@@ -94,6 +94,12 @@ func (p Prediction) RefuseSource(peer consult.Answer, why string) error {
 		Next("%s", p.AdviseOnSource(peer))
 }
 
+// AdviseOnArchive says where a host gets a version that apt.postgresql.org has replaced.
+func AdviseOnArchive(o *runner.Observer) string {
+	return fmt.Sprintf("PGDG keeps older versions in its archive: for %s, set `apt_repo: {uris: "+
+		"[https://apt-archive.postgresql.org/pub/repos/apt], suites: [%s-pgdg-archive]}`", o.Host.Name, o.Facts.Codename)
+}
+
 // AdviseOnSource says how a host whose source is behind gets a peer's version.
 func (p Prediction) AdviseOnSource(peer consult.Answer) string {
 	if p.HasBundle {

@@ -234,6 +234,10 @@ func CheckRestored(ctx context.Context, t *runner.Target) error {
 	return j.refuseRisks(ctx)
 }
 
+// olderVersionAdvice is for an extension whose library has its version in its name, on hosts newer than the backup.
+const olderVersionAdvice = "if only an older version of a package has the library, install that: PGDG keeps it at " +
+	"https://apt-archive.postgresql.org (docs/maintenance.md#older-versions)"
+
 // refuseRisks runs all checks that stand between the restored data and service, before it offers an override.
 func (j *job) refuseRisks(ctx context.Context) error {
 	var risks override.Risks
@@ -248,10 +252,14 @@ func (j *job) refuseRisks(ctx context.Context) error {
 		need, _, _ := strings.Cut(advice, ": ") // drop the advice to run site.yml, which is blocked during a restore
 		risks.Add(j.Observer, ignoreOption(dataFaults), j.missingFileRisk(need).
 			Next("copy those files to every member, or install their packages with apt-get; then run this again").
-			Next(abandonAdvice))
+			Next(olderVersionAdvice).Next(abandonAdvice))
 	}
 	for _, fault := range faults {
-		risks.Add(j.Observer, ignoreOption(dataFaults), faultRisk(fault).Next(abandonAdvice))
+		risk := faultRisk(fault)
+		if strings.Contains(fault, "$libdir/") { // TimescaleDB loads its library for any query, also that of the census
+			risk = risk.Next(olderVersionAdvice)
+		}
+		risks.Add(j.Observer, ignoreOption(dataFaults), risk.Next(abandonAdvice))
 	}
 	return risks.Settle(j.Target)
 }

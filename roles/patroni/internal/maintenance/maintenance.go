@@ -42,6 +42,7 @@ type Work struct {
 func (w Work) Actions() []runner.Action {
 	return []runner.Action{
 		{Name: consult.Peers, Show: outage.ShowPeers},
+		{Name: consult.Files, Show: showNeededFiles},
 		{Name: consult.NoPrimary, Do: func(ctx context.Context, t *runner.Target) error {
 			return refuseRunningPrimary(ctx, t.Observer)
 		}},

@@ -1,0 +1,96 @@
+package patroni_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/census/censustest"
+	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
+	"github.com/pgrun/pgrun/runner"
+)
+
+func TestNewMemberThatLacksALibrary(t *testing.T) {
+	const library, extension = "/usr/lib/postgresql/17/lib/series-1.so", "postgresql-17-series"
+	c := threeMembers(map[string]string{"postgres": "packages: [" + extension + "]"})
+	leader := fake.New()
+	leader.Put(library, "")
+	leader.Serve("GET", "http://10.0.0.11:8008/patroni", 200, `{"state": "running", "role": "primary"}`)
+	leader.Answer(func(psql modules.Command) (string, error) {
+		output, _ := censustest.Answer(&census.Census{Databases: []census.Database{{Name: "app", AllowsConnections: true,
+			Content: census.Content{Libraries: []string{"$libdir/series-1", "$libdir/gone"}}}}}, psql)
+		return output, nil
+	}, psqlPath)
+	target, _ := c.Target(t, "db1", "patroni", leader, false)
+	status, err := c.Action(t, "db1", "patroni", consult.Files).Show(t.Context(), target.Observer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(status.Facts) != 1 {
+		t.Fatalf("the leader reports %v", status.Facts)
+	}
+	needed := consult.Answer{Host: "db1", Facts: map[string]string{status.Facts[0].Name: status.Facts[0].Value}}
+
+	for _, x := range []struct {
+		name, version, file string
+		answer              consult.Answer
+		refusal, warning    string
+	}{
+		{name: "has it", version: "2-1", file: library, answer: needed},
+		{name: "has data", version: "2-1", file: "/var/lib/postgresql/17/orders/global/pg_control", answer: needed},
+		{name: "newer package", version: "2-1", answer: needed, refusal: "-pgdg-archive]"},
+		{name: "same package", version: "1-2", answer: needed, refusal: "add a package that provides it"},
+		{name: "no answer", version: "2-1", answer: consult.Answer{Host: "db1", Unknown: "is unreachable"},
+			warning: "db1: is unreachable"},
+	} {
+		h := fake.New()
+		h.Install(fake.Package{Name: extension, Version: x.version})
+		h.Serve("GET", "http://10.0.0.11:8008/config", 200, `{"ttl": 30}`)
+		if x.file != "" {
+			h.Put(x.file, "17")
+		}
+		ctx := consult.WithController(t.Context(), func(_ context.Context, action string) ([]byte, error) {
+			if action == consult.Versions {
+				return json.Marshal([]consult.Answer{{Host: "db1", Facts: map[string]string{extension: "1-1"}}})
+			}
+			return json.Marshal([]consult.Answer{x.answer, {Host: "db2"}})
+		})
+		target, steps := c.Target(t, "db2", "patroni", h, false)
+		err := maintenance.RefuseMissingFiles(ctx, target)
+		if runner.IsRefused(err) != (x.refusal != "") || !strings.Contains(fmt.Sprint(err), x.refusal) {
+			t.Errorf("%s: %v, want %q", x.name, err, x.refusal)
+		}
+		if got := strings.Join(steps.Warnings(), ""); (got == "") != (x.warning == "") || !strings.Contains(got, x.warning) {
+			t.Errorf("%s: warns %q, want %q", x.name, got, x.warning)
+		}
+	}
+}
+
+func TestNewClusterWithoutTLSGetsAWarning(t *testing.T) {
+	for _, x := range []struct {
+		postgres string
+		isNew    bool
+		want     string
+	}{
+		{"", true, "has no TLS for clients, replicas, etcd and Patroni"},
+		{"parameters: {ssl: on}", true, "has no TLS for etcd and Patroni"},
+		{"", false, ""},
+	} {
+		c, h := threeMembers(map[string]string{"postgres": x.postgres}), fake.New()
+		if !x.isNew {
+			h.Serve("GET", "http://10.0.0.11:8008/config", 200, `{"ttl": 30}`)
+		}
+		target, steps := c.Target(t, "db2", "patroni", h, true)
+		_ = c.Action(t, "db2", "patroni", "check").Do(t.Context(), target) // the host has no etcd to query
+		got := strings.Join(steps.Warnings(), "\n")
+		if strings.Contains(got, "no TLS") != x.isNew || !strings.Contains(got, x.want) {
+			t.Errorf("%+v: %s", x, got)
+		}
+	}
+}
