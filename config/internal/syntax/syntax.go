@@ -143,7 +143,9 @@ func (r *lineReader) Read(into []byte) (int, error) {
 
 // diagnose returns the offset of the mistake, and advice on how to fix it.
 func (m *mistake) diagnose() (at int, what string) {
-	for _, find := range []func() (int, string){m.strayTab, m.findMissingColon, m.tooDeep, m.findMisaligned} {
+	for _, find := range []func() (int, string){
+		m.findOddSpace, m.strayTab, m.findMissingColon, m.tooDeep, m.findMisaligned,
+	} {
 		if at, what := find(); what != "" {
 			return at, what
 		}
