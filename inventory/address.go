@@ -45,6 +45,11 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 		p.Add(i.Files.Pos(n), "ansible_host", "%s", config.Unrendered(n))
 		return netip.Addr{}
 	}
+	if isGroupKey(h.Name) {
+		p.Add(h.pos, "", "%q is read as a host, which has no address: indent it like \"hosts\"", h.Name)
+		p.Explain("") // the group's variables are missing
+		return netip.Addr{}
+	}
 	p.Missing(h.pos, "address", "the host %s has no address at which the cluster's other hosts reach it: %sset "+
 		"`address: IP` for it", h.Name, why)
 	return netip.Addr{}

@@ -150,6 +150,9 @@ func (l *loader) readHosts(g *group, key, vars *yaml.Node, path string) {
 		l.addFatal(vars, path+"."+key.Value, "the variables of a host must be a mapping (name: value)")
 		return
 	}
+	if isGroupKey(key.Value) && len(vars.Content) > 0 && value.Get(vars, "ansible_host") == nil {
+		l.problems.Warn(l.inv.Files.Pos(key), path, "%q is read as the name of a host: indent it like \"hosts\"", key.Value)
+	}
 	for _, name := range names {
 		if name == "all" {
 			l.addFatal(key, path, "\"all\" is the group of all hosts and cannot be the name of a host")

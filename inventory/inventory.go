@@ -64,6 +64,8 @@ type Inventory struct {
 	// Sections lists the role names. Templates and tasks see the variables with these names merged key by key. Set it
 	// before the first template is rendered; otherwise CheckKeys sets it.
 	Sections []string
+	// SectionKeys has the keys of each section. With them, CheckKeys recognizes a variable that was meant for a role.
+	SectionKeys map[string][]string
 
 	groups []*group // in the inventory's order; "all" and "ungrouped" first
 	byName map[string]*group
@@ -181,6 +183,7 @@ func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
 	inv.playbook, inv.dns.resolver = o.Playbook, o.Resolver
 	inv.varsRoots = l.varsRoots(o.Paths, o.Playbook)
 	l.groupVars(inv.varsRoots)
+	inv.warnOfMergedClusters(p)
 	hostFiles := l.hostVars(inv.varsRoots)
 	l.readExtraVars(o.Extra)
 	l.finishAll(hostFiles)

@@ -12,18 +12,61 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// WriteHost writes a host's merged variables as YAML. It hides the values of keys that look secret.
+// WriteHost writes a host's variables as YAML, as roles and tasks get them: only Sections are merged key by key, or all
+// if those are not set. It hides the values of keys that look secret.
 func (i *Inventory) WriteHost(w io.Writer, h *Host) error {
 	var text strings.Builder
 	encoder := yaml.NewEncoder(&text)
 	encoder.SetIndent(2)
-	if err := encoder.Encode(displayCopy(i.Files.Concealed(h.withFacts().Vars))); err != nil {
+	if err := encoder.Encode(displayCopy(i.Files.Concealed(i.effectiveVars(h.withFacts())))); err != nil {
 		return fmt.Errorf("host %s: %w", h.Name, err)
 	}
 	_, err := io.WriteString(w, text.String())
 	return err
+}
+
+// isMerged reports whether the levels that set a variable are merged. Otherwise the highest replaces the others.
+func (i *Inventory) isMerged(name string) bool {
+	return i.Sections == nil || slices.Contains(i.Sections, name)
+}
+
+// findSettings returns the values that a host's layers give to a variable, by rising precedence.
+func (h *Host) findSettings(name string) (values []*yaml.Node) {
+	for _, layer := range h.layers {
+		if _, n := config.Get(layer.node, name); n != nil {
+			values = append(values, n)
+		}
+	}
+	return values
+}
+
+// effectiveVars returns h.Vars without what a later mapping replaces.
+func (i *Inventory) effectiveVars(h *Host) *yaml.Node {
+	vars := *h.Vars
+	vars.Content = slices.Clone(vars.Content)
+	for at := 0; at+1 < len(vars.Content); at += 2 {
+		if name := vars.Content[at].Value; !i.isMerged(name) {
+			if values := h.findSettings(name); len(values) > 0 {
+				vars.Content[at+1] = values[len(values)-1]
+			}
+		}
+	}
+	return &vars
+}
+
+// listExplained returns the key paths that Explain writes. A variable that replaces another is explained as a whole.
+func (i *Inventory) listExplained(h *Host) (paths [][]string) {
+	for key, n := range value.Pairs(h.Vars) {
+		if !i.isMerged(key.Value) && len(h.findSettings(key.Value)) > 1 {
+			paths = append(paths, []string{key.Value})
+			continue
+		}
+		paths = append(paths, leafPaths(n, []string{key.Value})...)
+	}
+	return paths
 }
 
 // Explain writes each value of a host, the line that set it, and the values that it overrides, from highest to lowest
@@ -32,7 +75,7 @@ func (i *Inventory) Explain(w io.Writer, h *Host) error {
 	h = h.withFacts()
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s: %s\n", h.Name, strings.Join(append([]string{"all"}, h.Groups...), ", "))
-	for _, leaf := range leafPaths(h.Vars, nil) {
+	for _, leaf := range i.listExplained(h) {
 		over := false
 		for _, layer := range slices.Backward(h.layers) {
 			n := nodeAt(layer.node, leaf)
@@ -67,9 +110,6 @@ func keyPath(keys []string) string {
 // leafPaths returns the key paths of all values except non-empty mappings.
 func leafPaths(n *yaml.Node, path []string) [][]string {
 	if n.Kind != yaml.MappingNode || len(n.Content) == 0 {
-		if path == nil {
-			return nil
-		}
 		return [][]string{path}
 	}
 	var all [][]string

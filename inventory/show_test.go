@@ -68,3 +68,22 @@ func TestListOfUnsafeValues(t *testing.T) {
 		t.Errorf("%s lacks %s", text, want)
 	}
 }
+
+func TestOnlySectionsAreShownMerged(t *testing.T) {
+	inv := mustLoad(t, `all:
+  vars: {sshd: {root: yes, x11: yes, password: hunter2}, patroni: {ttl: 30}}
+  hosts: {db1: {sshd: {x11: no}, patroni: {rto: fast}}}
+`)
+	inv.Sections = []string{"patroni"}
+	values, explained := shownHost(t, inv)
+	if want := "sshd: {x11: no}\npatroni:\n  ttl: 30\n  rto: fast\n"; values != want {
+		t.Errorf("got %s", values)
+	}
+	for _, want := range []string{
+		"\nsshd: {x11: no}\n", "over {root: yes, x11: yes, password: '***'}", "\npatroni.ttl: 30\n",
+	} {
+		if !strings.Contains(explained, want) || strings.Contains(explained, "sshd.root") {
+			t.Errorf("want %q in:\n%s", want, explained)
+		}
+	}
+}

@@ -28,7 +28,7 @@ func (i *Inventory) CheckKeys(known []string, p *config.Problems) {
 	c := checker{
 		inv: i, problems: p, known: append(slices.Clone(known), "address", "custom"),
 		seen: map[*yaml.Node]bool{}, unknown: map[string]bool{}, unfollowed: map[string]bool{},
-		named: i.namedVariables(),
+		named: i.namedVariables(), slips: map[string]bool{},
 	}
 	c.checkLayers(i.emptyGroupLayers())
 	for _, h := range i.Hosts {
@@ -49,6 +49,7 @@ type checker struct {
 
 	seen                map[*yaml.Node]bool // layers already checked; hosts share them
 	unknown, unfollowed map[string]bool
+	slips               map[string]bool // unknown variables that have a warning of their own
 }
 
 func (c checker) checkLayers(layers []layer) {
@@ -66,6 +67,12 @@ func (c checker) checkLayers(layers []layer) {
 			}
 			read = own && key.Value != "custom"
 			c.checkKey(key)
+			switch name := key.Value; {
+			case read:
+				c.warnOfCurlyQuotes(layer.node.Content[at+1], name)
+			case c.unknown[name] && !c.slips[name]:
+				c.slips[name] = c.warnOfSlip(layer.node, at)
+			}
 		}
 	}
 }
@@ -110,6 +117,7 @@ func (c checker) explainExtra(name string) string {
 
 // warnIgnored emits one warning for all unknown variables, and one for all unsupported ones.
 func (c checker) warnIgnored() {
+	maps.DeleteFunc(c.unknown, func(name string, _ bool) bool { return c.slips[name] })
 	if len(c.unknown) > 0 {
 		c.problems.Warn(config.Pos{}, "", "no role knows %s: %s", countPhrase(c.unknown), joinNames(c.unknown))
 	}

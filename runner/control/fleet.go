@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 
 	"gopkg.in/yaml.v3"
 
@@ -56,6 +57,10 @@ func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved [
 		byName: map[string]*member{}, missingAddress: map[string]bool{}, sections: map[sectionKey]runner.Role{},
 	}
 	inv.Involve(involved, problems)
+	inv.SectionKeys = map[string][]string{}
+	for _, entry := range registry {
+		inv.SectionKeys[entry.Name] = listKeys(reflect.TypeOf(entry.New()))
+	}
 	inv.CheckKeys(registry.Names(), problems)
 	inv.CheckMisplaced(registry.Names(), problems)
 	f.decodeUnused()
@@ -75,6 +80,26 @@ func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved [
 	f.checkWatchers()
 	f.warnUnmonitored()
 	return f
+}
+
+// listKeys returns the keys that the inventory can set in a role's struct.
+func listKeys(role reflect.Type) (keys []string) {
+	if role.Kind() == reflect.Pointer {
+		role = role.Elem()
+	}
+	if role.Kind() != reflect.Struct {
+		return nil
+	}
+	for field := range role.Fields() {
+		switch name, options, _ := strings.Cut(field.Tag.Get("yaml"), ","); {
+		case !field.IsExported() || name == "-":
+		case strings.Contains(options, "inline"):
+			keys = append(keys, listKeys(field.Type)...)
+		default:
+			keys = append(keys, cmp.Or(name, strings.ToLower(field.Name)))
+		}
+	}
+	return keys
 }
 
 // collectClaims records the data that each host publishes and the resources, such as ports, that it uses.
