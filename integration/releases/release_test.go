@@ -47,6 +47,9 @@ func TestRelease(t *testing.T) {
 		t.Errorf("%s does not have a version of the form NUMBER+TIME.COMMIT", name)
 	}
 	checkMacArchive(t, dist)
+	unpacked := t.TempDir()
+	harness.RunCommand(t, unpacked, "dpkg-deb", "--extract", debIn(t, dist), ".")
+	harness.RunCommand(t, unpacked, "test", "-s", "usr/share/doc/pgrun/docs/roles/patroni.md")
 	var bill struct {
 		BomFormat  string
 		Components []struct{ Name, Version string }
@@ -80,6 +83,7 @@ func checkMacArchive(t *testing.T, dist string) {
 	harness.RunCommand(t, dir, "tar", "-xzf", filepath.Join(dist, "pgrun-darwin-"+runtime.GOARCH+".tar.gz"))
 	harness.RunCommand(t, dir, "cmp", "pgrun/"+worker, filepath.Join(dist, worker))
 	harness.RunCommand(t, dir, "test", "-x", "pgrun/pgrun")
+	harness.RunCommand(t, dir, "test", "-s", "pgrun/docs/roles/patroni.md")
 	controller, err := macho.Open(filepath.Join(dir, "pgrun", "pgrun"))
 	if err != nil {
 		t.Fatalf("the controller is not a macOS executable: %v", err)

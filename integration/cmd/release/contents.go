@@ -5,8 +5,10 @@ import (
 	"compress/gzip"
 	"debug/buildinfo"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -19,6 +21,8 @@ type release struct {
 	time    time.Time // the commit time, used for all files instead of the build time
 	// texts are the man page, the completion scripts and the licences, keyed by their names in an archive.
 	texts map[string][]byte
+	// manual has the paths of the manual's files. They keep them, since messages and links name them so.
+	manual []string
 }
 
 // collectRelease runs a pgrun for this machine to get the version, the man page and the completion scripts.
@@ -47,6 +51,9 @@ func collectRelease(dist, pgrun string, notices []byte) (*release, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.manual, err = listManual(os.DirFS(".")); err != nil {
+		return nil, err
+	}
 	r.texts = map[string][]byte{"LICENSE": own, "THIRD-PARTY.txt": notices}
 	for name, args := range map[string]string{
 		"pgrun.1": "man", "completions/pgrun.bash": "completion bash",
@@ -59,6 +66,18 @@ func collectRelease(dist, pgrun string, notices []byte) (*release, error) {
 		r.texts[name] = []byte(text + "\n")
 	}
 	return r, nil
+}
+
+// listManual returns the pages and pictures of the manual in a checkout.
+func listManual(checkout fs.FS) ([]string, error) {
+	paths := []string{"README.md", "CHANGELOG.md", "SECURITY.md"}
+	err := fs.WalkDir(checkout, "docs", func(path string, _ fs.DirEntry, err error) error {
+		if slices.Contains([]string{".md", ".png", ".svg"}, filepath.Ext(path)) {
+			paths = append(paths, path)
+		}
+		return err
+	})
+	return paths, err
 }
 
 func commitTime(info *buildinfo.BuildInfo) time.Time {

@@ -21,6 +21,7 @@ type debConfig struct {
 	Arch, Version, Time string
 	Binary, Texts       string
 	Others              map[string]string // the workers of other architectures, by their names
+	Manual              []string
 }
 
 // writeDebs writes a package for each Linux binary. nfpm is the Go package to run, and scratch is a temporary
@@ -46,7 +47,7 @@ func (r *release) writeDebs(nfpm, scratch string) error {
 func (r *release) writeDeb(nfpm, scratch, binary string) error {
 	config := debConfig{
 		Arch: archOf(binary), Version: r.version, Time: r.time.Format(time.RFC3339),
-		Binary: binary, Texts: scratch, Others: map[string]string{},
+		Binary: binary, Texts: scratch, Others: map[string]string{}, Manual: r.manual,
 	}
 	for _, other := range r.workers {
 		if other != binary {

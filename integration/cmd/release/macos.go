@@ -47,6 +47,16 @@ func (r *release) buildTar(controller string) ([]byte, error) {
 		}
 		files[name] = data
 	}
+	for _, page := range r.manual {
+		data, err := os.ReadFile(page)
+		if err != nil {
+			return nil, err
+		}
+		files[page] = data
+		if dir, _ := filepath.Split(page); dir != "" {
+			files[dir] = nil
+		}
+	}
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
