@@ -73,7 +73,8 @@ func (p *Play) parseBlock(n *yaml.Node, f tasks.Frame) *tasks.Task {
 // moduleAlternative suggests a replacement for a well-known Ansible module that pgrun lacks, or returns "".
 func moduleAlternative(name string) string {
 	for _, known := range []struct{ names, instead string }{
-		{"apk dnf dnf5 pacman rpm_key seboolean sefcontext selinux seport yum yum_repository zypper",
+		{"apk dnf dnf5 homebrew openbsd_pkg pacman pkgng portage rpm_key seboolean sefcontext selinux seport yum " +
+			"yum_repository zypper zypper_repository",
 			"pgrun manages Debian and Ubuntu, so remove the tasks for other systems"},
 		{"add_host group_by", "define groups in the inventory; the fact pgrun_leader is true on the leader"},
 		{"apt_key", "use deb822_repository"},
