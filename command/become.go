@@ -72,8 +72,8 @@ func (p *program) sudoPassword(c *cli.Context) (config.Secret, error) {
 		return config.Secret{}, usagef("-K and --become-password-file both supply the sudo password: use only one of them")
 	case !ask && path == "", isListOnly(c):
 		return config.Secret{}, nil
-	case c.Bool("local"):
-		return config.Secret{}, usagef("--local does not call sudo, so it needs no password: run `sudo pgrun ...` instead")
+	case c.Bool("local") && os.Geteuid() == 0: // it calls no sudo
+		return config.Secret{}, nil
 	case ask:
 		password, err := p.askSudoPassword()
 		if err != nil {

@@ -107,7 +107,7 @@ func (r *run) openDelegate(ctx context.Context, from, name string) (*link, error
 		Host: name, Owner: own.Owner, Check: own.Check, Patience: own.Patience, TasksOnly: true,
 		Unlocked: inRun || connection.Local || r.options.Local,
 	}
-	return r.startWorker(ctx, connection, responders{}, nil, setup)
+	return r.startWorker(ctx, connection, responders{}, nil, setup, rootNever)
 }
 
 // closeDelegates shuts down all delegate workers.
@@ -158,7 +158,7 @@ func (r *run) openAssistant(ctx context.Context, host, role string) (*link, erro
 	}
 	peers, setup := p.peerFrames(host), p.setups[host]
 	setup.Shows, setup.Check, setup.TasksOnly, setup.Unlocked, setup.LeftOut = false, false, true, true, nil
-	l, err := r.startWorker(ctx, p.connections[host], responders{}, peers, setup)
+	l, err := r.startWorker(ctx, p.connections[host], responders{}, peers, setup, rootAlways)
 	if err != nil {
 		if errors.Is(err, runner.ErrUnreachable) || ctx.Err() != nil {
 			r.assistants.mu.Lock()

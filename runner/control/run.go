@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -23,6 +24,8 @@ type run struct {
 	options  Options
 	operator Operator
 	began    time.Time
+
+	lacksRoot bool // workers on this machine need sudo to be root
 
 	mu           sync.Mutex
 	links        map[string]*link     // of the hosts that are still in the run
@@ -82,6 +85,7 @@ func newRun(ctx context.Context, plan *Plan, operator Operator) *run {
 		sameVersion: plan.sameVersionRoles(), versions: map[string]map[string]string{}, delegates: map[string]*delegate{},
 		parked: map[string]wire.Parked{}, sides: map[string]runner.Side{}, unreachable: map[string]*runner.Failure{},
 	}
+	r.lacksRoot = lacksRoot()
 	r.assistants.holding, r.assistants.lost = map[string]*link{}, map[string]error{}
 	r.connecting, r.cancelConnect = context.WithCancel(ctx)
 	r.uninterrupted, r.markInterrupted = context.WithCancel(ctx)
@@ -298,21 +302,27 @@ func (r *run) openLink(ctx context.Context, host string) (*link, error) {
 	may[wire.AskRelay], may[wire.AskEcho] = r.relayResponder(host), r.echoFile
 	may[consult.Kind] = r.consultResponder(host)
 	r.addBundleResponders(host, may)
-	return r.startWorker(ctx, connection, may, r.plan.peerFrames(host), r.plan.setups[host])
+	return r.startWorker(ctx, connection, may, r.plan.peerFrames(host), r.plan.setups[host],
+		r.plan.findRootNeed(host))
 }
 
-// startWorker starts a worker and sends it its setup.
+// startWorker starts a worker and sends it its setup. Over SSH it is root, whatever the need.
 func (r *run) startWorker(
-	ctx context.Context, to inventory.Connection, may responders, peers [][]runner.Peer, setup wire.Setup,
-) (*link, error) {
-	here := r.options.Local || to.Local
-	transport := r.options.Transport
-	if here {
-		transport = inProcess{registry: r.options.Registry}
+	ctx context.Context, to inventory.Connection, may responders, peers [][]runner.Peer, setup wire.Setup, need rootNeed,
+) (_ *link, err error) {
+	var stream Stream
+	isLocal := r.options.Local || to.Local
+	if isLocal {
+		stream, err = r.openLocal(ctx, to, setup.Host, need)
+	} else {
+		stream, err = r.options.Transport.Open(ctx, to, setup.Host)
 	}
-	stream, err := transport.Open(ctx, to, setup.Host)
 	if err != nil {
 		return nil, err
+	}
+	_, here := stream.(*pipes)
+	if isLocal && !here && r.plan.tasked[setup.Host] {
+		setup.LoginEnv = os.Environ()
 	}
 	l := newLink(setup.Host, stream, may, r.taskResponders, r.forwardEvent)
 	if here {

@@ -134,7 +134,7 @@ type tunnelEnd struct {
 
 func (r *run) startTunnelEnd(ctx context.Context, host string, args []string) (*tunnelEnd, error) {
 	opener, can := r.options.Transport.(tunnelOpener)
-	if r.plan.connections[host].Local {
+	if _, canSudo := opener.(Remote); r.plan.connections[host].Local && !canSudo {
 		opener = inProcess{}
 	} else if !can {
 		return nil, errors.New("this program's transport has no method OpenTunnel")

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
+	"runtime"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd"
@@ -14,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/runner/worker"
 )
 
-// Remote starts workers over SSH.
+// Remote starts workers over SSH. For a local connection it starts them on this machine, through sudo.
 type Remote struct {
 	Dialer *ssh.Dialer
 	Self   worker.Self
@@ -32,11 +35,16 @@ func (r Remote) Open(ctx context.Context, c inventory.Connection, host string) (
 
 // OpenTunnel is like Open, but starts one end of a runner.Tunnel.
 func (r Remote) OpenTunnel(ctx context.Context, c inventory.Connection, host string) (Stream, error) {
+	if c.Local && !lacksRoot() {
+		return inProcess{}.OpenTunnel(ctx, c, host)
+	}
 	return r.startBinary(ctx, c, host, hostcmd.TunnelCommand)
 }
 
 func (r Remote) startBinary(ctx context.Context, c inventory.Connection, host, subcommand string) (Stream, error) {
-	r.Dialer.HashAhead(r.Self)
+	if !c.Local {
+		r.Dialer.HashAhead(r.Self)
+	}
 	client, err := r.Dialer.Open(ctx, c, host)
 	if err != nil {
 		return nil, err
@@ -46,22 +54,73 @@ func (r Remote) startBinary(ctx context.Context, c inventory.Connection, host, s
 		_ = client.Close()
 		return nil, err
 	}
-	return &session{Stream: stream, client: client}, nil
+	if c.Local {
+		return &session{Stream: stream, connection: stream}, nil
+	}
+	return &session{Stream: stream, connection: client}, nil
 }
 
 // session is a worker's stream that owns its connection.
 type session struct {
 	*ssh.Stream
-	client *ssh.Client
+	connection io.Closer
 }
 
 func (s *session) Tail() string { return s.Stderr() }
 
 // Close ends the whole connection. Closing only the channel can block if the
 // host reads nothing.
-func (s *session) Close() error { return s.client.Close() }
+func (s *session) Close() error { return s.connection.Close() }
 
-// inProcess runs the worker in this process, for --local.
+// lacksRoot reports whether this machine could be a host, but this process cannot act on it as root.
+func lacksRoot() bool { return runtime.GOOS == "linux" && os.Geteuid() != 0 }
+
+// rootNeed says whether a worker on this machine has to be root.
+type rootNeed int
+
+const (
+	rootNever     rootNeed = iota
+	rootForBecome          // a task may become another user, if the run reaches it
+	rootAlways             // for roles
+)
+
+// findRootNeed returns what the run's work on a host needs.
+func (p *Plan) findRootNeed(host string) rootNeed {
+	if len(p.rolesOf[host]) > 0 {
+		return rootAlways
+	}
+	for key, a := range p.assignments {
+		if key.host == host && a.MayBecome() {
+			return rootForBecome
+		}
+	}
+	return rootNever
+}
+
+// openLocal starts a worker on this machine: in this process, unless only sudo can give it the rights that it needs.
+func (r *run) openLocal(ctx context.Context, c inventory.Connection, host string, need rootNeed) (Stream, error) {
+	here := inProcess{registry: r.options.Registry}
+	remote, canSudo := r.options.Transport.(Remote)
+	if need == rootNever || !canSudo || !r.lacksRoot {
+		return here.Open(ctx, c, host)
+	}
+	if c.Local = true; need == rootAlways {
+		return remote.Open(ctx, c, host)
+	}
+	c.Become = nil // this process is the better way to stay the user
+	stream, err := remote.Open(ctx, c, host)
+	if err == nil || ctx.Err() != nil {
+		return stream, err
+	}
+	failure := failureOf(err)
+	r.emitEvent(runner.Event{
+		Event: runner.EventWarning, Host: host,
+		Why: strings.TrimSuffix("tasks with become will fail: "+failure.Error+": "+failure.Hint, ": "),
+	})
+	return here.Open(ctx, c, host)
+}
+
+// inProcess runs the worker in this process.
 type inProcess struct{ registry runner.Registry }
 
 func (t inProcess) Open(ctx context.Context, _ inventory.Connection, _ string) (Stream, error) {

@@ -29,11 +29,21 @@ type Client struct {
 	password    config.Secret // for sudo
 }
 
-// Close ends the connection and everything that runs over it.
-func (c *Client) Close() error { return c.conn.Close() }
+// Close ends the connection and everything that runs over it. On this machine there is none: close each stream.
+func (c *Client) Close() error {
+	if c.isLocal() {
+		return nil
+	}
+	return c.conn.Close()
+}
 
 // Wait blocks until the connection has ended.
-func (c *Client) Wait() error { return c.conn.Wait() }
+func (c *Client) Wait() error {
+	if c.isLocal() {
+		return nil
+	}
+	return c.conn.Wait()
+}
 
 // startCommand starts a command on its own SSH channel. The context limits only this call, not the command. If the
 // context ends before the command has started, the connection is closed, because x/crypto/ssh offers no other way to

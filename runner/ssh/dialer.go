@@ -85,8 +85,17 @@ func (d *Dialer) Validate(c inventory.Connection, name string) error {
 }
 
 // Open connects to a host and logs in. Its error is a [runner.FailureError],
-// unless the context has ended.
+// unless the context has ended. For a local connection, the client starts its workers on this machine.
 func (d *Dialer) Open(ctx context.Context, c inventory.Connection, name string) (*Client, error) {
+	client := &Client{
+		dialer: d, name: name, become: true, mayStayUser: c.Become != nil && !*c.Become, password: c.BecomePassword,
+	}
+	if !client.password.IsSet() {
+		client.password = d.options.BecomePassword
+	}
+	if c.Local {
+		return client, nil
+	}
 	t, err := d.resolver.Resolve(c, name)
 	if err != nil {
 		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}
@@ -100,14 +109,8 @@ func (d *Dialer) Open(ctx context.Context, c inventory.Connection, name string) 
 	if err != nil {
 		return nil, err
 	}
-	password := c.BecomePassword
-	if !password.IsSet() {
-		password = d.options.BecomePassword
-	}
-	return &Client{
-		conn: conn, dialer: d, target: t, name: name,
-		become: true, mayStayUser: c.Become != nil && !*c.Become, password: password,
-	}, nil
+	client.conn, client.target = conn, t
+	return client, nil
 }
 
 // hostKeysFor returns the host key database for a list of known_hosts files. Hosts with the same list share one

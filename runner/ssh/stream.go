@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -21,10 +22,16 @@ const (
 // Stream is the standard input and output of a running command. The end of its
 // standard error is kept.
 type Stream struct {
-	session *ssh.Session
+	session command
 	in      io.WriteCloser
 	out     *bufio.Reader
 	errors  *tail
+}
+
+// command is an SSH session, or a process on this machine.
+type command interface {
+	io.Closer
+	Wait() error
 }
 
 func newStream(session *ssh.Session) (*Stream, error) {
@@ -70,11 +77,14 @@ func (s *Stream) Wait() error { return s.session.Wait() }
 func (s *Stream) waitExitCode() int {
 	_, _ = io.Copy(io.Discard, s.out)
 	var exit *ssh.ExitError
+	var localExit *exec.ExitError
 	switch err := s.Wait(); {
 	case err == nil:
 		return 0
 	case errors.As(err, &exit):
 		return exit.ExitStatus()
+	case errors.As(err, &localExit):
+		return localExit.ExitCode()
 	}
 	return -1
 }

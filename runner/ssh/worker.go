@@ -34,6 +34,9 @@ func (c *Client) StartWorker(ctx context.Context, self Binary, argv []string) (*
 }
 
 func (c *Client) launchWorker(ctx context.Context, self Binary, argv []string) (*Stream, error) {
+	if c.isLocal() {
+		return c.launchLocalWorker(ctx, self, argv)
+	}
 	hashes, err := c.dialer.binaries.allHashes(self)
 	if err != nil {
 		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}

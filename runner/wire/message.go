@@ -84,6 +84,9 @@ type Setup struct {
 	// Unlocked is set for a worker that does not take the host lock, either because another worker of this run holds the
 	// lock or because this worker runs on the controller.
 	Unlocked bool `json:"unlocked,omitempty"`
+	// LoginEnv is the controller's environment, for a worker that sudo has started on the same machine. Tasks without
+	// become get it, as they would inside the controller.
+	LoginEnv []string `json:"login_env,omitempty"`
 
 	Tagged bool         `json:"tagged,omitempty"` // the run has --tags or --skip-tags
 	Watch  runner.Watch `json:"watch,omitzero"`

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -28,15 +29,22 @@ func lockedError(f *os.File) error {
 		readOwner(f))}
 }
 
+func hintRoot(err error) error {
+	if errors.Is(err, os.ErrPermission) && os.Geteuid() != 0 {
+		return modules.Hint(err, "roles need root on this host: start pgrun as root, or as a user who may use sudo")
+	}
+	return err
+}
+
 // takeLock takes the host lock. Several runs in check mode can hold it at once by passing shared. If the lock is busy
 // and wait is true, takeLock retries until ctx is canceled. If wait is false, it fails at once.
 func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Closer, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("cannot create the lock directory: %w", err)
+		return nil, hintRoot(fmt.Errorf("cannot create the lock directory: %w", err))
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("cannot open the lock file: %w", err)
+		return nil, hintRoot(fmt.Errorf("cannot open the lock file: %w", err))
 	}
 	for {
 		err := tryFlock(f, shared)

@@ -260,6 +260,7 @@ func (s *session) runTasks(ctx context.Context, body []byte) wire.Reply {
 	if s.tasks == nil {
 		s.tasks = &run.Runner{
 			Engine: s.engine, Login: s.worker.Login, Check: s.setup.Check, Leads: s.isLeader, Umask: s.worker.umask,
+			LoginEnv: s.setup.LoginEnv,
 			Ask: func(ctx context.Context, kind string, body []byte) ([]byte, error) {
 				return s.askController(ctx, kind, body, errNoOtherHost)
 			},

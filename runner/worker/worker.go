@@ -1,7 +1,7 @@
 // Package worker is the part of pgrun that runs on a host. It receives requests
 // from a controller, runs the roles and sends back what happened. Over SSH it
 // is a process of its own (`pgrun worker`); with --local it runs inside the
-// controller.
+// controller, unless it needs sudo.
 //
 // A worker starts no new step once it is asked to stop, its input ends, or the controller has been silent for Silence.
 // It always finishes the current step, then releases the lock and exits. A lost connection, a killed controller or ^C

@@ -63,6 +63,8 @@ type Call struct {
 	User  modules.Account
 	Check bool     // change nothing
 	Env   []string // NAME=value pairs from the environment keyword
+	// LoginEnv replaces the environment of this process, unless it is nil.
+	LoginEnv []string
 	// Written is the source text of the task's parameters, before rendering.
 	Written    string
 	Sources    Sources

@@ -48,6 +48,9 @@ func (c *Call) Environment() Environ {
 		"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8",
 		"HOME": c.User.Home, "USER": c.User.Name, "LOGNAME": c.User.Name, "SHELL": c.User.Shell,
 	}
+	if c.LoginEnv != nil {
+		return env.add(c.LoginEnv).add(c.Env)
+	}
 	list, _ := c.loginSession()
 	own := Environ{}.add(list)
 	for name, text := range own {

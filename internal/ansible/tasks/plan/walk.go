@@ -43,6 +43,7 @@ type walker struct {
 	visits      int
 
 	scan      *taskScan        // of the task that is being visited
+	mayBecome bool             // see Assignment.MayBecome
 	mayEnd    bool             // an earlier meta task may have ended the play
 	asked     map[int][]string // see Assignment
 	invalid   []config.Problem // the arguments that their specs do not allow
@@ -159,6 +160,7 @@ func (r *taskScan) scanItem(vars *yaml.Node) {
 		inner.Frame, inner.parent, inner.uncertain = r.at.Include(r.task).Item(vars), r.task, r.uncertain || !sure
 		r.scanLookups(f, true)
 		r.recordDelegates(f)
+		r.recordBecome(f)
 		r.scanAction(f, inner)
 		r.scan = r
 	}

@@ -94,6 +94,9 @@ func (s *step) newCall(ctx context.Context, scope *variables.Scope) (*module.Cal
 		call.Host, call.User, err = host.As(ctx, user)
 	}
 	call.Check, call.Env = check, env
+	if user == s.Login {
+		call.LoginEnv = s.LoginEnv
+	}
 	return call, err
 }
 

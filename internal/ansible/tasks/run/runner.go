@@ -21,9 +21,11 @@ import (
 type Runner struct {
 	Engine *engine.Engine
 	Login  string // the login user; "" means the user of this process
-	Check  bool
-	Ask    func(ctx context.Context, kind string, body []byte) ([]byte, error)
-	Leads  func(ctx context.Context) (bool, error)
+	// LoginEnv is the login user's environment, if it is not that of this process.
+	LoginEnv []string
+	Check    bool
+	Ask      func(ctx context.Context, kind string, body []byte) ([]byte, error)
+	Leads    func(ctx context.Context) (bool, error)
 	// Umask sets the process umask and returns the previous one. It is nil when running inside the controller process.
 	Umask func(mask int) int
 
