@@ -82,6 +82,8 @@ const (
 	FaultNoConnection
 	// FaultSymptom is any other fault.
 	FaultSymptom
+	// FaultUnknown is a state that could not be read. The service may be healthy.
+	FaultUnknown
 )
 
 // With returns the finding with another text.

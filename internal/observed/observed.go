@@ -36,6 +36,9 @@ type Member struct {
 	Synchronous bool
 }
 
+// DownUnit is a service of the reporting host that is not active, according to systemd.
+type DownUnit struct{ Name string }
+
 // Etcd is the state of the reporting host's etcd member.
 type Etcd struct {
 	InQuorum bool

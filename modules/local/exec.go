@@ -33,6 +33,11 @@ func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 	if err := modules.ReadOnly(c); err != nil {
 		return nil, err
 	}
+	if c.Argv[0] == "journalctl" {
+		if err := checkJournalAccess(); err != nil {
+			return nil, err
+		}
+	}
 	known, generation := h.queries.get(c)
 	if known != nil {
 		return known, nil

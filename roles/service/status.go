@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/journal"
@@ -136,6 +138,7 @@ func DownAs(
 		return status, nil
 	}
 	status.Add("state", u.ActiveState)
+	record.Add(&status, observed.DownUnit{Name: unit})
 	f := runner.Finding{
 		Layer: class.Layer, Kind: runner.FaultDown, Broken: class.Broken, Stops: class.Stops, Hinders: class.Hinders,
 	}

@@ -78,11 +78,18 @@ func (s *statusView) Close() error {
 // clusterFor returns the cluster that an event is about.
 func (s *statusView) clusterFor(e runner.Event) string { return cmp.Or(e.Cluster, s.clusterOf(e.Host)) }
 
-const stateStopped = "stopped"
+const (
+	stateStopped = "stopped"
+	stateUnknown = "unknown"
+)
 
 // faultyState returns the word for a cluster with faults. It is "stopped" if all hosts that respond have stopped: the
-// others may be powered off.
+// others may be powered off. It is "unknown" if nothing is wrong but that pgrun could not read something.
 func (s *statusView) faultyState(cluster string) string {
+	faults := slices.DeleteFunc(slices.Clone(s.faults), func(e runner.Event) bool { return s.clusterFor(e) != cluster })
+	if len(faults) > 0 && len(slices.DeleteFunc(faults, diagnosis.IsUnknown)) == 0 {
+		return stateUnknown
+	}
 	state := "unhealthy"
 	for _, e := range slices.Concat(s.faults, s.facts) {
 		switch {
@@ -175,6 +182,12 @@ func (s *statusView) inOrder(events []runner.Event) []runner.Event {
 // notesOf returns the distinct notes about a cluster, from any host.
 func (s *statusView) notesOf(cluster string) []runner.Event {
 	var list []runner.Event
+	isOther := func(e runner.Event) bool { return s.clusterFor(e) != cluster }
+	if records := slices.DeleteFunc(slices.Clone(s.records), isOther); len(records) > 0 {
+		if why := diagnosis.DescribeUnasked(records, s.hosts); why != "" {
+			list = append(list, runner.Event{Event: runner.EventNote, Host: records[0].Host, Step: "not asked", Why: why})
+		}
+	}
 	for _, e := range s.inOrder(s.notes) {
 		same := func(other runner.Event) bool { return other.Why == e.Why }
 		if s.clusterFor(e) == cluster && !slices.ContainsFunc(list, same) {
@@ -208,8 +221,8 @@ func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string)
 		var text strings.Builder
 		out := JSON(&text) // writing to a strings.Builder cannot fail
 		head := runner.Event{Event: runner.EventCluster, OK: &healthy, Impact: impact}
-		if s.faultyState(cluster) == stateStopped {
-			head.Why = stateStopped
+		if state := s.faultyState(cluster); state == stateStopped || state == stateUnknown {
+			head.Why = state
 		}
 		for _, e := range append([]runner.Event{head}, events...) {
 			e.Play, e.Cluster = "", cluster
@@ -248,7 +261,7 @@ func StatusLines(w io.Writer, o Options, hosts []string, clusterOf func(host str
 // ClusterStatus is what [Status] prints for one cluster.
 type ClusterStatus struct {
 	Name  string
-	State string // healthy, unhealthy or stopped
+	State string // healthy, unhealthy, stopped or unknown
 	// Faults has each cause before its effects, which have Effect set. So do other hosts' reports of the same fault.
 	Faults, Facts, Notes []runner.Event
 	Impact               runner.Impact

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"os"
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/observed"
@@ -89,11 +90,15 @@ func (s *session) startStatusCheck(ctx context.Context, a wire.Action, action ru
 	go func() {
 		defer close(l.done)
 		l.panicErr = engine.Guard(func() error {
+			watched, reader := *o, &watchedReader{Reader: o.Reader, isRoot: os.Geteuid() == 0}
+			if a.Name == runner.ActionStatus { // an audit and a history say themselves what they lack
+				watched.Reader = reader
+			}
 			err := s.engine.Look(ctx, "checking "+a.Role, func(ctx context.Context) (err error) {
-				l.status, err = action.Show(ctx, o)
+				l.status, err = action.Show(ctx, &watched)
 				return err
 			})
-			l.findings = runner.AllFindings(l.status, err)
+			l.findings = reader.conclude(&l.status, err)
 			return nil
 		})
 	}()

@@ -133,7 +133,11 @@ func (c *Collector) Build(name string, peers []runner.Peer, isQueried func(host 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := &cluster{name: name, period: c.period, now: c.now()}
+	var unasked []string
 	for _, p := range peers {
+		if !isQueried(p.Name) {
+			unasked = append(unasked, p.Name)
+		}
 		if p.In("postgres") {
 			all.members = append(all.members, p.Name)
 		}
@@ -146,5 +150,7 @@ func (c *Collector) Build(name string, peers []runner.Peer, isQueried func(host 
 			all.hosts = append(all.hosts, &own)
 		}
 	}
-	return all.buildReport()
+	r := all.buildReport()
+	r.Unasked = unasked
+	return r
 }

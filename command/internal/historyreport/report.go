@@ -18,6 +18,8 @@ type Report struct {
 	Entries  []Entry // oldest first
 	Earlier  int     // promotions in Patroni's history before the period
 	Warnings []Warning
+	// Unasked are the hosts that --limit or --local has left out.
+	Unasked []string
 }
 
 // Kind is what an entry is about.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -121,10 +122,17 @@ func (r Report) formatText(text *strings.Builder, zone *time.Location) {
 	if !r.Period.Until.IsZero() {
 		period += ", until " + r.Period.Until.In(zone).Format(timeLayout)
 	}
-	if len(r.Entries) == 0 {
+	switch {
+	case len(r.Entries) > 0:
+	case slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Kind != "" }):
+		period = "it is unknown what happened " + period + ": not all logs could be read"
+	default:
 		period = "nothing was found " + period
 	}
 	fmt.Fprintf(text, "%s: %s\n", r.Cluster, period)
+	if len(r.Unasked) > 0 {
+		fmt.Fprintf(text, "The logs of %s were not asked for.\n", strings.Join(r.Unasked, ", "))
+	}
 	for _, e := range r.Entries {
 		fmt.Fprintf(text, "%s  %-13s  %s\n", e.Time.In(zone).Format(timeLayout), e.Kind, toOneLine(e.Text))
 		for _, remark := range e.ListRemarks() {

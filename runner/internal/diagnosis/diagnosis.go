@@ -31,7 +31,8 @@ func Order(events []runner.Event, hosts []string) []runner.Event {
 		}
 		e = toStatusEvent(e)
 		faults = append(faults, e)
-		stopped := e.Finding.Kind == runner.FaultDown || e.Finding.Kind == runner.FaultNotInstalled
+		stopped := e.Finding.Kind == runner.FaultDown || e.Finding.Kind == runner.FaultNotInstalled ||
+			e.Finding.Layer == runner.LayerHost
 		down[e.Host] = down[e.Host] || stopped && e.Finding.Layer < runner.LayerOther
 	}
 	confirmDeadHosts(faults)
@@ -71,6 +72,10 @@ func toStatusEvent(e runner.Event) runner.Event {
 	}
 	if e.Event == runner.EventHost {
 		fault.Finding = runner.Finding{Layer: runner.LayerHost, Kind: runner.FaultDown, What: e.Failure.Error}
+	}
+	// The host is up then, as when sudo refuses.
+	if e.Event == runner.EventHost && e.Failure.Kind == runner.KindFailed || e.Failure.Kind == runner.KindInternal {
+		fault.Finding.Kind = runner.FaultUnknown
 	}
 	return fault
 }

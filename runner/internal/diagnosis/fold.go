@@ -102,6 +102,8 @@ func canCause(cause, e runner.Event) bool {
 	switch {
 	case f.Layer == runner.LayerHost:
 		return false
+	case f.Kind == runner.FaultUnknown: // one missing right or file keeps many roles from reading
+		return cause.Host == e.Host && (c.Kind == runner.FaultUnknown || c.Layer <= runner.LayerMachine)
 	case c.Layer == runner.LayerProcedure:
 		return canFollowProcedure(f)
 	case cause.Host == e.Host && canCauseOnHost(cause, e):

@@ -46,7 +46,7 @@ func (v views) assessWrites() runner.Verdict {
 	leader, found := v.findLeader()
 	switch {
 	case !found:
-		return v.explainNoLeader()
+		return cmp.Or(v.explainBlindness(), v.explainNoLeader())
 	case leader.StandbyLeader:
 		return no("this is a standby cluster; %s is its leader", leader.Name)
 	}
@@ -57,8 +57,6 @@ func (v views) explainNoLeader() runner.Verdict {
 	view := v.bestView()
 	holder, responds := v.findMember(view.Leader)
 	switch {
-	case len(v.clusters) == 0 && v.mayRun(v.layout.Members...):
-		return unknown("no member has reported its state")
 	case len(v.clusters) == 0:
 		return no("no member is running")
 	case !view.ReadsEtcd:
@@ -71,6 +69,9 @@ func (v views) explainNoLeader() runner.Verdict {
 		return no("PostgreSQL is not running on the leader %s", view.Leader)
 	case responds && !v.isIsolated(view.Leader):
 		return no("a failover is under way; %s is being promoted", view.Leader)
+	case !responds && !slices.Contains(v.queried, view.Leader): // only one link may be broken
+		return unknown("the leader %s was not asked, and does not respond to the members that were; "+
+			"if it is lost, its lock expires", view.Leader)
 	case view.Paused:
 		return no("the leader %s is lost, and Patroni is paused", view.Leader)
 	case view.LockLeft <= 0:
@@ -86,15 +87,15 @@ func (v views) assessReads() runner.Verdict {
 	var running []string
 	for _, name := range v.layout.Members {
 		// Without Patroni's report, a balancer's health checks decide.
-		if m, responds := v.findMember(name); m.Up || !responds && len(v.balancers) > 0 && v.mayRun(name) {
+		if m, responds := v.findMember(name); m.Up || !responds && len(v.balancers) > 0 && v.mayRun(rolePatroni, name) {
 			running = append(running, name)
 		}
 	}
-	switch {
-	case len(running) > 0:
+	if len(running) > 0 {
 		return v.assessPath(runner.Reads, running, func(b observed.Balancer) []string { return b.Reads })
-	case len(v.clusters) == 0 && v.mayRun(v.layout.Members...):
-		return unknown("no member has reported its state")
+	}
+	if unseen := v.listUnseen(); len(unseen) > 0 {
+		return cmp.Or(v.explainBlindness(), unknown("%s did not report, and no other member is running", joinHosts(unseen)))
 	}
 	return no("no member is running")
 }
@@ -118,7 +119,7 @@ func (v views) assessPath(
 		switch why := v.whyStopped(host, ability); {
 		case why != "":
 			verdict = no("%s", why)
-		case !reported && v.mayRun(host):
+		case !reported && v.mayRun(roleHAProxy, host), v.layout.HasVirtualIP && len(v.holders) == 0:
 			return unknown("%s is ready, but the balancer %s has not reported", joinHosts(usable), host)
 		case !reported:
 			verdict = no("HAProxy is not serving on %s", host)
@@ -144,11 +145,11 @@ func (v views) listEntries() ([]string, runner.Verdict) {
 		if len(v.holders) > 0 {
 			return v.holders, runner.Verdict{}
 		}
-		entries = slices.DeleteFunc(entries, func(host string) bool { return !v.mayRun(host) })
+		entries = slices.DeleteFunc(entries, func(host string) bool { return !v.mayHoldIP(host) })
 		return entries, no("no balancer has the virtual IP")
 	}
 	if len(v.balancers) > 0 { // one that works is enough for a client that lists them all
-		entries = slices.DeleteFunc(entries, func(host string) bool { return v.mayRun(host) })
+		entries = slices.DeleteFunc(entries, func(host string) bool { return v.mayRun(roleHAProxy, host) })
 	}
 	return entries, runner.Verdict{}
 }
@@ -169,9 +170,10 @@ func (v views) assessFailover() runner.Verdict {
 	switch {
 	case len(v.layout.Members) == 1:
 		return no("the inventory has no other member")
-	case len(v.clusters) == 0 && v.mayRun(v.layout.Members...):
-		return unknown("no member has reported its state")
 	case !found:
+		if writes := v.assessWrites(); writes.State == runner.VerdictUnknown {
+			return writes
+		}
 		return no("there is no leader now")
 	case !view.ReadsEtcd:
 		return no("Patroni cannot read etcd")
@@ -219,7 +221,7 @@ func (v views) checkQuorumWithout(lost string) runner.Verdict {
 		case host == lost:
 		case v.etcd[host].InQuorum:
 			left++
-		case v.mayRun(host):
+		case v.mayRun(roleEtcd, host):
 			unasked++
 		}
 	}

@@ -52,15 +52,6 @@ func recordsByHost[T any](records []runner.Event) map[string]T {
 	return byHost
 }
 
-// mayRun reports whether one of the hosts may be serving although it has reported nothing: it was not queried, or only
-// the login has failed.
-func (v views) mayRun(hosts ...string) bool {
-	return slices.ContainsFunc(hosts, func(host string) bool {
-		return !slices.Contains(v.queried, host) ||
-			slices.ContainsFunc(v.faults, func(e runner.Event) bool { return e.Host == host && isOnlySSH(e) })
-	})
-}
-
 func (v views) isStopped() bool {
 	return len(v.clusters) == 0 && slices.ContainsFunc(v.faults, func(e runner.Event) bool {
 		return e.Finding.Stopped && slices.Contains(v.layout.Members, e.Host)

@@ -1,0 +1,138 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// watchedReader notes what a role's status could not read. A role cannot tell: to it, a request that never left this
+// host looks like a service that does not respond.
+type watchedReader struct {
+	modules.Reader
+	isRoot bool
+
+	mu sync.Mutex
+	// blinding is the first failure after which no conclusion of the role holds.
+	blinding error
+	// files are the other failures to read a file. Roles expect some, and explain them.
+	files []error
+}
+
+func (r *watchedReader) Lstat(ctx context.Context, path string) (*modules.Stat, error) {
+	stat, err := r.Reader.Lstat(ctx, path)
+	return stat, r.noteFile(err)
+}
+
+func (r *watchedReader) ReadFile(ctx context.Context, path string, limit int64) ([]byte, error) {
+	text, err := r.Reader.ReadFile(ctx, path, limit)
+	return text, r.noteFile(err)
+}
+
+func (r *watchedReader) ReadDir(ctx context.Context, path string) ([]string, error) {
+	names, err := r.Reader.ReadDir(ctx, path)
+	return names, r.noteFile(err)
+}
+
+func (r *watchedReader) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
+	result, err := r.Reader.Query(ctx, c)
+	return result, r.noteIf(r.lacksMeans(err), err)
+}
+
+func (r *watchedReader) Get(ctx context.Context, request modules.Request) (*modules.Response, error) {
+	response, err := r.Reader.Get(ctx, request)
+	_, lacksKey := errors.AsType[*fs.PathError](err)
+	if dial, is := errors.AsType[*net.OpError](err); is && dial.Net != "unix" && errors.Is(err, fs.ErrPermission) {
+		return response, err // a firewall, which clients meet too
+	}
+	return response, r.noteIf(lacksKey || r.lacksMeans(err), err)
+}
+
+func (r *watchedReader) Unit(ctx context.Context, name string) (*modules.Unit, error) {
+	unit, err := r.Reader.Unit(ctx, name)
+	return unit, r.noteIf(err != nil && ctx.Err() == nil, err)
+}
+
+// lacksMeans reports whether an error is about this process's rights or resources. What root may not read, as on NFS,
+// is about the host instead.
+func (r *watchedReader) lacksMeans(err error) bool {
+	if exit, ran := errors.AsType[*modules.ExitError](err); ran {
+		stderr := strings.ToLower(exit.Stderr) // programs run with LANG=C.UTF-8
+		return !r.isRoot && (strings.Contains(stderr, "permission denied") || strings.Contains(stderr, "not permitted"))
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return !r.isRoot
+	}
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return slices.Contains([]syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EAGAIN}, errno) &&
+		!isDialError(err, syscall.EAGAIN)
+}
+
+// isDialError reports whether a connection failed with errno. At a Unix socket, EAGAIN is the service's full backlog.
+func isDialError(err error, errno syscall.Errno) bool {
+	_, is := errors.AsType[*net.OpError](err)
+	return is && errors.Is(err, errno)
+}
+
+func (r *watchedReader) noteIf(isBlinding bool, err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if isBlinding && r.blinding == nil {
+		r.blinding = err
+	}
+	return err
+}
+
+func (r *watchedReader) noteFile(err error) error {
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	r.mu.Lock()
+	r.files = append(r.files, err)
+	r.mu.Unlock()
+	return r.noteIf(r.lacksMeans(err), err)
+}
+
+// conclude returns the findings that hold, and removes from the status what the role has only guessed.
+func (r *watchedReader) conclude(status *runner.Status, err error) []runner.Finding {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	findings := runner.AllFindings(*status, err)
+	isDown := len(record.List[observed.DownUnit](*status)) > 0 // systemd has said so, whatever else was read
+	switch {
+	case r.blinding == nil && slices.ContainsFunc(r.files, func(failed error) bool { return errors.Is(err, failed) }):
+		return append(runner.AllFindings(*status, nil), r.describeUnread(err))
+	case r.blinding == nil, isDown && r.isRoot:
+		return findings
+	case isDown:
+		return keepKinds(findings, runner.FaultDown, runner.FaultNotInstalled)
+	}
+	*status = runner.Status{Facts: []runner.Fact{{Name: "state", Value: string(runner.VerdictUnknown)}}}
+	return append(keepKinds(findings, runner.FaultNotInstalled), r.describeUnread(r.blinding))
+}
+
+func keepKinds(findings []runner.Finding, kinds ...runner.FaultKind) []runner.Finding {
+	return slices.DeleteFunc(findings, func(f runner.Finding) bool { return !slices.Contains(kinds, f.Kind) })
+}
+
+func (r *watchedReader) describeUnread(err error) runner.Finding {
+	f := runner.Finding{Kind: runner.FaultUnknown}
+	what := "its state is unknown, since pgrun could not read it (" + err.Error() + ")"
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && !errors.As(err, new(*net.OpError)):
+		return f.Advise(what, "run site.yml, which writes that file")
+	case !r.isRoot:
+		return f.Advise(what, "pgrun needs root on this host, so start it as root or as a user who may use sudo")
+	}
+	return f.With(what)
+}
