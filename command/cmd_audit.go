@@ -17,7 +17,7 @@ takes no locks.
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
   -l, --limit PATTERN      only hosts of this pattern
-  -u, --user USER          log in as this user
+` + localHelp + `  -u, --user USER          log in as this user
       --private-key FILE   log in with this key
   -v, --verbose            also list the checks that passed, or are manual
       --output FORMAT      text, json or html. json: one line per cluster with
@@ -31,7 +31,7 @@ func (p *program) auditCommand() *cli.Command {
 	return &cli.Command{
 		Name: "audit", Usage: "Checks running clusters against the CIS benchmark for PostgreSQL",
 		UsageText: "pgrun audit [flags]", Description: auditHelp,
-		Flags: flagsOf("inventory extra-vars limit user private-key verbose output"),
+		Flags: flagsOf("inventory extra-vars limit local as user private-key verbose output"),
 		Action: func(c *cli.Context) error {
 			if err := checkStatusFlags(c); err != nil {
 				return err

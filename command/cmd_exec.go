@@ -21,7 +21,7 @@ const execHelp = `Hosts with the same output are shown together, and failures la
   -e, --extra-vars VARS    variables that override all others
 ` + trustHelp + `  -l, --limit PATTERN      only hosts that also match this pattern
   -C, --check              change nothing; exit 7: something would change
-      --local              run on this machine, which is one of the hosts
+      --local              run on this machine, one of the hosts; uses sudo
       --as HOST            with --local: which host this machine is
       --list-hosts         list the hosts and exit
   -u, --user USER          log in as this user

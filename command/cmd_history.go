@@ -23,7 +23,7 @@ command changes nothing and takes no locks. The lines may hold users' data.
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
   -l, --limit PATTERN      read only hosts of this pattern
-  -u, --user USER          log in as this user
+` + localHelp + `  -u, --user USER          log in as this user
       --private-key FILE   log in with this key
       --output text|json   json: one entry or warning per line
 
@@ -39,7 +39,7 @@ func (p *program) historyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "history", Usage: "Shows what happened to the cluster, and the cause of each failover",
 		UsageText: "pgrun history [flags]", Description: historyHelp,
-		Flags: flagsOf("inventory extra-vars limit user private-key output",
+		Flags: flagsOf("inventory extra-vars limit local as user private-key output",
 			&cli.StringFlag{Name: "since"}, &cli.StringFlag{Name: "until"},
 		),
 		Action: p.runHistory,

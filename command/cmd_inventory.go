@@ -76,6 +76,7 @@ func (p *program) runInventory(c *cli.Context) error {
 // or incomplete.
 func (p *program) listHosts(c *cli.Context, paths []string, problems *config.Problems) *inventory.Inventory {
 	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}
+	options.Local = c.Bool("local")
 	inv := loadInventory(c, options, problems)
 	if inv.Dynamic() {
 		p.printWarnings(problems)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/signal"
 	"slices"
@@ -16,9 +15,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/logmerge"
 	"github.com/pgrun/pgrun/command/internal/window"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/hostcmd"
 	"github.com/pgrun/pgrun/internal/hostlog"
-	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 	"github.com/pgrun/pgrun/runner/report"
@@ -29,6 +26,7 @@ const logsHelp = `The command changes nothing and takes no locks. Logs may hold 
   pgrun logs --since 10m
   pgrun logs --since 03:10 --until 03:15 --service patroni,etcd
   pgrun logs -l db1 --follow
+  pgrun logs --local --service postgres
 
       --since TIME         from this time (one hour before --until or now;
                            with --follow, one minute)
@@ -41,7 +39,7 @@ const logsHelp = `The command changes nothing and takes no locks. Logs may hold 
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
   -l, --limit PATTERN      only hosts of this pattern
-  -u, --user USER          log in as this user
+` + localHelp + `  -u, --user USER          log in as this user
       --private-key FILE   log in with this key
       --output text|json   json: one entry or warning per line
 
@@ -54,7 +52,7 @@ func (p *program) logsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "logs", Usage: "Shows the logs of all hosts and services, merged by time",
 		UsageText: "pgrun logs [flags]", Description: logsHelp,
-		Flags: flagsOf("inventory extra-vars limit user private-key output verbose",
+		Flags: flagsOf("inventory extra-vars limit local as user private-key output verbose",
 			&cli.StringFlag{Name: "since"}, &cli.StringFlag{Name: "until"},
 			&cli.StringSliceFlag{Name: "service", Aliases: []string{"s"}},
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}},
@@ -163,26 +161,13 @@ func (run statusRun) listLogHosts(ctx context.Context) ([]logmerge.Host, error) 
 		if err != nil {
 			return nil, err
 		}
+		connection.Local = connection.Local || run.options.Local
 		hosts = append(hosts, logmerge.Host{
 			Name: name, Cluster: run.plan.Cluster(name),
 			Open: func(ctx context.Context) (io.ReadWriteCloser, error) {
-				return openTunnel(ctx, remote, connection, name)
+				return remote.OpenTunnel(ctx, connection, name)
 			},
 		})
 	}
 	return hosts, nil
-}
-
-func openTunnel(ctx context.Context, remote control.Remote, c inventory.Connection, host string) (
-	io.ReadWriteCloser, error,
-) {
-	if !c.Local {
-		return remote.OpenTunnel(ctx, c, host)
-	}
-	ours, theirs := net.Pipe()
-	go func() {
-		defer theirs.Close()
-		hostcmd.ServeTunnel(ctx, theirs, theirs)
-	}()
-	return ours, nil
 }

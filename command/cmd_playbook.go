@@ -84,7 +84,7 @@ func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
 	if shown.reporter, err = p.newReporter(c, howToConnect(options)); err != nil {
 		return err
 	}
-	shown.reporter = completeAdvice(c, plan, shown.reporter)
+	shown.reporter = completeAdvice(c, plan, localizeAdvice(c, shown.reporter))
 	noteBuiltIn(c, options.Playbook, shown.reporter)
 	return p.executePlan(c.Context, options, plan, shown.reporter, maxOutage(c))
 }
@@ -145,6 +145,12 @@ func checkFlags(c *cli.Context) error {
 		return usagef("--forks %d: must be at least 1", c.Int("forks"))
 	case !slices.Contains([]string{"", "ssh", "local"}, c.String("connection")):
 		return usagef("--connection %s: must be ssh or local", c.String("connection"))
+	}
+	return checkLocalFlags(c)
+}
+
+func checkLocalFlags(c *cli.Context) error {
+	switch {
 	case c.IsSet("as") && !c.Bool("local"):
 		return usagef("--as names this machine in the inventory, and requires --local")
 	case c.Bool("local") && !isListOnly(c):

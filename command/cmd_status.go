@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pgrun/pgrun/command/internal/advice"
 	"github.com/pgrun/pgrun/command/internal/statuspage"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/details"
@@ -31,7 +32,7 @@ takes no locks, so it also works during another run.
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
   -l, --limit PATTERN      only hosts of this pattern
-  -u, --user USER          log in as this user
+` + localHelp + `  -u, --user USER          log in as this user
       --private-key FILE   log in with this key
   -v, --verbose            also show the effects of each cause
       --output FORMAT      text, json or html. json: one line per cluster with
@@ -44,13 +45,17 @@ takes no locks, so it also works during another run.
       --watch              refresh every five seconds until ^C; without a
                            terminal, print one line per cluster or fault
 
-Exit codes: 0 healthy, 4 invalid input, 6 unhealthy or stopped`
+Exit codes: 0 healthy, 4 invalid input, 6 unhealthy, stopped or unknown`
+
+const localHelp = `      --local              ask only this machine, without SSH; uses sudo
+      --as HOST            with --local: which host this machine is
+`
 
 func (p *program) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "Shows the leader, the services, and whether the cluster is healthy",
 		UsageText: "pgrun status [flags]", Description: statusHelp,
-		Flags: flagsOf("inventory extra-vars limit user private-key verbose output",
+		Flags: flagsOf("inventory extra-vars limit local as user private-key verbose output",
 			&cli.BoolFlag{Name: "drift"}, &cli.BoolFlag{Name: "watch"},
 		),
 		Action: p.runStatus,
@@ -88,6 +93,9 @@ func listStatusActions(c *cli.Context, action string) []string {
 
 // withStatusPlan prepares a run of read-only actions, and calls use with it.
 func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli.Context, statusRun) error) error {
+	if err := checkLocalFlags(c); err != nil {
+		return err
+	}
 	run := statusRun{shown: &eventRelay{stderr: p.stderr}}
 	if slices.Contains(actions, history.Action) {
 		var err error
@@ -115,6 +123,7 @@ func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli
 	run.options = control.Options{
 		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv, Transport: transport, Playbook: book,
 		Limit: c.String("limit"), Check: true, Shows: true, Patience: control.PatiencePushed,
+		Local: c.Bool("local"), As: c.String("as"),
 	}
 	if run.plan, err = control.Prepare(c.Context, run.options); err != nil {
 		return err
@@ -210,7 +219,7 @@ func checkStatusFlags(c *cli.Context) error {
 // reports configuration drift.
 func checkStatus(c *cli.Context, plan, site *control.Plan, shown *eventRelay, reporter report.Reporter) (healthy bool,
 	err error) {
-	shown.reporter, healthy = completeAdvice(c, plan, reporter), true
+	shown.reporter, healthy = completeAdvice(c, plan, localizeAdvice(c, reporter)), true
 	emit := func(e runner.Event) {
 		healthy = healthy && !report.Faulty(e)
 		shown.forward(e)
@@ -220,6 +229,13 @@ func checkStatus(c *cli.Context, plan, site *control.Plan, shown *eventRelay, re
 		reportDrift(c.Context, site, emit)
 	}
 	return healthy, reporter.Close()
+}
+
+func localizeAdvice(c *cli.Context, to report.Reporter) report.Reporter {
+	if !c.Bool("local") {
+		return to
+	}
+	return advice.Localizer{Reporter: to, As: c.String("as")}
 }
 
 // statusInterval is how often --watch refreshes. It equals Patroni's shortest loop_wait.

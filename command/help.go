@@ -71,7 +71,7 @@ How to run
       --no-restart         change and reload, but postpone restarts
       --max-outage TIME    exit 6 before any change, if writes would be
                            unavailable for longer than TIME, such as 0 or 5s
-      --local              run on this machine, which is one of the hosts
+      --local              run on this machine, one of the hosts; uses sudo
       --as HOST            with --local: which host this machine is
       --list-hosts         list the plays' hosts and exit
       --list-tasks         list the plays' roles, actions and tags and exit
