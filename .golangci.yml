@@ -105,6 +105,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/*.go", "!$test"]
           allow:
+            - github.com/pgrun/pgrun/internal/dropin$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/modules$

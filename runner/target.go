@@ -117,15 +117,16 @@ func (t *Target) Ensure(ctx context.Context, list ...modules.Module) error {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
-		if err := t.engine.Ensure(ctx, t.withRunDefaults(m)); err != nil {
+		if err := t.engine.Ensure(ctx, t.withRunDefaults(ctx, m)); err != nil {
 			return err
 		}
+		t.warnOfConflicts(ctx, m)
 	}
 	return nil
 }
 
 // withRunDefaults fills in the fields of a module that depend on the run.
-func (t *Target) withRunDefaults(m modules.Module) modules.Module {
+func (t *Target) withRunDefaults(ctx context.Context, m modules.Module) modules.Module {
 	switch m := m.(type) {
 	case modules.Until:
 		if m.Deadline == 0 {
@@ -133,11 +134,7 @@ func (t *Target) withRunDefaults(m modules.Module) modules.Module {
 		}
 		return m
 	case modules.Service:
-		m.Foreign = func(dropIn string) {
-			t.Warn("%s on %s has the drop-in %s, which pgrun did not write: it can override pgrun's settings for the "+
-				"service; remove it if it is not needed, and run `systemctl daemon-reload`", modules.UnitName(m.Name), t.Host.Name,
-				dropIn)
-		}
+		m.Foreign = func(dropIn string) { t.warnOfUnitDropIn(ctx, m, dropIn) }
 		return m
 	}
 	return m
