@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -32,7 +33,13 @@ type Control struct {
 	Checksums           bool
 	// Settings are the primary's limits that a replica must match, keyed by their names in postgresql.conf.
 	Settings map[string]int
+	// IsDamaged is true if the file is too short, or its CRC is wrong. The other fields then mean nothing. Read sets it,
+	// also with an error.
+	IsDamaged bool
 }
+
+// damage matches what pg_controldata reports of such a file. From version 17 on, the warning goes to stderr.
+var damage = regexp.MustCompile(`CRC checksum does not match|: read \d+ of \d+`)
 
 // Read runs pg_controldata on a data directory. bin is the directory of the PostgreSQL binaries.
 func Read(ctx context.Context, r modules.Reader, bin, data string) (Control, error) {
@@ -40,9 +47,10 @@ func Read(ctx context.Context, r modules.Reader, bin, data string) (Control, err
 		Argv: []string{bin + "/pg_controldata", data}, Env: []string{"LC_ALL=C"}, User: "postgres",
 	})
 	if err != nil {
-		return Control{}, err
+		return Control{IsDamaged: damage.MatchString(err.Error())}, err
 	}
 	control := Parse(string(result.Stdout))
+	control.IsDamaged = damage.Match(result.Stdout) || damage.Match(result.Stderr)
 	if control.System == "" {
 		return control, fmt.Errorf("pg_controldata for %s printed no system identifier", data)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/wipe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -112,6 +113,10 @@ func reinitDue(_ context.Context, o *runner.Observer) (string, error) {
 // checkReinit refuses to reinitialize the leader. It also refuses to reinitialize a replica while there is no leader to
 // clone.
 func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
+	if wipe.IsNeeded(ctx, o, o.View) {
+		_, err := r.asReplica(o.View).Prepare(ctx, o)
+		return err
+	}
 	snapshot := rest.TakeSnapshot(ctx, o, o.Group("postgres"))
 	delete(snapshot.Nodes, o.Host.Name) // its state does not matter
 	name, refused := r.healthGate(o.View).Leader(snapshot)
@@ -134,6 +139,9 @@ func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
 // runReinit implements the "reinit" action, in which Patroni replaces this replica's data with a copy of the leader's.
 // pgrun does not wait for the clone of a large database, which continues in the background.
 func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
+	if wipe.IsNeeded(ctx, t, t.View) {
+		return r.reinitWithoutPatroni(ctx, t)
+	}
 	t.Plan(0, "its data is deleted and copied from the leader")
 	before, err := rest.Of(t.Host).Node(ctx, t)
 	if err != nil {
@@ -157,6 +165,52 @@ func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 		}
 		return ""
 	}
+	return r.awaitReinit(ctx, t, begun)
+}
+
+func (r *Role) asReplica(v *runner.View) wipe.Replica {
+	return wipe.Replica{Member: r.asMember(), View: v, Locations: postgresSection(v).Locations()}
+}
+
+// reinitWithoutPatroni deletes the data itself, and starts Patroni, which then copies the leader. Each step can be
+// repeated.
+func (r *Role) reinitWithoutPatroni(ctx context.Context, t *runner.Target) error {
+	locations, err := r.leaderLocations(ctx, t, 0)
+	if err != nil {
+		return err
+	}
+	replica := r.asReplica(t.View)
+	replica.Locations = slices.Concat(replica.Locations, locations)
+	plan, err := replica.Prepare(ctx, t)
+	if err != nil {
+		return err
+	}
+	t.Plan(0, "%s", plan)
+	// These steps must succeed before any data is deleted.
+	if err := r.ensureLocales(ctx, t); err != nil {
+		return err
+	}
+	if plan.HasControl { // otherwise the directories may hold what is about to be deleted
+		if err := ensureLocations(ctx, t, locations); err != nil {
+			return err
+		}
+	}
+	if err := t.Ensure(ctx, replica.Step()); err != nil || t.Check {
+		return err
+	}
+	if err := ensureLocations(ctx, t, locations); err != nil {
+		return err
+	}
+	if err := t.Ensure(ctx, conf.Service()); err != nil {
+		return err
+	}
+	return r.awaitReinit(ctx, t, nil)
+}
+
+// awaitReinit waits for the reinitialized member. begun is as awaitMember's callback.
+func (r *Role) awaitReinit(
+	ctx context.Context, t *runner.Target, begun func(context.Context, modules.Reader) string,
+) error {
 	watch := r.asMember().WatchStart(t.View)
 	// short: this run does not reconfigure the leader, so only a restart of the leader is tolerated
 	watch.Grace, watch.EndOnCause = t.Patience/8, t.EndOnCause(r.collectStatus)

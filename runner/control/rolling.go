@@ -136,7 +136,7 @@ func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p pla
 	var reported *workerFailure
 	refused := errors.As(err, &reported) && reported.failure.Kind == runner.KindRefused
 	switch again := " the same command again" + r.resumeHint(p) + ": it continues from there"; {
-	case refused && p.once:
+	case p.once && (refused || r.options.Check): // nothing has taken effect
 		return
 	// A refusal has its own advice. Add to it only if resuming needs different -e variables.
 	case refused && r.resumeHint(p) == "":

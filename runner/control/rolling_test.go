@@ -105,6 +105,21 @@ func TestNoteAfterAFailedSwitchover(t *testing.T) {
 	}
 }
 
+func TestFailedPreviewHasTakenNoEffect(t *testing.T) {
+	l := newLab(t)
+	l.more = runner.Registry{{Name: "switcher", New: func() runner.Role { return &switcher{io.EOF} }}}
+	summary, _ := l.run(threeHosts, "- {hosts: all, roles: [{role: switcher, action: switchover}]}\n",
+		func(o *Options) { o.Check = true })
+	for _, e := range l.events {
+		if e.Event == runner.EventNote {
+			t.Errorf("the preview notes %q", e.Why)
+		}
+	}
+	if summary.OK() {
+		t.Error("the preview did not fail")
+	}
+}
+
 // reconnecter is a role whose service cannot be queried for a moment after each restart.
 type reconnecter struct{ restarts, failures *atomic.Int32 }
 

@@ -43,7 +43,8 @@ func (g Guard) FindLostData(
 	}}
 }
 
-// FindForeignData reports a data directory that belongs to another cluster than the one in etcd.
+// FindForeignData reports a data directory that belongs to another cluster than the one in etcd, or whose pg_control
+// is too damaged to tell.
 func (g Guard) FindForeignData(ctx context.Context, o *runner.Observer, paths postgres.Paths) []runner.Finding {
 	here, _ := dataID(ctx, o, paths) // other findings explain data or an etcd that cannot be read
 	if here == "" {
@@ -51,17 +52,31 @@ func (g Guard) FindForeignData(ctx context.Context, o *runner.Observer, paths po
 	}
 	ctx, cancel := context.WithTimeout(ctx, api.ShortDeadline)
 	defer cancel()
+	f := runner.Finding{Layer: runner.LayerDatabase, Kind: runner.FaultCause, Broken: true, Certain: true}
+	if here == damagedID {
+		return []runner.Finding{f.With(g.refuseDamagedData(ctx, o, paths).Error())}
+	}
 	there, _, _ := g.clusterID(ctx, o.Get, o.View)
 	if there == "" || here == there {
 		return nil
 	}
-	return []runner.Finding{{
-		Layer: runner.LayerDatabase, Kind: runner.FaultCause, Broken: true, Certain: true,
-		Text: foreignDataRefusal(o.View, paths, here, there).Error(),
-	}}
+	return []runner.Finding{f.With(RefuseOtherCluster(o.View, paths, here, there).Error())}
 }
 
-func foreignDataRefusal(v *runner.View, paths postgres.Paths, here, there string) *runner.Refusal {
+// refuseDamagedData advises to reinitialize the member only if there is a leader to copy.
+func (g Guard) refuseDamagedData(ctx context.Context, o *runner.Observer, paths postgres.Paths) *runner.Refusal {
+	refusal := runner.Refusing("%s/global/pg_control on %s is damaged", paths.Data, o.Host.Name).
+		Because("its CRC or its size is wrong, so PostgreSQL cannot start")
+	lock, _, _ := api.Of(o.View, o.Get).Get(ctx, []byte(g.Namespace+"/"+o.Cluster+"/leader")) // unknown counts as none
+	if leader := string(lock.Value); leader != "" && leader != o.Host.Name {
+		return refusal.Next("reinitialize it from the leader: run `pgrun reinit.yml -e host=%s`", o.Host.Name)
+	}
+	return refusal.Next("keep its data, and run `pgrun status` again when another member is the leader").
+		Next("or, if none can take over, restore the backups: see docs/cluster-down.md")
+}
+
+// RefuseOtherCluster returns the refusal of data with the system identifier here, in a cluster that has there.
+func RefuseOtherCluster(v *runner.View, paths postgres.Paths, here, there string) *runner.Refusal {
 	command := "sudo systemctl stop patroni"
 	for _, dir := range []string{paths.Data, paths.WAL} {
 		if dir != "" {

@@ -222,7 +222,10 @@ func (g Guard) announceData(id string, v *runner.View) modules.Module {
 		}})
 }
 
-// dataID returns the system identifier of the data directory, or "" if it holds no data.
+// damagedID stands for the system identifier in a damaged pg_control, which is not to be trusted.
+const damagedID = "damaged"
+
+// dataID returns the system identifier of the data directory, damagedID, or "" if it holds no data.
 func dataID(ctx context.Context, r modules.Reader, paths postgres.Paths) (string, error) {
 	there, err := postgres.HoldsData(ctx, r, paths.Data)
 	if err != nil {
@@ -232,5 +235,8 @@ func dataID(ctx context.Context, r modules.Reader, paths postgres.Paths) (string
 		return "", nil
 	}
 	control, err := controldata.Read(ctx, r, paths.Bin, paths.Data)
+	if control.IsDamaged {
+		return damagedID, nil
+	}
 	return control.System, err
 }

@@ -37,8 +37,11 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 	if err != nil || !known {
 		return err
 	}
-	if here == "" {
+	switch here {
+	case "":
 		return g.guardBootstrap(ctx, t, paths)
+	case damagedID:
+		return g.refuseDamagedData(ctx, t.Observer, paths)
 	}
 	known, err = t.Known(ctx, "the cluster's system identifier in etcd", func(ctx context.Context) (err error) {
 		there, made, err = g.clusterID(ctx, t.Get, t.View)
@@ -51,7 +54,7 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 		return g.refuseUnknownData(ctx, t, here, made, paths)
 	}
 	if here != there {
-		return foreignDataRefusal(t.View, paths, here, there)
+		return RefuseOtherCluster(t.View, paths, here, there)
 	}
 	return nil
 }

@@ -1,0 +1,196 @@
+// Package wipe deletes the data of a replica whose Patroni cannot do that itself. Started again, Patroni then copies
+// the leader as it does on a new member.
+package wipe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Replica is this host's member.
+type Replica struct {
+	Member member.Member
+	View   *runner.View
+	// Locations are the tablespace directories of the inventory and of the leader.
+	Locations []string
+}
+
+// IsNeeded reports whether Patroni cannot reinitialize this host's member. On a damaged pg_control it responds for a
+// moment before it exits again.
+func IsNeeded(ctx context.Context, r modules.Reader, v *runner.View) bool {
+	node, err := rest.Of(v.Host).Node(ctx, r)
+	if err != nil {
+		return true
+	}
+	if node.Up() || node.Copies() {
+		return false
+	}
+	paths := member.Paths(v)
+	control, _ := controldata.Read(ctx, r, paths.Bin, paths.Data) // Patroni copes with data that has no pg_control
+	return control.IsDamaged
+}
+
+// Plan is what would be deleted.
+type Plan struct {
+	Leader string
+	// HasControl is false if a copy or a deletion was interrupted, or if there is no data.
+	HasControl bool
+
+	control controldata.Control
+	data    string
+	// entries are deleted in this order. The data directory comes last: its links lead a later run to the others.
+	entries []string
+	dirs    []string // that hold the entries
+}
+
+// String names what is lost.
+func (p Plan) String() string {
+	if len(p.entries) == 0 {
+		return "it has no data, and copies that of the leader " + p.Leader
+	}
+	text := fmt.Sprintf("Patroni is stopped, and its data (%s) is deleted and copied from the leader %s",
+		strings.Join(p.dirs, ", "), p.Leader)
+	switch {
+	case !p.HasControl || p.control.IsDamaged:
+		return text + ". It has no valid pg_control: if it was ever the primary, commits that only it has are lost"
+	case !strings.HasSuffix(p.control.State, " recovery") || p.control.State == "in crash recovery":
+		return text + fmt.Sprintf(". It last ran as the primary (timeline %d, checkpoint at %s): its commits that did "+
+			"not reach %s are lost", p.control.Timeline, p.control.Checkpoint, p.Leader)
+	}
+	return text
+}
+
+// listFiles adds the member's tablespaces, WAL and data directory to the plan.
+func (w Replica) listFiles(ctx context.Context, r modules.Reader, p *Plan) error {
+	tablespaces, err := postgres.TablespacesOf(ctx, r, p.data)
+	if err != nil {
+		return err
+	}
+	wal, err := findWALDir(ctx, r, p.data)
+	if err != nil {
+		return err
+	}
+	wals := []string{wal, member.Paths(w.View).WAL}
+	if !p.HasControl { // a copy makes the links last
+		tablespaces = append(tablespaces, w.Locations...)
+	}
+	var seen []string
+	for _, dir := range slices.Concat(tablespaces, wals, []string{p.data}) {
+		if dir == "" || slices.Contains(seen, dir) {
+			continue
+		}
+		seen = append(seen, dir)
+		prefix := ""
+		if slices.Contains(tablespaces, dir) { // other major versions may have their data beside it
+			prefix = fmt.Sprintf("PG_%d_", member.Major(w.View))
+		}
+		if err := p.addEntries(ctx, r, dir, prefix); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findWALDir returns the directory to which pg_wal is a link, or "". A directory that has no archive_status is not
+// known to hold WAL, so it is left alone.
+func findWALDir(ctx context.Context, r modules.Reader, data string) (string, error) {
+	link, err := modules.Lookup(ctx, r, data+"/pg_wal")
+	if err != nil {
+		return "", err
+	}
+	if link == nil || link.Target == "" {
+		return "", nil
+	}
+	dir := path.Clean(link.Target)
+	if !path.IsAbs(dir) {
+		dir = path.Join(data, dir)
+	}
+	status, err := modules.Lookup(ctx, r, dir+"/archive_status")
+	if status == nil {
+		return "", err
+	}
+	return dir, nil
+}
+
+func (p *Plan) addEntries(ctx context.Context, r modules.Reader, dir, prefix string) error {
+	if err := refuseUnmounted(ctx, r, dir); err != nil {
+		return err
+	}
+	names, err := r.ReadDir(ctx, dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	before := len(p.entries)
+	for _, name := range names {
+		if strings.HasPrefix(name, prefix) && name != "lost+found" {
+			p.entries = append(p.entries, dir+"/"+name)
+		}
+	}
+	if len(p.entries) > before {
+		p.dirs = append(p.dirs, dir)
+	}
+	return nil
+}
+
+const (
+	deleteDeadline = time.Hour
+	maxArguments   = 1000 // a WAL directory can have more files than fit on a command line
+)
+
+// Step returns the step that stops Patroni and deletes the data. It is one change, which a host completes even if it
+// loses the controller.
+func (w Replica) Step() modules.Module {
+	return modules.Always("data of this replica", modules.Change{
+		Summary: "deleted", Deadline: rest.RestartDeadline + deleteDeadline, Apply: w.stopAndDelete,
+	})
+}
+
+func (w Replica) stopAndDelete(ctx context.Context, h modules.Host) error {
+	// The unit stays enabled: after a reboot, Patroni finds whole data, data without pg_control, or none.
+	if err := h.Job(ctx, conf.Unit, "stop"); err != nil {
+		return err
+	}
+	// Until now, Patroni could have started PostgreSQL, or taken the leader lock.
+	modules.EndRound(ctx)
+	plan, err := w.Prepare(ctx, h)
+	if err != nil {
+		return err
+	}
+	if err := refuseLeftovers(ctx, h); err != nil {
+		return err
+	}
+	if plan.HasControl { // without it, PostgreSQL never starts on what an interruption leaves
+		if err := runAsPostgres(ctx, h, "rm", "--force", plan.data+"/global/pg_control"); err != nil {
+			return err
+		}
+		if err := runAsPostgres(ctx, h, "sync", plan.data+"/global"); err != nil {
+			return err
+		}
+	}
+	for chunk := range slices.Chunk(plan.entries, maxArguments) {
+		if err := runAsPostgres(ctx, h, append([]string{"rm", "--recursive", "--force"}, chunk...)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runAsPostgres avoids root, because postgres could have placed links in its directories.
+func runAsPostgres(ctx context.Context, h modules.Host, argv ...string) error {
+	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: deleteDeadline})
+	return err
+}
