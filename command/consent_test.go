@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/creack/pty"
 
+	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -30,6 +33,7 @@ func consentActions() []runner.Action {
 		}})
 	}
 	refuse := func(context.Context, *runner.Target) error { return runner.Refusing("a client is connected") }
+	showNothing := func(context.Context, *runner.Observer) (runner.Status, error) { return runner.Status{}, nil }
 	optional, ifHard := runner.OptionalConsent(), runner.OptionalConsent()
 	ifHard.When = "hard"
 	return []runner.Action{
@@ -38,6 +42,37 @@ func consentActions() []runner.Action {
 		{Name: "if-hard", Takes: []runner.Variable{{Name: "hard"}, ifHard}, Do: wipe},
 		{Name: "remove", Takes: []runner.Variable{{Name: "host", Required: true, Departs: true}, optional}, Do: wipe},
 		{Name: "refuse", Takes: []runner.Variable{optional}, Do: refuse},
+		// The status page needs these.
+		{Name: history.ClockAction, Show: showNothing}, {Name: details.Action, Show: showNothing},
+		{Name: history.Action, Show: showNothing, Takes: history.NewAction(nil).Takes},
+		{Name: "advise", Do: func(context.Context, *runner.Target) error {
+			return runner.Refusing("the data is lost").Next("run `pgrun restore.yml`").
+				Next("or run `pgrun destroy.yml -e consent=c0`")
+		}},
+	}
+}
+
+// isDataLost makes the hosts' status advise a restore.
+var isDataLost atomic.Bool
+
+func showLostData(context.Context, *runner.Observer) (runner.Status, error) {
+	if !isDataLost.Load() {
+		return runner.Status{}, nil
+	}
+	return runner.Status{Faults: []string{"the data is lost: run `pgrun restore.yml -e latest=true`"}}, nil
+}
+
+func TestStatusPageHasNoConsent(t *testing.T) {
+	isDataLost.Store(true)
+	defer isDataLost.Store(false)
+	h := newHosts(t, settledRegistry(), 1)
+	for output, hasConsent := range map[string]bool{"html": false, "json": true, "text": true} {
+		cmd := prepareWipe(t, h, "", "--output "+output)
+		cmd.Args[1] = "status"
+		shown := runWithKeys(t, cmd, "")
+		if !strings.Contains(shown, "restore.yml -e latest=true") || strings.Contains(shown, "consent=c0") != hasConsent {
+			t.Errorf("%s, without a terminal:\n%s", output, shown)
+		}
 	}
 }
 
@@ -100,6 +135,41 @@ func TestConsentWithRedirectedOutput(t *testing.T) {
 		}
 		if isAsked := strings.Contains(shown, "To continue, type"); isAsked != (action == "optional") {
 			t.Errorf("%s: the terminal shows %q", action, shown)
+		}
+	}
+}
+
+// One of the advised commands has its consent from the message, and the other one gets it from pgrun.
+func TestPastedAdviceAsks(t *testing.T) {
+	h := newHosts(t, settledRegistry(), 1)
+	for _, name := range []string{"restore.yml", "destroy.yml"} {
+		h.writeFile(name, "- {hosts: all, roles: [{role: settled, action: required}]}\n")
+	}
+	for _, c := range []struct {
+		name, keys      string
+		isPiped, isRead bool // the output goes to a pipe; a person reads it
+	}{
+		{"a terminal", "\n", false, true}, {"a pager", "\n", true, true}, {"a script", "", false, false},
+	} {
+		cmd := prepareWipe(t, h, "{role: settled, action: advise}", "")
+		var piped strings.Builder
+		if c.isPiped {
+			cmd.Stdout, cmd.Stderr = &piped, &piped
+		}
+		shown := runWithKeys(t, cmd, c.keys) + piped.String()
+		commands := regexp.MustCompile("`pgrun ((?:restore|destroy)[^`]*)`").FindAllStringSubmatch(shown, -1)
+		if len(commands) < 2 {
+			t.Fatalf("%s: want two commands:\n%s", c.name, shown)
+		}
+		for _, command := range commands {
+			wipedHosts.Store(0)
+			pasted := prepareWipe(t, h, "", "")
+			pasted.Args = append(pasted.Args[:1], strings.Fields(command[1])...)
+			shown := runWithKeys(t, pasted, c.keys)
+			isAsked := strings.Contains(shown, "data (is deleted)") && strings.Contains(shown, "To continue, type")
+			if isWiped := wipedHosts.Load() > 0; isAsked != c.isRead || isWiped == c.isRead {
+				t.Errorf("%s: %s: asked %t, wiped %t:\n%s", c.name, command[0], isAsked, isWiped, shown)
+			}
 		}
 	}
 }

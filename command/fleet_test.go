@@ -49,10 +49,7 @@ func (*settled) Actions() []runner.Action {
 	return append(consentActions(), []runner.Action{{
 		Name: "restart", OneByOne: true,
 		Due: func(context.Context, *runner.Observer) (string, error) { return "", nil },
-	}, {Name: "interrupt", Do: interruptWrites}, {Name: "status", Show: func(context.Context,
-		*runner.Observer) (runner.Status, error) {
-		return runner.Status{}, nil
-	}}}...)
+	}, {Name: "interrupt", Do: interruptWrites}, {Name: "status", Show: showLostData}}...)
 }
 
 type clusterName struct {

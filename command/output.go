@@ -58,7 +58,10 @@ func completeAdvice(c *cli.Context, plan *control.Plan, to report.Reporter) repo
 			flags = append(flags, "--"+name)
 		}
 	}
+	// A pager leaves one of the streams on the terminal. A page has a reader, whoever wrote it.
+	isAttended := isHTML(c) || slices.ContainsFunc([]*os.File{os.Stdin, os.Stdout, os.Stderr}, isTerminal)
 	return advice.Completer{Reporter: to, Flags: flags, Limit: plan.ClusterLimit, Cluster: plan.Cluster,
+		IsAttended:    isAttended,
 		SharesMachine: func(host string) bool { return slices.ContainsFunc(plan.Peers(plan.Cluster(host)), sharesMachine) }}
 }
 

@@ -5,7 +5,7 @@
 # Interrupts: nothing
 # Deletes: these backups, those that depend on them, and the WAL that only they need
 # Example: pgrun backup-expire.yml -e keep_full=2 --check
-# Example: pgrun backup-expire.yml -e keep_full=2 -e consent=orders
+# Example: pgrun backup-expire.yml -e keep_full=2
 # Manual: docs/backups.md#delete-backups
 # Purpose: Back up and restore
 

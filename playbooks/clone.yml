@@ -16,7 +16,6 @@
 # Example: mkdir staging && pgrun init staging/unused.yml < /dev/null
 # Example: pgrun site.yml -l staging -e versions_of=orders
 # Example: pgrun clone.yml -l staging -e from=orders
-# Example: pgrun clone.yml -l staging -e from=orders -e consent=staging
 # Manual: docs/clones.md
 # Purpose: Back up and restore
 

@@ -5,7 +5,7 @@
 # Interrupts: all clients, for good
 # Deletes: all databases, etcd's data, keys and certificates; with backups=delete, the backups too
 # Example: pgrun destroy.yml --check
-# Example: pgrun destroy.yml -e consent=orders
+# Example: pgrun destroy.yml
 # Manual: docs/stop-and-destroy.md#destroy
 # Purpose: Build and change
 

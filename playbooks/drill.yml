@@ -5,7 +5,7 @@
 # Interrupts: what a crash would: for the leader, all writes until a replica has taken over
 # Deletes: if the leader is killed, the rows of unlogged tables, and the last commits unless they are synchronous
 # Example: pgrun drill.yml -e kill=leader --check
-# Example: pgrun drill.yml -e kill=leader -e consent=orders
+# Example: pgrun drill.yml -e kill=leader
 # Manual: docs/maintenance.md#test-a-failover
 # Purpose: Maintain
 

@@ -6,7 +6,7 @@
 # Interrupts: all clients, until the old version runs
 # Deletes: all writes since the upgrade, with the new version's data, and the rows of unlogged tables
 # Example: pgrun major-upgrade-undo.yml --check
-# Example: pgrun major-upgrade-undo.yml -e consent=orders
+# Example: pgrun major-upgrade-undo.yml
 # Manual: docs/major-upgrade.md#rollback
 # Purpose: Upgrade
 

@@ -8,8 +8,8 @@
 # Interrupts: all sessions and writes, while pg_upgrade runs; a rehearsal interrupts nothing
 # Deletes: with finish, or with fewer than three members, the old version's data: then there is no rollback
 # Example: pgrun major-upgrade.yml -e rehearse=true
-# Example: pgrun major-upgrade.yml -e consent=orders
-# Example: pgrun major-upgrade.yml -e finish=true -e consent=orders
+# Example: pgrun major-upgrade.yml
+# Example: pgrun major-upgrade.yml -e finish=true
 # Manual: docs/major-upgrade.md
 # Purpose: Upgrade
 

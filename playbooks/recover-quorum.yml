@@ -7,7 +7,7 @@
 # Interrupts: etcd, and the sessions of a replica that is promoted
 # Deletes: commits that only the lost hosts had, even acknowledged ones; --check shows since when
 # Example: pgrun recover-quorum.yml --check
-# Example: pgrun recover-quorum.yml -e consent=orders
+# Example: pgrun recover-quorum.yml
 # Manual: docs/lost-quorum.md#make-the-survivors-serve
 # Purpose: Recover, and change region
 

@@ -7,7 +7,7 @@
 # Deletes: commits that were not replicated (--check shows since when), the rows of unlogged tables, and the
 #   position of logical slots
 # Example: pgrun region-failover.yml -e to=milan --check
-# Example: pgrun region-failover.yml -e to=milan -e consent=milan
+# Example: pgrun region-failover.yml -e to=milan
 # Manual: docs/regions.md#failover
 # Purpose: Recover, and change region
 

@@ -5,7 +5,7 @@
 #
 # Interrupts: all clients of the cluster that rejoins
 # Deletes: commits that only this cluster has. Its old data is moved aside, and stays until you delete it
-# Example: pgrun region-rejoin.yml -e consent=paris
+# Example: pgrun region-rejoin.yml
 # Manual: docs/regions.md#the-former-source-rejoins
 # Purpose: Recover, and change region
 

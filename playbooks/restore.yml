@@ -16,7 +16,7 @@
 # Deletes: all writes after the target, in all databases. The old data is moved aside on each host, and stays
 #   until you delete it; keep=leader deletes that of the replicas
 # Example: pgrun restore.yml -e time=2026-11-21T14:05Z --check
-# Example: pgrun restore.yml -e time=2026-11-21T14:05Z -e consent=orders
+# Example: pgrun restore.yml -e time=2026-11-21T14:05Z
 # Example: pgrun restore.yml -e "time='2026-11-21 15:05:00+01'"
 # Manual: docs/backups.md#point-in-time-recovery
 # Purpose: Back up and restore

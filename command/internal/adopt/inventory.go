@@ -144,7 +144,7 @@ func (s *Source) warnOfData() {
 	s.addWarning(slots, "the logical slots %s are in patroni.slots, and are recreated at the switchover. "+
 		"To lose no rows, keep their clients connected until the source stops, and then point them at the new cluster")
 	s.addWarning(s.unlogged, "THE ROWS OF THESE UNLOGGED TABLES WILL BE LOST, since a standby does not get them: %s. "+
-		"To keep them, run ALTER TABLE ... SET LOGGED on the source. Otherwise the switchover needs -e consent=NAME")
+		"To keep them, run ALTER TABLE ... SET LOGGED on the source. Otherwise the switchover needs your consent")
 	s.addWarning(s.Subscriptions, "the subscriptions %s will continue on the new cluster: "+
 		"allow all the new database hosts to connect to the publishers")
 	if strings.Contains(s.Build, "musl") {

@@ -22,12 +22,22 @@ type Completer struct {
 	Cluster func(host string) string
 	// SharesMachine reports whether a host's cluster shares a machine with another. They are upgraded together.
 	SharesMachine func(host string) bool
+	// IsAttended is true if a person reads the output. Commands then have no consent, so that pasting one shows the plan
+	// and asks. A script's commands get it, since nobody could answer.
+	IsAttended bool
 }
 
 var (
 	command      = regexp.MustCompile("`pgrun (status|logs|history|[a-z-]+\\.yml)[^`]*`")
 	barePlaybook = regexp.MustCompile(`\b([Rr]un) ([a-z-]+\.yml(?: -e \w+=[\w.-]*\w)*)($|[,;:.]| to )`)
 	plainWord    = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+	// consentFlag also matches the JSON form, in which the command that resumes a procedure has some values.
+	consentFlag = regexp.MustCompile(` -e (consent=[\w.,-]*\w|'\{"consent":"[^"]*"\}')`)
+	// consentStep matches advice that has the flag outside a command: "run this again with -e consent=orders".
+	consentStep = regexp.MustCompile(`( with|\bpass) -e consent=([\w.,-]*\w)`)
+	// rejoinCommand matches the one command that has nothing but its consent to say which cluster it changes.
+	rejoinCommand = regexp.MustCompile("`pgrun region-rejoin\\.yml[^`]* -e consent=([\\w.-]+)[^`]*`")
 )
 
 // Event implements report.Reporter.
@@ -50,7 +60,26 @@ func (c Completer) Event(e runner.Event) {
 	c.Reporter.Event(e)
 }
 
+// removeConsent rewrites advice so that pgrun asks the operator, and says what to answer where that is not obvious.
+func removeConsent(text string) string {
+	if !strings.Contains(text, "consent") {
+		return text
+	}
+	text = rejoinCommand.ReplaceAllString(text, "$0 (type $1 at the prompt)")
+	text = consentStep.ReplaceAllStringFunc(text, func(step string) string {
+		_, name, _ := strings.Cut(step, "=")
+		if strings.HasPrefix(step, "pass") {
+			return "type " + name + " at the prompt"
+		}
+		return " on a terminal, and type " + name + " at the prompt"
+	})
+	return consentFlag.ReplaceAllString(text, "")
+}
+
 func (c Completer) completeText(text, host string) string {
+	if c.IsAttended {
+		text = removeConsent(text)
+	}
 	if !strings.Contains(text, "`pgrun ") {
 		return text
 	}
@@ -60,7 +89,7 @@ func (c Completer) completeText(text, host string) string {
 			return quoted
 		}
 		flags := c.Flags
-		if cluster := c.Cluster(host); cluster != "" && lacksConsent(words) {
+		if cluster := c.Cluster(host); cluster != "" && !c.IsAttended && lacksConsent(words) {
 			flags = append([]string{"-e", "consent=" + cluster}, flags...)
 		}
 		switch hosts := strings.Join(c.Limit(host), ","); {

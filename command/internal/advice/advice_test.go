@@ -28,9 +28,30 @@ func TestAdviceCanBePasted(t *testing.T) {
 	} {
 		got := &recorder{}
 		c := Completer{got, []string{"-i", "my hosts"}, func(string) []string { return []string{"db1", "db2"} },
-			func(string) string { return "orders" }, func(string) bool { return false }}
+			func(string) string { return "orders" }, func(string) bool { return false }, false}
 		if c.Event(runner.Event{Event: runner.EventStatus, Why: text}); got.last.Why != want {
 			t.Errorf("got %q, want %q", got.last.Why, want)
+		}
+	}
+}
+
+func TestAdviceForPeopleHasNoConsent(t *testing.T) {
+	for text, want := range map[string]string{
+		"`pgrun restore.yml -e latest=true`":                   "`pgrun restore.yml -e latest=true`",
+		"`pgrun restore.yml -e consent=orders -e latest=true`": "`pgrun restore.yml -e latest=true`",
+		"`pgrun destroy.yml -e consent=eu-1.a -i other`":       "`pgrun destroy.yml -i other`",
+		"`pgrun stop.yml -e '{\"consent\":\"a,b\"}' -e a=b`":   "`pgrun stop.yml -e a=b`",
+
+		"run `pgrun region-rejoin.yml -e consent=a`, which": "run `pgrun region-rejoin.yml` (type a at the prompt), which",
+		"run this again with -e consent=a.":                 "run this again on a terminal, and type a at the prompt.",
+		"it is to b: pass -e consent=b":                     "it is to b: type b at the prompt",
+	} {
+		got := &recorder{}
+		c := Completer{Reporter: got, Limit: func(string) []string { return nil },
+			Cluster: func(string) string { return "orders" }, IsAttended: true}
+		c.Event(runner.Event{Why: text, Failure: &runner.Failure{Error: text, Hint: text, Next: []string{text}}})
+		if e := got.last; e.Why != want || e.Failure.Error != want || e.Failure.Hint != want || e.Failure.Next[0] != want {
+			t.Errorf("got %q and %+v, want %q", e.Why, e.Failure, want)
 		}
 	}
 }

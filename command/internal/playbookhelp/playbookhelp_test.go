@@ -51,6 +51,9 @@ func TestExamplesUseTheVariablesOfTheirPlaybook(t *testing.T) {
 					t.Errorf("%s: the playbook has no variable %s", example, match[1])
 				}
 			}
+			if strings.Contains(example, "consent=") {
+				t.Errorf("%s: pasting it would skip the plan and the question", example)
+			}
 			for _, v := range takes {
 				if v.Required && !strings.Contains(example, "-e "+v.Name+"=") {
 					t.Errorf("%s: %s is required", example, v.Name)

@@ -23,7 +23,7 @@ func standbyAlerts() []Alert {
 		Runbook: "Run `pgrun status`. If the link is down, the standby cluster catches up when it is back. If the source " +
 			"is lost, " +
 			"see `pgrun region-failover.yml --check -e to={{ $labels.cluster }}`. If the source no longer has the WAL, " +
-			"run `pgrun region-rejoin.yml -e consent={{ $labels.cluster }}`.",
+			"run `pgrun region-rejoin.yml`, and type {{ $labels.cluster }} at the prompt.",
 	}}
 }
 
