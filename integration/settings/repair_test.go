@@ -18,7 +18,8 @@ func TestRepairsByHand(t *testing.T) {
 	t.Parallel()
 	s := storagelab.Start(t, "repairs")
 	s.SetKeys(t, storagelab.WALDirSetting, storagelab.TablespaceSetting)
-	if r := s.Site(t).Want(t, 0); strings.Contains(r.Output(), " overrides ") || strings.Contains(r.Output(), "no effect") {
+	r := s.Site(t).Want(t, 0)
+	if strings.Contains(r.Output(), " overrides ") || strings.Contains(r.Output(), "no effect") {
 		t.Errorf("the packages' own files count as conflicts:\n%s", harness.Tail(r.Stdout, 4000))
 	}
 	harness.AppSQL(t, s.Leader(t), "CREATE TABLE a TABLESPACE fast AS SELECT generate_series(1, 1000)")
