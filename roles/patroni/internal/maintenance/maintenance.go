@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -287,7 +288,7 @@ var (
 // WhereToLook returns troubleshooting advice for a failed test write.
 func WhereToLook(why string) string {
 	var list []string
-	if deniedError.MatchString(why) {
+	if deniedError.MatchString(why) || hostlog.IsLoginRejected(why, postgres.Probe) {
 		list = append(list, "see pg_hba.conf and the role "+postgres.Probe+" on the leader: "+
 			"the server was reached but rejected the login")
 	}
