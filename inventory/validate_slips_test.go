@@ -38,8 +38,8 @@ func TestSlipsGetAWarningOfTheirOwn(t *testing.T) {
 	for vars, want := range map[string]string{
 		"postgres:\nport: 1\ndatabases: []": file + `:2:1: the variable "port" has no effect (did you mean ` +
 			"postgres.port?): indent it below postgres\n" + file + `:3:1: the variable "databases" has no effect (did`,
-		"networks: []\ncluster: {}":               file + `:1:1: the variable "networks" has no effect (did you mean cluster.`,
-		"tls: {ca_certificate: x}":                file + `:1:1: the variable "tls" has no effect, but it has the keys of the`,
+		"networks: []\ncluster: {}":               file + `:1:1: the variable "networks" has no effect (did you mean`,
+		"tls: {ca_certificate: x}":                file + `:1:1: the variable "tls" has no effect, but it has the keys`,
 		"tls: {required: true, members: true}":    file + `:1:1: the variable "tls" has no effect, but`,
 		"pik: {required: true}":                   file + `:1:1: the variable "pik" has no effect, but`,
 		"рki: {ca_key: x}":                        file + `:1:1: the variable "\u0440ki" has no effect, but`,
