@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/runner"
 )
 
 // verdictOf plans site.yml, and returns its errors, or else its warnings.
@@ -194,4 +196,24 @@ func TestAFailedProgramsOutputIsShownOnce(t *testing.T) {
 		}
 	}
 	t.Error(l.outputOf("a"))
+}
+
+func TestTasksForOtherSystemsGetNoWarning(t *testing.T) {
+	const silent, warned, hosts = "warnings: []", "a host that reaches this will fail", "[dbs]\na ansible_host=10.0.0.1\n"
+	for _, c := range [][3]string{
+		{"- {yum: , when: ansible_pkg_mgr == 'yum'}", hosts, silent},
+		{"- {yum: , when: \"ansible_facts['os_family'] == 'RedHat' and ansible_fips\"}", hosts, silent},
+		{"- {block: [{yum: }], when: \"ansible_distribution in ['CentOS', 'Fedora']\"}", hosts, silent},
+		{"- {include_tasks: yum.yml, when: ansible_facts.os_family != 'Debian'}", hosts, silent},
+		{"- {yum: , when: ansible_distribution == 'Ubuntu'}", hosts, warned},
+		{"- {yum: , when: ansible_pkg_mgr == 'yum' or ansible_fips}", hosts, warned},
+		{"- {yum: , when: ansible_facts.fips is defined}", hosts, warned},
+		{"- {yum: , when: ansible_pkg_mgr == 'yum'}", hosts + "[web]\nb\n", warned},
+	} {
+		l := newTaskLab(t, "site.yml", onAll(c[0]), "hosts", c[1], "yum.yml", "- yum:")
+		l.more = runner.Registry{{Name: "db", Group: "dbs", New: func() runner.Role { return &clusterSection{} }}}
+		if got := l.verdictOf(); !strings.Contains(got, c[2]) {
+			t.Errorf("%s: %s", c[0], got)
+		}
+	}
 }

@@ -43,6 +43,7 @@ type Planner struct {
 	found, temporary nameSet      // the paths that find and tempfile have returned on the controller
 	fetched          nameSet      // the files that hosts have sent
 	reported         map[int]bool // the tasks of Library.Unsupported that are certain to run
+	foreign          map[int]bool // the tasks that are for other systems than those of all their hosts
 }
 
 type nameSet map[string]bool
@@ -78,7 +79,7 @@ func (p *Planner) hostFor(h *inventory.Host) *host {
 		p.hosts, p.files, p.barriers = map[string]*host{}, map[string]*file{}, map[int]bool{}
 		p.referenced, p.shares, p.secrets = nameSet{}, nameSet{}, nameSet{}
 		p.began, p.fetched, p.reported = time.Now(), nameSet{}, map[int]bool{}
-		p.found, p.temporary = nameSet{}, nameSet{}
+		p.found, p.temporary, p.foreign = nameSet{}, nameSet{}, map[int]bool{}
 	}
 	if p.hosts[h.Name] == nil {
 		p.hosts[h.Name] = &host{
@@ -131,6 +132,9 @@ func (p *Planner) Finish() []string {
 		}
 	}
 	for id, problems := range p.Library.Unsupported {
+		if p.foreign[id] && !p.reported[id] {
+			continue
+		}
 		for _, problem := range problems {
 			p.reportUnsupported(problem.Pos, problem.Message, p.reported[id])
 		}

@@ -59,6 +59,7 @@ type location struct {
 	conditional bool // a condition, a loop, a failure or a notification decides whether the task runs
 	unevaluated bool // do not evaluate anything
 	handler     bool
+	foreign     bool // it is for another system than the host's
 }
 
 func (a *Assignment) newWalker(ctx context.Context) *walker {
@@ -124,6 +125,7 @@ func (w *walker) visitLeaf(t *tasks.Task, at location) *taskScan {
 			"run_once, because pgrun_leader already selects one host per cluster")
 	}
 	r.scanNode(t.Name)
+	r.recordSystem()
 	live, sure := r.evalConditions(r.frame)
 	if t.Loop != nil && (live || t.Register != "") {
 		r.scanLoop()
