@@ -1,9 +1,12 @@
 package schema
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // listChoices returns the values that editors offer, by the key's full name. They are examples and no enum, because
-// roles accept further spellings. A test compares them with the keys' explanations.
+// any value may be a template. A test compares them with the keys' explanations.
 func listChoices() map[string]string {
 	const state, providers = "present absent", "libc icu builtin"
 	return map[string]string{
@@ -43,4 +46,21 @@ func offerChoices(key *node, choices string) {
 		key = key.Items
 	}
 	key.Examples = strings.Fields(choices)
+}
+
+// hasClosedChoices reports whether a role refuses all but a key's choices, whatever its other keys are.
+func hasClosedChoices(name string) bool {
+	return slices.Contains([]string{
+		"apt_repo.source", "cluster.restarts", "etcd.log_level", "os.transparent_huge_pages", "patroni.rto",
+		"patroni.synchronous_mode", "patroni.unmanaged", "patroni.watchdog", "pgbouncer.pool_mode",
+	}, name)
+}
+
+// requireChoice marks any string but a key's choices. tag is the config tag of its field, which allows more spellings.
+func requireChoice(key *node, tag string) {
+	key.Pattern = "^(" + strings.Join(key.Examples, "|") + ")$|" + templatePattern
+	if tag == "onoff" {
+		key.Pattern += "|" + booleanPattern
+	}
+	key.PatternError = "one of " + strings.Join(key.Examples, ", ") + " is expected"
 }

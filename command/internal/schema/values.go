@@ -155,6 +155,9 @@ func (d *describer) describeKey(field reflect.StructField, v reflect.Value, path
 	key := d.describeValue(v, path, hasDefault)
 	key.Description = cmp.Or(field.Tag.Get("description"), d.explanations[path])
 	offerChoices(key, d.choices[d.role+"."+path])
+	if hasClosedChoices(d.role + "." + path) {
+		requireChoice(key, field.Tag.Get("config"))
+	}
 	if field.Tag.Get("config") == "onoff" {
 		key.Types = append(key.Types, "boolean")
 	}

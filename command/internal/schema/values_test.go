@@ -2,6 +2,7 @@ package schema
 
 import (
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/docs"
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // Limits is inlined in customRole.
@@ -60,6 +62,34 @@ func isDecoded(entry runner.Entry, text string) bool {
 	return problems.Err() == nil
 }
 
+// isWrongChoice reports whether a key has closed choices, and its role refuses the value.
+func isWrongChoice(t *testing.T, role, before, value string) bool {
+	key := strings.Trim(before, "{: ")
+	if !hasClosedChoices(role + "." + key) {
+		return false
+	}
+	c := roletest.Cluster{Registry: roles.Registry(), Hosts: []roletest.Host{{Name: "db1", Address: "10.0.0.11",
+		Groups: []string{"etcd", "postgres", "poolers"}, Sections: map[string]string{role: before + value + " }"}}}}
+	refusal := regexp.MustCompile(`problem: ` + key + `: .* is (not a|neither)`)
+	return slices.ContainsFunc(c.Validate(t, "db1", role).Lines(), refusal.MatchString)
+}
+
+func TestSchemaMarksTheChoicesThatRolesRefuse(t *testing.T) {
+	s := compileSchema(t, roles.Registry(), Variables)
+	for name, choices := range listChoices() {
+		role, key, _ := strings.Cut(name, ".")
+		for _, value := range strings.Fields(choices + " " + strings.ToUpper(choices) + " normal") {
+			if !hasClosedChoices(name) {
+				break
+			}
+			isRefused := isWrongChoice(t, role, "{"+key+": ", value)
+			if err := s.Validate(t, role+": {"+key+": "+value+"}"); (err != nil) != isRefused {
+				t.Errorf("%s: %s: refused by the role: %t, by the schema: %v", name, value, isRefused, err)
+			}
+		}
+	}
+}
+
 // TestSchemaAgreesWithTheDecoder gives every key of every role each of the values, and its default.
 func TestSchemaAgreesWithTheDecoder(t *testing.T) {
 	values := strings.Split(`null|0|1|17|-3|+4|1_000|0x1F|0o17|0b11|1.5|1e3|.5|"17"|"1.5"|"0"|true|False|yes|OFF|"on"|t|`+
@@ -72,7 +102,7 @@ func TestSchemaAgreesWithTheDecoder(t *testing.T) {
 			validate := func(value string) error { return s.Validate(t, entry.Name+": "+before+value+after) }
 			accepted := 0
 			for _, value := range values {
-				if !isDecoded(entry, before+value+after) {
+				if !isDecoded(entry, before+value+after) || isWrongChoice(t, entry.Name, before, value) {
 					continue
 				}
 				accepted++
