@@ -17,12 +17,13 @@ import (
 
 const inventoryHelp = `One of:
   --graph [GROUP]  all groups and their hosts, or only one group
-  --host HOST      the effective variables of a host, all levels merged
+  --host HOST      the variables of a host, as roles and tasks get them: the
+                   sections of pgrun's roles are merged key by key, and any
+                   other variable is replaced as a whole
   --explain HOST   the same, with the line that set each value, and the values
                    that it overrides
   --list           JSON, like ansible-inventory --list. As in Ansible, a later
-                   mapping replaces an earlier one here. pgrun itself merges
-                   mappings, as --host and --explain show
+                   mapping replaces an earlier one here, also in a section
   --ports          the ports that services listen on, and which groups of the
                    cluster and which networks have to reach them. A firewall
                    must allow these, and SSH from the machine that runs pgrun
@@ -73,13 +74,19 @@ func (p *program) runInventory(c *cli.Context) error {
 }
 
 // listHosts loads the inventory. It prints warnings only for a dynamic inventory, whose list of instances may be stale
-// or incomplete.
+// or incomplete, and if two inventories have become one cluster: that makes what follows misleading.
 func (p *program) listHosts(c *cli.Context, paths []string, problems *config.Problems) *inventory.Inventory {
 	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}
 	options.Local = c.Bool("local")
 	inv := loadInventory(c, options, problems)
 	if inv.Dynamic() {
 		p.printWarnings(problems)
+		return inv
+	}
+	for _, warning := range problems.Warnings() {
+		if warning.Path == "cluster.name" {
+			fmt.Fprintf(p.stderr, "warning: %s\n", warning)
+		}
 	}
 	return inv
 }

@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"cmp"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -69,7 +68,8 @@ func (c checker) findSectionWithKeys(name string, n *yaml.Node) string {
 	if n.Kind != yaml.MappingNode {
 		return ""
 	}
-	for _, section := range slices.Sorted(maps.Keys(c.inv.SectionKeys)) {
+	best, maxMatches := "", 0
+	for _, section := range c.known { // in the roles' order, so that ca_certificate alone means pki
 		matches, evidence := 0, 0
 		for key := range value.Pairs(n) {
 			if slices.Contains(c.inv.SectionKeys[section], key.Value) {
@@ -77,26 +77,30 @@ func (c checker) findSectionWithKeys(name string, n *yaml.Node) string {
 				evidence += c.weighKey(key.Value)
 			}
 		}
-		if matches*2 > len(n.Content)/2 && (evidence >= 2 || config.Distance(name, section) <= 1) {
+		switch {
+		case matches*2 <= len(n.Content)/2:
+		case config.Distance(name, section) <= 1:
 			return section
+		case evidence >= 2 && matches > maxMatches:
+			best, maxMatches = section, matches
 		}
 	}
-	return ""
+	return best
 }
 
-// weighKey returns 0 for a key of several sections, 1 for a single word, and 2 for a key such as ca_certificate.
+// weighKey returns 2 for a key such as ca_certificate, 1 for a single word, and 0 for one that several sections have.
 func (c checker) weighKey(key string) int {
+	if strings.Contains(key, "_") {
+		return 2
+	}
 	sections := 0
 	for _, keys := range c.inv.SectionKeys {
 		if slices.Contains(keys, key) {
 			sections++
 		}
 	}
-	switch {
-	case sections > 1:
+	if sections > 1 {
 		return 0
-	case strings.Contains(key, "_"):
-		return 2
 	}
 	return 1
 }
