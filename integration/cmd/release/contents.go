@@ -72,6 +72,9 @@ func collectRelease(dist, pgrun string, notices []byte) (*release, error) {
 func listManual(checkout fs.FS) ([]string, error) {
 	paths := []string{"README.md", "CHANGELOG.md", "SECURITY.md"}
 	err := fs.WalkDir(checkout, "docs", func(path string, _ fs.DirEntry, err error) error {
+		if path == "docs/generate" {
+			return fs.SkipDir
+		}
 		if slices.Contains([]string{".md", ".png", ".svg"}, filepath.Ext(path)) {
 			paths = append(paths, path)
 		}

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -23,5 +26,16 @@ func TestDebianVersionRises(t *testing.T) {
 			t.Errorf("dpkg does not sort %s before %s: %v", previous, c.got, err)
 		}
 		previous = c.got
+	}
+}
+
+func TestManualHasOnlyItsPages(t *testing.T) {
+	paths, err := listManual(os.DirFS("../../.."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	isSource := func(path string) bool { return strings.Contains(path, "testdata") || strings.HasSuffix(path, ".go") }
+	if !slices.Contains(paths, "docs/roles/patroni.md") || slices.ContainsFunc(paths, isSource) {
+		t.Errorf("the manual is %q", paths)
 	}
 }
