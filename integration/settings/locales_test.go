@@ -16,7 +16,7 @@ import (
 const (
 	germanCluster = "patroni: {locale: de_DE.UTF-8, icu_locale: de-DE}\n"
 	manyLocales   = germanCluster + `postgres:
-  parameters: {lc_monetary: en_US.utf8}
+  parameters: {lc_monetary: en_US.utf8, lc_messages: de_DE.UTF-8}
   databases:
     - {name: swedish, locale: sv_SE.UTF-8, settings: {lc_time: fr_FR.UTF-8}}
     - {name: euro, locale: de_DE@euro, encoding: LATIN9}
@@ -55,6 +55,11 @@ func TestLocales(t *testing.T) {
 	t.Run("restore test", func(t *testing.T) {
 		harness.Run(t, "backup-verify.yml", "-i", c.Inventory(), "-i", all).Want(t, 0)
 	})
+	t.Run("a copy logs in English", func(t *testing.T) {
+		harness.Run(t, "backup.yml", "-i", c.Inventory(), "-i", all).Want(t, 0) // with the German setting
+		harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-i", all, "-e", "name=never").WantMentions(t,
+			"the archive ended before")
+	})
 	t.Run("reinit", func(t *testing.T) {
 		harness.Exec(t, replica, "rm", "-r", "/usr/lib/locale/de_DE.utf8", "/usr/lib/locale/da_DK.utf8")
 		harness.Run(t, "reinit.yml", "-i", c.Inventory(), "-i", all, "-e", "host="+replica.Name).Want(t, 0)
@@ -66,6 +71,7 @@ func TestLocales(t *testing.T) {
 		for _, h := range c.Databases() {
 			awaitResult(t, h, "swedish", sorted, "Abzä")
 			awaitResult(t, h, "icu", sorted, "Azbä")
+			awaitResult(t, h, "postgres", "SHOW lc_messages", "de_DE.UTF-8")
 		}
 	})
 	t.Run("upgrade of the C library", func(t *testing.T) {
