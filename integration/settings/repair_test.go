@@ -18,9 +18,10 @@ func TestRepairsByHand(t *testing.T) {
 	t.Parallel()
 	s := storagelab.Start(t, "repairs")
 	s.SetKeys(t, storagelab.WALDirSetting, storagelab.TablespaceSetting)
-	r := s.Site(t).Want(t, 0)
-	if strings.Contains(r.Output(), " overrides ") || strings.Contains(r.Output(), "no effect") {
-		t.Errorf("the packages' own files count as conflicts:\n%s", harness.Tail(r.Stdout, 4000))
+	for _, e := range s.Site(t).Want(t, 0).Events {
+		if e.Event == "warning" && regexp.MustCompile(`overrides|no effect|in force`).MatchString(e.Why) {
+			t.Errorf("a package's own file counts as a conflict: %s", e.Why)
+		}
 	}
 	harness.AppSQL(t, s.Leader(t), "CREATE TABLE a TABLESPACE fast AS SELECT generate_series(1, 1000)")
 	s.WantOnBoth(t, "SELECT count(*) FROM a", "1000")
@@ -68,7 +69,8 @@ func repairOrphanedServer(t *testing.T, s storagelab.Cluster) {
 
 	// The run is killed after the deletion, and continues with the same command.
 	harness.KillAtChange(t, 1, args...)
-	s.RunAfterUnlock(t, args...).Want(t, 0)
+	s.AwaitUnlocked(t)
+	harness.Run(t, args...).Want(t, 0)
 	s.WantOnBoth(t, "SELECT count(*) FROM a", "2000")
 	harness.Run(t, "status", "-i", s.Inventory()).Want(t, 0)
 }
