@@ -32,7 +32,7 @@ func (r Report) formatText(verbose bool) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s: %s\n", r.Cluster, r.Summary())
 	if len(r.Skipped) > 0 {
-		fmt.Fprintf(&text, "  not audited (--limit): %s\n", strings.Join(r.Skipped, ", "))
+		fmt.Fprintf(&text, "  not audited (--limit or --local): %s\n", strings.Join(r.Skipped, ", "))
 	}
 	addField := func(label, value string) {
 		for line := range strings.Lines(value) {

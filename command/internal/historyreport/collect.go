@@ -2,6 +2,7 @@ package historyreport
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -89,7 +90,8 @@ func (c *Collector) Event(e runner.Event) {
 	switch {
 	case e.Failure != nil:
 		h.isUnreachable = h.isUnreachable || e.Failure.Kind == runner.KindUnreachable
-		h.warnings = append(h.warnings, Warning{e.Host, "its history is missing: " + e.Failure.Error, e.Failure.Kind})
+		why := strings.TrimSuffix("its history is missing: "+e.Failure.Error+"; "+e.Failure.Hint, "; ")
+		h.warnings = append(h.warnings, Warning{e.Host, why, e.Failure.Kind})
 	case IsOwn(e) && e.State == runner.Failed:
 		h.warnings = append(h.warnings, Warning{e.Host, "its history is incomplete: " + e.Why, runner.KindFailed})
 	case IsOwn(e):

@@ -53,13 +53,19 @@ func (v views) listUnseen() []string {
 // have lost both etcd and members that may work without them. Otherwise it returns the zero value.
 func (v views) explainBlindness() runner.Verdict {
 	switch unseen := v.listUnseen(); {
-	case len(unseen) == 0 || v.bestView().ReadsEtcd:
+	case len(unseen) == 0 || v.bestView().ReadsEtcd && !v.lacksQuorum():
 		return runner.Verdict{}
 	case len(v.clusters) == 0:
 		return unknown("no member has reported its state")
 	default:
-		return unknown("%s did not report, and no member that did can reach them or etcd", joinHosts(unseen))
+		return unknown("%s did not report, and no member that did can reach them or etcd's quorum", joinHosts(unseen))
 	}
+}
+
+// lacksQuorum reports whether the members of etcd that have reported are all outside a quorum. Patroni may then serve
+// what it has read earlier.
+func (v views) lacksQuorum() bool {
+	return len(v.etcd) > 0 && !slices.ContainsFunc(v.layout.Etcd, func(host string) bool { return v.etcd[host].InQuorum })
 }
 
 // DescribeUnasked returns a sentence on the hosts of a cluster that --limit or --local has left out, or "".

@@ -46,6 +46,11 @@ func TestUnknownIsNotDown(t *testing.T) {
 			s.hideLeader()
 			s.askOnly("db2")
 		}, "unknown yes unknown"},
+		"it is cut off, with a stale view": {func(s *scene) {
+			s.views["db2"] = observed.Cluster{ReadsEtcd: true, Members: []observed.Member{{Name: "db2", Up: true}}}
+			s.askOnly("db2")
+			s.etcd["db2"] = false
+		}, "unknown yes unknown"},
 		"it is cut off": {func(s *scene) {
 			s.views["db2"] = observed.Cluster{Members: []observed.Member{{Name: "db2"}}}
 			s.askOnly("db2")
