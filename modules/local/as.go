@@ -37,7 +37,8 @@ func (h *Host) As(ctx context.Context, user string) (modules.Host, modules.Accou
 	}
 	if who.other && os.Geteuid() != 0 {
 		err := fmt.Errorf("cannot become %s: pgrun does not run as root on this machine", who.Name)
-		return nil, modules.Account{}, modules.Hint(err, "set become: false on the task, or run pgrun as that user or with sudo")
+		return nil, modules.Account{}, modules.Hint(err,
+			"set become: false on the task, or run pgrun as that user or with sudo")
 	}
 	return userHost{&Host{root: h.root, task: who, shared: h.shared}}, who.Account, nil
 }
