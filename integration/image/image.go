@@ -81,7 +81,7 @@ const archiveKeys = "/usr/share/keyrings/debian-archive-keyring.gpg"
 const digestLabel = "org.pgrun.lab.dockerfile"
 
 // Releases maps the Debian releases that hosts can run to their PostgreSQL versions. forky is still in development and
-// changes daily, so no test may depend on it.
+// changes daily, so no test of the gate may depend on it.
 func Releases() map[string]string {
 	return map[string]string{"bookworm": "15", "trixie": "17", "forky": "18"}
 }
