@@ -39,6 +39,8 @@ func TestStockMachine(t *testing.T) {
 		"sysctl --values fs.inotify.max_user_instances; docker info --format '{{.Driver}}'", "cgroup2fs\nY\n128\noverlay2")
 	c.runScript(t, usersSettings+dropForwarding)
 	c.runAsUser(t, "tar --extract </dev/vdd; integration/docker.sh; docker load </dev/vdc")
+	c.runAsUser(t, "! docker run --rm --network=none --security-opt=apparmor=unconfined pgrun-lab-installed:trixie "+
+		"haproxy -v") // the machine's profile confines even that container's program
 
 	// Root's attempt also leaves its files in the user's way.
 	_, err := c.vm.Exec(t.Context(), "sh", "-ec", "umask 077; /home/user/bin/lab -ready -hosts one,two up")
@@ -61,7 +63,7 @@ func TestStockMachine(t *testing.T) {
 	}
 	c.runAsUser(t, "bin/pgrun status -i .lab/inventory.yml")
 	rows := c.runAsUser(t, `bin/lab exec db1 psql -XAtq -c 'CREATE TABLE t AS SELECT 7' -c 'TABLE t' \
-		"$(bin/pgrun connect -i .lab/inventory.yml | grep -o -m1 'postgresql://[^ ]*')&password=$(cat .lab/secrets/app)"`)
+		"$(bin/pgrun connect -i .lab/inventory.yml | grep -o -m1 "postgresql://[^ ']*")&password=$(cat .lab/secrets/app)"`)
 	if rows != "7" {
 		t.Errorf("a client reads %q", rows)
 	}
