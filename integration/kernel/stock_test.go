@@ -68,7 +68,8 @@ func TestStockMachine(t *testing.T) {
 		t.Errorf("a client reads %q", rows)
 	}
 
-	if left := c.runAsUser(t, "bin/lab down; docker ps --all --quiet; docker network ls --quiet -f name=pgrun"); left != "" {
+	left := c.runAsUser(t, "bin/lab down; docker ps --all --quiet; docker network ls --quiet --filter name=pgrun")
+	if left != "" {
 		t.Errorf("the lab has left %s", left)
 	}
 }

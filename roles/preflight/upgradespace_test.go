@@ -61,7 +61,8 @@ func TestUpgradeGateCountsBytes(t *testing.T) {
 }
 
 func TestEachDiskNeedsItsOwnPart(t *testing.T) {
-	v := &runner.View{Host: runner.Peer{Name: "db1", Claims: []runner.Claims{{Role: "postgres", Folders: []string{"/data/17"}}}}}
+	claims := []runner.Claims{{Role: "postgres", Folders: []string{"/data/17"}}}
+	v := &runner.View{Host: runner.Peer{Name: "db1", Claims: claims}}
 	got := fmt.Sprint(refuseShortDisks(v, []filesystem{
 		{dir: "/", mount: "/", size: 20 << 30},
 		{dir: "/var", mount: "/var", size: 5 << 30},

@@ -24,7 +24,7 @@ type engine struct {
 }
 
 func (e engine) has(option string) bool {
-	return slices.ContainsFunc(e.SecurityOptions, func(o string) bool { return strings.Contains(o+",", "name="+option+",") })
+	return slices.Contains(e.SecurityOptions, "name="+option)
 }
 
 const useEngine = "Use Docker Engine as root runs it, such as Debian's or Ubuntu's package docker.io"

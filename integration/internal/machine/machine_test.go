@@ -35,7 +35,7 @@ func TestEnginesThatCannotRunALab(t *testing.T) {
 		"is Podman":          {version: "Server:\n Podman Engine:\n  Version: 5.4.2"},
 		"ssh://build.test":   {endpoint: "ssh://build.test"},
 		"is Docker Desktop":  {endpoint: socket, info: `{"OperatingSystem":"Docker Desktop"}`},
-		"is rootless Docker": {endpoint: socket, info: `{"SecurityOptions":["name=seccomp,profile=builtin","name=rootless"]}`},
+		"is rootless Docker": {endpoint: socket, info: `{"SecurityOptions":["name=cgroupns","name=rootless"]}`},
 		"userns-remap":       {endpoint: socket, info: `{"SecurityOptions":["name=userns"]}`},
 		"Docker 19.03.15":    {endpoint: socket, info: `{"ServerVersion":"19.03.15"}`},
 	} {

@@ -8,8 +8,8 @@ import (
 )
 
 // FirewallAdvice is what to do where containers reach neither each other nor a mirror.
-const FirewallAdvice = "A firewall of this machine may drop forwarded packets: `sudo nft list chains` shows the chains " +
-	"with `hook forward`. For Debian's /etc/nftables.conf, this lets Docker's networks pass: " +
+const FirewallAdvice = "A firewall of this machine may drop forwarded packets: `sudo nft list chains` shows " +
+	"the chains with `hook forward`. For Debian's /etc/nftables.conf, this lets Docker's networks pass: " +
 	"`sudo nft 'insert rule inet filter forward iifname docker0 accept; " +
 	"insert rule inet filter forward iifname \"br-*\" accept; " +
 	"insert rule inet filter forward ct state established,related accept'`"
