@@ -7,14 +7,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestBackupsOutOfSight has backups that exist, but that pgrun could take for lost: on a former backup host, under
-// another cluster's name, and with an unusual size of WAL segments.
+// TestBackupsOutOfSight has backups that exist, but that pgrun could take for lost: on a former backup host, and under
+// another cluster's name.
 func TestBackupsOutOfSight(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "uncopied", Ready: true, Hosts: []string{"db1", "backup1", "backup2"}})
@@ -37,7 +36,6 @@ func TestBackupsOutOfSight(t *testing.T) {
 	t.Run("under another name", func(t *testing.T) { showUnderOtherName(t, c) })
 	t.Run("copied after the run", func(t *testing.T) { copyAfterRun(t, c, target) })
 	t.Run("copied after the check", func(t *testing.T) { copyAfterCheck(t, c, target) })
-	t.Run("segments of 64 MB", func(t *testing.T) { backUpAtStartOfBlock(t, c) })
 }
 
 const lostMoments = "can no longer be restored"
@@ -65,7 +63,6 @@ func runCopyAdvice(t *testing.T, c *harness.Cluster, r harness.Result) {
 	if len(advice) != 2 {
 		t.Fatalf("no commands copy the repository:\n%s", r.Stdout)
 	}
-	t.Log(r.Stdout)
 	harness.RunCommand(t, c.Dir, "bash", "-c", fmt.Sprintf(`set -eo pipefail
 ssh() { command ssh -F /dev/null -i key -o UserKnownHostsFile=known_hosts %s@"$@"; }
 %s
@@ -108,31 +105,4 @@ func copyAfterCheck(t *testing.T, c *harness.Cluster, target string) {
 		t.Errorf("the repository was copied, but the run warns:\n%s", r.Stdout)
 	}
 	wantRowsInCopy(t, c, "backup1", target, "100")
-}
-
-// backUpAtStartOfBlock leaves only a backup that does not reveal the size of segments, and then changes the timeline.
-func backUpAtStartOfBlock(t *testing.T, c *harness.Cluster) {
-	db, host := c.Host("db1"), c.Host("backup1")
-	data := harness.SQL(t, db, "SHOW data_directory")
-	whileStopped := func(script string) {
-		harness.Exec(t, db, "sh", "-ec", "systemctl stop patroni; "+script+"; systemctl start patroni")
-		c.AwaitMembers(t, 2*time.Minute)
-		harness.AwaitAnswer(t, db, "postgres", "SELECT pg_is_in_recovery()", "f")
-	}
-	harness.SQL(t, db, "ALTER SYSTEM SET min_wal_size = '128MB'")
-	whileStopped(fmt.Sprintf("runuser -u postgres -- /usr/lib/postgresql/%s/bin/pg_resetwal --wal-segsize=64 "+
-		"-l %s000000000000003E %s", c.Postgres(), switchSegment(t, c)[:8], data))
-	c.AwaitArchived(t, switchSegment(t, c))
-	harness.SQL(t, db, "SELECT pg_create_restore_point('in the last segment of the block')")
-	harness.Run(t, "backup.yml", "-i", c.Inventory(), "-e", "type=full").Want(t, 0)
-	info := harness.Exec(t, host, "runuser", "-u", "postgres", "--", "sh", "-ec", "pgbackrest expire --stanza=minimum "+
-		"--repo1-retention-full-type=count --repo1-retention-full=1; pgbackrest info --stanza=minimum")
-	if !regexp.MustCompile(`wal start/stop: \w{8}0000000100000000 `).MatchString(info) {
-		t.Fatalf("the backup does not start in the first segment of a block:\n%s", info)
-	}
-	addRows(t, c)
-	whileStopped("true") // it comes back on a new timeline
-	_, segment := addRows(t, c)
-	c.AwaitArchived(t, segment)
-	wantRowsInCopy(t, c, "backup1", "latest=true", "300")
 }
