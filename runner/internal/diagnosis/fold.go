@@ -102,8 +102,8 @@ func canCause(cause, e runner.Event) bool {
 	switch {
 	case f.Layer == runner.LayerHost:
 		return false
-	case f.Kind == runner.FaultUnknown: // one missing right or file keeps many roles from reading
-		return cause.Host == e.Host && (c.Kind == runner.FaultUnknown || c.Layer <= runner.LayerMachine)
+	case f.Kind == runner.FaultUnknown:
+		return canCauseUnknown(cause, e)
 	case c.Layer == runner.LayerProcedure:
 		return canFollowProcedure(f)
 	case cause.Host == e.Host && canCauseOnHost(cause, e):
@@ -121,6 +121,12 @@ func canCause(cause, e runner.Event) bool {
 	}
 	// A cause that a host suspects elsewhere is only as deep as that host can see.
 	return len(f.Hosts) > 0 && c.Layer <= runner.LayerNetwork
+}
+
+// canCauseUnknown is canCause for a state that was not read. One missing right or file keeps many roles from reading.
+func canCauseUnknown(cause, e runner.Event) bool {
+	c := cause.Finding
+	return cause.Host == e.Host && (c.Kind == runner.FaultUnknown || c.Layer <= runner.LayerMachine)
 }
 
 // canFollowProcedure reports whether an unfinished procedure explains a fault. It has stopped services, but a cause may
