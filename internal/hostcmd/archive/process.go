@@ -70,8 +70,11 @@ func runUntil(isOverdue func() bool, argv ...string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return -1
 	}
-	ended := make(chan error)
-	go func() { ended <- c.Wait() }()
+	ended := make(chan struct{})
+	go func() {
+		_ = c.Wait() // the exit code tells the result
+		close(ended)
+	}()
 	for {
 		select {
 		case <-ended:
