@@ -40,7 +40,7 @@ func TestStockMachine(t *testing.T) {
 	c.runScript(t, usersSettings+dropForwarding)
 	c.runAsUser(t, "tar --extract </dev/vdd; integration/docker.sh; docker load </dev/vdc")
 	c.runAsUser(t, "! docker run --rm --network=none --security-opt=apparmor=unconfined pgrun-lab-installed:trixie "+
-		"haproxy -v") // the machine's profile confines even that container's program
+		"env haproxy -v") // the machine's profiles confine every program of such a container but its first
 
 	// Root's attempt also leaves its files in the user's way.
 	_, err := c.vm.Exec(t.Context(), "sh", "-ec", "umask 077; /home/user/bin/lab -ready -hosts one,two up")
