@@ -219,6 +219,7 @@ func (p *Problems) rootCauses(warnings bool) []Problem {
 	for _, problem := range p.list {
 		switch {
 		case problem.Warning != warnings:
+		case warnings && !problem.decoding && p.isConsequence(problem.Pos.location(), problem.Path): // an error says more
 		case problem.missing &&
 			slices.ContainsFunc(p.explained, func(path string) bool { return isWithin(problem.Path, path) }):
 			follow = append(follow, problem)
