@@ -98,12 +98,24 @@ const (
 	closeQuote = `[ \x{A0}]*` + quoteMark
 )
 
-var quoted = regexp.MustCompile(openQuote + `(.*?)` + closeQuote)
+var (
+	quoted          = regexp.MustCompile(openQuote + `(.*?)` + closeQuote)
+	endsWithQuote   = regexp.MustCompile(openQuote + `$`)
+	beginsWithQuote = regexp.MustCompile(`^` + closeQuote)
+)
 
 // HasQuoted reports whether a text has a name in the quotes of any language. Other quotes in it may be unpaired.
 func HasQuoted(text, name string) bool {
-	return name != "" &&
-		regexp.MustCompile(openQuote+regexp.QuoteMeta(strings.ToValidUTF8(name, "\uFFFD"))+closeQuote).MatchString(text)
+	if name == "" {
+		return false
+	}
+	parts := strings.Split(strings.ToValidUTF8(text, "\uFFFD"), strings.ToValidUTF8(name, "\uFFFD"))
+	for i := 1; i < len(parts); i++ {
+		if endsWithQuote.MatchString(parts[i-1]) && beginsWithQuote.MatchString(parts[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // ListQuoted returns the names that a message of PostgreSQL or libpq has in quotes, in any language.
