@@ -14,7 +14,8 @@ import (
 const (
 	nothing = `[{"archive":[],"backup":[],"db":[],"name":"orders","repo":[{"key":1,"status":{"code":1,"message":"missing stanza path"}}],"status":{"code":1,"lock":{"backup":{"held":false}}}}]`
 	full    = `[{"archive":[{"database":{"id":1,"repo-key":1},"id":"17-1","max":"000000010000000000000009","min":"000000010000000000000001"}],
-  "backup":[{"archive":{"start":"000000010000000000000003","stop":"000000010000000000000003"},"database":{"id":1,"repo-key":1},"error":false,"info":{"size":32000000},"label":"20261221-010003F",
+  "backup":[{"archive":{"start":"000000010000000000000003","stop":"000000010000000000000003"},
+  "database":{"id":1,"repo-key":1},"error":false,"info":{"size":32000000},"label":"20261221-010003F",
   "lsn":{"start":"0/3000028"},"timestamp":{"start":1797814803,"stop":1797814820},"type":"full"}],
   "db":[{"id":1,"repo-key":1,"system-id":7612345678901234567,"version":"17"}],"name":"orders","repo":[{"key":1,"status":{"code":0,"message":"ok"}}],"status":{"code":0,"lock":{"backup":{"held":false}}}}]`
 )
