@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
@@ -36,6 +37,8 @@ func TestBackupsOutOfSight(t *testing.T) {
 	t.Run("under another name", func(t *testing.T) { showUnderOtherName(t, c) })
 	t.Run("copied after the run", func(t *testing.T) { copyAfterRun(t, c, target) })
 	t.Run("copied after the check", func(t *testing.T) { copyAfterCheck(t, c, target) })
+	t.Run("back to a stale repository", func(t *testing.T) { returnToStaleHost(t, c) })
+	t.Run("back to former timelines", func(t *testing.T) { returnToFormerTimeline(t, c) })
 }
 
 const lostMoments = "can no longer be restored"
@@ -105,4 +108,39 @@ func copyAfterCheck(t *testing.T, c *harness.Cluster, target string) {
 		t.Errorf("the repository was copied, but the run warns:\n%s", r.Stdout)
 	}
 	wantRowsInCopy(t, c, "backup1", target, "100")
+}
+
+// returnToHost puts back a backup host that has kept its configuration and its repository. It returns the run.
+func returnToHost(t *testing.T, c *harness.Cluster, from, to string) harness.Result {
+	t.Helper()
+	renameBackupHost(t, c, from, to)
+	named := []string{"the moments from 2", lostMoments, "the repository on " + to + " ends with", "sudo tar"}
+	harness.Run(t, "site.yml", "-i", c.Inventory(), "--check").WantMentions(t, named...)
+	r := harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, 0).WantMentions(t, append(named, "incr backup")...)
+	_, segment := addRows(t, c)
+	c.AwaitArchived(t, segment)
+	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
+	wantRowsInCopy(t, c, to, "latest=true", harness.InApp(t, c.Host("db1"), "SELECT count(*) FROM kept"))
+	return r
+}
+
+func returnToStaleHost(t *testing.T, c *harness.Cluster) {
+	_, segment := addRows(t, c)
+	c.AwaitArchived(t, segment)
+	returnToHost(t, c, "backup1", "backup2").WantMentions(t, "lacks the WAL segment")
+}
+
+func returnToFormerTimeline(t *testing.T, c *harness.Cluster) {
+	db := c.Host("db1")
+	harness.Exec(t, db, "systemctl", "restart", "patroni") // it comes back on a new timeline
+	c.AwaitMembers(t, 2*time.Minute)
+	harness.AwaitAnswer(t, db, "postgres", "SELECT pg_is_in_recovery()", "f")
+	target, segment := addRows(t, c)
+	c.AwaitArchived(t, segment)
+	rows := harness.InApp(t, db, "SELECT count(*) FROM kept")
+	r := returnToHost(t, c, "backup2", "backup1").WantMentions(t, "no moment before the next backup")
+	runCopyAdvice(t, c, r)
+	harness.Run(t, "backup.yml", "-i", c.Inventory()).Want(t, 0)
+	wantRowsInCopy(t, c, "backup1", target, rows)
+	c.Site(t).WantUnchanged(t, 2)
 }

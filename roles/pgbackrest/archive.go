@@ -37,11 +37,8 @@ func (r *Role) ensureArchive(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	var tested string // the digest of the configuration, if this run has tested it
-	if gone := t.Unreached(t.Group("postgres")); len(gone) > 0 && !created {
-		t.Skip(ctx, archiveCheckName, "pgBackRest would query all members, and "+strings.Join(gone, ", ")+
-			" cannot be reached")
-	} else if err := t.Ensure(ctx, archiveCheckStep(t, created, &tested)); err != nil {
+	tested, err := r.testArchive(ctx, t, created)
+	if err != nil {
 		return err
 	}
 	if err := r.takeUrgentBackups(ctx, t); err != nil {
@@ -53,6 +50,22 @@ func (r *Role) ensureArchive(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	return t.Ensure(ctx, backupMetricsStep(t.View))
+}
+
+// testArchive checks that WAL arrives, if that is due. It returns the digest of the configuration if it has tested it.
+func (r *Role) testArchive(ctx context.Context, t *runner.Target, created bool) (tested string, _ error) {
+	if gone := t.Unreached(t.Group("postgres")); len(gone) > 0 && !created {
+		t.Skip(ctx, archiveCheckName, "pgBackRest would query all members, and "+strings.Join(gone, ", ")+
+			" cannot be reached")
+		return "", nil
+	}
+	if err := t.Ensure(ctx, archiveCheckStep(t, created, &tested)); err != nil {
+		return "", err
+	}
+	if tested == "" && r.mayLackWAL(ctx, t) {
+		return retestArchive(ctx, t)
+	}
+	return tested, nil
 }
 
 // takeUrgentBackups takes the backups that cannot wait for the schedule: the first one in a repository, one after a

@@ -120,3 +120,24 @@ func TestStatusDoesNotWaitForABackupHostThatIsDown(t *testing.T) {
 		t.Errorf("%+v", findings)
 	}
 }
+
+// A restore from a backup before a missing history file is refused.
+func TestRestorableSinceSkipsBackupsBeforeLostHistory(t *testing.T) {
+	for files, want := range map[string]string{"00000002.history\n": "01:00", "": "01:02"} {
+		c, h := newInventory(t, unscheduled), newMachine()
+		runServer(h)
+		h.Say(strings.ReplaceAll(twoFullBackups(), "000000010000000000000005", "000000020000000000000005"),
+			"pgbackrest", "info")
+		h.Say("0000000100000000\n0000000200000000\n"+files, append(listsBackups()[:5], "archive/orders/17-1")...)
+		s, _ := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
+		var got string
+		for _, fact := range s.Facts {
+			if fact.Name == "restorable since" {
+				got = fact.Value
+			}
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("with %q, restorable since %q, want %s", files, got, want)
+		}
+	}
+}

@@ -9,12 +9,17 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -54,6 +59,53 @@ func (r *Role) ensureRestorable(ctx context.Context, t *runner.Target, digest st
 		modules.Change{Summary: "tested", Waits: true, Apply: record}))
 }
 
+// mayLackWAL reports whether one of this host's repositories has a gap, or ends before the leader's WAL. A host that
+// returns to the inventory has missed WAL, although its configuration has passed the archive check.
+func (r *Role) mayLackWAL(ctx context.Context, t *runner.Target) bool {
+	if slices.ContainsFunc(restore.Targets(), func(v runner.Variable) bool { return t.Given[v.Name] != "" }) {
+		return false // a restore takes a backup anyway, and does not wait for it
+	}
+	members := status.Members(ctx, t, t.View)
+	leader, timeline := status.Leader(members)
+	if leader == "" {
+		return false
+	}
+	client, at := repo.Of(t.View), uint64(max(members.Nodes[leader].WAL.Location, 0))
+	has, _ := repo.Read(ctx, t, client) // status reports what cannot be read
+	return !has.Status.Lock.Backup.Held && slices.ContainsFunc(r.backupTargets(t.View), func(p repository) bool {
+		if !has.BackedUp(p.number) {
+			return false
+		}
+		if isBehind, _ := has.IsBehind(ctx, t, client, p.number, timeline, at); isBehind {
+			return true
+		}
+		reach, err := has.ReadReach(ctx, t, client, p.number)
+		return runner.IsRefused(err) || reach.Missing != ""
+	})
+}
+
+// retestArchive has the leader archive a segment, after which missing WAL shows as a gap. It returns the digest of the
+// configuration, or "" if the segment did not arrive. That ends no run, since the archiver may merely have a backlog.
+func retestArchive(ctx context.Context, t *runner.Target) (string, error) {
+	var failure error
+	err := t.Ensure(ctx, modules.Always("the archive reaches the leader's WAL", modules.Change{
+		Summary: "tested", Waits: true, Deadline: t.Patience + 2*pushDeadline,
+		Apply: func(ctx context.Context, h modules.Host) error {
+			failure = checkArchive(ctx, h, t, false)
+			return ctx.Err()
+		},
+	}))
+	if err != nil {
+		return "", err
+	}
+	if failure != nil {
+		t.Warn("the archive is behind the leader, so pgrun cannot tell whether it lacks WAL (%v): run site.yml again "+
+			"when `pgrun status` shows that no WAL is waiting", failure)
+		return "", nil
+	}
+	return configDigest(ctx, t, t.View)
+}
+
 func (r *Role) verifyRestorable(ctx context.Context, o *runner.Observer) error {
 	has, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err != nil {
@@ -85,8 +137,8 @@ func (r *Role) findNeededBackup(ctx context.Context, o *runner.Observer, has rep
 		lostHistory, isRefused := errors.AsType[*runner.Refusal](err)
 		switch {
 		case isRefused:
-			kind, why = "incr", fmt.Sprintf("no moment before the next backup can be restored from %s, since %v. To get "+
-				"back those whose WAL it has, %s. Do so for each later timeline too", p, lostHistory.What, lostHistory.Steps[0])
+			kind, why = "incr", fmt.Sprintf("no moment before the next backup can be restored from %s, since %v. This run "+
+				"takes one; %s. Do so for each later timeline too", p, lostHistory.What, lostHistory.Steps[1])
 		case err != nil:
 			return "", "", fmt.Errorf("the WAL in %s cannot be listed: %w", p, err)
 		case reach.Until.IsZero():
@@ -119,9 +171,10 @@ func warnOfFormerHosts(ctx context.Context, t *runner.Target) {
 	// The configuration still has the former hosts. What cannot be read counts as unknown.
 	has, _ := repo.Read(ctx, t, repo.Of(t.View))
 	next := findSuccessor(ctx, t, former.Repositories)
+	since, lacksWAL := next.findLack(ctx, t, has)
 	for _, old := range gone {
 		t.Warn("%s", adviseOnFormerHost(t.Cluster, old))
-		if moments := describeLostMoments(has, old, gone); moments != "" && !next.hasBackups {
+		if moments := describeLostMoments(has, old, gone, since); moments != "" && lacksWAL {
 			t.Warn("%s", next.describeLoss(t, old, moments))
 		}
 	}
@@ -131,23 +184,81 @@ func warnOfFormerHosts(ctx context.Context, t *runner.Target) {
 const (
 	factFolder  = "folder"
 	factBackups = "backups" // how many
+	factSegment = "segment" // the last one in the archive
+	factArrived = "arrived" // when that segment did
 )
 
-func (r *Role) showStoredBackups(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+func (r *Role) showStoredBackups(ctx context.Context, o *runner.Observer) (stored runner.Status, _ error) {
 	names, err := o.ReadDir(ctx, r.Folder+"/backup/"+o.Cluster)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return status, err
+		return stored, err
 	}
-	status.Add(factFolder, r.Folder)
-	status.Add(factBackups, strconv.Itoa(len(slices.DeleteFunc(names, func(n string) bool { return !repo.IsLabel(n) }))))
-	return status, nil
+	stored.Add(factFolder, r.Folder)
+	stored.Add(factBackups, strconv.Itoa(len(slices.DeleteFunc(names, func(n string) bool { return !repo.IsLabel(n) }))))
+	if file := findLastSegment(ctx, o, r.archiveDir()+"/"+o.Cluster); file != "" {
+		stat, err := o.Lstat(ctx, file)
+		if err != nil {
+			return stored, err
+		}
+		stored.Add(factSegment, path.Base(file)[:segmentLength])
+		stored.Add(factArrived, stat.ModTime.UTC().Format(time.RFC3339))
+	}
+	return stored, nil
+}
+
+const segmentLength, timelineLength = 24, 8 // in a segment's name
+
+var (
+	archivedSegment = regexp.MustCompile(`^[0-9A-F]{24}-[0-9a-f]+(\.[a-z0-9]+)?$`)
+	doneSegment     = regexp.MustCompile(`^[0-9A-F]{24}\.done$`)
+)
+
+// findLastSegment returns the path of the last segment below a directory of an archive, or "". The names of major
+// versions, timelines and segments all sort by age.
+func findLastSegment(ctx context.Context, r modules.Reader, dir string) string {
+	names, _ := r.ReadDir(ctx, dir) // a file has none
+	slices.Sort(names)
+	for _, name := range slices.Backward(names) {
+		if archivedSegment.MatchString(name) {
+			return dir + "/" + name
+		}
+		if file := findLastSegment(ctx, r, dir+"/"+name); file != "" {
+			return file
+		}
+	}
+	return ""
 }
 
 // successor is a backup host that a database host has not archived to yet.
 type successor struct {
 	runner.Peer        // the zero Peer if there is none
 	folder      string // "" if the host could not be asked
-	hasBackups  bool   // they are a copy, whose gaps ensureRestorable names
+	hasBackups  bool   // they are a copy, or from an earlier time in the inventory
+	segment     string // the last one in its archive
+	arrived     time.Time
+}
+
+// findLack reports whether the successor lacks WAL that has been archived, and since when. The time is zero if none of
+// its moments can be restored: it has no backups, or lacks the history of the later timelines.
+func (next successor) findLack(ctx context.Context, t *runner.Target, has repo.Stanza) (since time.Time, _ bool) {
+	if !next.hasBackups || next.segment == "" {
+		return since, !next.hasBackups
+	}
+	last, _ := has.Last(0)
+	newest := has.NewestSegmentOf(has.Current(last.Database.Repository))
+	// The former host may be stopped. A replica also marks segments as done that the leader has yet to archive.
+	if newest == "" && rest.Of(t.Host).TakesWrites(ctx, t) {
+		names, _ := t.ReadDir(ctx, hostInfoOf(t.Host).Data+"/pg_wal/archive_status")
+		for _, name := range names {
+			if doneSegment.MatchString(name) {
+				newest = max(newest, name[:segmentLength])
+			}
+		}
+	}
+	if strings.HasPrefix(newest, next.segment[:min(timelineLength, len(next.segment))]) {
+		since = next.arrived
+	}
+	return since, next.segment < newest
 }
 
 func findSuccessor(ctx context.Context, t *runner.Target, former []archive.Repository) (next successor) {
@@ -164,13 +275,16 @@ func findSuccessor(ctx context.Context, t *runner.Target, former []archive.Repos
 		if a.Host == next.Name {
 			count, _ := strconv.Atoi(a.Facts[factBackups])
 			next.folder, next.hasBackups = a.Facts[factFolder], count > 0
+			next.segment = a.Facts[factSegment]
+			next.arrived, _ = time.Parse(time.RFC3339, a.Facts[factArrived])
 		}
 	}
 	return next
 }
 
-// describeLostMoments returns the moments that only a former host can restore, or "" if there are none.
-func describeLostMoments(has repo.Stanza, old archive.Repository, gone []archive.Repository) string {
+// describeLostMoments returns the moments that only a former host can restore, or "" if there are none. Its successor
+// has those before since.
+func describeLostMoments(has repo.Stanza, old archive.Repository, gone []archive.Repository, since time.Time) string {
 	own := slices.IndexFunc(has.Backups, func(b repo.Backup) bool { return b.Database.Repository == old.Number })
 	kept := slices.IndexFunc(has.Backups, func(b repo.Backup) bool {
 		return !slices.ContainsFunc(gone, func(p archive.Repository) bool { return p.Number == b.Database.Repository })
@@ -181,36 +295,54 @@ func describeLostMoments(has repo.Stanza, old archive.Repository, gone []archive
 	}
 	switch state := has.Of(old.Number); {
 	case state.Number != old.Number || state.Err() != nil:
-		return "the moments before " + until
+		if since.IsZero() {
+			return "the moments before " + until
+		}
 	case own < 0 || kept >= 0 && kept < own:
 		return ""
+	case has.Backups[own].End().After(since):
+		since = has.Backups[own].End()
 	}
-	return fmt.Sprintf("the moments from %s until %s", has.Backups[own].End().UTC().Format(time.RFC3339), until)
+	if kept >= 0 && has.Backups[kept].End().Before(since) {
+		return ""
+	}
+	return fmt.Sprintf("the moments from %s until %s", since.UTC().Format(time.RFC3339), until)
 }
 
 // describeLoss says what a former host takes with it, and how to get that into the new repository.
 func (next successor) describeLoss(t *runner.Target, old archive.Repository, moments string) string {
 	const manual = "docs/backups.md#replace-the-backup-host"
 	loss := fmt.Sprintf("%s can no longer be restored: their backups stay on the former backup host %s", moments, old.Name)
+	lack, own := next.Name+" has no copy", ""
+	if next.hasBackups {
+		lack = fmt.Sprintf("the repository on %s ends with the WAL segment %s", next.Name, next.segment)
+		own = fmt.Sprintf("the backups that %s has now and ", next.Name)
+	}
 	switch {
 	case next.Name == "":
 		return loss + ". To keep them, leave that host in the inventory until they have expired"
 	case next.folder == "":
 		return fmt.Sprintf("%s. Unless you have copied its repository to %s, see %s", loss, next.Name, manual)
 	case old.Guest || next.Guest(): // their files have other owners
-		return fmt.Sprintf("%s, and %s has no copy. To make one, see %s", loss, next.Name, manual)
+		return fmt.Sprintf("%s, and %s. To copy the repository, see %s", loss, lack, manual)
 	}
 	transfer := fmt.Sprintf("ssh %s sudo tar -C %s -c %s | ssh %s sudo tar -C %[2]s -x", old.Host, path.Dir(next.folder),
 		path.Base(next.folder), next.Address)
-	if t.Check {
-		return fmt.Sprintf("%s, and %s has no copy. Unless %s is lost, stop its service and timers, and before site.yml "+
+	setAside := fmt.Sprintf("ssh %s 'for d in archive backup; do sudo mv -T %s/$d/%s %[2]s/$d.unused-$(date +%%s) || "+
+		"exit; done'", next.Address, next.folder, t.Cluster)
+	switch {
+	case t.Check && next.hasBackups:
+		return fmt.Sprintf("%s, and %s. Unless %s is lost, you can keep them, in place of the backups that %s has now: "+
+			"stop the service and timers of %[3]s, and before site.yml run `%[5]s` and `%s` (%s)",
+			loss, lack, old.Name, next.Name, setAside, transfer, manual)
+	case t.Check:
+		return fmt.Sprintf("%s, and %s. Unless %s is lost, stop its service and timers, and before site.yml "+
 			"run `ssh %s 'id postgres || sudo useradd --system --user-group --home-dir /var/lib/postgresql --shell "+
-			"/bin/bash postgres'` and `%s` (%s)", loss, next.Name, old.Name, next.Address, transfer, manual)
+			"/bin/bash postgres'` and `%s` (%s)", loss, lack, old.Name, next.Address, transfer, manual)
 	}
-	return fmt.Sprintf("%s, and %s has no copy. Unless %s is lost, you can get them back, in place of the moments from "+
-		"this run until the copy: when no backup is running, run `ssh %s 'for d in archive backup; do sudo mv -T %s/$d/%s "+
-		"%[5]s/$d.unused || exit; done'`, `%[7]s` and `pgrun backup.yml` (%s)",
-		loss, next.Name, old.Name, next.Address, next.folder, t.Cluster, transfer, manual)
+	return fmt.Sprintf("%s, and %s. Unless %s is lost, you can get them back, in place of %sthe moments from "+
+		"this run until the copy: when no backup is running, run `%s`, `%s` and `pgrun backup.yml` (%s)",
+		loss, lack, old.Name, own, setAside, transfer, manual)
 }
 
 // hasTakenOver reports whether a host of the inventory now has the service of a former backup host.

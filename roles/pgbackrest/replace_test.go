@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
@@ -68,6 +71,67 @@ func TestCopiedRepositoryIsMadeRestorable(t *testing.T) {
 	}
 }
 
+// answerAsLeader makes db1 the leader, at the beginning of a segment.
+func answerAsLeader(h *fake.Host, timeline, segment int) {
+	h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
+		if !strings.Contains(r.URL, "10.0.0.11") {
+			return nil, syscall.ECONNREFUSED
+		}
+		return &modules.Response{Status: 200, Body: fmt.Appendf(nil,
+			`{"role":"primary","state":"running","timeline":%d,"xlog":{"location":%d}}`, timeline, segment<<24)}, nil
+	})
+}
+
+// A host that returns to the inventory has passed the archive check with the same configuration before.
+func TestReturningBackupHostIsMadeRestorable(t *testing.T) {
+	for name, x := range map[string]struct {
+		timeline, segment       int // of the leader; the archive ends with segment 9 of timeline 1
+		hasGap, isSlow          bool
+		wantsCheck, wantsBackup bool
+	}{
+		"up to date":             {timeline: 1, segment: 10},
+		"behind by segments":     {timeline: 1, segment: 12, wantsCheck: true, wantsBackup: true},
+		"behind by a timeline":   {timeline: 2, segment: 9, wantsCheck: true, wantsBackup: true},
+		"with later WAL already": {timeline: 1, segment: 10, hasGap: true, wantsCheck: true, wantsBackup: true},
+		"a backlog":              {timeline: 1, segment: 12, isSlow: true, wantsCheck: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, _, h := restoreFixture(t, "") // which has Patroni
+				c.Given = nil
+				h.Say(full, "pgbackrest", "info")
+				h.Say("", "pgbackrest", "check")
+				answerBackups(h, "incr", new(error))
+				archive := c.Action(t, "backup1", "pgbackrest", "archive")
+				target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
+				if err := archive.Do(t.Context(), target); err != nil {
+					t.Fatal(err)
+				}
+				answerAsLeader(h, x.timeline, x.segment)
+				if x.hasGap {
+					archiveSegments(h, 3, 4, 6)
+				}
+				var isChecked bool
+				h.Answer(func(modules.Command) (string, error) {
+					if isChecked = true; x.isSlow {
+						return "", &modules.ExitError{Code: 82}
+					}
+					archiveSegments(h, 3, 4, 6)
+					return "", nil
+				}, "pgbackrest", "check")
+				target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
+				if err := archive.Do(t.Context(), target); err != nil {
+					t.Fatal(err)
+				}
+				if isChecked != x.wantsCheck || (len(steps.Warnings()) > 0) != x.wantsCheck ||
+					strings.Contains(strings.Join(steps.Changed(), ","), "incr backup") != x.wantsBackup {
+					t.Errorf("checked: %t\n%s", isChecked, steps)
+				}
+			})
+		})
+	}
+}
+
 func TestFormerBackupHostIsNamed(t *testing.T) {
 	for former, want := range map[string]string{
 		`"name":"backup1","host":"10.0.0.31","port":"8432"`:           "",
@@ -94,11 +158,14 @@ func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
 		old    = `{"number":1,"hosted":true,"name":"old","host":"10.0.0.30","port":"8432"}`
 		stays  = `,{"number":2,"hosted":true,"name":"backup1","host":"10.0.0.31","port":"8432"}`
 		period = "the moments from 2026-12-21T01:00:20Z until the next backup can no longer be restored"
+		since  = "the moments from 2026-12-21T02:00:00Z until the next backup can no longer be restored"
 		copies = "ssh 10.0.0.30 sudo tar -C /var/lib -c pgbackrest | ssh 10.0.0.31 sudo tar -C /var/lib -x"
 	)
+	const fifth, ninth = "000000010000000000000005", "000000010000000000000009"
 	inSecond := strings.ReplaceAll(asSecondRepo(full), `"repo-key":1`, `"repo-key":2`)
 	for name, x := range map[string]struct {
 		former, info               string
+		newest, archived           string // the last segment of the copy, and of the leader
 		isCheck, isCopied, isLocal bool
 		want                       []string
 	}{
@@ -110,12 +177,37 @@ func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
 		"a copy":        {former: old, info: full, isCopied: true},
 		"no backups":    {former: old, info: nothing},
 		"all elsewhere": {former: old + stays, info: inSecond},
+
+		"a whole copy": {former: old, info: full, isCopied: true, newest: ninth, archived: ninth},
+		"a stale copy": {former: old, info: full, isCopied: true, newest: fifth, want: []string{since, fifth, copies}},
+		"the check of a stale copy": {
+			former: old, info: full, isCopied: true, newest: fifth, isCheck: true, want: []string{since, "/$d/orders", copies},
+		},
+		"a copy of a former timeline": {
+			former: old, info: strings.Replace(full, `"max":"00000001`, `"max":"00000003`, 1), isCopied: true, newest: ninth,
+			want: []string{period, copies},
+		},
+		"a stale copy of a stopped host": {
+			former: old, info: noAnswer(), isCopied: true, newest: fifth, archived: ninth, want: []string{since, copies},
+		},
+		"a whole copy of a stopped host": {former: old, info: noAnswer(), isCopied: true, newest: ninth, archived: ninth},
 	} {
-		c, h, next, ctx := newInventory(t, password), newMachine(), newMachine(), t.Context()
+		c, _, h := restoreFixture(t, "") // which has Patroni
+		next, ctx := newMachine(), t.Context()
+		c.Given = nil
 		h.Put("/etc/pgbackrest/archive.json", `{"repositories":[`+x.former+`]}`)
 		h.Say(x.info, "pgbackrest", "info")
 		if x.isCopied {
 			next.Put("/var/lib/pgbackrest/backup/orders/20261221-010003F/backup.manifest", "")
+		}
+		if x.newest != "" {
+			file := "/var/lib/pgbackrest/archive/orders/17-1/" + x.newest[:16] + "/" + x.newest + "-abc.zst"
+			next.Put(file, "")
+			next.PutBack(file, "", time.Date(2026, 12, 21, 2, 0, 0, 0, time.UTC))
+		}
+		if x.archived != "" {
+			answerAsLeader(h, 1, 10)
+			h.Put("/var/lib/postgresql/17/orders/pg_wal/archive_status/"+x.archived+".done", "")
 		}
 		if !x.isLocal {
 			ctx = consult.WithController(ctx, func(ctx context.Context, action string) ([]byte, error) {

@@ -219,8 +219,11 @@ func (a *archive) newestTimeline(timeline int) (int, error) {
 	lost, found := historyName(timeline+1), nameField(a.names[later], 0)
 	return 0, runner.Refusing("the archive lacks %s, but has files of timeline %d", lost, found).
 		Because("a restore could not get past timeline %d, and would reuse the next timeline number", timeline).
-		Next("find a database host that has the missing file in pg_wal, and run there "+
+		Next("if the cluster works, run `pgrun backup.yml`: the moments after that backup can be restored").
+		Next("for earlier moments, if a database host has the missing file in pg_wal, run there "+
 			"as postgres: `pgbackrest --stanza=%s archive-push --no-archive-async DATA/pg_wal/%s`", a.client.Stanza, lost).
+		Next("or, if a former backup host has those timelines, copy its repository: see "+
+			"docs/backups.md#replace-the-backup-host").
 		Next("or, if no host has that file, give up the writes on all timelines after %d: move their files and "+
 			"directories (such as %08X*) out of archive/%s/* in the repository", timeline, found, a.client.Stanza)
 }

@@ -2,6 +2,7 @@ package repo
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -97,6 +98,20 @@ func TestGapInTheTimelines(t *testing.T) {
 	s, from := stanzaWithBackup()
 	if _, _, err := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0); !runner.IsRefused(err) || !strings.Contains(err.Error(), "lacks 00000002.history, but has files of timeline 3") {
 		t.Errorf("%v", err)
+	}
+}
+
+// After a restore, no database host may have the file.
+func TestLostHistoryAdvisesABackupFirst(t *testing.T) {
+	h := hostWithSegments(segmentRange{1, 0, 4, 7}, segmentRange{3, 0, 8, 9})
+	s, from := stanzaWithBackup()
+	err := s.RefuseLostHistory(t.Context(), h, Client{Stanza: "orders"}, from, 0)
+	refusal, isRefused := errors.AsType[*runner.Refusal](err)
+	if !isRefused {
+		t.Fatal(err)
+	}
+	if !strings.Contains(refusal.Steps[0], "pgrun backup.yml") || !strings.Contains(err.Error(), "former backup host") {
+		t.Error(err)
 	}
 }
 

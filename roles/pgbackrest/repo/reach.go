@@ -135,6 +135,26 @@ func (s Stanza) NewestSegmentOf(system string) (name string) {
 	return name
 }
 
+// IsBehind reports whether a repository's archive ends before the last complete segment of a server that writes at a
+// position, or on an earlier timeline. The rest may be on its way, or may have gone elsewhere.
+func (s Stanza) IsBehind(ctx context.Context, r modules.Reader, c Client, number, timeline int, at uint64) (bool,
+	error) {
+	last, _ := s.Last(number)
+	newest := s.newestSegment(last.Database)
+	if len(newest) != nameLength {
+		return true, nil
+	}
+	if on := int(nameField(newest, 0)); on != timeline {
+		return on < timeline, nil
+	}
+	a := s.openRepository(r, c, number)
+	var err error
+	if a.bits, err = s.readSegmentBits(ctx, a, last.Database); err != nil {
+		return false, err
+	}
+	return a.segmentNumber(newest)+1 < at>>a.bits, nil
+}
+
 // maxGuessedDirs limits dirsBetween, since a stray file may have any name.
 const maxGuessedDirs = 64
 

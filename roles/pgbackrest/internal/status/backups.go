@@ -36,7 +36,7 @@ func (h Host) backupFacts(ctx context.Context, o *runner.Observer) ([]runner.Fac
 		status.Add(details.FactLastBackup, formatMinute(last.End())+", "+last.Type)
 		// A refreshed clone and a major upgrade leave backups of the former data.
 		oldest := slices.IndexFunc(info.Backups, func(b repo.Backup) bool { return info.SameCluster(b, last) })
-		status.Add("restorable since", formatMinute(info.Backups[max(oldest, 0)].End()))
+		status.Add("restorable since", formatMinute(skipLostHistory(ctx, o, info, max(oldest, 0)).End()))
 		status.Add("size", repo.Size(last.Info.Size))
 	}
 	if !o.Host.In(runner.Backups) {
@@ -248,4 +248,18 @@ func (h Host) removedBackups(ctx context.Context, o *runner.Observer) (faults []
 		}
 	}
 	return faults, nil
+}
+
+// skipLostHistory returns the first backup, from an index on, that no missing history file keeps from being restored.
+func skipLostHistory(ctx context.Context, o *runner.Observer, info repo.Stanza, from int) repo.Backup {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	timelineOf := func(b repo.Backup) string { return b.Archive.Start[:min(8, len(b.Archive.Start))] }
+	firsts := slices.CompactFunc(slices.Clone(info.Backups[from:]), func(a, b repo.Backup) bool {
+		return timelineOf(a) == timelineOf(b)
+	})
+	for len(firsts) > 1 && runner.IsRefused(info.RefuseLostHistory(ctx, o, repo.Of(o.View), firsts[0], 0)) {
+		firsts = firsts[1:]
+	}
+	return firsts[0]
 }
