@@ -26,6 +26,8 @@ func (c checker) warnOfSlip(vars *yaml.Node, at int) bool {
 	case visible != name:
 		c.problems.Warn(pos, "", "the variable %+q has no effect, since its name has an invisible character: write %q",
 			name, cmp.Or(meant, visible))
+	case (neighbour != "" || meant != "") && c.isAliased(vars.Content[at+1]):
+		return false
 	case neighbour != "":
 		c.problems.Warn(pos, "", "the variable %+q has no effect (did you mean %s.%s?): indent it below %[2]s", name,
 			neighbour, name)
@@ -36,6 +38,24 @@ func (c checker) warnOfSlip(vars *yaml.Node, at int) bool {
 		return false
 	}
 	return true
+}
+
+// isAliased reports whether a role's section gets a value by a YAML alias or merge key, and so shares its nodes.
+func (c checker) isAliased(n *yaml.Node) bool {
+	var shares func(*yaml.Node) bool
+	shares = func(other *yaml.Node) bool {
+		return other == n || slices.Contains(n.Content, other) || slices.ContainsFunc(other.Content, shares)
+	}
+	for _, h := range c.inv.Hosts {
+		for _, layer := range h.layers {
+			for key, section := range value.Pairs(layer.node) {
+				if slices.Contains(c.known, key.Value) && shares(section) {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 func dropInvisible(r rune) rune {
@@ -74,7 +94,7 @@ func (c checker) findSectionWithKeys(name string, n *yaml.Node) string {
 		for key := range value.Pairs(n) {
 			if slices.Contains(c.inv.SectionKeys[section], key.Value) {
 				matches++
-				evidence += c.weighKey(key.Value)
+				evidence += c.weighKey(section, key.Value)
 			}
 		}
 		switch {
@@ -88,9 +108,10 @@ func (c checker) findSectionWithKeys(name string, n *yaml.Node) string {
 	return best
 }
 
-// weighKey returns 2 for a key such as ca_certificate, 1 for a single word, and 0 for one that several sections have.
-func (c checker) weighKey(key string) int {
-	if strings.Contains(key, "_") {
+// weighKey returns 0 for a key that several sections have, and otherwise 1. One such as pki's ca_certificate counts 2,
+// since nothing else shows that slip until it is too late for TLS.
+func (c checker) weighKey(section, key string) int {
+	if section == "pki" && strings.Contains(key, "_") {
 		return 2
 	}
 	sections := 0

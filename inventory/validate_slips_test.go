@@ -21,7 +21,7 @@ func listWarnings(t *testing.T, files map[string]string, sources ...string) stri
 	inv := inventory.Load(paths, nil, &p)
 	inv.SectionKeys = map[string][]string{
 		"cluster": {"name", "networks"}, "pki": {"ca_certificate", "ca_key", "required", "members"},
-		"postgres": {"databases", "port", "packages", "parameters"}, "pgbouncer": {"port", "packages"},
+		"postgres": {"databases", "port", "packages", "parameters", "data_dir"}, "pgbouncer": {"port", "packages"},
 	}
 	inv.CheckKeys([]string{"cluster", "pki", "postgres", "pgbouncer"}, &p)
 	if err := p.Err(); err != nil {
@@ -38,19 +38,22 @@ func TestSlipsGetAWarningOfTheirOwn(t *testing.T) {
 	for vars, want := range map[string]string{
 		"postgres:\nport: 1\ndatabases: []": file + `:2:1: the variable "port" has no effect (did you mean ` +
 			"postgres.port?): indent it below postgres\n" + file + `:3:1: the variable "databases" has no effect (did`,
-		"networks: []\ncluster: {}":               file + `:1:1: the variable "networks" has no effect (did you mean`,
-		"tls: {ca_certificate: x}":                file + `:1:1: the variable "tls" has no effect, but it has the keys`,
-		"tls: {required: true, members: true}":    file + `:1:1: the variable "tls" has no effect, but`,
-		"pik: {required: true}":                   file + `:1:1: the variable "pik" has no effect, but`,
-		"рki: {ca_key: x}":                        file + `:1:1: the variable "\u0440ki" has no effect, but`,
-		"a: '{{ a }}'\n\u200bpki: {}":             file + `:2:1: the variable "\u200bpki" has no effect, since its name has`,
-		"postgres: {parameters: {a: “60s”}}":      file + ":1:28: postgres.parameters.a: typographic quotes",
-		"postgres: {parameters: {a: '“60s”'}}":    "",
-		"custom: {a: “b”}":                        "",
-		"postgres: {port: '{{ port }}'}\nport: 1": "",
-		"postgres: {}\npki: {}\ndatabases: []":    "no role knows this variable: databases",
-		"nginx: {port: 80, packages: []}":         "no role knows this variable: nginx",
-		"web: {ca_key: x, root: y, index: z}":     "no role knows this variable: web",
+		"networks: []\ncluster: {}":                   file + `:1:1: the variable "networks" has no effect (did you mean`,
+		"tls: {ca_certificate: x}":                    file + `:1:1: the variable "tls" has no effect, but it has the keys`,
+		"tls: {required: true, members: true}":        file + `:1:1: the variable "tls" has no effect, but`,
+		"pik: {required: true}":                       file + `:1:1: the variable "pik" has no effect, but`,
+		"рki: {ca_key: x}":                            file + `:1:1: the variable "\u0440ki" has no effect, but`,
+		"a: '{{ a }}'\n\u200bpki: {}":                 file + `:2:1: the variable "\u200bpki" has no effect, since its name has`,
+		"postgres: {parameters: {a: “60s”}}":          file + ":1:28: postgres.parameters.a: typographic quotes",
+		"postgres: {parameters: {a: '“60s”'}}":        "",
+		"custom: {a: “b”}":                            "",
+		"postgres: {port: '{{ port }}'}\nport: 1":     "",
+		"postgres: {}\npki: {}\ndatabases: []":        "no role knows this variable: databases",
+		"docker: {data_dir: /x}":                      "no role knows this variable: docker",
+		"tls: &t {ca_key: x}\npki: {<<: *t}":          "no role knows this variable: tls",
+		"databases: &d []\npostgres: {databases: *d}": "no role knows this variable: databases",
+		"nginx: {port: 80, packages: []}":             "no role knows this variable: nginx",
+		"web: {ca_key: x, root: y, index: z}":         "no role knows this variable: web",
 	} {
 		got := listWarnings(t, map[string]string{"i.yml": "all: {hosts: {db1: {}}}", file: vars}, "i.yml")
 		if !strings.HasPrefix(got, want) || want == "" && got != "" {
