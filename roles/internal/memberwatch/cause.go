@@ -55,15 +55,15 @@ func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) erro
 // hasFailedToStart reports whether the server's last attempt to start ended before it opened its log. Patroni reports
 // each new attempt as "starting".
 func hasFailedToStart(ctx context.Context, r modules.Reader, since time.Time) bool {
-	var fatal hostlog.Message
+	var logging, dead []string // processes, by their prefix
 	for _, line := range slices.Backward(journal.Read(ctx, r, conf.Unit, since)) {
 		switch m, _ := hostlog.ParseMessage(line); {
 		case strings.Contains(line, "postmaster is not running"):
-			return true
+			return !slices.ContainsFunc(logging, func(process string) bool { return !slices.Contains(dead, process) })
 		case m.IsFatal() && !isClientFatal(m):
-			fatal = m
-		case m.Severity == "LOG" && (!fatal.IsFatal() || m.Prefix != fatal.Prefix): // of a process that lives on
-			return false
+			dead = append(dead, m.Prefix)
+		case m.Severity == "LOG":
+			logging = append(logging, m.Prefix)
 		}
 	}
 	return false

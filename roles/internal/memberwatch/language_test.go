@@ -95,9 +95,10 @@ func TestFailingRecoveryInGerman(t *testing.T) {
 func TestAStartAfterAFailedOne(t *testing.T) {
 	const failed = "ERROR: postmaster is not running\nINFO: postmaster pid=7\n"
 	for lines, want := range map[string]string{
-		"[7] LOG:  redirecting log output to logging collector process":        "",
-		"[7] LOG:  00000: redirecting log output to logging collector process": "",
-		"[7] LOG:  Logausgabe wird an Logsammelprozess umgeleitet":             "",
+		"[7] LOG:  redirecting log output to logging collector process":                   "",
+		"[7] LOG:  00000: redirecting log output to logging collector process":            "",
+		"[7] LOG:  Logausgabe wird an Logsammelprozess umgeleitet":                        "",
+		"[7] FATAL:  could not access file \"x\"\n[7] LOG:  database system is shut down": "logged: could not access",
 		"[7] LOG:  22023: ungültiger Wert für Parameter »work_mem«: »x«\n[7] ORT:  f, guc.c:7\n" +
 			"[7] FATAL:  F0000: Konfigurationsdatei »/data/postgresql.conf« enthält Fehler": "logged: ungültiger Wert",
 	} {
