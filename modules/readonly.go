@@ -25,9 +25,11 @@ type commandRule func(c Command, args []string) bool
 // program that can also write, the rule accepts only read-only arguments.
 func readOnly() map[string]commandRule {
 	return map[string]commandRule{
-		"apt-cache": allowFirstArg("policy"),
-		"apt-get":   aptSimulation,
-		"blkid":     allowFirstArg("--probe"),
+		"apt-cache": func(_ Command, args []string) bool {
+			return len(args) > 0 && (args[0] == "policy" || args[0] == "show")
+		},
+		"apt-get": aptSimulation,
+		"blkid":   allowFirstArg("--probe"),
 		"cibadmin": func(_ Command, args []string) bool {
 			return slices.Equal(args, []string{"--query", "--scope", "configuration"})
 		},

@@ -121,6 +121,9 @@ func (h *Host) fakeAptMark(c modules.Command) (string, error) {
 // fakeAptCache simulates `apt-cache policy`.
 func (h *Host) fakeAptCache(c modules.Command) (string, error) {
 	verb, names := parseAptArgs(c.Argv[1:])
+	if verb == "show" { // the packages have no size
+		return "", nil
+	}
 	if verb != "policy" {
 		return "", Exit(100, "E: Invalid operation "+verb)
 	}

@@ -29,6 +29,16 @@ func (f filesystem) String() string {
 	return fmt.Sprintf("%s (which holds %s)", f.mount, f.dir)
 }
 
+// holds reports whether a directory is on this one of the disks. df has followed the links of those that it was given.
+func (f filesystem) holds(dir string, disks []filesystem) bool {
+	if at := slices.IndexFunc(disks, func(other filesystem) bool { return other.dir == dir }); at >= 0 {
+		return disks[at].mount == f.mount
+	}
+	isAbove := func(f filesystem) bool { return f.mount == "/" || strings.HasPrefix(dir+"/", f.mount+"/") }
+	return isAbove(f) &&
+		!slices.ContainsFunc(disks, func(other filesystem) bool { return len(other.mount) > len(f.mount) && isAbove(other) })
+}
+
 // listFilesystems returns the file systems that hold packages and data, without duplicates.
 func listFilesystems(ctx context.Context, o *runner.Observer, more ...string) ([]filesystem, error) {
 	argv := []string{"df", "--block-size=1", "--output=size,avail,ipcent,target"}

@@ -62,11 +62,7 @@ func (r *Role) findDiskFaults(ctx context.Context, o *runner.Observer, cause run
 
 // dependentAbilities returns what needs to write to a disk: the server's data, or a backup host's repository.
 func dependentAbilities(v *runner.View, disk filesystem, disks []filesystem) (needs runner.Ability) {
-	holds := func(f filesystem, dir string) bool { return f.mount == "/" || strings.HasPrefix(dir+"/", f.mount+"/") }
-	isOnDisk := func(dir string) bool {
-		return holds(disk, dir) &&
-			!slices.ContainsFunc(disks, func(f filesystem) bool { return len(f.mount) > len(disk.mount) && holds(f, dir) })
-	}
+	isOnDisk := func(dir string) bool { return disk.holds(dir, disks) }
 	for _, c := range v.Host.Claims {
 		switch {
 		case !slices.ContainsFunc(c.Folders, isOnDisk):

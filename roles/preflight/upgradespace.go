@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -16,6 +16,8 @@ import (
 
 // byNeed is the UpgradeFreePercent that counts bytes instead.
 const byNeed = -1
+
+const unpackDir = "/usr"
 
 // A margin is a tenth of a small file system.
 const (
@@ -25,12 +27,12 @@ const (
 
 // checkUpgradeSpace runs before apt fetches its lists, which fails obscurely on a full disk.
 func (r *Role) checkUpgradeSpace(ctx context.Context, o *runner.Observer) (string, error) {
+	if r.UpgradeFreePercent == byNeed {
+		return "", requireSpace(ctx, o, packageSizes{})
+	}
 	disks, err := listFilesystems(ctx, o)
 	if err != nil {
 		return "", err
-	}
-	if r.UpgradeFreePercent == byNeed {
-		return "", refuseShortDisks(o.View, disks, 0)
 	}
 	var wrong []string
 	for _, f := range disks {
@@ -43,28 +45,32 @@ func (r *Role) checkUpgradeSpace(ctx context.Context, o *runner.Observer) (strin
 }
 
 func checkPackageSpace(ctx context.Context, o *runner.Observer) (string, error) {
-	size, err := sumUpgradableSizes(ctx, o)
+	sizes, err := measureUpgrades(ctx, o)
 	if err != nil {
 		return "", err
 	}
-	disks, err := listFilesystems(ctx, o)
-	if err != nil {
-		return "", err
-	}
-	return "", refuseShortDisks(o.View, disks, size)
+	return "", requireSpace(ctx, o, sizes)
 }
 
-// refuseShortDisks counts the packages once on /, where dpkg unpacks them beside the old files, and half on /var, where
-// apt keeps them compressed.
-func refuseShortDisks(v *runner.View, disks []filesystem, packages int64) error {
-	hasOwnVar := slices.ContainsFunc(disks, func(f filesystem) bool { return f.dir == "/var" })
+func requireSpace(ctx context.Context, o *runner.Observer, packages packageSizes) error {
+	disks, err := listFilesystems(ctx, o, unpackDir, bundle.AptCache)
+	if err != nil {
+		return err
+	}
+	return refuseShortDisks(o.View, disks, packages)
+}
+
+// packageSizes are bytes. dpkg unpacks a package beside its old files, so all of it needs room.
+type packageSizes struct{ download, unpacked int64 }
+
+func refuseShortDisks(v *runner.View, disks []filesystem, packages packageSizes) error {
 	short := joinProblems(v, disks, func(f filesystem) string {
 		need, margin := int64(0), min(f.size/10, maxMargin)
-		if f.dir == "/" {
-			need = packages
+		if f.holds(unpackDir, disks) {
+			need += packages.unpacked
 		}
-		if f.dir == "/var" || f.dir == "/" && !hasOwnVar {
-			need += packages / 2
+		if f.holds(bundle.AptCache, disks) {
+			need += packages.download
 		}
 		if dependentAbilities(v, f, disks)&runner.Writes != 0 {
 			margin = min(f.size/10, maxDataMargin)
@@ -87,27 +93,56 @@ func refuseShortDisks(v *runner.View, disks []filesystem, packages int64) error 
 		Next("or set preflight.upgrade_free_percent, which replaces this check")
 }
 
-var installedSize = regexp.MustCompile(`(?m)^Package: (\S+)\n(?:.+\n)*?Installed-Size: (\d+)$`)
-
-// sumUpgradableSizes returns the bytes of the installed packages that have a newer version, which is about as large.
-func sumUpgradableSizes(ctx context.Context, r modules.Reader) (sum int64, _ error) {
-	status, err := r.ReadFile(ctx, "/var/lib/dpkg/status", 4*modules.MaxFile)
+// measureUpgrades returns the sizes of the newer versions of installed packages.
+func measureUpgrades(ctx context.Context, r modules.Reader) (packageSizes, error) {
+	query := modules.Command{Argv: []string{"apt-cache", "show"}, Env: []string{"LC_ALL=C"}}
+	if c := bundle.From(ctx); c != nil {
+		if c.Unwritten != nil { // in check mode, apt does not know a new bundle yet
+			return packageSizes{}, nil
+		}
+		query.Env = append(query.Env, "APT_CONFIG="+bundle.HostConfig)
+	}
+	newer, err := listNewerVersions(ctx, r)
+	if len(newer) == 0 {
+		return packageSizes{}, err
+	}
+	query.Argv = append(query.Argv, newer...)
+	result, err := r.Query(ctx, query)
 	if err != nil {
-		return 0, err
+		return packageSizes{}, fmt.Errorf("querying apt for the sizes of packages: %w", err)
 	}
-	sizes := map[string]int64{}
-	for _, found := range installedSize.FindAllStringSubmatch(string(status), -1) {
-		kib, _ := strconv.ParseInt(found[2], 10, 64) // it consists of digits
-		sizes[found[1]] += kib << 10
+	return sumSizes(string(result.Stdout)), nil
+}
+
+// listNewerVersions returns NAME=VERSION for each installed package that can be upgraded.
+func listNewerVersions(ctx context.Context, r modules.Reader) (newer []string, _ error) {
+	installed, err := apt.InstalledPackages(ctx, r)
+	maps.DeleteFunc(installed, func(key string, p apt.Package) bool { return key != p.Name || !p.Installed() })
+	if len(installed) == 0 {
+		return nil, err
 	}
-	if len(sizes) == 0 {
-		return 0, nil // without names, apt-cache would list its sources
+	offers, err := apt.Offers(ctx, r, slices.Sorted(maps.Keys(installed))...)
+	if err != nil {
+		return nil, err
 	}
-	offers, err := apt.Offers(ctx, r, slices.Sorted(maps.Keys(sizes))...)
-	for name, offer := range offers {
-		if offer.Upgradable() {
-			sum += sizes[name]
+	for _, name := range slices.Sorted(maps.Keys(offers)) {
+		if offers[name].Upgradable() {
+			newer = append(newer, name+"="+offers[name].Candidate)
 		}
 	}
-	return sum, err
+	return newer, nil
+}
+
+func sumSizes(records string) (sum packageSizes) {
+	for line := range strings.Lines(records) {
+		field, value, _ := strings.Cut(strings.TrimRight(line, "\n"), ": ")
+		n, _ := strconv.ParseInt(value, 10, 64) // other fields are no numbers
+		switch field {
+		case "Size":
+			sum.download += n
+		case "Installed-Size":
+			sum.unpacked += n << 10
+		}
+	}
+	return sum
 }

@@ -6,23 +6,11 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
 )
 
-const dpkgStatus = `Package: big
-Status: hold ok installed
-Installed-Size: 2097152
-Version: 1
-
-Package: sizeless
-Status: install ok installed
-Version: 1
-
-Package: current
-Status: install ok installed
-Installed-Size: 99999999
-Version: 1
-`
+const bigPackage = "Package: big\nInstalled-Size: 2097152\nDescription: big\n Size: 99999999999\nSize: 1073741824\n"
 
 func TestUpgradeGateCountsBytes(t *testing.T) {
 	for _, c := range []struct {
@@ -41,8 +29,9 @@ func TestUpgradeGateCountsBytes(t *testing.T) {
 		{"upgrade_free_percent: 0", 252, 0, "2", ""},
 	} {
 		h := healthyHost()
-		h.Put("/var/lib/dpkg/status", dpkgStatus)
-		h.Say("big:\n  Installed: 1\n  Candidate: "+c.candidate+"\ncurrent:\n  Installed: 1\n  Candidate: 1\n", "apt-cache")
+		h.Install(fake.Package{Name: "big", Version: "1"})
+		h.Say("big:\n  Installed: 1\n  Candidate: "+c.candidate+"\n", "apt-cache", "policy")
+		h.Say(bigPackage, "apt-cache", "show", "big=2")
 		h.Answer(func(df modules.Command) (string, error) {
 			return "header\n" + strings.Repeat(fmt.Sprintf("%d %d 1%% /\n", c.size<<30, c.free<<30), len(df.Argv)-3), nil
 		}, "df")
@@ -66,11 +55,13 @@ func TestEachDiskNeedsItsOwnPart(t *testing.T) {
 	got := fmt.Sprint(refuseShortDisks(v, []filesystem{
 		{dir: "/", mount: "/", size: 20 << 30},
 		{dir: "/var", mount: "/var", size: 5 << 30},
+		{dir: "/var/cache/apt/archives", mount: "/downloads", size: 1000 << 20},
 		{dir: "/data/17", mount: "/data", size: 2000 << 30, available: 9 << 30},
-	}, 400<<20))
+	}, packageSizes{download: 200 << 20, unpacked: 400 << 20}))
 	for _, want := range []string{
 		"/ on db1 has 0 MiB free, and an upgrade needs 400 MiB for new packages, and a margin of 1024 MiB",
-		"/var on db1 has 0 MiB free, and an upgrade needs 200 MiB for new packages, and a margin of 512 MiB",
+		"/var on db1 has 0 MiB free, and an upgrade needs a margin of 512 MiB",
+		"archives) on db1 has 0 MiB free, and an upgrade needs 200 MiB for new packages, and a margin of 100 MiB",
 		"on db1 has 9216 MiB free, and an upgrade needs a margin of 10240 MiB",
 	} {
 		if !strings.Contains(got, want) {
