@@ -56,7 +56,7 @@ func TestTheIndexOfABundleReplacesAptsLists(t *testing.T) {
 			t.Errorf("the host has %q, and would change again: %v", h.Content(bundle.HostIndex), again)
 		}
 	}
-	if strings.Contains(h.Log(), "apt-get") {
+	if strings.Contains(strings.ReplaceAll(h.Log(), "Binary::apt-get", ""), "apt-get") { // other than in apt.conf
 		t.Errorf("apt was run:\n%s", h.Log())
 	}
 }
