@@ -120,7 +120,7 @@ func (v views) assessPath(
 		case why != "":
 			verdict = no("%s", why)
 		case !reported && v.mayRun(roleHAProxy, host), v.layout.HasVirtualIP && len(v.holders) == 0:
-			return unknown("%s is ready, but the balancer %s has not reported", joinHosts(usable), host)
+			return unknown("%s could serve, but the balancer %s has not reported", joinHosts(usable), host)
 		case !reported:
 			verdict = no("HAProxy is not serving on %s", host)
 		case len(routes) == 0:
