@@ -205,6 +205,7 @@ func TestWithoutBecome(t *testing.T) {
 func TestRootNeedsNoSudo(t *testing.T) {
 	s := newServer(t)
 	s.program("id", "echo 0")
+	s.program("find", "") // the test's directories are not root's, unless root runs it
 	s.program("sudo", "exit 1")
 	echoAndClose(t, startWorker(t, s.open(s.dialer()), workerBinary(t, echoWorker)))
 }
