@@ -162,9 +162,11 @@ func (r *Role) stanzaStep(t *runner.Target, p repository, created *bool) modules
 
 // runWhenReady runs a pgBackRest command that needs the leader, and retries until the cluster has a leader. With
 // --local, each host sets itself up, so this host may be ready before the database hosts are.
-func runWhenReady(ctx context.Context, h modules.Host, t *runner.Target, deadline time.Duration, command string) error {
+func runWhenReady(
+	ctx context.Context, h modules.Host, t *runner.Target, deadline time.Duration, command string, args ...string,
+) error {
 	for end := time.Now().Add(t.Patience); ; {
-		_, err := h.Exec(ctx, repo.Of(t.View).Command(deadline, command))
+		_, err := h.Exec(ctx, repo.Of(t.View).Command(deadline, command, args...))
 		if err == nil || !repo.Unready(err) || time.Now().After(end) {
 			return repo.Explain(err)
 		}

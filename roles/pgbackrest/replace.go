@@ -89,9 +89,10 @@ func (r *Role) mayLackWAL(ctx context.Context, t *runner.Target) bool {
 func retestArchive(ctx context.Context, t *runner.Target) (string, error) {
 	var failure error
 	err := t.Ensure(ctx, modules.Always("the archive reaches the leader's WAL", modules.Change{
-		Summary: "tested", Waits: true, Deadline: t.Patience + 2*pushDeadline,
+		Summary: "tested", Waits: true, Deadline: t.Patience + pushDeadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
-			failure = checkArchive(ctx, h, t, false)
+			// The timeout is short, since the diagnosis of a broken archiver waits for this.
+			failure = runWhenReady(ctx, h, t, pushDeadline, "check", "--archive-timeout=15")
 			return ctx.Err()
 		},
 	}))
