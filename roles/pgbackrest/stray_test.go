@@ -41,7 +41,7 @@ func TestStrayTimeline(t *testing.T) {
 		}
 		h.Say(has, "pgbackrest", "info")
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		s.Faults = slices.DeleteFunc(s.Faults, func(f string) bool { return strings.HasSuffix(f, "run `pgrun backup.yml`") })
+		s.Faults = slices.DeleteFunc(s.Faults, func(f string) bool { return strings.Contains(f, "run `pgrun backup.yml`") })
 		if reported := strings.Contains(strings.Join(s.Faults, ""),
 			"the archive has timeline 3, but the leader db1 is on timeline 2"); err != nil || reported != x.stray ||
 			len(s.Faults) > 0 != x.stray {

@@ -42,9 +42,9 @@ func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.
 	reach, err := info.ReadReach(ctx, o, repo.Of(o.View), p.Number)
 	archive := observed.Archive{Repository: p.Name, Until: reach.Until}
 	f := runner.Finding{Layer: runner.LayerArchive, Stops: runner.Restore}
-	advice := "run `pgrun backup.yml`"
+	advice, alternative := "run `pgrun backup.yml`", ", or run site.yml, which also takes a backup after a gap"
 	if info.Status.Lock.Backup.Held {
-		advice = "wait for the backup that is running"
+		advice, alternative = "wait for the backup that is running", ""
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -57,7 +57,7 @@ func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.
 		status.AddFindings(f.With(fmt.Sprintf("the WAL in %s cannot be listed: %v", p, err)))
 	case reach.Missing != "":
 		archive.Why = "the WAL segment " + reach.Missing + " is missing"
-		f = f.Advise(p.describeGap(reach), advice)
+		f = f.Advise(p.describeGap(reach), advice+alternative)
 		f.What = p.Title + " lacks the WAL segment " + reach.Missing
 		status.AddFindings(f)
 	case !reach.Until.IsZero():
