@@ -57,7 +57,8 @@ func wantDoneWithoutArchive(t *testing.T, r harness.Result) {
 	t.Helper()
 	code := 0
 	for _, e := range r.Events {
-		isAboutArchive := e.Role == "pgbackrest" || strings.Contains(e.Why, "the unarchived WAL fills the disk")
+		isAboutArchive := e.Role == "pgbackrest" || strings.Contains(e.Why, "the unarchived WAL fills the disk") ||
+			strings.Contains(e.Why, "could not archive its WAL") // the same fault, folded under the lost host
 		if e.Event == "status" && e.Step == "diagnosis" && isAboutArchive {
 			code = harness.ExitRefused
 		}
