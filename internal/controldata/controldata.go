@@ -1,4 +1,4 @@
-// Package controldata parses pg_controldata output and WAL locations.
+// Package controldata parses pg_controldata output.
 package controldata
 
 import (
@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -23,11 +24,11 @@ const (
 type Control struct {
 	System     string // the system identifier
 	State      string
-	Checkpoint LSN
+	Checkpoint wal.LSN
 	Timeline   int    // of the latest checkpoint
 	NextXID    string // of the latest checkpoint, as epoch:xid
 	// MinRecovery is the LSN up to which a replica must replay WAL to be consistent. MinRecoveryTimeline is its timeline.
-	MinRecovery         LSN
+	MinRecovery         wal.LSN
 	MinRecoveryTimeline int
 	SegmentBytes        int64
 	Checksums           bool
@@ -78,8 +79,8 @@ func Parse(output string) Control {
 		Checksums:           number("Data page checksum version") > 0,
 		Settings:            map[string]int{},
 	}
-	control.Checkpoint, _ = ParseLSN(fields["Latest checkpoint location"])
-	control.MinRecovery, _ = ParseLSN(fields["Minimum recovery ending location"])
+	control.Checkpoint, _ = wal.ParseLSN(fields["Latest checkpoint location"])
+	control.MinRecovery, _ = wal.ParseLSN(fields["Minimum recovery ending location"])
 	for label, name := range map[string]string{
 		"max_connections": "max_connections", "max_worker_processes": "max_worker_processes",
 		"max_wal_senders": "max_wal_senders", "max_prepared_xacts": "max_prepared_transactions",
@@ -92,21 +93,8 @@ func Parse(output string) Control {
 	return control
 }
 
-// LSN is a location in the WAL. The zero value means no location.
-type LSN uint64
+// LSN is wal.LSN.
+type LSN = wal.LSN
 
-// ParseLSN reads a location such as 0/13000028.
-func ParseLSN(text string) (LSN, error) {
-	var lsn LSN
-	high, low, _ := strings.Cut(text, "/")
-	for _, half := range []string{high, low} {
-		n, err := strconv.ParseUint(half, 16, 32)
-		if err != nil {
-			return 0, fmt.Errorf("%q is not a WAL location such as 0/13000028", text)
-		}
-		lsn = lsn<<32 | LSN(n)
-	}
-	return lsn, nil
-}
-
-func (l LSN) String() string { return fmt.Sprintf("%X/%X", uint32(l>>32), uint32(l)) }
+// ParseLSN is wal.ParseLSN.
+func ParseLSN(text string) (LSN, error) { return wal.ParseLSN(text) }

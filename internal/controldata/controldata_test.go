@@ -54,20 +54,3 @@ func TestReadRefusesAnotherLanguage(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-func TestParseLSN(t *testing.T) {
-	for text, want := range map[string]string{"0/0": "0/0", "a/0000002b": "A/2B", "FFFFFFFF/1": "FFFFFFFF/1"} {
-		got, err := ParseLSN(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got.String() != want {
-			t.Errorf("%s is %s, want %s", text, got, want)
-		}
-	}
-	for _, text := range []string{"", "12", "1/", "1/2/3", "1/123456789", "-1/2", "0/1 x"} {
-		if _, err := ParseLSN(text); err == nil {
-			t.Errorf("%q was accepted", text)
-		}
-	}
-}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // exitDuplicate is the exit code of pgBackRest's archive-push for a segment that is archived with another checksum.
@@ -40,7 +42,7 @@ func (a *archiver) isHarmlessDuplicate(code int, r Repository, file string) bool
 func isSuperseded(file string) bool {
 	dir, name := path.Split(file)
 	// The newest history file may be of a timeline that this server never followed, so ask the segments.
-	history := dir + timelineOf(findNewestSegment(dir)) + ".history"
+	history := dir + wal.HistoryName(wal.TimelineOf(findNewestSegment(dir)))
 	return isSupersededBy(history, strings.TrimSuffix(name, ".partial"), fileSize(file))
 }
 
@@ -48,7 +50,7 @@ func isSuperseded(file string) bool {
 // segment is padding. A replica may have old bytes of a recycled file there, where the primary has zeros.
 func (a *archiver) hasSameWAL(r Repository, file string) bool {
 	name := path.Base(file)
-	if !isSegment(name) {
+	if !wal.IsSegment(name) {
 		return false
 	}
 	archived := fmt.Sprintf("%s/%s-repo%d-%s", a.Spool, a.Stanza, r.Number, name)

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // In this package, times are whole seconds. Paths are relative to the data directory, where PostgreSQL runs its
@@ -72,36 +72,22 @@ func listUnarchived() (names []string, err error) {
 	return names, err
 }
 
-func isSegment(name string) bool {
-	return len(name) == 24 && strings.Trim(name, "0123456789ABCDEF") == ""
-}
-
 // findNewestSegment returns the last name of a segment in a directory, or "".
 func findNewestSegment(dir string) (newest string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		if isSegment(e.Name()) {
+		if wal.IsSegment(e.Name()) {
 			newest = e.Name()
 		}
 	}
 	return newest
 }
 
-// parseHex returns 0 for an invalid number.
-func parseHex(digits string) int64 {
-	n, _ := strconv.ParseInt(digits, 16, 64)
-	return n
-}
-
-// timelineOf returns the timeline digits in the name of a segment or history file.
-func timelineOf(name string) string { return name[:min(8, len(name))] }
-
-var switchLine = regexp.MustCompile(`(?m)^(\d+)\t([0-9A-F]+)/([0-9A-F]+)`)
-
-// parseSwitches parses a timeline history file into one regexp match per line. The groups are a timeline and the two
-// halves of the LSN at which that timeline ends.
-func parseSwitches(history []byte) [][]string {
-	return switchLine.FindAllStringSubmatch(string(history), -1)
+// readHistory reads a timeline's history file. The first timeline has none. What cannot be read is left out.
+func readHistory(file string, timeline int) wal.History {
+	text, _ := os.ReadFile(file)
+	history, _ := wal.ParseHistory(timeline, string(text))
+	return history
 }
 
 // dataOf extracts the data directory from the absolute path of a WAL file. Patroni passes such a path when it archives

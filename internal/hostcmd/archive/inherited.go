@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // archiveInherited makes a new leader archive all the WAL that it still has from earlier timelines. The old leader may
@@ -16,7 +18,7 @@ func (a *archiver) archiveInherited([]string) error {
 	}
 	histories, _ := filepath.Glob("????????.history")
 	files, _ := filepath.Glob("*")
-	segments := filter(files, isSegment)
+	segments := filter(files, wal.IsSegment)
 	if len(histories) == 0 || len(segments) == 0 {
 		return nil
 	}
@@ -24,10 +26,12 @@ func (a *archiver) archiveInherited([]string) error {
 	if bytes == 0 {
 		return fmt.Errorf("%s is empty or missing, so the WAL segment size is unknown", segments[0])
 	}
-	history, err := os.ReadFile(slices.Max(histories))
+	newest := slices.Max(histories)
+	text, err := os.ReadFile(newest)
 	if err != nil {
 		return err
 	}
+	history, _ := wal.ParseHistory(wal.TimelineOf(newest), string(text)) // the lines that can be read still help
 	inherited := inheritedSegments(history, segments, bytes)
 	slices.Reverse(inherited)
 	// If the queue exceeds its limit, pgBackRest drops all of it. Leave room for new WAL, in case a repository is down.
@@ -35,7 +39,7 @@ func (a *archiver) archiveInherited([]string) error {
 	// If the history file of an intermediate timeline is missing, a restore stops before that timeline.
 	var begun []string
 	for _, name := range segments {
-		begun = append(begun, timelineOf(name)+".history")
+		begun = append(begun, wal.HistoryName(wal.TimelineOf(name)))
 	}
 	for _, name := range append(slices.Compact(begun), inherited...) {
 		state := "archive_status/" + name
@@ -50,9 +54,8 @@ func (a *archiver) archiveInherited([]string) error {
 }
 
 // inheritedSegments returns the complete segments of earlier timelines that are not yet queued for archiving.
-func inheritedSegments(history []byte, segments []string, bytes int64) []string {
-	switches := parseSwitches(history)
+func inheritedSegments(history wal.History, segments []string, bytes int64) []string {
 	return filter(segments, func(name string) bool {
-		return precedesSwitch(switches, name, bytes) && !fileExists("archive_status/"+name+".ready")
+		return history.IsInherited(wal.SegmentOf(name), bytes) && !fileExists("archive_status/"+name+".ready")
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 const (
@@ -75,7 +77,7 @@ func (a *archiver) newFanOut(file string) (*fanOut, error) {
 	if f.queued, err = listUnarchived(); err != nil {
 		return nil, err
 	}
-	segments := filter(f.queued, isSegment)
+	segments := filter(f.queued, wal.IsSegment)
 	if n := len(segments); n > 0 {
 		f.queueRatio = float64(n) * float64(fileSize("pg_wal/"+segments[n-1])) / float64(a.QueueMB<<20)
 	}

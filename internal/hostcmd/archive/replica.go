@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // copyReplica creates a replica's data from the newest backup. It fails if the replica could not follow the leader from
@@ -58,7 +60,7 @@ func (has stanzaInfo) refuseNewest(leader string) error {
 		return errors.New("the backup has pages with wrong checksums")
 	case !same:
 		return errors.New("the backup is from another cluster")
-	case strconv.FormatInt(parseHex(timelineOf(newest.Archive.Stop)), 10) != timeline:
+	case strconv.Itoa(wal.TimelineOf(newest.Archive.Stop)) != timeline:
 		return errors.New("the backup is from a different timeline than the leader's")
 	}
 	return nil

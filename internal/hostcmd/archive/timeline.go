@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // A server that was promoted while another member is the leader must not archive its timeline. Every server that starts
@@ -74,9 +76,8 @@ func (a *archiver) refuseDiverged(file string) error {
 		return err
 	}
 	diverged := func(name string) bool {
-		timeline := timelineOf(name)
-		return leaders != "" && !strings.HasPrefix(leaders, readLineage("pg_wal/"+timeline+".history",
-			int(parseHex(timeline))))
+		timeline := wal.TimelineOf(name)
+		return leaders != "" && !strings.HasPrefix(leaders, readLineage("pg_wal/"+wal.HistoryName(timeline), timeline))
 	}
 	// Patroni archives these files before the former leader rejoins. By then, the current leader may have reused the
 	// number of a diverged timeline.
@@ -92,10 +93,9 @@ func (a *archiver) refuseDiverged(file string) error {
 // readLineage returns a timeline's ancestry from its history file: each ancestor timeline with its end LSN, and then
 // the timeline's own number.
 func readLineage(history string, own int) string {
-	text, _ := os.ReadFile(history) // the first timeline has none
 	var lines strings.Builder
-	for _, s := range parseSwitches(text) {
-		lines.WriteString(s[0] + "\n")
+	for _, ancestor := range readHistory(history, own).Ancestors {
+		fmt.Fprintf(&lines, "%d\t%s\n", ancestor.Timeline, ancestor.End)
 	}
 	return lines.String() + strconv.Itoa(own) + "\t"
 }
@@ -157,30 +157,19 @@ func (a *archiver) fetchHistory(timeline int, to string) (found, failed bool) {
 		return timeline == 1, false
 	}
 	for _, r := range a.listReachable(false) {
-		code := a.archiveGet(r, movingPace, fmt.Sprintf("%08X.history", timeline), to)
+		code := a.archiveGet(r, movingPace, wal.HistoryName(timeline), to)
 		found, failed = found || code == 0, failed || code != exitMissing
 	}
 	return found, failed
 }
 
-// precedesSwitch reports whether a segment is a complete one of an earlier timeline. A segment that contains a timeline
-// switch is not, because it belongs to the next timeline.
-func precedesSwitch(switches [][]string, segment string, size int64) bool {
-	each := 1 << 32 / size // segments per 4 GB, which share their first 16 digits
-	return slices.ContainsFunc(switches, func(s []string) bool {
-		timeline, _ := strconv.ParseInt(s[1], 10, 64)
-		return timeline == parseHex(timelineOf(segment)) &&
-			parseHex(segment[8:16])*each+parseHex(segment[16:]) < parseHex(s[2])*each+parseHex(s[3])/size
-	})
-}
-
 // isSupersededBy reports whether recovery along a history file reads a later timeline instead of a segment. It returns
 // false if that is unknown.
 func isSupersededBy(history, segment string, size int64) bool {
-	if !isSegment(segment) || size == 0 || timelineOf(segment) >= timelineOf(path.Base(history)) {
+	timeline := wal.TimelineOf(path.Base(history))
+	if !wal.IsSegment(segment) || size == 0 || wal.TimelineOf(segment) >= timeline {
 		return false
 	}
-	text, _ := os.ReadFile(history)
-	switches := parseSwitches(text)
-	return len(switches) > 0 && !precedesSwitch(switches, segment, size)
+	h := readHistory(history, timeline)
+	return len(h.Ancestors) > 0 && !h.IsInherited(wal.SegmentOf(segment), size)
 }

@@ -9,41 +9,23 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/controldata"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // archive reads WAL through restore_command and pg_waldump.
 type archive struct {
 	Search
 	scratch      string
-	segmentBytes uint64
+	segmentBytes int64
 	firstSegment uint64
-	path         []branch // oldest first
+	history      wal.History // of the target's timeline
 }
-
-// branch is a timeline in the ancestry of the target.
-type branch struct {
-	timeline uint64
-	begins   controldata.LSN
-}
-
-var (
-	segmentName = regexp.MustCompile(`^([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})$`)
-	historyLine = regexp.MustCompile(`(?m)^(\d+)\t([0-9A-F]+/[0-9A-F]+)\t`)
-)
 
 func openArchive(ctx context.Context, s Search, scratch string) (*archive, error) {
-	name := segmentName.FindStringSubmatch(s.FirstSegment)
-	if name == nil {
+	if !wal.IsSegment(s.FirstSegment) {
 		return nil, fmt.Errorf("%q is not the name of a WAL segment", s.FirstSegment)
-	}
-	var fields [3]uint64
-	for i := range fields {
-		fields[i], _ = strconv.ParseUint(name[i+1], 16, 32) // the pattern has checked it
 	}
 	a := &archive{Search: s, scratch: scratch}
 	first, err := a.loadFile(ctx, s.FirstSegment)
@@ -53,16 +35,16 @@ func openArchive(ctx context.Context, s Search, scratch string) (*archive, error
 	if len(first) == 0 {
 		return nil, fmt.Errorf("the archive lacks the segment %s, at which the backup starts", s.FirstSegment)
 	}
-	a.segmentBytes = uint64(len(first))
-	a.firstSegment = fields[1]<<32/a.segmentBytes + fields[2]
-	return a, a.followTimelines(ctx, fields[0])
+	a.segmentBytes = int64(len(first))
+	a.firstSegment = wal.SegmentOf(s.FirstSegment).Number(a.segmentBytes)
+	return a, a.followTimelines(ctx, wal.TimelineOf(s.FirstSegment))
 }
 
 // followTimelines finds the path from the backup's timeline to the target's, as PostgreSQL does.
-func (a *archive) followTimelines(ctx context.Context, timeline uint64) error {
+func (a *archive) followTimelines(ctx context.Context, timeline int) (err error) {
 	var history []byte
-	for next := max(timeline+1, uint64(a.Timeline)); a.Timeline == 0 || next == uint64(a.Timeline); next++ {
-		text, err := a.loadFile(ctx, fmt.Sprintf("%08X.history", next))
+	for next := max(timeline+1, a.Timeline); a.Timeline == 0 || next == a.Timeline; next++ {
+		text, err := a.loadFile(ctx, wal.HistoryName(next))
 		if err != nil {
 			return err
 		}
@@ -71,19 +53,8 @@ func (a *archive) followTimelines(ctx context.Context, timeline uint64) error {
 		}
 		timeline, history = next, text
 	}
-	var begins controldata.LSN
-	for _, line := range historyLine.FindAllStringSubmatch(string(history), -1) {
-		parent, err := strconv.ParseUint(line[1], 10, 32)
-		if err != nil {
-			return fmt.Errorf("cannot parse the history of timeline %d: %w", timeline, err)
-		}
-		a.path = append(a.path, branch{parent, begins})
-		if begins, err = controldata.ParseLSN(line[2]); err != nil {
-			return fmt.Errorf("cannot parse the history of timeline %d: %w", timeline, err)
-		}
-	}
-	a.path = append(a.path, branch{timeline, begins})
-	return nil
+	a.history, err = wal.ParseHistory(timeline, string(history))
+	return err
 }
 
 // loadFile returns a file from the archive, or nil if it does not exist.
@@ -115,27 +86,10 @@ func (a *archive) fetchFile(ctx context.Context, name, to string) (found bool, e
 
 func (a *archive) startSegment() uint64 { return a.firstSegment }
 
-func (a *archive) segmentFileName(timeline, segment uint64) string {
-	each := 1 << 32 / a.segmentBytes
-	return fmt.Sprintf("%08X%08X%08X", timeline, segment/each, segment%each)
-}
-
-// archivedName returns a segment's name in the archive. At a timeline switch it uses the new timeline, whose first
-// segment also contains the parent timeline's WAL.
-func (a *archive) archivedName(segment uint64) string {
-	on := a.path[0]
-	for _, b := range a.path {
-		if uint64(b.begins)/a.segmentBytes <= segment {
-			on = b
-		}
-	}
-	return a.segmentFileName(on.timeline, segment)
-}
-
 // scratchName returns a segment's name in the scratch directory. All names use timeline 1, because pg_waldump cannot
 // follow a timeline switch.
 func (a *archive) scratchName(segment uint64) string {
-	return a.scratch + "/" + a.segmentFileName(1, segment)
+	return a.scratch + "/" + wal.NewSegment(1, segment, a.segmentBytes).String()
 }
 
 // readRecords visits the WAL records from segment number "from" up to, but excluding, segment number "limit".
@@ -147,9 +101,9 @@ func (a *archive) readRecords(ctx context.Context, from, limit uint64, visit fun
 		}
 	}
 	defer func() { removeBefore(next) }()
-	var last controldata.LSN
-	for more := true; more; removeBefore(uint64(last) / a.segmentBytes) {
-		found, err := a.fetchFile(ctx, a.archivedName(next), a.scratchName(next))
+	var last wal.LSN
+	for more := true; more; removeBefore(last.SegmentNumber(a.segmentBytes)) {
+		found, err := a.fetchFile(ctx, a.history.Segment(next, a.segmentBytes).String(), a.scratchName(next))
 		if err != nil {
 			return err
 		}
@@ -158,11 +112,11 @@ func (a *archive) readRecords(ctx context.Context, from, limit uint64, visit fun
 		}
 		next++
 		// A record may continue in the next segment, so each pg_waldump call starts at the last record already read.
-		start := max(last, controldata.LSN(from*a.segmentBytes))
-		err = a.dumpRecords(ctx, start, controldata.LSN(next*a.segmentBytes), func(r record) bool {
+		start := max(last, wal.SegmentStart(from, a.segmentBytes))
+		err = a.dumpRecords(ctx, start, wal.SegmentStart(next, a.segmentBytes), func(r record) bool {
 			if r.lsn > last {
 				last = r.lsn
-				more = uint64(r.lsn)/a.segmentBytes < limit && visit(r)
+				more = r.lsn.SegmentNumber(a.segmentBytes) < limit && visit(r)
 			}
 			return more
 		})
@@ -174,7 +128,7 @@ func (a *archive) readRecords(ctx context.Context, from, limit uint64, visit fun
 }
 
 // dumpRecords visits the records that lie entirely between two locations, until visit returns false.
-func (a *archive) dumpRecords(ctx context.Context, start, end controldata.LSN, visit func(record) bool) error {
+func (a *archive) dumpRecords(ctx context.Context, start, end wal.LSN, visit func(record) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var stderr strings.Builder

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // record is a WAL record, as pg_waldump describes it.
 type record struct {
-	lsn     controldata.LSN
+	lsn     wal.LSN
 	manager string // the resource manager, such as Heap
 	kind    string // such as INSERT
 	hasXID  bool
@@ -33,7 +33,7 @@ func parseRecord(line string) (*record, error) {
 	if fields == nil {
 		return nil, fmt.Errorf("pg_waldump printed an unexpected line: %.200q", line)
 	}
-	lsn, err := controldata.ParseLSN(fields[3])
+	lsn, err := wal.ParseLSN(fields[3])
 	if err != nil {
 		return nil, err
 	}

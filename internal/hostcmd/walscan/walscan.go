@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // ErrUnreached means that the archive ends too early to determine the last record before the target time.
@@ -26,9 +26,9 @@ type Search struct {
 	Waldump string // pg_waldump of the backup's major version
 	// Get is restore_command without its two arguments. It runs in Data, and exits with 1 for a missing file.
 	Get          []string
-	FirstSegment string          // the backup's first segment
-	BackupEnd    controldata.LSN // where the backup is consistent
-	Timeline     int             // the timeline to follow; 0 for the newest
+	FirstSegment string  // the backup's first segment
+	BackupEnd    wal.LSN // where the backup is consistent
+	Timeline     int     // the timeline to follow; 0 for the newest
 	Time         time.Time
 }
 
@@ -62,7 +62,7 @@ func (s Search) Args() []string {
 
 func parseArgs(args []string) (s Search, err error) {
 	s = Search{Data: args[0], Waldump: args[1], FirstSegment: args[2], Get: args[6:]}
-	if s.BackupEnd, err = controldata.ParseLSN(args[3]); err != nil {
+	if s.BackupEnd, err = wal.ParseLSN(args[3]); err != nil {
 		return s, err
 	}
 	if s.Timeline, err = strconv.Atoi(args[4]); err != nil {
@@ -73,7 +73,7 @@ func parseArgs(args []string) (s Search, err error) {
 }
 
 // StopBefore returns the postgres options that end a recovery just before the given LSN.
-func StopBefore(stop controldata.LSN) (options []string) {
+func StopBefore(stop wal.LSN) (options []string) {
 	// recovery_target_lsn must come last: PostgreSQL would count a later empty setting as a second target.
 	for _, setting := range []string{"=", "_name=", "_time=", "_xid=", "_inclusive=off", "_lsn=" + stop.String()} {
 		options = append(options, "-c", "recovery_target"+setting)
@@ -83,7 +83,7 @@ func StopBefore(stop controldata.LSN) (options []string) {
 
 // Run returns the location of the first record that the recovery must not replay. It bisects the archive, so it reads
 // only a few segments.
-func (s Search) Run(ctx context.Context) (controldata.LSN, error) {
+func (s Search) Run(ctx context.Context) (wal.LSN, error) {
 	// If a killed search leaves this directory behind, PostgreSQL removes it at startup.
 	scratch := s.Data + "/base/pgsql_tmp/pgsql_tmp.walscan"
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
@@ -107,8 +107,8 @@ type walReader interface {
 
 const noLimit = 1 << 62
 
-func (s Search) findStop(ctx context.Context, w walReader) (controldata.LSN, error) {
-	var stop controldata.LSN
+func (s Search) findStop(ctx context.Context, w walReader) (wal.LSN, error) {
+	var stop wal.LSN
 	var reached *record
 	err := w.readRecords(ctx, s.lastSegmentBefore(ctx, w), noLimit, func(r record) bool {
 		switch {

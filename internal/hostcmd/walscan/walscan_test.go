@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // The fake archive's segments are text: the lines that pg_waldump prints of the records which end in each.
@@ -34,8 +34,8 @@ func formatTime(second int) string { return at(second).Format("2006-01-02 15:04:
 func commitRecord(second int) string { return "Transaction 7 COMMIT " + formatTime(second) + "; sync" }
 
 // recordLSN is the location of the nth record of a segment.
-func recordLSN(segment, n int) controldata.LSN {
-	return controldata.LSN(segment*segmentBytes + 40*(n+1))
+func recordLSN(segment, n int) wal.LSN {
+	return wal.LSN(segment*segmentBytes + 40*(n+1))
 }
 
 type fakeArchive struct {
@@ -77,7 +77,7 @@ func (a *fakeArchive) putSegment(timeline, segment int, records ...string) {
 	a.writeFile(fmt.Sprintf("archive/%08X%016X", timeline, segment), text+strings.Repeat("\n", segmentBytes-len(text)))
 }
 
-func (a *fakeArchive) wantStop(want controldata.LSN) {
+func (a *fakeArchive) wantStop(want wal.LSN) {
 	a.Helper()
 	var out strings.Builder
 	code, err := FindStop().Run(a.Context(), a.Args(), helper.Stdio{Out: &out})
@@ -114,7 +114,7 @@ func TestStopsBeforeWhatActsWithoutACommit(t *testing.T) {
 			a := newArchive(t)
 			a.putSegment(1, 2, "Sequence 7 LOG rel 1/5/9", commitRecord(98))
 			a.putSegment(1, 3, "XLOG 0 SWITCH")
-			var want controldata.LSN
+			var want wal.LSN
 			for n := range records {
 				if rest, starred := strings.CutPrefix(records[n], "*"); starred {
 					records[n], want = rest, recordLSN(4, n)
@@ -150,7 +150,7 @@ func TestFollowsTheTimeline(t *testing.T) {
 	a.putSegment(2, 2, commitRecord(101))
 	a.putSegment(1, 3, commitRecord(20), commitRecord(101))
 	a.putSegment(3, 3, commitRecord(20), commitRecord(30), commitRecord(101))
-	for timeline, want := range []controldata.LSN{recordLSN(3, 2), recordLSN(3, 1), recordLSN(2, 0), recordLSN(3, 2)} {
+	for timeline, want := range []wal.LSN{recordLSN(3, 2), recordLSN(3, 1), recordLSN(2, 0), recordLSN(3, 2)} {
 		a.Timeline = timeline
 		a.wantStop(want)
 	}

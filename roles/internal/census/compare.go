@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // Kind is a kind of object in a census, as it appears in messages.
@@ -127,8 +127,8 @@ func compareProperties(object Object, old, now properties) (list []Difference) {
 }
 
 func hasAdvanced(before, after string) bool {
-	from, _ := controldata.ParseLSN(before)
-	to, _ := controldata.ParseLSN(after)
+	from, _ := wal.ParseLSN(before)
+	to, _ := wal.ParseLSN(after)
 	return to >= from
 }
 
