@@ -28,6 +28,12 @@ const Versions = "versions"
 // what needs the file, and how to install it.
 const Files = "needed-files"
 
+// Fitness is the action of a member that refuses if its status denies a failover to it.
+const Fitness = "can-take-over"
+
+// BackupGauge is the action that reports a fact of the same name while a backup runs: its gauge.Reading, as JSON.
+const BackupGauge = "backup-progress"
+
 // Reachable is the value of a fact of Routes and Peers.
 const Reachable = "reachable"
 
