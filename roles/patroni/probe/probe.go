@@ -186,6 +186,8 @@ func (p *Probe) writeToAll(ctx context.Context, h modules.Host, through []Endpoi
 
 // Everywhere returns a step that writes through every endpoint. The step retries, with a longer timeout each time,
 // until the duration passed as within has elapsed. If writes still fail, the failure callback builds the error.
+//
+// Bounded: it commits a few bytes.
 func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) error) modules.Module {
 	return modules.Func{Name: "a write through " + p.endpointNames(), Find: func(context.Context,
 		modules.Reader) (*modules.Change, error) {

@@ -1,7 +1,9 @@
 package probe
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -62,6 +64,8 @@ func newStream(e Endpoint, several int) *stream {
 }
 
 // writeLoop writes until ctx is done. Writes are sequential, unless one hangs: then others start in parallel.
+//
+// Bounded: it ends with the step that it watches.
 func (s *stream) writeLoop(ctx context.Context, write func() (at float64, err error)) {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -86,6 +90,8 @@ func (s *stream) writeLoop(ctx context.Context, write func() (at float64, err er
 }
 
 // watchLink tests the link to the endpoint whenever no write has been acknowledged for a second.
+//
+// Bounded: it ends with the step that it watches.
 func (s *stream) watchLink(ctx context.Context, isCutOff func() bool) {
 	for modules.Pause(ctx, time.Second) == nil {
 		s.mu.Lock()
@@ -138,6 +144,19 @@ func (s *stream) maxOutage() time.Duration {
 	return longestOutage(s.began, s.attempts)
 }
 
+// lastAcknowledged returns when a new connection could last write.
+func (s *stream) lastAcknowledged() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := s.began
+	for _, a := range s.attempts {
+		if a.wasAcknowledged() && a.ended.After(last) {
+			last = a.ended
+		}
+	}
+	return last
+}
+
 // hasResumed reports whether every client can write again. That requires an acknowledged write that started after the
 // given time and after the last failure. In addition, no earlier write may still be hanging. hasResumed also returns
 // the last failure.
@@ -162,6 +181,8 @@ func (s *stream) hasResumed(after time.Time) (bool, error) {
 }
 
 // waitForWrites waits until every client can write again through every stream.
+//
+// Bounded: the step has waited for the server, and a new leader has replayed its WAL before the handover.
 func waitForWrites(ctx context.Context, streams []*stream) error {
 	now := time.Now()
 	late, cancel := context.WithTimeout(ctx, resumeDeadline)
@@ -173,6 +194,7 @@ func waitForWrites(ctx context.Context, streams []*stream) error {
 				break
 			}
 			if modules.Pause(late, writeInterval) != nil {
+				err = cmp.Or(err, errors.New("the write hangs"))
 				return modules.Hint(fmt.Errorf("after %s, still no client could write through %s: %w",
 					time.Since(now).Round(time.Second),
 					s.Name, err),

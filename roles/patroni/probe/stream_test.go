@@ -127,3 +127,22 @@ func TestASlowMemberIsNotFloodedWithLogins(t *testing.T) {
 		t.Errorf("%d logins at once, want 1", logins)
 	}
 }
+
+func TestAnOutageThatHasNotEndedCounts(t *testing.T) {
+	for _, outage := range []time.Duration{0, 136 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			down := time.Now().Add(time.Second)
+			b := balancer{down, down, down.Add(time.Hour)}
+			ctx, cancel := context.WithDeadline(t.Context(), down.Add(outage))
+			defer cancel()
+			s := newStream(Endpoint{Name: "lb1"}, 1)
+			s.steady = []float64{1, 1.2}
+			s.writeLoop(ctx, func() (float64, error) { return 0, b.write() })
+			var w Watch
+			w.recordOutage([]*stream{s}, down.Add(outage), false)
+			if (w.Longest-outage).Abs() > time.Second/2 || w.IsOngoing != (outage > 0) {
+				t.Errorf("an outage of %s is reported as %s, ongoing: %t", outage, w.Longest, w.IsOngoing)
+			}
+		})
+	}
+}

@@ -23,6 +23,7 @@ import (
 type Watch struct {
 	*Probe
 	Longest   time.Duration // longest outage through any one endpoint
+	IsOngoing bool          // the change failed, and clients could not write when the watch ended
 	Unwatched []string      // endpoints that already rejected writes before the change, or that were skipped
 	// SkipsCutOff skips an endpoint once this host's packets no longer reach it. That says nothing about its clients,
 	// unless the change affects the endpoint's own host.
@@ -87,16 +88,27 @@ func (w *Watch) measureOutage(ctx context.Context, h modules.Host, do func() err
 	if err = do(); err == nil {
 		err = waitForWrites(ctx, streams)
 	}
+	end := time.Now()
 	stop()
 	group.Wait()
+	w.recordOutage(streams, end, err == nil)
+	return err
+}
+
+// recordOutage takes the results of streams that have ended. Unless clients are known to write again, the time since
+// their last write counts too.
+func (w *Watch) recordOutage(streams []*stream, end time.Time, hasResumed bool) {
+	w.IsOngoing = false
 	for _, s := range streams {
 		if s.isCutOff.Load() {
 			w.Unwatched = append(w.Unwatched, s.Name)
 			continue
 		}
 		w.Longest = max(w.Longest, s.maxOutage())
+		if silence := end.Sub(s.lastAcknowledged()); !hasResumed && silence > haproxyHold {
+			w.Longest, w.IsOngoing = max(w.Longest, silence), true
+		}
 	}
-	return err
 }
 
 // isCutOff reports whether an endpoint is skipped. A balancer accepts or refuses a connection at once, with or without
@@ -271,6 +283,8 @@ func (p *Probe) Drop(ctx context.Context, h modules.Host) error {
 }
 
 // execWithRetry runs SQL on the primary, and retries in case the primary has just changed.
+//
+// Bounded: the drill has waited for the primary, and its table has a few thousand rows.
 func (p *Probe) execWithRetry(ctx context.Context, h modules.Host, text string, values map[string]string) (string,
 	error) {
 	for end := time.Now().Add(countingDeadline); ; {

@@ -56,6 +56,9 @@ func (out *Outage) Report(t *runner.Target, done string) {
 	if out.Successor != "" {
 		done += ", after a switchover to " + out.Successor
 	}
+	if out.IsOngoing {
+		done += "; clients still could not write"
+	}
 	if len(out.Unwatched) > 0 {
 		done += " (writes were not watched through " + strings.Join(out.Unwatched, ", ") + ")"
 	}
