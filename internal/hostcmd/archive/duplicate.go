@@ -55,7 +55,7 @@ func (a *archiver) hasSameWAL(r Repository, file string) bool {
 	}
 	archived := fmt.Sprintf("%s/%s-repo%d-%s", a.Spool, a.Stanza, r.Number, name)
 	defer os.Remove(archived)
-	if a.archiveGet(r, movingPace, name, archived) != 0 {
+	if a.archiveGet(r, name, archived) != 0 {
 		return false
 	}
 	if err := compareWAL(file, archived); err != nil {

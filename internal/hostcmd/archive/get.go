@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -68,28 +69,66 @@ func fileAge(path string) int64 {
 	return max(d, -d)
 }
 
-// pace is how many bytes of a file must arrive within archiver.Longest, time after time, or pgBackRest is killed.
-type pace int64
-
+// Paces are how many bytes of a file must arrive within archiver.Longest, time after time.
 const (
-	anyPace    pace = 0
-	movingPace pace = 1
-	// A server that replays WAL is better off with streaming, and its promotion waits for the file.
-	replayPace pace = 16 << 20
+	movingPace = 1
+	// Below it, a server that replays WAL is better off with streaming, and its promotion should not wait for the file.
+	replayPace = 16 << 20
 )
 
-// archiveGet fetches a file from one repository.
-func (a *archiver) archiveGet(r Repository, least pace, name, to string) int {
-	argv := slices.Concat([]string{"pgbackrest", "archive-get", "--stanza=" + a.Stanza, fmt.Sprint("--repo=", r.Number),
-		"--no-archive-async", "--io-timeout=5"}, a.options, []string{name, to})
-	size, since := fileSize(to), time.Now()
-	return runUntil(func() bool {
+// watchPace returns a function that reports whether a file has just missed a pace.
+func (a *archiver) watchPace(file string, pace int64) (isSlow func() bool) {
+	size, since := fileSize(file), time.Now()
+	return func() bool {
 		// pgBackRest writes the file in place. It shrinks if an earlier attempt has left one.
-		if now := fileSize(to); now < size || now-size >= int64(least) {
+		now := fileSize(file)
+		isKept := now < size || now-size >= pace
+		isMissed := !isKept && time.Since(since) >= time.Duration(a.Longest)*time.Second
+		if isKept || isMissed {
 			size, since = now, time.Now()
 		}
-		return time.Since(since) >= time.Duration(a.Longest)*time.Second
-	}, argv...)
+		return isMissed
+	}
+}
+
+// archiveGet fetches a file from one repository, for as long as it moves.
+func (a *archiver) archiveGet(r Repository, name, to string) int {
+	return runUntil(a.watchPace(to, movingPace), a.buildGetArgv(r, name, to)...)
+}
+
+func (a *archiver) buildGetArgv(r Repository, name, to string) []string {
+	return slices.Concat([]string{"pgbackrest", "archive-get", "--stanza=" + a.Stanza, fmt.Sprint("--repo=", r.Number),
+		"--no-archive-async", "--io-timeout=5"}, a.options, []string{name, to})
+}
+
+// givenUpMarker returns the path of a file with the name of the last WAL file that a repository was too slow for.
+func (a *archiver) givenUpMarker(r Repository) string { return fmt.Sprint(a.Locks, "-slow-", r.Number) }
+
+// watchReplay returns a function that reports whether to give up a file that a server waits to replay.
+//
+// A slow transfer is given up once, so that the server tries streaming. If it asks for the same file again, only the
+// archive has it. The transfer then goes on while it moves, unless a promotion may be waiting for it.
+func (a *archiver) watchReplay(r Repository, name, to string) (isOverdue func() bool) {
+	isStill, isSlow := a.watchPace(to, movingPace), a.watchPace(to, replayPace)
+	if givenUp, _ := os.ReadFile(a.givenUpMarker(r)); string(givenUp) == name {
+		return func() bool { return isStill() || isSlow() && a.mayBePromoted() }
+	}
+	return func() bool {
+		if !isSlow() {
+			return false
+		}
+		_ = os.WriteFile(a.givenUpMarker(r), []byte(name), 0o666) // without it, the next attempt is like this one
+		return true
+	}
+}
+
+// mayBePromoted asks Patroni, because PostgreSQL removes the file "promote" before its last calls of restore_command.
+func (a *archiver) mayBePromoted() bool {
+	l, err := a.queryLeadership()
+	if err != nil {
+		return true
+	}
+	return !l.answered || l.isPrimary
 }
 
 // getFile implements restore_command: it fetches a WAL file from the first repository that has it.
@@ -105,13 +144,13 @@ func (a *archiver) getFile(name, to string) error {
 	if hurry && mayBeDiverged(name) { // pg_rewind needs just that WAL
 		return exitStatus(exitMissing)
 	}
-	least := anyPace
-	if hurry {
-		least = replayPace
-	}
 	var failed []Repository
 	for _, r := range a.listReachable(hurry) {
-		switch a.archiveGet(r, least, name, to) {
+		isOverdue := func() bool { return false }
+		if hurry {
+			isOverdue = a.watchReplay(r, name, to)
+		}
+		switch runUntil(isOverdue, a.buildGetArgv(r, name, to)...) {
 		case 0:
 			return nil
 		case exitMissing:

@@ -129,3 +129,41 @@ for i in 1 2 3 4 5 6 7 8 9 10 11 12; do echo >>"$to"; sleep 0.5; done; cp spool/
 		t.Errorf("exit %d: %s", code, out)
 	}
 }
+
+// The server asks again for a segment that it could not stream.
+func TestSlowGetGoesOnAtTheSecondRequest(t *testing.T) {
+	const (
+		slow    = `for to; do :; done; for i in 1 2 3 4 5 6 7 8 9 10 11 12; do echo >>"$to"; sleep 0.5; done`
+		follows = `[{"Member": "db2", "Role": "Leader"}]`
+	)
+	for name, x := range map[string]struct {
+		members, get, segment string
+		want                  int
+	}{
+		"replica":         {follows, slow, segmentName(1, 0, 1), 0},
+		"standby leader":  {`[{"Member": "db1", "Role": "Standby Leader"}]`, slow, segmentName(1, 0, 1), 0},
+		"promoted":        {`[{"Member": "db1", "Role": "Leader"}]`, slow, segmentName(1, 0, 1), exitMissing},
+		"unknown role":    {"", slow, segmentName(1, 0, 1), exitMissing},
+		"hung":            {follows, "exec sleep 6", segmentName(1, 0, 1), exitMissing},
+		"another segment": {follows, slow, segmentName(1, 0, 2), exitMissing},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newServer(t, 1)
+			s.Longest = 1
+			s.fakeProgram("patronictl", "echo '"+x.members+"'")
+			s.fakeProgram("pgbackrest", slow)
+			if out, code := s.runHelper("wal", "get", segmentName(1, 0, 1), "RECOVERYXLOG"); code != exitMissing {
+				t.Fatalf("the first request: exit %d: %s", code, out)
+			}
+			if err := os.Remove(s.Locks + "-silent-1"); err != nil {
+				t.Fatal(err)
+			}
+			s.Longest = 3
+			s.fakeProgram("pgbackrest", x.get)
+			if out, code := s.runHelper("wal", "get", x.segment, "RECOVERYXLOG"); code != x.want {
+				t.Errorf("exit %d, want %d: %s", code, x.want, out)
+			}
+		})
+	}
+}

@@ -22,9 +22,10 @@ var errStray = errors.New("another member is the leader: refused to archive the 
 
 // leadership is what Patroni reports about the leader.
 type leadership struct {
-	answered bool
-	another  bool // another member is the leader
-	timeline int  // that member's timeline; 0 until it reports one
+	answered  bool
+	another   bool // another member is the leader
+	timeline  int  // that member's timeline; 0 until it reports one
+	isPrimary bool // this member is the leader, and not that of a standby cluster
 }
 
 func (a *archiver) queryLeadership() (leadership, error) {
@@ -43,7 +44,8 @@ func (a *archiver) queryLeadership() (leadership, error) {
 	for _, m := range members {
 		if strings.Contains(m.Role, "Leader") {
 			timeline, _ := strconv.Atoi(strings.Trim(string(m.TL), `"`))
-			return leadership{answered: true, another: m.Member != a.Member, timeline: timeline}, nil
+			isOwn := m.Member == a.Member
+			return leadership{answered: true, another: !isOwn, timeline: timeline, isPrimary: isOwn && m.Role == "Leader"}, nil
 		}
 	}
 	return leadership{answered: members != nil}, nil
@@ -157,7 +159,7 @@ func (a *archiver) fetchHistory(timeline int, to string) (found, failed bool) {
 		return timeline == 1, false
 	}
 	for _, r := range a.listReachable(false) {
-		code := a.archiveGet(r, movingPace, wal.HistoryName(timeline), to)
+		code := a.archiveGet(r, wal.HistoryName(timeline), to)
 		found, failed = found || code == 0, failed || code != exitMissing
 	}
 	return found, failed
