@@ -94,6 +94,9 @@ linters:
           list-mode: lax
           files: ["${base-path}/modules/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/gauge$
+            - github.com/pgrun/pgrun/internal/diskfree$
+            - github.com/pgrun/pgrun/internal/quote$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/internal/bundle$
@@ -105,6 +108,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/*.go", "!$test"]
           allow:
+            - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/internal/dropin$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
@@ -114,6 +118,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/wire/**", "${base-path}/runner/report/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/internal/bundle$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
@@ -129,6 +134,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/engine/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/internal/record$
@@ -140,6 +146,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/worker/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/internal/observed$
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/history$
@@ -161,6 +168,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/ssh/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/quote$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/inventory$
@@ -184,6 +192,10 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**", "!$test"]
           allow:
+            - github.com/pgrun/pgrun/internal/gauge$
+            - github.com/pgrun/pgrun/internal/wal$
+            - github.com/pgrun/pgrun/internal/diskfree$
+            - github.com/pgrun/pgrun/internal/quote$
             - github.com/pgrun/pgrun/internal/partner$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
@@ -210,6 +222,8 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**/*_test.go"]
           allow:
+            - github.com/pgrun/pgrun/internal/gauge$
+            - github.com/pgrun/pgrun/internal/wal$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/override$

@@ -38,6 +38,7 @@ func readOnly() map[string]commandRule {
 		"dd":             ddRead,
 		"df":             allowAll,
 		"dpkg":           allowFirstArg("--compare-versions"),
+		"du":             allowAll,
 		"haproxy":        allowOnlyArg("-v"),
 		"head":           allowFirstArg("-c"),
 		"ip":             ipRead,

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
 )
 
 // Service is a systemd unit.
@@ -197,7 +199,7 @@ func (m Service) runJob(ctx context.Context, h Host, verb string) error {
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, m.jobTimeout())
+	bounded, cancel := gauge.WithTimeout(ctx, m.jobTimeout(), nil)
 	defer cancel()
 	if err := h.Job(bounded, UnitName(m.Name), verb); err != nil {
 		return err

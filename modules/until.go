@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
 )
 
 // Until polls for a condition. Met returns "" if the condition holds, and otherwise describes what is still missing.
@@ -100,8 +102,8 @@ func (m Until) poll(ctx context.Context, r Reader, missing string) error {
 	if m.Deadline <= 0 {
 		return fmt.Errorf("no deadline is set for this wait")
 	}
-	waiting, cancel := context.WithTimeout(ctx, m.Deadline)
-	defer cancel()
+	waiting := gauge.StartWait(ctx, m.Deadline)
+	defer waiting.Stop()
 	pause := m.Every
 	if pause == 0 {
 		pause = initialPollInterval
@@ -112,7 +114,7 @@ func (m Until) poll(ctx context.Context, r Reader, missing string) error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return fmt.Errorf("timed out after %s: %s", m.Deadline, missing)
+			return fmt.Errorf("%w: %s", waiting.Explain(), missing)
 		}
 		now, err := m.stillMissing(waiting, r)
 		if err != nil || now == "" {

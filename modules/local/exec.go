@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -84,7 +85,7 @@ func (h *Host) runCommand(ctx context.Context, c modules.Command) (*modules.Resu
 	if deadline == 0 {
 		deadline = modules.DefaultDeadline
 	}
-	bounded, cancel := context.WithTimeout(ctx, deadline)
+	bounded, cancel := gauge.WithTimeout(ctx, deadline, nil)
 	defer cancel()
 	cmd, err := h.buildCmd(c)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -50,16 +51,16 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	if deadline == 0 {
 		deadline = requestDeadline
 	}
-	began := time.Now()
-	bounded, cancel := context.WithTimeout(ctx, deadline)
+	bounded, cancel := gauge.WithTimeout(ctx, deadline, nil)
 	defer cancel()
 	response, err := h.roundTrip(bounded, r)
+	due, hasDeadline := bounded.Deadline()
 	switch {
 	case err == nil:
 		return response, nil
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
-	case time.Since(began) >= deadline: // a dial can time out just before the context does
+	case bounded.Err() != nil, hasDeadline && !time.Now().Before(due): // a dial can time out before the context does
 		err = &modules.NoAnswerError{Within: deadline}
 	}
 	return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, err)

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -131,7 +132,7 @@ func (h *Host) openPsql(c modules.Command) (*psqlSession, error) {
 // exits without printing the marker.
 func (s *psqlSession) runScript(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	deadline := cmp.Or(c.Deadline, modules.DefaultDeadline)
-	bounded, cancel := context.WithTimeout(ctx, deadline)
+	bounded, cancel := gauge.WithTimeout(ctx, deadline, nil)
 	defer cancel()
 	defer context.AfterFunc(bounded, s.stop)()
 	mark := rand.Text() + "\n"

@@ -24,7 +24,8 @@ const (
 	maxAlikeValues = 100
 	maxRecordBytes = 16 << 20 // per run
 	maxRepeats     = 20       // times a host may ask to repeat an action, per run
-	maxFigures     = 20       // per report
+	maxFigures     = 20       // per event
+	maxSignsOfLife = 2        // per second; only more than these count as frames
 	maxNextSteps   = 20       // suggested steps per refusal
 )
 
@@ -38,6 +39,7 @@ type replyValidator struct {
 	records int // bytes
 	pieces  wire.Pieces
 
+	pacedUntil  time.Time     // signs of life have used up their allowance until then
 	inspections int           // each one allows for more remarks
 	uploaded    *atomic.Int64 // bytes that fetch has stored since the last frame, which do not count; may be nil
 }
@@ -56,7 +58,10 @@ func (s *replyValidator) validate(play *string, r *wire.Reply) error {
 	if err := s.pieces.Take(r.More, &r.Body); err != nil {
 		return err
 	}
-	if s.frames, s.bytes = s.frames+1, s.bytes+size; s.frames > maxFrames || s.bytes > maxBytes {
+	if !s.isSignOfLife(r) {
+		s.frames++
+	}
+	if s.bytes += size; s.frames > maxFrames || s.bytes > maxBytes {
 		return protocolError("more than %d frames or %d MiB in one play", maxFrames, maxBytes>>20)
 	}
 	for _, f := range failuresIn(r) {
@@ -73,16 +78,31 @@ func (s *replyValidator) validate(play *string, r *wire.Reply) error {
 	return s.validateEvent(r.Event)
 }
 
+// isSignOfLife reports whether a reply only shows that work goes on, at a pace that may last for days.
+func (s *replyValidator) isSignOfLife(r *wire.Reply) bool {
+	if !r.Pong && valueOrZero(r.Event).Event != runner.EventStart {
+		return false
+	}
+	if earliest := time.Now().Add(-time.Minute); s.pacedUntil.Before(earliest) {
+		s.pacedUntil = earliest // a slow link delivers in bursts
+	}
+	if s.pacedUntil.After(time.Now()) {
+		return false
+	}
+	s.pacedUntil = s.pacedUntil.Add(time.Second / maxSignsOfLife)
+	return true
+}
+
 func (s *replyValidator) validateEvent(e *runner.Event) error {
+	if len(e.Figures) > maxFigures {
+		return protocolError("a report with %d figures", len(e.Figures))
+	}
 	switch e.Event {
 	case runner.EventStep:
 		return validateStepState(e.State)
 	case runner.EventReport, runner.EventPlan:
 		if s.reports++; s.reports > maxReports {
 			return protocolError("more than %d report lines", maxReports)
-		}
-		if len(e.Figures) > maxFigures {
-			return protocolError("a report with %d figures", len(e.Figures))
 		}
 	case runner.EventNote, runner.EventWarning, runner.EventStatus:
 		if s.remarks++; s.remarks > maxRemarks+s.inspections*maxFaults {
@@ -184,9 +204,9 @@ func truncateReply(r *wire.Reply) int {
 const (
 	// stepGrace is how long a step may overrun its own deadline.
 	stepGrace = time.Minute
-	// maxStepTimeout is the longest deadline that a worker may set. apt steps use 35 minutes.
+	// maxStepTimeout is the longest deadline that a worker gets at a time.
 	maxStepTimeout = 2 * time.Hour
-	// requestTimeout is how long a worker may take for one request.
+	// requestTimeout is how long a worker may take for one request in which no gauge moves.
 	requestTimeout = 24 * time.Hour
 	// cleanupTimeout is how long a stopped worker may take after its current step, for example to release the maintenance
 	// lock.
@@ -197,14 +217,16 @@ const (
 // progress.
 var errOverdue = errors.New("the worker makes no progress")
 
-// progress limits how long a worker may take for a request. The worker reports the deadline of each step, which is
-// capped so that a compromised host cannot stall the run forever.
+// progress limits how long a worker may take for a request. The worker reports the deadline of each step, and
+// renews it while the step's work moves.
 type progress struct {
-	mu      sync.Mutex
-	step    int64
-	due     time.Time // deadline of the step; zero while there is no request
-	end     time.Time // deadline of the request
-	stopped bool      // the next progress report shortens the request's deadline
+	mu       sync.Mutex
+	step     int64
+	moves    int64
+	isEnding bool      // the request's deadline has been shortened
+	due      time.Time // deadline of the step; zero while there is no request
+	end      time.Time // deadline of the request
+	stopped  bool      // the next progress report shortens the request's deadline
 }
 
 // begin is called when a request is sent.
@@ -213,6 +235,17 @@ func (p *progress) begin() {
 	defer p.mu.Unlock()
 	now := time.Now()
 	p.step, p.due, p.end = 0, now.Add(silenceTimeout+stepGrace), now.Add(requestTimeout)
+	p.isEnding = false
+}
+
+// renew makes the next update start both deadlines anew, if the worker's work has moved.
+func (p *progress) renew(moves int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if moves > p.moves {
+		p.moves, p.step, p.end = moves, 0, time.Now().Add(requestTimeout)
+		p.stopped = p.stopped || p.isEnding
+	}
 }
 
 // finish is called when a request has been answered.
@@ -242,7 +275,7 @@ func (p *progress) update(step int64, left time.Duration) error {
 		p.step, p.due = step, now.Add(min(max(left, 0), maxStepTimeout)+stepGrace)
 	}
 	if end := p.due.Add(cleanupTimeout); p.stopped && step != 0 && end.Before(p.end) {
-		p.end, p.stopped = end, false
+		p.end, p.stopped, p.isEnding = end, false, true
 	}
 	switch {
 	case now.After(p.end):

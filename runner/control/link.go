@@ -129,6 +129,7 @@ func (l *link) handleReply(reply *wire.Reply, received *replyValidator) error {
 	if err := received.validate(l.play.Load(), reply); err != nil {
 		return err
 	}
+	l.progress.renew(reply.Moves)
 	if err := l.progress.update(reply.Step, reply.Left); err != nil {
 		return err
 	}

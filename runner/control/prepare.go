@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -221,6 +224,7 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 		TasksOnly: len(p.rolesOf[m.host.Name]) == 0,
 		Completes: p.completes[m.host.Name], NoRestart: o.NoRestart, Unattended: o.Unattended,
 	}
+	setup.Standstill, _ = time.ParseDuration(os.Getenv(gauge.TestVariable)) // only tests set it
 	resolves := o.Inventory.Files.Resolve
 	if o.Shows { // a read-only user may not have access to the secrets
 		resolves = o.Inventory.Files.ResolveTexts

@@ -6,10 +6,10 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -75,7 +75,7 @@ func (e *Engine) Excuses(role string) bool { return e.pending.mayExplainFailure(
 func (e *Engine) Look(ctx context.Context, what string, do func(ctx context.Context) error) error {
 	defer e.beginOperation(LookLimit)()
 	late := fmt.Errorf("%s timed out after %s", what, LookLimit)
-	bounded, cancel := context.WithTimeoutCause(ctx, LookLimit, late)
+	bounded, cancel := gauge.WithTimeout(ctx, LookLimit, late)
 	defer cancel()
 	err := do(bounded)
 	if err != nil && ctx.Err() == nil && bounded.Err() != nil {
@@ -113,59 +113,6 @@ func (e *Engine) beginOperation(limit time.Duration) (end func()) {
 	return e.Begin(limit)
 }
 
-// announceAfter is the delay before a running step is announced, and the minimum interval between its status updates.
-const announceAfter = time.Second
-
-// announcer reports that a step is running once it has taken a while, and again whenever its status changes.
-type announcer struct {
-	report func(status string, ms int64)
-	began  time.Time
-	timer  *time.Timer
-
-	mu     sync.Mutex
-	status string
-	dirty  bool // the status has not been reported yet
-	ended  bool
-}
-
-func startAnnouncer(report func(status string, ms int64)) *announcer {
-	r := &announcer{report: report, began: time.Now(), dirty: true}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.timer = time.AfterFunc(announceAfter, r.tick)
-	return r
-}
-
-func (r *announcer) tick() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.ended {
-		return
-	}
-	if r.dirty {
-		r.dirty = false
-		r.report(r.status, time.Since(r.began).Milliseconds())
-	}
-	r.timer.Reset(announceAfter)
-}
-
-// setStatus records the step's current status.
-func (r *announcer) setStatus(status string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.dirty = r.dirty || status != r.status
-	r.status = status
-}
-
-// stop ends the "running" events of a step. Call it before reporting the result, or a late event would make the step
-// appear to run forever.
-func (r *announcer) stop() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.ended = true
-	r.timer.Stop()
-}
-
 // renewInterval is how often a task without a timeout extends its deadline with the controller.
 const renewInterval = time.Minute
 
@@ -193,14 +140,6 @@ func (e *Engine) Unbounded() (end func()) {
 		close(ended)
 		<-gone
 	}
-}
-
-// Announce reports a task as running if it does not finish quickly. It repeats the report whenever the status changes.
-func (e *Engine) Announce(role, step string) (status func(string), end func()) {
-	r := startAnnouncer(func(status string, ms int64) {
-		e.Tell(runner.Event{Event: runner.EventStart, Role: role, Step: step, Why: status, MS: ms})
-	})
-	return r.setStatus, r.stop
 }
 
 // pendingChanges records the changes that check mode did not apply. They can explain why a later read fails or a wait

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -90,12 +91,10 @@ func (s *steps) Measured(done string, figures map[string]int64) {
 // Ensure checks a module and applies its change.
 func (s *steps) Ensure(ctx context.Context, m modules.Module) error {
 	began, step := time.Now(), m.String()
-	running := startAnnouncer(func(status string, ms int64) {
-		s.sendEvent(runner.Event{Event: runner.EventStart, Step: step, Why: status, MS: ms})
-	})
-	defer running.stop()
-	result, err := s.checkAndApply(modules.WithStatus(ctx, running.setStatus), m)
-	running.stop()
+	running, end := s.AnnounceStep(ctx, s.role, s.action, step)
+	defer end()
+	result, err := s.checkAndApply(running, m)
+	end()
 	if err != nil {
 		return s.reportFailure(ctx, step, err, began)
 	}
@@ -168,7 +167,7 @@ func (s *steps) applyChange(ctx context.Context, change *modules.Change) error {
 	}
 	defer s.beginOperation(limit)()
 	late := fmt.Errorf("timed out after %s", limit)
-	bounded, cancel := context.WithTimeoutCause(ctx, limit, late)
+	bounded, cancel := gauge.WithTimeout(ctx, limit, late)
 	defer cancel()
 	err := change.Apply(bounded, s.Host)
 	if change.Waits {

@@ -73,6 +73,9 @@ type Setup struct {
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
 	LeftOut  []string          `json:"left_out,omitempty"` // hosts of the cluster that --limit excludes
 
+	// Standstill is set by tests: see gauge.Shorten.
+	Standstill time.Duration `json:"standstill,omitempty"`
+
 	// See runner.Observer.
 	WithoutOwner bool `json:"without_owner,omitempty"`
 	Completes    bool `json:"completes,omitempty"`
@@ -198,6 +201,8 @@ type Reply struct {
 	// that answers pings but makes no progress.
 	Step int64         `json:"step,omitempty"`
 	Left time.Duration `json:"left,omitempty"`
+	// Moves rises whenever the operation's work has moved, which renews its deadline.
+	Moves int64 `json:"moves,omitempty"`
 }
 
 // Hello is the worker's first frame. It needs no version, because the controller selected the binary by its hash.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -177,6 +178,7 @@ func (s *session) runAction(ctx context.Context, a wire.Action) wire.Done {
 		if s.setup.Shows {
 			return fmt.Errorf("the action %s makes changes, but this run is read-only", a.Name)
 		}
+		ctx := s.engine.ShowGauges(ctx, a.Role, a.Name)
 		if !s.needsMaintenanceLock(a.Role, action, target) {
 			return s.runIfDue(ctx, a, action, target)
 		}
@@ -296,15 +298,22 @@ func (s *session) reportUnchanged(a wire.Action, why string) {
 // that died during another host's rolling step.
 const hostDownTimeout = time.Minute
 
-// waitForGate repeats a safety check until it passes or the time limit expires. The check runs at least once.
+// waitForGate repeats a safety check until it passes, or has stood still for the limit. The check runs at least once.
+//
+// Gauge: whichever the gate reports.
 func (s *session) waitForGate(ctx context.Context, step string, limit time.Duration, a wire.Action, gate gateFunc,
 	t *runner.Target) error {
-	began, reported := time.Now(), ""
+	began := time.Now()
 	lastAllUp := began // the last time that no host was known to be down
 	endOnCause := s.watchForCause(a.Role, t.Observer)
+	ctx, end := s.engine.AnnounceStep(ctx, a.Role, a.Name, step)
+	defer end()
+	wait := gauge.StartWait(ctx, limit)
+	defer wait.Stop()
 	for {
-		err := s.engine.Look(ctx, step, func(ctx context.Context) error { return gate(ctx, t.Observer) })
+		err := s.engine.Look(wait.Attach(ctx), step, func(ctx context.Context) error { return gate(ctx, t.Observer) })
 		if err == nil {
+			end()
 			s.engine.Tell(runner.Event{
 				Event: runner.EventStep, Role: a.Role, Action: a.Name, Step: step,
 				State: runner.Unchanged, MS: time.Since(began).Milliseconds(),
@@ -314,18 +323,17 @@ func (s *session) waitForGate(ctx context.Context, step string, limit time.Durat
 		if !modules.HostGone(err) {
 			lastAllUp = time.Now()
 		}
-		if time.Since(began) >= limit || time.Since(lastAllUp) >= hostDownTimeout {
+		isOver := errors.Is(wait.Err(), context.DeadlineExceeded)
+		if isOver && limit > 0 && wait.HasGauge() {
+			return fmt.Errorf("%w: %w", wait.Explain(), err)
+		}
+		if isOver || time.Since(lastAllUp) >= hostDownTimeout {
 			return err
 		}
 		if cause := endOnCause(ctx, t.Reader); cause != nil {
 			return cause
 		}
-		if status := fmt.Sprintf("%v; waiting up to %s", err, limit); status != reported {
-			reported = status
-			s.engine.Tell(runner.Event{
-				Event: runner.EventStart, Role: a.Role, Action: a.Name, Step: step, Why: status, MS: time.Since(began).Milliseconds(),
-			})
-		}
+		modules.Status(ctx, "%v; waiting up to %s", err, limit)
 		if err := modules.Pause(ctx, time.Second); err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/run"
 	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"
@@ -94,7 +95,7 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 	case s.setup == nil:
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("received work before the setup"))}})
 	default:
-		s.handleWork(ctx, r)
+		s.handleWork(gauge.OnMoved(gauge.Shorten(ctx, s.setup.Standstill), s.box.progress.renew), r)
 	}
 }
 
@@ -198,7 +199,7 @@ func (s *session) applyRoles(ctx context.Context, request wire.Apply) *runner.Fa
 		}
 		role, target, err := s.prepareTarget(name, "")
 		if err == nil && runner.Wants(role, target.View) {
-			err = engine.Guard(func() error { return role.Apply(ctx, target) })
+			err = engine.Guard(func() error { return role.Apply(s.engine.ShowGauges(ctx, name, ""), target) })
 		}
 		if err != nil {
 			return s.engine.Fail(ctx, name, "", "apply", err)
@@ -292,6 +293,8 @@ const (
 type progress struct {
 	mu    sync.Mutex
 	step  int64
+	moves int64
+	limit time.Duration
 	until time.Time
 	idle  bool
 }
@@ -310,7 +313,15 @@ func (p *progress) setDeadline(limit time.Duration, idle bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.step++
-	p.until, p.idle = time.Now().Add(limit), idle
+	p.limit, p.until, p.idle = limit, time.Now().Add(limit), idle
+}
+
+// renew restarts the current operation's timeout, because its work has moved.
+func (p *progress) renew() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.moves++
+	p.until = time.Now().Add(p.limit)
 }
 
 // stampReply adds the current operation's number and remaining time to a reply.
@@ -320,5 +331,9 @@ func (p *progress) stampReply(r *wire.Reply) {
 	if p.idle || p.step == 0 {
 		return
 	}
-	r.Step, r.Left = p.step, max(0, time.Until(p.until))
+	left := max(0, time.Until(p.until))
+	if left > time.Hour { // the controller grants a long deadline, as of a program's own role, only piece by piece
+		p.moves++
+	}
+	r.Step, r.Moves, r.Left = p.step, p.moves, left
 }

@@ -6,11 +6,21 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// WithStatus returns a service's actions, whose status also has the records and findings of look. look runs whether or
-// not the service does, and leaves errors to the service's own status.
+// AddProgress shows work in progress in the status, its JSON and the page. The reporting host is shown beside it.
+func AddProgress(status *runner.Status, p gauge.Progress) {
+	if p.What == "" {
+		return
+	}
+	p = p.CountFrom(p.Done)
+	status.Notes = append(status.Notes, runner.Note{Subject: gauge.Subject, Text: p.String(), Figures: p.Figures()})
+}
+
+// WithStatus returns a service's actions, whose status also has the records, notes and findings of look. look runs
+// whether or not the service does, and leaves errors to the service's own status.
 func WithStatus(actions []runner.Action, look func(context.Context, *runner.Observer) runner.Status) []runner.Action {
 	i := slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == runner.ActionStatus })
 	show := actions[i].Show
@@ -21,6 +31,7 @@ func WithStatus(actions []runner.Action, look func(context.Context, *runner.Obse
 		status, err := show(ctx, o)
 		group.Wait()
 		status.Records = append(status.Records, seen.Records...)
+		status.Notes = append(status.Notes, seen.Notes...)
 		status.AddFindings(seen.Findings...)
 		return status, err
 	}
