@@ -25,8 +25,9 @@ type Control struct {
 	System     string // the system identifier
 	State      string
 	Checkpoint wal.LSN
-	Timeline   int    // of the latest checkpoint
-	NextXID    string // of the latest checkpoint, as epoch:xid
+	Redo       wal.LSN // where a recovery from that checkpoint begins
+	Timeline   int     // of the latest checkpoint
+	NextXID    string  // of the latest checkpoint, as epoch:xid
 	// MinRecovery is the LSN up to which a replica must replay WAL to be consistent. MinRecoveryTimeline is its timeline.
 	MinRecovery         wal.LSN
 	MinRecoveryTimeline int
@@ -80,6 +81,7 @@ func Parse(output string) Control {
 		Settings:            map[string]int{},
 	}
 	control.Checkpoint, _ = wal.ParseLSN(fields["Latest checkpoint location"])
+	control.Redo, _ = wal.ParseLSN(fields["Latest checkpoint's REDO location"])
 	control.MinRecovery, _ = wal.ParseLSN(fields["Minimum recovery ending location"])
 	for label, name := range map[string]string{
 		"max_connections": "max_connections", "max_worker_processes": "max_worker_processes",

@@ -36,6 +36,7 @@ func TestRead(t *testing.T) {
 	want := Control{
 		System: "7400000000000000001", State: ShutDownInRecovery, Checkpoint: 0x1_03000028, Timeline: 2, NextXID: "0:741",
 		MinRecovery: 0x1_030000A0, MinRecoveryTimeline: 3, SegmentBytes: 16 << 20, Checksums: true,
+		Redo:     0x102000028,
 		Settings: map[string]int{"max_connections": 200, "max_prepared_transactions": 0, "max_locks_per_transaction": 128},
 	}
 	if !reflect.DeepEqual(got, want) {

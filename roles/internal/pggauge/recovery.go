@@ -1,0 +1,85 @@
+package pggauge
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/modules"
+)
+
+// maxRecoveries is how many recoveries in a row have a pulse. More are a server that fails again and again.
+const maxRecoveries = 4
+
+// ReadRecovery returns the replay of a server, whether or not it accepts connections, in whole segments. The work is
+// Idle if nothing replays. The total is the end of pg_wal, and unknown while the WAL comes from an archive.
+func (s *Server) ReadRecovery(ctx context.Context, r modules.Reader) (Work, error) {
+	return s.readRecovery(ctx, r, s.takeSnapshot(ctx, r))
+}
+
+func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapshot) (Work, error) {
+	p := now.main
+	if startup := now.selectBackends("startup"); len(startup) > 0 {
+		p = startup[0]
+	} else if !now.isSingle {
+		return Work{}, nil
+	}
+	if s.recovering != p.PID {
+		control, err := controldata.Read(ctx, r, s.bin, s.data)
+		if err != nil {
+			return Work{}, err
+		}
+		if control.SegmentBytes <= 0 {
+			return Work{}, fmt.Errorf("pg_controldata for %s printed no segment size", s.data)
+		}
+		s.recovering, s.control, s.position = p.PID, control, 0
+		s.recoveries++
+	}
+	size, files := s.control.SegmentBytes, p.listOpenFiles(ctx, r)
+	from := wal.SegmentStart(s.control.Redo.SegmentNumber(size), size)
+	// Single-user mode has no title, and no segment is open while restore_command runs. The position may fall once:
+	// recovery reads the checkpoint's record before it goes back to the redo location.
+	for _, name := range slices.Concat(strings.Fields(p.Args[0]), files) {
+		if name = path.Base(name); wal.IsSegment(name) {
+			s.position = wal.SegmentOf(name).Start(size)
+		}
+	}
+	work := Work{Kind: Recovery, PID: p.PID, Position: max(s.position, from)}
+	work.Reading = gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: int64(work.Position - from)}
+	if now.isSingle || s.control.State == controldata.InProduction || s.control.State == "in crash recovery" {
+		work.What, work.Began = "crash recovery", p.readStart(ctx, r) // no restartpoint moves its redo location
+	}
+	if last := s.findLastSegment(ctx, r); last > work.Position {
+		work.Total = int64(last-from) + size
+	}
+	if s.recoveries > maxRecoveries {
+		return work, nil
+	}
+	// Reading gives no pulse: a standby that waits for WAL reads its last page again and again.
+	_, written := p.readIO(ctx, r)
+	work.Pulse = written/pulseBytes + hashRelations(files) + now.selectBackends("checkpointer").readPulse(ctx, r)
+	return work, nil
+}
+
+// findLastSegment returns the start of the segment that was written last. Those after it are recycled, and so older.
+func (s *Server) findLastSegment(ctx context.Context, r modules.Reader) (start wal.LSN) {
+	dir := FindWALDir(ctx, r, s.data)
+	names, _ := r.ReadDir(ctx, dir) // without them the total is unknown
+	var newest time.Time
+	for _, name := range names {
+		at := wal.SegmentOf(name).Start(s.control.SegmentBytes)
+		if !wal.IsSegment(name) || at < s.position {
+			continue
+		}
+		if stat, _ := r.Lstat(ctx, dir+"/"+name); stat != nil && !stat.ModTime.Before(newest) {
+			start, newest = at, stat.ModTime
+		}
+	}
+	return start
+}
