@@ -52,6 +52,37 @@ func DropIn(data string, container bool) modules.Module {
 	}}
 }
 
+// StopDropIn sorts after the main drop-in, and so overrides it.
+const StopDropIn = "/etc/systemd/system/patroni.service.d/pgrun_stop.conf"
+
+// StopTimeout keeps systemd from killing Patroni during a long shutdown. It is not part of the main drop-in, whose
+// change would restart the members.
+func StopTimeout() modules.Module {
+	return WithDaemonReload(modules.File{Path: StopDropIn, Attributes: modules.Root(0o644), Content: `# Written by pgrun.
+[Service]
+# The last checkpoint, and the archiving after it, take as long as there is data to write.
+TimeoutStopSec=infinity
+`})
+}
+
+// WithDaemonReload returns the module for a drop-in that takes effect without a restart.
+func WithDaemonReload(file modules.File) modules.Module {
+	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		change, err := file.Check(ctx, r)
+		if change == nil {
+			return nil, err
+		}
+		write := change.Apply
+		change.Apply = func(ctx context.Context, h modules.Host) error {
+			if err := write(ctx, h); err != nil {
+				return err
+			}
+			return h.Job(ctx, "", "daemon-reload")
+		}
+		return change, err
+	}}
+}
+
 const startTimeout = `# Patroni reports that it is ready only when etcd has a quorum.
 TimeoutStartSec=infinity
 `
