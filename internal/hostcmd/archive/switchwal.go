@@ -1,7 +1,9 @@
 package archive
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"time"
@@ -12,8 +14,8 @@ import (
 )
 
 // SwitchWAL returns the command `switch-wal ROLE PSQL SOCKET PORT`. ROLE is the role that Patroni passes to its
-// callbacks. On a new leader, the command waits up to an hour for the promotion to finish, and then switches to the
-// next WAL segment. Otherwise it exits with 1.
+// callbacks. On a new leader, the command waits for the promotion to finish, and then switches to the next WAL
+// segment. Otherwise it exits with 1.
 //
 // The switch unblocks the replicas after the old leader ran out of disk space. Such a leader crashes at the end of a
 // segment, in the middle of a record. The replicas then wait until the new leader starts the next segment. On a quiet
@@ -24,18 +26,39 @@ func switchWAL(ctx context.Context, args []string, _ helper.Stdio) (int, error) 
 	if role := args[0]; role != "primary" && role != "master" {
 		return 1, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Hour)
-	defer cancel()
-	for {
-		psql := exec.CommandContext(ctx, args[1], "-XAtqw", "-h", args[2], "-p", args[3], "-d", "postgres",
-			"-c", "SELECT pg_catalog.pg_switch_wal()")
+	return exitCode(switchOncePromoted(ctx, func(sql string) ([]byte, error) {
+		ctx, cancel := context.WithTimeout(ctx, promotionStandstill)
+		defer cancel()
+		psql := exec.CommandContext(ctx, args[1], "-XAtqw", "-h", args[2], "-p", args[3], "-d", "postgres", "-c", sql)
 		major := inert.ServerMajor(os.ReadFile, args[2], args[3])
 		psql.Env = append(os.Environ(), "PGOPTIONS="+modules.SuperuserSessionOptions(major))
-		if psql.Run() == nil {
-			return 0, nil
+		return psql.Output()
+	}))
+}
+
+const (
+	promotionStandstill = time.Hour
+	// A server that streams has become a replica again.
+	readReplayed = "SELECT pg_catalog.pg_last_wal_replay_lsn() " +
+		"WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver)"
+)
+
+// Gauge: the position of the replay that precedes the promotion.
+func switchOncePromoted(ctx context.Context, query func(sql string) ([]byte, error)) error {
+	var before []byte
+	for since := time.Now(); ; {
+		if _, err := query("SELECT pg_catalog.pg_switch_wal()"); err == nil {
+			return nil
+		}
+		if time.Since(since) >= promotionStandstill {
+			replayed, _ := query(readReplayed) // a server that is down does not move
+			if len(replayed) == 0 || bytes.Equal(replayed, before) {
+				return fmt.Errorf("the promotion made no progress for %s", promotionStandstill)
+			}
+			before, since = replayed, time.Now()
 		}
 		if err := modules.Pause(ctx, 200*time.Millisecond); err != nil {
-			return 1, err
+			return err
 		}
 	}
 }

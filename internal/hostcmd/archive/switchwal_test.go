@@ -1,10 +1,13 @@
 package archive
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
@@ -26,5 +29,22 @@ func TestOnlyALeaderSwitchesWAL(t *testing.T) {
 		if (code == 0) != (tries > 0) || string(calls) != strings.Repeat(call, tries) {
 			t.Errorf("%q: exit %d after %q", role, code, calls)
 		}
+	}
+}
+
+func TestSwitchWaitsWhileThePromotionReplays(t *testing.T) {
+	for moves, want := range map[time.Duration]bool{5 * time.Hour: true, time.Minute: false} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			err := switchOncePromoted(t.Context(), func(sql string) ([]byte, error) {
+				if sql != readReplayed && time.Since(began) < 4*time.Hour {
+					return nil, errors.New("recovery is in progress")
+				}
+				return []byte(min(time.Since(began), moves).String()), nil
+			})
+			if (err == nil) != want {
+				t.Errorf("replay moves for %s: %v", moves, err)
+			}
+		})
 	}
 }
