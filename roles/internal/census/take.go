@@ -6,10 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -26,7 +30,7 @@ const maxSessions = 4
 
 // Take returns a snapshot of the catalogs of a server on this host. The server may be a replica.
 func Take(ctx context.Context, r modules.Reader, server postgres.Server) (*Census, error) {
-	return TakeAsSuperuser(ctx, func(ctx context.Context, database, script string) ([]byte, error) {
+	return TakeWatched(ctx, r, func(ctx context.Context, database, script string) ([]byte, error) {
 		return server.Read(ctx, r, database, script, nil)
 	})
 }
@@ -34,7 +38,7 @@ func Take(ctx context.Context, r modules.Reader, server postgres.Server) (*Censu
 // TakeReadable is like Take, but goes on without the content of a database that cannot be read, and warns.
 func TakeReadable(ctx context.Context, t *runner.Target, r modules.Reader, server postgres.Server) (*Census, error) {
 	var mu sync.Mutex
-	return TakeAsSuperuser(ctx, func(ctx context.Context, database, script string) ([]byte, error) {
+	return TakeWatched(ctx, r, func(ctx context.Context, database, script string) ([]byte, error) {
 		output, err := server.Read(ctx, r, database, script, nil)
 		if _, failed := errors.AsType[*modules.ExitError](err); !failed || script != readContent {
 			return output, err
@@ -47,9 +51,34 @@ func TakeReadable(ctx context.Context, t *runner.Target, r modules.Reader, serve
 	})
 }
 
-// TakeAsSuperuser is like Take, but runs its SQL through the given query function.
+// standstill ends a census just before a query's own deadline would, which knows no cause.
+const standstill = modules.DefaultDeadline - 2*time.Second
+
+// tally counts the databases of a census.
+type tally struct{ done, total atomic.Int64 }
+
+func (t *tally) read(context.Context) (done, total int64) { return t.done.Load(), t.total.Load() }
+
+// TakeWatched is like TakeAsSuperuser for a server on this host. It goes on for as long as its sessions work.
+func TakeWatched(ctx context.Context, r modules.Reader, query Query) (c *Census, err error) {
+	var count tally
+	activity := pggauge.Activity{
+		What: "census", Unit: "databases", Count: count.read, Roles: []string{postgres.Superuser}, Timeout: standstill,
+	}
+	err = activity.Watch(ctx, r, func(ctx context.Context) (err error) {
+		c, err = takeAll(ctx, query, &count)
+		return err
+	})
+	return c, err
+}
+
+// TakeAsSuperuser is like Take, but runs its SQL through the given query function, and has no gauge.
 func TakeAsSuperuser(ctx context.Context, query Query) (*Census, error) {
-	c, err := TakeUnprivileged(ctx, query)
+	return takeAll(ctx, query, &tally{})
+}
+
+func takeAll(ctx context.Context, query Query, count *tally) (*Census, error) {
+	c, err := takePublic(ctx, query, count)
 	if err != nil {
 		return nil, err
 	}
@@ -69,10 +98,28 @@ func TakeAsSuperuser(ctx context.Context, query Query) (*Census, error) {
 
 // TakeUnprivileged returns a snapshot of the catalog data that any role may read. It omits Shared, password types and
 // subscription positions. It also omits settings that the role cannot see or that its session overrides.
-func TakeUnprivileged(ctx context.Context, query Query) (*Census, error) {
+func TakeUnprivileged(ctx context.Context, query Query) (c *Census, err error) {
+	var count tally
+	read := func(ctx context.Context) (gauge.Reading, error) {
+		done, total := count.read(ctx)
+		return gauge.Reading{What: "census", Unit: "databases", Done: done, Total: total}, nil
+	}
+	err = gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) (err error) {
+		c, err = takePublic(ctx, query, &count)
+		return err
+	})
+	return c, err
+}
+
+func takePublic(ctx context.Context, query Query, count *tally) (*Census, error) {
 	c := &Census{}
 	if _, err := queryJSON(ctx, query, "postgres", readCluster, c); err != nil {
 		return nil, err
+	}
+	for _, d := range c.Databases {
+		if d.AcceptsConnections() {
+			count.total.Add(1)
+		}
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxSessions)
@@ -80,6 +127,7 @@ func TakeUnprivileged(ctx context.Context, query Query) (*Census, error) {
 		if d := &c.Databases[i]; d.AcceptsConnections() {
 			group.Go(func() (err error) {
 				d.IsUnread, err = queryJSON(ctx, query, d.Name, readContent, &d.Content)
+				count.done.Add(1)
 				return err
 			})
 		}

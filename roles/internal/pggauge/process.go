@@ -21,6 +21,7 @@ type Process struct {
 	Args        []string // PostgreSQL's processes have their title here
 
 	started time.Duration // after the boot
+	cpu     int64         // clock ticks that it and its ended children have used
 }
 
 // Named selects the processes of some programs.
@@ -70,6 +71,10 @@ func readProcess(ctx context.Context, r modules.Reader, pid int) (p Process, run
 	p.Parent, _ = strconv.Atoi(fields[1])
 	ticks, _ := strconv.ParseInt(fields[startField], 10, 64)
 	p.started = time.Duration(ticks) * tick
+	for _, field := range fields[11:15] { // utime to cstime
+		used, _ := strconv.ParseInt(field, 10, 64)
+		p.cpu += used
+	}
 	p.Args = strings.Split(strings.TrimRight(p.readFile(ctx, r, "cmdline"), "\x00 "), "\x00")
 	return p, true
 }

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -21,9 +23,10 @@ const (
 	FastPoll = 100 * time.Millisecond
 )
 
-// Always returns a step that runs every time, so it must be safe to repeat.
+// Always returns a step that runs every time, so it must be safe to repeat. What grows with the data in it needs a
+// gauge.
 func Always(name string, apply func(context.Context, modules.Host) error) modules.Module {
-	return modules.Always(name, modules.Change{Deadline: LongDeadline, Apply: apply})
+	return modules.Always(name, modules.Change{Deadline: gauge.Deadline, Apply: apply})
 }
 
 // WouldChange ends a run in check mode, after reporting the named procedure as a pending change. Later plays cannot be
@@ -49,9 +52,14 @@ func IsJournalWriter(t *runner.Target) bool {
 func Checkpoint(server postgres.Server) modules.Module {
 	return Always("checkpoint", func(ctx context.Context, h modules.Host) error {
 		script := server.Script(ctx, h, "postgres", "CHECKPOINT;", nil).Command()
-		script.Deadline = LongDeadline
-		_, err := h.Exec(ctx, script)
-		return err
+		script.Deadline = gauge.Deadline
+		progress := pggauge.NewServer(server.Bin, server.Data)
+		read := func(ctx context.Context) (gauge.Reading, error) { return progress.ReadCheckpoint(ctx, h) }
+		err := gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
+			_, err := h.Exec(ctx, script)
+			return err
+		})
+		return pggauge.AddCause(err, func() string { return progress.ExplainStandstill(ctx, h) })
 	})
 }
 

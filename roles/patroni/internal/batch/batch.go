@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
-	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -89,7 +89,8 @@ SELECT pg_catalog.json_build_object('step', '%d'::pg_catalog.int4, 'state', :'LA
 \endif
 `
 
-// Run returns the failures of the steps, in their order. A transaction that Setup has begun is rolled back.
+// Run returns the failures of the steps, in their order. A transaction that Setup has begun is rolled back. A batch
+// that may take longer than gauge.Deadline needs a gauge.Watch around it.
 func (b Batch) Run(ctx context.Context, h modules.Host, d Database) ([]Failure, error) {
 	if len(b.Steps) == 0 {
 		return nil, nil
@@ -100,7 +101,7 @@ func (b Batch) Run(ctx context.Context, h modules.Host, d Database) ([]Failure, 
 		fmt.Fprintf(&script, "%s"+reportFailure, step, i)
 	}
 	command := d.Server.Script(ctx, h, d.Name, script.String(), b.Values).Command()
-	command.Deadline = procedure.LongDeadline
+	command.Deadline = gauge.Deadline
 	result, err := h.Exec(ctx, command)
 	if err != nil {
 		return nil, err
