@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -184,7 +185,7 @@ func compareArchive(has repo.Stanza, number int, control controldata.Control) er
 			newest = archive.Max
 		}
 	}
-	if newest >= fmt.Sprintf("%08X", max(control.Timeline, control.MinRecoveryTimeline)+1) {
+	if wal.TimelineOf(newest) > max(control.Timeline, control.MinRecoveryTimeline) {
 		return fmt.Errorf("a cluster that was restored from them has archived %s, on a later timeline", newest)
 	}
 	return nil

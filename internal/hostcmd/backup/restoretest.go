@@ -12,11 +12,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 
@@ -236,7 +236,7 @@ func (t *restoreTest) findStop(ctx context.Context) error {
 	}
 	stop, err := walscan.Search{
 		Data: t.dataDir(), Waldump: t.Trial.Bin + "/pg_waldump", Get: append([]string{"env"}, t.getWAL()...),
-		FirstSegment: t.backup.Archive.Start, BackupEnd: controldata.LSN(repo.Position(t.backup.LSN.Stop)),
+		FirstSegment: t.backup.Archive.Start, BackupEnd: wal.LSN(repo.Position(t.backup.LSN.Stop)),
 		Timeline: int(parseNumber(t.targetOption("target-timeline"))), Time: at,
 	}.Run(ctx)
 	if err != nil {

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -18,17 +18,11 @@ import (
 // archive is a cluster's WAL archive, across all repositories that may hold it.
 type archive struct {
 	modules.Reader
-	client Client
-	dirs   map[int]string // by repository number
-	names  []string       // the files and directories listed so far
-	bits   int            // log2 of the segment size
-	path   []span
-}
-
-// span is one timeline on the path to the target. The path lists the oldest first.
-type span struct {
-	timeline int
-	next     uint64 // the first segment of the next timeline
+	client  Client
+	dirs    map[int]string // by repository number
+	names   []string       // the files and directories listed so far
+	bits    int            // log2 of the segment size
+	history wal.History    // of the target timeline
 }
 
 func (s Stanza) openArchive(r modules.Reader, c Client, system string) archive {
@@ -115,7 +109,7 @@ func LastArchived(ctx context.Context, r modules.Reader, c Client) (last time.Ti
 	}
 	for _, known := range s.Archive {
 		number := known.Database.Repository
-		if len(known.Max) != nameLength || s.systemID(known.Database) != s.Current(number) {
+		if len(known.Max) != wal.NameLength || s.systemID(known.Database) != s.Current(number) {
 			continue
 		}
 		a := archive{Reader: r, client: c, dirs: map[int]string{number: "archive/" + c.Stanza + "/" + known.ID}}
@@ -140,11 +134,9 @@ func (a *archive) runRepoCommand(ctx context.Context, repository int, command, p
 	return string(result.Stdout), nil
 }
 
-func historyName(timeline int) string { return fmt.Sprintf("%08X.history", timeline) }
-
 // findPath finds the timelines that lead from a backup to the target.
 func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error {
-	begun := int(nameField(from.Archive.Start, 0))
+	begun := wal.TimelineOf(from.Archive.Start)
 	var err error
 	if timeline == 0 {
 		if timeline, err = a.newestTimeline(begun); err != nil {
@@ -153,8 +145,8 @@ func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error
 	}
 	var text string
 	for repository, path := range a.dirs { // a recently added repository may lack the history file
-		if text == "" && slices.Contains(a.names, historyName(timeline)) {
-			text, err = a.runRepoCommand(ctx, repository, "repo-get", path+"/"+historyName(timeline))
+		if text == "" && slices.Contains(a.names, wal.HistoryName(timeline)) {
+			text, err = a.runRepoCommand(ctx, repository, "repo-get", path+"/"+wal.HistoryName(timeline))
 		}
 	}
 	if text == "" && err != nil {
@@ -163,10 +155,7 @@ func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error
 	if err := a.parseHistory(text, timeline); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(a.path, func(s span) bool {
-		return s.timeline == begun &&
-			a.segmentNumber(from.Archive.Start) <= s.next
-	}) {
+	if _, last, isOnPath := a.findSpan(begun); !isOnPath || a.segmentNumber(from.Archive.Start) > last {
 		return runner.Refusing("the backup %s does not lead to timeline %d, which branched off before that backup",
 			from.Label, timeline).
 			Next("to stay on the backup's own timeline, add -e timeline=%d", begun).
@@ -176,16 +165,20 @@ func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error
 }
 
 // parseHistory reads a timeline's ancestors and switch points from its history file.
-func (a *archive) parseHistory(history string, timeline int) error {
-	for _, line := range historyLine.FindAllStringSubmatch(history, -1) {
-		number, err := strconv.Atoi(line[1])
-		if err != nil {
-			return err
+func (a *archive) parseHistory(text string, timeline int) (err error) {
+	a.history, err = wal.ParseHistory(timeline, text)
+	return err
+}
+
+// findSpan returns the segments in which a timeline begins and ends on the path to the target.
+func (a *archive) findSpan(timeline int) (first, last uint64, isOnPath bool) {
+	for _, ancestor := range a.history.Ancestors {
+		if last = ancestor.End.SegmentNumber(1 << a.bits); ancestor.Timeline == timeline {
+			return first, last, true
 		}
-		a.path = append(a.path, span{number, Position(line[2]) >> a.bits})
+		first = last
 	}
-	a.path = append(a.path, span{timeline, math.MaxUint64})
-	return nil
+	return first, math.MaxUint64, timeline == a.history.Timeline
 }
 
 // RefuseLostHistory refuses an archive in which a missing history file hides a timeline from PostgreSQL. The last
@@ -200,23 +193,23 @@ func (s Stanza) RefuseLostHistory(ctx context.Context, r modules.Reader, c Clien
 	if err := a.listDir(ctx, ""); err != nil {
 		return err
 	}
-	_, err := a.newestTimeline(max(timeline, int(nameField(from.Archive.Start, 0))))
+	_, err := a.newestTimeline(max(timeline, wal.TimelineOf(from.Archive.Start)))
 	return err
 }
 
 // newestTimeline returns the timeline that a restore reaches from the given one. PostgreSQL tries consecutive numbers
 // until a history file is missing.
 func (a *archive) newestTimeline(timeline int) (int, error) {
-	for slices.Contains(a.names, historyName(timeline+1)) {
+	for slices.Contains(a.names, wal.HistoryName(timeline+1)) {
 		timeline++
 	}
 	later := slices.IndexFunc(a.names, func(name string) bool {
-		return (historyFile.MatchString(name) || segmentDir.MatchString(name)) && int(nameField(name, 0)) > timeline
+		return (wal.IsHistory(name) || segmentDir.MatchString(name)) && wal.TimelineOf(name) > timeline
 	})
 	if later < 0 {
 		return timeline, nil
 	}
-	lost, found := historyName(timeline+1), nameField(a.names[later], 0)
+	lost, found := wal.HistoryName(timeline+1), wal.TimelineOf(a.names[later])
 	return 0, runner.Refusing("the archive lacks %s, but has files of timeline %d", lost, found).
 		Because("a restore could not get past timeline %d, and would reuse the next timeline number", timeline).
 		Next("if the cluster works, run `pgrun backup.yml`: the moments after that backup can be restored").

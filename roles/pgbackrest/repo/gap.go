@@ -6,23 +6,19 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 )
-
-// nameLength is the length of a WAL segment's name.
-const nameLength = 24
 
 // Gap returns the first WAL segment that no repository has although later segments exist, or "" if there is no gap. It
 // also returns when the preceding segment was archived. PostgreSQL treats a gap as the end of the archive, so a restore
 // would silently stop there. The last argument is the timeline that the restore follows, or 0 for the newest.
 func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) (missing string, until time.Time, err error) {
-	if len(from.Archive.Start) != nameLength {
+	if len(from.Archive.Start) != wal.NameLength {
 		return "", until, fmt.Errorf("pgbackrest info has no WAL for the backup %s", from.Label)
 	}
 	a := s.openArchive(r, c, s.systemID(from.Database))
@@ -85,19 +81,14 @@ func (a *archive) findGap(first uint64) (number uint64, there bool) {
 	return 0, false
 }
 
-// segmentName returns the name of the segment with this number, counted from the start of the WAL. A segment that
-// contains a timeline switch exists on both timelines; a restore uses the file of the later timeline.
+// segmentName returns the name of the segment with this number that a restore reads.
 func (a *archive) segmentName(number uint64) string {
-	each := uint64(1) << (32 - a.bits)
-	on := slices.IndexFunc(a.path, func(s span) bool { return number < s.next })
-	return fmt.Sprintf("%08X%08X%08X", a.path[on].timeline, number/each, number%each)
+	return a.history.Segment(number, 1<<a.bits).String()
 }
 
 var (
 	segmentFile = regexp.MustCompile(`^[0-9A-F]{24}-`)
-	historyFile = regexp.MustCompile(`^[0-9A-F]{8}\.history$`)
 	segmentDir  = regexp.MustCompile(`^[0-9A-F]{16}$`) // holds 4 GB of one timeline
-	historyLine = regexp.MustCompile(`(?m)^([0-9]+)\t([0-9A-F]+/[0-9A-F]+)\t`)
 )
 
 // numberOnPath returns a segment's number, and whether the segment belongs to the target timeline's history.
@@ -110,16 +101,7 @@ func (a *archive) numberOnPath(name string) (uint64, bool) {
 }
 
 // segmentNumber returns a segment's number, counted from the start of the WAL.
-func (a *archive) segmentNumber(name string) uint64 {
-	return nameField(name, 1)<<(32-a.bits) + nameField(name, 2)
-}
-
-// nameField returns one of the three numbers in a segment's name: the timeline, the 4 GB block, or the segment within
-// that block.
-func nameField(name string, i int) uint64 {
-	number, _ := strconv.ParseUint(name[8*i:8*i+8], 16, 64) // callers pass only valid names
-	return number
-}
+func (a *archive) segmentNumber(name string) uint64 { return wal.SegmentOf(name).Number(1 << a.bits) }
 
 // systemID returns the system identifier of a cluster in a repository's history.
 func (s Stanza) systemID(at Place) string {
@@ -133,7 +115,7 @@ func (s Stanza) systemID(at Place) string {
 
 // Position returns an LSN as a number, or 0 if it is unknown.
 func Position(lsn string) uint64 {
-	position, _ := controldata.ParseLSN(lsn)
+	position, _ := wal.ParseLSN(lsn)
 	return uint64(position)
 }
 
@@ -166,8 +148,8 @@ func (s Stanza) Missing(list string, now time.Time, get func(file string) (strin
 		}
 	}
 	// Without the history file, a restore can follow only the newest timeline.
-	newest := int(nameField(slices.Max(slices.Collect(maps.Keys(arrived))), 0))
-	file, text := current.ID+"/"+historyName(newest), ""
+	newest := wal.TimelineOf(slices.Max(slices.Collect(maps.Keys(arrived))))
+	file, text := current.ID+"/"+wal.HistoryName(newest), ""
 	_, hasHistory := files[file]
 	if hasHistory {
 		var err error
@@ -194,14 +176,14 @@ func arrivalTimes(files map[string]struct{ Time int64 }, id string, backups []Ba
 	for _, b := range backups {
 		// A backup ends only when its last segment is archived. Without this entry, a loss of the newest WAL would go
 		// unnoticed.
-		if len(b.Archive.Stop) == nameLength && b.Timestamp.Stop < now.Unix()-maxReorderSeconds {
+		if len(b.Archive.Stop) == wal.NameLength && b.Timestamp.Stop < now.Unix()-maxReorderSeconds {
 			arrived[b.Archive.Stop] = 0
 		}
 	}
 	for file, of := range files {
 		parts := strings.Split(file, "/")
 		if len(parts) == 3 && parts[0] == id && segmentDir.MatchString(parts[1]) && segmentFile.MatchString(parts[2]) {
-			arrived[parts[2][:nameLength]] = of.Time
+			arrived[parts[2][:wal.NameLength]] = of.Time
 		}
 	}
 	return arrived
@@ -210,13 +192,13 @@ func arrivalTimes(files map[string]struct{ Time int64 }, id string, backups []Ba
 // startSegments returns the first segments of the backups that lead to the newest timeline.
 func (a *archive) startSegments(backups []Backup) (numbers []uint64) {
 	for _, b := range backups {
-		first := uint64(0)
-		for _, s := range a.path {
-			if name := b.Archive.Start; len(name) == nameLength && int(nameField(name, 0)) == s.timeline &&
-				first <= a.segmentNumber(name) && a.segmentNumber(name) <= s.next {
-				numbers = append(numbers, a.segmentNumber(name))
-			}
-			first = s.next
+		name := b.Archive.Start
+		if len(name) != wal.NameLength {
+			continue
+		}
+		if first, last, isOnPath := a.findSpan(wal.TimelineOf(name)); isOnPath &&
+			first <= a.segmentNumber(name) && a.segmentNumber(name) <= last {
+			numbers = append(numbers, a.segmentNumber(name))
 		}
 	}
 	return numbers

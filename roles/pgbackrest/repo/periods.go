@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -52,7 +53,7 @@ func (a *archive) keepPresent(ctx context.Context, backups []Backup) ([]Backup, 
 	isGone := func(label string) bool { return !slices.Contains(labels, label) }
 	return slices.DeleteFunc(backups, func(b Backup) bool {
 		return isGone(b.Label) || slices.ContainsFunc(b.Reference, isGone) ||
-			len(b.Archive.Start) != nameLength || len(b.Archive.Stop) != nameLength
+			len(b.Archive.Start) != wal.NameLength || len(b.Archive.Stop) != wal.NameLength
 	}), err
 }
 
@@ -61,13 +62,13 @@ func (a *archive) listNewestPath(ctx context.Context, number int, last Backup) e
 	if err := a.listDir(ctx, ""); err != nil {
 		return err
 	}
-	timeline, err := a.newestTimeline(int(nameField(last.Archive.Start, 0)))
+	timeline, err := a.newestTimeline(wal.TimelineOf(last.Archive.Start))
 	if err != nil {
 		return err
 	}
 	var history string
-	if slices.Contains(a.names, historyName(timeline)) {
-		history, err = a.runRepoCommand(ctx, number, "repo-get", a.dirs[number]+"/"+historyName(timeline))
+	if slices.Contains(a.names, wal.HistoryName(timeline)) {
+		history, err = a.runRepoCommand(ctx, number, "repo-get", a.dirs[number]+"/"+wal.HistoryName(timeline))
 		if err != nil {
 			return err
 		}

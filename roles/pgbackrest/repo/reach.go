@@ -2,12 +2,12 @@ package repo
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -52,7 +52,7 @@ func (s Stanza) readLastPeriods(ctx context.Context, r modules.Reader, c Client,
 		return nil, err
 	}
 	if a.names = dirsBetween(last.Archive.Start, s.newestSegment(last.Database)); a.names != nil {
-		err = a.parseHistory("", int(nameField(last.Archive.Start, 0)))
+		err = a.parseHistory("", wal.TimelineOf(last.Archive.Start))
 	} else {
 		err = a.listNewestPath(ctx, number, last)
 	}
@@ -141,10 +141,10 @@ func (s Stanza) IsBehind(ctx context.Context, r modules.Reader, c Client, number
 	error) {
 	last, _ := s.Last(number)
 	newest := s.newestSegment(last.Database)
-	if len(newest) != nameLength {
+	if len(newest) != wal.NameLength {
 		return true, nil
 	}
-	if on := int(nameField(newest, 0)); on != timeline {
+	if on := wal.TimelineOf(newest); on != timeline {
 		return on < timeline, nil
 	}
 	a := s.openRepository(r, c, number)
@@ -161,11 +161,12 @@ const maxGuessedDirs = 64
 // dirsBetween returns the directories from one segment to another of the same timeline, which saves two commands. It
 // returns nil if the archive must be listed to know them.
 func dirsBetween(first, last string) (dirs []string) {
-	if len(last) != nameLength || first[:8] != last[:8] || nameField(last, 1)-nameField(first, 1) >= maxGuessedDirs {
+	from, to := wal.SegmentOf(first), wal.SegmentOf(last)
+	if !wal.IsSegment(last) || from.Timeline != to.Timeline || to.Block-from.Block >= maxGuessedDirs {
 		return nil
 	}
-	for block := nameField(first, 1); block <= nameField(last, 1); block++ {
-		dirs = append(dirs, fmt.Sprintf("%s%08X", first[:8], block))
+	for i := range to.Block - from.Block + 1 {
+		dirs = append(dirs, wal.Segment{Timeline: from.Timeline, Block: from.Block + i}.Dir())
 	}
 	return dirs
 }

@@ -8,13 +8,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"math/bits"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // PostgreSQL allows segments of 1 MB to 1 GB.
@@ -27,7 +28,7 @@ func (s Stanza) readSegmentBits(ctx context.Context, a archive, of Place) (int, 
 	}
 	for _, known := range s.Archive {
 		number := known.Database.Repository
-		if a.dirs[number] == "" || s.systemID(known.Database) != s.systemID(of) || len(known.Max) != nameLength {
+		if a.dirs[number] == "" || s.systemID(known.Database) != s.systemID(of) || len(known.Max) != wal.NameLength {
 			continue
 		}
 		dir := a.dirs[number] + "/" + known.Max[:16]
@@ -46,11 +47,11 @@ func (s Stanza) readSegmentBits(ctx context.Context, a archive, of Place) (int, 
 // returns 0 if each backup starts in the first segment of a 4 GB block, which does not reveal the size.
 func (s Stanza) deriveSegmentBits(of Place) int {
 	for _, b := range s.Backups {
-		if b.Database != of || len(b.Archive.Start) != nameLength || nameField(b.Archive.Start, 2) == 0 {
+		if b.Database != of || len(b.Archive.Start) != wal.NameLength || wal.SegmentOf(b.Archive.Start).Index == 0 {
 			continue
 		}
 		for bits := minSegmentBits; bits <= maxSegmentBits; bits++ {
-			if Position(b.LSN.Start)&math.MaxUint32>>bits == nameField(b.Archive.Start, 2) {
+			if uint32(Position(b.LSN.Start))>>bits == wal.SegmentOf(b.Archive.Start).Index {
 				return bits
 			}
 		}

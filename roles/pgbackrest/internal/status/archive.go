@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -88,12 +88,10 @@ func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status ru
 func newestTimeline(info repo.Stanza) (timeline int) {
 	for _, a := range info.Archive {
 		of := slices.IndexFunc(info.Systems, func(s repo.System) bool { return s.Place == a.Database })
-		if of < 0 || info.Systems[of].Identifier.String() != info.Current(a.Database.Repository) || len(a.Max) < 8 {
+		if of < 0 || info.Systems[of].Identifier.String() != info.Current(a.Database.Repository) {
 			continue
 		}
-		if n, err := strconv.ParseInt(a.Max[:8], 16, 64); err == nil {
-			timeline = max(timeline, int(n))
-		}
+		timeline = max(timeline, wal.TimelineOf(a.Max))
 	}
 	return timeline
 }
