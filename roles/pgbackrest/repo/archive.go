@@ -15,9 +15,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+// Querier runs read-only commands. It is the part of a modules.Reader that a helper command has too.
+type Querier interface {
+	Query(ctx context.Context, c modules.Command) (*modules.Result, error)
+}
+
 // archive is a cluster's WAL archive, across all repositories that may hold it.
 type archive struct {
-	modules.Reader
+	Querier
 	client  Client
 	dirs    map[int]string // by repository number
 	names   []string       // the files and directories listed so far
@@ -25,8 +30,8 @@ type archive struct {
 	history wal.History    // of the target timeline
 }
 
-func (s Stanza) openArchive(r modules.Reader, c Client, system string) archive {
-	a := archive{Reader: r, client: c, dirs: map[int]string{}}
+func (s Stanza) openArchive(r Querier, c Client, system string) archive {
+	a := archive{Querier: r, client: c, dirs: map[int]string{}}
 	for _, known := range s.Archive {
 		if s.systemID(known.Database) == system {
 			a.dirs[known.Database.Repository] = "archive/" + c.Stanza + "/" + known.ID
@@ -71,14 +76,20 @@ func parseListing(text string) (files map[string]struct{ Time int64 }, err error
 
 // listDir appends the entries of an archive directory to a.names.
 func (a *archive) listDir(ctx context.Context, dir string) error {
+	names, err := a.readDir(ctx, dir)
+	a.names = append(a.names, names...)
+	return err
+}
+
+func (a *archive) readDir(ctx context.Context, dir string) (names []string, _ error) {
 	for repository, path := range a.dirs {
 		text, err := a.runRepoCommand(ctx, repository, "repo-ls", path+"/"+dir)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		a.names = append(a.names, slices.DeleteFunc(strings.Fields(text), isTemporary)...)
+		names = append(names, slices.DeleteFunc(strings.Fields(text), isTemporary)...)
 	}
-	return nil
+	return names, nil
 }
 
 // archivedAt returns the latest time at which a repository received a segment.
@@ -112,7 +123,7 @@ func LastArchived(ctx context.Context, r modules.Reader, c Client) (last time.Ti
 		if len(known.Max) != wal.NameLength || s.systemID(known.Database) != s.Current(number) {
 			continue
 		}
-		a := archive{Reader: r, client: c, dirs: map[int]string{number: "archive/" + c.Stanza + "/" + known.ID}}
+		a := archive{Querier: r, client: c, dirs: map[int]string{number: "archive/" + c.Stanza + "/" + known.ID}}
 		at, err := a.archivedAt(ctx, known.Max)
 		if err != nil {
 			return last, err

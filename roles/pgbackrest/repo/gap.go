@@ -1,12 +1,14 @@
 package repo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -18,6 +20,20 @@ import (
 // also returns when the preceding segment was archived. PostgreSQL treats a gap as the end of the archive, so a restore
 // would silently stop there. The last argument is the timeline that the restore follows, or 0 for the newest.
 func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) (missing string, until time.Time, err error) {
+	return s.GapBefore(ctx, r, c, from, timeline, Limit{})
+}
+
+// Limit is a recovery target, after which no WAL is needed. The zero value is the end of the archive.
+type Limit struct {
+	Time time.Time
+	LSN  uint64
+}
+
+// GapBefore is like Gap, but lists no further once the WAL is complete up to the limit. It may still return a gap that
+// lies shortly after the limit.
+func (s Stanza) GapBefore(
+	ctx context.Context, r modules.Reader, c Client, from Backup, timeline int, limit Limit,
+) (missing string, until time.Time, err error) {
 	if len(from.Archive.Start) != wal.NameLength {
 		return "", until, fmt.Errorf("pgbackrest info has no WAL for the backup %s", from.Label)
 	}
@@ -31,19 +47,10 @@ func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup
 	if err := a.findPath(ctx, from, timeline); err != nil {
 		return "", until, err
 	}
-	names := slices.Clone(a.names) // several repositories may list the same name
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		if segmentDir.MatchString(name) && name[8:] >= from.Archive.Start[8:16] {
-			if err := a.listDir(ctx, name); err != nil {
-				return "", until, err
-			}
-		}
-	}
 	first := a.segmentNumber(from.Archive.Start)
-	number, there := a.findGap(first)
+	number, there, err := a.findGap(ctx, first, limit)
 	if !there {
-		return "", until, nil
+		return "", until, err
 	}
 	if number > first {
 		until, err = a.archivedAt(ctx, a.segmentName(number-1))
@@ -55,30 +62,85 @@ func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup
 // the same point. It refuses if either backup does not lead to the given timeline; 0 means the newest.
 func (s Stanza) Joins(ctx context.Context, r modules.Reader, c Client, older, newer Backup, timeline int) (bool,
 	error) {
-	if _, _, err := s.Gap(ctx, r, c, newer, timeline); err != nil {
+	limit := Limit{LSN: Position(newer.LSN.Start)}
+	if _, _, err := s.GapBefore(ctx, r, c, newer, timeline, limit); err != nil {
 		return false, err
 	}
-	missing, _, err := s.Gap(ctx, r, c, older, timeline)
+	missing, _, err := s.GapBefore(ctx, r, c, older, timeline, limit)
 	if err != nil {
 		return false, err
 	}
 	return missing == "" || missing[8:] >= newer.Archive.Start[8:], nil
 }
 
-// findGap returns the number of the earliest missing segment, searching from the given segment to the newest.
-func (a *archive) findGap(first uint64) (number uint64, there bool) {
-	has, last := map[uint64]bool{}, first
-	for _, name := range a.names {
-		if number, there := a.numberOnPath(name); there {
-			has[number], last = true, max(last, number)
+// batchSize is how many directories findGap lists before it checks whether it needs more.
+const batchSize = 4 * parallelListings
+
+// findGap returns the number of the earliest missing segment, searching from the given segment to the limit.
+func (a *archive) findGap(ctx context.Context, next uint64, limit Limit) (number uint64, there bool, _ error) {
+	dirs, first := a.selectDirs(next), next
+	listing := StartListing(ctx, len(dirs))
+	defer listing.Stop()
+	for batch := range slices.Chunk(dirs, batchSize) {
+		numbers, err := a.listNumbers(listing, batch)
+		if err != nil {
+			return 0, false, err
+		}
+		for _, number := range numbers {
+			if number > next {
+				return next, true, nil
+			}
+			next = max(next, number+1)
+		}
+		if next == first || len(batch) < batchSize {
+			continue
+		}
+		isPast, err := a.isPastLimit(ctx, next-1, limit)
+		if err != nil {
+			return 0, false, err
+		}
+		if isPast {
+			break
 		}
 	}
-	for number = first; number < last; number++ {
-		if !has[number] {
-			return number, true
+	return 0, false, nil
+}
+
+// selectDirs returns the listed directories from a segment on, in the order of their WAL.
+func (a *archive) selectDirs(first uint64) []string {
+	block := a.segmentName(first)[8:16]
+	dirs := slices.DeleteFunc(slices.Clone(a.names), func(name string) bool {
+		return !segmentDir.MatchString(name) || name[8:] < block
+	})
+	slices.SortFunc(dirs, func(a, b string) int { return cmp.Or(cmp.Compare(a[8:], b[8:]), cmp.Compare(a, b)) })
+	return slices.Compact(dirs) // several repositories may list the same name
+}
+
+// listNumbers returns the sorted numbers of the directories' segments that a restore reads.
+func (a *archive) listNumbers(listing *Listing, dirs []string) (numbers []uint64, _ error) {
+	var mu sync.Mutex
+	err := listing.ListEach(dirs, func(ctx context.Context, dir string) error {
+		names, err := a.readDir(ctx, dir)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, name := range names {
+			if number, isOnPath := a.numberOnPath(name); isOnPath {
+				numbers = append(numbers, number)
+			}
 		}
+		return err
+	})
+	slices.Sort(numbers)
+	return numbers, err
+}
+
+// isPastLimit reports whether a segment begins, or was archived, after the limit.
+func (a *archive) isPastLimit(ctx context.Context, number uint64, limit Limit) (bool, error) {
+	if limit.Time.IsZero() {
+		return limit.LSN != 0 && number<<a.bits > limit.LSN, nil
 	}
-	return 0, false
+	at, err := a.archivedAt(ctx, a.segmentName(number))
+	return at.After(limit.Time), err
 }
 
 // segmentName returns the name of the segment with this number that a restore reads.

@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
@@ -148,6 +150,34 @@ func TestTimelineWithoutHistory(t *testing.T) {
 			if (err == nil) != (want == "") || err != nil && (!runner.IsRefused(err) || !strings.Contains(err.Error(), want)) {
 				t.Errorf("the last timeline is %d: %v", last, err)
 			}
+		}
+	}
+}
+
+// The archive has 100 directories, and a gap in the 90th. Each directory's last segment was archived at the second 255.
+func TestGapEndsAtTheLimit(t *testing.T) {
+	ranges := []segmentRange{{1, 0, 4, 7}, {2, 0, 8, 255}}
+	for block := 1; block < 99; block++ {
+		ranges = append(ranges, segmentRange{2, block, block / 88, 255})
+	}
+	const gap = "000000020000005800000000"
+	for _, x := range []struct {
+		limit  Limit
+		want   string
+		listed int64
+	}{
+		{Limit{}, gap, 96}, {Limit{LSN: 40 << 32}, "", 64}, {Limit{LSN: 95 << 32}, gap, 96},
+		{Limit{Time: time.Unix(254, 0)}, "", 32}, {Limit{Time: time.Unix(255, 0)}, gap, 96},
+	} {
+		var listed int64
+		ctx := gauge.WithDisplay(t.Context(), func(p gauge.Progress) { listed = max(listed, p.Done) })
+		s, from := stanzaWithBackup()
+		got, _, err := s.GapBefore(ctx, hostWithSegments(ranges...), Client{Stanza: "orders"}, from, 0, x.limit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got != x.want || listed != x.listed {
+			t.Errorf("%+v: %q after %d directories", x, got, listed)
 		}
 	}
 }

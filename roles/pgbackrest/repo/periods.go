@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -83,32 +81,27 @@ type arrivals map[uint64]int64
 func (a *archive) listArrivals(ctx context.Context, number int) (arrivals, error) {
 	arrived := arrivals{}
 	var mu sync.Mutex
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(4)
-	for _, dir := range a.names {
-		if !segmentDir.MatchString(dir) {
-			continue
+	dirs := slices.DeleteFunc(slices.Clone(a.names), func(name string) bool { return !segmentDir.MatchString(name) })
+	listing := StartListing(ctx, len(dirs))
+	defer listing.Stop()
+	return arrived, listing.ListEach(dirs, func(ctx context.Context, dir string) error {
+		text, err := a.runRepoCommand(ctx, number, "repo-ls", a.dirs[number]+"/"+dir, "--output=json")
+		if err != nil {
+			return err
 		}
-		all.Go(func() error {
-			text, err := a.runRepoCommand(ctx, number, "repo-ls", a.dirs[number]+"/"+dir, "--output=json")
-			if err != nil {
-				return err
+		files, err := parseListing(text)
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for name, file := range files {
+			if segment, isOnPath := a.numberOnPath(name); isOnPath {
+				arrived[segment] = file.Time
 			}
-			files, err := parseListing(text)
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			for name, file := range files {
-				if segment, isOnPath := a.numberOnPath(name); isOnPath {
-					arrived[segment] = file.Time
-				}
-			}
-			return nil
-		})
-	}
-	return arrived, all.Wait()
+		}
+		return nil
+	})
 }
 
 // inFlightSeconds is how long parallel archiving may leave a hole before the newest segments.

@@ -71,7 +71,7 @@ func TestAFailedPushIsNoSegment(t *testing.T) {
 		}
 		return complete + "-ab.zst\n" + failed + "-cd.zst.pgbackrest.tmp\n", nil
 	}, "pgbackrest", "repo-ls")
-	a := archive{Reader: h, bits: 24, dirs: map[int]string{1: "archive"}, names: []string{dir}}
+	a := archive{Querier: h, bits: 24, dirs: map[int]string{1: "archive"}, names: []string{dir}}
 	if err := a.parseHistory("", 1); err != nil {
 		t.Fatal(err)
 	}

@@ -87,6 +87,8 @@ func (a *archive) listPeriods(ctx context.Context, number int, backups []Backup,
 
 // awaitSegment reports whether a segment is lost although later ones have arrived. If they have only just arrived, the
 // segment may be in flight, so it waits until that is known. It adds what arrives meanwhile to arrived.
+//
+// Bounded: by inFlightSeconds.
 func (a *archive) awaitSegment(ctx context.Context, number int, hole uint64, arrived arrivals) (bool, error) {
 	if !arrived.hasLater(hole, math.MaxInt64) {
 		return false, nil
@@ -109,7 +111,7 @@ func (a *archive) awaitSegment(ctx context.Context, number int, hole uint64, arr
 }
 
 // openRepository returns the archive of the cluster that one repository currently archives.
-func (s Stanza) openRepository(r modules.Reader, c Client, number int) archive {
+func (s Stanza) openRepository(r Querier, c Client, number int) archive {
 	a := s.openArchive(r, c, s.Current(number))
 	maps.DeleteFunc(a.dirs, func(other int, _ string) bool { return other != number })
 	return a

@@ -82,7 +82,7 @@ func configuredRepos(ctx context.Context, r modules.Reader, c Client) (numbers [
 	return slices.Compact(numbers), err
 }
 
-func queryInfo(ctx context.Context, r modules.Reader, c Client, timeout time.Duration, options ...string) (Stanza,
+func queryInfo(ctx context.Context, r Querier, c Client, timeout time.Duration, options ...string) (Stanza,
 	error) {
 	result, err := r.Query(ctx, c.Command(timeout, "info", append([]string{"--output=json", ioTimeout}, options...)...))
 	if err != nil {
@@ -212,7 +212,7 @@ func DamagedFiles(ctx context.Context, r modules.Reader, c Client, of Backup) ([
 // backups that b depends on. `pgbackrest info` reads only the list of backups, so it does not notice a missing
 // directory.
 func Removed(ctx context.Context, r modules.Reader, c Client, b Backup) (string, error) {
-	a := archive{Reader: r, client: c}
+	a := archive{Querier: r, client: c}
 	text, err := a.runRepoCommand(ctx, b.Database.Repository, "repo-ls", "backup/"+c.Stanza)
 	if err != nil {
 		return "", err
