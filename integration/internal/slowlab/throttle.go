@@ -1,0 +1,58 @@
+//go:build integration || bench
+
+// Package slowlab makes a small database behave like a large one, and judges the gauges of a run.
+package slowlab
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// LimitRate limits what a host sends from or to a port, until lift is called or the test ends. A host has one limit.
+func LimitRate(t *testing.T, sender *lab.Host, port, bytesPerSecond int) (lift func()) {
+	t.Helper()
+	harness.Exec(t, sender, "sh", "-ec", fmt.Sprintf(`tc qdisc add dev eth0 root handle 1: htb
+tc class add dev eth0 parent 1: classid 1:1 htb rate %dbps quantum 1500
+tc qdisc add dev eth0 parent 1:1 pfifo limit 1000
+for end in sport dport; do tc filter add dev eth0 parent 1: protocol ip u32 match ip $end %d 0xffff flowid 1:1; done`,
+		bytesPerSecond, port))
+	return undoLater(t, sender, "tc", "qdisc", "del", "dev", "eth0", "root")
+}
+
+// Starve lets the processes whose command line matches run for only so long in each second, future ones too.
+func Starve(t *testing.T, h *lab.Host, pattern string, share time.Duration) (lift func()) {
+	t.Helper()
+	return repeatOnHost(t, h, pattern, fmt.Sprintf(`for i in 1 2 3 4 5; do pkill -STOP -f "$PATTERN"; sleep 0.2; done
+pids=$(pgrep -f "$PATTERN") && { kill -CONT $pids; sleep %.4f; kill -STOP $pids; }`, share.Seconds()))
+}
+
+// Freeze stops the processes whose command line matches, future ones too.
+func Freeze(t *testing.T, h *lab.Host, pattern string) (thaw func()) {
+	t.Helper()
+	return repeatOnHost(t, h, pattern, `pkill -STOP -f "$PATTERN"; sleep 0.1`)
+}
+
+// repeatOnHost passes the pattern in the environment, so that the script does not match itself.
+func repeatOnHost(t *testing.T, h *lab.Host, pattern, script string) (end func()) {
+	t.Helper()
+	unit := fmt.Sprintf("throttle-%d", time.Now().UnixNano())
+	harness.Exec(t, h, "systemd-run", "--collect", "--unit="+unit, "--setenv=PATTERN="+pattern,
+		"--setenv=SCRIPT="+script, "--property=RuntimeMaxSec=20min", "sh", "-c", `while :; do eval "$SCRIPT"; done`)
+	return undoLater(t, h, "env", "PATTERN="+pattern, "sh", "-c", `systemctl stop `+unit+`; pkill -CONT -f "$PATTERN"; :`)
+}
+
+func undoLater(t *testing.T, h *lab.Host, argv ...string) func() {
+	undo := sync.OnceFunc(func() {
+		if _, err := h.Exec(context.WithoutCancel(t.Context()), argv...); err != nil {
+			t.Errorf("cannot end the throttle on %s: %v", h.Name, err)
+		}
+	})
+	t.Cleanup(undo)
+	return undo
+}
