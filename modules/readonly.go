@@ -49,6 +49,7 @@ func readOnly() map[string]commandRule {
 		"mountpoint":     allowAll,
 		"nft":            nftRead,
 		"pg_controldata": allowAll,
+		"pg_waldump":     waldumpRead,
 		"pgbackrest": func(_ Command, args []string) bool {
 			return len(args) > 0 && slices.Contains([]string{"info", "repo-get", "repo-ls"}, args[0])
 		},
@@ -89,6 +90,11 @@ func ddRead(_ Command, args []string) bool {
 		operand, _, _ := strings.Cut(arg, "=")
 		return !slices.Contains([]string{"if", "iflag", "bs", "skip", "count", "status"}, operand)
 	})
+}
+
+// waldumpRead allows listing the first commits of a segment. Other options could write files.
+func waldumpRead(_ Command, args []string) bool {
+	return len(args) == 3 && args[0] == "--rmgr=Transaction" && args[1] == "--limit=20" && path.IsAbs(args[2])
 }
 
 // ipRead reports whether an ip(8) command only lists addresses or neighbours.
