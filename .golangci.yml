@@ -108,6 +108,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/*.go", "!$test"]
           allow:
+            - github.com/pgrun/pgrun/internal/quote$
             - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/internal/dropin$
             - github.com/pgrun/pgrun/config$
@@ -118,6 +119,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/wire/**", "${base-path}/runner/report/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/quote$
             - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/internal/bundle$
             - github.com/pgrun/pgrun/internal/override$

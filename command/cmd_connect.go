@@ -17,7 +17,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -151,27 +151,18 @@ func caFile(inv *inventory.Inventory, caCert string) string {
 func execLine(c *cli.Context) string {
 	words := []string{"pgrun", "connect"}
 	for _, path := range c.StringSlice("inventory") {
-		words = append(words, "-i", shellWord(path))
+		words = append(words, "-i", quote.ShellIfNeeded(path))
 	}
 	words = append(words, vaultArgs(c)...)
 	for _, flag := range []string{"cluster", "role", "database"} {
 		if c.IsSet(flag) {
-			words = append(words, "--"+flag, shellWord(c.String(flag)))
+			words = append(words, "--"+flag, quote.ShellIfNeeded(c.String(flag)))
 		}
 	}
 	if c.Bool("replica") {
 		words = append(words, "--replica")
 	}
 	return strings.Join(append(words, "--exec"), " ")
-}
-
-var plainWord = regexp.MustCompile(`^[\w./-]+$`)
-
-func shellWord(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 func chooseCluster(clusters []control.Access, name string) (control.Access, error) {
@@ -292,8 +283,8 @@ func (w connInfo) bundleCommand() string {
 	if len(w.bundled) == 0 {
 		return "."
 	}
-	return replaceUnprintable(fmt.Sprintf(": `cat %s %s > %s`", shellWord(w.bundled[0]), shellWord(w.bundled[1]),
-		w.caPath))
+	return replaceUnprintable(fmt.Sprintf(": `cat %s %s > %s`", quote.ShellIfNeeded(w.bundled[0]),
+		quote.ShellIfNeeded(w.bundled[1]), w.caPath))
 }
 
 // replaceUnprintable replaces characters that would move the cursor or break the line.

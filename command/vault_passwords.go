@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
+	"github.com/pgrun/pgrun/internal/quote"
 )
 
 const vaultFlagsHelp = `  -J, --ask-vault-pass     ask for the vault password (--ask-vault-password)
@@ -36,7 +37,7 @@ func vaultArgs(c *cli.Context) []string {
 	var words []string
 	for _, flag := range []string{"vault-id", "vault-password-file"} {
 		for _, source := range c.StringSlice(flag) {
-			words = append(words, "--"+flag, shellWord(source))
+			words = append(words, "--"+flag, quote.ShellIfNeeded(source))
 		}
 	}
 	if c.Bool("ask-vault-pass") {

@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // Procedure is a multi-step operation on several hosts, such as a restore. A playbook orders the steps, and each step
@@ -201,7 +201,7 @@ func (j Journal) commandHint(playbook string) string {
 		word := name + "=" + j.Given[name]
 		if !plainWord.MatchString(word) { // -e splits name=value at spaces
 			text, _ := json.Marshal(map[string]string{name: j.Given[name]})
-			word = "'" + strings.ReplaceAll(string(text), "'", `'\''`) + "'"
+			word = quote.Shell(string(text))
 		}
 		playbook += " -e " + word
 	}

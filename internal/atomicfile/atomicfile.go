@@ -1,8 +1,7 @@
-// Package atomicfile replaces a local file atomically: after a crash it has either the old or the new content.
+// Package atomicfile replaces a local file atomically: a reader finds either the old or the new content.
 package atomicfile
 
 import (
-	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,19 +11,39 @@ import (
 // Write replaces the file at path. The new file gets the mode and owner from the argument "like". If that is nil, the
 // mode is 0600.
 func Write(path string, content []byte, like fs.FileInfo) error {
+	return WriteWith(path, content, func(file *os.File) error {
+		if like != nil {
+			if owner, ok := like.Sys().(*syscall.Stat_t); ok {
+				_ = file.Chown(int(owner.Uid), int(owner.Gid)) // only root can change the owner
+			}
+			if err := file.Chmod(like.Mode().Perm()); err != nil {
+				return err
+			}
+		}
+		return file.Sync()
+	})
+}
+
+// Publish replaces a file that everybody may read. It does not sync, so the content need not survive a crash.
+func Publish(path, text string) error {
+	return WriteWith(path, []byte(text), func(file *os.File) error { return file.Chmod(0o644) })
+}
+
+// WriteWith replaces the file at path. finish gets the written file, of mode 0600, before it is renamed.
+func WriteWith(path string, content []byte, finish func(*os.File) error) error {
 	file, err := os.CreateTemp(filepath.Dir(path), ".pgrun-new-") // the inventory loader ignores files with this prefix
 	if err != nil {
 		return err
 	}
 	defer os.Remove(file.Name())
-	_, err = file.Write(content)
-	if like != nil {
-		if owner, ok := like.Sys().(*syscall.Stat_t); ok {
-			_ = file.Chown(int(owner.Uid), int(owner.Gid)) // only root can change the owner
-		}
-		err = cmp.Or(err, file.Chmod(like.Mode().Perm()))
+	defer file.Close()
+	if _, err := file.Write(content); err != nil {
+		return err
 	}
-	if err := cmp.Or(err, file.Sync(), file.Close()); err != nil {
+	if err := finish(file); err != nil {
+		return err
+	}
+	if err := file.Close(); err != nil {
 		return err
 	}
 	return os.Rename(file.Name(), path)

@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // Where a host keeps the index of its bundle. Only pgrun's own apt commands read it, through APT_CONFIG: /etc/apt stays
@@ -124,7 +124,7 @@ func FormatCommand(dir string) string {
 	variable := ToVariable + "=" + dir
 	if !plainPath.MatchString(dir) { // -e splits name=value at spaces
 		text, _ := json.Marshal(dir) // a string has no error
-		variable = "'{" + ToVariable + ": " + strings.ReplaceAll(string(text), "'", `'\''`) + "}'"
+		variable = quote.Shell("{" + ToVariable + ": " + string(text) + "}")
 	}
 	return "`pgrun bundle.yml -e " + variable + "` (docs/bundles.md says how to choose the host that downloads)"
 }

@@ -360,13 +360,8 @@ func (m *member) untilServing(name string, timeout time.Duration) modules.Until 
 // fatalMessage returns the fatal error with which etcd has just exited, or "" if there is none.
 func fatalMessage(ctx context.Context, r modules.Reader) string {
 	// systemd restarts a failed etcd after two seconds, so a recurring error is in the last ten seconds of the log.
-	journal, err := r.Query(ctx, modules.Command{Argv: []string{"journalctl", "--no-pager", "--output=cat",
-		"--unit=" + unit, "--since=-10s", "--lines=200"}})
-	if err != nil {
-		return ""
-	}
 	message := ""
-	for line := range strings.Lines(string(journal.Stdout)) {
+	for _, line := range journal.Read(ctx, r, unit, time.Now().Add(-10*time.Second)) {
 		var entry struct{ Level, Msg, Error string }
 		if json.Unmarshal([]byte(line), &entry) != nil || entry.Level != "fatal" && entry.Level != "panic" {
 			continue

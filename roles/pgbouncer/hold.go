@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -176,7 +176,7 @@ func (r *Role) disconnectClients(ctx context.Context, h modules.Host, o *runner.
 		for _, database := range databases {
 			for _, command := range []string{"KILL", "RESUME"} {
 				if name := database["name"]; name != "pgbouncer" {
-					_, refused := h.Exec(ctx, r.consoleCommand(o.View, p, command+` "`+strings.ReplaceAll(name, `"`, `""`)+`"`))
+					_, refused := h.Exec(ctx, r.consoleCommand(o.View, p, command+" "+quote.Identifier(name)))
 					err = errors.Join(err, refused)
 				}
 			}

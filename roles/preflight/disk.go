@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/diskfree"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
@@ -41,20 +41,27 @@ func (f filesystem) holds(dir string, disks []filesystem) bool {
 
 // listFilesystems returns the file systems that hold packages and data, without duplicates.
 func listFilesystems(ctx context.Context, o *runner.Observer, more ...string) ([]filesystem, error) {
-	argv := []string{"df", "--block-size=1", "--output=size,avail,ipcent,target"}
+	df := diskfree.Query{Columns: []diskfree.Column{diskfree.Size, diskfree.Free, diskfree.Inodes, diskfree.Mount}}
 	dirs := slices.Concat([]string{"/", "/var"}, dataDirs(o.View), more)
 	for _, dir := range dirs {
 		there, err := nearestExisting(ctx, o, dir)
 		if err != nil {
 			return nil, err
 		}
-		argv = append(argv, there)
+		df.Dirs = append(df.Dirs, there)
 	}
-	result, err := o.Query(ctx, modules.Command{Argv: argv, Recall: true})
+	result, err := o.Query(ctx, modules.Command{Argv: df.Argv(), Recall: true})
 	if err != nil {
 		return nil, err
 	}
-	return parseDF(string(result.Stdout), dirs)
+	disks, err := df.Parse(string(result.Stdout))
+	var list []filesystem
+	for i, d := range disks {
+		if !slices.ContainsFunc(list, func(other filesystem) bool { return other.mount == d.Mount }) {
+			list = append(list, filesystem{dirs[i], d.Mount, d.Size, d.Free, d.HasNoInodes})
+		}
+	}
+	return list, err
 }
 
 // dataDirs returns the data directories of this host's services.
@@ -76,36 +83,6 @@ func nearestExisting(ctx context.Context, o *runner.Observer, dir string) (strin
 		dir = path.Dir(dir)
 	}
 	return dir, nil
-}
-
-// parseDF parses df's output: a header, then one line per directory.
-func parseDF(text string, dirs []string) ([]filesystem, error) {
-	var list []filesystem
-	lines := strings.Split(strings.TrimSpace(text), "\n")
-	if len(lines) != len(dirs)+1 {
-		return nil, fmt.Errorf("unexpected df output %q for directories %q", text, dirs)
-	}
-	for i, dir := range dirs {
-		line := lines[i+1]
-		fields := strings.Fields(line)
-		if len(fields) < 3 {
-			return nil, fmt.Errorf("unexpected line in df output: %q", line)
-		}
-		size, err := strconv.ParseInt(fields[0], 10, 64)
-		if err != nil {
-			return nil, fmt.Errorf("unexpected line in df output: %q", line)
-		}
-		available, err := strconv.ParseInt(fields[1], 10, 64)
-		if err != nil {
-			return nil, fmt.Errorf("unexpected line in df output: %q", line)
-		}
-		_, mount, _ := strings.Cut(line, "/")
-		f := filesystem{dir: dir, mount: "/" + mount, size: size, available: available, noInodes: fields[2] == "100%"}
-		if !slices.ContainsFunc(list, func(other filesystem) bool { return other.mount == f.mount }) {
-			list = append(list, f)
-		}
-	}
-	return list, nil
 }
 
 // ensureDisk refuses a new host that lacks space for the installation, and an installed host whose disk is full. An

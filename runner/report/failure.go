@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -84,7 +85,7 @@ func shellQuote(argv []string) string {
 	for i, arg := range argv {
 		words[i] = arg
 		if arg == "" || strings.ContainsAny(arg, " \t\n'\"$`\\|&;<>()*?[]{}~#!") {
-			words[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+			words[i] = quote.Shell(arg)
 		}
 	}
 	return strings.ReplaceAll(strings.Join(words, " "), "\n", " ")

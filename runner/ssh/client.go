@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
@@ -124,7 +125,7 @@ func quoteWord(word string) (string, error) {
 	if strings.ContainsRune(word, 0) {
 		return "", fmt.Errorf("argument %q contains a NUL byte", word)
 	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'", nil
+	return quote.Shell(word), nil
 }
 
 // commandLine turns an argv into a line for the login shell.

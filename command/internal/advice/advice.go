@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
 )
@@ -30,7 +31,6 @@ type Completer struct {
 var (
 	command      = regexp.MustCompile("`pgrun (status|logs|history|[a-z-]+\\.yml)[^`]*`")
 	barePlaybook = regexp.MustCompile(`\b([Rr]un) ([a-z-]+\.yml(?: -e \w+=[\w.-]*\w)*)($|[,;:.]| to )`)
-	plainWord    = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
 	// consentFlag also matches the JSON form, in which the command that resumes a procedure has some values.
 	consentFlag = regexp.MustCompile(` -e (consent=[\w.,-]*\w|'\{"consent":"[^"]*"\}')`)
@@ -101,7 +101,7 @@ func (c Completer) completeText(text, host string) string {
 		}
 		var more strings.Builder
 		for _, flag := range flags {
-			more.WriteString(" " + quoteWord(flag))
+			more.WriteString(" " + quote.ShellIfNeeded(flag))
 		}
 		return strings.TrimSuffix(quoted, "`") + more.String() + "`"
 	})
@@ -130,11 +130,4 @@ func lacksConsent(words []string) bool {
 		"restore.yml", "major-upgrade.yml", "major-upgrade-undo.yml", "recover-quorum.yml", "destroy.yml", "drill.yml",
 		"backup-expire.yml",
 	}, words[1])
-}
-
-func quoteWord(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

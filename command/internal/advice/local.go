@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
 )
@@ -30,7 +31,7 @@ func (l Localizer) Event(e runner.Event) {
 			return quoted
 		}
 		if quoted = strings.TrimSuffix(quoted, "`") + " --local"; l.As != "" {
-			quoted += " --as " + quoteWord(l.As)
+			quoted += " --as " + quote.ShellIfNeeded(l.As)
 		}
 		return quoted + "`"
 	})

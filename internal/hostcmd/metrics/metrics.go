@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/modules"
@@ -67,7 +68,7 @@ func writeKernelMetric(ctx context.Context, dir, running string, installed []str
 	if newest != running {
 		older = 1
 	}
-	return helper.Replace(dir+"/pgrun_kernel.prom", dir+"/pgrun_kernel.tmp", fmt.Sprintf(
+	return atomicfile.Publish(dir+"/pgrun_kernel.prom", fmt.Sprintf(
 		`# HELP pgrun_kernel_older Whether the host booted an older kernel than it had.
 # TYPE pgrun_kernel_older gauge
 pgrun_kernel_older{running=%q,newest=%q} %d

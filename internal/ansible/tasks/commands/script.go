@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -65,7 +66,7 @@ func (m *script) execute(ctx context.Context, c *module.Call, s module.Source, a
 	if err := c.Host.WriteFile(ctx, modules.Content{Path: file, Data: text, Attributes: private}); err != nil {
 		return nil, err
 	}
-	line := fmt.Sprintf("%s '%s' %s", m.Executable, strings.ReplaceAll(file, "'", `'\''`), args)
+	line := fmt.Sprintf("%s %s %s", m.Executable, quote.Shell(file), args)
 	r := &output{}
 	r.setStreams("", "", "")
 	return r, r.runCommand(ctx, c, modules.Command{Argv: []string{"/bin/sh", "-c", line}, Dir: c.AbsolutePath(ctx,

@@ -2,10 +2,12 @@ package postgresql
 
 import (
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // QuoteName formats an identifier.
-func QuoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+func QuoteName(name string) string { return quote.Identifier(name) }
 
 // QuoteString formats a literal that does not depend on standard_conforming_strings.
 func QuoteString(text string) string {

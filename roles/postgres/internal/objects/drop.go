@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -132,10 +133,10 @@ func (w *Wanted) adviseRelease(held []roleDependency) (steps []string) {
 		ownsMore := slices.ContainsFunc(held, func(other roleDependency) bool {
 			return other.Role == h.Role && other.Database == h.Database && other.Kind == owns
 		})
-		statements := fmt.Sprintf("`DROP OWNED BY %s`, which only revokes privileges,", quoteName(h.Role))
+		statements := fmt.Sprintf("`DROP OWNED BY %s`, which only revokes privileges,", quote.Identifier(h.Role))
 		if ownsMore {
 			statements = fmt.Sprintf("`REASSIGN OWNED BY %s TO %s` and then `DROP OWNED BY %[1]s`, which at that point only "+
-				"revokes privileges,", quoteName(h.Role), w.chooseHeir(h.Database))
+				"revokes privileges,", quote.Identifier(h.Role), w.chooseHeir(h.Database))
 		}
 		step := "run " + statements + " in the database " + cmp.Or(h.Database, "postgres")
 		if !slices.Contains(steps, step) {
@@ -150,7 +151,7 @@ func (w *Wanted) adviseRelease(held []roleDependency) (steps []string) {
 func (w *Wanted) chooseHeir(database string) string {
 	for _, db := range w.Databases {
 		if db.Name == database && db.Owner != "" && db.Owner != Superuser {
-			return quoteName(db.Owner)
+			return quote.Identifier(db.Owner)
 		}
 	}
 	return "NEW_OWNER"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -45,14 +45,9 @@ func (d Database) describeObjectsLeft(former string, held []roleDependency) stri
 	}
 	text := fmt.Sprintf("the database %s goes to %s, but its former owner %s keeps %d objects in it: %[2]s may not use "+
 		"them, and %[3]s may no longer create any in the schema public. To move them, run `REASSIGN OWNED BY %[5]s TO "+
-		"%[6]s` in %[1]s", d.Name, d.Owner, former, countOwned(d.Name), quoteName(former), quoteName(d.Owner))
+		"%[6]s` in %[1]s", d.Name, d.Owner, former, countOwned(d.Name), quote.Identifier(former), quote.Identifier(d.Owner))
 	if others := countOwned("") - 1; others > 0 {
 		text += fmt.Sprintf("; that also moves the %d other databases or tablespaces of %s", others, former)
 	}
 	return text
-}
-
-// quoteName returns a name as it must be written in a statement that a message advises.
-func quoteName(name string) string {
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }

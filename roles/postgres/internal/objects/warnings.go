@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -210,7 +211,7 @@ func quoteIdent(name string) string {
 	if plainName.MatchString(name) {
 		return name
 	}
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+	return quote.Identifier(name)
 }
 
 // refuseClosed refuses databases that have extensions or grants in the inventory but accept no connections.

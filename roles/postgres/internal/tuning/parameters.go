@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 )
 
@@ -202,7 +203,7 @@ func quotedElement(text string) string {
 	if bareElement.MatchString(text) {
 		return text
 	}
-	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+	return quote.Identifier(text)
 }
 
 // Elements splits the value of a list setting whose elements PostgreSQL quotes one by one. Any other value is a single

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/diskfree"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -50,20 +51,16 @@ func diskOf(ctx context.Context, o *runner.Observer, dir string) (int64, error) 
 		}
 		dir = path.Dir(dir)
 	}
-	argv := []string{"df", "--block-size=1", "--output=size", dir}
-	result, err := o.Query(ctx, modules.Command{Argv: argv, Recall: true})
+	df := diskfree.Of(dir, diskfree.Size)
+	result, err := o.Query(ctx, modules.Command{Argv: df.Argv(), Recall: true})
 	if err != nil {
 		return 0, err
 	}
-	fields := strings.Fields(string(result.Stdout))
-	if len(fields) == 0 {
-		return 0, fmt.Errorf("df printed no size for %s", dir)
-	}
-	size, err := strconv.ParseInt(fields[len(fields)-1], 10, 64)
+	disks, err := df.Parse(string(result.Stdout))
 	if err != nil {
-		return 0, fmt.Errorf("df printed %q as the size of %s", fields[len(fields)-1], dir)
+		return 0, err
 	}
-	return size, nil
+	return disks[0].Size, nil
 }
 
 // Local returns the settings derived from a host's size, except those set in postgres.parameters.
