@@ -34,6 +34,10 @@ const Fitness = "can-take-over"
 // BackupGauge is the action that reports a fact of the same name while a backup runs: its gauge.Reading, as JSON.
 const BackupGauge = "backup-progress"
 
+// Progress is the action of a member that reports how far its server's copy, recovery or shutdown is. A wait may ask
+// for it for as long as that work moves.
+const Progress = "progress"
+
 // Reachable is the value of a fact of Routes and Peers.
 const Reachable = "reachable"
 

@@ -212,12 +212,15 @@ func (r *run) consultResponder(from string) responder {
 		action := string(body)
 		known := []string{
 			consult.Routes, consult.Peers, consult.NoPrimary, consult.Versions, consult.Files, consult.Backups,
-			consult.Fitness, consult.BackupGauge, runner.ActionIdle,
+			consult.Fitness, consult.BackupGauge, consult.Progress, runner.ActionIdle,
 		}
 		if !slices.Contains(known, action) {
 			return nil, protocolError("a request to run %.20q on other hosts", action)
 		}
-		if asked++; asked > maxConsultations {
+		if action != consult.Progress {
+			asked++
+		}
+		if asked > maxConsultations {
 			return nil, protocolError("more than %d requests to consult other hosts", maxConsultations)
 		}
 		if r.options.Local {
