@@ -46,38 +46,17 @@ func isOtherReachable(ctx context.Context, o *runner.Observer) bool {
 // setPause pauses or resumes Patroni, and waits until every reachable member has confirmed the change. Unreachable
 // members only cause a warning, so that a dead member does not block the action.
 func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error {
-	name, until := "resume Patroni", "every reachable member has resumed"
+	until := "every reachable member has resumed"
 	if wanted {
-		name, until = "pause Patroni", "every reachable member has paused"
+		until = "every reachable member has paused"
 	}
 	return func(ctx context.Context, t *runner.Target) error {
 		var unreachable []string
-		err := t.Ensure(ctx, modules.Func{Name: name, Find: func(ctx context.Context, reader modules.Reader) (*modules.Change,
-			error) {
-			c, err := rest.Of(t.Host).Cluster(ctx, reader)
-			if err != nil || c.Pause == wanted {
-				return nil, err
-			}
-			return &modules.Change{
-				Summary: "for all members",
-				Before:  fmt.Appendf(nil, "pause: %v\n", c.Pause), After: fmt.Appendf(nil, "pause: %v\n", wanted),
-				Apply: func(ctx context.Context, h modules.Host) error {
-					return w.API(t.Host).SetPause(ctx, h, wanted)
-				},
-			}, nil
-		}}, modules.Until{Name: until, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
+		noteSilent := func(_ context.Context, _ modules.Reader, snapshot rest.Snapshot) (string, error) {
 			unreachable = member.SortedNames(snapshot.Silent)
-			for _, name := range member.SortedNames(snapshot.Nodes) {
-				if snapshot.Nodes[name].Pause != wanted {
-					return name + " has not read it yet", nil
-				}
-			}
-			if wanted {
-				return w.WhyNotPaused(ctx, reader, t.View, snapshot)
-			}
 			return "", nil
-		}})
+		}
+		err := t.Ensure(ctx, w.Kit(t).SetPause(wanted), w.Kit(t).UntilPauseIs(until, wanted, noteSilent))
 		if err == nil && len(unreachable) > 0 && !t.Check {
 			t.Warn("the change was not confirmed by %s, because the REST API there does not respond: if Patroni is running "+
 				"there, it reads the change when it reaches etcd; see `pgrun status`", strings.Join(unreachable, ", "))

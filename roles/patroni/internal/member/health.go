@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -16,7 +17,7 @@ import (
 
 // Settle is how long the cluster may take to become healthy again after a member was out of service: the time to
 // restart and catch up.
-const Settle = 5 * time.Minute
+const Settle = patronikit.Timeout
 
 // Cluster returns the cluster state that this host's Patroni reports.
 func Cluster(ctx context.Context, o *runner.Observer) (c rest.Cluster, err error) {
@@ -84,11 +85,10 @@ func (m Member) Healthy(ctx context.Context, o *runner.Observer) error {
 
 // Whole waits until all members are healthy.
 func (m Member) Whole(t *runner.Target) modules.Until {
-	return modules.Until{Name: "all members are healthy", Deadline: Settle,
-		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			g, snapshot := m.Inspect(ctx, reader, t.View)
-			return strings.Join(g.Refusals(snapshot), "; "), nil
-		}}
+	return m.Kit(t).UntilCluster("all members are healthy", func(ctx context.Context, r modules.Reader) (string, error) {
+		g, snapshot := m.Inspect(ctx, r, t.View)
+		return strings.Join(g.Refusals(snapshot), "; "), nil
+	})
 }
 
 // Missing returns why this host is not a running member yet, and whether the only reason is that it is still being

@@ -21,6 +21,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -58,6 +59,13 @@ func (m Member) API(p runner.Peer) rest.API {
 	api := rest.Of(p)
 	api.Password = m.RestapiPassword
 	return api
+}
+
+// Kit returns the steps on this host's Patroni.
+func (m Member) Kit(t *runner.Target) patronikit.Kit {
+	k := patronikit.For(t)
+	k.Password, k.Prefix, k.Loop = m.RestapiPassword, m.Prefix(t.View), m.Timing.Loops(1)
+	return k
 }
 
 // Address returns the address of a host's REST API.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
@@ -94,7 +95,7 @@ func loadRules(ctx context.Context, h modules.Host, v *runner.View, rules, then 
 	if err != nil {
 		return err
 	}
-	port, err := member.ListensOn(ctx, h, member.Paths(v).Data)
+	port, err := patronikit.ListensOn(ctx, h, member.Paths(v).Data)
 	if err != nil {
 		return err
 	}
@@ -155,7 +156,7 @@ func (j *job) createSlots(ctx context.Context) error {
 		}
 		return strings.Join(missingSlots(live, member.SortedNames(declared)), ", "), nil
 	}
-	err = j.Ensure(ctx, j.patchStep("permanent slots", settings.Map{member.SlotsKey: declared}),
+	err = j.Ensure(ctx, j.kit().PatchStep("permanent slots", settings.Map{member.SlotsKey: declared}),
 		modules.Until{Name: "the logical slots exist", Met: met, Every: fastPoll, Deadline: slotTimeout, Optional: true})
 	if err != nil {
 		return err

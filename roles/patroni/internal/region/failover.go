@@ -9,6 +9,7 @@ import (
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/internal/partner"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/regions"
@@ -162,15 +163,9 @@ func (j *job) resumePatroni(ctx context.Context) error {
 	}
 	var steps []modules.Module
 	if j.side.Pause {
-		steps = append(steps, j.patchStep("resume Patroni", resumePatch(j.View)))
+		steps = append(steps, j.kit().PatchStep("resume Patroni", resumePatch(j.View)))
 	}
-	hasLeader := func(ctx context.Context, r modules.Reader) (string, error) {
-		if _, is := rest.OwnSide(ctx, r, j.View).Find(func(t rest.Told) bool { return t.Node.HoldsLock() }); is {
-			return "", nil
-		}
-		return "no member has the leader lock", nil
-	}
-	return j.Ensure(ctx, append(steps, modules.Until{Name: "there is a leader", Met: hasLeader})...)
+	return j.Ensure(ctx, append(steps, j.kit().UntilLeader("there is a leader", patronikit.HoldsLock))...)
 }
 
 // forceFailover promotes the surviving cluster or site.
@@ -207,7 +202,7 @@ func (j *job) forcePromotion(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := awaitWriter(ctx, j.Target, partnerName(j.View)); err != nil {
+	if err := j.region.awaitWriter(ctx, j.Target, partnerName(j.View)); err != nil {
 		return err
 	}
 	if !rest.Of(j.Host).TakesWrites(ctx, j) {
@@ -217,18 +212,16 @@ func (j *job) forcePromotion(ctx context.Context) error {
 }
 
 // awaitWriter waits until a member accepts writes. That member then reports the data loss.
-func awaitWriter(ctx context.Context, t *runner.Target, source string) error {
+func (g Region) awaitWriter(ctx context.Context, t *runner.Target, source string) error {
 	var writer string
-	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		for p := range t.Each("postgres") {
-			if len(t.Unreached([]runner.Peer{p})) == 0 && rest.Of(p).TakesWrites(ctx, r) {
-				writer = p.Name
-				return "", nil
-			}
+	wait := g.reachedKit(t).UntilLeader(t.Cluster+" accepts writes", func(c patronikit.Candidate) bool {
+		if patronikit.IsPrimary(c) {
+			writer = c.Name
 		}
-		return "no member in this run accepts writes yet", nil
-	}
-	err := t.Ensure(ctx, modules.Until{Name: t.Cluster + " accepts writes", Met: met, Every: 5 * fastPoll})
+		return writer != ""
+	})
+	wait.Every = 5 * fastPoll
+	err := t.Ensure(ctx, wait)
 	if writer != t.Host.Name {
 		return err
 	}

@@ -11,7 +11,9 @@ import (
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -158,6 +160,13 @@ func (g Region) duringProcedure(name string, do step) action {
 		}
 		return do(j, ctx)
 	})
+}
+
+func (j *job) kit() patronikit.Kit { return j.region.Kit(j.Target) }
+
+// reachedKit does not query the members that may be lost.
+func (g Region) reachedKit(t *runner.Target) patronikit.Kit {
+	return g.Kit(t).Among(quorum.Reached(t.Observer, "postgres")...)
 }
 
 func (j *job) isOpen(name string) bool { return j.open != nil && j.open.Procedure == name }

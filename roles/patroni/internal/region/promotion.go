@@ -7,8 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
@@ -41,7 +42,7 @@ func (j *job) promoteStandby(ctx context.Context) error {
 			return j.commitPromotion(ctx, h, source.Epoch)
 		}
 		if source.Stopped != "" {
-			if err := j.region.patchConfig(ctx, h, j.View,
+			if err := j.kit().PatchConfig(ctx, h,
 				recordPatch(j.View, settings.Map{"declined": source.Stopped})); err != nil {
 				return err
 			}
@@ -58,7 +59,7 @@ func (j *job) promoteStandby(ctx context.Context) error {
 		}
 	}
 	if err := j.Ensure(ctx, j.region.WakeSelfWhileWaiting(j.View, j.untilWritable())); err != nil {
-		return err
+		return member.Logs(j.View).WithQuote(ctx, j, err)
 	}
 	j.region.Run.promoted, j.region.Run.source = true, source
 	return j.finishPromotion(ctx)
@@ -80,7 +81,7 @@ func (j *job) reportSwitchover(ctx context.Context) error {
 func (j *job) commitPromotion(ctx context.Context, h modules.Host, epoch int64) error {
 	promoted := settings.Map{"promoted": time.Now().Unix(), "epoch": max(epoch, j.side.Own.Epoch)}
 	patch := settings.Map{standbyKey: nil}.With(partnerSlotPatch(j.View)).With(recordPatch(j.View, promoted))
-	return j.region.patchConfig(ctx, h, j.View, patch)
+	return j.kit().PatchConfig(ctx, h, patch)
 }
 
 // awaitLastWAL waits until this server has replayed the source's shutdown checkpoint, and returns the source's record.
@@ -116,23 +117,16 @@ const maxCheckpointBytes = 200
 
 // parsePosition parses a WAL location. For invalid input it returns 0, which matches no replay position.
 func parsePosition(text string) int64 {
-	location, _ := controldata.ParseLSN(text)
+	location, _ := wal.ParseLSN(text)
 	return int64(location)
 }
 
-func formatLSN(position int64) string { return controldata.LSN(position).String() }
+func formatLSN(position int64) string { return wal.LSN(position).String() }
 
 func (j *job) untilWritable() modules.Until {
-	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		if rest.Of(j.Host).TakesWrites(ctx, r) {
-			return "", nil
-		}
-		return "Patroni has not promoted " + j.Host.Name + " yet", nil
-	}
-	return modules.Until{
-		Name: j.Cluster + " accepts writes", Met: met, Every: fastPoll, Deadline: member.Settle,
-		Failed: member.Logs(j.View).QuoteWhileWaiting(),
-	}
+	wait := j.kit().Among(j.Host).UntilLeader(j.Cluster+" accepts writes", patronikit.IsPrimary)
+	wait.Every = fastPoll
+	return wait
 }
 
 // measureOutage reports the time from the source's shutdown until a write has succeeded through every load balancer.

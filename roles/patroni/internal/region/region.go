@@ -10,16 +10,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -154,31 +151,4 @@ func (g Region) readSide(ctx context.Context, send api.Sender, v *runner.View) (
 		return side, true, fmt.Errorf(failed, v.Cluster, err)
 	}
 	return side, true, nil
-}
-
-// patchConfig patches the dynamic configuration, and makes all members read it immediately. If this member is down, the
-// request goes to another member.
-func (g Region) patchConfig(ctx context.Context, h modules.Host, v *runner.View, patch settings.Map) error {
-	through := v.Host
-	if _, err := rest.Of(through).Node(ctx, h); err != nil {
-		for _, reply := range rest.OwnSide(ctx, h, v) {
-			through = v.Group("postgres")[v.Place("postgres", reply.Name)]
-		}
-	}
-	if err := g.API(through).PatchConfig(ctx, h, patch); err != nil {
-		return err
-	}
-	g.wakeMembers(ctx, h, v)
-	return nil
-}
-
-// wakeMembers makes the members skip the rest of their loop_wait.
-func (g Region) wakeMembers(ctx context.Context, h modules.Host, v *runner.View) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	var asks []func() error
-	for p := range v.Each("postgres") {
-		asks = append(asks, func() error { return g.API(p).Wake(ctx, h) })
-	}
-	_ = parallel.Do(asks...) // a member that does not respond reads the change in its next loop
 }

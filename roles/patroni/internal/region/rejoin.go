@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/partner"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -156,30 +157,18 @@ SELECT pg_catalog.pg_create_physical_replication_slot(:'slot', true);
 	}))
 }
 
-// findInstallation returns the PostgreSQL installation that holds the data. If the other cluster has had a major
-// upgrade, that installation is an older version than the inventory specifies.
-func (j *job) findInstallation(ctx context.Context) (postgres.Installation, error) {
-	i, err := postgres.Running(ctx, j.Observer)
-	if i.Major == 0 {
-		i = postgres.Wanted(j.View)
-	}
-	return i, err
-}
-
 func (j *job) stopMember(ctx context.Context) error {
-	i, err := j.findInstallation(ctx)
+	i, err := patronikit.FindInstallation(ctx, j.Observer)
 	if err != nil {
 		return err
 	}
-	return j.Ensure(ctx, procedure.Always("stop Patroni and PostgreSQL", func(ctx context.Context, h modules.Host) error {
-		return member.StopBoth(ctx, h, i)
-	}))
+	return j.Ensure(ctx, patronikit.Stop(i))
 }
 
 // setAside renames the data directory together with its WAL and tablespace directories, so that a server can still be
 // started on the old data.
 func (j *job) setAside(ctx context.Context) error {
-	i, err := j.findInstallation(ctx)
+	i, err := patronikit.FindInstallation(ctx, j.Observer)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -148,7 +149,7 @@ func (m *server) controlData(modules.Command) (string, error) {
 		state = m.state
 	}
 	return fmt.Sprintf("Database system identifier: 7\nDatabase cluster state: %s\nLatest checkpoint location: %s\n",
-		state, controldata.LSN(m.stopped)), nil
+		state, wal.LSN(m.stopped)), nil
 }
 
 // routeRequest passes a request from this host to the etcd or Patroni at its address.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -56,7 +56,7 @@ func validCheckpoint(v *runner.View, value string) error {
 	if _, is := Foreign(v); !is {
 		return errors.New("is only for a source that pgrun does not manage: omit it")
 	}
-	if _, err := controldata.ParseLSN(value); err != nil {
+	if _, err := wal.ParseLSN(value); err != nil {
 		return fmt.Errorf("%q is not a WAL location: pass what pg_controldata prints, such as 0/13000028", value)
 	}
 	return nil

@@ -93,7 +93,7 @@ func (g Region) promoteAtSite(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, promotionStep(t.Patience, try)); err != nil {
 		return err
 	}
-	return awaitWriter(ctx, t, "the former leader")
+	return g.awaitWriter(ctx, t, "the former leader")
 }
 
 // tryFailover deletes the lost members' keys from etcd and makes one failover attempt.

@@ -197,11 +197,11 @@ func (g Region) startSurvivor(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	var side rest.Side
-	err = t.Ensure(ctx, modules.Until{Name: "Patroni reads etcd",
-		Met: func(ctx context.Context, r modules.Reader) (_ string, err error) {
+	err = t.Ensure(ctx, g.reachedKit(t).UntilMember("Patroni reads etcd",
+		func(ctx context.Context, r modules.Reader) (_ string, err error) {
 			side, err = rest.Of(t.Host).Side(ctx, r)
 			return "", err
-		}})
+		}))
 	if err != nil {
 		return err
 	}
@@ -220,11 +220,11 @@ func (g Region) startSurvivor(ctx context.Context, t *runner.Target) error {
 				}})
 		}))
 	}
-	return t.Ensure(ctx, append(steps, untilReplayed(t))...)
+	return t.Ensure(ctx, append(steps, g.untilReplayed(t))...)
 }
 
 // untilReplayed waits until this member's WAL position stands still, or until Patroni has elected a leader by itself.
-func untilReplayed(t *runner.Target) modules.Until {
+func (g Region) untilReplayed(t *runner.Target) modules.Until {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		before, err := rest.Of(t.Host).Node(ctx, r)
 		if err != nil {
@@ -241,7 +241,7 @@ func untilReplayed(t *runner.Target) modules.Until {
 		}
 		return "PostgreSQL is not running yet, or is replaying its WAL", nil
 	}
-	return modules.Until{Name: "the WAL position is known", Met: met, Deadline: member.Settle}
+	return g.reachedKit(t).UntilCluster("the WAL position is known", met)
 }
 
 // readSurvivingLeader returns the holder of the leader key, or "" unless it takes part in the run.
@@ -297,8 +297,8 @@ func (g Region) promoteSurvivor(ctx context.Context, t *runner.Target) error {
 // finishRecovery waits for the leader, which then makes sure that commits succeed, and reports the loss.
 func (g Region) finishRecovery(ctx context.Context, t *runner.Target) error {
 	var leader string
-	err := t.Ensure(ctx, modules.Until{Name: "a survivor is the leader", Deadline: g.expiryTimeout(t),
-		Met: func(ctx context.Context, r modules.Reader) (_ string, err error) {
+	err := t.Ensure(ctx, g.reachedKit(t).UntilCluster("a survivor is the leader",
+		func(ctx context.Context, r modules.Reader) (_ string, err error) {
 			if leader, err = g.readSurvivingLeader(ctx, r, t.Observer); err != nil {
 				return "", err
 			}
@@ -306,7 +306,7 @@ func (g Region) finishRecovery(ctx context.Context, t *runner.Target) error {
 				return "no survivor runs with the leader lock yet", nil
 			}
 			return "", nil
-		}})
+		}))
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -185,21 +186,15 @@ func (j *job) prepareSwitchover(ctx context.Context) error {
 	if j.isTakingOver() {
 		return nil
 	}
-	port, err := member.ListensOn(ctx, j, member.Paths(j.View).Data)
+	port, err := patronikit.ListensOn(ctx, j, member.Paths(j.View).Data)
 	if err != nil {
 		return err
 	}
-	pause := j.patchStep("pause Patroni", settings.Map{"pause": true})
+	pause := j.kit().PatchStep("pause Patroni", settings.Map{"pause": true})
 	if port == "" { // an interrupted run stopped the server without recording it
 		return j.Ensure(ctx, pause)
 	}
-	return j.Ensure(ctx, procedure.Checkpoint(member.Server(j.View)), pause, j.region.UntilPaused(j.View))
-}
-
-func (j *job) patchStep(name string, patch settings.Map) modules.Module {
-	return procedure.Always(name, func(ctx context.Context, h modules.Host) error {
-		return j.region.patchConfig(ctx, h, j.View, patch)
-	})
+	return j.Ensure(ctx, procedure.Checkpoint(member.Server(j.View)), pause, j.kit().UntilPaused())
 }
 
 // demoteSource stops the source cluster's primary and reconfigures that cluster as a standby.
@@ -226,7 +221,7 @@ func (j *job) demoteSource(ctx context.Context) error {
 				return j.recordFailure(ctx, h, err) // PgBouncer is resumed automatically
 			}
 			stopped := recordPatch(j.View, settings.Map{"stopped": checkpoint, "stopped_ms": began.UnixMilli()})
-			return j.region.patchConfig(ctx, h, j.View, Following(j.View).With(stopped))
+			return j.kit().PatchConfig(ctx, h, Following(j.View).With(stopped))
 		}))
 }
 
@@ -255,7 +250,7 @@ func (j *job) stopPrimary(ctx context.Context, h modules.Host) (checkpoint strin
 	// Ignore the error: the server may already be down.
 	_ = asPostgres(ctx, h, pg.Bin+"/pg_ctl", "stop", "--mode=fast", "--no-wait", "--pgdata="+pg.Data)
 	written := func(ctx context.Context, r modules.Reader) (string, error) {
-		port, _ := member.ListensOn(ctx, r, pg.Data)
+		port, _ := patronikit.ListensOn(ctx, r, pg.Data)
 		control, err := controldata.Read(ctx, r, pg.Bin, pg.Data)
 		if err != nil {
 			return "", err
@@ -310,10 +305,10 @@ func (j *job) resumeSource(ctx context.Context) error {
 	resume := resumePatch(j.View)
 	if !promoted {
 		resume[standbyKey] = nil
-		return j.Ensure(ctx, j.patchStep(j.Cluster+" accepts writes again", resume), j.region.Whole(j.Target))
+		return j.Ensure(ctx, j.kit().PatchStep(j.Cluster+" accepts writes again", resume), j.region.Whole(j.Target))
 	}
 	resume[member.SlotsKey] = nil // on a standby the slots are unused, and would retain WAL
-	return j.Ensure(ctx, j.patchStep("resume Patroni, as a standby cluster", resume), j.untilStreaming(),
+	return j.Ensure(ctx, j.kit().PatchStep("resume Patroni, as a standby cluster", resume), j.untilStreaming(),
 		j.region.WakeSelfWhileWaiting(j.View, j.region.Whole(j.Target)))
 }
 
@@ -325,7 +320,7 @@ func (j *job) untilStreaming() modules.Until {
 		}
 		return "no member streams from it as the standby leader yet", nil
 	}
-	return modules.Until{Name: j.Cluster + " streams from " + partnerName(j.View), Met: met, Deadline: member.Settle}
+	return j.kit().UntilCluster(j.Cluster+" streams from "+partnerName(j.View), met)
 }
 
 func isStreaming(ctx context.Context, r modules.Reader, v *runner.View) bool {

@@ -69,8 +69,8 @@ func (r Removal) awaitOtherLeader(ctx context.Context, t *runner.Target, departi
 		t.Skip(ctx, step, naming.Shown(departing)+" would hand over first")
 		return departing, nil
 	}
-	err = t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle,
-		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
+	err = t.Ensure(ctx, r.Kit(t).UntilCluster(step,
+		func(ctx context.Context, _ modules.Reader) (string, error) {
 			d := r.observeCluster(ctx, t.Observer)
 			leader = d.Leader()
 			switch {
@@ -80,7 +80,7 @@ func (r Removal) awaitOtherLeader(ctx context.Context, t *runner.Target, departi
 				return leader + " is not up as the leader yet", nil
 			}
 			return "", nil
-		}})
+		}))
 	return leader, err
 }
 

@@ -12,12 +12,14 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -208,15 +210,11 @@ func (r Removal) leaveDue(ctx context.Context, o *runner.Observer) (string, erro
 	if err != nil || !mine {
 		return "", err
 	}
-	change, err := stoppedService().Check(ctx, o)
+	change, err := patronikit.StopPatroni(postgres.Wanted(o.View)).Check(ctx, o)
 	if err != nil || change == nil {
 		return "", err
 	}
 	return change.Summary, nil
-}
-
-func stoppedService() modules.Service {
-	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
 }
 
 // runLeave implements the "leave" action, which permanently stops Patroni and PostgreSQL on the departing host. It
@@ -235,7 +233,7 @@ func (r Removal) runLeave(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	stop := r.WakeLeaderDuring(t.View, stoppedService())
+	stop := r.WakeLeaderDuring(t.View, patronikit.StopPatroni(postgres.Wanted(t.View)))
 	if err := t.Ensure(ctx, stop, r.dropKey(t, t.Host.Name, "its Patroni is stopped")); err != nil {
 		return err
 	}

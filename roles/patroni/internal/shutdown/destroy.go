@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -99,7 +100,7 @@ func checkDestroy(ctx context.Context, t *runner.Target) error {
 
 // findUnarchivedWAL returns a risk if this member has the only copy of the last commits.
 func findUnarchivedWAL(ctx context.Context, t *runner.Target) (*runner.Refusal, error) {
-	i, err := findInstallation(ctx, t.Observer)
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func findUnarchivedWAL(ctx context.Context, t *runner.Target) (*runner.Refusal, 
 	if follows {
 		return nil, nil
 	}
-	port, err := member.ListensOn(ctx, t, i.Data)
+	port, err := patronikit.ListensOn(ctx, t, i.Data)
 	if err != nil {
 		return nil, err
 	}
@@ -151,11 +152,11 @@ func warnOfCrash(ctx context.Context, t *runner.Target, i postgres.Installation)
 
 // listClients returns the sessions of clients on this member's server.
 func listClients(ctx context.Context, t *runner.Target) (clients []string, _ error) {
-	i, err := findInstallation(ctx, t.Observer)
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
 	if err != nil {
 		return nil, err
 	}
-	port, err := member.ListensOn(ctx, t, i.Data)
+	port, err := patronikit.ListensOn(ctx, t, i.Data)
 	if port == "" {
 		return nil, err
 	}
@@ -199,7 +200,7 @@ func stopForGood(ctx context.Context, t *runner.Target, record lifecycle.Record)
 	if !record.HasMember() {
 		return nil
 	}
-	steps := []modules.Module{member.Stopped()}
+	steps := []modules.Module{patronikit.StopPatroni(postgres.Wanted(t.View))}
 	for _, i := range listInstallations(t.View) {
 		for _, f := range record.Footprints {
 			for _, dir := range f.Data {
@@ -207,7 +208,7 @@ func stopForGood(ctx context.Context, t *runner.Target, record lifecycle.Record)
 				if suffix, isOwn := strings.CutPrefix(dir, i.Data); isOwn && copySuffix.MatchString(suffix) {
 					server := i
 					server.Data = dir
-					steps = append(steps, stopBoth(server))
+					steps = append(steps, patronikit.Stop(server))
 				}
 			}
 		}

@@ -9,9 +9,11 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -25,7 +27,8 @@ type steps struct{ member.Member }
 func Actions(m member.Member) []runner.Action {
 	s := steps{m}
 	return []runner.Action{
-		{Name: "stop-check", Do: checkStop},
+		{Name: consult.Progress, Show: patronikit.ShowProgress},
+		{Name: "stop-check", Do: s.checkStop},
 		{Name: "stop-pause", Do: lifecycle.During(lifecycle.Stopping, s.pauseCluster)},
 		{Name: "stop-leader", Do: lifecycle.During(lifecycle.Stopping, stopLeader)},
 		{Name: "stop-members", Do: lifecycle.During(lifecycle.Stopping, stopMember)},
@@ -59,43 +62,15 @@ func (s steps) readPause(ctx context.Context, r modules.Reader, v *runner.View) 
 	return state, err
 }
 
-func (s steps) patchConfig(t *runner.Target, step string, patch map[string]any) modules.Module {
-	apply := func(ctx context.Context, h modules.Host) error {
-		if err := s.API(t.Host).PatchConfig(ctx, h, patch); err != nil {
-			return err
-		}
-		for _, p := range t.Group("postgres") {
-			if !slices.Contains(t.Failed, p.Name) {
-				_ = s.API(p).Wake(ctx, h) // on failure the wait just takes longer
-			}
-		}
-		return nil
-	}
-	return modules.Always(step, modules.Change{Summary: "for all members", Apply: apply})
-}
-
 // runningLeader returns the member that holds the leader lock and runs, or "".
 func runningLeader(snapshot rest.Snapshot) string {
-	for name, node := range snapshot.Nodes {
-		if node.HoldsLock() && node.Up() && snapshot.Clusters[name].Leader() == name {
-			return name
-		}
-	}
-	return ""
+	return patronikit.FindLeader(snapshot, patronikit.HoldsLock)
 }
 
-func takeSnapshot(ctx context.Context, r modules.Reader, t *runner.Target) rest.Snapshot {
+// reachedKit returns the steps on the members that are still in the run.
+func (s steps) reachedKit(t *runner.Target) patronikit.Kit {
 	isUnreachable := func(p runner.Peer) bool { return slices.Contains(t.Failed, p.Name) }
-	return rest.TakeSnapshot(ctx, r, slices.DeleteFunc(t.Group("postgres"), isUnreachable))
-}
-
-// findInstallation returns the installation that has the data, whose version may differ from the inventory's.
-func findInstallation(ctx context.Context, o *runner.Observer) (postgres.Installation, error) {
-	i, err := postgres.Running(ctx, o)
-	if i.Major == 0 {
-		i = postgres.Wanted(o.View)
-	}
-	return i, err
+	return s.Kit(t).Among(slices.DeleteFunc(t.Group("postgres"), isUnreachable)...)
 }
 
 func isInRecovery(ctx context.Context, r modules.Reader, i postgres.Installation) (bool, error) {

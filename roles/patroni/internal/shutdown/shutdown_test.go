@@ -19,30 +19,10 @@ func snapshotOf(leader string, db1, db2 rest.Node) rest.Snapshot {
 	}
 }
 
-func TestNoSecondPrimaryStarts(t *testing.T) {
-	down, primary := rest.Node{State: "stopped"}, rest.Node{State: "running", Role: "primary"}
-	for name, c := range map[string]struct {
-		snapshot rest.Snapshot
-		due      bool
-	}{
-		"no leader":               {snapshotOf("", down, down), true},
-		"its own old key":         {snapshotOf("db1", down, down), true},
-		"it runs":                 {snapshotOf("", primary, down), false},
-		"another has the key":     {snapshotOf("db2", down, down), false},
-		"a primary without a key": {snapshotOf("", down, primary), false},
-		"no response":             {rest.Snapshot{}, false},
-	} {
-		if due, _ := isPrimaryStartDue(c.snapshot, "db1"); due != c.due {
-			t.Errorf("%s: %t", name, due)
-		}
-	}
-}
-
-func TestTheLeaderStopsOnlyWhenAllHavePaused(t *testing.T) {
+func TestOnlyTheLeaderThatHasPausedStops(t *testing.T) {
 	primary, paused := rest.Node{State: "running", Role: "primary", Pause: true}, rest.Node{Pause: true}
 	for want, snapshot := range map[string]rest.Snapshot{
-		"":                       snapshotOf("db1", primary, paused),
-		"db2 has not paused yet": snapshotOf("db1", primary, rest.Node{}),
+		"": snapshotOf("db1", primary, paused),
 		"db2 has become the leader in place of db1": snapshotOf("db2", paused, primary),
 	} {
 		if got := whyNotPaused(pauseState{Side: rest.Side{Pause: true}, Leader: "db1"}, snapshot); got != want {

@@ -1,7 +1,6 @@
 package shutdown
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
@@ -30,16 +29,8 @@ func (s steps) awaitEtcd(ctx context.Context, t *runner.Target) (state pauseStat
 	return state, err
 }
 
-func startPatroni(t *runner.Target) []modules.Module {
-	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		_, err := rest.Of(t.Host).Cluster(ctx, r)
-		return "", err
-	}
-	return []modules.Module{conf.Service(), modules.Until{Name: "Patroni responds", Met: met, Deadline: t.Patience}}
-}
-
 func (s steps) resumeCluster(t *runner.Target) modules.Module {
-	return s.patchConfig(t, "resume Patroni", map[string]any{"pause": nil, leaderKey: nil})
+	return s.reachedKit(t).PatchStep("resume Patroni", patronikit.Patch{"pause": nil, leaderKey: nil})
 }
 
 // startLeader makes the former leader the leader again, before any other member runs. With -e force=true, all members
@@ -88,7 +79,7 @@ func (s steps) restartLeader(ctx context.Context, t *runner.Target, state pauseS
 		}
 		return err
 	}
-	i, err := findInstallation(ctx, t.Observer)
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -96,7 +87,8 @@ func (s steps) restartLeader(ctx context.Context, t *runner.Target, state pauseS
 	if err != nil {
 		return err
 	}
-	if err := ensure(startPatroni(t)...); err != nil {
+	kit := s.reachedKit(t).On(i)
+	if err := ensure(kit.Start()...); err != nil {
 		return err
 	}
 	if *failure != nil {
@@ -106,11 +98,11 @@ func (s steps) restartLeader(ctx context.Context, t *runner.Target, state pauseS
 		return err
 	}
 	// Patroni by itself would start the server in recovery and promote it, which empties unlogged tables.
-	begin := s.patchConfig(t, "let Patroni start PostgreSQL", map[string]any{"pause": nil})
+	begin := kit.PatchStep("let Patroni start PostgreSQL", patronikit.Patch{"pause": nil})
 	if state.Pause && !follows {
-		begin = s.startPrimary(t)
+		begin = kit.StartPrimary(nil)
 	}
-	return ensure(begin, untilLeader(t))
+	return ensure(begin, untilLeader(kit))
 }
 
 // refuseUnmanagedLeader refuses if the former leader's server runs without its Patroni. Nothing would demote it when a
@@ -135,43 +127,8 @@ func refuseUnmanagedLeader(ctx context.Context, t *runner.Target, name string) e
 	return nil
 }
 
-// startPrimary has the paused Patroni start the server as it is, on its timeline.
-func (s steps) startPrimary(t *runner.Target) modules.Module {
-	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		due, err := isPrimaryStartDue(takeSnapshot(ctx, r, t), t.Host.Name)
-		if !due {
-			return nil, err
-		}
-		return &modules.Change{
-			Summary: "as the primary", Deadline: 2 * rest.RestartDeadline, Apply: s.API(t.Host).Restart,
-		}, nil
-	}
-	return modules.Func{Name: "start PostgreSQL", Find: find}
-}
-
-// isPrimaryStartDue is false if the member's server runs, or if somebody has made another member the leader.
-func isPrimaryStartDue(snapshot rest.Snapshot, name string) (bool, error) {
-	cluster, responds := snapshot.Clusters[name]
-	if !responds {
-		return false, fmt.Errorf("cannot query Patroni on %s: %w", name, snapshot.Silent[name])
-	}
-	for other, node := range snapshot.Nodes {
-		if other != name && node.HoldsLock() {
-			return false, nil
-		}
-	}
-	own := snapshot.Nodes[name]
-	return cmp.Or(cluster.Leader(), name) == name && !own.Up() && own.State != "starting", nil
-}
-
-func untilLeader(t *runner.Target) modules.Until {
-	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		if runningLeader(takeSnapshot(ctx, r, t)) == "" {
-			return "no running member holds the leader lock", nil
-		}
-		return "", nil
-	}
-	return modules.Until{Name: "the cluster has a leader", Met: met, Deadline: member.Settle}
+func untilLeader(k patronikit.Kit) modules.Until {
+	return k.UntilLeader("the cluster has a leader", patronikit.HoldsLock)
 }
 
 func (s steps) startMember(ctx context.Context, t *runner.Target, record lifecycle.Record) error {
@@ -185,7 +142,7 @@ func (s steps) startMember(ctx context.Context, t *runner.Target, record lifecyc
 	if state.Leader != "" && !override.Force().IsGiven(t.Observer) {
 		return lifecycle.SettleLostLeader(t, state.Leader, errors.New("this run cannot start it"))
 	}
-	if err := t.Ensure(ctx, startPatroni(t)...); err != nil {
+	if err := t.Ensure(ctx, s.Kit(t).Start()...); err != nil {
 		return err
 	}
 	if state.Leader != "" {
@@ -200,7 +157,7 @@ func (s steps) startMember(ctx context.Context, t *runner.Target, record lifecyc
 		missing, _, err := member.Missing(ctx, r, t.View)
 		return missing, err
 	}
-	if err := awaitElection(ctx, t); err != nil {
+	if err := s.awaitElection(ctx, t); err != nil {
 		return err
 	}
 	// A broken replica must not keep the balancers down. The diagnosis reports it.
@@ -208,8 +165,8 @@ func (s steps) startMember(ctx context.Context, t *runner.Target, record lifecyc
 }
 
 // awaitElection leaves it to the operator to promote a member that Patroni does not trust to have all commits.
-func awaitElection(ctx context.Context, t *runner.Target) error {
-	wait := untilLeader(t)
+func (s steps) awaitElection(ctx context.Context, t *runner.Target) error {
+	wait := untilLeader(s.reachedKit(t))
 	if !override.Force().IsGiven(t.Observer) {
 		return t.Ensure(ctx, wait)
 	}
@@ -226,7 +183,7 @@ func awaitElection(ctx context.Context, t *runner.Target) error {
 // electLeader ends the pause once the other members can take part in the leader race.
 func (s steps) electLeader(ctx context.Context, t *runner.Target) error {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		if silent := member.SortedNames(takeSnapshot(ctx, r, t).Silent); len(silent) > 0 {
+		if silent := member.SortedNames(s.reachedKit(t).TakeSnapshot(ctx, r).Silent); len(silent) > 0 {
 			return "no response from " + strings.Join(silent, ", "), nil
 		}
 		return "", nil
@@ -237,7 +194,7 @@ func (s steps) electLeader(ctx context.Context, t *runner.Target) error {
 			if live[leaderKey] == nil {
 				return nil
 			}
-			return map[string]any{"pause": nil, leaderKey: nil}
+			return patronikit.Patch{"pause": nil, leaderKey: nil}
 		})
 	}
 	return t.Ensure(ctx, modules.Until{Name: "all members respond", Met: met, Optional: true, Deadline: time.Minute},

@@ -7,18 +7,18 @@ import (
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
-func checkStop(ctx context.Context, t *runner.Target) error {
+func (s steps) checkStop(ctx context.Context, t *runner.Target) error {
 	record, err := lifecycle.Read(ctx, t, t.Cluster)
 	if err != nil {
 		return err
 	}
-	snapshot := takeSnapshot(ctx, t, t)
+	snapshot := s.reachedKit(t).TakeSnapshot(ctx, t)
 	leader, isResumed := runningLeader(snapshot), record.Phase != ""
 	switch {
 	case leader == "" && !isResumed:
@@ -39,7 +39,7 @@ func checkStop(ctx context.Context, t *runner.Target) error {
 	if !snapshot.Nodes[leader].TakesWrites() || t.Host.Archive() == nil {
 		return nil
 	}
-	i, err := findInstallation(ctx, t.Observer)
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -54,30 +54,26 @@ func checkStop(ctx context.Context, t *runner.Target) error {
 
 // pauseCluster pauses Patroni, and records on each running member which one is the leader.
 func (s steps) pauseCluster(ctx context.Context, t *runner.Target, record lifecycle.Record) error {
-	snapshot := takeSnapshot(ctx, t, t)
+	snapshot := s.reachedKit(t).TakeSnapshot(ctx, t)
 	// An earlier run has paused and stopped the members, and perhaps etcd too.
 	if len(snapshot.Clusters) == 0 && record.Leader != "" {
 		return nil
 	}
 	if runningLeader(snapshot) == t.Host.Name {
-		pause := s.patchConfig(t, "pause Patroni", map[string]any{"pause": true, leaderKey: t.Host.Name})
+		pause := s.reachedKit(t).PatchStep("pause Patroni", patronikit.Patch{"pause": true, leaderKey: t.Host.Name})
 		if err := t.Ensure(ctx, pause); err != nil {
 			return err
 		}
 	}
-	met := func(ctx context.Context, r modules.Reader) (string, error) {
+	check := func(ctx context.Context, r modules.Reader, now rest.Snapshot) (string, error) {
 		state, err := s.readPause(ctx, r, t.View)
 		if err != nil {
 			return "", err
 		}
 		record.Leader = state.Leader
-		now := takeSnapshot(ctx, r, t)
-		if why := whyNotPaused(state, now); why != "" {
-			return why, nil
-		}
-		return s.WhyNotPaused(ctx, r, t.View, now)
+		return whyNotPaused(state, now), nil
 	}
-	if err := t.Ensure(ctx, modules.Until{Name: "every member has paused", Met: met}); err != nil {
+	if err := t.Ensure(ctx, s.reachedKit(t).UntilPauseIs("every member has paused", true, check)); err != nil {
 		return err
 	}
 	return record.Save(ctx, t)
@@ -90,11 +86,6 @@ func whyNotPaused(state pauseState, snapshot rest.Snapshot) string {
 	if now := runningLeader(snapshot); now != "" && now != state.Leader {
 		return now + " has become the leader in place of " + state.Leader
 	}
-	for _, name := range member.SortedNames(snapshot.Nodes) {
-		if !snapshot.Nodes[name].Pause {
-			return name + " has not paused yet"
-		}
-	}
 	return ""
 }
 
@@ -102,11 +93,11 @@ func stopLeader(ctx context.Context, t *runner.Target, record lifecycle.Record) 
 	if record.Leader != t.Host.Name {
 		return nil
 	}
-	i, err := findInstallation(ctx, t.Observer)
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, stopBoth(i)); err != nil {
+	if err := t.Ensure(ctx, patronikit.Stop(i)); err != nil {
 		return err
 	}
 	follows, err := isInRecovery(ctx, t, i)
@@ -120,25 +111,9 @@ func stopLeader(ctx context.Context, t *runner.Target, record lifecycle.Record) 
 }
 
 func stopMember(ctx context.Context, t *runner.Target, _ lifecycle.Record) error {
-	i, err := findInstallation(ctx, t.Observer)
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	return t.Ensure(ctx, stopBoth(i))
-}
-
-func stopBoth(i postgres.Installation) modules.Module {
-	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		unit, err := member.Stopped().Check(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		port, err := member.ListensOn(ctx, r, i.Data)
-		if unit == nil && port == "" {
-			return nil, err
-		}
-		return &modules.Change{Summary: "fast shutdown", Deadline: 3 * rest.RestartDeadline,
-			Apply: func(ctx context.Context, h modules.Host) error { return member.StopBoth(ctx, h, i) }}, nil
-	}
-	return modules.Func{Name: "stop Patroni and PostgreSQL", Find: find}
+	return t.Ensure(ctx, patronikit.Stop(i))
 }
