@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -77,8 +78,8 @@ func (j *job) prepareLeader(ctx context.Context) error {
 	if err := j.saveAdvice(ctx); err != nil {
 		return err
 	}
-	return j.Ensure(ctx, procedure.Always("run initdb for the new version", initdb), j.setPause(true),
-		j.upgrade.UntilPaused(j.View), procedure.Checkpoint(j.old.Server()))
+	return j.Ensure(ctx, procedure.Always("run initdb for the new version", initdb), j.kitFor(j.old).SetPause(true),
+		j.kitFor(j.old).UntilPaused(), procedure.Checkpoint(j.old.Server()))
 }
 
 // detachReplica stops Patroni on a replica, to prevent a failover.
@@ -88,7 +89,7 @@ func (j *job) detachReplica(ctx context.Context) error {
 	}
 	return j.Ensure(ctx, procedure.Always("back up the configuration", j.backUpConfig),
 		procedure.Checkpoint(j.old.Server()),
-		member.Stopped())
+		patronikit.StopPatroni(j.old))
 }
 
 // stopLeader begins the outage. During shutdown, the leader waits until its replicas have received its last WAL.
@@ -98,7 +99,7 @@ func (j *job) stopLeader(ctx context.Context) error {
 	}
 	return j.Ensure(ctx, procedure.Always("pause PgBouncer", j.pausePoolers),
 		procedure.Always("stop Patroni and PostgreSQL", func(ctx context.Context, h modules.Host) error {
-			if err := member.StopBoth(ctx, h, j.old); err != nil {
+			if err := patronikit.StopBoth(ctx, h, j.old); err != nil {
 				return err
 			}
 			c, err := readControl(ctx, h, j.old)

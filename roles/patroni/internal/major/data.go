@@ -10,11 +10,11 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -52,7 +52,7 @@ func clientCommand(major int, argv ...string) modules.Command {
 // discardData deletes the data of one version. The other version's data stays intact, because they share files only
 // through hard links.
 func discardData(ctx context.Context, h modules.Host, target, other postgres.Installation) error {
-	if err := member.ShutDown(ctx, h, target); err != nil {
+	if err := patronikit.ShutDown(ctx, h, target); err != nil {
 		return err
 	}
 	argv := program.ArgvNow(ctx, h, upgrade.Discard(), strconv.Itoa(target.Major), target.Data, target.WAL, other.Data)
@@ -79,7 +79,7 @@ func (j *job) removeTempFiles(ctx context.Context, h modules.Host) error {
 // removeWorkDir stops the scratch servers that a killed rehearsal may have left, and deletes the work directory.
 func (j *job) removeWorkDir(ctx context.Context, h modules.Host) error {
 	for _, scratch := range []postgres.Installation{j.scratchOld(), j.scratchNew()} {
-		if err := member.ShutDown(ctx, h, scratch); err != nil {
+		if err := patronikit.ShutDown(ctx, h, scratch); err != nil {
 			return err
 		}
 	}

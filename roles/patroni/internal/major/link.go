@@ -11,10 +11,10 @@ import (
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -93,7 +93,7 @@ func (j *job) stopReplica(ctx context.Context) error {
 			Deadline: replayTimeout, Optional: true},
 		procedure.Always("census", j.saveReplicaCensus),
 		procedure.Always("stop PostgreSQL", func(ctx context.Context, h modules.Host) error {
-			if err := member.ShutDown(ctx, h, j.old); err != nil {
+			if err := patronikit.ShutDown(ctx, h, j.old); err != nil {
 				return err
 			}
 			if j.isRollbackReplica() {

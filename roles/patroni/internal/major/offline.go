@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -62,20 +62,20 @@ func (j *job) withServer(ctx context.Context, h modules.Host, i postgres.Install
 		return fmt.Errorf("PostgreSQL %d failed to start: %s: %w", i.Major, extractErrors(string(text), "FATAL:"), err)
 	}
 	err = use()
-	return errors.Join(err, member.ShutDown(ctx, h, i))
+	return errors.Join(err, patronikit.ShutDown(ctx, h, i))
 }
 
 // stopOffline stops any temporary servers that a killed run left behind.
 func (j *job) stopOffline(ctx context.Context, h modules.Host) error {
 	for _, i := range []postgres.Installation{j.old, j.new} {
-		port, err := member.ListensOn(ctx, h, i.Data)
+		port, err := patronikit.ListensOn(ctx, h, i.Data)
 		if err != nil {
 			return err
 		}
 		if port != sparePort {
 			continue
 		}
-		if err := member.ShutDown(ctx, h, i); err != nil {
+		if err := patronikit.ShutDown(ctx, h, i); err != nil {
 			return err
 		}
 	}

@@ -6,39 +6,20 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // stopNew stops a member that runs the new version.
 func (j *job) stopNew(ctx context.Context) error {
 	return j.applyChange(ctx, "stop Patroni and PostgreSQL", func(ctx context.Context, h modules.Host) error {
-		return member.StopBoth(ctx, h, j.new)
+		return patronikit.StopBoth(ctx, h, j.new)
 	})
 }
 
-// setPause pauses or resumes Patroni through this member's REST API.
-func (j *job) setPause(wanted bool) modules.Module {
-	name := "resume Patroni"
-	if wanted {
-		name = "pause Patroni"
-	}
-	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		c, err := rest.Of(j.Host).Cluster(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		if c.Pause == wanted {
-			return nil, nil
-		}
-		return &modules.Change{Summary: "for all members", Apply: func(ctx context.Context, h modules.Host) error {
-			return j.upgrade.API(j.Host).SetPause(ctx, h, wanted)
-		}}, nil
-	}}
-}
+// kitFor returns the steps on this host's Patroni while it manages one of the two versions.
+func (j *job) kitFor(i postgres.Installation) patronikit.Kit { return j.upgrade.Kit(j.Target).On(i) }
 
 // resetDCS sets the cluster's system identifier in etcd, and deletes the keys that describe the previous data: the
 // leader, the members, the WAL position and the timeline history. It keeps the configuration. Patroni must be stopped
@@ -82,52 +63,29 @@ func (j *job) ensureSystemID(system string) modules.Module {
 
 // untilPrimaryWith waits until a member with the given system identifier accepts writes.
 func (j *job) untilPrimaryWith(system string) modules.Until {
+	kit := j.upgrade.Kit(j.Target)
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		for _, n := range rest.TakeSnapshot(ctx, r, j.Group("postgres")).Nodes {
-			if n.Up() && n.TakesWrites() && n.System == system {
-				return "", nil
-			}
+		if patronikit.FindLeader(kit.TakeSnapshot(ctx, r), patronikit.WithSystem(system)) != "" {
+			return "", nil
 		}
 		return "no member accepts writes: see `pgrun status`, and \"The last resort\" in docs/major-upgrade.md", nil
 	}
-	return modules.Until{Name: "the remaining version has a primary", Met: met}
+	wait := kit.UntilCluster("the remaining version has a primary", met)
+	wait.Deadline = j.Patience
+	return wait
 }
 
-// startPatroni starts Patroni, and waits until it has read etcd.
-func (j *job) startPatroni(ctx context.Context) error {
-	responds := func(ctx context.Context, r modules.Reader) (string, error) {
-		_, err := rest.Of(j.Host).Cluster(ctx, r)
-		return "", err
-	}
-	return j.Ensure(ctx, conf.Service(), modules.Until{Name: "Patroni responds", Met: responds, Every: procedure.FastPoll})
-}
-
-// startPrimary starts PostgreSQL on the leader while Patroni is paused, then resumes Patroni. Otherwise Patroni would
-// start the server as a replica and promote it, which empties the unlogged tables.
-func (j *job) startPrimary(ctx context.Context, data string) error {
-	if err := j.startPatroni(ctx); err != nil {
-		return err
-	}
-	start := func(ctx context.Context, h modules.Host) error {
-		if j.upgrade.Strict > 0 {
-			if err := setStrict(ctx, h, data, true); err != nil {
-				return err
-			}
+// startPrimary starts PostgreSQL on the leader while Patroni is paused, which keeps the unlogged tables, and then
+// resumes Patroni.
+func (j *job) startPrimary(ctx context.Context, i postgres.Installation) error {
+	kit := j.kitFor(i)
+	start := kit.StartPrimary(func(ctx context.Context, h modules.Host) error {
+		if j.upgrade.Strict == 0 {
+			return nil
 		}
-		return j.upgrade.API(j.Host).Restart(ctx, h)
-	}
-	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		c, err := rest.Of(j.Host).Cluster(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		port, err := member.ListensOn(ctx, r, data)
-		if !c.Pause || port != "" || c.Leader() != "" && c.Leader() != j.Host.Name {
-			return nil, err
-		}
-		return &modules.Change{Summary: "as the primary", Deadline: procedure.LongDeadline, Apply: start}, nil
-	}
-	return j.Ensure(ctx, modules.Func{Name: "start PostgreSQL", Find: find}, j.setPause(false), j.untilPrimary())
+		return setStrict(ctx, h, i.Data, true)
+	})
+	return j.Ensure(ctx, append(kit.Start(), start, kit.SetPause(false), j.untilPrimary(i))...)
 }
 
 // strictLine is a temporary line in postgresql.auto.conf that makes commits synchronous as soon as the server starts.
@@ -161,8 +119,9 @@ func (j *job) handOverStrict(ctx context.Context, i postgres.Installation) error
 		}
 		return "no replica is streaming yet", err
 	}
-	return j.Ensure(ctx,
-		modules.Until{Name: "Patroni has chosen the synchronous replicas", Met: set, Every: procedure.FastPoll},
+	chosen := j.kitFor(i).UntilCluster("Patroni has chosen the synchronous replicas", set)
+	chosen.Every, chosen.Deadline = procedure.FastPoll, j.Patience
+	return j.Ensure(ctx, chosen,
 		procedure.Always("switch to Patroni's synchronous_standby_names", func(ctx context.Context, h modules.Host) error {
 			if err := setStrict(ctx, h, i.Data, false); err != nil {
 				return err
@@ -172,20 +131,15 @@ func (j *job) handOverStrict(ctx context.Context, i postgres.Installation) error
 }
 
 // untilPrimary waits until the leader accepts writes.
-func (j *job) untilPrimary() modules.Until {
-	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		c, err := rest.Of(j.Host).Cluster(ctx, r)
-		for p := range j.Each("postgres") {
-			if p.Name == c.Leader() && rest.Of(p).TakesWrites(ctx, r) {
-				return "", nil
-			}
-		}
-		return "none does", err
-	}
-	return modules.Until{Name: "a member accepts writes", Met: met, Every: procedure.FastPoll}
+func (j *job) untilPrimary(i postgres.Installation) modules.Until {
+	wait := j.kitFor(i).UntilLeader("a member accepts writes", patronikit.IsPrimary)
+	wait.Every, wait.Deadline = procedure.FastPoll, j.Patience
+	return wait
 }
 
 // resumePoolers resumes PgBouncer, if this run paused it.
+//
+// Bounded: the balancers find the leader with their next health checks.
 func (j *job) resumePoolers() modules.Module {
 	return modules.Func{Name: "resume PgBouncer",
 		Find: func(context.Context, modules.Reader) (*modules.Change, error) {

@@ -28,7 +28,7 @@ func (j *job) rollBackLeader(ctx context.Context) error {
 	if err := j.Ensure(ctx, j.ensureSystemID(j.plan.OldSystem)); err != nil {
 		return err
 	}
-	if err := j.startPrimary(ctx, j.old.Data); err != nil {
+	if err := j.startPrimary(ctx, j.old); err != nil {
 		return err
 	}
 	return j.Ensure(ctx, j.resumePoolers())
@@ -45,7 +45,7 @@ func (j *job) rollBackReplica(ctx context.Context) error {
 	if err := j.Ensure(ctx, j.ensureSystemID(j.plan.OldSystem)); err != nil {
 		return err
 	}
-	if err := j.startPatroni(ctx); err != nil {
+	if err := j.Ensure(ctx, j.kitFor(j.old).Start()...); err != nil {
 		return err
 	}
 	// Resuming could trigger a failover, which is safe only if the missing leader is known to have stopped. While Patroni
@@ -54,7 +54,7 @@ func (j *job) rollBackReplica(ctx context.Context) error {
 		j.Warn("Patroni stays paused, because %s may still accept writes", j.plan.Leader)
 		return nil
 	}
-	return j.Ensure(ctx, j.setPause(false))
+	return j.Ensure(ctx, j.kitFor(j.old).SetPause(false))
 }
 
 // rollBackHost restores this host's state from before the upgrade. The new version has never run, so the hard-linked
@@ -210,10 +210,10 @@ func (j *job) promoteRollbackReplica(ctx context.Context) error {
 	if err := j.upgrade.Configure(ctx, j.Target); err != nil {
 		return err
 	}
-	if err := j.startPatroni(ctx); err != nil {
+	if err := j.Ensure(ctx, j.kitFor(j.old).Start()...); err != nil {
 		return err
 	}
-	if err := j.Ensure(ctx, j.setPause(false), j.untilPrimary()); err != nil {
+	if err := j.Ensure(ctx, j.kitFor(j.old).SetPause(false), j.untilPrimary(j.old)); err != nil {
 		return err
 	}
 	// Verify first: the other members delete their data as soon as the next phase is recorded.

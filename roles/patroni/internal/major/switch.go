@@ -35,7 +35,7 @@ func (j *job) startNewLeader(ctx context.Context) error {
 	}
 	err := j.Ensure(ctx, j.ensureSystemID(j.plan.NewSystem))
 	if err == nil {
-		err = j.startPrimary(ctx, j.new.Data)
+		err = j.startPrimary(ctx, j.new)
 	}
 	if err != nil {
 		return j.revertCommit(ctx, err)
@@ -133,7 +133,8 @@ func (j *job) startNewReplica(ctx context.Context) error {
 	if err := j.upgrade.Configure(ctx, j.Target); err != nil {
 		return err
 	}
-	if err := j.startPatroni(ctx); err != nil {
+	kit := j.kitFor(j.new)
+	if err := j.Ensure(ctx, kit.Start()...); err != nil {
 		return err
 	}
 	streams := func(ctx context.Context, r modules.Reader) (string, error) {
@@ -143,7 +144,7 @@ func (j *job) startNewReplica(ctx context.Context) error {
 		}
 		return missing, err
 	}
-	return j.Ensure(ctx, j.setPause(false), modules.Until{Name: "this host is a member", Met: streams})
+	return j.Ensure(ctx, kit.SetPause(false), kit.UntilMember("this host is a member", streams))
 }
 
 // retireOldData prevents a server from being started on a replica's old data again. If the replica will be
