@@ -28,7 +28,7 @@ func unitPatterns() []unitPattern {
 		{"pgbouncer.service", PgBouncer}, {"pgbouncer-process@*.service", PgBouncer},
 		{"keepalived.service", VIP}, {"pacemaker.service", VIP}, {"corosync.service", VIP},
 		{"pgbackrest.service", PgBackRest}, {"pgbackrest-*.service", PgBackRest}, {"pgrun-backup*.service", PgBackRest},
-		{"pgrun-missing-wal*.service", PgBackRest}, {"pgrun-restore.service", PgBackRest},
+		{"pgrun-missing-wal*.service", PgBackRest}, {"pgrun-restore*.service", PgBackRest},
 		{"systemd-journald.service", System}, {"systemd-logind.service", System}, {"systemd-oomd.service", System},
 	}
 }

@@ -53,7 +53,22 @@ func restoreFixture(t *testing.T, plan string) (roletest.Cluster, *etcdtest.Clus
 		return "", nil
 	}, "rm")
 	h.Say("0/5000060\n", "/usr/libexec/pgrun/pgrun", "__host", "find-stop")
+	stubStageUnits(t, h)
 	return c, store, h
+}
+
+// stubStageUnits runs the program of a copy or replay at once, and then renames its marker as the unit does.
+func stubStageUnits(t *testing.T, h *fake.Host) {
+	h.Answer(func(c modules.Command) (string, error) {
+		at := 1 + slices.IndexFunc(c.Argv[1:], func(arg string) bool { return !strings.HasPrefix(arg, "--") })
+		if _, err := h.Exec(t.Context(), modules.Command{Argv: c.Argv[at:], User: "postgres"}); err != nil {
+			return "", err
+		}
+		quoted := strings.Split(strings.Join(c.Argv, " "), `"`)
+		h.Put(quoted[3], h.Content(quoted[1]))
+		h.Delete(quoted[1])
+		return "", nil
+	}, "systemd-run", "--no-block")
 }
 
 // A run that was interrupted after its copy resumes with that copy. If later WAL is missing, the data would silently
@@ -161,7 +176,7 @@ func TestRestoreToATimeStopsAtALocation(t *testing.T) {
 	c.Given = map[string]string{"time": time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)}
 	h.Say("", "pgbackrest", "restore")
 	h.Say("", "/usr/lib/postgresql/17/bin/postgres")
-	h.Fail(1, "it does not start", "systemd-run")
+	h.Fail(1, "it does not start", "systemd-run", "--quiet")
 	const stop = "-c recovery_target_time= -c recovery_target_xid= -c recovery_target_inclusive=off " +
 		"-c recovery_target_lsn=0/5000060"
 	for _, action := range []string{"prepare", "restore"} {

@@ -65,7 +65,7 @@ func newRestoreHost(t *testing.T, target map[string]string) *restoreHost {
 	h.Answer(func(modules.Command) (string, error) {
 		h.SetUnit(modules.Unit{Name: "pgrun-restore.service", LoadState: "loaded", ActiveState: "active"})
 		return "", nil
-	}, "systemd-run")
+	}, "systemd-run", "--quiet")
 	h.Say("", program.ArgvNow(t.Context(), h, inert.Make())...)
 	h.Answer(r.psql, "/usr/lib/postgresql/17/bin/psql")
 	h.Answer(func(c modules.Command) (string, error) {
@@ -154,7 +154,7 @@ func TestServersAndOldDataOfARestoreAreInert(t *testing.T) {
 	}
 	servers := 0
 	for line := range strings.Lines(r.Log()) {
-		if !strings.Contains(line, "/bin/postgres -D") {
+		if !strings.Contains(line, "/bin/postgres -D") || strings.Contains(line, "--no-block") { // its stub logs it again
 			continue
 		}
 		servers++

@@ -7,10 +7,11 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -129,7 +130,7 @@ func (j *job) archiveLastWAL() modules.Module {
 }
 
 func archiveChange(segments []string, apply func(context.Context, modules.Host) error) *modules.Change {
-	return &modules.Change{Summary: fmt.Sprintf("archived (segments: %d)", len(segments)), Deadline: restoreTimeout,
+	return &modules.Change{Summary: fmt.Sprintf("archived (segments: %d)", len(segments)), Deadline: gauge.Deadline,
 		Apply: apply}
 }
 
@@ -202,10 +203,11 @@ func (j *job) pendingSegments(ctx context.Context, r modules.Reader) ([]string, 
 // pushAll archives segments as Patroni does for a former leader. It removes the .ready files itself, because PostgreSQL
 // is not running.
 func (j *job) pushAll(ctx context.Context, h modules.Host, segments []string) error {
-	for _, name := range segments {
-		wal := j.server.Data + "/pg_wal/"
-		if _, err := h.Exec(ctx, modules.Command{Argv: []string{walScript, "push", wal + name}, User: postgres.Superuser,
-			Dir: j.server.Data, Deadline: 5 * time.Minute}); err != nil {
+	for i, name := range segments {
+		gauge.Report(ctx, gauge.Reading{What: "archiving", Unit: "segments", Done: int64(i), Total: int64(len(segments))})
+		dir := j.server.Data + "/pg_wal/"
+		if _, err := h.Exec(ctx, modules.Command{Argv: []string{walScript, "push", dir + name}, User: postgres.Superuser,
+			Dir: j.server.Data, Deadline: gauge.Standstill}); err != nil {
 			if len(j.segmentsToPush(ctx, h, []string{name})) > 0 {
 				return err
 			}
@@ -330,7 +332,7 @@ func (j *job) refuseTruncated() modules.Module {
 			return nil, err
 		}
 		last := former.Checkpoint
-		if end >= last-last%controldata.LSN(former.SegmentBytes) {
+		if end >= last-last%wal.LSN(former.SegmentBytes) {
 			return nil, nil
 		}
 		return nil, modules.Hint(runner.Refuse("the restored data ends at %s, but %s has written up to %s: the WAL in "+
@@ -342,7 +344,7 @@ func (j *job) refuseTruncated() modules.Module {
 }
 
 // restoredEndLSN returns the LSN at which the restored data branched off the archive's timeline.
-func (j *job) restoredEndLSN(ctx context.Context, r modules.Reader) (controldata.LSN, error) {
+func (j *job) restoredEndLSN(ctx context.Context, r modules.Reader) (wal.LSN, error) {
 	number, err := j.timelineIn(ctx, r, j.restoredDir())
 	if err != nil {
 		return 0, err
@@ -356,5 +358,5 @@ func (j *job) restoredEndLSN(ctx context.Context, r modules.Reader) (controldata
 	if last == nil {
 		return 0, fmt.Errorf("history file %s does not end with a timeline entry: %.200q", path, text)
 	}
-	return controldata.ParseLSN(string(last[1]))
+	return wal.ParseLSN(string(last[1]))
 }

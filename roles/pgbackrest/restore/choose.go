@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strconv"
 	"time"
@@ -181,12 +180,14 @@ func (j *job) refuseGap(ctx context.Context) error {
 func (j *job) refuseLateGap(ctx context.Context) error {
 	err := j.refuseGap(ctx)
 	if runner.IsRefused(err) { // keep the copy if the repository is merely unreachable
-		err = errors.Join(err, j.Ensure(ctx, modules.File{Path: j.markerPath("copied"), Absent: true}))
+		err = errors.Join(err, j.discardCopy(ctx))
 	}
 	return err
 }
 
 // refuseGap refuses a restore if WAL segments are known to be missing between the backup and the recovery target.
+//
+// Gauge: the directories of the archive that are listed.
 func (t target) refuseGap(
 	ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup,
 ) error {
@@ -242,7 +243,7 @@ func (t target) findGap(
 	ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup,
 ) (missing string, until time.Time, err error) {
 	timeline, _ := strconv.Atoi(t.timeline) // 0 for the newest
-	missing, until, err = has.Gap(ctx, r, c, from, timeline)
+	missing, until, err = has.GapBefore(ctx, r, c, from, timeline, repo.Limit{Time: t.at})
 	if t.kind != "time" {
 		return missing, until, err
 	}
@@ -269,15 +270,12 @@ func (j *job) resumeCopy(ctx context.Context) error {
 	if restored, err := modules.Lookup(ctx, j, j.restoredDir()); err != nil || restored == nil {
 		return err
 	}
-	label, err := j.ReadFile(ctx, j.markerPath("copied"), 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	label, err := j.readCopiedLabel(ctx)
+	if label == "" {
 		return err
 	}
 	newest := j.from
-	if i := slices.IndexFunc(j.stanza.Backups, func(b repo.Backup) bool { return b.Label == string(label) }); i >= 0 {
+	if i := slices.IndexFunc(j.stanza.Backups, func(b repo.Backup) bool { return b.Label == label }); i >= 0 {
 		j.from = j.stanza.Backups[i]
 		if good, err := j.canReuseCopy(ctx); err != nil || good {
 			return err
@@ -286,19 +284,38 @@ func (j *job) resumeCopy(ctx context.Context) error {
 		return nil
 	}
 	j.from = newest
-	return j.Ensure(ctx, modules.File{Path: j.markerPath("copied"), Absent: true})
+	return j.discardCopy(ctx)
 }
 
 // canReuseCopy reports whether the archive still has the WAL needed to recover the backup that an earlier run copied.
 func (j *job) canReuseCopy(ctx context.Context) (bool, error) {
-	promoted, err := modules.Lookup(ctx, j, j.markerPath("promoted"))
-	// The members were started meanwhile, and may use the same new timeline number.
-	if err != nil || promoted != nil && Leader(ctx, j, j.View) != "" {
+	isPromoted, err := j.mayBePromoted(ctx)
+	if err != nil {
 		return false, err
+	}
+	// The members were started meanwhile, and may use the same new timeline number.
+	if isPromoted && Leader(ctx, j, j.View) != "" {
+		return false, nil
 	}
 	err = j.refuseGap(ctx)
 	if runner.IsRefused(err) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// readCopiedLabel returns the backup that has been copied or that the unit is copying, or "".
+func (j *job) readCopiedLabel(ctx context.Context) (string, error) {
+	pending, err := readIfExists(ctx, j, j.markerPath("copied"+pendingSuffix))
+	if err != nil {
+		return "", err
+	}
+	unit, err := j.Unit(ctx, copyUnit)
+	if err != nil {
+		return "", err
+	}
+	if unit.Running() && pending != "" {
+		return pending, nil
+	}
+	return readIfExists(ctx, j, j.markerPath("copied"))
 }

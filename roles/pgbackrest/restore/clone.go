@@ -153,7 +153,7 @@ func (c *cloneJob) haltMember(ctx context.Context) error {
 	spool := procedure.Always("pgBackRest's spool is emptied", func(ctx context.Context, h modules.Host) error {
 		return removeAll(ctx, h, "/var/spool/pgbackrest/archive/"+c.Cluster)
 	})
-	return c.Ensure(ctx, stopPatroni(), waitServerStopped(c.server.Data), spool)
+	return c.Ensure(ctx, conf.StopTimeout(), stopPatroni(), waitServerStopped(c.server.Data), spool)
 }
 
 func (c *cloneJob) startLeader(ctx context.Context) error {
@@ -231,7 +231,10 @@ func (c *cloneJob) deleteReplaced(ctx context.Context) error {
 		}
 		return c.removeWithExternal(ctx, h, former, c.plan.Former, former)
 	})
-	return c.Ensure(ctx, append(c.removeMarkers(), remove, c.discardStep())...)
+	if err := c.Ensure(ctx, append(c.removeMarkers(), remove, c.discardStep())...); err != nil {
+		return err
+	}
+	return c.awaitSyncReplica(ctx) // the next plays write
 }
 
 func (c *cloneJob) closeProcedure(ctx context.Context) error {

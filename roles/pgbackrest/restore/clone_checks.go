@@ -202,7 +202,10 @@ func (c *cloneJob) checkSource(ctx context.Context) error {
 		c.warnOfGap(ctx)
 		c.Plan(0, "%s gets the data of %s (%s), from the backup %s (%s); subscriptions and pg_cron's jobs are turned off",
 			c.Cluster, c.source, c.target.text, c.from.Label, repo.Size(c.from.Info.Size))
-		c.Plan(time.Minute, "all members of %s stop, the copy replaces their data, and the old data is deleted", c.Cluster)
+		c.Plan(0, "the backup and the WAL pass through the controller, so pgrun must keep running; after an "+
+			"interruption, the same command continues the copy or the replay")
+		outage, parts := c.estimateOutage(ctx)
+		c.Plan(outage, "all members of %s stop, the copy replaces their data, and the old data is deleted%s", c.Cluster, parts)
 	}
 	return procedure.WouldChange(ctx, c.Target, "clone of "+c.source)
 }

@@ -5,13 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/clone"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/journal"
@@ -20,6 +23,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // cloneCopy makes the copy on the leader, while the cluster stays up. Its server is inert.
@@ -28,14 +32,13 @@ type cloneCopy struct {
 	result cloning.State
 }
 
-// prepareClone always starts over from the backup, so that nothing half done is trusted. pgBackRest keeps the files
-// that an earlier run has copied and not changed.
+// prepareClone makes the copy. Its units read through the run's tunnel, so they are stopped and never joined.
 func (c *cloneJob) prepareClone(ctx context.Context) error {
-	if err := c.Ensure(ctx, c.removeMarkers()...); err != nil {
-		return err
-	}
 	if Leader(ctx, c, c.View) != c.Host.Name {
-		return nil
+		return c.Ensure(ctx, c.removeMarkers()...)
+	}
+	if err := c.Ensure(ctx, c.stopUnitsStep(), modules.File{Path: c.markerPath(clonedMarker), Absent: true}); err != nil {
+		return err
 	}
 	p := &cloneCopy{c, cloning.State{Host: c.Host.Name, From: c.source, Target: c.target.text, Began: time.Now()}}
 	err := runInOrder(ctx, c.chooseSourceBackup, p.recoverCopy, p.generateLocales, func(ctx context.Context) error {
@@ -45,20 +48,72 @@ func (c *cloneJob) prepareClone(ctx context.Context) error {
 			procedure.Always("census of the copy", p.completeCopy))
 	})
 	if err != nil {
-		_ = c.Ensure(ctx, procedure.Always("the copy's server stops", stopRecoveryUnit)) // or the next run stops it
+		_ = c.Ensure(context.WithoutCancel(ctx), c.stopUnitsStep()) // or the next run stops them
+	}
+	if ctx.Err() != nil {
+		c.Warn("the clone's copy ends with this run: the same command continues it")
 	}
 	return err
 }
 
+// sourceMarker identifies what a clone's copy is of.
+const sourceMarker = "source"
+
+// resumeClone keeps the copy and the replay of an earlier run. Otherwise the clone starts over from the backup, and
+// pgBackRest keeps only the files that are unchanged.
+func (p *cloneCopy) resumeClone(ctx context.Context) error {
+	// After a restore of the source, the copy may have replayed past the start of the new timeline.
+	system := p.stanza.Current(p.from.Database.Repository)
+	source := fmt.Sprintln(p.source, system, wal.TimelineOf(p.stanza.NewestSegmentOf(system)), p.archives, p.target.text)
+	from, err := p.findResumable(ctx, source)
+	if err != nil {
+		return err
+	}
+	if from != nil {
+		err := p.target.refuseGap(ctx, p, p.repoClient(), p.stanza, *from)
+		if !runner.IsRefused(err) {
+			p.from = *from
+			return err
+		}
+	}
+	return p.Ensure(ctx, append(p.removeMarkers(),
+		modules.File{Path: p.markerPath(sourceMarker), Content: source, Attributes: modules.Root(0o600)})...)
+}
+
+// findResumable returns the backup of a complete copy of that source, or nil. A copy that has left recovery does not
+// count, so that nothing half detached is trusted.
+func (p *cloneCopy) findResumable(ctx context.Context, source string) (*repo.Backup, error) {
+	if earlier, err := readIfExists(ctx, p, p.markerPath(sourceMarker)); earlier != source {
+		return nil, err
+	}
+	if signal, err := modules.Lookup(ctx, p, p.restoredDir()+"/recovery.signal"); signal == nil {
+		return nil, err
+	}
+	label, err := readIfExists(ctx, p, p.markerPath("copied"))
+	if i := slices.IndexFunc(p.stanza.Backups, func(b repo.Backup) bool { return b.Label == label }); i >= 0 {
+		return &p.stanza.Backups[i], nil
+	}
+	return nil, err
+}
+
+// Gauge: the copy, and then the replay.
 func (p *cloneCopy) recoverCopy(ctx context.Context) error {
-	steps := []modules.Module{
-		program.Install(), p.copyStep(), procedure.Always("the clone's configuration", p.configureRecovery),
+	if err := p.Ensure(ctx, program.Install()); err != nil {
+		return err
+	}
+	if err := runInOrder(ctx, p.resumeClone, p.copyBackup); err != nil {
+		return err
+	}
+	if err := p.Ensure(ctx, procedure.Always("the clone's configuration", p.configureRecovery)); err != nil {
+		return err
 	}
 	if p.target.kind != "default" {
-		steps = append(steps, p.replayToTarget())
+		if err := p.replayToTarget(ctx); err != nil {
+			return err
+		}
 	}
-	promote := modules.Change{Summary: p.target.text, Deadline: restoreTimeout, Apply: p.promoteCopy}
-	return p.Ensure(ctx, append(steps, modules.Always("end of the recovery", promote))...)
+	return p.Ensure(ctx, procedure.Always("server on the copy", p.promoteCopy), modules.Always("end of the recovery",
+		modules.Change{Summary: p.target.text, Waits: true, Deadline: gauge.Deadline, Apply: p.awaitCopy}))
 }
 
 const autoConf = "/postgresql.auto.conf"
@@ -141,11 +196,26 @@ func (p *cloneCopy) promoteCopy(ctx context.Context, h modules.Host) error {
 		p.result.Notes = append(p.result.Notes,
 			"when the recovery began, the newest WAL in the archive was from "+last.UTC().Format(time.RFC3339))
 	}
-	return p.startCopy(ctx, h)
+	if err := p.writeReplayExtent(ctx, h, p.findReplayEnd(ctx, h)); err != nil {
+		return err
+	}
+	return p.launchServer(ctx, h)
+}
+
+func (p *cloneCopy) launchServer(ctx context.Context, h modules.Host) error {
+	return explainCopyServer(ctx, h, p.startIsolated(ctx, h, p.restoredDir(), p.promotionSettings()))
 }
 
 // startCopy starts or restarts the copy's server, and waits until it accepts writes.
 func (p *cloneCopy) startCopy(ctx context.Context, h modules.Host) error {
+	if err := p.launchServer(ctx, h); err != nil {
+		return err
+	}
+	return p.awaitCopy(ctx, h)
+}
+
+// Gauge: the replay.
+func (p *cloneCopy) awaitCopy(ctx context.Context, h modules.Host) error {
 	ready := func(ctx context.Context, r modules.Reader) (string, error) {
 		unit, err := r.Unit(ctx, recoveryUnit+".service")
 		if err != nil {
@@ -161,10 +231,13 @@ func (p *cloneCopy) startCopy(ctx context.Context, h modules.Host) error {
 		}
 		return "", nil
 	}
-	err := p.startIsolated(ctx, h, p.restoredDir(), p.promotionSettings())
-	if err == nil {
-		err = modules.Wait(ctx, h, modules.Until{Name: "the copy accepts writes", Deadline: restoreTimeout, Met: ready})
-	}
+	return explainCopyServer(ctx, h, modules.Wait(ctx, h, modules.Until{
+		Name: "the copy accepts writes", Deadline: gauge.Standstill, Met: ready,
+		Failed: newGauge(p.server.Bin, p.restoredDir()).reportReplay,
+	}))
+}
+
+func explainCopyServer(ctx context.Context, h modules.Host, err error) error {
 	return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), "the cluster has not been touched: run this again")
 }
 
@@ -206,7 +279,8 @@ func (p *cloneCopy) renewIdentifier(ctx context.Context, h modules.Host) error {
 	for _, argv := range [][]string{
 		program.Argv(clone.NewIdentifier(), p.restoredDir()), {p.server.Bin + "/pg_resetwal", p.restoredDir()},
 	} {
-		if _, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: time.Hour}); err != nil {
+		command := modules.Command{Argv: argv, User: postgres.Superuser, Deadline: gauge.Standstill}
+		if _, err := h.Exec(ctx, command); err != nil {
 			return err
 		}
 	}
@@ -214,7 +288,7 @@ func (p *cloneCopy) renewIdentifier(ctx context.Context, h modules.Host) error {
 }
 
 func (p *cloneCopy) stopCopy(ctx context.Context, h modules.Host) error {
-	if err := stopRecoveryUnit(ctx, h); err != nil {
+	if err := p.stopUnits(ctx, h); err != nil {
 		return err
 	}
 	return p.checkCleanShutdown(ctx, h, p.restoredDir())

@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -162,8 +163,8 @@ func (j *job) publishWALEnd() modules.Module {
 		return end.Write(ctx, h, j.View)
 	}
 	return modules.Always("end of this host's WAL",
-		modules.Change{Summary: "recorded in etcd: the member with the newest data becomes the leader", Deadline: time.Hour,
-			Apply: apply})
+		modules.Change{Summary: "recorded in etcd: the member with the newest data becomes the leader",
+			Deadline: gauge.Deadline, Apply: apply})
 }
 
 var recordAt = regexp.MustCompile(`lsn: ([0-9A-F]+/[0-9A-F]+)`)
@@ -198,13 +199,13 @@ func (j *job) readWALEnd(ctx context.Context, h modules.Host) (end restoring.End
 
 // lastReceivedLSN returns a position inside the last WAL record that was received but not replayed. If there is no such
 // record, it returns the replayed position.
-func (j *job) lastReceivedLSN(ctx context.Context, h modules.Host, timeline int, replayed controldata.LSN) (uint64,
+func (j *job) lastReceivedLSN(ctx context.Context, h modules.Host, timeline int, replayed wal.LSN) (uint64,
 	error) {
 	// pg_waldump always fails at the end of the WAL, so its exit code is ignored.
-	result, err := h.Exec(ctx, modules.Command{Argv: []string{
+	result, err := execWhileMoving(ctx, h, "search for the end of the WAL", modules.Command{Argv: []string{
 		"sh", "-c", `"$@" | tail -n 1`, "sh", j.server.Bin + "/pg_waldump",
 		"--path=" + j.server.Data + "/pg_wal", "--timeline=" + strconv.Itoa(timeline), "--start=" + replayed.String(),
-	}, User: postgres.Superuser, Deadline: time.Hour})
+	}, User: postgres.Superuser})
 	if err != nil {
 		return 0, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -112,7 +113,7 @@ func (j *job) retireOldData() modules.Module {
 		if err != nil || present == nil && (kept == nil || j.Given["keep"] != "leader") {
 			return nil, err
 		}
-		change := &modules.Change{Summary: "moved to " + former, Deadline: time.Hour, Apply: func(ctx context.Context, h modules.Host) error {
+		change := &modules.Change{Summary: "moved to " + former, Deadline: gauge.Deadline, Apply: func(ctx context.Context, h modules.Host) error {
 			if kept == nil {
 				if err := j.moveAside(ctx, h); err != nil {
 					return err
@@ -146,6 +147,11 @@ func Finish(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, procedure.MakeInert(t, former)); err != nil {
 		return err
 	}
+	return runInOrder(ctx, j.recordFinished, j.awaitSyncReplica)
+}
+
+func (j *job) recordFinished(ctx context.Context) error {
+	t, former := j.Target, j.plan.Former(j.server.Data)
 	if j.plan.Followed || j.plan.Keeper(t.View) != t.Host.Name {
 		return nil
 	}
@@ -199,10 +205,14 @@ func Complete(ctx context.Context, t *runner.Target) error {
 }
 
 // removeMarkers removes this restore's progress markers and censuses (summaries of the databases' contents). The
-// "copied" marker is removed first, because the other markers are invalid without it.
+// "copied" marker is removed first, because the other markers are invalid without it. A unit would create
+// its marker again, so the units stop before.
 func (j *job) removeMarkers() []modules.Module {
-	var marks []modules.Module
-	for _, stage := range []string{"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker, clonedMarker} {
+	marks := []modules.Module{j.stopUnitsStep()}
+	for _, stage := range []string{
+		"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker, clonedMarker, sourceMarker, promotingMarker,
+		caughtUpMarker, extentMarker, "copied" + pendingSuffix, "replayed" + pendingSuffix, caughtUpMarker + pendingSuffix,
+	} {
 		marks = append(marks, modules.File{Path: j.markerPath(stage), Absent: true})
 	}
 	return append(marks,

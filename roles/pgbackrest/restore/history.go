@@ -97,6 +97,8 @@ func (j *job) waitServerUp() modules.Until {
 
 // waitOrWarn waits for a condition and only warns on timeout. An error would leave the restore plan in etcd, where it
 // would block the runs that could fix the problem.
+//
+// Bounded: the work goes on after the warning.
 func (j *job) waitOrWarn(name, warning string, holds func(context.Context, modules.Reader) bool) modules.Until {
 	var since time.Time
 	return modules.Until{Name: name, Deadline: leaderTimeout, Met: func(ctx context.Context, r modules.Reader) (string,

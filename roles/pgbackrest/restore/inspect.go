@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
@@ -92,7 +93,7 @@ func (j *job) inspectRestored(ctx context.Context, h modules.Host) (restored *ce
 	err error) {
 	server := j.serverIn(j.restoredDir())
 	var mu sync.Mutex
-	restored, err = census.TakeAsSuperuser(ctx, func(ctx context.Context, database, script string) ([]byte, error) {
+	restored, err = census.TakeWatched(ctx, h, func(ctx context.Context, database, script string) ([]byte, error) {
 		output, err := server.Read(ctx, h, database, script, nil)
 		if err == nil {
 			return output, nil
@@ -163,7 +164,7 @@ func (j *job) previewStep() modules.Module {
 		if err := j.inspectPaused(ctx, h); err != nil {
 			j.Warn("the restored data can be checked only after the members have stopped: %v", err)
 		}
-		if err := stopRecoveryUnit(ctx, h); err != nil {
+		if err := j.stopUnits(ctx, h); err != nil {
 			return err
 		}
 		signal, err := modules.Lookup(ctx, h, j.restoredDir()+"/recovery.signal")
@@ -179,13 +180,14 @@ func (j *job) previewStep() modules.Module {
 		return h.Remove(ctx, j.markerPath("copied"))
 	}
 	return j.unlessMarked("promoted", "census of the restored data",
-		modules.Change{Summary: "while the cluster is still up", Deadline: restoreTimeout, Apply: apply})
+		modules.Change{Summary: "while the cluster is still up", Deadline: gauge.Deadline, Apply: apply})
 }
 
 const readPauseState = `SELECT pg_catalog.to_json(CASE WHEN pg_catalog.pg_is_in_recovery()
   THEN pg_catalog.pg_get_wal_replay_pause_state() OPERATOR(pg_catalog.=) 'paused' ELSE true END);
 `
 
+// Gauge: the replay since the last restartpoint.
 func (j *job) inspectPaused(ctx context.Context, h modules.Host) error {
 	control, err := j.readControlData(ctx, h, j.restoredDir())
 	if err != nil {
@@ -210,8 +212,8 @@ func (j *job) inspectPaused(ctx context.Context, h modules.Host) error {
 		}
 		return "", nil
 	}
-	until := modules.Until{Name: "the recovery has paused", Met: paused, Deadline: restoreTimeout,
-		Every: 200 * time.Millisecond}
+	until := modules.Until{Name: "the recovery has paused", Met: paused, Deadline: gauge.Standstill,
+		Every: 200 * time.Millisecond, Failed: newGauge(j.server.Bin, j.restoredDir()).reportReplay}
 	if err := modules.Wait(ctx, h, until); err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
@@ -84,7 +83,7 @@ func hasEntries(ctx context.Context, r modules.Reader, dir string) (bool, error)
 
 func removeAll(ctx context.Context, h modules.Host, dirs ...string) error {
 	argv := append([]string{"rm", "--recursive", "--force"}, dirs...)
-	_, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: time.Hour})
+	_, err := execWhileMoving(ctx, h, "deletion of "+strings.Join(dirs, ", "), modules.Command{Argv: argv})
 	return err
 }
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -17,33 +17,77 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// recoveryUnit is the unit in which the restored server finishes its recovery.
-const recoveryUnit = "pgrun-restore"
+// promotingMarker records that a server was started which begins a new timeline, whether or not a run follows it.
+const promotingMarker = "promoting"
 
-// promoteStep starts a new timeline on the restored data.
-func (j *job) promoteStep() modules.Module {
-	return j.endOfRecovery(func(ctx context.Context, h modules.Host) error {
-		settings, err := j.reachableRepoSettings(ctx, h)
-		if err != nil {
-			return err
+const readInRecovery = "SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery());\n"
+
+// promoteRestored starts a new timeline on the restored data. If the cluster had no leader, or is another one, this is
+// where all WAL is replayed.
+//
+// Gauge: the replay.
+func (j *job) promoteRestored(ctx context.Context) error {
+	data := j.restoredDir()
+	await := func(ctx context.Context, h modules.Host) error {
+		err := modules.Wait(ctx, h, j.waitRecoveryEnd(data))
+		if errors.Is(ctx.Err(), context.Canceled) {
+			j.Warn("the replay of WAL goes on, and the members stay stopped: %s", joinAdvice)
 		}
-		return j.endRecovery(ctx, h, j.restoredDir(), settings)
-	})
+		return err
+	}
+	return j.Ensure(ctx,
+		j.unlessMarked("promoted", "server on the restored data",
+			modules.Change{Summary: "it runs in " + recoveryUnit, Deadline: gauge.Deadline, Apply: j.launchPromotion}),
+		j.unlessMarked("promoted", "the last WAL is replayed",
+			modules.Change{Summary: "up to " + j.target.text, Waits: true, Deadline: gauge.Deadline, Apply: await}),
+		j.endOfRecovery(func(ctx context.Context, h modules.Host) error { return j.completeRecovery(ctx, h, data) }))
+}
+
+// launchPromotion leaves a server running that an earlier run has started for this.
+func (j *job) launchPromotion(ctx context.Context, h modules.Host) error {
+	hasBegun, err := j.hasMarker(ctx, h, promotingMarker)
+	if err != nil {
+		return err
+	}
+	unit, err := h.Unit(ctx, recoveryUnit)
+	if err != nil {
+		return err
+	}
+	settings, err := j.reachableRepoSettings(ctx, h)
+	if err != nil {
+		return err
+	}
+	if hasBegun && unit.Running() && settings == nil { // otherwise it may wait for a repository that is lost
+		return nil
+	}
+	if err := j.stopUnits(ctx, h); err != nil {
+		return err
+	}
+	if err := j.writeReplayExtent(ctx, h, j.findReplayEnd(ctx, h)); err != nil {
+		return err
+	}
+	if err := j.writeMarker(ctx, h, promotingMarker, ""); err != nil {
+		return err
+	}
+	return j.startPromotion(ctx, h, j.restoredDir(), settings)
 }
 
 // endOfRecovery returns the step that starts a new timeline. It runs only once.
 func (j *job) endOfRecovery(apply func(context.Context, modules.Host) error) modules.Module {
 	return j.unlessMarked("promoted", "end of the recovery",
-		modules.Change{Summary: "a new timeline begins", Deadline: restoreTimeout, Apply: apply})
+		modules.Change{Summary: "a new timeline begins", Deadline: gauge.Deadline, Apply: apply})
 }
 
-// endRecovery starts a new timeline in a data directory. The map holds additional server settings.
-func (j *job) endRecovery(ctx context.Context, h modules.Host, data string, more map[string]string) error {
-	if err := j.startIsolated(ctx, h, data, j.promotionSettings().With(more)); err != nil {
-		return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), "restore-undo.yml rolls back to the old data")
-	}
+// startPromotion starts the server that begins a new timeline in a data directory, with additional settings.
+func (j *job) startPromotion(ctx context.Context, h modules.Host, data string, more inert.Settings) error {
+	err := j.startIsolated(ctx, h, data, j.promotionSettings().With(more))
+	return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), "restore-undo.yml rolls back to the old data")
+}
+
+// completeRecovery prepares that server's data for Patroni, and stops it.
+func (j *job) completeRecovery(ctx context.Context, h modules.Host, data string) error {
 	failed := j.finalizeData(ctx, h, data)
-	stopped := h.Job(ctx, recoveryUnit+".service", "stop") // also after a failure
+	stopped := j.stopRecoveryUnit(ctx, h, data) // also after a failure
 	if err := errors.Join(failed, stopped); err != nil {
 		return err
 	}
@@ -85,7 +129,7 @@ func (j *job) startIsolated(ctx context.Context, h modules.Host, data string, ba
 		}
 		argv = append(argv, stop...)
 	}
-	if err := stopRecoveryUnit(ctx, h); err != nil { // left by a run that crashed
+	if err := j.stopRecoveryUnit(ctx, h, data); err != nil { // left by a run that crashed
 		return err
 	}
 	unit := []string{
@@ -93,8 +137,10 @@ func (j *job) startIsolated(ctx context.Context, h modules.Host, data string, ba
 		"--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser, "--property=Type=notify",
 		"--property=TimeoutStartSec=infinity", "--property=TimeoutStopSec=infinity", "--property=KillSignal=SIGINT",
 	}
-	_, err = h.Exec(ctx, modules.Command{Argv: slices.Concat(unit, mounts, argv), Deadline: restoreTimeout})
-	return err
+	return j.watchServer(ctx, h, data, func(ctx context.Context) error {
+		_, err := h.Exec(ctx, modules.Command{Argv: slices.Concat(unit, mounts, argv), Deadline: gauge.Deadline})
+		return err
+	})
 }
 
 // finalizeData waits for the end of the recovery and prepares the data for Patroni.
@@ -143,22 +189,14 @@ func (j *job) serverIn(data string) postgres.Server {
 	return alone
 }
 
-func stopRecoveryUnit(ctx context.Context, h modules.Host) error {
-	unit, err := h.Unit(ctx, recoveryUnit+".service")
-	if err != nil {
-		return err
-	}
-	if !unit.Running() {
-		return nil
-	}
-	return h.Job(ctx, recoveryUnit+".service", "stop")
-}
-
 // waitRecoveryEnd waits until the restored server accepts writes. systemd reports the unit as started much earlier, as
 // soon as the server begins to replay WAL.
+//
+// Gauge: the replay.
 func (j *job) waitRecoveryEnd(data string) modules.Until {
 	alone := j.serverIn(data)
-	return modules.Until{Name: "the recovery has ended", Deadline: restoreTimeout, Every: 500 * time.Millisecond,
+	return modules.Until{Name: "the recovery has ended", Deadline: gauge.Standstill,
+		Failed: newGauge(j.server.Bin, data).reportReplay,
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
 			if unit, err := r.Unit(ctx, recoveryUnit+".service"); err != nil || !unit.Running() {
 				return "", modules.Hopeless(errors.Join(err, fmt.Errorf("the restored server exited before it was promoted; %s. "+
@@ -166,8 +204,7 @@ func (j *job) waitRecoveryEnd(data string) modules.Until {
 					journal.Quote(ctx, r, recoveryUnit, journal.Recently()))))
 			}
 			inRecovery := true
-			err := alone.Query(ctx, r, "postgres", "SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery());\n", nil,
-				&inRecovery)
+			err := alone.Query(ctx, r, "postgres", readInRecovery, nil, &inRecovery)
 			if err != nil || inRecovery {
 				return "it is replaying WAL", nil
 			}

@@ -27,18 +27,24 @@ func EndRecovery(ctx context.Context, t *runner.Target) error {
 	if j.plan == nil || j.plan.Replaced || j.plan.Host != t.Host.Name {
 		return nil
 	}
-	return t.Ensure(ctx, j.recoverySteps()...)
+	return j.endRecovery(ctx)
 }
 
-func (j *job) recoverySteps() []modules.Module {
+func (j *job) endRecovery(ctx context.Context) error {
 	// An earlier release may have prepared the restore without installing the binary.
-	return []modules.Module{program.Install(), j.archiveLastWAL(), j.promoteStep(), j.refuseTruncated()}
+	if err := j.Ensure(ctx, program.Install(), j.archiveLastWAL()); err != nil {
+		return err
+	}
+	if err := j.promoteRestored(ctx); err != nil {
+		return err
+	}
+	return j.Ensure(ctx, j.refuseTruncated())
 }
 
 // replaceData replaces the old data with the restored data. This is the restore's point of no return.
 func (j *job) replaceData(ctx context.Context) error {
 	// Repeat the recovery steps, since a playbook may have skipped them.
-	if err := j.Ensure(ctx, j.recoverySteps()...); err != nil {
+	if err := j.endRecovery(ctx); err != nil {
 		return err
 	}
 	begun, err := modules.Lookup(ctx, j, j.plan.Former(j.server.Data))

@@ -9,37 +9,107 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
+	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
 )
 
-// replayWAL replays the restored data to the target while the cluster is still up. If the target is the end of the
-// archive, it replays to the leader's current position, so the downtime covers only the WAL written after that.
+// replayWAL replays the restored data to the target while the cluster is still up.
 func (j *job) replayWAL(ctx context.Context) error {
 	if err := j.refuseLateGap(ctx); err != nil {
 		return err
 	}
 	if j.target.kind != "default" {
-		return j.Ensure(ctx, j.replayToTarget())
+		return j.replayToTarget(ctx)
 	}
-	written := j.currentLSN(ctx)
-	if written == "" || j.isOtherCluster || !j.target.isFullRecovery() {
+	earlier := j.newReplay(caughtUpMarker)
+	isRunning, err := earlier.IsRunning(ctx, j)
+	if isRunning {
+		err = earlier.Follow(ctx, j.Target)
+	}
+	if err != nil {
+		return err
+	}
+	if j.isOtherCluster || !j.target.isFullRecovery() {
 		return nil
 	}
+	return j.catchUp(ctx)
+}
+
+const (
+	caughtUpMarker = "caught-up"
+	// smallLag is WAL that takes less time to replay than another start of the server.
+	smallLag = 256 << 20
+	// maxLostRounds is how often the restored data may fail to get closer to the leader.
+	maxLostRounds = 3
+)
+
+// catchUp replays to the leader's position until little is left for the outage. During a replay of hours, the leader
+// writes WAL for more hours.
+func (j *job) catchUp(ctx context.Context) error {
+	from, to := repo.Position(j.from.LSN.Start), repo.Position(j.currentLSN(ctx))
+	for round, lost := 0, 0; to > 0; round++ {
+		began := time.Now()
+		if err := j.replayToLeader(ctx, wal.LSN(to)); err != nil {
+			return err
+		}
+		now, seconds := repo.Position(j.currentLSN(ctx)), time.Since(began).Seconds()
+		if now < to+smallLag {
+			return nil
+		}
+		replayed, added := float64(to-from), float64(now-to)
+		// The first round may have had less to do, after an earlier run.
+		if round > 0 && seconds*added <= 3*maxCatchUp.Seconds()*replayed {
+			return nil
+		}
+		if added >= replayed {
+			lost++
+		}
+		if lost == maxLostRounds {
+			return runner.Refusing("the restored data does not catch up: it replays %s while the leader writes %s",
+				gauge.Bytes.FormatRate(replayed/seconds), gauge.Bytes.FormatRate(added/seconds)).
+				Because("the remaining %s would be replayed while no client can write", repo.Size(int64(added))).
+				Next("stop the clients that write most, and run this again")
+		}
+		from, to = to, now
+	}
+	return nil
+}
+
+func (j *job) replayToLeader(ctx context.Context, written wal.LSN) error {
 	if err := j.archiveCurrentWAL(ctx); err != nil { // up to that position
 		return err
 	}
-	return j.Ensure(ctx, modules.Always("WAL of the restored data", modules.Change{Summary: "up to " + written +
-		", where the leader is now", Deadline: restoreTimeout, Apply: func(ctx context.Context, h modules.Host) error {
-		return j.runRecovery(ctx, h, stopAtOptions(written)...)
-	}}))
+	s := j.newReplay(caughtUpMarker)
+	apply := func(ctx context.Context, h modules.Host) error {
+		if err := h.Remove(ctx, j.markerPath(caughtUpMarker)); err != nil {
+			return err
+		}
+		return j.launchReplay(ctx, h, s, written, "", stopAtOptions(written.String()))
+	}
+	if err := j.Ensure(ctx, modules.Always("WAL of the restored data", modules.Change{
+		Summary: "up to " + written.String() + ", where the leader is now", Deadline: gauge.Deadline, Apply: apply,
+	})); err != nil {
+		return err
+	}
+	return s.Follow(ctx, j.Target)
+}
+
+func (j *job) newReplay(marker string) *stage {
+	return j.newStage(jobs.Job{
+		Unit: replayUnit, Name: "the WAL is replayed", What: "the replay of WAL",
+		Gauge: newGauge(j.server.Bin, j.restoredDir()).readReplay,
+	}, marker, j.explainReplay)
 }
 
 // stopAtOptions returns server options that end a recovery at an LSN. The LSN must be the last option: Patroni
@@ -51,46 +121,56 @@ func stopAtOptions(position string) (options []string) {
 	return options
 }
 
-// replayToTarget returns a step that replays WAL up to a target before the end of the archive. The step runs only once,
-// since a second replay would not stop at the same point.
-func (j *job) replayToTarget() modules.Module {
-	apply := func(ctx context.Context, h modules.Host) error {
-		var location string
-		var options []string
-		if j.target.kind == "time" {
-			stop, err := j.findStop(ctx, h)
-			if err != nil {
+// replayToTarget replays WAL up to a target before the end of the archive. It does so only once, since a second replay
+// would not stop at the same point.
+//
+// Gauge: the activity of the search for a time, and then the replay.
+func (j *job) replayToTarget(ctx context.Context) error {
+	s := j.newReplay("replayed")
+	var stop wal.LSN
+	var steps []modules.Module
+	if j.target.kind == "time" {
+		steps = append(steps, modules.Always("position of the target in the WAL", modules.Change{
+			Summary: j.target.text, Waits: true, Deadline: gauge.Deadline,
+			Apply: func(ctx context.Context, h modules.Host) (err error) {
+				stop, err = j.findStop(ctx, h)
 				return err
-			}
-			location, options = stop.String(), walscan.StopBefore(stop)
-		}
-		if err := j.runRecovery(ctx, h, options...); err != nil {
-			return err
-		}
-		// For a time target, the marker file records the LSN at which the recovery stops.
-		return j.writeMarker(ctx, h, "replayed", location)
+			},
+		}))
 	}
-	return j.unlessMarked("replayed", "WAL of the restored data",
-		modules.Change{Summary: "up to " + j.target.text, Deadline: restoreTimeout, Apply: apply})
+	apply := func(ctx context.Context, h modules.Host) error {
+		if j.target.kind == "time" { // the marker records the LSN at which the recovery stops
+			return j.launchReplay(ctx, h, s, stop, stop.String(), walscan.StopBefore(stop))
+		}
+		return j.launchReplay(ctx, h, s, j.findReplayEnd(ctx, h), "", nil)
+	}
+	return j.runStage(ctx, s, append(steps, modules.Always("WAL of the restored data",
+		modules.Change{Summary: "up to " + j.target.text, Deadline: gauge.Deadline, Apply: apply}))...)
 }
 
 // findStop returns the LSN of the first WAL record that must not be replayed for the target time.
-func (j *job) findStop(ctx context.Context, h modules.Host) (controldata.LSN, error) {
+func (j *job) findStop(ctx context.Context, h modules.Host) (wal.LSN, error) {
 	timeline, _ := strconv.Atoi(j.target.timeline) // 0 for the newest
 	search := walscan.Search{
 		Data: j.restoredDir(), Waldump: j.server.Bin + "/pg_waldump",
 		Get:          program.Argv(archive.GetWAL(), j.repoClient().Stanza, j.repoList()),
-		FirstSegment: j.from.Archive.Start, BackupEnd: controldata.LSN(repo.Position(j.from.LSN.Stop)),
+		FirstSegment: j.from.Archive.Start, BackupEnd: wal.LSN(repo.Position(j.from.LSN.Stop)),
 		Timeline: timeline, Time: j.target.at,
 	}
-	result, err := h.Exec(ctx, modules.Command{
-		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: postgres.Superuser, Deadline: restoreTimeout,
-		Env: j.repoClient().Env(),
+	result, err := execWhileMoving(ctx, h, "search in the archive", modules.Command{
+		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: postgres.Superuser, Env: j.repoClient().Env(),
 	})
+	if Unreached(err) && j.hasSkippedArchiving {
+		j.hasSkippedArchiving = false
+		if err := j.flushArchive(ctx, h); err != nil {
+			return 0, err
+		}
+		return j.findStop(ctx, h)
+	}
 	if err != nil {
 		return 0, j.explainReplay(err)
 	}
-	return controldata.ParseLSN(strings.TrimSpace(string(result.Stdout)))
+	return wal.ParseLSN(strings.TrimSpace(string(result.Stdout)))
 }
 
 // stopOptions returns the options that make later starts of the replayed data stop at the same LSN as the first replay.
@@ -105,18 +185,30 @@ func (j *job) stopOptions(ctx context.Context, r modules.Reader) ([]string, erro
 	if len(location) == 0 { // the target is in the configuration
 		return nil, nil
 	}
-	stop, err := controldata.ParseLSN(string(location))
+	stop, err := wal.ParseLSN(string(location))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", j.markerPath("replayed"), err)
 	}
 	return walscan.StopBefore(stop), nil
 }
 
-// runRecovery runs PostgreSQL until it reaches the target and exits. It accepts no connections.
-func (j *job) runRecovery(ctx context.Context, h modules.Host, options ...string) error {
+// launchReplay starts PostgreSQL, which exits at the target. It accepts no connections, and does not see the live
+// cluster's tablespaces.
+func (j *job) launchReplay(ctx context.Context, h modules.Host, s *stage, end wal.LSN, result string, options []string,
+) error {
+	if err := j.stopUnits(ctx, h); err != nil { // left by a run that crashed
+		return err
+	}
+	mounts, err := j.bindMountOptions(ctx, h, j.restoredDir())
+	if err != nil {
+		return err
+	}
+	if err := j.writeReplayExtent(ctx, h, end); err != nil {
+		return err
+	}
 	settings := j.isolatedSettings(j.restoredDir(), inert.For(j.server.Major))
 	settings["restore_command"] = j.restoreCommand() // a repository may have been lost since the copy
-	return j.explainReplay(j.runSandboxed(ctx, h, append(j.postgresArgv(j.restoredDir(), settings), options...)))
+	return j.startStage(ctx, h, s, result, slices.Concat(mounts, j.postgresArgv(j.restoredDir(), settings), options))
 }
 
 // explainReplay adds advice to an error from reading or replaying WAL.
@@ -129,36 +221,6 @@ func (j *job) explainReplay(err error) error {
 		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text), "the cluster has not been touched, and %s", unreached)
 	}
 	return modules.Hint(err, "the cluster has not been touched. If WAL could not be restored, the repository failed: run this again. If the target was not reached, %s", unreached)
-}
-
-// runSandboxed runs a server on the restored data until it exits. With tablespaces, it uses a systemd unit that hides
-// the live cluster's tablespaces from the server.
-func (j *job) runSandboxed(ctx context.Context, h modules.Host, argv []string) error {
-	mounts, err := j.bindMountOptions(ctx, h, j.restoredDir())
-	if err != nil {
-		return err
-	}
-	if len(mounts) == 0 {
-		_, err = h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: restoreTimeout})
-		return err
-	}
-	if err := stopRecoveryUnit(ctx, h); err != nil { // left by a run that crashed
-		return err
-	}
-	const log = "/run/" + recoveryUnit + ".log" // --pipe would need D-Bus
-	defer func() { _ = h.Remove(context.WithoutCancel(ctx), log) }()
-	unit := []string{
-		"systemd-run", "--quiet", "--collect", "--unit=" + recoveryUnit, "--uid=" + postgres.Superuser,
-		"--gid=" + postgres.Superuser, "--property=Type=oneshot", "--property=StandardError=truncate:" + log,
-		"--property=TimeoutStopSec=infinity", "--property=KillSignal=SIGINT",
-	}
-	_, err = h.Exec(ctx, modules.Command{Argv: slices.Concat(unit, mounts, argv), Deadline: restoreTimeout})
-	if exit := (*modules.ExitError)(nil); errors.As(err, &exit) {
-		if output, err := h.Query(ctx, modules.Command{Argv: []string{"tail", "-c", "4096", log}}); err == nil {
-			exit.Stderr += string(output.Stdout)
-		}
-	}
-	return err
 }
 
 // Unreached reports whether PostgreSQL exited because the archive does not contain the target.
@@ -177,6 +239,7 @@ func (j *job) isolatedSettings(data string, base inert.Settings) inert.Settings 
 		"shared_buffers": "256MB", "huge_pages": "off",
 		// pgrun reads this server's log.
 		"logging_collector": "off", "log_destination": "stderr", "log_error_verbosity": "default",
+		"update_process_title": "on", // and the segment that it replays
 	}).With(j.overrides)
 }
 

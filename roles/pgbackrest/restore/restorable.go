@@ -37,6 +37,8 @@ type job struct {
 	locations []string
 	// source is the cluster that is being cloned, or "" in a restore.
 	source string
+	// hasSkippedArchiving is set if the leader's backlog of WAL was not waited for.
+	hasSkippedArchiving bool
 	// overrides are further settings for the servers that run on the restored data.
 	overrides inert.Settings
 }
@@ -99,7 +101,7 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 	if err := refusePaused(ctx, t.Observer); err != nil {
 		return err
 	}
-	if err := j.chooseBackup(ctx); err != nil {
+	if err := runInOrder(ctx, j.selectBackup, j.refuseGapOnce); err != nil {
 		return err
 	}
 	for _, refuse := range []func(context.Context) error{
@@ -123,8 +125,20 @@ func (j *job) refuseOrphaned(ctx context.Context) error {
 		"members' old data with restore-undo.yml, and then run this again", j.plan.Host)
 }
 
-// chooseBackup selects the backup to restore from.
+// refuseGapOnce leaves the listing of the archive to the host that restores.
+func (j *job) refuseGapOnce(ctx context.Context) error {
+	if host, err := j.restoringHost(ctx); host != j.Host.Name {
+		return err
+	}
+	return j.refuseGap(ctx)
+}
+
+// chooseBackup selects the backup to restore from, and checks that the archive leads from it to the target.
 func (j *job) chooseBackup(ctx context.Context) error {
+	return runInOrder(ctx, j.selectBackup, j.refuseGap)
+}
+
+func (j *job) selectBackup(ctx context.Context) error {
 	has, err := repo.Read(ctx, j, repo.Of(j.View))
 	if err != nil {
 		return err
@@ -148,9 +162,6 @@ func (j *job) chooseBackup(ctx context.Context) error {
 		return err
 	}
 	j.stanza, j.archives = has, has.Having(j.from)
-	if err := j.refuseGap(ctx); err != nil {
-		return err
-	}
 	j.isOtherCluster = system != "" && system != has.Current(j.from.Database.Repository)
 	if j.isOtherCluster && j.target.isFullRecovery() { // nothing on these hosts shows where the archive should end
 		return has.Readable()
@@ -246,8 +257,9 @@ func (j *job) announcePlan(ctx context.Context) error {
 	if present := j.takeCurrentCensus(ctx, j); present != nil {
 		j.expectedLosses(present).Announce(j.Target)
 	}
-	j.Plan(time.Minute, "all members of %s stop, the restored data replaces %s, and the replicas copy it; the old data "+
-		"stays in %s.before-...", j.Cluster, j.server.Data, j.server.Data)
+	outage, parts := j.estimateOutage(ctx)
+	j.Plan(outage, "all members of %s stop, the restored data replaces %s, and the replicas copy it; the old data "+
+		"stays in %s.before-...%s", j.Cluster, j.server.Data, j.server.Data, parts)
 	return nil
 }
 

@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -47,8 +47,11 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 		modules.File{Path: j.server.Data + "/standby.signal", Absent: true},
 		modules.File{Path: j.server.Data + "/recovery.signal", Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}},
 		j.endOfRecovery(func(ctx context.Context, h modules.Host) error {
-			return j.endRecovery(ctx, h, j.server.Data,
-				map[string]string{"recovery_target_timeline": strconv.Itoa(on), "restore_command": command})
+			settings := map[string]string{"recovery_target_timeline": strconv.Itoa(on), "restore_command": command}
+			if err := j.startPromotion(ctx, h, j.server.Data, settings); err != nil {
+				return err
+			}
+			return j.completeRecovery(ctx, h, j.server.Data)
 		}),
 	}, nil
 }
@@ -70,7 +73,8 @@ func (j *job) skipTimelines(on int) modules.Module {
 		}
 		return nil
 	}
-	return modules.Always("timelines of "+j.plan.Host, modules.Change{Summary: summary, Deadline: time.Hour, Apply: apply})
+	return modules.Always("timelines of "+j.plan.Host,
+		modules.Change{Summary: summary, Deadline: gauge.Deadline, Apply: apply})
 }
 
 // lastTimeline returns the timeline of the minimum recovery location. A primary has no such location, so its

@@ -47,6 +47,8 @@ func HaltDue(ctx context.Context, o *runner.Observer) (string, error) {
 // refuseOtherLeader refuses to stop a member if the restoring host, plan.Host, has lost the leadership. That host must
 // stop last and as the leader, since only a leader archives the newest WAL. If it has failed, the other members must
 // keep running so that one can take over.
+//
+// Bounded: three attempts.
 func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.Plan) error {
 	leader := ""
 	for range 3 { // the leader may be slow to respond
@@ -114,7 +116,7 @@ func Halt(ctx context.Context, t *runner.Target) error {
 	if plan != nil && plan.Host == t.Host.Name && plan.To.IsZero() {
 		steps = append(steps, newJob(t, plan).saveCurrentCensus())
 	}
-	return t.Ensure(ctx, append(steps, stopPatroni(), waitServerStopped(postgres.Wanted(t.View).Data))...)
+	return t.Ensure(ctx, append(steps, conf.StopTimeout(), stopPatroni(), waitServerStopped(postgres.Wanted(t.View).Data))...)
 }
 
 // recordHalt updates the restore plan before this member stops, and reports whether the plan changed.
@@ -138,26 +140,37 @@ func refusePaused(ctx context.Context, o *runner.Observer) error {
 	if err != nil || !unit.Running() {
 		return err
 	}
-	own, err := conf.Read(ctx, o)
+	settings, err := readSettings(ctx, o, o.View)
 	if err != nil {
 		return err
 	}
-	kv, there, err := api.Of(o.View, o.Get).Get(ctx, []byte(own.Namespace+"/"+own.Scope+"/config"))
-	if err != nil || !there {
-		return err
-	}
-	if _, paused := withoutPause(kv.Value); paused {
+	if isOn(settings, "pause") {
 		return runner.Refusing("Patroni is paused, and would leave PostgreSQL running when it stops").
 			Next("find out who paused it and why, run resume.yml, and then run this again")
 	}
 	return nil
 }
 
+// readSettings returns Patroni's dynamic configuration from etcd, so also while no member runs.
+func readSettings(ctx context.Context, r modules.Reader, v *runner.View) ([]byte, error) {
+	own, err := conf.Read(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	kv, _, err := api.Of(v, r.Get).Get(ctx, []byte(own.Namespace+"/"+own.Scope+"/config"))
+	return kv.Value, err
+}
+
+// isOn reports whether a flag is set in Patroni's settings.
+func isOn(settings []byte, key string) bool {
+	var all map[string]any
+	return json.Unmarshal(settings, &all) == nil && rest.On(all[key])
+}
+
 // withoutPause returns Patroni's settings without the pause flag, and reports whether the flag was set.
 func withoutPause(settings []byte) (without []byte, paused bool) {
 	var all map[string]json.RawMessage
-	var pause any
-	if json.Unmarshal(settings, &all) != nil || json.Unmarshal(all["pause"], &pause) != nil || !rest.On(pause) {
+	if !isOn(settings, "pause") || json.Unmarshal(settings, &all) != nil {
 		return settings, false
 	}
 	delete(all, "pause")

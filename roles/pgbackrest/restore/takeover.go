@@ -91,11 +91,11 @@ func (j *job) awaitOtherCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	promoted, err := modules.Lookup(ctx, j, j.markerPath("promoted"))
+	isPromoted, err := j.mayBePromoted(ctx)
 	if err != nil {
 		return err
 	}
-	if restored == nil || promoted != nil { // checkRevived then compares with what an earlier run recorded
+	if restored == nil || isPromoted { // checkRevived then compares with what an earlier run recorded
 		return nil
 	}
 	other, err := j.otherCluster(ctx)
@@ -152,7 +152,7 @@ func (j *job) checkRevived(ctx context.Context, risks *override.Risks) error {
 		return nil
 	}
 	// The recovery finished without that cluster's later writes, so the next run must start over.
-	if err := j.Ensure(ctx, modules.File{Path: j.markerPath("copied"), Absent: true}); err != nil {
+	if err := j.discardCopy(ctx); err != nil {
 		return err
 	}
 	return adviseAbandoning(refusal)

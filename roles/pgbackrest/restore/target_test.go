@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -112,14 +113,12 @@ func TestTargetNotReached(t *testing.T) {
 			t.Fatal(err)
 		}
 		h := fake.New()
-		h.Fail(1, "FATAL:  recovery ended before configured recovery target was reached", "/bin/postgres")
+		h.Say("FATAL:  recovery ended before configured recovery target was reached\n"+
+			replayUnit+".service: Main process exited, code=exited, status=1/FAILURE\n", "journalctl")
 		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{}}}, target: target, server: postgres.Server{Bin: "/bin", Data: "/data"}}
-		change, err := j.replayToTarget().Check(t.Context(), h)
-		if err != nil {
-			t.Fatal(err)
-		}
+		synctest.Test(t, func(t *testing.T) { err = j.newReplay("replayed").Await(t.Context(), h) })
 		var hint *modules.HintError
-		if err := change.Apply(t.Context(), h); !errors.As(err, &hint) || !strings.Contains(hint.Hint, x.want) || !strings.Contains(hint.Hint, "restore-undo.yml") {
+		if !errors.As(err, &hint) || !strings.Contains(hint.Hint, x.want) || !strings.Contains(hint.Hint, "restore-undo.yml") {
 			t.Errorf("%v: %v, want %s", x.given, err, x.want)
 		}
 	}

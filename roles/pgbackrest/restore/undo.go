@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -153,7 +154,7 @@ func (j *job) rollbackSteps(ctx context.Context) ([]modules.Module, error) {
 		return nil, err
 	}
 	return []modules.Module{stopPatroni(), waitServerStopped(j.server.Data), modules.Always("old data",
-		modules.Change{Summary: "back to " + j.server.Data, Deadline: time.Hour, Apply: func(ctx context.Context,
+		modules.Change{Summary: "back to " + j.server.Data, Deadline: gauge.Deadline, Apply: func(ctx context.Context,
 			h modules.Host) error {
 			present, err := modules.Lookup(ctx, h, j.server.Data)
 			if err != nil {
@@ -221,7 +222,7 @@ func (j *job) discardStep() modules.Module {
 		if !there {
 			return nil, nil
 		}
-		return &modules.Change{Summary: "deleted", Deadline: time.Hour, Apply: j.removeRestored}, nil
+		return &modules.Change{Summary: "deleted", Deadline: gauge.Deadline, Apply: j.removeRestored}, nil
 	}}
 }
 
@@ -241,7 +242,7 @@ func (j *job) hasRestoredData(ctx context.Context, r modules.Reader) (bool, erro
 
 // removeRestored deletes the restored data, once no server is running on it.
 func (j *job) removeRestored(ctx context.Context, h modules.Host) error {
-	if err := stopRecoveryUnit(ctx, h); err != nil {
+	if err := j.stopUnits(ctx, h); err != nil {
 		return err
 	}
 	if err := refuseServing(ctx, h, j.restoredDir()); err != nil {

@@ -1,0 +1,107 @@
+package restore
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+)
+
+const (
+	// baseOutage is for stopping the members and starting the leader.
+	baseOutage = time.Minute
+	// maxCatchUp is how much replay or archiving may be left for the outage.
+	maxCatchUp = 10 * time.Second
+)
+
+// estimateOutage returns how long clients cannot write, and clauses for the parts that grow with the database.
+func (j *job) estimateOutage(ctx context.Context) (outage time.Duration, parts string) {
+	outage = baseOutage
+	if backlog, isBehind := j.readBacklog(ctx, j); isBehind && j.source == "" {
+		parts = "; they stop only once the archiver has caught up, which is " + backlog.Reading().Amount()
+	}
+	if start, end := repo.Position(j.from.LSN.Start), repo.Position(j.leaderLSN); j.target.incomplete && end > start {
+		bytes := int64(end - start)
+		outage += j.estimateTransfer(bytes)
+		parts += "; up to " + repo.Size(bytes) + " of WAL are replayed while they are stopped"
+	}
+	if j.isStrict(ctx, j) {
+		copying := j.estimateTransfer(j.from.Info.Size * int64(len(j.Group("postgres"))-1)) // they share the leader
+		outage += copying
+		parts += "; commits wait until a replica has copied " + repo.Size(j.from.Info.Size) +
+			" (patroni.synchronous_mode_strict): about " + gauge.FormatDuration(copying) + " at the speed of the last " +
+			"full backup"
+	}
+	return outage, parts
+}
+
+// estimateTransfer returns how long some bytes take at the speed of the newest full backup.
+func (j *job) estimateTransfer(bytes int64) time.Duration {
+	full := j.from
+	for _, b := range j.stanza.Backups {
+		if b.Type == "full" {
+			full = b
+		}
+	}
+	seconds := float64(max(full.Timestamp.Stop-full.Timestamp.Start, 1))
+	return time.Duration(seconds * float64(bytes) / float64(max(full.Info.Size, 1)) * float64(time.Second))
+}
+
+// isStrict reports whether no commit succeeds without a synchronous replica.
+func (j *job) isStrict(ctx context.Context, r modules.Reader) bool {
+	text, _ := readSettings(ctx, r, j.View) // the steps report an etcd that fails
+	return isOn(text, "synchronous_mode_strict") && len(j.Group("postgres")) > 1
+}
+
+// readSyncState counts only members, since the WAL stream of pg_basebackup matches "*" and confirms nothing.
+const readSyncState = `SELECT pg_catalog.json_build_object(
+'waits', pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''
+  AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication
+    WHERE sync_state OPERATOR(pg_catalog.=) ANY ('{sync,quorum}') AND state OPERATOR(pg_catalog.=) 'streaming'
+    AND application_name OPERATOR(pg_catalog.=) ANY (pg_catalog.string_to_array(:'members', ' '))),
+'done', pg_catalog.max(backup_streamed), 'total', pg_catalog.max(backup_total))
+FROM pg_catalog.pg_stat_progress_basebackup;
+`
+
+// awaitSyncReplica waits on the leader until commits succeed. In strict mode, that takes a replica's whole copy.
+//
+// Gauge: the copy that is furthest, and then the replicas' recovery.
+func (j *job) awaitSyncReplica(ctx context.Context) error {
+	if !j.isStrict(ctx, j) || Leader(ctx, j, j.View) != j.Host.Name {
+		return nil
+	}
+	var names []string
+	for _, p := range j.Group("postgres") {
+		names = append(names, p.Name)
+	}
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		var state struct {
+			Waits       bool
+			Done, Total int64
+		}
+		values := map[string]string{"members": strings.Join(names, " ")}
+		if err := j.server.Query(ctx, r, "postgres", readSyncState, values, &state); err != nil {
+			return "", err
+		}
+		if !state.Waits {
+			return "", nil
+		}
+		if state.Total > 0 {
+			gauge.Report(ctx, gauge.Reading{What: "copy to a replica", Unit: gauge.Bytes, Done: state.Done, Total: state.Total})
+		}
+		return "no client can write until a replica streams (patroni.synchronous_mode_strict)", nil
+	}
+	const advice = "run the same command again to wait for it, or turn patroni.synchronous_mode_strict off and run site.yml"
+	wait := patronikit.For(j.Target).UntilCluster("a synchronous replica confirms commits", met)
+	wait.Deadline = gauge.Standstill
+	err := j.Ensure(ctx, wait)
+	if ctx.Err() != nil {
+		j.Warn("no client can write until a replica has copied the data: %s", advice)
+		return err
+	}
+	return modules.Hint(err, "the data is restored, and `pgrun status` shows the replicas' copy: %s", advice)
+}

@@ -1,0 +1,188 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+	jobs "github.com/pgrun/pgrun/roles/internal/job"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/postgres"
+)
+
+// The copy and the replay run as transient units. Each renames a marker when it has succeeded, so its outcome needs
+// neither the run that started it nor systemd's memory. The plan in etcd ensures that only the same target joins them.
+const (
+	copyUnit   = "pgrun-restore-files"
+	replayUnit = "pgrun-restore-replay"
+	// recoveryUnit runs the restored server whenever pgrun queries or promotes it.
+	recoveryUnit = "pgrun-restore"
+
+	pendingSuffix = "-pending" // of a marker while its unit runs
+	joinAdvice    = "run the same command again to follow it, or `pgrun restore-undo.yml` to stop it and delete its data"
+)
+
+// stage is the copy or a replay.
+type stage struct {
+	jobs.Job
+	marker string
+}
+
+// newStage returns a stage whose unit creates a marker. explain adds advice to the failure of the unit's program.
+func (j *job) newStage(work jobs.Job, marker string, explain func(error) error) *stage {
+	s := &stage{Job: work, marker: marker}
+	if j.source == "" {
+		s.Advice = joinAdvice
+	}
+	s.Outcome = func(ctx context.Context, r modules.Reader, end jobs.End) error {
+		isDone, err := j.hasMarker(ctx, r, marker)
+		if err != nil {
+			return err
+		}
+		if isDone {
+			return nil
+		}
+		if err := modules.Pause(ctx, time.Second); err != nil { // journald may not have the last lines yet
+			return err
+		}
+		if failure := parseFailure(s.Unit, journal.Read(ctx, r, s.Unit, end.Began)); failure != nil {
+			return explain(failure)
+		}
+		return modules.Hint(errors.New(s.What+" was stopped or killed before it had finished"),
+			"the cluster has not been touched; run this again to resume it")
+	}
+	return s
+}
+
+var exitLine = regexp.MustCompile(`Main process exited, code=exited, status=(\d+)`)
+
+// parseFailure returns how a unit's program failed, or nil if something else has ended it.
+func parseFailure(unit string, log []string) error {
+	const terminated = 63 // pgBackRest's code after a signal
+	at := slices.IndexFunc(log, exitLine.MatchString)
+	if at < 0 || slices.ContainsFunc(log, func(line string) bool { return strings.HasPrefix(line, "Stopped ") }) {
+		return nil
+	}
+	code, _ := strconv.Atoi(exitLine.FindStringSubmatch(log[at])[1]) // the pattern has checked it
+	if code == terminated {
+		return nil
+	}
+	output := slices.DeleteFunc(log, func(line string) bool { return strings.Contains(line, unit) }) // systemd's
+	return &modules.ExitError{Argv: []string{unit}, Code: code, Stderr: modules.LastLines(strings.Join(output, "\n"), 20)}
+}
+
+// startStage starts a stage's unit. result is the content of its marker; args are systemd-run's options and the command.
+func (j *job) startStage(ctx context.Context, h modules.Host, s *stage, result string, args []string) error {
+	if err := j.writeMarker(ctx, h, s.marker+pendingSuffix, result); err != nil {
+		return err
+	}
+	done := j.markerPath(s.marker)
+	s.Command = []string{
+		"systemd-run", "--no-block", "--quiet", "--collect", "--unit=" + s.Unit, "--description=" + s.What,
+		"--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser, "--setenv=LANG=C.UTF-8", "--property=Type=oneshot",
+		"--property=KillSignal=SIGINT", "--property=LogRateLimitIntervalSec=0",
+		fmt.Sprintf("--property=ExecStartPost=+/bin/mv --no-target-directory %q %q", done+pendingSuffix, done),
+	}
+	for _, variable := range j.repoClient().Env() {
+		s.Command = append(s.Command, "--setenv="+variable)
+	}
+	for _, arg := range args {
+		if !strings.HasPrefix(arg, "--property=") {
+			arg = strings.ReplaceAll(arg, "$", "$$") // systemd expands variables
+		}
+		s.Command = append(s.Command, arg)
+	}
+	return s.Start(ctx, h)
+}
+
+// runStage joins a stage that runs, or starts it with the given steps unless it is done.
+func (j *job) runStage(ctx context.Context, s *stage, start ...modules.Module) error {
+	isRunning, err := s.IsRunning(ctx, j) // before the marker, which appears while it runs
+	if err != nil {
+		return err
+	}
+	if isRunning {
+		return s.Follow(ctx, j.Target)
+	}
+	isDone, err := j.hasMarker(ctx, j, s.marker)
+	if err != nil {
+		return err
+	}
+	if isDone {
+		return nil
+	}
+	if err := j.Ensure(ctx, start...); err != nil {
+		return err
+	}
+	return s.Follow(ctx, j.Target)
+}
+
+// hasMarker reports whether any of the markers exists.
+func (j *job) hasMarker(ctx context.Context, r modules.Reader, stages ...string) (bool, error) {
+	for _, name := range stages {
+		marker, err := modules.Lookup(ctx, r, j.markerPath(name))
+		if err != nil {
+			return false, err
+		}
+		if marker != nil {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// findRunningUnit returns the unit that works on the restored data, or nil.
+func findRunningUnit(ctx context.Context, r modules.Reader) (*modules.Unit, error) {
+	for _, name := range []string{copyUnit, replayUnit, recoveryUnit} {
+		unit, err := r.Unit(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if unit.Running() {
+			return unit, nil
+		}
+	}
+	return nil, nil
+}
+
+func (j *job) stopUnitsStep() modules.Module {
+	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		unit, err := findRunningUnit(ctx, r)
+		if unit == nil {
+			return nil, err
+		}
+		return &modules.Change{Summary: unit.Name + " stops", Deadline: gauge.Deadline, Apply: j.stopUnits}, nil
+	}
+	return modules.Func{Name: "work on the restored data", Find: find}
+}
+
+// stopUnits ends all work on the restored data.
+func (j *job) stopUnits(ctx context.Context, h modules.Host) error {
+	for _, name := range []string{copyUnit, replayUnit} { // systemd kills them if they take long, which loses no work
+		if err := jobs.Stop(ctx, h, name); err != nil {
+			return err
+		}
+	}
+	return j.stopRecoveryUnit(ctx, h, j.restoredDir())
+}
+
+func (j *job) stopRecoveryUnit(ctx context.Context, h modules.Host, data string) error {
+	return j.watchServer(ctx, h, data, func(ctx context.Context) error { return jobs.Stop(ctx, h, recoveryUnit) })
+}
+
+// discardCopy makes the next copy start from the backup again.
+func (j *job) discardCopy(ctx context.Context) error {
+	return j.Ensure(ctx, j.stopUnitsStep(), modules.File{Path: j.markerPath("copied"), Absent: true})
+}
+
+// mayBePromoted reports whether the restored data has, or is about to get, a timeline of its own.
+func (j *job) mayBePromoted(ctx context.Context) (bool, error) {
+	return j.hasMarker(ctx, j, promotingMarker, "promoted")
+}
