@@ -10,7 +10,6 @@ import (
 
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -286,7 +285,7 @@ func (j *job) hasAllTimelines(ctx context.Context, r modules.Reader, has repo.St
 	}
 	var histories []string
 	for timeline := from + 1; timeline <= to; timeline++ {
-		histories = append(histories, fmt.Sprintf("%08X.history", timeline))
+		histories = append(histories, wal.HistoryName(timeline))
 	}
 	lacking, err := has.Lacking(ctx, r, repo.Of(j.View), system, histories)
 	return len(lacking) == 0, err
@@ -297,8 +296,6 @@ func (j *job) timelineIn(ctx context.Context, r modules.Reader, data string) (in
 	control, err := j.readControlData(ctx, r, data)
 	return control.Timeline, err
 }
-
-var lastSwitchPoint = regexp.MustCompile(`(?m)^[0-9]+\t([0-9A-F]+/[0-9A-F]+)\t[^\n]*\n*\z`)
 
 // refuseTruncated returns a step that refuses if the restored data's WAL ends before the old data's WAL. PostgreSQL
 // would not report the loss, because it treats missing WAL as the end of the archive.
@@ -332,7 +329,7 @@ func (j *job) refuseTruncated() modules.Module {
 			return nil, err
 		}
 		last := former.Checkpoint
-		if end >= last-last%wal.LSN(former.SegmentBytes) {
+		if end.SegmentNumber(former.SegmentBytes) >= last.SegmentNumber(former.SegmentBytes) {
 			return nil, nil
 		}
 		return nil, modules.Hint(runner.Refuse("the restored data ends at %s, but %s has written up to %s: the WAL in "+
@@ -349,14 +346,14 @@ func (j *job) restoredEndLSN(ctx context.Context, r modules.Reader) (wal.LSN, er
 	if err != nil {
 		return 0, err
 	}
-	path := fmt.Sprintf("%s/%08X.history", j.walDirOf(ctx, r, j.restoredDir()), number)
+	path := j.walDirOf(ctx, r, j.restoredDir()) + "/" + wal.HistoryName(number)
 	text, err := r.ReadFile(ctx, path, 0)
 	if err != nil {
 		return 0, err
 	}
-	last := lastSwitchPoint.FindSubmatch(text)
-	if last == nil {
-		return 0, fmt.Errorf("history file %s does not end with a timeline entry: %.200q", path, text)
+	history, err := wal.ParseHistory(number, string(text))
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", path, err)
 	}
-	return wal.ParseLSN(string(last[1]))
+	return history.Start(), nil
 }

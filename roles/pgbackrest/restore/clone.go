@@ -11,9 +11,9 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -153,7 +153,7 @@ func (c *cloneJob) haltMember(ctx context.Context) error {
 	spool := procedure.Always("pgBackRest's spool is emptied", func(ctx context.Context, h modules.Host) error {
 		return removeAll(ctx, h, "/var/spool/pgbackrest/archive/"+c.Cluster)
 	})
-	return c.Ensure(ctx, conf.StopTimeout(), stopPatroni(), waitServerStopped(c.server.Data), spool)
+	return c.Ensure(ctx, append(c.stopSteps(), spool)...)
 }
 
 func (c *cloneJob) startLeader(ctx context.Context) error {
@@ -179,15 +179,7 @@ func (c *cloneJob) startLeader(ctx context.Context) error {
 }
 
 func (c *cloneJob) waitForClonedLeader() modules.Until {
-	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		for _, n := range rest.TakeSnapshot(ctx, r, c.Group("postgres")).Nodes {
-			if n.TakesWrites() && n.Up() && n.System == c.state.System {
-				return "", nil
-			}
-		}
-		return "there is no such leader yet", nil
-	}
-	return modules.Until{Name: "the leader runs on the copy", Deadline: leaderTimeout, Met: met}
+	return patronikit.For(c.Target).UntilLeader("the leader runs on the copy", patronikit.WithSystem(c.state.System))
 }
 
 func (c *cloneJob) followLeader(ctx context.Context) error {

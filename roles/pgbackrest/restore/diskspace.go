@@ -8,10 +8,10 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/diskfree"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
@@ -212,19 +212,16 @@ func diskAt(ctx context.Context, r modules.Reader, dir string) (diskUsage, error
 
 // freeBytesAt returns the free space on the disk that holds a directory.
 func freeBytesAt(ctx context.Context, r modules.Reader, dir string) (int64, error) {
-	result, err := r.Query(ctx, modules.Command{Argv: []string{"df", "--block-size=1", "--output=avail", dir}})
+	df := diskfree.Of(dir, diskfree.Free)
+	result, err := r.Query(ctx, modules.Command{Argv: df.Argv()})
 	if err != nil {
 		return 0, err
 	}
-	fields := strings.Fields(string(result.Stdout))
-	if len(fields) == 0 {
-		return 0, fmt.Errorf("df printed nothing for %s", dir)
-	}
-	free, err := strconv.ParseInt(fields[len(fields)-1], 10, 64)
+	disks, err := df.Parse(string(result.Stdout))
 	if err != nil {
-		return 0, fmt.Errorf("unexpected output from df: %q", result.Stdout)
+		return 0, err
 	}
-	return free, nil
+	return disks[0].Free, nil
 }
 
 // maxOldDataAge is the age at which the old data that a restore moved aside has probably been forgotten.

@@ -77,9 +77,9 @@ func (j *job) waitLeaderOrReplica() modules.Until {
 func (j *job) waitLeaderOr(duration time.Duration, holds func(context.Context, modules.Reader) bool,
 	otherwise func()) modules.Until {
 	wait, since := j.waitForLeader(), time.Time{}
-	return modules.Until{Name: wait.Name, Deadline: wait.Deadline, Met: func(ctx context.Context,
-		r modules.Reader) (string, error) {
-		missing, err := wait.Met(ctx, r)
+	hasLeader := wait.Met
+	wait.Met = func(ctx context.Context, r modules.Reader) (string, error) {
+		missing, err := hasLeader(ctx, r)
 		switch {
 		case missing == "" || err != nil:
 			return missing, err
@@ -92,7 +92,8 @@ func (j *job) waitLeaderOr(duration time.Duration, holds func(context.Context, m
 			return "", nil
 		}
 		return missing, nil
-	}}
+	}
+	return wait
 }
 
 // awaitElection waits until Patroni has elected a leader. Patroni elects none while etcd names a leader that is

@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/census"
-	"github.com/pgrun/pgrun/roles/internal/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -46,33 +46,12 @@ func Follow(ctx context.Context, t *runner.Target) error {
 	return j.startReplica(ctx)
 }
 
-// maxLoopWait is the loop_wait of Patroni's slowest preset.
-const maxLoopWait = 20 * time.Second
-
 // startReplica starts Patroni and waits until the local server replicates. If the server is still copying the data, it
 // waits only for a limited time.
 func (j *job) startReplica(ctx context.Context) error {
-	began, copying := time.Now(), false
-	watch := memberwatch.Watch{
-		Member: memberwatch.Member{View: j.View, Data: j.server.Data}, Loop: maxLoopWait, Grace: j.Patience / 2,
-	}
-	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		n, err := rest.Of(j.Host).Node(ctx, r)
-		if err != nil {
-			return "", err
-		}
-		if n.Up() {
-			return "", nil
-		}
-		if n.Copies() && time.Since(began) > j.Patience*3/4 {
-			if copying, err = watch.CopyGoesOn(ctx, r); copying {
-				return "", nil
-			}
-		}
-		return "it is " + n.State, err
-	}
+	var copying bool
 	err := j.Ensure(ctx, conf.Service(),
-		modules.Until{Name: "this host follows the restored server", Met: met, Failed: watch.Failed})
+		patronikit.For(j.Target).UntilUpOrCopying("this host follows the restored server", &copying))
 	if err == nil && copying {
 		j.Report("is still copying the restored data; `pgrun status` shows when it replicates", 0)
 	}
@@ -82,23 +61,12 @@ func (j *job) startReplica(ctx context.Context) error {
 // waitForLeader waits until there is a leader, so that this host can safely give up its old data. Without a leader,
 // that data may be the last copy, and Patroni would bootstrap an empty cluster on a host without data.
 func (j *job) waitForLeader() modules.Until {
-	return modules.Until{Name: "the cluster has a leader", Deadline: leaderTimeout, Met: func(ctx context.Context,
-		r modules.Reader) (string, error) {
-		if Leader(ctx, r, j.View) == "" {
-			return "there is no leader yet", nil
-		}
-		return "", nil
-	}}
+	return patronikit.For(j.Target).UntilLeader("the cluster has a leader", patronikit.AcceptsWrites)
 }
 
 // Leader returns the member whose server accepts writes, or "" if there is none.
 func Leader(ctx context.Context, r modules.Reader, v *runner.View) string {
-	for name, n := range rest.TakeSnapshot(ctx, r, v.Group("postgres")).Nodes {
-		if n.TakesWrites() && n.Up() {
-			return name
-		}
-	}
-	return ""
+	return patronikit.FindLeader(rest.TakeSnapshot(ctx, r, v.Group("postgres")), patronikit.AcceptsWrites)
 }
 
 // retireOldData moves the old data aside, or deletes it if the operator passed -e keep=leader.

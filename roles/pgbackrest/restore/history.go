@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -101,8 +102,8 @@ func (j *job) waitServerUp() modules.Until {
 // Bounded: the work goes on after the warning.
 func (j *job) waitOrWarn(name, warning string, holds func(context.Context, modules.Reader) bool) modules.Until {
 	var since time.Time
-	return modules.Until{Name: name, Deadline: leaderTimeout, Met: func(ctx context.Context, r modules.Reader) (string,
-		error) {
+	return modules.Until{Name: name, Deadline: patronikit.Timeout, Met: func(ctx context.Context,
+		r modules.Reader) (string, error) {
 		if since.IsZero() {
 			since = time.Now()
 		}

@@ -118,9 +118,11 @@ func (g *restoredGauge) reportReplay(ctx context.Context, r modules.Reader) erro
 
 // watchServer runs a call that blocks while the server on a data directory starts or stops.
 func (j *job) watchServer(ctx context.Context, r modules.Reader, data string, call func(context.Context) error) error {
-	var server postgres.Installation
-	server.Bin, server.Data = j.server.Bin, data
-	return patronikit.WatchServer(ctx, r, server, call)
+	return patronikit.WatchServer(ctx, r, j.installationIn(data), call)
+}
+
+func (j *job) installationIn(data string) postgres.Installation {
+	return postgres.Installation{Paths: postgres.Paths{Bin: j.server.Bin, Data: data}}
 }
 
 // execWhileMoving runs a command for as long as it works.

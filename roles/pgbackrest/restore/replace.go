@@ -3,19 +3,15 @@ package restore
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// leaderTimeout is how long a server may take to start and become the leader.
-const leaderTimeout = 5 * time.Minute
 
 // EndRecovery starts a new timeline on the restored data. It runs after the members have stopped and before the old
 // data is replaced.
@@ -73,14 +69,8 @@ func Replace(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	err = t.Ensure(ctx, conf.Service(), modules.Until{Name: "the restored server is the leader", Deadline: leaderTimeout,
-		Met: func(ctx context.Context, r modules.Reader) (string, error) {
-			n, err := rest.Of(t.Host).Node(ctx, r)
-			if err == nil && !n.TakesWrites() && Leader(ctx, r, t.View) == "" { // another may have taken over since
-				return "it is " + n.Role + " (" + n.State + ")", nil
-			}
-			return "", err
-		}})
+	err = t.Ensure(ctx, conf.Service(), // another member may have taken over since
+		patronikit.For(t).UntilLeader("the restored server is the leader", patronikit.AcceptsWrites))
 	back := "" // a rollback needs another member
 	if len(t.Group("postgres")) > 1 {
 		back = ". If the restored data can never start, stop Patroni there, remove the host from the inventory, and run " +

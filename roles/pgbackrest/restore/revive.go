@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -40,8 +41,7 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 		return nil, err
 	}
 	on := lastTimeline(control)
-	return []modules.Module{
-		stopPatroni(), waitServerStopped(j.server.Data),
+	return append(j.stopSteps(),
 		program.Install(),
 		j.skipTimelines(on),
 		modules.File{Path: j.server.Data + "/standby.signal", Absent: true},
@@ -53,7 +53,7 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 			}
 			return j.completeRecovery(ctx, h, j.server.Data)
 		}),
-	}, nil
+	), nil
 }
 
 // skippedTimelines is how many timelines the lost host may have started on the restored data: one for the restore, and
@@ -67,7 +67,7 @@ func (j *job) skipTimelines(on int) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		// Members and restores request the history file of every intermediate timeline, so write one for each.
 		for i := 1; i <= skippedTimelines; i++ {
-			if err := j.reserveTimeline(ctx, h, fmt.Sprintf("%08X.history", on+i)); err != nil {
+			if err := j.reserveTimeline(ctx, h, wal.HistoryName(on+i)); err != nil {
 				return err
 			}
 		}

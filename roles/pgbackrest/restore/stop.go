@@ -13,6 +13,8 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
@@ -20,18 +22,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// stopPatroni stops and disables Patroni, so that a reboot during the restore does not start it.
-func stopPatroni() modules.Service {
-	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
-}
-
 // HaltDue returns the reason to stop a member that still runs on the old data, or "".
 func HaltDue(ctx context.Context, o *runner.Observer) (string, error) {
 	plan, err := readPlan(ctx, o)
 	if err != nil || plan == nil || plan.Replaced {
 		return "", err
 	}
-	change, err := stopPatroni().Check(ctx, o)
+	change, err := patronikit.StopPatroni(postgres.Wanted(o.View)).Check(ctx, o)
 	if err != nil {
 		return "", err
 	}
@@ -116,7 +113,8 @@ func Halt(ctx context.Context, t *runner.Target) error {
 	if plan != nil && plan.Host == t.Host.Name && plan.To.IsZero() {
 		steps = append(steps, newJob(t, plan).saveCurrentCensus())
 	}
-	return t.Ensure(ctx, append(steps, conf.StopTimeout(), stopPatroni(), waitServerStopped(postgres.Wanted(t.View).Data))...)
+	steps = append(steps, conf.StopTimeout())
+	return t.Ensure(ctx, append(steps, newJob(t, plan).stopSteps()...)...)
 }
 
 // recordHalt updates the restore plan before this member stops, and reports whether the plan changed.
@@ -201,16 +199,22 @@ func isServerRunning(ctx context.Context, r modules.Reader, data string) (bool, 
 	return strings.TrimSpace(string(name)) == "postgres", err
 }
 
-// waitServerStopped waits until no server is running on a data directory.
-func waitServerStopped(data string) modules.Until {
+// stopSteps stop Patroni, and wait until no server is running on the member's data.
+//
+// Gauge: the server's shutdown.
+func (j *job) stopSteps() []modules.Module {
+	server := j.installationIn(j.server.Data)
+	shutdown := pggauge.NewServer(server.Bin, server.Data)
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		running, err := isServerRunning(ctx, r, data)
-		if err != nil || !running {
+		if running, err := isServerRunning(ctx, r, server.Data); !running {
 			return "", err
 		}
-		return stillRunningMessage(data), nil
+		shutdown.Report(ctx, r)
+		return stillRunningMessage(server.Data), nil
 	}
-	return modules.Until{Name: "PostgreSQL has stopped", Deadline: rest.RestartDeadline, Met: met}
+	return []modules.Module{patronikit.StopPatroni(server), modules.Until{
+		Name: "PostgreSQL has stopped", Deadline: patronikit.Timeout, Met: met,
+	}}
 }
 
 func stillRunningMessage(data string) string {

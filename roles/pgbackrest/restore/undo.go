@@ -153,7 +153,7 @@ func (j *job) rollbackSteps(ctx context.Context) ([]modules.Module, error) {
 	if err != nil || kept == nil {
 		return nil, err
 	}
-	return []modules.Module{stopPatroni(), waitServerStopped(j.server.Data), modules.Always("old data",
+	return append(j.stopSteps(), modules.Always("old data",
 		modules.Change{Summary: "back to " + j.server.Data, Deadline: gauge.Deadline, Apply: func(ctx context.Context,
 			h modules.Host) error {
 			present, err := modules.Lookup(ctx, h, j.server.Data)
@@ -173,7 +173,7 @@ func (j *job) rollbackSteps(ctx context.Context) ([]modules.Module, error) {
 				return err
 			}
 			return moveDir(ctx, h, former, j.server.Data)
-		}})}, nil
+		}})), nil
 }
 
 // Rejoin starts the other members on their old data.
