@@ -193,6 +193,7 @@ func (m PackageLists) String() string { return "package lists" }
 // Check returns a change if the package lists are missing or too old. Their age counts from pgrun's last successful
 // apt-get update, because an incomplete update also changes their modification times.
 func (m PackageLists) Check(ctx context.Context, r Reader) (*Change, error) {
+	// Bounded: package lists do not grow with the database.
 	age := cmp.Or(m.MaxAge, listsMaxAge)
 	fresh, err := hasFreshLists(ctx, r, age, aptStamp)
 	if err != nil || fresh {

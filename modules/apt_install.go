@@ -197,6 +197,8 @@ const aptPartial = "/var/cache/apt/archives/partial"
 
 // reportProgress reports apt's progress to the operator until stop is called. It parses apt's output, because
 // systemd-run cannot open the file descriptor that APT::Status-Fd needs.
+//
+// Bounded: it ends with apt.
 func reportProgress(ctx context.Context, r Reader) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})

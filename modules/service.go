@@ -240,6 +240,8 @@ func (m Service) verifyStarted(ctx context.Context, h Host, before *Unit, files 
 }
 
 // awaitInvocation waits until a non-blocking start has begun, so that its invocation ID can be recorded.
+//
+// Bounded: systemd only has to begin the start.
 func awaitInvocation(ctx context.Context, h Host, name, old string) error {
 	for {
 		unit, err := h.Unit(ctx, name)

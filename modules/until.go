@@ -31,6 +31,7 @@ func (m Until) String() string { return m.Name }
 
 // Check evaluates the condition once and, if it does not hold, returns a change that waits for it.
 func (m Until) Check(ctx context.Context, r Reader) (*Change, error) {
+	// Gauge: whichever Met reports.
 	missing, err := m.checkCondition(ctx, r)
 	if err != nil || missing == "" {
 		return nil, err
@@ -98,6 +99,7 @@ func (e *hopelessError) Unwrap() error { return e.error }
 // Hopeless marks an error as permanent, so that it ends a wait immediately.
 func Hopeless(err error) error { return &hopelessError{err} }
 
+// Gauge: whichever Met reports.
 func (m Until) poll(ctx context.Context, r Reader, missing string) error {
 	if m.Deadline <= 0 {
 		return fmt.Errorf("no deadline is set for this wait")

@@ -55,6 +55,7 @@ type sender struct {
 	problems map[string]bool // those that were sent
 }
 
+// Bounded: it has no timeout, and follows until the operator ends it.
 func (s *sender) sendLogs(ctx context.Context, tail *hostlog.Tail, follow bool) error {
 	for isFirst := true; ; isFirst = false {
 		if err := s.sendPass(ctx, tail); err != nil {

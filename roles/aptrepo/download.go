@@ -22,6 +22,7 @@ func (r *Role) downloadAction() runner.Action {
 	}}}
 }
 
+// Bounded: package lists do not grow with the database.
 func (r *Role) downloadBundle(ctx context.Context, t *runner.Target) error {
 	c := bundle.From(ctx)
 	sources, err := r.listSources(ctx, t)

@@ -185,6 +185,7 @@ func (c *cluster) pickSuccessor(leader uint64) (successor api.Member, ok bool) {
 	return successor, ok
 }
 
+// Bounded: one election of etcd.
 func (m *member) transferTo(ctx context.Context, h modules.Host, successor api.Member) error {
 	if err := m.localClient(h.Send).TransferLeadership(ctx, successor.ID); err != nil {
 		return fmt.Errorf("cannot transfer leadership to %s: %w", nameOf(successor), err)

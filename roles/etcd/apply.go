@@ -157,6 +157,8 @@ func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
 
 // startWithoutData permits etcd to start without data, and withdraws the permission once etcd has written its data.
 // Otherwise a member that later loses its data would start as a new member.
+//
+// Bounded: etcd holds a few keys, whatever the size of the database.
 func (m *member) startWithoutData(ctx context.Context, t *runner.Target, initial bootstrap) error {
 	s := m.serviceSpec()
 	return t.Ensure(ctx,
@@ -333,6 +335,8 @@ func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id str
 
 // untilServing waits until this member has a quorum. If etcd keeps exiting at startup, the wait fails early with the
 // error that etcd logged.
+//
+// Bounded: etcd holds a few keys, whatever the size of the database.
 func (m *member) untilServing(name string, timeout time.Duration) modules.Until {
 	var since time.Time
 	return modules.Until{Name: name, Deadline: timeout, Met: func(ctx context.Context, r modules.Reader) (string, error) {

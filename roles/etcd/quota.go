@@ -90,6 +90,8 @@ func (m *member) restartWithQuota(ctx context.Context, t *runner.Target) error {
 }
 
 // untilRoom waits until all members are healthy, and the selected ones run with a quota that leaves them room.
+//
+// Bounded: etcd holds a few keys, whatever the size of the database.
 func (m *member) untilRoom(t *runner.Target, step string, selected func(name string) bool) modules.Until {
 	return modules.Until{Name: step, Met: func(ctx context.Context, r modules.Reader) (string, error) {
 		// In this order: a member that has room does not restart after it was seen healthy.

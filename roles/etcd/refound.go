@@ -41,6 +41,8 @@ func servesReads(ctx context.Context, etcd api.Client) bool {
 }
 
 // hasQuorum reports whether any member has a quorum, now or within the given time.
+//
+// Bounded: one election of etcd.
 func (m *member) hasQuorum(ctx context.Context, r modules.Reader, within time.Duration) bool {
 	serves := func(known founding.Member) bool { return servesReads(ctx, api.New(r.Get, known.Client)) }
 	for end := time.Now().Add(within); !slices.ContainsFunc(m.members, serves); {
@@ -52,6 +54,8 @@ func (m *member) hasQuorum(ctx context.Context, r modules.Reader, within time.Du
 }
 
 // forceQuorum makes this member the only one, unless the cluster has a quorum within the given time.
+//
+// Bounded: etcd holds a few keys, whatever the size of the database.
 func (m *member) forceQuorum(ctx context.Context, t *runner.Target, within time.Duration) error {
 	quorum := func(ctx context.Context, r modules.Reader) (string, error) {
 		if !servesReads(ctx, m.localClient(r.Get)) {

@@ -302,6 +302,7 @@ func (m *member) removeStaleStep(l api.Member, here bool) modules.Module {
 		}}
 }
 
+// Bounded: it watches for a fixed time.
 func (m *member) confirmUnreachable(ctx context.Context, get api.Sender, l api.Member) error {
 	for end := time.Now().Add(goneAfter); time.Now().Before(end); {
 		if m.isAlive(ctx, get, l) {

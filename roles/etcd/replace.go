@@ -140,6 +140,8 @@ func (m *member) addStep() modules.Module {
 
 // addWithRetry adds the member, retrying while etcd responds with "unhealthy cluster". etcd accepts a new member only
 // after the existing ones have been connected for five seconds, and one of them may have just joined.
+//
+// Bounded: by etcd's five seconds.
 func (m *member) addWithRetry(ctx context.Context, h modules.Host) error {
 	for end := time.Now().Add(20 * time.Second); ; {
 		err := m.peersClient(h.Send).MemberAdd(ctx, m.me.Peer)
@@ -187,6 +189,7 @@ func (m *member) promoteStep() modules.Module {
 	}}
 }
 
+// Bounded: etcd holds a few keys, whatever the size of the database.
 func (m *member) promoteWhenReady(ctx context.Context, h modules.Host) error {
 	end := time.Now().Add(promoteTimeout)
 	for {
@@ -285,6 +288,8 @@ func (m *member) removeOnce(l api.Member) modules.Module {
 
 // awaitPredecessor makes a new instance wait while etcd still lists another member with the same name. This also delays
 // the start of the instance's Patroni.
+//
+// Bounded: a key expires with its TTL.
 func (m *member) awaitPredecessor(ctx context.Context, t *runner.Target) error {
 	if !t.Unattended {
 		return nil

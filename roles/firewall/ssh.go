@@ -156,6 +156,8 @@ func (m loadStep) outboundCheck(ctx context.Context, h modules.Host) func(contex
 
 // awaitResponders retries the unreachable neighbours for up to peerWait, and returns those that respond. All hosts test
 // their new rules at about the same time, so a neighbour may be briefly cut off by its own rules.
+//
+// Bounded: the other hosts load one set of rules.
 func awaitResponders(ctx context.Context, h modules.Host, unreachable []neighbour) (responding []neighbour) {
 	_ = modules.Wait(ctx, h, modules.Until{Name: "other hosts respond", Deadline: peerWait,
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {

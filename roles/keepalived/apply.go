@@ -137,6 +137,8 @@ const advertTimeout = 30 * time.Second
 // awaitAdvertStep waits, before keepalived starts, for a VRRP advertisement from the balancer that holds the virtual
 // IPs. If none arrived, this host would take the addresses too. That can happen if the sender does not list this host
 // as a peer yet, or if a firewall blocks VRRP.
+//
+// Bounded: by VRRP's interval.
 func awaitAdvertStep(v *runner.View) modules.Module {
 	published, _ := virtual.Of(v.Host)
 	return modules.Func{Name: "messages of the other balancers",

@@ -18,6 +18,8 @@ import (
 
 // loadResources configures Pacemaker's resources and waits until one balancer holds the virtual IPs. All balancers must
 // already be set up.
+//
+// Bounded: one election of corosync.
 func (r *Role) loadResources(ctx context.Context, t *runner.Target) error {
 	if err := r.reloadCorosync(ctx, t); err != nil {
 		return err

@@ -25,6 +25,8 @@ const (
 )
 
 // holdClients pauses PgBouncer: running transactions finish, and new ones wait.
+//
+// Bounded: on purpose, since clients wait meanwhile.
 func (r *Role) holdClients(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "clients wait", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 		return &modules.Change{Summary: fmt.Sprintf("for %s at most", runner.HoldLimit), Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
@@ -150,6 +152,8 @@ func releaseDue(ctx context.Context, o *runner.Observer) (string, error) {
 }
 
 // releaseClients resumes PgBouncer once HAProxy routes to the new leader.
+//
+// Bounded: on purpose, since clients wait meanwhile.
 func (r *Role) releaseClients(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "clients resume", Find: func(context.Context, modules.Reader) (*modules.Change,
 		error) {

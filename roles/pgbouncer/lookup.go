@@ -59,6 +59,8 @@ const retryTimeout = 5 * time.Second
 // clearFailedLookups makes the pooler forget that it could not log in to look up passwords. It remembers that for any
 // time, through RELOAD and RECONNECT, and tries again only after it has rejected another client. So pgrun is that
 // client. The caller has seen that the server accepts the pooler.
+//
+// Bounded: by PgBouncer's server_login_retry.
 func (r *Role) clearFailedLookups(ctx context.Context, t *runner.Target) error {
 	all, err := runningProcesses(ctx, t)
 	if err != nil {
@@ -78,6 +80,8 @@ func (r *Role) clearFailedLookups(ctx context.Context, t *runner.Target) error {
 }
 
 // causeLookup logs in until the pooler no longer reports a failed login of its own.
+//
+// Bounded: by PgBouncer's server_login_retry.
 func (r *Role) causeLookup(ctx context.Context, h modules.Host, v *runner.View, p process) error {
 	where := fmt.Sprintf("host=%s port=%d", p.Sockets(), r.Port)
 	for end := time.Now().Add(retryTimeout); ; {

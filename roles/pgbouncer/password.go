@@ -51,6 +51,8 @@ func (r *Role) readFormerPassword(ctx context.Context, t *runner.Target) (string
 
 // refusePassword refuses a password change while hosts that also need it are left out: new clients would be rejected
 // until those hosts have it. If the leader has it already, the change is a repair.
+//
+// Bounded: one login.
 func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
 	if len(LeftOut(t.Observer)) == 0 {
 		return nil
@@ -72,6 +74,8 @@ func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
 }
 
 // awaitPassword holds a new password back until the leader has it. The leader applies at the same time, and may fail.
+//
+// Bounded: the leader runs one ALTER ROLE.
 func (r *Role) awaitPassword(ctx context.Context, t *runner.Target) error {
 	if !isOnBalancer(t.View) {
 		return nil

@@ -25,6 +25,8 @@ const (
 )
 
 // reconnectIfChanged makes PgBouncer reopen its server connections if PostgreSQL's settings have changed.
+//
+// Bounded: one query of the settings.
 func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil // no setting has changed

@@ -32,6 +32,8 @@ type cachedOffers struct {
 
 // noteUpdates warns about newer versions of the packages that pgrun has put on hold. Neither site.yml nor the host's
 // automatic updates will install those versions.
+//
+// Bounded: it reads the package lists.
 func noteUpdates(ctx context.Context, t *runner.Target) error {
 	held, err := heldPackages(ctx, t)
 	maps.DeleteFunc(held, func(name, _ string) bool { // ignore packages that others have put on hold

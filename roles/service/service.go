@@ -154,6 +154,7 @@ func (s Service) refuseUnhealthy(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
+// Bounded: these services start without reading the database.
 func (s Service) awaitHealthy(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Until{Name: s.Title + " is healthy", Deadline: Recovery, Failed: t.EndOnCause(s.Status),
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
@@ -187,6 +188,7 @@ func (s Service) versionMismatch(ctx context.Context, r modules.Reader) (string,
 // RunInstalled reloads a service whose running version is not the installed one. The reload starts the new binary
 // without dropping connections.
 func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
+	// Bounded: a reload reads no data.
 	var other string
 	known, err := t.Known(ctx, "running version", func(ctx context.Context) (err error) {
 		other, err = s.versionMismatch(ctx, t.Reader)

@@ -91,6 +91,8 @@ func (t Told) renderHold() string {
 }
 
 // awaitDrained returns the number of connections to the addresses that are still open after drainTimeout.
+//
+// Bounded: on purpose, since a session may last for ever.
 func (t Told) awaitDrained(ctx context.Context, h modules.Host) (int, error) {
 	var sources []string
 	for _, address := range t.Addresses {

@@ -63,6 +63,8 @@ func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error 
 }
 
 // withHandover hands the virtual IPs to another balancer, and then calls the given function.
+//
+// Bounded: one election among the balancers.
 func (t Told) withHandover(ctx context.Context, h modules.Host, others []runner.Peer,
 	do func(context.Context, modules.Host) error) error {
 	answers := func(p runner.Peer) bool {

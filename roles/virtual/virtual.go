@@ -78,6 +78,7 @@ func (t Told) Silent(ctx context.Context, r modules.Reader) string {
 
 // Verify waits until a balancer has the addresses.
 func Verify(ctx context.Context, t *runner.Target) error {
+	// Bounded: one election among the balancers.
 	published, _ := Of(t.Host)
 	return t.Ensure(ctx, modules.Until{Name: published.String() + " reaches a balancer", Met: func(ctx context.Context,
 		r modules.Reader) (string, error) {

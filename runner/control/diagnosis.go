@@ -21,6 +21,8 @@ const rediagnoseAfter = 2 * time.Second
 
 // diagnoseClusters finds what `pgrun status` would find, and keeps it for reportDiagnosis. It waits for faults that
 // are passing, and fails the run if a promise of the inventory stays broken.
+//
+// Bounded: it waits for health checks to catch up; long work is reported, not awaited.
 func (r *run) diagnoseClusters(ctx context.Context) {
 	summary := r.summary()
 	if !r.needsDiagnosis(summary) {

@@ -264,6 +264,8 @@ func (r *run) replaceLink(l *link) {
 }
 
 // awaitBoot logs in until the host has a new boot ID. It never only probes the port, which sshd would penalize.
+//
+// Bounded: by os.reboot_timeout; the wait for the database comes after it.
 func (r *run) awaitBoot(
 	progress runner.Event, timeout time.Duration, hint string, open func(context.Context) (*link, error),
 ) (*link, error) {

@@ -21,6 +21,8 @@ import (
 
 // connectWithRetry opens a connection. It retries if a busy sshd closes the connection before presenting its host key
 // (MaxStartups).
+//
+// Bounded: by its number of tries.
 func (d *Dialer) connectWithRetry(ctx context.Context, t *openssh.Target) (*ssh.Client, error) {
 	wait := d.limits.retry
 	for try := 1; ; try++ {

@@ -52,6 +52,8 @@ func (s *session) surveyAction(ctx context.Context, a wire.Action) wire.Surveyed
 
 // readSurveyOnceSettled gives the services a moment after a rolling step. Patroni, for one, does not answer until it
 // has reconnected to a restarted etcd.
+//
+// Bounded: a service reconnects to etcd.
 func (s *session) readSurveyOnceSettled(ctx context.Context, a wire.Action) (wire.Surveyed, error) {
 	for began := time.Now(); ; {
 		result, err := s.readSurvey(ctx, a)

@@ -59,6 +59,8 @@ func Open(ctx context.Context, h modules.Host, sources Sources) (*Workspace, err
 }
 
 // awaitLock waits for another run, such as a killed one whose download is still in flight.
+//
+// Bounded: the other run downloads packages, not data.
 func (w *Workspace) awaitLock(ctx context.Context) (err error) {
 	for {
 		for _, dir := range []string{"lists/partial", "packages"} { // the other run removes them at its end

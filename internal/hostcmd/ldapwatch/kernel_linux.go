@@ -174,6 +174,8 @@ func isSleeping(pid int) bool {
 }
 
 // probeKernel does what a watch does, to a connection and a process of its own.
+//
+// Bounded: one process starts.
 func probeKernel(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

@@ -122,6 +122,8 @@ func (w *watch) relievePooler(ctx context.Context) error {
 }
 
 // drainQueue aborts each connection to the servers of the slow ones as soon as it appears.
+//
+// Bounded: it runs for a fixed time.
 func (w *watch) drainQueue(ctx context.Context, slow []connection) error {
 	for end := time.Now().Add(drainTime); time.Now().Before(end); {
 		found, err := w.listConnections()

@@ -131,6 +131,7 @@ const AnswerWithin = 15 * time.Second
 // Known runs the etcd query ask for a preflight check, and reports whether the query succeeded. It retries for a while
 // if the systemd unit is running.
 func Known(ctx context.Context, t *runner.Target, what, unit string, ask func(ctx context.Context, now modules.Reader) error) (bool, error) {
+	// Bounded: one request to etcd.
 	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
 	for end := time.Now().Add(AnswerWithin); ; {
 		err := ask(ctx, now)

@@ -52,6 +52,7 @@ type discovery struct {
 
 func (*discovery) stepName() string { return "find the other etcd members" }
 
+// Bounded: the other hosts only have to respond.
 func (d *discovery) discoveryStep() modules.Module {
 	return modules.Always(d.stepName(), modules.Change{
 		Summary: "no data here", Waits: true,
@@ -60,6 +61,7 @@ func (d *discovery) discoveryStep() modules.Module {
 	})
 }
 
+// Bounded: the other hosts only have to respond.
 func (d *discovery) run(ctx context.Context, h modules.Host) error {
 	stop, err := h.Announce(ctx, d.Me.Peer.Host.String(), noDataPath, pki.TLS(d.Me.Peer), d.announcementJSON)
 	if err != nil {
@@ -112,6 +114,8 @@ func (d *discovery) announcementJSON() []byte {
 
 // keepAnnouncing keeps announcing that this host has no data, until every other initial member has finished its
 // discovery or runs etcd. If this host stopped sooner, a slower member could keep polling it in vain.
+//
+// Bounded: it runs for a fixed time at most.
 func (d *discovery) keepAnnouncing(ctx context.Context, h modules.Host) error {
 	others := withoutNames(d.initialMembers(), d.Me.Name)
 	for end := time.Now().Add(lingerFor); time.Now().Before(end); {

@@ -33,6 +33,8 @@ func (l *lease) grant(ctx context.Context) (err error) {
 
 // keepAlive renews the lease until the context is done. If the lease is lost, it calls the cancel function, so that
 // this host stops its work before another host can take the lock.
+//
+// Bounded: each renewal is one request, and their number has no limit.
 func (l *lease) keepAlive(ctx context.Context, lose context.CancelCauseFunc) {
 	last := l.granted
 	for wait := l.renewal; modules.Pause(ctx, wait) == nil; {

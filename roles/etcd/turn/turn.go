@@ -55,6 +55,7 @@ func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, r
 	return held, runner.Turn{Confirm: l.confirmHeld, Release: release}, nil
 }
 
+// Bounded: the refusal ends no work, since this host has begun none and the holder goes on.
 func (q queue) waitForLock(ctx context.Context, t *runner.Target) error {
 	if err := q.enqueueHost(ctx); err != nil {
 		return fmt.Errorf("cannot queue for the maintenance lock of cluster %s: %w", q.cluster, err)

@@ -154,6 +154,8 @@ func (m *client) sendOnce(ctx context.Context, c *module.Call, r modules.Request
 const maxListenWait = 2 * time.Second
 
 // sendWhenListening retries a refused connection. No part of the request has been sent then.
+//
+// Bounded: by the task's timeout.
 func sendWhenListening(ctx context.Context, h modules.Host, r modules.Request) (*modules.Response, error) {
 	deadline := time.Now().Add(min(maxListenWait, r.Silence))
 	for {

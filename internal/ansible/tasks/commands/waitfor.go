@@ -60,6 +60,7 @@ func (m *waitFor) Validate() (err error) {
 }
 
 func (m *waitFor) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	// Bounded: by the task's timeout.
 	if c.Check {
 		return noCheckMode("wait_for"), nil
 	}

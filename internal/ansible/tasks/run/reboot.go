@@ -144,6 +144,7 @@ func (s *step) beginReboot(ctx context.Context, call *module.Call, args *tasks.R
 	}
 }
 
+// Bounded: by the task's reboot_timeout.
 func (s *step) finishReboot(
 	ctx context.Context, call *module.Call, args *tasks.RebootArgs, c *checkpoint,
 ) (tasks.Outcome, error) {

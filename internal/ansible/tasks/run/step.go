@@ -129,6 +129,8 @@ func (s *step) loopItems() ([]*yaml.Node, error) {
 }
 
 // runLoop runs all items. It returns an error only if the run is stopped.
+//
+// Bounded: by the task's items.
 func (s *step) runLoop(ctx context.Context) (tasks.Outcome, error) {
 	items, err := s.loopItems()
 	if err != nil {
@@ -203,6 +205,7 @@ func (s *step) runWithRetries(ctx context.Context, link tasks.Link) (tasks.Outco
 	return s.retryUntil(ctx, link, int(retries), delay)
 }
 
+// Bounded: by the task's retries.
 func (s *step) retryUntil(ctx context.Context, link tasks.Link, retries int, delay time.Duration) (tasks.Outcome,
 	error) {
 	for attempt := 1; ; attempt++ {

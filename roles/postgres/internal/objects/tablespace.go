@@ -77,6 +77,8 @@ func (w *Wanted) findTablespace(ctx context.Context, reader modules.Reader, t *r
 
 // createChange creates the tablespace once every member reports that it has the directory. A replica without the
 // directory would stop when it replays CREATE TABLESPACE, and could not start again.
+//
+// Bounded: each member makes an empty directory.
 func (s Tablespace) createChange(ctx context.Context, r modules.Reader, t *runner.Target, server Server,
 	values map[string]string,
 ) (*modules.Change, error) {
