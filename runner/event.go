@@ -63,7 +63,7 @@ type Event struct {
 	// Cluster names the watched cluster when a monitor host reports a fault in it.
 	// `pgrun status --output json` sets it on every event.
 	Cluster string `json:"cluster,omitempty"`
-	// Figures are a report's measurements in machine-readable form: {"outage_ms": 21300, "lost": 0}.
+	// Figures are a report's measurements or a gauge's numbers: {"outage_ms": 21300, "lost": 0}.
 	Figures map[string]int64 `json:"figures,omitempty"`
 
 	// Only a play event has these fields: the play's number, the number of plays in the run, the number of hosts in the

@@ -23,7 +23,7 @@ func Log(path string) (Reporter, error) {
 		return nil, fmt.Errorf("log file: %w", err)
 	}
 	l := newJSONWriter(f)
-	l.log = f
+	l.log, l.gaugedAt = f, map[string]time.Time{}
 	return l, nil
 }
 
@@ -62,10 +62,24 @@ type stampedEvent struct {
 // jsonWriter writes events as JSON lines. It keeps the first error for Close: a full disk must not stop a run, but the
 // operator must learn that events are missing.
 type jsonWriter struct {
-	mu      sync.Mutex
-	encoder *json.Encoder
-	log     *os.File // set by Log, which adds timestamps
-	err     error
+	mu       sync.Mutex
+	encoder  *json.Encoder
+	log      *os.File // set by Log, which adds timestamps
+	err      error
+	gaugedAt map[string]time.Time // by host: when the log last got a reading of the running step
+}
+
+// isDueInLog thins the readings of a step out to one a minute.
+func (l *jsonWriter) isDueInLog(e runner.Event) bool {
+	switch {
+	case e.Event != runner.EventStart || e.Figures == nil:
+		delete(l.gaugedAt, e.Host)
+	case time.Since(l.gaugedAt[e.Host]) < maxHeartbeat:
+		return false
+	default:
+		l.gaugedAt[e.Host] = time.Now()
+	}
+	return true
 }
 
 func (l *jsonWriter) Event(e runner.Event) {
@@ -77,6 +91,9 @@ func (l *jsonWriter) Event(e runner.Event) {
 	defer l.mu.Unlock()
 	stamped := stampedEvent{Event: Clean(e)}
 	if l.log != nil {
+		if !l.isDueInLog(e) {
+			return
+		}
 		stamped.Time = time.Now().UTC().Format("2006-01-02T15:04:05.000Z")
 	}
 	if err := l.encoder.Encode(stamped); err != nil && l.err == nil {

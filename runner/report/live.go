@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -27,10 +28,11 @@ const (
 
 type hostActivity struct {
 	what       string
-	why        string    // the step's current status
-	since      time.Time // when the step began; zero if it has ended
-	lastLogged time.Time // when the step was last logged as running
-	steps      int       // steps finished in this play
+	why        string        // the step's current status
+	since      time.Time     // when the step began; zero if it has ended
+	lastLogged time.Time     // when the step was last logged as running
+	figures    gauge.Figures // of the step's gauge, if it has one
+	steps      int           // steps finished in this play
 	phase      hostPhase
 }
 
@@ -60,12 +62,12 @@ func (l *liveState) startStep(e runner.Event, now time.Time) {
 	if what := stepTitle(e); d.what != what || d.since.IsZero() {
 		d.what, d.since, d.lastLogged = what, now.Add(-time.Duration(e.MS)*time.Millisecond), time.Time{}
 	}
-	d.why, d.phase = cleanLine(e.Why), atWork
+	d.why, d.figures, d.phase = cleanLine(e.Why), e.Figures, atWork
 }
 
 func (l *liveState) endStep(host, what string, at hostPhase) {
 	d := l.activityOf(host)
-	d.what, d.why, d.since, d.phase = what, "", time.Time{}, at
+	d.what, d.why, d.figures, d.since, d.phase = what, "", nil, time.Time{}, at
 }
 
 func (l *liveState) activityOf(name string) *hostActivity {
@@ -139,6 +141,7 @@ type activity struct {
 	what       string
 	since      time.Time // when the first host started; zero if the step has ended
 	why        string    // the step's current status
+	figures    gauge.Figures
 	whose      string    // the host that has this status
 	mixed      bool      // other hosts have a different status
 	lastLogged time.Time // when the step was last logged as running
@@ -168,19 +171,23 @@ func (a *activity) text() string {
 // groupActivities returns what the hosts are doing, with running steps first.
 func (l *liveState) groupActivities() []*activity {
 	type key struct {
-		what string
-		idle bool
+		what   string
+		gauged string // a host with a gauge gets its own line
+		idle   bool
 	}
 	var running, idle []*activity
 	at := map[key]*activity{}
 	for _, host := range l.order {
 		d := l.at[host]
-		k := key{d.what, d.since.IsZero()}
+		k := key{what: d.what, idle: d.since.IsZero()}
+		if d.figures != nil {
+			k.gauged = host
+		}
 		if d.phase != atWork {
 			continue
 		}
 		if at[k] == nil {
-			at[k] = &activity{what: d.what, since: d.since}
+			at[k] = &activity{what: d.what, since: d.since, figures: d.figures}
 			if k.idle {
 				idle = append(idle, at[k])
 			} else {

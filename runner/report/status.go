@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/internal/diagnosis"
 )
@@ -115,6 +116,7 @@ func (s *statusView) formatCluster(name string) string {
 	} else {
 		text += s.view.colorize(green, "healthy") + "\n" + s.formatImpact(impact, true)
 	}
+	text += s.formatWork(name)
 	var roles []string
 	for _, fact := range s.inOrder(s.facts) {
 		if in(fact) && !slices.Contains(roles, fact.Role) {
@@ -189,7 +191,9 @@ func (s *statusView) notesOf(cluster string) []runner.Event {
 		}
 	}
 	for _, e := range s.inOrder(s.notes) {
-		same := func(other runner.Event) bool { return other.Why == e.Why }
+		same := func(other runner.Event) bool {
+			return other.Why == e.Why && (e.Step != gauge.Subject || other.Host == e.Host)
+		}
 		if s.clusterFor(e) == cluster && !slices.ContainsFunc(list, same) {
 			list = append(list, e)
 		}
@@ -197,11 +201,28 @@ func (s *statusView) notesOf(cluster string) []runner.Event {
 	return list
 }
 
+// formatWork returns a cluster's work in progress as a paragraph.
+func (s *statusView) formatWork(cluster string) string {
+	var text string
+	for _, e := range s.notesOf(cluster) {
+		if e.Step == gauge.Subject {
+			line := e.Host + "  " + gauge.Figures(e.Figures).Bar(minBarWidth) + e.Why
+			text += "  " + strings.Join(wrapText(line, s.view.columnsLeft(4)), "\n    ") + "\n"
+		}
+	}
+	if text == "" {
+		return ""
+	}
+	return "\n  " + s.view.colorize(dim, gauge.Subject) + "\n" + text
+}
+
 // formatNotes returns a cluster's notes as a paragraph.
 func (s *statusView) formatNotes(cluster string) string {
 	var text string
 	for _, e := range s.notesOf(cluster) {
-		text += "  " + strings.Join(wrapText(e.Why, s.view.columnsLeft(4)), "\n    ") + "\n"
+		if e.Step != gauge.Subject {
+			text += "  " + strings.Join(wrapText(e.Why, s.view.columnsLeft(4)), "\n    ") + "\n"
+		}
 	}
 	if text == "" {
 		return ""

@@ -174,7 +174,9 @@ func (t *terminal) bottomLines(columns, rows int) []string {
 		lines = append(lines, t.liveLine("  ", progress, formatDuration(now.Sub(t.view.began)), columns))
 	}
 	shown := len(list)
-	if limit := max(1, rows/2-len(lines)); shown > limit {
+	limit := max(1, rows/2-len(lines))
+	spare := limit - shown // lines for bars
+	if shown > limit {
 		shown = limit - 1
 	}
 	maxWidth := min(maxHostsWidth, columns/2)
@@ -183,7 +185,12 @@ func (t *terminal) bottomLines(columns, rows int) []string {
 		if !a.since.IsZero() {
 			clock = formatDuration(now.Sub(a.since))
 		}
-		lines = append(lines, t.liveLine(left, a.text(), clock, columns))
+		if a.figures == nil || spare <= 0 {
+			lines = append(lines, t.liveLine(left, a.text(), clock, columns))
+			continue
+		}
+		spare--
+		lines = append(lines, t.liveLine(left, a.what, clock, columns), formatGauge(a, columns))
 	}
 	more := 0
 	for _, a := range list[shown:] {
@@ -193,6 +200,18 @@ func (t *terminal) bottomLines(columns, rows int) []string {
 		lines = append(lines, t.view.colorize(dim, "  ... and "+Count(more, "more host")))
 	}
 	return lines
+}
+
+const minBarWidth, maxBarWidth = 10, 20
+
+// formatGauge returns the line below a step with a gauge. A narrow screen keeps the figures, which come last.
+func formatGauge(a *activity, columns int) string {
+	const indent, frame = "    ", len("[]  ")
+	bar := indent + a.figures.Bar(min(max(columns-len(indent)-frame-displayWidth(a.why), minBarWidth), maxBarWidth))
+	if excess := len(bar) + displayWidth(a.why) + 1 - columns; excess > 0 {
+		return bar + "~" + a.why[bytesThatFit(a.why, excess+1):]
+	}
+	return bar + a.why
 }
 
 // liveLine formats one line of the live display. It truncates text so that the elapsed time (clock) stays visible. If

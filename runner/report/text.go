@@ -9,6 +9,7 @@ import (
 
 	eastasian "golang.org/x/text/width"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -157,6 +158,8 @@ func formatDuration(d time.Duration) string {
 		return fmt.Sprintf("%.1f s", d.Seconds())
 	case d < 2*time.Minute:
 		return fmt.Sprintf("%d s", int(d.Seconds()))
+	case d >= 2*time.Hour:
+		return gauge.FormatDuration(d)
 	}
 	return fmt.Sprintf("%d min %02d s", int(d.Minutes()), int(d.Seconds())%60)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/record"
@@ -157,6 +158,18 @@ func TestMarkupStaysText(t *testing.T) {
 	c.addAudit(hostile)
 	if page := render(t, c, c); strings.Contains(page, "<xmp") || strings.Contains(page, `"'`) ||
 		!strings.Contains(page, "&lt;xmp&gt;") {
+		t.Error(page)
+	}
+}
+
+func TestWorkInProgressHasABar(t *testing.T) {
+	c := newCluster("orders")
+	c.addHost("db1", "", "postgres", "patroni|role=leader")
+	p := gauge.Progress{Reading: gauge.Reading{What: "full backup", Unit: gauge.Bytes, Done: 5e11, Total: 2e12}}
+	c.Notes = []runner.Event{{Host: "db1", Step: gauge.Subject, Why: p.String(), Figures: p.Figures()}}
+	page := render(t, c)
+	if !strings.Contains(page, `full backup: 500 GB of 2.0 TB<meter max="100" value="25">`) ||
+		strings.Count(page, "500 GB") != 1 {
 		t.Error(page)
 	}
 }
