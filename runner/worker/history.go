@@ -14,6 +14,9 @@ import (
 // sendEvent sends an event. The run is logged at its first change, so that it is known even if it is cut off.
 func (s *session) sendEvent(e runner.Event) {
 	s.box.send(wire.Reply{Event: &e})
+	if s.lock != nil {
+		s.lock.noteStep(e)
+	}
 	if e.Event == runner.EventStep && e.State == runner.Changed {
 		s.firstChange.Do(func() { s.logRun(time.Time{}) })
 	}

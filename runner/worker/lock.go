@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,7 +37,7 @@ func hintRoot(err error) error {
 
 // takeLock takes the host lock. Several runs in check mode can hold it at once by passing shared. If the lock is busy
 // and wait is true, takeLock retries until ctx is canceled. If wait is false, it fails at once.
-func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Closer, error) {
+func takeLock(ctx context.Context, path, owner string, shared, wait bool) (*hostLock, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, hintRoot(fmt.Errorf("cannot create the lock directory: %w", err))
 	}
@@ -76,7 +75,7 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Cl
 	lock := &hostLock{file: f}
 	context.AfterFunc(ctx, func() {
 		if errors.Is(context.Cause(ctx), errGone) {
-			lock.setOwner(owner + orphanedSuffix)
+			lock.setOrphaned(owner + orphanedSuffix)
 		}
 	})
 	return lock, nil
@@ -87,12 +86,31 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Cl
 type hostLock struct {
 	mu   sync.Mutex
 	file *os.File
+	// orphaned is the owner once its controller is gone, and step is what the worker still does.
+	orphaned, step string
 }
 
-func (l *hostLock) setOwner(owner string) {
+func (l *hostLock) setOrphaned(owner string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = writeOwner(l.file, owner) // fails only after the lock was released, when the owner no longer matters
+	l.orphaned = owner
+	l.rewriteOwner()
+}
+
+// noteStep lets a run that is locked out see which step it waits for, and how far that is.
+func (l *hostLock) noteStep(e runner.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.step = ""; e.Event == runner.EventStart {
+		l.step = " (" + strings.TrimSuffix(e.Step+": "+e.Why, ": ") + ")"
+	}
+	l.rewriteOwner()
+}
+
+func (l *hostLock) rewriteOwner() {
+	if l.orphaned != "" {
+		_ = writeOwner(l.file, l.orphaned+l.step) // fails only after the release, when the owner no longer matters
+	}
 }
 
 func (l *hostLock) Close() error {

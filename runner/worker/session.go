@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"sync"
@@ -36,7 +35,7 @@ type session struct {
 	setup  *wire.Setup
 	roles  map[string]runner.Role
 	facts  runner.Facts
-	lock   io.Closer
+	lock   *hostLock
 	suffix string // set for a guest, which has its own lock
 	began  time.Time
 
