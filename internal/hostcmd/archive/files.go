@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/diskfree"
 	"github.com/pgrun/pgrun/internal/wal"
 )
 
@@ -111,7 +112,10 @@ func systemIdentifier(control string) (string, error) {
 
 // diskSpace returns the free and total MiB of the WAL disk.
 func diskSpace() (free, all float64, known bool) {
-	_, figures, _ := strings.Cut(string(captureOutput("df", "--output=avail,size", "--block-size=1M", "pg_wal/")), "\n")
-	_, err := fmt.Sscan(figures, &free, &all)
-	return free, all, err == nil
+	df := diskfree.Of("pg_wal/", diskfree.Free, diskfree.Size)
+	disks, err := df.Parse(string(captureOutput(df.Argv()...)))
+	if err != nil {
+		return 0, 0, false
+	}
+	return float64(disks[0].Free) / (1 << 20), float64(disks[0].Size) / (1 << 20), true
 }

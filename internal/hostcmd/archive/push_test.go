@@ -94,7 +94,7 @@ func TestQueueAfterAnOutage(t *testing.T) {
 	} {
 		s.queueSegments(x.segments)
 		s.Repositories[0].Port, s.Overdue = x.port, x.longer
-		s.fakeProgram("df", "echo 'Avail 1M-blocks'; echo ' "+x.free+" 10000'")
+		s.fakeProgram("df", "echo 'Avail 1B-blocks'; echo $(("+x.free+" << 20)) $((10000 << 20))")
 		s.fakeProgram("pgbackrest", "echo \"$@\"\ncase $* in *-timeout*) exit 1; esac")
 		out, code := s.runHelper("wal", "push", "pg_wal/000000000000000000000001")
 		if code != 0 || strings.Contains(out, "queue-max") != (x.want != "") || !strings.Contains(out, x.want) {
@@ -107,7 +107,7 @@ func TestAFullDiskDropsNothingIfTheRepositoryIsBack(t *testing.T) {
 	s := newServer(t, 1)
 	s.Overdue = -1
 	s.queueSegments(1)
-	s.fakeProgram("df", "echo 'Avail 1M-blocks'; echo 150 10000")
+	s.fakeProgram("df", "echo 'Avail 1B-blocks'; echo $((150 << 20)) $((10000 << 20))")
 	s.fakeProgram("pgbackrest", `echo "$@"`)
 	const want = "archive-push --stanza=orders --archive-timeout=15 pg_wal/000000000000000000000001\n"
 	if out, code := s.runHelper("wal", "push", "pg_wal/000000000000000000000001"); code != 0 || out != want {

@@ -136,7 +136,7 @@ func TestArchiveCommandWithSeveralRepositories(t *testing.T) {
 	s := newServer(t, 2)
 	s.queueSegments(1)
 	s.writeFile("global/pg_control", "\x07\x00\x00\x00\x00\x00\x00\x00")
-	s.fakeProgram("df", "echo 'Avail blocks'; echo 150 10000")
+	s.fakeProgram("df", "echo 'Avail blocks'; echo $((150 << 20)) $((10000 << 20))")
 	s.fakeProgram("pgbackrest", `case $1 in *backup2*) echo "$@"; exit 104 ;; esac`)
 	file := "pg_wal/" + segmentName(0, 0, 1)
 	for overdue, want := range map[int64]struct{ code, wait int }{600: {1, 30}, -1: {0, 2}} {

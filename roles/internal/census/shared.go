@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 )
 
@@ -77,7 +78,7 @@ func (c columnLayout) storedName() string {
 // selectValue returns an expression that gives the same array for the same content in every major version, or "" if
 // the column is not compared.
 func (l catalogLayout) selectValue(c columnLayout) string {
-	column := quoteName(c.Name)
+	column := quote.Identifier(c.Name)
 	switch {
 	case c.isVolatile():
 		return ""
@@ -112,15 +113,13 @@ func (l catalogLayout) selectName(c columnLayout) string {
 	case c.References != "":
 		class = pgtext.QuoteLiteral(c.References) + "::pg_catalog.regclass"
 	case partner != c.Name && slices.ContainsFunc(l.Columns, func(o columnLayout) bool { return o.Name == partner }):
-		class = quoteName(partner)
+		class = quote.Identifier(partner)
 	default:
 		return ""
 	}
 	return fmt.Sprintf(`ARRAY(SELECT pg_catalog.concat(type, ' ', pg_catalog.array_to_string(object_names, '.'))
-  FROM pg_catalog.pg_identify_object_as_address(%s, %s, 0) WHERE object_names IS NOT NULL)`, class, quoteName(c.Name))
+  FROM pg_catalog.pg_identify_object_as_address(%s, %s, 0) WHERE object_names IS NOT NULL)`, class, quote.Identifier(c.Name))
 }
-
-func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // selectCatalog returns an expression for the catalog as a Catalog.
 func (l catalogLayout) selectCatalog() string {
@@ -135,7 +134,7 @@ func (l catalogLayout) selectCatalog() string {
 			secret = append(secret, c.Name)
 		}
 	}
-	rows := "pg_catalog." + quoteName(l.Name)
+	rows := "pg_catalog." + quote.Identifier(l.Name)
 	if l.Name == "pg_replication_origin" {
 		// The origins of a subscription are named by its OID. They are compared as its position.
 		rows += " WHERE NOT pg_catalog.starts_with(roname, 'pg_')"

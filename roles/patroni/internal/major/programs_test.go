@@ -156,7 +156,7 @@ func (m *machine) runProgram(c modules.Command) (string, error) {
 	case "pg_upgrade":
 		return "", m.runPgUpgrade(argv)
 	case "df":
-		return "Avail Mounted on\n9000 /\n9000 /\n", nil
+		return "Avail Mounted on\n9000000000 /\n9000000000 /\n", nil
 	case "postgres":
 		return "64", nil
 	default:

@@ -7,10 +7,9 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/diskfree"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -298,19 +297,22 @@ func (j *job) checkDisk(ctx context.Context, s *source, found *problems) (bool, 
 	if info, _ := modules.Lookup(ctx, j, parent); info == nil {
 		parent = path.Dir(parent)
 	}
-	argv := []string{"df", "--block-size=1M", "--output=avail,target", j.old.Data, parent}
-	result, err := j.Query(ctx, modules.Command{Argv: argv})
+	df := diskfree.Query{Columns: []diskfree.Column{diskfree.Free, diskfree.Mount}, Dirs: []string{j.old.Data, parent}}
+	result, err := j.Query(ctx, modules.Command{Argv: df.Argv()})
 	if err != nil {
 		return false, err
 	}
-	lines := strings.Split(strings.TrimSpace(string(result.Stdout)), "\n")
-	free, mount, _ := strings.Cut(strings.TrimSpace(lines[len(lines)-1]), " ")
-	if len(lines) != 3 || !strings.HasSuffix(lines[1], " "+mount) {
+	disks, err := df.Parse(string(result.Stdout))
+	if err != nil {
+		return false, err
+	}
+	mount := disks[1].Mount
+	if disks[0].Mount != mount {
 		found.add("pg_upgrade --link needs %s and %s on the same file system: mount the disk at postgres.data_dir",
 			j.old.Data, parent)
 	}
 	need := s.neededMiB()
-	if mib, _ := strconv.Atoi(free); mib < need {
+	if mib := int(disks[1].Free >> 20); mib < need {
 		found.add("%s has %d MiB free, but the new catalogs and their copies need %d MiB: free up space", mount, mib, need)
 	}
 	return len(*found) == before, nil
