@@ -45,7 +45,7 @@ func checkLagRefused(t *testing.T, u *upgradelab.Upgrade) {
 		"SELECT pid FROM pg_stat_activity, pg_wal_replay_pause(), pg_sleep(0.2) WHERE backend_type = 'startup'")
 	harness.Exec(t, lagging, "sh", "-c", "kill -STOP $0", replayer)
 	segments(6)
-	awaitRefusal(t, u, "of WAL to replay")
+	awaitRefusal(t, u, "WAL to replay on "+lagging.Name)
 	harness.Exec(t, lagging, "sh", "-c", "kill -CONT $0", replayer)
 	harness.SQL(t, lagging, "SELECT pg_wal_replay_resume()")
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -59,7 +60,10 @@ func (j *job) readSchemas(ctx context.Context, c *census.Census) (map[string]sch
 			continue
 		}
 		var facts schemaFacts
-		if err := j.old.Server().Query(ctx, j, database.Name, readSchema, values, &facts); err != nil {
+		err := pggauge.WatchSessions(ctx, j, "schema of the database "+database.Name, func(ctx context.Context) error {
+			return j.old.Server().Query(ctx, j, database.Name, readSchema, values, &facts)
+		})
+		if err != nil {
 			return nil, fmt.Errorf("cannot read the schema of the database %s: %w", database.Name, err)
 		}
 		schemas[database.Name] = facts

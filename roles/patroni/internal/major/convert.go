@@ -46,6 +46,10 @@ func (u Upgrade) beginUpgrade(ctx context.Context, t *runner.Target) error {
 	j := u.newJob(t,
 		&upgrading.Plan{From: running.Major, To: member.Major(t.View), Leader: t.Host.Name, OldSystem: old.System})
 	j.plan.Kept = j.chooseRollbackReplica()
+	if err := j.awaitBacklogs(ctx); err != nil {
+		t.EndRun()
+		return err
+	}
 	if err := j.checkStillLeader(ctx); err != nil {
 		return err
 	}
@@ -236,9 +240,13 @@ func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgre
 		"--jobs=" + strconv.Itoa(min(max(j.Facts.CPUs, 1), 8)),
 	}, more...)...)
 	c.Dir = j.workDir()
-	result, err := h.Exec(ctx, c)
+	activity := s.newUpgradeActivity(h, from, to)
+	if slices.Contains(more, "--check") {
+		activity = s.newActivity("pg_upgrade --check")
+	}
+	result, err := runWatched(ctx, h, activity, c)
 	if _, failed := errors.AsType[*modules.ExitError](err); !failed || result == nil {
-		return err
+		return j.abortIfStuck(ctx, h, err, from, to)
 	}
 	return explainPgUpgrade(ctx, h, string(result.Stdout)+string(result.Stderr))
 }

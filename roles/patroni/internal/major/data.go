@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"path"
 	"strconv"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/patronikit"
-	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -32,12 +33,13 @@ func privateAttributes() modules.Attributes {
 }
 
 func runAsPostgres(ctx context.Context, h modules.Host, argv ...string) error {
-	_, err := h.Exec(ctx, postgresCommand(argv...))
+	_, err := runWatched(ctx, h, pggauge.Activity{What: path.Base(argv[0]), Port: sparePort}, postgresCommand(argv...))
 	return err
 }
 
 func postgresCommand(argv ...string) modules.Command {
-	return modules.Command{Argv: argv, User: postgres.Superuser, Deadline: procedure.LongDeadline}
+	const year = "PGCTLTIMEOUT=31536000" // pg_ctl, also that of pg_upgrade, cannot wait without a limit
+	return modules.Command{Argv: argv, Env: []string{year}, User: postgres.Superuser, Deadline: gauge.Deadline}
 }
 
 // clientCommand is like postgresCommand, but for a client program that connects to servers of the given major version
@@ -45,7 +47,7 @@ func postgresCommand(argv ...string) modules.Command {
 // and turns event triggers off.
 func clientCommand(major int, argv ...string) modules.Command {
 	c := postgresCommand(argv...)
-	c.Env = []string{"PGOPTIONS=" + modules.SuperuserSessionOptions(major, "lock_timeout=0")}
+	c.Env = append(c.Env, "PGOPTIONS="+modules.SuperuserSessionOptions(major, "lock_timeout=0"))
 	return c
 }
 
@@ -55,8 +57,8 @@ func discardData(ctx context.Context, h modules.Host, target, other postgres.Ins
 	if err := patronikit.ShutDown(ctx, h, target); err != nil {
 		return err
 	}
-	argv := program.ArgvNow(ctx, h, upgrade.Discard(), strconv.Itoa(target.Major), target.Data, target.WAL, other.Data)
-	return runAsPostgres(ctx, h, argv...)
+	_, err := runHelper(ctx, h, upgrade.Discard(), strconv.Itoa(target.Major), target.Data, target.WAL, other.Data)
+	return err
 }
 
 // removeTempFiles removes the files that only the upgrade needed.

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -64,33 +66,50 @@ func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdownS
 
 // writeBundle packs the new catalogs for the replicas, and returns the number of files that the archive is split into.
 func (j *job) writeBundle(ctx context.Context, h modules.Host, from, to postgres.Installation) (int, error) {
-	argv := program.ArgvNow(ctx, h, upgrade.Bundle(), from.Data, to.Data, j.workDir(), strconv.Itoa(runner.MostRelayed))
-	result, err := h.Exec(ctx, postgresCommand(argv...))
+	result, err := runHelper(ctx, h, upgrade.Bundle(), from.Data, to.Data, j.workDir(), strconv.Itoa(runner.MostRelayed))
 	if err != nil {
 		return 0, err
 	}
 	return strconv.Atoi(strings.TrimSpace(string(result.Stdout)))
 }
 
-// replayTimeout is how long a replica may take to replay the leader's last WAL.
+// replayTimeout is how long the replay of the leader's last WAL may stand still. Clients wait meanwhile.
 const replayTimeout = 20 * time.Second
+
+// untilReplayed waits for the leader's shutdown checkpoint. Any replica but the rollback replica can be reinitialized
+// if it does not get there.
+//
+// Gauge: the WAL up to that checkpoint.
+func (j *job) untilReplayed(checkpoint wal.LSN) modules.Until {
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		if rest.Delay(j.Host) > 0 {
+			return "", nil
+		}
+		replay, err := pggauge.ReadReplay(ctx, r, j.old.Server())
+		if err != nil {
+			return "", err
+		}
+		if wal.LSN(replay.Done) > checkpoint {
+			return "", nil
+		}
+		replay.Total = int64(checkpoint)
+		gauge.Report(ctx, replay)
+		return "the leader's shutdown checkpoint is not replayed", nil
+	}
+	return modules.Until{
+		Name: "the last WAL is replayed", Met: met, Every: procedure.FastPoll, Deadline: replayTimeout,
+		Optional: !j.isRollbackReplica(), Failed: j.kitFor(j.old).ReportServer().AsFailed(),
+	}
+}
 
 // stopReplica stops a replica at the leader's shutdown checkpoint. The rollback replica must reach that checkpoint,
 // because a rollback depends on it.
 func (j *job) stopReplica(ctx context.Context) error {
-	const read = "SELECT pg_catalog.to_json(pg_catalog.pg_last_wal_replay_lsn() OPERATOR(pg_catalog.>) " +
-		":'checkpoint'::pg_catalog.pg_lsn);\n"
-	replayed := func(ctx context.Context, r modules.Reader) (string, error) {
-		var has bool
-		err := j.old.Server().Query(ctx, r, "postgres", read, map[string]string{"checkpoint": j.plan.Checkpoint}, &has)
-		if has || rest.Delay(j.Host) > 0 {
-			return "", nil
-		}
-		return "replay is in progress", err
+	checkpoint, err := wal.ParseLSN(j.plan.Checkpoint)
+	if err != nil {
+		return fmt.Errorf("the leader has recorded no shutdown checkpoint: %w", err)
 	}
-	return j.Ensure(ctx,
-		modules.Until{Name: "the last WAL is replayed", Met: replayed, Every: procedure.FastPoll,
-			Deadline: replayTimeout, Optional: true},
+	return j.Ensure(ctx, j.untilReplayed(checkpoint),
 		procedure.Always("census", j.saveReplicaCensus),
 		procedure.Always("stop PostgreSQL", func(ctx context.Context, h modules.Host) error {
 			if err := patronikit.ShutDown(ctx, h, j.old); err != nil {
@@ -216,6 +235,7 @@ func (j *job) fetchBundle(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	for i := range j.plan.Parts {
+		gauge.Report(ctx, gauge.Reading{What: "new catalogs", Unit: "parts", Done: int64(i), Total: int64(j.plan.Parts)})
 		part, err := j.Fetch(ctx, j.plan.Leader, i)
 		if err != nil {
 			return err
@@ -235,8 +255,7 @@ func (j *job) unpackBundle(ctx context.Context, h modules.Host) error {
 	if err := discardData(ctx, h, j.new, j.old); err != nil { // remove what an interrupted attempt left behind
 		return err
 	}
-	argv := program.ArgvNow(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir())
-	if err := runAsPostgres(ctx, h, argv...); err != nil {
+	if _, err := runHelper(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir()); err != nil {
 		return err
 	}
 	return j.copyLocalConfig(ctx, h)

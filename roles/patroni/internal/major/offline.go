@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patronikit"
-	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -55,13 +54,14 @@ func (j *job) withServer(ctx context.Context, h modules.Host, i postgres.Install
 	}
 	options = append(options, "-p", sparePort, "-k '"+i.Socket+"'",
 		"-c unix_socket_permissions=0700 -c logging_collector=off", j.offlineOptions(i))
-	err := runAsPostgres(ctx, h, i.Bin+"/pg_ctl", "start", "--silent", "--timeout=300", "--pgdata="+i.Data, "--log="+log,
+	err := runAsPostgres(ctx, h, i.Bin+"/pg_ctl", "start", "--silent", "--pgdata="+i.Data, "--log="+log,
 		"--options="+strings.Join(options, " "))
 	if err != nil {
 		text, _ := h.ReadFile(ctx, log, 0)
+		err = j.abortIfStuck(ctx, h, err, i)
 		return fmt.Errorf("PostgreSQL %d failed to start: %s: %w", i.Major, extractErrors(string(text), "FATAL:"), err)
 	}
-	err = use()
+	err = j.abortIfStuck(ctx, h, use(), i)
 	return errors.Join(err, patronikit.ShutDown(ctx, h, i))
 }
 
@@ -135,7 +135,7 @@ func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped sh
 // have written to it.
 func (j *job) readLastChange(ctx context.Context, h modules.Host) (upgrade.Change, error) {
 	var last upgrade.Change
-	result, err := h.Exec(ctx, postgresCommand(program.ArgvNow(ctx, h, upgrade.LastChange(), j.old.Data)...))
+	result, err := runHelper(ctx, h, upgrade.LastChange(), j.old.Data)
 	if err != nil {
 		return last, err
 	}

@@ -297,7 +297,7 @@ func (m *machine) runPsql(c modules.Command) (string, error) {
 	case strings.Contains(script, "'external_id', roname"):
 		return `[{"external_id": "loader", "remote_lsn": "1/AB"}]`, nil
 	case strings.Contains(script, "pg_last_wal_replay_lsn"):
-		return "true", nil
+		return fmt.Sprintf(`{"replayed": %d}`, m.readReplayed()), nil
 	}
 	return m.answerScript(string(c.Stdin)), nil
 }

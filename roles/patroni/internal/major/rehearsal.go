@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/diskfree"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -153,13 +154,13 @@ func (j *job) rehearseMember(ctx context.Context) error {
 	}
 	var found problems
 	j.checkCluster(s, &found)
-	j.checkReplayLag(s, &found)
 	found.addError(j.checkToolVersions(ctx, &found))
 	hasSpace, err := j.checkDisk(ctx, s, &found)
 	found.addError(err)
 	if j.isLeader() {
 		found = append(found, j.findBlockers(s)...)
 		j.announceUpgrade(s)
+		found.addError(j.warnOfBacklogs(ctx))
 	}
 	if j.Check {
 		j.announcePlan()
@@ -208,7 +209,7 @@ func (j *job) announcePlan() {
 	}
 }
 
-// checkCluster runs on the leader, and finds cluster-wide problems: slots that would be lost, unarchived WAL, long
+// checkCluster runs on the leader, and finds cluster-wide problems: slots that would be lost, a stuck archiver, long
 // transactions, and too few synchronous replicas.
 func (j *job) checkCluster(s *source, found *problems) {
 	if !j.isLeader() {
@@ -217,8 +218,8 @@ func (j *job) checkCluster(s *source, found *problems) {
 	u := j.upgrade
 	j.checkSlots(s, found)
 	if s.Unarchived > time.Minute.Seconds() {
-		found.add("WAL has been waiting to be archived for %.0f s, and the new version would not archive it: "+
-			"see `pgrun status`, and repair archiving", s.Unarchived)
+		found.add("WAL has been waiting to be archived for %.0f s without progress, and the new version would not "+
+			"archive it: see `pgrun status`, and repair archiving", s.Unarchived)
 	}
 	if s.Transaction > float64(u.LongestTransaction) {
 		found.add("a transaction has been open for %.0f s, and would be terminated: wait for it, or raise "+
@@ -231,17 +232,6 @@ func (j *job) checkCluster(s *source, found *problems) {
 	if j.plan.Kept != "" && u.Strict == rest.Undelayed(j.View)-2 {
 		j.Warn("while %s stays on the old version, the loss of one more replica stops all commits "+
 			"(synchronous_mode_strict): -e finish=true upgrades without a rollback replica", j.plan.Kept)
-	}
-}
-
-// maxUnreplayed is the amount of WAL, in bytes, that a replica can easily replay within replayTimeout.
-const maxUnreplayed = 64 << 20
-
-// checkReplayLag records a problem if this replica has too much WAL left to replay for an upgrade.
-func (j *job) checkReplayLag(s *source, found *problems) {
-	// Patroni's lag figure is of no use here: it covers received WAL, not replayed WAL.
-	if s.Unreplayed > maxUnreplayed && !j.isLeader() && rest.Delay(j.Host) == 0 {
-		found.add("this replica has %d MiB of WAL to replay: wait until it has caught up", s.Unreplayed>>20)
 	}
 }
 
@@ -334,7 +324,7 @@ func (j *job) tryNewVersion(ctx context.Context, s *source, hasSpace bool, found
 		return nil
 	}
 	return j.Ensure(ctx, modules.Always("pg_upgrade --check, and the schema in a scratch server", modules.Change{
-		Summary: "tested", Deadline: procedure.LongDeadline,
+		Summary: "tested", Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, h modules.Host) error { return j.tryScratch(ctx, h, s, found) },
 	}))
 }

@@ -29,7 +29,7 @@ func TestTheRehearsalReportsAllProblemsInOneRound(t *testing.T) {
 	w := newWorld(t, 3)
 	w.setVersion(17, "parameters: {shared_preload_libraries: [absent, gone], removed: 1}")
 	w.section.Strict = 2
-	w.source = `, "transaction": 90, "unarchived": 120, "unreplayed": 100000000`
+	w.source = `, "transaction": 90, "unarchived": 120`
 	w.schema = `{"columns": ["hooks.callback"], "nullable": ["child.n"]}`
 	w.member("db1").editCatalog(oldData, func(c *census.Census) {
 		c.Databases[0].Subscriptions[0].Syncing = []string{"big"}
@@ -49,7 +49,7 @@ func TestTheRehearsalReportsAllProblemsInOneRound(t *testing.T) {
 	r := w.runUpgrade().expectOutput("initial copy of big", "closed allows no connections", "half is invalid",
 		"'pay' in app",
 		"hooks.callback", "SET NOT NULL for child.n", "extension adminpack", "slot cdc would lose", "wal2json.so",
-		"open for 90 s", "to be archived for 120 s", "commits wait for 2 synchronous replicas", "95 MiB of WAL to replay",
+		"open for 90 s", "to be archived for 120 s", "commits wait for 2 synchronous replicas",
 		"no absent.so or gone.so", `parameter "removed"`, "rejects: promote_trigger_file", "patroni is at version 3.0.2",
 		"tsearch_data/shop.stop", "the schema cannot be restored")
 	if len(r.failed) != 3 {

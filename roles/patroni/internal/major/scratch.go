@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/patroni/internal/batch"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/searchpath"
@@ -56,6 +57,9 @@ func (j *job) tryScratch(ctx context.Context, h modules.Host, s *source, found *
 		if failure == nil {
 			return j.tryMaintenance(ctx, h)
 		}
+		if isStandstill(failure) { // it says nothing about the schema
+			return failure
+		}
 		found.addError(failure)
 		if err := j.makeWorkDir(ctx, h); err != nil {
 			return err
@@ -86,7 +90,11 @@ func (j *job) tryMaintenance(ctx context.Context, h modules.Host) error {
 			j.Warn("the rehearsal could not try ANALYZE, REINDEX and REFRESH: %v", err)
 		}
 		for _, d := range databases {
-			defects, err := searchpath.Rehearse(ctx, h, d, j.serverSearchPath())
+			var defects []searchpath.Defect
+			err := pggauge.WatchSessions(ctx, h, "test of the database "+d.Name, func(ctx context.Context) (err error) {
+				defects, err = searchpath.Rehearse(ctx, h, d, j.serverSearchPath())
+				return err
+			})
 			if err != nil {
 				j.Warn("the rehearsal could not try ANALYZE, REINDEX and REFRESH in the database %s: %v", d.Name, err)
 			}
@@ -249,17 +257,18 @@ func (j *job) copySchema(ctx context.Context, h modules.Host, s *source, scratch
 	dump := j.workDir() + "/schema.sql"
 	// The dump creates every role except the one that pg_dumpall runs as. --clean is needed for the dump to include the
 	// properties of the databases postgres and template1.
-	_, err := h.Exec(ctx, clientCommand(j.old.Major, scratch.Bin+"/pg_dumpall", "--schema-only", "--binary-upgrade",
+	c := clientCommand(j.old.Major, scratch.Bin+"/pg_dumpall", "--schema-only", "--binary-upgrade",
 		"--clean", "--if-exists", "--no-tablespaces", "--no-subscriptions", "--no-role-passwords",
 		"--lock-wait-timeout=30000", "--role="+s.Bootstrap.Name, "--host="+j.old.Socket,
-		"--port="+strconv.Itoa(j.old.Port), "--file="+dump))
-	if err != nil {
+		"--port="+strconv.Itoa(j.old.Port), "--file="+dump)
+	if _, err := runWatched(ctx, h, s.newActivity("dump of the schema"), c); err != nil {
 		return fmt.Errorf("the schema cannot be dumped: %w", err)
 	}
 	return j.withOffline(ctx, h, scratch, func() error {
-		result, err := h.Exec(ctx, clientCommand(scratch.Major, scratch.Bin+"/psql", "--no-psqlrc", "--quiet",
+		c := clientCommand(scratch.Major, scratch.Bin+"/psql", "--no-psqlrc", "--quiet",
 			"--set=VERBOSITY=verbose", "--output=/dev/null", "--host="+scratch.Socket, "--port="+sparePort,
-			"--username="+s.Bootstrap.Name, "--dbname=postgres", "--file="+dump))
+			"--username="+s.Bootstrap.Name, "--dbname=postgres", "--file="+dump)
+		result, err := runWatched(ctx, h, s.newActivity("restore of the schema"), c)
 		if err != nil {
 			return fmt.Errorf("the schema cannot be restored: %w", err)
 		}

@@ -34,8 +34,7 @@ type source struct {
 	Bootstrap    bootstrapRole
 	Origins      int     // number of replication origins, including those of subscriptions
 	Transaction  float64 // age of the oldest transaction, in seconds
-	Unarchived   float64 // age of the oldest unarchived WAL segment, in seconds
-	Unreplayed   int64   // bytes of WAL that a replica has received but not replayed
+	Unarchived   float64 // seconds for which WAL has waited while nothing was archived
 
 	census *census.Census
 	// Only the leader reads these.
@@ -58,9 +57,9 @@ const readSource = `SELECT pg_catalog.json_build_object('template', pg_catalog.t
   'bootstrap', (SELECT pg_catalog.json_build_object('name', rolname, 'usable', rolsuper AND rolcanlogin)
     FROM pg_catalog.pg_roles WHERE oid OPERATOR(pg_catalog.=) 10),
   'origins', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_replication_origin),
-  'unarchived', (SELECT extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-) pg_catalog.min(modification))
-    FROM pg_catalog.pg_ls_archive_statusdir() WHERE name OPERATOR(pg_catalog.~) 'ready$'),
-  'unreplayed', pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn()),
+  'unarchived', (SELECT extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-)
+      pg_catalog.min(GREATEST(modification, last_archived_time)))
+    FROM pg_catalog.pg_ls_archive_statusdir(), pg_catalog.pg_stat_archiver WHERE name OPERATOR(pg_catalog.~) 'ready$'),
   'transaction', (SELECT extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-) pg_catalog.min(xact_start))
     FROM pg_catalog.pg_stat_activity WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'))
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) 'template0';

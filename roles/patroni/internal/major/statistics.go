@@ -6,15 +6,19 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/internal/batch"
 	"github.com/pgrun/pgrun/roles/patroni/internal/indexcheck"
 	"github.com/pgrun/pgrun/roles/patroni/internal/searchpath"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // analyzeDatabases updates the extensions, gathers the statistics that pg_upgrade does not keep, and checks the
@@ -32,9 +36,7 @@ func (j *job) analyzeDatabases(ctx context.Context) error {
 	}
 	update := func(ctx context.Context, h modules.Host) error {
 		for _, d := range databases {
-			for _, why := range j.new.Server().UpdateExtensions(ctx, h, d.Name) {
-				j.advise("an extension was not updated and keeps its version: %v", why)
-			}
+			j.updateExtensions(ctx, h, d)
 		}
 		return nil
 	}
@@ -51,6 +53,20 @@ func (j *job) analyzeDatabases(ctx context.Context) error {
 		j.plan.Analyzed = true
 		return j.plan.Write(ctx, h, j.Observer)
 	})
+}
+
+func (j *job) updateExtensions(ctx context.Context, h modules.Host, d batch.Database) {
+	var left []error
+	err := pggauge.WatchSessions(ctx, h, "update of the extensions in "+d.Name, func(ctx context.Context) error {
+		left = d.Server.UpdateExtensions(ctx, h, d.Name)
+		return ctx.Err()
+	})
+	if err != nil {
+		left = append(left, err)
+	}
+	for _, why := range left {
+		j.advise("an extension was not updated and keeps its version: %v", why)
+	}
 }
 
 // gatherStatistics analyzes table by table, because vacuumdb stops at the first error. All databases get rough
@@ -97,6 +113,9 @@ const roughSettings = "SET default_statistics_target = 1;\nSET vacuum_cost_delay
 const analyzeTable = `SELECT pg_catalog.format('ANALYZE %%s', oid::pg_catalog.regclass) FROM pg_catalog.pg_class
 WHERE oid OPERATOR(pg_catalog.=) '%d'`
 
+// A pass is split into batches, whose ends make its gauge. Each costs a session.
+const minBatchSize, maxBatches = 20, 200
+
 // analyzeTables returns the errors of the tables that could not be analyzed.
 func (j *job) analyzeTables(ctx context.Context, h modules.Host, d batch.Database, p pass,
 ) (map[batch.OID]batch.Failure, error) {
@@ -104,27 +123,40 @@ func (j *job) analyzeTables(ctx context.Context, h modules.Host, d batch.Databas
 	if err != nil {
 		return nil, err
 	}
+	var done atomic.Int64
+	setup, activity := analyzeSettings, pggauge.Activity{
+		What: "ANALYZE of " + d.Name, Unit: "tables", Roles: []string{postgres.Superuser},
+		Count: func(context.Context) (int64, int64) { return done.Load(), int64(len(tables)) },
+	}
+	if p == roughPass {
+		setup, activity.What = setup+roughSettings, "rough "+activity.What
+	}
 	sessions := min(max(j.Facts.CPUs/2, 1), 4)
-	failures := make([][]batch.Failure, sessions)
+	batches := min(max(len(tables)/minBatchSize, sessions), maxBatches)
+	failures := make([][]batch.Failure, batches)
 	var all errgroup.Group
-	for session := range sessions {
-		b := batch.Batch{Setup: analyzeSettings}
-		if p == roughPass {
-			b.Setup += roughSettings
-		}
-		for i := session; i < len(tables); i += sessions {
+	all.SetLimit(sessions)
+	for first := range min(batches, len(tables)) {
+		b := batch.Batch{Setup: setup}
+		for i := first; i < len(tables); i += batches {
 			b.Steps = append(b.Steps, batch.Generate(fmt.Sprintf(analyzeTable, tables[i])))
 		}
-		all.Go(func() (err error) {
-			failures[session], err = b.Run(ctx, h, d)
+		all.Go(func() error { // with a watch of its own, so that a locked table does not end the other batches
+			err := activity.Watch(ctx, h, func(ctx context.Context) (err error) {
+				failures[first], err = b.Run(ctx, h, d)
+				return err
+			})
+			gauge.Report(ctx, gauge.Reading{
+				What: activity.What, Unit: activity.Unit, Done: done.Add(int64(len(b.Steps))), Total: int64(len(tables)),
+			})
 			return err
 		})
 	}
 	err = all.Wait()
 	failed := map[batch.OID]batch.Failure{}
-	for session, list := range failures {
+	for first, list := range failures {
 		for _, f := range list {
-			failed[tables[session+f.Step*sessions]] = f
+			failed[tables[first+f.Step*batches]] = f
 		}
 	}
 	return failed, err

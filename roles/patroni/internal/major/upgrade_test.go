@@ -250,7 +250,10 @@ func TestAChangedSettingIsReported(t *testing.T) {
 
 func TestWALThatIsNotArchivedRollsBack(t *testing.T) {
 	w := newWorld(t, 2)
-	w.member("db1").Put(oldData+"/pg_wal/archive_status/000000010000000000000009.ready", "")
+	w.beforeProgram("db1", func(m *machine) error {
+		m.Put(oldData+"/pg_wal/archive_status/000000010000000000000009.ready", "")
+		return nil
+	}, "CHECKPOINT")
 	w.runUpgrade().expectOutput("000000010000000000000009 is not archived")
 	w.expectRolledBack()
 }

@@ -60,6 +60,8 @@ type machine struct {
 	// paused is what the HA loop acts on. It follows the cluster's pause only after busyFor more requests.
 	paused  bool
 	busyFor int
+	// replayed, if set, returns its position in the WAL, which ends at endOfWAL.
+	replayed func() int64
 }
 
 func newWorld(t *testing.T, size int) *world {
@@ -228,7 +230,9 @@ func (m *machine) nodeStatus() rest.Node {
 	}
 	node := rest.Node{State: "running", Role: "replica", Pause: m.world.paused, System: m.readControl(data).System}
 	if m.world.leader == m.name {
-		node.Role = "primary"
+		node.Role, node.WAL.Location = "primary", endOfWAL
+	} else {
+		node.WAL.Received, node.WAL.Replayed = endOfWAL, m.readReplayed()
 	}
 	return node
 }
