@@ -154,6 +154,7 @@ linters:
             - github.com/pgrun/pgrun/internal/history$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/maxoutage$
             - github.com/pgrun/pgrun/internal/groups$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
@@ -201,6 +202,7 @@ linters:
             - github.com/pgrun/pgrun/internal/partner$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/maxoutage$
             - github.com/pgrun/pgrun/internal/groups$
             - github.com/pgrun/pgrun/internal/versions$
             - github.com/pgrun/pgrun/internal/override$
@@ -228,6 +230,7 @@ linters:
             - github.com/pgrun/pgrun/internal/wal$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/maxoutage$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/hostcmd

@@ -73,6 +73,8 @@ type Setup struct {
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
 	LeftOut  []string          `json:"left_out,omitempty"` // hosts of the cluster that --limit excludes
 
+	// MaxOutage is --max-outage, or 0.
+	MaxOutage time.Duration `json:"max_outage,omitempty"`
 	// Standstill is set by tests: see gauge.Shorten.
 	Standstill time.Duration `json:"standstill,omitempty"`
 

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"
@@ -94,6 +95,7 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 	case s.setup == nil:
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("received work before the setup"))}})
 	default:
+		ctx = maxoutage.With(ctx, s.setup.MaxOutage)
 		s.handleWork(gauge.OnMoved(gauge.Shorten(ctx, s.setup.Standstill), s.box.progress.renew), r)
 	}
 }
