@@ -38,7 +38,8 @@ func builtInCatalog() Catalog {
 		{Name: "patroni", Group: "postgres", Actions: []CatalogAction{
 			all("locales"), all("complete"),
 			all("check"), all("ready"), all("healthy"), all("recovered"), all("open-drill"), one("drill"), all("close-drill"), all("verify"), all("admit"), all("download"), {Name: "restart", OneByOne: true, Takes: []string{"force", "since"}},
-			one("pause"), {Name: "resume", OneByOne: true, Takes: []string{"force"}}, one("reinit"), {Name: "switchover", OneByOne: true, Takes: []string{"to"}}, one("upgrade"), all("close"), all("prove"),
+			one("pause"), {Name: "resume", OneByOne: true, Takes: []string{"force"}}, one("reinit"),
+			{Name: "switchover", OneByOne: true, Takes: []string{"to", "force"}}, one("upgrade"), all("close"), all("prove"),
 			all("removable"), one("yield"), one("leave"), all("forget"),
 		}},
 		{Name: "haproxy", Group: "balancers", Actions: []CatalogAction{all("ready"), all("download"), one("restart"), one("upgrade"), all("reload")}},

@@ -1,6 +1,7 @@
 # Makes another member the leader.
-# It is refused while a replica lags, or a long transaction is open. Clients of
-# PgBouncer on the balancers wait meanwhile. The run also resumes clients that an
+# It first waits for that member's replay, the archiver and a running backup, and
+# is refused while a long transaction is open. Clients of PgBouncer on the
+# balancers wait through the switchover. The run also resumes clients that an
 # interrupted run left waiting.
 #
 # Interrupts: the leader's sessions, and writes for a few seconds
@@ -16,4 +17,4 @@
 
 - name: switchover
   hosts: postgres
-  roles: [{role: patroni, action: switchover, with: [to]}]
+  roles: [{role: patroni, action: switchover, with: [to, force]}]

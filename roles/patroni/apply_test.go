@@ -168,6 +168,8 @@ func (m *machine) psql(c modules.Command) (string, error) {
 		return `{"max_connections": 200, "max_wal_senders": 10}`, nil
 	case strings.Contains(script, "ORDER BY xact_start LIMIT 1), 'null'"):
 		return "null", nil
+	case strings.Contains(script, "'pgBackRest [backup]' AND"):
+		return "0", nil
 	case strings.Contains(script, "'SyncRep'"):
 		return fmt.Sprint(m.commitsWait), nil
 	case strings.Contains(script, "to_json(pg_catalog.pg_is_in_recovery())"):

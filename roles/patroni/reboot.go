@@ -1,6 +1,11 @@
 package patroni
 
-import "github.com/pgrun/pgrun/runner"
+import (
+	"context"
+
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/runner"
+)
 
 // Evacuation switches over before the leader's host reboots.
 func (r *Role) Evacuation() runner.Evacuation {
@@ -9,4 +14,19 @@ func (r *Role) Evacuation() runner.Evacuation {
 		required = max(r.SynchronousNodeCount, 1)
 	}
 	return r.maintenanceWork().Evacuation(required)
+}
+
+// refuseUnfit is the action consult.Fitness. It leaves replay out, since a handover waits for that.
+func refuseUnfit(ctx context.Context, t *runner.Target) error {
+	node, err := rest.Of(t.Host).Node(ctx, t)
+	if !node.Up() || node.HoldsLock() {
+		return err
+	}
+	state, hangs, err := readServer(ctx, t.Observer, false)
+	for _, f := range append(hangs, state.overrideFindings(t.View, false)...) {
+		if f.Stops&runner.Failover != 0 {
+			return runner.Refuse("%s", f.Text)
+		}
+	}
+	return err
 }

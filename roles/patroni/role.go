@@ -21,6 +21,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/modules"
@@ -337,7 +338,8 @@ func (r *Role) Actions() []runner.Action {
 		history.NewAction(r.showHistory),
 		{Name: audit.Action, Show: r.auditMember},
 		{Name: "ready", Do: inOrder(refuseOtherMajor, work.Ready)},
-		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return work.Healthy(ctx, t.Observer) }},
+		{Name: "healthy", Do: work.AwaitHealthy},
+		{Name: consult.Fitness, Do: refuseUnfit},
 		{Name: "recovered", Do: func(ctx context.Context, t *runner.Target) error {
 			return t.Ensure(ctx, work.WakeSelfWhileWaiting(t.View, work.Whole(t)))
 		}},

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -109,6 +110,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "upgradable", Do: r.prepareUpgrade},
 		{Name: "status", Show: r.statusWithTimer},
 		{Name: details.Action, Show: describeDisks},
+		{Name: consult.Fitness, Wanted: func(v *runner.View) bool { return v.Host.In("postgres") }, Do: r.refuseUnfit},
 	}
 }
 

@@ -30,6 +30,17 @@ func (r *Role) machineStatus(ctx context.Context, o *runner.Observer) (status ru
 	return status, errors.Join(diskErr, portErr, programErr)
 }
 
+// refuseUnfit is the action consult.Fitness.
+func (r *Role) refuseUnfit(ctx context.Context, t *runner.Target) error {
+	findings, err := r.findDiskFaults(ctx, t.Observer, runner.Finding{})
+	for _, f := range findings {
+		if (f.Stops|f.Hinders)&runner.Failover != 0 {
+			return runner.Refuse("%s", f.Text)
+		}
+	}
+	return err
+}
+
 func (r *Role) findDiskFaults(ctx context.Context, o *runner.Observer, cause runner.Finding) ([]runner.Finding, error) {
 	readOnly := readMounts(ctx, o)
 	var more []string

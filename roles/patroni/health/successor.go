@@ -25,6 +25,8 @@ type Successor struct {
 	Level bool
 	// Unreachable lists, by member, the balancers that could not send clients to it, each with the reason.
 	Unreachable map[string][]string
+	// Unfit has, by member, the fault for which its status denies a failover to it.
+	Unfit map[string]string
 }
 
 // Choose returns the best candidates for a switchover. It picks a synchronous replica if commits are synchronous, and
@@ -125,6 +127,8 @@ func (s Successor) whyUnfit(m rest.Member, snapshot rest.Snapshot) string {
 		return "is " + m.State + " and does not stream"
 	case m.Lag < 0:
 		return "has a lag " + m.Lag.String()
+	case s.Unfit[m.Name] != "":
+		return "has a fault: " + s.Unfit[m.Name]
 	case s.Suitable != nil && !s.Suitable(node):
 		return "does not run the new version"
 	}
@@ -132,7 +136,7 @@ func (s Successor) whyUnfit(m rest.Member, snapshot rest.Snapshot) string {
 }
 
 // checkNamed checks the successor that the operator named. It refuses if that replica cannot take over or another
-// replica is a better choice.
+// replica is a better choice. A lag is no reason: the switchover waits for it.
 func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]string, error) {
 	i := slices.IndexFunc(fit, func(m rest.Member) bool { return m.Name == s.Named })
 	if i < 0 {
@@ -141,11 +145,6 @@ func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]stri
 			Next("run site.yml")
 	}
 	m := fit[i]
-	if m.Lag > maxLag {
-		return nil, runner.Refusing("%s cannot take over", m.Name).
-			Because("it has a lag %s, but at most %d bytes are allowed", m.Lag, maxLag).
-			Next("wait until it has caught up")
-	}
 	for _, other := range fit {
 		switch {
 		case other.Synchronous() && !m.Synchronous():

@@ -23,6 +23,8 @@ const (
 )
 
 // evacuateHost writes the state first, so that a run that follows a killed one waits for the handover to settle.
+//
+// Bounded: it writes a small file.
 func evacuateHost(ctx context.Context, t *runner.Target) error {
 	if !t.Check {
 		note := modules.Change{Summary: "in " + statePath, Waits: true, Apply: state{Began: time.Now()}.write}
@@ -57,6 +59,7 @@ func (w Work) rebootHost(ctx context.Context, t *runner.Target, why string) erro
 	return nil
 }
 
+// Bounded: the evacuation waits for what grows with the data, and a backup is refused.
 func awaitGates(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil
@@ -173,6 +176,8 @@ func (w Work) refusePending(ctx context.Context, o *runner.Observer) error {
 }
 
 // finishReboot waits for the host's services, and releases the maintenance lock.
+//
+// Bounded: it writes a small file.
 func (w Work) finishReboot(ctx context.Context, t *runner.Target) error {
 	if err := w.refusePending(ctx, t.Observer); err != nil {
 		return err
@@ -214,6 +219,7 @@ func failReboot(v *runner.View, s state) modules.Module {
 		}})
 }
 
+// Bounded: Patroni's unit is active before PostgreSQL has recovered, for which the action "recovered" waits.
 func (w Work) awaitUnits(s state) modules.Module {
 	return modules.Until{Name: "the services have started", Deadline: w.Timeout,
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
@@ -237,6 +243,8 @@ func (w Work) awaitUnits(s state) modules.Module {
 }
 
 // releaseLock retries, since etcd may just be starting on this host.
+//
+// Bounded: it deletes one key.
 func releaseLock(t *runner.Target) modules.Module {
 	const name = "release the maintenance lock"
 	return modules.Always(name, modules.Change{Summary: "the host is back", Waits: true,

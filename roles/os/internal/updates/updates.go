@@ -144,6 +144,7 @@ func Download(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Always("download the updates", modules.Change{
+		// Bounded: it downloads packages, whatever the databases hold.
 		Summary: pending.Summarize(), Waits: true, Deadline: aptDeadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
 			_, err := modules.AptSession{}.Run(ctx, h, upgradeArgs("--download-only")...)

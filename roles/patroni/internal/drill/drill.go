@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/handover"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
@@ -55,7 +56,13 @@ func (d Drill) memberDowntime() time.Duration {
 
 // openDrill creates the table to which a drill writes.
 func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
-	if service.Killed(t.Observer) == service.Leader {
+	what := service.Killed(t.Observer)
+	if what == service.Leader || what == service.Replica { // every backup has a session on the leader
+		if err := t.Ensure(ctx, handover.WaitForBackup(member.Server(t.View))); err != nil {
+			return err
+		}
+	}
+	if what == service.Leader {
 		if err := checkFailover(ctx, t); err != nil {
 			return err
 		}
@@ -80,9 +87,27 @@ func checkFailover(ctx context.Context, t *runner.Target) error {
 	if err := choice.RequireAllReachable(c, snapshot); err != nil {
 		return err
 	}
+	if err := awaitCandidates(ctx, t, outage.ListPromotable(t.View, c, snapshot)); err != nil {
+		return err
+	}
 	routes.WarnOfUnchecked(t)
 	outage.WarnOfUnlogged(ctx, t, "the drill")
 	return nil
+}
+
+// awaitCandidates waits until each replica that Patroni may promote could accept writes at once.
+func awaitCandidates(ctx context.Context, t *runner.Target, names []string) error {
+	unfit, err := outage.ListUnfit(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if unfit[name] != "" {
+			return runner.Refuse("Patroni may promote %s, which has a fault: %s", name, unfit[name])
+		}
+	}
+	backlogs := append(handover.ListReplays(t.View, t.Host.Name, names), handover.Archive(member.Paths(t.View).Data))
+	return t.Ensure(ctx, handover.Wait("the replicas and the archiver have caught up", backlogs...))
 }
 
 // drillDue selects the host that runs the drill's test writes. The drill never kills anything on that host.
@@ -118,6 +143,8 @@ func isEtcdLeader(ctx context.Context, o *runner.Observer) (bool, error) {
 
 // runDrill writes through the balancers, as an application does, while another host kills the component that the
 // operator named. It returns when all members are back.
+//
+// Gauge: the recovery and replay of the killed member.
 func (d Drill) runDrill(ctx context.Context, t *runner.Target) error {
 	what := service.Killed(t.Observer)
 	promised, _ := d.promisedOutage(what)

@@ -18,6 +18,8 @@ const aptArchives = "/var/cache/apt/archives"
 
 // refuseDroppedFiles refuses a package upgrade that would remove a file that a database needs. For example, a
 // TimescaleDB upgrade can remove the library in use, because each version has its own file name.
+//
+// Bounded: it lists the files of a package; the census has its own gauge.
 func refuseDroppedFiles(ctx context.Context, t *runner.Target) error {
 	names := runner.Section[*postgres.Role](t.View).Packages
 	if len(names) == 0 || t.Check {

@@ -50,8 +50,8 @@ func (w Work) Actions() []runner.Action {
 		{Name: "download", Due: downloadDue, Alike: availableVersions, Do: downloadPackages},
 		{
 			Name: "restart", OneByOne: true, Restarts: true, Due: w.restartDue, Rank: restartRank,
-			Early: w.checkBeforeRestarts, Before: w.checkRestartable, Gate: w.Healthy, Settle: member.Settle,
-			Do: outage.Watched(w.Member, w.runRestart),
+			Early: w.checkBeforeRestarts, Before: w.checkRestartable, Gate: w.checkSettled, Settle: member.Settle,
+			Do: w.whenDispensable(w.checkRestartable, w.runRestart),
 			Takes: []runner.Variable{
 				{Name: "force", Form: "true", What: "true, to restart PostgreSQL even if no restart is pending",
 					GoesOn: "since", Valid: validTrue},
@@ -62,12 +62,16 @@ func (w Work) Actions() []runner.Action {
 		},
 		{
 			Name: "switchover", OneByOne: true, Once: true, Due: switchoverDue, Early: w.Unused, Before: w.checkHealthyAndIdle,
-			Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.handOver),
-			Takes: []runner.Variable{{Name: "to", Form: "HOST", What: "the replica that takes over; by default the best one",
-				Valid: ValidMember}},
+			Gate: w.checkSettled, Settle: member.Settle, Do: outage.Watched(w.Member, w.runSwitchover),
+			Takes: []runner.Variable{
+				{Name: "to", Form: "HOST", What: "the replica that takes over; by default the best one", Valid: ValidMember},
+				{Name: "force", Form: "true", What: "true, to wait for neither a running backup nor the archiver",
+					Valid: validTrue},
+			},
 		},
 		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: memberRank, Early: requireSuccessor,
-			Before: w.checkHealthyAndIdle, Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.runUpgrade)},
+			Before: w.checkHealthyAndIdle, Gate: w.checkSettled, Settle: member.Settle,
+			Do: w.whenDispensable(w.checkHealthyAndIdle, w.runUpgrade)},
 		{Name: "close", Do: w.closeUpgrade},
 		{Name: "prove", Proof: true, Do: w.proveWritable},
 		{Name: "pause", OneByOne: true, Once: true, Due: pauseDue(false), Before: w.Healthy, Do: w.setPause(true)},
@@ -119,9 +123,7 @@ func (w Work) checkBeforeRestarts(ctx context.Context, o *runner.Observer) error
 // checkRestartable is the health check before a restart. It lets an unhealthy replica restart, because the restart may
 // repair the replica.
 func (w Work) checkRestartable(ctx context.Context, o *runner.Observer) error {
-	g, snapshot := w.InspectForGate(ctx, o)
-	g.Spared = o.Host.Name
-	if err := g.Refuse(snapshot); err != nil {
+	if err := w.checkStreaming(ctx, o, o.Host.Name); err != nil {
 		return err
 	}
 	return w.Unused(ctx, o)
@@ -130,7 +132,7 @@ func (w Work) checkRestartable(ctx context.Context, o *runner.Observer) error {
 // checkHealthyAndIdle is the health check before a switchover or an upgrade. It looks for long transactions again,
 // because some may have begun since the start of the run.
 func (w Work) checkHealthyAndIdle(ctx context.Context, o *runner.Observer) error {
-	if err := w.Healthy(ctx, o); err != nil {
+	if err := w.checkStreaming(ctx, o, ""); err != nil {
 		return err
 	}
 	return w.Unused(ctx, o)
@@ -153,7 +155,7 @@ func (w Work) Unused(ctx context.Context, o *runner.Observer) error {
 
 // Ready implements the "ready" action. It refuses to upgrade an unhealthy cluster, and changes nothing.
 func (w Work) Ready(ctx context.Context, t *runner.Target) error {
-	if err := w.Healthy(ctx, t.Observer); err != nil {
+	if err := w.AwaitHealthy(ctx, t); err != nil {
 		return err
 	}
 	if err := refuseLowered(ctx, t.Observer); err != nil {

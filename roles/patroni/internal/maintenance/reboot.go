@@ -3,6 +3,7 @@ package maintenance
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -12,7 +13,7 @@ import (
 // Evacuation prepares a member for a reboot. required is the number of replicas without which commits wait.
 func (w Work) Evacuation(required int) runner.Evacuation {
 	return runner.Evacuation{
-		Rank: rankReboot, Gate: w.checkRebootable, Do: outage.Watched(w.Member, w.evacuateMember),
+		Rank: rankReboot, Gate: w.checkRebootable, Do: w.whenDispensable(w.checkRebootable, w.evacuateMember),
 		Outage: func(ctx context.Context, o *runner.Observer) (string, error) {
 			c, err := member.Cluster(ctx, o)
 			return explainOutage(o, c, required), err
@@ -56,15 +57,24 @@ func (w Work) checkRebootable(ctx context.Context, o *runner.Observer) error {
 }
 
 func (w Work) evacuateMember(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+	if err := t.Ensure(ctx, conf.StopTimeout()); err != nil {
+		return err
+	}
 	c, err := member.Cluster(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
 	if c.Leader() == t.Host.Name && !isOnlyCandidate(t.Observer, c) {
-		return w.handOver(ctx, t, out)
+		if err := w.handOver(ctx, t, out); err != nil {
+			return err
+		}
+		if t.Check {
+			return nil
+		}
+		return t.Ensure(ctx, w.Whole(t)) // the other replicas follow only when they have replayed
 	}
 	if c.Leader() == t.Host.Name && !c.Standby() { // after the boot, Patroni starts the server as a replica
 		outage.WarnOfUnlogged(ctx, t, "the reboot of the leader")
 	}
-	return w.beforeStop(ctx, t, c.Leader() == t.Host.Name)
+	return w.beforeStop(ctx, t, out, c.Leader() == t.Host.Name)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/timestamp"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -16,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -124,6 +126,7 @@ func (w Work) runRestart(ctx context.Context, t *runner.Target, out *outage.Outa
 	return t.Ensure(ctx, w.untilNonePending(t))
 }
 
+// Bounded: the server has restarted, and Patroni notices in its next HA loop.
 func (w Work) untilNonePending(t *runner.Target) modules.Module {
 	return modules.Until{Name: "no restart is pending", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
@@ -155,13 +158,17 @@ func (w Work) restartMember(
 		return err
 	}
 	if n.State == "running" {
-		if err := w.beforeStop(ctx, t, isLeader); err != nil {
+		if err := w.beforeStop(ctx, t, out, isLeader); err != nil {
 			return err
 		}
 	}
 	restart := w.restartPostgres(t)
 	if all {
-		restart = modules.Restart{Service: slowStopService(), Why: "Patroni itself must be restarted"}
+		if err := t.Ensure(ctx, conf.StopTimeout()); err != nil {
+			return err
+		}
+		restart = patronikit.WithProgress(postgres.Wanted(t.View),
+			modules.Restart{Service: slowStopService(), Why: "Patroni itself must be restarted"})
 	}
 	if isLeader && all && n.TakesWrites() && out.Successor == "" {
 		// A new Patroni starts the server as a replica, and promotes it.
@@ -175,13 +182,20 @@ func (w Work) restartMember(
 	return t.Ensure(ctx, out.During(restart), w.untilRejoined(t))
 }
 
-func (w Work) beforeStop(ctx context.Context, t *runner.Target, isLeader bool) error {
+func (w Work) beforeStop(ctx context.Context, t *runner.Target, out *outage.Outage, isLeader bool) error {
+	if isLeader && out.Successor == "" { // in check mode, it is still the leader after its switchover
+		began := time.Now()
+		if err := out.PrepareRestart(ctx, t); err != nil {
+			return err
+		}
+		return repeatOldGate(ctx, t, w.checkHealthyAndIdle, began)
+	}
 	if !isLeader && !w.Delayed {
 		if err := waitForLowered(ctx, t); err != nil {
 			return err
 		}
 	}
-	return t.Ensure(ctx, runCheckpoint(t))
+	return t.Ensure(ctx, outage.Checkpoint(t, new(time.Duration)))
 }
 
 // isOnlyCandidate reports whether no other member can become the leader, because the cluster has no replicas or all of
@@ -230,18 +244,6 @@ func slowStopService() modules.Service {
 	return s
 }
 
-// runCheckpoint returns a module that runs CHECKPOINT, to shorten the later shutdown checkpoint. It does not count as a
-// change.
-func runCheckpoint(t *runner.Target) modules.Module {
-	return modules.Always("checkpoint", modules.Change{Summary: "to speed up the shutdown", Waits: true,
-		Deadline: rest.RestartDeadline, Apply: func(ctx context.Context, h modules.Host) error {
-			command := member.Server(t.View).Script(ctx, h, "postgres", "CHECKPOINT;\n", nil).Command()
-			command.Deadline = rest.RestartDeadline
-			_, err := h.Exec(ctx, command)
-			return err
-		}})
-}
-
 // restartPostgres restarts PostgreSQL through Patroni, so that there is no
 // failover.
 func (w Work) restartPostgres(t *runner.Target) modules.Module {
@@ -251,7 +253,9 @@ func (w Work) restartPostgres(t *runner.Target) modules.Module {
 			if err != nil {
 				return err
 			}
-			err = w.API(t.Host).Restart(ctx, h)
+			err = patronikit.WatchServer(ctx, h, postgres.Wanted(t.View), func(ctx context.Context) error {
+				return w.API(t.Host).Restart(ctx, h)
+			})
 			var refused *rest.Refusal
 			if !errors.As(err, &refused) {
 				return err
@@ -266,12 +270,8 @@ func (w Work) restartPostgres(t *runner.Target) modules.Module {
 // waitForStart waits for the server after Patroni's restart request has failed. The server may just be slow to start,
 // or Patroni may start it in its next HA loop. The wait ends early if Patroni's second attempt fails too.
 func (w Work) waitForStart(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
-	failed := w.WatchStart(t.View)
-	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline,
-		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			if err := failed.Hopeless(ctx, reader); err != nil {
-				return "", err
-			}
+	return modules.Wait(ctx, h, w.Kit(t).UntilMember("PostgreSQL has started",
+		func(ctx context.Context, reader modules.Reader) (string, error) {
 			now, err := rest.Of(t.Host).Node(ctx, reader)
 			switch {
 			case err != nil:
@@ -282,19 +282,15 @@ func (w Work) waitForStart(ctx context.Context, h modules.Host, t *runner.Target
 				return "", modules.Hopeless(errors.New("PostgreSQL was not stopped"))
 			}
 			return "", nil
-		}})
+		}))
 }
 
 func (w Work) untilRejoined(t *runner.Target) modules.Module {
-	failed := w.WatchStart(t.View)
-	return modules.Until{Name: "this host is a member again", Deadline: member.Settle,
-		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			if err := failed.Hopeless(ctx, reader); err != nil {
-				return "", err
-			}
+	return w.Kit(t).UntilMember("this host is a member again",
+		func(ctx context.Context, reader modules.Reader) (string, error) {
 			missing, _, err := member.Missing(ctx, reader, t.View)
 			return missing, err
-		}}
+		})
 }
 
 // predictStillDue predicts, in check mode, which replicas still need a restart when the leader switches over. Replicas

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
@@ -87,6 +88,8 @@ func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, ch
 
 // waitForLowered waits until this replica has replayed the WAL record in which the leader lowered its shared memory
 // settings.
+//
+// Gauge: the WAL to replay.
 func waitForLowered(ctx context.Context, t *runner.Target) error {
 	memory, err := settings.PendingMemory(ctx, t.Observer)
 	if err != nil || len(memory.Lower) == 0 {
@@ -99,6 +102,7 @@ func waitForLowered(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle,
+		Failed: patronikit.For(t).ReportProgress().AsFailed(),
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			if err := health.RefuseBeforeLeader(memory.Lower, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))); err != nil {
 				return "", err

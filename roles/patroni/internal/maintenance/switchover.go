@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
@@ -50,7 +52,22 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	return "", nil
 }
 
-// handOver implements the "switchover" action on the current leader.
+// runSwitchover implements the "switchover" action on the current leader.
+func (w Work) runSwitchover(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+	if override.Force().IsGiven(t.Observer) {
+		if err := out.AcceptRisks(ctx, t); err != nil {
+			return err
+		}
+	}
+	// The shutdown waits until every replica has received all WAL.
+	if err := waitThenCheck(ctx, t, w.checkHealthyAndIdle,
+		waitForReceipt(t, rest.TakeSnapshot(ctx, t, t.Group("postgres")))...); err != nil {
+		return err
+	}
+	return w.handOver(ctx, t, out)
+}
+
+// handOver switches over from this host, and reports it.
 func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	if err := w.switchLeader(ctx, t, out, health.Successor{Named: t.Given["to"], Level: true}); err != nil {
 		return err
@@ -58,7 +75,8 @@ func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage
 	if successor := out.Successor; successor != "" {
 		if t.Check {
 			ended, err := outage.SessionsEnded(ctx, t.Observer)
-			t.Plan(out.Expected(ctx, t.Observer, "switchover"), "switchover to %s; %s", successor, ended)
+			t.Plan(out.Expected(ctx, t.Observer, "switchover"), "switchover to %s; %s%s", successor, ended,
+				out.DescribeWaits())
 			return err
 		}
 		if err := t.Ensure(ctx, out.Remember(t.View)); err != nil {
@@ -72,54 +90,39 @@ func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage
 
 // switchLeader makes the best suitable replica the leader, and waits until this host streams from it.
 func (w Work) switchLeader(ctx context.Context, t *runner.Target, out *outage.Outage, choice health.Successor) error {
-	choice.Delayed = rest.Delayed(t.View)
-	if err := w.beforeSwitchover(ctx, t, choice); err != nil {
+	candidates, predicted, err := w.prepareSwitchover(ctx, t, out, choice)
+	if len(candidates) == 0 {
 		return err
 	}
-	var candidates []string
-	var predicted string
 	var timeline int
+	isLeader := false
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
-		c, ok := snapshot.Clusters[t.Host.Name]
-		if !ok {
-			return nil, snapshot.Silent[t.Host.Name]
-		}
-		if c.Leader() != t.Host.Name {
-			return nil, nil // another member is already the leader
+		c := snapshot.Clusters[t.Host.Name]
+		if isLeader = c.Leader() == t.Host.Name; !isLeader {
+			return nil, snapshot.Silent[t.Host.Name] // or another member is already the leader
 		}
 		leader, _ := c.Member(t.Host.Name)
 		timeline = leader.Timeline
-		var err error
-		if candidates, predicted, err = outage.ChooseSuccessor(ctx, t, choice, c, snapshot); err != nil {
-			return nil, err
-		}
-		if !c.Standby() {
-			outage.WarnOfUnlogged(ctx, t, "the switchover")
-		}
 		change := w.Switchover(t.Host, t.Host.Name, t.Host.Name, candidates)
 		change.Summary += choice.Warning(candidates[0], snapshot)
 		return change, nil
 	}
-	if err := out.SwitchOver(ctx, t, find, w.Prefix(t.View), t.Host.Name); err != nil || candidates == nil {
+	if err := out.SwitchOver(ctx, t, find, w.Prefix(t.View), t.Host.Name); err != nil || !isLeader {
 		return err
 	}
 	out.Successor = predicted
 	if t.Check {
 		return nil
 	}
-	failed := w.WatchStart(t.View)
-	streams := modules.Until{Name: "this host streams from the new leader", Deadline: member.Settle,
-		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			if err := failed.Hopeless(ctx, reader); err != nil {
-				return "", err
-			}
+	streams := w.Kit(t).UntilMember("this host streams from the new leader",
+		func(ctx context.Context, reader modules.Reader) (string, error) {
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
 			if leader := snapshot.Clusters[t.Host.Name].Leader(); leader != "" && leader != t.Host.Name {
 				out.Successor = leader
 			}
 			return health.Followed(snapshot, t.Host.Name, timeline), nil
-		}}
+		})
 	return t.Ensure(ctx, w.WakeSelfWhileWaiting(t.View, streams))
 }
 
@@ -140,20 +143,51 @@ func requireSuccessor(ctx context.Context, o *runner.Observer) error {
 	return choice.RequireOneReachable(c, snapshot)
 }
 
-// beforeSwitchover does the work that would otherwise lengthen the outage.
-func (w Work) beforeSwitchover(ctx context.Context, t *runner.Target, choice health.Successor) error {
+// prepareSwitchover chooses the candidates, and does the work that would otherwise lengthen the outage. There are none
+// after an error, or if another member is already the leader.
+func (w Work) prepareSwitchover(
+	ctx context.Context, t *runner.Target, out *outage.Outage, choice health.Successor,
+) (candidates []string, predicted string, err error) {
+	choice.Delayed = rest.Delayed(t.View)
 	if err := w.keepSlots(ctx, t, choice.Named); err != nil {
-		return err
+		return nil, "", err
 	}
-	// Patroni makes a checkpoint before it stops the server.
-	if err := t.Ensure(ctx, w.untilFullQuorum(t, choice), runCheckpoint(t)); err != nil || t.Check {
-		return err
+	if err := t.Ensure(ctx, w.untilFullQuorum(t, choice)); err != nil {
+		return nil, "", err
 	}
-	return w.Unused(ctx, t.Observer) // long transactions may have begun meanwhile
+	choose := func(ctx context.Context) (names []string, err error) {
+		if choice.Unfit, err = outage.ListUnfit(ctx, t.Observer); err != nil {
+			return nil, err
+		}
+		snapshot := rest.TakeSnapshot(ctx, t, t.Group("postgres"))
+		c, isFirst := snapshot.Clusters[t.Host.Name], predicted == ""
+		if c.Leader() != t.Host.Name {
+			return nil, snapshot.Silent[t.Host.Name]
+		}
+		names, predicted, err = outage.ChooseSuccessor(ctx, t, choice, c, snapshot)
+		if isFirst && len(names) > 0 && !c.Standby() {
+			outage.WarnOfUnlogged(ctx, t, "the switchover")
+		}
+		return names, err
+	}
+	candidates, err = out.PrepareSwitchover(ctx, t,
+		outage.Handover{Leader: t.Host.Name, Choose: choose, Gate: w.checkHealthyAndIdle})
+	if err != nil {
+		return nil, "", err
+	}
+	if t.Check {
+		return candidates, predicted, nil
+	}
+	if err := w.Unused(ctx, t.Observer); err != nil { // long transactions may have begun meanwhile
+		return nil, "", err
+	}
+	return candidates, predicted, nil
 }
 
 // untilFullQuorum waits until every eligible replica is in the synchronous quorum. A switchover works before then, but
 // takes 2 s longer (see health.Successor).
+//
+// Bounded: it gives up after four HA loops, and the run goes on.
 func (w Work) untilFullQuorum(t *runner.Target, choice health.Successor) modules.Module {
 	wait := modules.Until{Name: "any replica can take over", Deadline: w.Timing.Loops(4), Optional: true,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
@@ -238,6 +272,8 @@ func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string)
 // SlotsCopied waits until the failover candidates, or only the named one, have the leader's permanent logical slots.
 // Patroni copies a new slot to a replica after a few HA loops, by restarting the replica. If the all parameter is
 // false, replicas that are not streaming are skipped; they copy the slots when they come back.
+//
+// Gauge: the shutdown, recovery and replay of the replicas that restart.
 func (w Work) SlotsCopied(t *runner.Target, named string, all bool) modules.Module {
 	const name = "the replicas have the logical slots"
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
@@ -258,7 +294,8 @@ func (w Work) SlotsCopied(t *runner.Target, named string, all bool) modules.Modu
 			met := func(ctx context.Context, _ modules.Reader) (string, error) {
 				return w.findMissingSlot(ctx, h, t, replicas, permanent)
 			}
-			return modules.Wait(ctx, h, modules.Until{Name: name, Deadline: timeout, Met: met})
+			return modules.Wait(ctx, h, modules.Until{Name: name, Deadline: timeout, Met: met,
+				Failed: patronikit.For(t).ReportProgress().AsFailed()})
 		}
 		return &modules.Change{Summary: "asked", Waits: true, Deadline: timeout + time.Minute, Apply: wait}, nil
 	}

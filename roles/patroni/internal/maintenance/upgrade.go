@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/handover"
 	"github.com/pgrun/pgrun/roles/patroni/internal/indexcheck"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
@@ -112,6 +113,11 @@ func (w Work) announceUpgrade(
 	if !t.Check || out.Successor == "" && before.upgradedFilter()(before.node) {
 		return nil
 	}
+	if isLeader && out.Successor == "" {
+		if err := out.PrepareRestart(ctx, t); err != nil {
+			return err
+		}
+	}
 	why, err := upgradeDue(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -147,6 +153,10 @@ func (w Work) restartIfStale(ctx context.Context, t *runner.Target, out *outage.
 		return err
 	}
 	if patroni != "" || server != "" {
+		backup := handover.WaitForBackup(member.Server(t.View)) // one may have begun during the installation
+		if err := waitThenCheck(ctx, t, w.checkHealthyAndIdle, backup); err != nil {
+			return err
+		}
 		if err := w.restartMember(ctx, t, out, patroni != "",
 			health.Successor{Suitable: after.upgradedFilter()}); err != nil {
 			return err
@@ -155,6 +165,7 @@ func (w Work) restartIfStale(ctx context.Context, t *runner.Target, out *outage.
 	return t.Ensure(ctx, untilUpToDate(t))
 }
 
+// Bounded: the member has restarted and rejoined.
 func untilUpToDate(t *runner.Target) modules.Module {
 	return modules.Until{Name: "the installed versions are running", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {

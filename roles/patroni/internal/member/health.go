@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/handover"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -38,6 +39,7 @@ func HoldsLock(ctx context.Context, o *runner.Observer) (bool, error) {
 // against. If a synchronous replica is missing, it also records in the Gate whether synchronous_mode is off.
 func (m Member) Inspect(ctx context.Context, reader modules.Reader, v *runner.View) (health.Gate, rest.Snapshot) {
 	g, snapshot := m.Gate(v), rest.TakeSnapshot(ctx, reader, v.Group("postgres"))
+	handover.ExcuseBriefLags(ctx, reader, v, snapshot)
 	cluster, answers := snapshot.Clusters[v.Host.Name]
 	if !answers || !g.LacksStandby(cluster) {
 		return g, snapshot

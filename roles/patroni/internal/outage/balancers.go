@@ -69,7 +69,7 @@ func (r Routes) WarnOfUnchecked(t *runner.Target) {
 }
 
 // ChooseSuccessor returns the candidates for a switchover: the best of those that the balancers, and
-// another member, can reach.
+// another member, can reach. It prefers one that has replayed.
 func ChooseSuccessor(
 	ctx context.Context, t *runner.Target, choice health.Successor, c rest.Cluster, snapshot rest.Snapshot,
 ) (candidates []string, predicted string, err error) {
@@ -81,7 +81,7 @@ func ChooseSuccessor(
 	if err := addIsolated(ctx, t.Observer, c, choice.Unreachable); err != nil {
 		return nil, "", err
 	}
-	if candidates, err = choice.Choose(c, snapshot); err != nil {
+	if candidates, err = choice.Choose(withReplayLags(ctx, t.Observer, c, snapshot), snapshot); err != nil {
 		return nil, "", err
 	}
 	routes.WarnOfUnchecked(t)

@@ -4,28 +4,32 @@ package outage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // Outage is the impact on clients of a member's restart, upgrade or switchover.
 type Outage struct {
 	*probe.Watch
+	workLeft
 	Successor string // the member that took over
 	reported  bool
-	allowed   int // the preset's allowance for a switchover, in seconds
+	isForced  bool // it waits for neither a backup nor the archiver
+	allowed   int  // the preset's allowance for a switchover, in seconds
 }
 
 // Work is an action that interrupts service.
@@ -78,7 +82,7 @@ func (out *Outage) TellPlan(ctx context.Context, t *runner.Target, done, why str
 	if isLeader {
 		expected = out.Expected(ctx, t.Observer, out.outageKind())
 	}
-	t.Plan(expected, "%s: %s; %s", done, why, ended)
+	t.Plan(expected, "%s: %s; %s%s", done, why, ended, out.DescribeWaits())
 	return nil
 }
 
@@ -88,38 +92,6 @@ func (out *Outage) outageKind() string {
 		return "switchover"
 	}
 	return "restart"
-}
-
-func outageKey(v *runner.View, kind string) []byte {
-	return []byte("/pgrun/" + v.Cluster + "/outage/" + kind)
-}
-
-// Expected returns the last measured outage, or else the switchover time that the patroni.rto preset allows.
-func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string) time.Duration {
-	kv, known, err := api.Of(o.View, o.Get).Get(ctx, outageKey(o.View, kind))
-	if err == nil && known {
-		if ms, err := strconv.Atoi(string(kv.Value)); err == nil && ms > 0 {
-			return time.Duration(ms) * time.Millisecond
-		}
-	}
-	return time.Duration(out.allowed) * time.Second
-}
-
-// Remember stores the outage's duration in etcd, so that later runs can predict their outage. Without a stored
-// duration, later runs use the patroni.rto preset.
-func (out *Outage) Remember(v *runner.View) modules.Module {
-	return modules.Func{Name: "record the duration of the write outage",
-		Find: func(context.Context, modules.Reader) (*modules.Change, error) {
-			if out.Longest == 0 {
-				return nil, nil
-			}
-			return &modules.Change{Summary: out.Longest.Round(time.Millisecond).String(), Waits: true,
-				Apply: func(ctx context.Context, h modules.Host) error {
-					_, _ = api.Of(v, h.Send).Put(ctx, outageKey(v, out.outageKind()),
-						[]byte(strconv.FormatInt(out.Longest.Milliseconds(), 10)), 0)
-					return nil
-				}}, nil
-		}}
 }
 
 // SessionsEnded describes the client sessions that stopping this host's server would terminate.
@@ -163,17 +135,24 @@ func Holding(t *runner.Target, m modules.Module) modules.Module {
 // SwitchOver runs the switchover that find returns, while the poolers pause and the outage is measured. Clients resume
 // as soon as the leader key names a member other than from, up to a second before Patroni's request returns. prefix is
 // the cluster's in etcd.
+//
+// Gauge: the shutdown of the leader's server.
 func (out *Outage) SwitchOver(ctx context.Context, t *runner.Target,
 	find func(context.Context, modules.Reader) (*modules.Change, error), prefix, from string,
 ) error {
 	var isDone bool
 	var unwritable error
-	request := wrapApply(modules.Func{Name: "switchover", Find: find}, func(err error) error {
+	watched := patronikit.WithProgress(postgres.Wanted(t.View), modules.Func{Name: "switchover", Find: find})
+	request := wrapApply(watched, func(ctx context.Context, h modules.Host, err error) error {
+		if _, hasResponded := errors.AsType[*rest.Refusal](err); hasResponded {
+			err = awaitAccepted(ctx, h, t, prefix, from, err)
+		}
 		isDone = err == nil
 		return err
 	})
 	// The leader has changed even if clients cannot write afterwards, so that is the failure of another step.
-	step := wrapApply(out.During(pausingModule{request, t, prefix + "leader", from}), func(err error) error {
+	measured := out.During(pausingModule{request, t, prefix + "leader", from})
+	step := wrapApply(measured, func(_ context.Context, _ modules.Host, err error) error {
 		if !isDone {
 			return err
 		}
@@ -193,15 +172,40 @@ func (out *Outage) SwitchOver(ctx context.Context, t *runner.Target,
 		}}))
 }
 
+// awaitAccepted follows a switchover whose request has ended with a failure. Patroni goes on with one that it has
+// accepted, however long the shutdown takes, and keeps its key "failover" until then.
+func awaitAccepted(ctx context.Context, h modules.Host, t *runner.Target, prefix, from string, failure error) error {
+	etcd := api.Of(t.View, h.Get)
+	if _, isPending, _ := etcd.Get(ctx, []byte(prefix+"failover")); !isPending {
+		return failure
+	}
+	met := func(ctx context.Context, _ modules.Reader) (string, error) {
+		_, isPending, err := etcd.Get(ctx, []byte(prefix+"failover"))
+		if err != nil {
+			return "", err
+		}
+		switch leader, isHeld, err := etcd.Get(ctx, []byte(prefix+"leader")); {
+		case err != nil:
+			return "", err
+		case isHeld && string(leader.Value) != from:
+			return "", nil
+		case isHeld && !isPending:
+			return "", modules.Hopeless(failure)
+		}
+		return "Patroni has accepted the switchover, and may still complete it", nil
+	}
+	return modules.Wait(ctx, h, patronikit.For(t).UntilCluster("another member is the leader", met))
+}
+
 // wrapApply returns a module whose change passes its result through after.
-func wrapApply(m modules.Module, after func(error) error) modules.Module {
+func wrapApply(m modules.Module, after func(context.Context, modules.Host, error) error) modules.Module {
 	return modules.Func{Name: m.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		change, err := m.Check(ctx, r)
 		if err != nil || change == nil {
 			return nil, err
 		}
 		apply := change.Apply
-		change.Apply = func(ctx context.Context, h modules.Host) error { return after(apply(ctx, h)) }
+		change.Apply = func(ctx context.Context, h modules.Host) error { return after(ctx, h, apply(ctx, h)) }
 		return change, nil
 	}}
 }
@@ -248,6 +252,8 @@ func (m pausingModule) Check(ctx context.Context, r modules.Reader) (*modules.Ch
 //
 // It must not poll Patroni's /cluster. After an election in etcd, Patroni rebuilds its cache, and then wakes only one
 // of the threads that wait for it: the request would hang, or else the HA loop that makes the switchover.
+//
+// Bounded: it ends with the switchover.
 func (m pausingModule) awaitNewLeader(ctx context.Context, r modules.Reader) {
 	if m.from == "" || !slices.ContainsFunc(m.target.Peers(), runner.Peer.Holds) {
 		<-ctx.Done()

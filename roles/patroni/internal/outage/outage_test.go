@@ -2,9 +2,12 @@ package outage_test
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -12,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -49,7 +53,9 @@ func TestClientsResumeByTheLeaderKeyAlone(t *testing.T) {
 		}
 		return nil
 	}})
-	switchOver(t, c, h, request)
+	if err := switchOver(t, c, h, request); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestTheLeaderKeyIsNotPolledWithoutPoolers(t *testing.T) {
@@ -64,16 +70,44 @@ func TestTheLeaderKeyIsNotPolledWithoutPoolers(t *testing.T) {
 	request := modules.Always("switchover", modules.Change{Apply: func(ctx context.Context, _ modules.Host) error {
 		return modules.Pause(ctx, 300*time.Millisecond)
 	}})
-	switchOver(t, c, h, request)
+	if err := switchOver(t, c, h, request); err != nil {
+		t.Fatal(err)
+	}
 }
 
-func switchOver(t *testing.T, c roletest.Cluster, h *fake.Host, request modules.Func) {
+func TestAnAcceptedSwitchoverOutlastsItsRequest(t *testing.T) {
+	c := roletest.Cluster{Registry: roles.Registry(), Hosts: []roletest.Host{
+		{Name: "db1", Address: "10.0.0.1", Groups: []string{"etcd", "postgres"}},
+	}}
+	const db1, db2 = `{"kvs":[{"value":"ZGIx"}]}`, `{"kvs":[{"value":"ZGIy"}]}`
+	failure := &rest.Refusal{What: "switchover", Status: 503}
+	for leader, want := range map[string]error{db1: failure, db2: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			h, end := fake.New(), time.Now().Add(4*time.Minute)
+			h.Serve("GET", "http://10.0.0.1:8008/*", 200, `{"state":"stopping"}`)
+			h.Handle("POST", "http://10.0.0.1:2379/v3/kv/range", func(r modules.Request) (*modules.Response, error) {
+				body := "{}"
+				if time.Now().Before(end) {
+					body = db1
+				} else if strings.Contains(string(r.Body), base64.StdEncoding.EncodeToString([]byte("/main/leader"))) {
+					body = leader
+				}
+				return &modules.Response{Status: 200, Body: []byte(body)}, nil
+			})
+			err := switchOver(t, c, h, modules.Always("switchover", modules.Change{Deadline: 5 * time.Minute,
+				Apply: func(context.Context, modules.Host) error { return failure }}))
+			if !errors.Is(err, want) || time.Now().Before(end) {
+				t.Errorf("%s before the end: %v, want %v", time.Until(end), err, want)
+			}
+		})
+	}
+}
+
+func switchOver(t *testing.T, c roletest.Cluster, h *fake.Host, request modules.Func) error {
 	t.Helper()
 	target, _ := c.Target(t, "db1", "patroni", h, false)
 	h.PutDir("/run/pgrun", modules.Attributes{})
 	h.AddUser("postgres", 100, "/var/lib/postgresql", "/bin/sh")
 	out := &outage.Outage{Watch: &probe.Watch{Probe: &probe.Probe{File: probe.File("main")}}}
-	if err := out.SwitchOver(t.Context(), target, request.Check, "/main/", "db1"); err != nil {
-		t.Fatal(err)
-	}
+	return out.SwitchOver(t.Context(), target, request.Check, "/main/", "db1")
 }

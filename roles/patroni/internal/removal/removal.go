@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/handover"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -53,6 +54,7 @@ func (r Removal) observeCluster(ctx context.Context, o *runner.Observer) health.
 		d.Departing = member.Named(d.Departing, cluster.Names())
 	}
 	r.queryDeparting(ctx, o, d)
+	handover.ExcuseBriefLags(ctx, o, o.View, d.Snapshot)
 	return d
 }
 
@@ -116,7 +118,10 @@ func (r Removal) checkDeparting(ctx context.Context, t *runner.Target) error {
 	if n.TakesWrites() {
 		outage.WarnOfUnlogged(ctx, t, "the switchover")
 	}
-	return nil
+	if !n.Up() {
+		return nil
+	}
+	return outage.PrepareDeparture(ctx, t)
 }
 
 // refuseNonMember handles the removal of a host that Patroni does not know. It refuses if the host is in the inventory
@@ -168,14 +173,14 @@ func (r Removal) yieldDue(ctx context.Context, o *runner.Observer) (string, erro
 func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	departing, newLeader := r.observeCluster(ctx, t.Observer).Departing, ""
 	shown := naming.Shown(departing)
+	candidates, err := out.PrepareSwitchover(ctx, t, outage.Handover{Leader: departing, Gate: r.removeGate,
+		Choose: func(ctx context.Context) ([]string, error) { return r.chooseSuccessor(ctx, t) }})
+	if err != nil {
+		return err
+	}
 	find := func(ctx context.Context, _ modules.Reader) (*modules.Change, error) {
-		d := r.observeCluster(ctx, t.Observer)
-		if d.Leader() != departing {
+		if len(candidates) == 0 || r.observeCluster(ctx, t.Observer).Leader() != departing {
 			return nil, nil
-		}
-		candidates, _, err := outage.ChooseSuccessor(ctx, t, health.Successor{}, d.Snapshot.Clusters[t.Host.Name], d.Snapshot)
-		if err != nil {
-			return nil, err
 		}
 		newLeader = strings.Join(candidates, " or ")
 		return r.Switchover(t.Host, departing, shown, candidates), nil
@@ -184,8 +189,8 @@ func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Out
 		return err
 	}
 	if t.Check {
-		t.Plan(out.Expected(ctx, t.Observer, "switchover"), "%s hands over to %s; all sessions on %s end", shown, newLeader,
-			shown)
+		t.Plan(out.Expected(ctx, t.Observer, "switchover"), "%s hands over to %s; all sessions on %s end%s", shown,
+			newLeader, shown, out.DescribeWaits())
 		return nil
 	}
 	leader, err := r.awaitOtherLeader(ctx, t, departing)
@@ -193,6 +198,21 @@ func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Out
 		out.Report(t, shown+" handed over to "+leader)
 	}
 	return err
+}
+
+// chooseSuccessor returns no candidates if the departing host is no longer the leader.
+func (r Removal) chooseSuccessor(ctx context.Context, t *runner.Target) ([]string, error) {
+	unfit, err := outage.ListUnfit(ctx, t.Observer)
+	if err != nil {
+		return nil, err
+	}
+	d := r.observeCluster(ctx, t.Observer)
+	if d.Leader() != d.Departing {
+		return nil, nil
+	}
+	choice := health.Successor{Unfit: unfit}
+	candidates, _, err := outage.ChooseSuccessor(ctx, t, choice, d.Snapshot.Clusters[t.Host.Name], d.Snapshot)
+	return candidates, err
 }
 
 // readDeparting returns this host's Patroni configuration, and whether the host is the departing one and a member of

@@ -53,6 +53,7 @@ func (w Wanted) Share(ctx context.Context, t *runner.Target) error {
 		}
 		return change, nil
 	}
+	// Bounded: the first leader writes them in its HA loop.
 	if err := t.Ensure(ctx, modules.Until{Name: "etcd has settings", Met: there},
 		modules.Func{Name: "cluster-wide settings", Find: find}); err != nil {
 		return err
@@ -135,6 +136,7 @@ func waitForPropagation(
 	p := &propagation{
 		members: t.Group("postgres"), before: before, loop: loop, round: time.Now().Add(loop), later: map[string]time.Time{},
 	}
+	// Bounded: each member reads them in its next HA loop.
 	if err := t.Ensure(ctx, modules.Until{Name: "the members have read the settings", Deadline: 2*p.loop + time.Minute,
 		Met: p.checkMembers}); err != nil {
 		return err
