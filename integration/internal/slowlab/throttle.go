@@ -44,7 +44,13 @@ func repeatOnHost(t *testing.T, h *lab.Host, pattern, script string) (end func()
 	unit := fmt.Sprintf("throttle-%d", time.Now().UnixNano())
 	harness.Exec(t, h, "systemd-run", "--collect", "--unit="+unit, "--setenv=PATTERN="+pattern,
 		"--setenv=SCRIPT="+script, "--property=RuntimeMaxSec=20min", "sh", "-c", `while :; do eval "$SCRIPT"; done`)
-	return undoLater(t, h, "env", "PATTERN="+pattern, "sh", "-c", `systemctl stop `+unit+`; pkill -CONT -f "$PATTERN"; :`)
+	// Two commands, since the running unit would stop one that has the pattern in its command line.
+	resume := undoLater(t, h, "sh", "-c", `pkill -CONT -f "$0"; :`, pattern)
+	stop := undoLater(t, h, "systemctl", "stop", unit)
+	return func() {
+		stop()
+		resume()
+	}
 }
 
 func undoLater(t *testing.T, h *lab.Host, argv ...string) func() {
