@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // Pooler is the JSON file that Endpoints.Pooler names. It is a stored format.
@@ -37,7 +39,7 @@ func (e Endpoints) resetPooler(ctx context.Context) {
 		listed, _ := runAtConsole(ctx, console, "SHOW DATABASES")
 		rows, _ := csv.NewReader(strings.NewReader(listed)).ReadAll()
 		for _, row := range rows[min(1, len(rows)):] {
-			name := `"` + strings.ReplaceAll(row[0], `"`, `""`) + `"`
+			name := quote.Identifier(row[0])
 			// KILL also clears a cached login failure, which would reject the first client after the ports reopen.
 			if _, err := runAtConsole(ctx, console, "KILL "+name); err == nil {
 				// if this fails, pgrun status reports the pause

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -346,7 +347,7 @@ func (r *adoptionReview) reviewCron(ctx context.Context) error {
 }
 
 func (r *adoptionReview) requireDisabled(database, name, when string) {
-	r.addBlocker("the subscription %s would write %s: on the source, in the database %s, run ALTER SUBSCRIPTION \"%s\" "+
+	r.addBlocker("the subscription %s would write %s: on the source, in the database %s, run ALTER SUBSCRIPTION %s "+
 		"DISABLE; and after the switchover ENABLE it. Its publisher keeps the changes meanwhile",
-		name, when, database, strings.ReplaceAll(name, `"`, `""`))
+		name, when, database, quote.Identifier(name))
 }

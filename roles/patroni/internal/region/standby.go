@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
@@ -190,15 +192,11 @@ func AwaitCopy(ctx context.Context, t *runner.Target) error {
 // copyFailure returns pg_basebackup's last error, but only after three failures. Earlier failures may just mean that
 // the same run is still configuring the source.
 func copyFailure(ctx context.Context, r modules.Reader, since time.Time) string {
-	logged, err := r.Query(ctx, modules.Command{Argv: []string{
-		"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + conf.Unit,
-		fmt.Sprintf("--since=@%d", since.Unix()), "--reverse", "--lines=3", "--grep=^pg_basebackup: error",
-	}})
-	if err != nil {
-		return "" // nothing matches
+	failures := slices.DeleteFunc(journal.Read(ctx, r, conf.Unit, since), func(line string) bool {
+		return !strings.HasPrefix(line, "pg_basebackup: error")
+	})
+	if len(failures) < 3 {
+		return ""
 	}
-	if lines := strings.Split(strings.TrimSpace(string(logged.Stdout)), "\n"); len(lines) == 3 {
-		return lines[0]
-	}
-	return ""
+	return failures[len(failures)-1]
 }
