@@ -88,6 +88,8 @@ func (f Fencing) isSuperseded(ctx context.Context) bool {
 	})
 }
 
+const stopTimeout = 5 * time.Minute
+
 // stopMember stops PostgreSQL directly, because Patroni may be paused or hung. It returns the time at which it
 // requested the fast shutdown, which is when PostgreSQL terminates all sessions.
 func (f Fencing) stopMember(ctx context.Context) (time.Time, error) {
@@ -104,7 +106,12 @@ func (f Fencing) stopMember(ctx context.Context) (time.Time, error) {
 	_ = control("stop", "--mode=fast", "--no-wait") // it may have stopped already
 	ended := time.Now()
 	_ = control("stop", "--mode=fast", "--timeout=60")
+	// The unit has no stop timeout, and a Patroni that hangs must not keep a second primary alive.
+	killer := time.AfterFunc(stopTimeout, func() {
+		_ = run("systemctl", "kill", "--kill-who=main", "--signal=KILL", "patroni.service") // it may have just stopped
+	})
 	stopped := run("systemctl", "disable", "--now", "patroni.service")
+	killer.Stop()
 	if control("status") == nil { // Patroni has restarted it, or it hangs
 		stopped = errors.Join(stopped, control("stop", "--mode=immediate"))
 	}
