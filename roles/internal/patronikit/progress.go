@@ -22,12 +22,17 @@ func WatchServer(ctx context.Context, r modules.Reader, i postgres.Installation,
 ) error {
 	server := pggauge.NewServer(i.Bin, i.Data)
 	read := func(ctx context.Context) (gauge.Reading, error) { return server.Read(ctx, r) }
-	err := gauge.Watch(ctx, Timeout, read, call)
-	if _, isStill := errors.AsType[*gauge.StandstillError](err); isStill {
-		return addCause(err, server.ExplainStandstill(ctx, r))
-	}
-	return err
+	return pggauge.AddCause(gauge.Watch(ctx, Timeout, read, call), func() string {
+		if work, _ := server.ReadWork(ctx, r); work.Kind == pggauge.Idle {
+			return cmp.Or(server.ExplainStandstill(ctx, r), hungPatroni)
+		}
+		return server.ExplainStandstill(ctx, r)
+	})
 }
+
+// hungPatroni has a cure because systemd does not kill a Patroni that fails to stop.
+const hungPatroni = "PostgreSQL is neither starting nor stopping; if Patroni hangs, " +
+	"`sudo systemctl kill --kill-who=main --signal=KILL patroni` ends it"
 
 // WithProgress returns a step whose change runs under WatchServer.
 func WithProgress(i postgres.Installation, step modules.Module) modules.Module {

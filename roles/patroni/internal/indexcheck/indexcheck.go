@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/internal/batch"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -19,9 +19,11 @@ type WarnFunc func(format string, args ...any)
 
 // Step returns the step that checks the indexes of a primary while it serves clients. It changes nothing, and only
 // warns.
+//
+// Gauge: the indexes that are checked. Each takes a second at most.
 func Step(server postgres.Server, warn WarnFunc) modules.Module {
 	return modules.Always("check the indexes", modules.Change{
-		Waits: true, Deadline: procedure.LongDeadline,
+		Waits: true, Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
 			databases, err := batch.ListDatabases(ctx, h, server)
 			if err != nil {
@@ -75,7 +77,10 @@ func warnOfDatabase(ctx context.Context, h modules.Host, d batch.Database, warn 
 	var rejected []batch.OID
 	var reason string
 	var unchecked error
+	progress := gauge.Reading{What: "amcheck in " + d.Name, Unit: "indexes", Total: int64(len(all))}
 	for oids := range slices.Chunk(all, perTransaction) {
+		gauge.Report(ctx, progress)
+		progress.Done += int64(len(oids))
 		checks := batch.Batch{Setup: declareCheck}
 		for _, oid := range oids {
 			checks.Steps = append(checks.Steps, fmt.Sprintf(checkIndex, oid))

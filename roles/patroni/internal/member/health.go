@@ -65,6 +65,8 @@ const maxReloadTime = 4 * time.Second
 
 // InspectForGate queries all members for a health check. It briefly retries if a member's REST port is closed, because
 // Patroni may be reloading.
+//
+// Bounded: it retries for maxReloadTime.
 func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (health.Gate, rest.Snapshot) {
 	// Patroni reloads in its next HA loop, which may be after the run that requested the reload has ended.
 	for end := time.Now().Add(maxReloadTime); ; {

@@ -80,6 +80,8 @@ const releaseWakes = 3
 
 // WakeLeaderDuring returns a step that stops this host's server, and wakes the leader meanwhile if this host is a
 // synchronous replica.
+//
+// Bounded: it wakes the leader releaseWakes times.
 func (m Member) WakeLeaderDuring(v *runner.View, stop modules.Module) modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		change, err := stop.Check(ctx, r)

@@ -86,6 +86,8 @@ func (r Removal) awaitOtherLeader(ctx context.Context, t *runner.Target, departi
 
 // waitForExpiry waits until the departing member's key in etcd has expired, and refuses if that member's Patroni is
 // still running. If the key is renewed but its host does not seem to exist, noHost holds the evidence.
+//
+// Bounded: a key expires after ttl.
 func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing string) (noHost string, err error) {
 	lives := time.Duration(r.Timing.TTL)*time.Second + 10*time.Second
 	for end := time.Now().Add(lives); ; {
@@ -180,6 +182,8 @@ func hostOf(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 
 // dropBogusKey deletes a member key for which no host responds, and then checks that the key does not reappear. The key
 // would reappear within one HA loop if it belonged to a running Patroni that pgrun cannot reach.
+//
+// Bounded: it watches a key for a fixed time.
 func (r Removal) dropBogusKey(ctx context.Context, t *runner.Target, departing, noHost string) error {
 	if err := t.Ensure(ctx, r.dropKey(t, departing, noHost)); err != nil || t.Check {
 		return err

@@ -271,6 +271,8 @@ func (r Removal) runLeave(ctx context.Context, t *runner.Target) error {
 
 // retireMember tags the member so that the cluster no longer depends on it. If the member is the leader, it refuses
 // without changing any tags.
+//
+// Bounded: it takes one HA loop of this member, and one of the leader.
 func (r Removal) retireMember(ctx context.Context, t *runner.Target) error {
 	yields := wouldYield(t)
 	if r.observeCluster(ctx, t.Observer).Leader() == t.Host.Name && !yields {

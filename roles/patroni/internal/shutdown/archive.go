@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -28,19 +31,27 @@ func listUnarchived(ctx context.Context, h modules.Host, data string) ([]string,
 
 // testArchive has the primary archive a segment while it still serves, so that a broken archive costs no downtime. It
 // returns the risk if that fails.
+//
+// Gauge: the checkpoint, and then the files that are archived.
 func testArchive(ctx context.Context, t *runner.Target, i postgres.Installation) (*runner.Refusal, error) {
 	apply := func(ctx context.Context, h modules.Host) error {
 		// The checkpoint gives an idle server something to archive, and shortens the shutdown.
-		script := i.Server().Script(ctx, h, "postgres", "CHECKPOINT;\nSELECT pg_catalog.pg_switch_wal();", nil).Command()
-		script.Deadline = time.Hour
+		checkpoint, err := procedure.Checkpoint(i.Server()).Check(ctx, h)
+		if err != nil {
+			return err
+		}
+		if err := checkpoint.Apply(ctx, h); err != nil {
+			return err
+		}
+		script := i.Server().Script(ctx, h, "postgres", "SELECT pg_catalog.pg_switch_wal();", nil).Command()
 		if _, err := h.Exec(ctx, script); err != nil {
 			return err
 		}
-		return awaitQueue(ctx, h, i, t.Patience)
+		return awaitQueue(ctx, h, t, i)
 	}
 	var failure error
 	if err := t.Ensure(ctx, tolerate(modules.Always("test the archive", modules.Change{
-		Summary: "a WAL segment", Waits: true, Deadline: time.Hour + t.Patience, Apply: apply,
+		Summary: "a WAL segment", Waits: true, Deadline: gauge.Deadline, Apply: apply,
 	}), &failure)); err != nil {
 		return nil, err
 	}
@@ -52,7 +63,9 @@ func testArchive(ctx context.Context, t *runner.Target, i postgres.Installation)
 }
 
 // awaitQueue waits until the WAL that is queued now has been archived.
-func awaitQueue(ctx context.Context, h modules.Host, i postgres.Installation, timeout time.Duration) error {
+//
+// Gauge: the files that are archived.
+func awaitQueue(ctx context.Context, h modules.Host, t *runner.Target, i postgres.Installation) error {
 	queued, err := listUnarchived(ctx, h, i.Data)
 	if len(queued) == 0 {
 		return err
@@ -62,21 +75,33 @@ func awaitQueue(ctx context.Context, h modules.Host, i postgres.Installation, ti
 	if err := i.Server().Query(ctx, h, "postgres", query, nil, &before); err != nil {
 		return err
 	}
+	oldest := queued[0]
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		left, err := listUnarchived(ctx, h, i.Data)
 		if len(left) == 0 || !slices.Contains(queued, left[0]) {
 			return "", err
 		}
+		reportArchived(ctx, slices.Index(queued, left[0]), len(queued))
 		err = i.Server().Query(ctx, r, "postgres", query, nil, &failures)
+		if left[0] != oldest { // a long wait outlasts failures that pass
+			oldest, before = left[0], max(before, failures)
+		}
 		if failures >= before+attempts {
 			return "", modules.Hopeless(fmt.Errorf("archive_command fails for %s", left[0]))
 		}
 		return left[0] + " is not archived yet", err
 	}
-	return modules.Wait(ctx, h, modules.Until{Name: "the archiver", Met: met, Deadline: timeout})
+	return modules.Wait(ctx, h, modules.Until{Name: "the archiver", Met: met, Deadline: t.Patience,
+		Failed: patronikit.For(t).On(i).ReportServer().AsFailed()})
+}
+
+func reportArchived(ctx context.Context, done, total int) {
+	gauge.Report(ctx, gauge.Reading{What: "WAL to archive", Unit: "files", Done: int64(done), Total: int64(total)})
 }
 
 // verifyShutdown checks that the primary has shut down cleanly, and archives what its archiver has given up on.
+//
+// Gauge: the files that are archived.
 func verifyShutdown(ctx context.Context, t *runner.Target, i postgres.Installation) error {
 	var control controldata.Control
 	var failure error
@@ -90,7 +115,7 @@ func verifyShutdown(ctx context.Context, t *runner.Target, i postgres.Installati
 		return archiveRest(ctx, h, i, t.Host.Archive())
 	}
 	if err := t.Ensure(ctx, tolerate(modules.Always("check the shutdown",
-		modules.Change{Summary: "tested", Waits: true, Deadline: time.Hour, Apply: apply}), &failure)); err != nil {
+		modules.Change{Summary: "tested", Waits: true, Deadline: gauge.Deadline, Apply: apply}), &failure)); err != nil {
 		return err
 	}
 	const restart = "run `pgrun start.yml`, repair what it reports, and stop again"
@@ -122,7 +147,8 @@ func archiveRest(ctx context.Context, h modules.Host, i postgres.Installation, t
 	if err != nil {
 		return err
 	}
-	for _, name := range queued {
+	for done, name := range queued {
+		reportArchived(ctx, done, len(queued))
 		status := "pg_wal/archive_status/" + name
 		for _, argv := range [][]string{
 			strings.Fields(strings.ReplaceAll(to.Push, "%p", "pg_wal/"+name)), {"mv", status + ".ready", status + ".done"},

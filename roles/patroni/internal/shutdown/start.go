@@ -20,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+// Bounded: etcd holds only a few keys.
 func (s steps) awaitEtcd(ctx context.Context, t *runner.Target) (state pauseState, _ error) {
 	met := func(ctx context.Context, r modules.Reader) (_ string, err error) {
 		state, err = s.readPause(ctx, r, t.View)
@@ -131,6 +132,7 @@ func untilLeader(k patronikit.Kit) modules.Until {
 	return k.UntilLeader("the cluster has a leader", patronikit.HoldsLock)
 }
 
+// Bounded: it leaves a replica that needs more than a minute to the background.
 func (s steps) startMember(ctx context.Context, t *runner.Target, record lifecycle.Record) error {
 	if !record.HasMember() {
 		return nil
@@ -181,6 +183,8 @@ func (s steps) awaitElection(ctx context.Context, t *runner.Target) error {
 }
 
 // electLeader ends the pause once the other members can take part in the leader race.
+//
+// Bounded: Patroni responds before its server has started.
 func (s steps) electLeader(ctx context.Context, t *runner.Target) error {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		if silent := member.SortedNames(s.reachedKit(t).TakeSnapshot(ctx, r).Silent); len(silent) > 0 {

@@ -10,10 +10,12 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/lifecycle"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -146,22 +148,18 @@ func (p *Plan) addEntries(ctx context.Context, r modules.Reader, dir, prefix str
 	return nil
 }
 
-const (
-	deleteDeadline = time.Hour
-	maxArguments   = 1000 // a WAL directory can have more files than fit on a command line
-)
-
 // Step returns the step that stops Patroni and deletes the data. It is one change, which a host completes even if it
 // loses the controller.
 func (w Replica) Step() modules.Module {
 	return modules.Always("data of this replica", modules.Change{
-		Summary: "deleted", Deadline: rest.RestartDeadline + deleteDeadline, Apply: w.stopAndDelete,
+		Summary: "deleted", Deadline: gauge.Deadline, Apply: w.stopAndDelete,
 	})
 }
 
 func (w Replica) stopAndDelete(ctx context.Context, h modules.Host) error {
 	// The unit stays enabled: after a reboot, Patroni finds whole data, data without pg_control, or none.
-	if err := h.Job(ctx, conf.Unit, "stop"); err != nil {
+	stop := func(ctx context.Context) error { return h.Job(ctx, conf.Unit, "stop") }
+	if err := patronikit.WatchServer(ctx, h, postgres.Wanted(w.View), stop); err != nil {
 		return err
 	}
 	// Until now, Patroni could have started PostgreSQL, or taken the leader lock.
@@ -181,16 +179,12 @@ func (w Replica) stopAndDelete(ctx context.Context, h modules.Host) error {
 			return err
 		}
 	}
-	for chunk := range slices.Chunk(plan.entries, maxArguments) {
-		if err := runAsPostgres(ctx, h, append([]string{"rm", "--recursive", "--force"}, chunk...)...); err != nil {
-			return err
-		}
-	}
-	return nil
+	rm := modules.Command{Argv: []string{"rm", "--recursive", "--force"}, User: postgres.Superuser}
+	return lifecycle.RunDeletion(ctx, h, rm, plan.entries)
 }
 
 // runAsPostgres avoids root, because postgres could have placed links in its directories.
 func runAsPostgres(ctx context.Context, h modules.Host, argv ...string) error {
-	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: deleteDeadline})
+	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: gauge.Deadline})
 	return err
 }
