@@ -13,7 +13,7 @@
 - name: check the health of both clusters
   hosts: postgres
   any_errors_fatal: true
-  roles: [{role: patroni, action: region-switchable, with: [checkpoint]}]
+  roles: [{role: patroni, action: region-switchable, with: [checkpoint, ignore]}]
 - name: the switchover begins
   hosts: postgres
   any_errors_fatal: true

@@ -66,13 +66,15 @@ func killSwitchover(t *testing.T, r *regionlab.Regions) {
 // abortSwitchover suspends WAL replay on the standby cluster, so that it never reaches the end of the source's WAL.
 func abortSwitchover(t *testing.T, r *regionlab.Regions) {
 	w, standby := r.StartWriting(t, "given_up"), r.AwaitStandbyLeader(t, "paris")
-	harness.Exec(t, standby, "pkill", "-STOP", "-f", "^postgres: .*startup")
-	done := r.Run(t, "region-switchover.yml", "-e", "to=paris").WantOutput(t, "aborted with no data loss")
+	source := r.Sides["milan"].Leader(t)
+	run := harness.Start(t.Context(), t, r.Args("region-switchover.yml", "-e", "to=paris")...)
+	thaw := regionlab.FreezeAtShutdown(t, source, standby)
+	done := run.Wait(t).WantOutput(t, "aborted with no data loss")
 	if done.Code == 0 {
 		t.Error("the run has not failed")
 	}
 	w.AwaitWrites(t, time.Minute)
-	harness.Exec(t, standby, "pkill", "-CONT", "-f", "^postgres: .*startup")
+	thaw()
 	r.CheckFollows(t, "paris", "milan")
 	r.Run(t, "region-switchover.yml", "-e", "to=paris").Want(t, 0)
 	w.AwaitWrites(t, time.Minute)

@@ -143,3 +143,19 @@ func (r *Regions) CheckClientRouting(t *testing.T) {
 	r.Clients.Connect(t).WantWriteFromAll(t)
 	r.Clients.Connect(t, "--replica").WantAnswerFromAll(t, "SELECT current_database()::text", "app")
 }
+
+// FreezeAtShutdown suspends the standby leader's replay once a running switchover has passed its gates, and before
+// the source has written its shutdown checkpoint.
+func FreezeAtShutdown(t *testing.T, source, standby *lab.Host) (thaw func()) {
+	t.Helper()
+	const find = "SELECT pid FROM pg_stat_activity WHERE backend_type = "
+	checkpointer, startup := harness.SQL(t, source, find+"'checkpointer'"), harness.SQL(t, standby, find+"'startup'")
+	harness.Exec(t, source, "timeout", "120", "sh", "-ec", `cd "$1"
+until grep -q '"pause": true' patroni.dynamic.json; do sleep 0.05; done
+kill -STOP "$2"
+until grep -q stopping postmaster.pid; do sleep 0.1; done`, "sh", harness.SQL(t, source, "SHOW data_directory"),
+		checkpointer)
+	harness.Exec(t, standby, "kill", "-STOP", startup)
+	harness.Exec(t, source, "kill", "-CONT", checkpointer)
+	return func() { harness.Exec(t, standby, "kill", "-CONT", startup) }
+}

@@ -25,16 +25,24 @@ const (
 // Replay is the WAL of a source that a replica has not replayed. Without the source's address, it is what the replica
 // has received. It has no floor: replay that stands still never ends in a promotion.
 func Replay(source, replica rest.API) Backlog {
-	read := func(ctx context.Context, r modules.Reader) (gauge.Reading, error) {
+	return ReplayBy(replica.Member, func(ctx context.Context, r modules.Reader) (int64, int64, error) {
 		end, own, err := readPositions(ctx, r, source, replica)
+		return end, own.Replayed, err
+	})
+}
+
+// ReplayBy is like Replay, for a replica whose source is outside its cluster.
+func ReplayBy(name string, locate func(context.Context, modules.Reader) (end, replayed int64, err error)) Backlog {
+	read := func(ctx context.Context, r modules.Reader) (gauge.Reading, error) {
+		end, replayed, err := locate(ctx, r)
 		// An idle primary writes whole pages of an open transaction, so the last record may be incomplete.
-		if end%walPage == 0 && end-own.Replayed <= maxPartialRecord {
-			end = own.Replayed
+		if end%walPage == 0 && end-replayed <= maxPartialRecord {
+			end = replayed
 		}
-		return newReading("WAL to replay on "+replica.Member, own.Replayed, end), err
+		return newReading("WAL to replay on "+name, replayed, end), err
 	}
 	return Backlog{Read: read, Slack: time.Second,
-		Harm: "as the leader, " + replica.Member + " would accept no writes until it has replayed all of it"}
+		Harm: "as the leader, " + name + " would accept no writes until it has replayed all of it"}
 }
 
 // Receipt is the WAL of a source that a replica has not received.

@@ -85,6 +85,8 @@ func (g Region) checkForeign(ctx context.Context, t *runner.Target) error {
 }
 
 // inspectSource runs a read-only step that logs in to the source.
+//
+// Gauge: that of the census. The other queries read settings.
 func (g Region) inspectSource(ctx context.Context, t *runner.Target, name string,
 	do func(*adoption, context.Context) error,
 ) error {

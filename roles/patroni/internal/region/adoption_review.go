@@ -74,6 +74,9 @@ func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 // checkAdoptionReady is the first step of the switchover, on every member. It reports all problems at once, even while
 // the source is still running.
 func (j *job) checkAdoptionReady(ctx context.Context) error {
+	if err := j.awaitForeignCatchUp(ctx); err != nil {
+		return err
+	}
 	if !j.Check {
 		if err := j.region.recordSource(ctx, j.Target, true); err != nil {
 			return err
@@ -91,6 +94,7 @@ func (j *job) checkAdoptionReady(ctx context.Context) error {
 		return nil
 	}
 	j.Plan(0, "is promoted when it has replayed all WAL of %s", partnerName(j.View))
+	j.planLastReplay(ctx)
 	plan.Announce(j.Target)
 	return wouldChange(ctx, j.Target)
 }

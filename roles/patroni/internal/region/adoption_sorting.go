@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
-	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -138,8 +140,12 @@ func (j *job) reindexAll(ctx context.Context) error {
 func (j *job) reindexDatabase(database string) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		script := member.Server(j.View).Script(ctx, h, database, reindexScript, nil).Command()
-		script.Deadline = procedure.LongDeadline
-		if _, err := h.Exec(ctx, script); err != nil {
+		script.Deadline = gauge.Deadline
+		err := reindexActivity(h, member.Server(j.View), database).Watch(ctx, h, func(ctx context.Context) error {
+			_, err := h.Exec(ctx, script)
+			return err
+		})
+		if err != nil {
 			return modules.Hint(err, "%s is promoted, but clients stay blocked: repair or drop that index on %s, with "+
 				"`sudo -u postgres psql`, and run this again", j.Cluster, j.Host.Name)
 		}
@@ -154,7 +160,28 @@ func (j *job) reindexDatabase(database string) modules.Module {
 			return nil, nil
 		}
 		summary := fmt.Sprintf("%d indexes depend on %s", s.Indexes, census.List(s.Stale))
-		return &modules.Change{Summary: summary, Deadline: procedure.LongDeadline, Apply: apply}, nil
+		return &modules.Change{Summary: summary, Deadline: gauge.Deadline, Apply: apply}, nil
 	}
 	return modules.Func{Name: "indexes on text of the database " + database, Find: find}
+}
+
+// countRebuilt relies on the order of reindexScript. It reads no size, which would wait for the lock of REINDEX.
+const countRebuilt = withStale + `SELECT pg_catalog.json_build_object('total', pg_catalog.count(*),
+  'done', pg_catalog.count(*) FILTER (WHERE indexrelid OPERATOR(pg_catalog.<) ANY (
+    SELECT index_relid FROM pg_catalog.pg_stat_progress_create_index
+    WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database())))
+FROM affected;
+`
+
+func reindexActivity(r modules.Reader, server postgres.Server, database string) pggauge.Activity {
+	var done, total int64
+	count := func(ctx context.Context) (int64, int64) {
+		var now struct{ Done, Total int64 }
+		_ = server.Query(ctx, r, database, countRebuilt, nil, &now) // the pulse remains
+		done, total = max(done, now.Done), max(total, now.Total)
+		return done, total
+	}
+	return pggauge.Activity{
+		What: "REINDEX in " + database, Unit: "indexes", Count: count, Roles: []string{postgres.Superuser},
+	}
 }

@@ -134,6 +134,8 @@ func (j *job) prepareForClients(ctx context.Context) error {
 const slotTimeout = 30 * time.Second
 
 // createSlots has Patroni create the permanent logical slots.
+//
+// Bounded: a new slot waits only for open transactions, and clients are blocked.
 func (j *job) createSlots(ctx context.Context) error {
 	if len(j.region.LogicalSlots) == 0 {
 		return nil

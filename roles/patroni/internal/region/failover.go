@@ -81,6 +81,7 @@ func (j *job) checkSourceLost(ctx context.Context) error {
 	}
 	warnIfBackupsEnd(j.Target)
 	j.Plan(0, "is promoted: %s", replay.describeLoss(partnerName(j.View)))
+	j.planLastReplay(ctx)
 	return wouldChange(ctx, j.Target)
 }
 
@@ -240,6 +241,8 @@ func (s replayStatus) reportTakeover(t *runner.Target, successor, source string)
 
 // finishFailover runs on the new primary. It creates the objects that a standby cannot have, and waits for the load
 // balancers.
+//
+// Bounded: one write through each balancer, after the promotion.
 func (g Region) finishFailover(ctx context.Context, t *runner.Target) error {
 	if t.Check || regions.SiteTakesOver(t.View) || t.Given["to"] != t.Cluster {
 		return nil

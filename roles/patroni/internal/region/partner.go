@@ -76,6 +76,8 @@ const fencingTimeout = time.Minute
 
 // AwaitFencing waits until no member of the partner accepts writes. Call it while Patroni runs but is paused: a
 // superseded partner fences itself when it reads this cluster's record.
+//
+// Bounded: a server accepts no writes from the start of its shutdown.
 func AwaitFencing(ctx context.Context, t *runner.Target, record rest.Side) error {
 	if t.Partner().Name == "" || record.Standby() {
 		return nil

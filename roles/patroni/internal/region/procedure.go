@@ -37,7 +37,10 @@ func (g Region) Actions() []runner.Action {
 		{Name: regions.Switchable, Unanimous: true, Do: g.readAction((*job).checkSwitchover), Takes: []runner.Variable{to, {
 			Name: "checkpoint", Form: "LSN", Valid: validCheckpoint,
 			What: "the latest checkpoint location of a stopped source that pgrun does not manage",
-		}, ifLost}},
+		}, ifLost, {
+			Name: ignoreBackups().Variable, Form: "backups", Valid: validSwitchoverOverride,
+			What: "backups, to wait neither for the source's archiver nor for its backup",
+		}}},
 		{Name: regions.Prepare, Do: g.writeAction((*job).prepareSwitchover)},
 		{Name: regions.Demote, Do: g.duringProcedure(regions.Switchover, (*job).demoteSource)},
 		{Name: regions.Promote, Do: g.duringProcedure(regions.Switchover, (*job).promoteStandby)},

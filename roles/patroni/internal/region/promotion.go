@@ -17,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// replayTimeout is how long the standby may take to replay the last WAL. No cluster accepts writes meanwhile.
+// replayTimeout is how long the replay of the last WAL may stand still. No cluster accepts writes meanwhile.
 const replayTimeout = 30 * time.Second
 
 // promoteStandby promotes the standby cluster, if it has all WAL.
@@ -85,6 +85,8 @@ func (j *job) commitPromotion(ctx context.Context, h modules.Host, epoch int64) 
 }
 
 // awaitLastWAL waits until this server has replayed the source's shutdown checkpoint, and returns the source's record.
+//
+// Gauge: the WAL that is left to replay.
 func (j *job) awaitLastWAL(ctx context.Context, h modules.Host) (source rest.Region, err error) {
 	if _, replay := Foreign(j.View); replay {
 		return source, j.awaitForeignShutdown(ctx, h)
@@ -102,13 +104,17 @@ func (j *job) awaitLastWAL(ctx context.Context, h modules.Host) (source rest.Reg
 			return "", modules.Hopeless(errors.New("an earlier run did not receive the last WAL in time"))
 		}
 		replay, err := readReplay(ctx, r, j.View)
+		if err != nil {
+			return "", err
+		}
 		if past := replay.Replayed - parsePosition(source.Stopped); past <= 0 || past > maxCheckpointBytes {
-			return fmt.Sprintf("the source stopped at %s, but replay is at %s", source.Stopped, formatLSN(replay.Replayed)), err
+			replay.reportLastWAL(ctx, parsePosition(source.Stopped))
+			return fmt.Sprintf("the source stopped at %s, but replay is at %s", source.Stopped, formatLSN(replay.Replayed)), nil
 		}
 		return "", nil
 	}
 	err = modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + partnerName(j.View), Met: met, Every: fastPoll,
-		Deadline: replayTimeout})
+		Deadline: replayTimeout, Failed: j.kit().ReportServer().AsFailed()})
 	return source, err
 }
 

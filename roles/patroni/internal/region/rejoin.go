@@ -67,6 +67,8 @@ func (j *job) checkRejoin(ctx context.Context) error {
 // needsRejoin reports whether a procedure is unfinished, or the cluster does not stream steadily. A WAL receiver that
 // cannot follow the primary is "streaming" for a moment at each retry, so one look is not enough. The pauses differ,
 // so that they do not both match the retries' interval.
+//
+// Bounded: it looks three times.
 func (j *job) needsRejoin(ctx context.Context) (bool, error) {
 	if j.open != nil {
 		return true, nil

@@ -89,6 +89,8 @@ func (j *job) refuseUnproven(ctx context.Context) error {
 
 // awaitForeignShutdown verifies that all WAL of a stopped source has arrived: a server writes nothing after its
 // shutdown checkpoint.
+//
+// Gauge: the WAL that is left to replay.
 func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		replay, err := readReplay(ctx, r, j.View)
@@ -96,6 +98,7 @@ func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 			return "", err
 		}
 		if replay.Streams || replay.Replayed < replay.Received {
+			replay.reportLastWAL(ctx, replay.Received)
 			return "replay is in progress", nil
 		}
 		last, err := j.lastRecord(ctx, h, replay.Replayed)
@@ -112,7 +115,7 @@ func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 	}
 	err := modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + partnerName(j.View), Met: met,
 		Every:    3 * fastPoll,
-		Deadline: replayTimeout})
+		Deadline: replayTimeout, Failed: j.kit().ReportServer().AsFailed()})
 	if err != nil {
 		return err
 	}

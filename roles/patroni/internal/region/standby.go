@@ -8,11 +8,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
@@ -144,6 +146,8 @@ func (g Region) writeSeedConfig(ctx context.Context, h modules.Host, o *runner.O
 }
 
 // awaitSource waits until the source can be cloned.
+//
+// Bounded: the source only has to create a slot.
 func (g Region) awaitSource(ctx context.Context, t *runner.Target) error {
 	if _, is := Foreign(t.View); is {
 		return g.checkForeign(ctx, t)
@@ -165,6 +169,8 @@ func (g Region) awaitSource(ctx context.Context, t *runner.Target) error {
 }
 
 // AwaitCopy waits while the first member of a standby cluster clones the source. Until then there is no leader.
+//
+// Gauge: the copy, on whichever member makes it.
 func AwaitCopy(ctx context.Context, t *runner.Target) error {
 	if !cluster.Replicates(t.View) || t.Check {
 		return nil
@@ -185,8 +191,8 @@ func AwaitCopy(ctx context.Context, t *runner.Target) error {
 		}
 		return "Patroni is starting", nil
 	}
-	return t.Ensure(ctx, modules.Until{Name: "a member has the data", Met: met, Deadline: procedure.LongDeadline,
-		Every: time.Second})
+	return t.Ensure(ctx, modules.Until{Name: "a member has the data", Met: met, Deadline: gauge.Standstill,
+		Every: time.Second, Failed: patronikit.For(t).ReportProgress().AsFailed()})
 }
 
 // copyFailure returns pg_basebackup's last error, but only after three failures. Earlier failures may just mean that

@@ -6,14 +6,16 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/partner"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// maxLag is the lag, in bytes, up to which a switchover is allowed. Clients wait while that WAL is replayed.
+// maxLag is the lag, in bytes, up to which a standby cluster counts as up to date.
 const maxLag = 64 << 20
 
 // replayStatus is this server's progress in the WAL of its source.
@@ -49,24 +51,59 @@ func (s replayStatus) lagBytes(source rest.Answers) int64 {
 
 func (s replayStatus) lastCommit() time.Time { return time.UnixMicro(int64(s.Commit * 1e6)).UTC() }
 
-// refuseLagging refuses a standby leader that is not streaming or lags too far behind.
-func (s replayStatus) refuseLagging(v *runner.View, source rest.Answers) error {
-	if !s.Streams {
-		refusal := runner.Refusing("%s is not streaming from %s", v.Cluster, partnerName(v)).
-			Next("if the source is lost, see region-failover.yml")
-		if _, s := Foreign(v); s {
-			return refusal
-		}
-		return refusal.Next("if the source no longer has the WAL, reinitialize the standby: `pgrun region-rejoin.yml -e "+
-			"consent=%s`",
-			v.Cluster)
+// refuseUnlessStreaming refuses a standby leader that receives no WAL.
+func (s replayStatus) refuseUnlessStreaming(v *runner.View) error {
+	if s.Streams {
+		return nil
 	}
-	if lag := s.lagBytes(source); lag > maxLag {
-		return runner.Refusing("%s lags %.0f MB behind %s", v.Cluster, float64(lag)/1e6, partnerName(v)).
-			Next("wait until it has caught up: look for a slow link, a write-heavy job, or a long query on %s",
-				v.Host.Name)
+	refusal := runner.Refusing("%s is not streaming from %s", v.Cluster, partnerName(v)).
+		Next("if the source is lost, see region-failover.yml")
+	if _, is := Foreign(v); is {
+		return refusal
 	}
-	return nil
+	return refusal.Next("if the source no longer has the WAL, reinitialize the standby: `pgrun region-rejoin.yml -e "+
+		"consent=%s`", v.Cluster)
+}
+
+// measureLag returns how fast this standby leader replays, and how fast its source writes.
+func measureLag(ctx context.Context, o *runner.Observer) (gauge.Progress, error) {
+	return gauge.Sample(ctx, 2*time.Second, func(ctx context.Context) (gauge.Reading, error) {
+		modules.EndRound(ctx)
+		source := rest.OtherSide(ctx, o, o.View)
+		replay, err := readReplay(ctx, o, o.View)
+		return gauge.Reading{What: "WAL to replay on " + o.Cluster, Unit: gauge.Bytes, IsBacklog: true,
+			Done: replay.Replayed, Total: replay.Replayed + replay.lagBytes(source)}, err
+	})
+}
+
+// addLag reports a standby leader that is behind or does not stream. It streams only after it has replayed the WAL that
+// it has, which takes long after a copy.
+func (s replayStatus) addLag(ctx context.Context, o *runner.Observer, source rest.Answers, status *runner.Status) {
+	var progress gauge.Progress
+	if s.lagBytes(source) > maxLag {
+		progress, _ = measureLag(ctx, o) // without rates, it does not count as catching up
+	} else if s.Streams {
+		return
+	}
+	f := runner.Finding{Layer: runner.LayerReplication}
+	writer, hasWriter := source.Writer()
+	if hasWriter { // otherwise the source may be stopped on purpose, or lost
+		f.Settles, f.Hosts = time.Minute, []string{o.Host.Name, writer.Name}
+	}
+	switch _, catchesUp := progress.TimeLeft(); {
+	case catchesUp:
+		observe.AddProgress(status, progress)
+		f.Settles = 0
+		f = f.Advise(fmt.Sprintf("%s is catching up with %s (%s)", o.Cluster, partnerName(o.View), progress.Describe()),
+			"wait")
+	case s.Streams || progress.Rate > 0:
+		f = f.Advise(fmt.Sprintf("%s does not catch up with %s (%s)", o.Cluster, partnerName(o.View), progress.Describe()),
+			lagAdvice)
+	default:
+		f.Broken = hasWriter
+		f.Text = fmt.Sprintf("%v; on %s, %s", s.refuseUnlessStreaming(o.View), o.Host.Name, member.Logs(o.View).Quote(ctx, o))
+	}
+	status.AddFindings(f)
 }
 
 // Fenced returns the advice for a fenced member, or nil.
@@ -96,21 +133,11 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 	}
 	status.Add(details.FactFollows, partnerName(o.View))
 	lag := "unknown"
-	writer, hasWriter := source.Writer()
-	if hasWriter || replay.Streams {
+	if _, hasWriter := source.Writer(); hasWriter || replay.Streams {
 		lag = fmt.Sprintf("%.1f MB", float64(replay.lagBytes(source))/1e6)
 	}
 	status.Add(details.FactBehind, lag)
-	if why := replay.refuseLagging(o.View, source); why != nil {
-		f := runner.Finding{Text: why.Error(), Layer: runner.LayerReplication}
-		if !replay.Streams {
-			f.Text += "; on " + o.Host.Name + ", " + member.Logs(o.View).Quote(ctx, o)
-		}
-		if hasWriter { // otherwise the source may be stopped on purpose, or lost
-			f.Broken, f.Settles, f.Hosts = !replay.Streams, time.Minute, []string{o.Host.Name, writer.Name}
-		}
-		status.AddFindings(f)
-	}
+	replay.addLag(ctx, o, source, status)
 	return nil
 }
 

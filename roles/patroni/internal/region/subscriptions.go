@@ -62,6 +62,8 @@ const subscriptionTimeout = 30 * time.Second
 
 // awaitSubscriptions warns about subscriptions that have not resumed after the promotion. Their publishers retain the
 // changes.
+//
+// Bounded: a worker only has to connect, not to catch up.
 func (j *job) awaitSubscriptions(ctx context.Context) error {
 	const read = `SELECT coalesce(pg_catalog.json_agg(subname), '[]') FROM pg_catalog.pg_subscription s WHERE subenabled
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_subscription w

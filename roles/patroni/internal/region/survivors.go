@@ -179,6 +179,8 @@ func (g Region) planRecovery(ctx context.Context, t *runner.Target) error {
 }
 
 // startSurvivor makes the member report its final WAL position. After a reboot, Patroni has waited for etcd.
+//
+// Bounded: the resume is one request to Patroni. The other waits are the kit's.
 func (g Region) startSurvivor(ctx context.Context, t *runner.Target) error {
 	open, err := journal.Read(ctx, quorum.Etcd(t.Observer, t.Get), t.View)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/naming"
@@ -43,6 +44,8 @@ func (g Region) reportRecovery(ctx context.Context, t *runner.Target) error {
 }
 
 // relaxStrictMode turns synchronous_mode_strict off if no survivor can become a synchronous replica.
+//
+// Bounded: one request to Patroni.
 func (g Region) relaxStrictMode(ctx context.Context, t *runner.Target) error {
 	const key = "synchronous_mode_strict"
 	canConfirm := func(reply rest.Told) bool {
@@ -107,6 +110,8 @@ func (g Region) clearStandbyNames(t *runner.Target) modules.Module {
 
 // untilKeysExpired waits until etcd has forgotten the lost members. Until then site.yml would refuse to run without
 // them.
+//
+// Bounded: a key expires after ttl.
 func (g Region) untilKeysExpired(t *runner.Target) modules.Until {
 	prefix, reached := g.Prefix(t.View)+"members/", quorum.Reached(t.Observer, "postgres")
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
@@ -126,6 +131,8 @@ func (g Region) untilKeysExpired(t *runner.Target) modules.Until {
 }
 
 // untilCommitsSucceed waits until as many replicas confirm commits as synchronous_standby_names requires.
+//
+// Gauge: the rewind, recovery and replay of the surviving replicas.
 func untilCommitsSucceed(t *runner.Target) modules.Until {
 	const read = `SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery() OR names OPERATOR(pg_catalog.=) '' OR
   (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_replication
@@ -143,5 +150,6 @@ FROM pg_catalog.current_setting('synchronous_standby_names') AS names;
 		}
 		return "", nil
 	}
-	return modules.Until{Name: "commits wait for no lost replica", Met: met}
+	report := patronikit.For(t).Among(quorum.Reached(t.Observer, "postgres")...).ReportProgress()
+	return modules.Until{Name: "commits wait for no lost replica", Met: met, Failed: report.AsFailed()}
 }

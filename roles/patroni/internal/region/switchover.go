@@ -21,9 +21,6 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// usualOutage is the typical write outage of a switchover, as shown in the plan.
-const usualOutage = 10 * time.Second
-
 // needsSwitch reports whether this cluster still has to change its role (primary or standby) for the switchover.
 func (j *job) needsSwitch() bool { return j.isTakingOver() == j.side.Standby() }
 
@@ -130,11 +127,13 @@ func (j *job) checkSourceReady(ctx context.Context) error {
 	if err := refuseLostSlot(ctx, j.Observer); err != nil {
 		return err
 	}
-	j.Plan(usualOutage, "stops, and %s becomes the standby of %s; all sessions end", j.Cluster, partnerName(j.View))
 	if err := j.announceSwitchover(ctx); err != nil {
 		return err
 	}
-	return j.region.Unused(ctx, j.Observer)
+	if err := j.region.Unused(ctx, j.Observer); err != nil {
+		return err
+	}
+	return j.awaitCatchUp(ctx)
 }
 
 func (j *job) checkStandbyReady(ctx context.Context) error {
@@ -146,7 +145,7 @@ func (j *job) checkStandbyReady(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return replay.refuseLagging(j.View, rest.OtherSide(ctx, j, j.View))
+	return replay.refuseUnlessStreaming(j.View)
 }
 
 // refuseCollations refuses a host whose sort order differs from the one that the indexes were built with.
@@ -168,8 +167,8 @@ func (j *job) refuseCollations(ctx context.Context) error {
 			"source")
 }
 
-// prepareSwitchover records the start of the switchover in both clusters, and does all the work that needs no outage.
-// It pauses Patroni on the source, to prevent a failover there when the leader stops.
+// prepareSwitchover records the start of the switchover in both clusters. It pauses Patroni on the source,
+// to prevent a failover there when the leader stops.
 func (j *job) prepareSwitchover(ctx context.Context) error {
 	isLeader, err := j.holdsLock(ctx)
 	if err != nil {
@@ -194,7 +193,7 @@ func (j *job) prepareSwitchover(ctx context.Context) error {
 	if port == "" { // an interrupted run stopped the server without recording it
 		return j.Ensure(ctx, pause)
 	}
-	return j.Ensure(ctx, procedure.Checkpoint(member.Server(j.View)), pause, j.kit().UntilPaused())
+	return j.Ensure(ctx, pause, j.kit().UntilPaused())
 }
 
 // demoteSource stops the source cluster's primary and reconfigures that cluster as a standby.
@@ -207,6 +206,9 @@ func (j *job) demoteSource(ctx context.Context) error {
 	}
 	return j.Ensure(ctx, procedure.Always("stop PostgreSQL, and make the cluster a standby",
 		func(ctx context.Context, h modules.Host) error {
+			if err := j.recheckReplay(ctx, h); err != nil {
+				return j.recordFailure(ctx, h, err)
+			}
 			err := j.refuseUnannounced(ctx, h)
 			if err != nil {
 				return j.recordFailure(ctx, h, err)
@@ -240,6 +242,8 @@ func (j *job) disconnectClients(ctx context.Context) error {
 }
 
 // stopPrimary stops the only server that could accept writes, and returns its shutdown checkpoint.
+//
+// Gauge: the shutdown checkpoint.
 func (j *job) stopPrimary(ctx context.Context, h modules.Host) (checkpoint string, err error) {
 	writer, writes := rest.OwnSide(ctx, h, j.View).Writer()
 	if !j.side.Pause || writes && writer.Name != j.Host.Name {
@@ -265,7 +269,7 @@ func (j *job) stopPrimary(ctx context.Context, h modules.Host) (checkpoint strin
 		return "it is " + control.State, nil
 	}
 	err = modules.Wait(ctx, h, modules.Until{Name: "the shutdown checkpoint", Met: written, Every: fastPoll,
-		Deadline: rest.RestartDeadline})
+		Deadline: patronikit.Timeout, Failed: j.kit().ReportServer().AsFailed()})
 	return checkpoint, err
 }
 
@@ -275,6 +279,8 @@ func resumePatch(v *runner.View) settings.Map {
 
 // resumeSource resumes the former source: as the standby, or as the primary again if the other cluster declined the
 // promotion.
+//
+// Bounded: the other cluster has decided in the play before.
 func (j *job) resumeSource(ctx context.Context) error {
 	if j.isTakingOver() {
 		return j.reportSwitchover(ctx)

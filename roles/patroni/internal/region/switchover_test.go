@@ -70,6 +70,7 @@ func TestSwitchoverIsAborted(t *testing.T) {
 		want   string
 	}{
 		"the last WAL does not arrive": {func(w *world) { w.milan.isStalled = true }, "but replay is at"},
+		"the standby falls behind":     {func(w *world) { w.milan.isStalled, w.paris.wal = true, 1<<30 }, "not shrink"},
 		"the server crashes":           {func(w *world) { w.member("db1").state = "in production" }, "should be shut down"},
 		"somebody resumes Patroni":     {func(w *world) { w.paris.patchConfig(`{"pause": null}`) }, "has resumed Patroni"},
 		"an unlogged table gets rows":  {(*world).fillUnlogged, "public.carts in app would be lost"},
@@ -111,7 +112,7 @@ func TestSwitchoverIsRefused(t *testing.T) {
 		"no link":           {func(w *world) { w.isCut = true }, "milan is not streaming from paris"},
 		"a member is down":  {func(w *world) { w.member("db5").hasPatroni = false }, "db5"},
 		"a fenced member":   {func(w *world) { w.member("db2").Put(fencedMark, "") }, "paris is fenced"},
-		"a lag":             {func(w *world) { w.milan.isStalled, w.paris.wal = true, 1<<30 }, "MB behind paris"},
+		"a lag":             {func(w *world) { w.milan.isStalled, w.paris.wal = true, 1<<30 }, "milan does not shrink"},
 		"a lost slot":       {func(w *world) { w.member("db1").slots[0].Lost = true }, "has lost its slot"},
 		"a logical slot":    {(*world).createSlot, "lose_slots: [cdc]"},
 		"unlogged rows":     {(*world).fillUnlogged, "-e consent=milan"},

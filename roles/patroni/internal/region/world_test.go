@@ -57,6 +57,8 @@ type side struct {
 	groups    []string // further groups of its first member
 	// isRejected, if set, reports whether its WAL receiver is between two attempts that the primary rejects.
 	isRejected func() bool
+	// replayLimit, if set, returns how far it can have replayed by now.
+	replayLimit func() int64
 }
 
 // inWorld runs a test on a fake clock.
@@ -150,7 +152,9 @@ func (w *world) runLoops() {
 	}
 	for _, s := range []*side{w.paris, w.milan} {
 		if w.isReceiving(s) && !s.isStalled {
-			s.wal = w.partnerOf(s).wal
+			if s.wal = w.partnerOf(s).wal; s.replayLimit != nil {
+				s.wal = min(s.wal, s.replayLimit())
+			}
 		}
 	}
 	if len(w.listPrimaries()) > 1 {
