@@ -17,10 +17,10 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -147,20 +147,10 @@ func (p *proxy) renderConfig(address net.Addr) string {
 }
 
 func (p *proxy) writeConfig(text string) error {
-	file, err := os.CreateTemp(path.Split(p.configFile))
-	if err != nil {
-		return err
-	}
-	defer os.Remove(file.Name())
-	defer file.Close()
-	if err := file.Chown(-1, p.group); err != nil {
-		return err
-	}
-	if err := file.Chmod(0o640); err != nil {
-		return err
-	}
-	if _, err := file.WriteString(text); err != nil {
-		return err
-	}
-	return os.Rename(file.Name(), p.configFile)
+	return atomicfile.WriteWith(p.configFile, []byte(text), func(file *os.File) error {
+		if err := file.Chown(-1, p.group); err != nil {
+			return err
+		}
+		return file.Chmod(0o640)
+	})
 }
