@@ -1,4 +1,5 @@
 # Aborts an interrupted restore.
+# A copy or replay that still runs is stopped.
 # All members start with the data that they had, and Patroni chooses the leader.
 # That works until the restore has replaced the data. If the host that restored
 # is lost for good, take it out of the inventory first: then it works even later.

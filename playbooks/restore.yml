@@ -7,12 +7,13 @@
 # restored data replaces the old data, and the replicas copy it. Afterwards run
 # site.yml, since roles and passwords are those of that time. To resume an
 # interrupted run, repeat the command. restore-undo.yml aborts it, as long as the
-# data has not been replaced.
+# data has not been replaced. The copy and the replay go on without the controller.
 #
 # On new hosts, run site.yml first, and then this with latest=true. That is
 # refused while the former hosts still respond or archive.
 #
-# Interrupts: all clients, from the members' stop until the leader runs on the restored data
+# Interrupts: all clients, from the members' stop until the leader runs on the restored data; in strict
+#   synchronous mode, until a replica has copied it
 # Deletes: all writes after the target, in all databases. The old data is moved aside on each host, and stays
 #   until you delete it; keep=leader deletes that of the replicas
 # Example: pgrun restore.yml -e time=2026-11-21T14:05Z --check

@@ -153,7 +153,9 @@ func (j *job) awaitArchiver(ctx context.Context) error {
 		gauge.Report(ctx, backlog.Reading())
 		return "the leader's shutdown would wait for its archiver", nil
 	}
-	wait := modules.Until{Name: "the archiver has caught up", Deadline: gauge.Standstill, Met: met, Failed: j.explainArchiver}
+	wait := modules.Until{
+		Name: "the archiver has caught up", Deadline: gauge.Standstill, Met: met, Failed: j.explainArchiver,
+	}
 	return modules.Hint(j.Ensure(ctx, wait), "the restored data is ready, and the cluster has not been touched: repair "+
 		"the archiver or stop the clients that write most, and run this again")
 }

@@ -205,7 +205,8 @@ func (c *cloneJob) checkSource(ctx context.Context) error {
 		c.Plan(0, "the backup and the WAL pass through the controller, so pgrun must keep running; after an "+
 			"interruption, the same command continues the copy or the replay")
 		outage, parts := c.estimateOutage(ctx)
-		c.Plan(outage, "all members of %s stop, the copy replaces their data, and the old data is deleted%s", c.Cluster, parts)
+		c.Plan(outage, "all members of %s stop, the copy replaces their data, and the old data is deleted%s",
+			c.Cluster, parts)
 	}
 	return procedure.WouldChange(ctx, c.Target, "clone of "+c.source)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -131,5 +132,31 @@ func TestCloneDropsTheSourcesAlterSystem(t *testing.T) {
 	const recovery = "restore_command = 'get'\nrecovery_target_xid = '7'\n"
 	if got := keepRecoverySettings("archive_command = 'push'\n# recovery_target = ''\n" + recovery); got != recovery {
 		t.Errorf("kept %q", got)
+	}
+}
+
+func TestCloneResumesOnlyItsOwnUnpromotedCopy(t *testing.T) {
+	const older, newer = "20261220-010003F", "20261221-010003F"
+	for name, change := range map[string]func(*disks){
+		"":               func(*disks) {},
+		"another source": func(d *disks) { d.j.source = "billing" },
+		"another target": func(d *disks) { d.j.target.text = "later" },
+		"promoted":       func(d *disks) { d.Delete(d.j.restoredDir() + "/recovery.signal") },
+		"expired backup": func(d *disks) { d.j.stanza.Backups = nil },
+	} {
+		d := twoClusters(t)
+		p := &cloneCopy{cloneJob: cloneOn(d, nil)}
+		p.from.Label, p.stanza.Backups = newer, []repo.Backup{{Label: older}}
+		if err := p.resumeClone(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		d.Put(p.markerPath("copied"), older)
+		d.Put(p.restoredDir()+"/recovery.signal", "")
+		change(d)
+		err := p.resumeClone(t.Context())
+		isKept := d.Content(p.markerPath("copied")) != ""
+		if err != nil || isKept != (name == "") || isKept != (p.from.Label == older) {
+			t.Errorf("%q: kept: %t, from %s: %v", name, isKept, p.from.Label, err)
+		}
 	}
 }

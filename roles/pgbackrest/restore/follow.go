@@ -81,7 +81,8 @@ func (j *job) retireOldData() modules.Module {
 		if err != nil || present == nil && (kept == nil || j.Given["keep"] != "leader") {
 			return nil, err
 		}
-		change := &modules.Change{Summary: "moved to " + former, Deadline: gauge.Deadline, Apply: func(ctx context.Context, h modules.Host) error {
+		change := &modules.Change{Summary: "moved to " + former, Deadline: gauge.Deadline, Apply: func(ctx context.Context,
+			h modules.Host) error {
 			if kept == nil {
 				if err := j.moveAside(ctx, h); err != nil {
 					return err

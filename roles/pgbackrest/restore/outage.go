@@ -95,7 +95,7 @@ func (j *job) awaitSyncReplica(ctx context.Context) error {
 		}
 		return "no client can write until a replica streams (patroni.synchronous_mode_strict)", nil
 	}
-	const advice = "run the same command again to wait for it, or turn patroni.synchronous_mode_strict off and run site.yml"
+	const advice = "run this again to wait for it, or turn patroni.synchronous_mode_strict off and run site.yml"
 	wait := patronikit.For(j.Target).UntilCluster("a synchronous replica confirms commits", met)
 	wait.Deadline = gauge.Standstill
 	err := j.Ensure(ctx, wait)

@@ -118,7 +118,8 @@ func TestTargetNotReached(t *testing.T) {
 		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{}}}, target: target, server: postgres.Server{Bin: "/bin", Data: "/data"}}
 		synctest.Test(t, func(t *testing.T) { err = j.newReplay("replayed").Await(t.Context(), h) })
 		var hint *modules.HintError
-		if !errors.As(err, &hint) || !strings.Contains(hint.Hint, x.want) || !strings.Contains(hint.Hint, "restore-undo.yml") {
+		if !errors.As(err, &hint) || !strings.Contains(hint.Hint, x.want) ||
+			!strings.Contains(hint.Hint, "restore-undo.yml") {
 			t.Errorf("%v: %v, want %s", x.given, err, x.want)
 		}
 	}

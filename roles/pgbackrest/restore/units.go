@@ -78,7 +78,7 @@ func parseFailure(unit string, log []string) error {
 	return &modules.ExitError{Argv: []string{unit}, Code: code, Stderr: modules.LastLines(strings.Join(output, "\n"), 20)}
 }
 
-// startStage starts a stage's unit. result is the content of its marker; args are systemd-run's options and the command.
+// startStage starts a stage's unit. result goes into its marker; args are systemd-run's options and the command.
 func (j *job) startStage(ctx context.Context, h modules.Host, s *stage, result string, args []string) error {
 	if err := j.writeMarker(ctx, h, s.marker+pendingSuffix, result); err != nil {
 		return err
