@@ -86,3 +86,19 @@ func TestAStandstillRollsBackAndKillsOnlyTheNewServer(t *testing.T) {
 		}
 	}
 }
+
+func TestAnalyzeGivesUpAfterRepeatedStandstills(t *testing.T) {
+	w, batches := newWorld(t, 1), 0
+	w.answers = map[string]string{":'full'": "[" + strings.Repeat("16400, ", 999) + "16400]"}
+	w.intercept = func(_ *machine, line string) error {
+		if !strings.Contains(line, "'ANALYZE %s'") || !strings.Contains(line, "default_statistics_target = 1") {
+			return nil
+		}
+		batches++
+		return &gauge.StandstillError{After: time.Minute}
+	}
+	w.runUpgrade().expectSuccess()
+	if batches < 3 || batches > 6 { // up to four run at once
+		t.Errorf("%d of 50 batches were tried", batches)
+	}
+}

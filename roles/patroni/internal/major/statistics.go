@@ -116,6 +116,9 @@ WHERE oid OPERATOR(pg_catalog.=) '%d'`
 // A pass is split into batches, whose ends make its gauge. Each costs a session.
 const minBatchSize, maxBatches = 20, 200
 
+// maxStandstills ends a pass, since on a hung disk each batch would wait out the timeout.
+const maxStandstills = 3
+
 // analyzeTables returns the errors of the tables that could not be analyzed.
 func (j *job) analyzeTables(ctx context.Context, h modules.Host, d batch.Database, p pass,
 ) (map[batch.OID]batch.Failure, error) {
@@ -123,7 +126,7 @@ func (j *job) analyzeTables(ctx context.Context, h modules.Host, d batch.Databas
 	if err != nil {
 		return nil, err
 	}
-	var done atomic.Int64
+	var done, standstills atomic.Int64
 	setup, activity := analyzeSettings, pggauge.Activity{
 		What: "ANALYZE of " + d.Name, Unit: "tables", Roles: []string{postgres.Superuser},
 		Count: func(context.Context) (int64, int64) { return done.Load(), int64(len(tables)) },
@@ -142,10 +145,16 @@ func (j *job) analyzeTables(ctx context.Context, h modules.Host, d batch.Databas
 			b.Steps = append(b.Steps, batch.Generate(fmt.Sprintf(analyzeTable, tables[i])))
 		}
 		all.Go(func() error { // with a watch of its own, so that a locked table does not end the other batches
+			if standstills.Load() >= maxStandstills {
+				return nil // the first one is reported
+			}
 			err := activity.Watch(ctx, h, func(ctx context.Context) (err error) {
 				failures[first], err = b.Run(ctx, h, d)
 				return err
 			})
+			if isStandstill(err) {
+				standstills.Add(1)
+			}
 			gauge.Report(ctx, gauge.Reading{
 				What: activity.What, Unit: activity.Unit, Done: done.Add(int64(len(b.Steps))), Total: int64(len(tables)),
 			})
