@@ -94,9 +94,3 @@ func Parse(output string) Control {
 	}
 	return control
 }
-
-// LSN is wal.LSN.
-type LSN = wal.LSN
-
-// ParseLSN is wal.ParseLSN.
-func ParseLSN(text string) (LSN, error) { return wal.ParseLSN(text) }

@@ -16,12 +16,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const (
-	// LongDeadline is the timeout for work that grows with the size of the database.
-	LongDeadline = 24 * time.Hour
-	// FastPoll is the polling interval for waits during which clients cannot write.
-	FastPoll = 100 * time.Millisecond
-)
+// FastPoll is the polling interval for waits during which clients cannot write.
+const FastPoll = 100 * time.Millisecond
 
 // Always returns a step that runs every time, so it must be safe to repeat. What grows with the data in it needs a
 // gauge.
