@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // The services that log little are shown except for known routine, so that an unknown message is never hidden. Those
@@ -118,7 +119,6 @@ var (
 	connectionForm    = regexp.MustCompile(`^[^:="«»]+: ?[^:="«»]+=`)
 	disconnectionForm = regexp.MustCompile(`^[^:]+:[^:]+: ?\d+:\d\d:\d\d\.\d{3}\s`)
 	checkpointForm    = regexp.MustCompile(`:|[0-9A-F]/[0-9A-F]`)
-	segmentName       = regexp.MustCompile(`^[0-9A-F]{24}$`)
 )
 
 // isRoutineOfProcess recognizes a translated message by the process that has logged it.
@@ -133,7 +133,7 @@ func isRoutineOfProcess(m Message) bool {
 	case m.Process == "autovacuum worker": // its statistics
 		return strings.Contains(m.Text, "\n")
 	case m.Process == "startup": // a segment from the archive
-		return slices.ContainsFunc(ListQuoted(m.Text), segmentName.MatchString)
+		return slices.ContainsFunc(ListQuoted(m.Text), wal.IsSegment)
 	}
 	return disconnectionForm.MatchString(m.Text)
 }

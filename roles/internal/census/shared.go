@@ -118,7 +118,8 @@ func (l catalogLayout) selectName(c columnLayout) string {
 		return ""
 	}
 	return fmt.Sprintf(`ARRAY(SELECT pg_catalog.concat(type, ' ', pg_catalog.array_to_string(object_names, '.'))
-  FROM pg_catalog.pg_identify_object_as_address(%s, %s, 0) WHERE object_names IS NOT NULL)`, class, quote.Identifier(c.Name))
+  FROM pg_catalog.pg_identify_object_as_address(%s, %s, 0) WHERE object_names IS NOT NULL)`,
+		class, quote.Identifier(c.Name))
 }
 
 // selectCatalog returns an expression for the catalog as a Catalog.
