@@ -17,6 +17,9 @@ import (
 // maxRecoveries is how many recoveries in a row have a pulse. More are a server that fails again and again.
 const maxRecoveries = 4
 
+// listEvery spares the disk: after a long pg_basebackup, pg_wal has tens of thousands of segments.
+const listEvery = 15 * time.Second
+
 // ReadRecovery returns the replay of a server, whether or not it accepts connections, in whole segments. The work is
 // Idle if nothing replays. The total is the end of pg_wal, and unknown while the WAL comes from an archive.
 func (s *Server) ReadRecovery(ctx context.Context, r modules.Reader) (Work, error) {
@@ -51,12 +54,16 @@ func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapsho
 		}
 	}
 	work := Work{Kind: Recovery, PID: p.PID, Position: max(s.position, from)}
+	work.IsFetching = slices.ContainsFunc(now.all, func(child Process) bool { return child.Parent == p.PID })
 	work.Reading = gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: int64(work.Position - from)}
 	if now.isSingle || s.control.State == controldata.InProduction || s.control.State == "in crash recovery" {
 		work.What, work.Began = "crash recovery", p.readStart(ctx, r) // no restartpoint moves its redo location
 	}
-	if last := s.findLastSegment(ctx, r); last > work.Position {
-		work.Total = int64(last-from) + size
+	if time.Since(s.listed) >= listEvery {
+		s.last, s.listed = s.findLastSegment(ctx, r), time.Now()
+	}
+	if s.last > work.Position {
+		work.Total = int64(s.last-from) + size
 	}
 	if s.recoveries > maxRecoveries {
 		return work, nil
@@ -64,6 +71,10 @@ func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapsho
 	// Reading gives no pulse: a standby that waits for WAL reads its last page again and again.
 	_, written := p.readIO(ctx, r)
 	work.Pulse = written/pulseBytes + hashRelations(files) + now.selectBackends("checkpointer").readPulse(ctx, r)
+	// Before replay, each file is synced, and a small one is hardly ever seen open. Only a standby sleeps and retries.
+	if now.isSingle || s.position == 0 && p.State != "S" && !work.IsFetching {
+		work.Pulse += p.cpu
+	}
 	return work, nil
 }
 

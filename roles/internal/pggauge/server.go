@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -33,9 +34,10 @@ const (
 type Work struct {
 	gauge.Reading
 
-	Kind     Kind
-	PID      int     // of the process that does it
-	Position wal.LSN // of a Recovery: the start of the segment that it replays
+	Kind       Kind
+	PID        int     // of the process that does it
+	Position   wal.LSN // of a Recovery: the start of the segment that it replays
+	IsFetching bool    // of a Recovery: restore_command runs
 }
 
 // Server reads the work on one data directory from /proc and from files, so it needs no connection. It remembers where
@@ -46,6 +48,8 @@ type Server struct {
 	recovering int                 // the process that control and position belong to
 	control    controldata.Control // as that recovery was first seen
 	position   wal.LSN
+	last       wal.LSN // the last segment of pg_wal, when that was listed
+	listed     time.Time
 	recoveries int           // how many were seen
 	written    map[int]int64 // by each checkpointer, as it was first seen
 	copying    int           // the process that copySize belongs to
@@ -159,11 +163,20 @@ func (s *Server) readShutdown(ctx context.Context, r modules.Reader, now snapsho
 
 // ExplainStandstill returns what the kernel knows about work that does not move, or "".
 func (s *Server) ExplainStandstill(ctx context.Context, r modules.Reader) string {
+	return s.listWorkers(ctx, r).explainStandstill()
+}
+
+// FindSuspended is like ExplainStandstill for work that may well move, and so may well wait for its disk.
+func (s *Server) FindSuspended(ctx context.Context, r modules.Reader) string {
+	return s.listWorkers(ctx, r).keep(func(p Process) bool { return p.State != "D" }).explainStandstill()
+}
+
+func (s *Server) listWorkers(ctx context.Context, r modules.Reader) processes {
 	now := s.takeSnapshot(ctx, r)
 	workers := now.selectBackends("startup", "checkpointer", "archiver", "walsender")
 	return append(now.all.selectTrees(func(p Process) bool {
 		return slices.ContainsFunc(workers, WithPID(p.PID)) || now.main.PID == 0 && s.classifyTool(p) != Idle
-	}), now.main).explainStandstill()
+	}), now.main)
 }
 
 // ExplainStandstill is like Server.ExplainStandstill, for the selected processes and their descendants.
