@@ -68,6 +68,19 @@ func (c *faultLab) loseRepository(t *testing.T) fault {
 	})
 }
 
+// suspendArchiver keeps a segment waiting, and backdates it to the alert's threshold.
+func (c *faultLab) suspendArchiver(t *testing.T) (_ fault, resume func()) {
+	pid := harness.SQL(t, c.primary, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'")
+	behind := fault{alert: "ArchiveBehind", label: instanceLabel(c.primary), stated: 5 * time.Minute,
+		runbook: "once the archiver has caught up"}.causedBy(func() {
+		harness.Exec(t, c.primary, "sh", "-c", "kill -STOP "+pid)
+		c.writeWAL(t, 1)
+		harness.Exec(t, c.primary, "sh", "-c", `touch -c -d '5 minutes ago' "$0"/pg_wal/archive_status/*.ready`,
+			harness.SQL(t, c.primary, "SHOW data_directory"))
+	})
+	return behind, func() { harness.Exec(t, c.primary, "sh", "-c", "kill -CONT "+pid) }
+}
+
 // catchUp starts the backup host, and waits until its repository has every pending segment.
 func (c *faultLab) catchUp(t *testing.T) {
 	waiting := strings.Fields(harness.SQL(t, c.primary,

@@ -30,6 +30,8 @@ func (c *faultLab) checkLeaderFaults(t *testing.T) {
 	checkAlertClears(t, c.mon, lag, func() { harness.SQL(t, c.replica, "SELECT pg_wal_replay_resume()") })
 	checkAlertClears(t, c.mon, archive, func() { c.catchUp(t) })
 	checkAlertClears(t, c.mon, slot, func() { harness.SQL(t, c.primary, dropForgotten) })
+	behind, resume := c.suspendArchiver(t)
+	checkAlertClears(t, c.mon, behind, resume)
 }
 
 // checkSecondLeader covers the faults of a second primary, and leaves that server stopped.

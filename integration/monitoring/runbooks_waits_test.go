@@ -46,7 +46,7 @@ func shortenWaits(t *testing.T, p monitor.Prometheus) {
 	slow := []string{
 		"ArchiveFailing", "BackupNotVerified", "BackupTooOld", "CertificateEnds", "ClockOff", "ConnectionsNearLimit",
 		"EtcdNearQuota", "NoSynchronousStandby", "PatroniPaused", "ReplicationLag", "RestartPending", "SlotRetainsWAL",
-		"TransactionIDsRunOut", "WatchdogNotArmed",
+		"TransactionIDsRunOut", "WatchdogNotArmed", "ArchiveBehind",
 	}
 	var deployed ruleFile
 	harness.Must(t, yaml.Unmarshal([]byte(harness.Exec(t, p.Host, "cat", "/etc/prometheus/pgrun/alerts.yml")), &deployed))

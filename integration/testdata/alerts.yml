@@ -93,6 +93,8 @@ tests:
       - {series: 'pg_database_checksum_failures{instance="db3", datname="app"}', values: '1x60'}
       - {series: 'pgrun_sequence_used_ratio{instance="db3", datname="app", relation="public.s"}', values: '0.9x60'}
       - {series: 'pg_archiver_failing{instance="db3"}', values: '1x60'}
+      - {series: 'pg_archiver_waiting_seconds{instance="db3"}', values: '0+60x60'}
+      - {series: 'pg_archiver_waiting_seconds{instance="db4"}', values: '0+60x60'}
     promql_expr_test:
       - {eval_time: 1m, expr: 'count by (alertname) (ALERTS{alertname!="AddressLost", alertstate="firing"})', exp_samples: [{labels: '{alertname="ChecksumFailures"}', value: 1}]}
       - eval_time: 50m
@@ -109,6 +111,7 @@ tests:
           - {labels: '{alertname="ChecksumFailures"}', value: 1}
           - {labels: '{alertname="SequenceRunsOut"}', value: 1}
           - {labels: '{alertname="ArchiveFailing"}', value: 1}
+          - {labels: '{alertname="ArchiveBehind"}', value: 1}
 
   - name: a run fails, and somebody runs it again after three hours
     interval: 1m

@@ -57,6 +57,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 }
 
 // runExporters starts the exporters and waits until they respond.
+//
+// Bounded: it waits only for the exporters to start.
 func (r *Role) runExporters(ctx context.Context, t *runner.Target) error {
 	var running []exporter
 	for _, e := range r.neededExporters(t.View) {

@@ -88,9 +88,10 @@ func synchronousAlerts() []Alert {
 	// Use the metrics of the leader's PostgreSQL, which decides whether a commit waits. Without a leader, the expression
 	// has no value. A paused Patroni picks no synchronous replica, so a pause suppresses the alert.
 	const (
-		standbys = `count by (cluster) (pg_replication_lag_bytes{state="streaming", sync_state=~"sync|quorum"})`
-		none     = `max by (cluster) (pg_server_in_recovery == 0)`
-		wanted   = ` and on (cluster) pgrun_synchronous_mode == 1 unless on (cluster) patroni_is_paused == 1`
+		standbys = `count by (cluster) (pg_replication_lag_bytes{state="streaming", sync_state=~"sync|quorum", ` +
+			`member!="pg_basebackup"})`
+		none   = `max by (cluster) (pg_server_in_recovery == 0)`
+		wanted = ` and on (cluster) pgrun_synchronous_mode == 1 unless on (cluster) patroni_is_paused == 1`
 	)
 	return []Alert{{
 		Name: "NoSynchronousStandby", Severity: Critical, For: 5 * time.Minute,
@@ -120,15 +121,18 @@ func replicationAlerts() []Alert {
 			Expression: `min by (cluster, instance) (pg_recovery_streaming` + unlessReplaying + `) < 1`,
 			Summary:    "The replica {{ $labels.instance }} does not follow the leader",
 			Meaning:    "The replica falls behind, and cannot take over.",
-			Runbook: "Read `pgrun logs -l {{ $labels.instance }} --service postgres`. " +
+			Runbook: "If `pgrun status` shows that it is catching up, wait. " +
+				"Read `pgrun logs -l {{ $labels.instance }} --service postgres`. " +
 				"If the WAL that it needs is gone (\"requested WAL segment has already been removed\"), " +
 				"run `pgrun reinit.yml -e host={{ $labels.instance }}`.",
 		},
 		{
 			Name: "ReplicationLag", Severity: Warning, For: 5 * time.Minute,
-			Expression: `max by (cluster, member) (pg_replication_lag_bytes{state="streaming"}` + unlessDelayed + `) > 1e8`,
-			Summary:    "{{ $labels.member }} is {{ $value | humanize1024 }}B behind",
-			Meaning:    "Balancers send the replica no readers, and it cannot take over (patroni.maximum_lag_on_failover).",
+			Expression: `max by (cluster, member) (pg_replication_lag_bytes{state=~"streaming|catchup"}` +
+				unlessDelayed + `) > 1e8`,
+			Summary: "{{ $labels.member }} is {{ $value | humanize1024 }}B behind",
+			Meaning: "The replica has not replayed that much. Balancers send it no readers. It cannot take over without that " +
+				"WAL (patroni.maximum_lag_on_failover), and accepts no writes until it has replayed it.",
 			Runbook: "Look for a long query on the replica, for a slow disk or network, and for a write-heavy job. The " +
 				"replica catches up once the cause is gone.",
 		},
@@ -147,7 +151,7 @@ func replicationAlerts() []Alert {
 			Expression: `max by (cluster, instance, slot_name) (pg_slot_lost` + ofLeader + `) > 0`,
 			Summary:    "The slot {{ $labels.slot_name }} on {{ $labels.instance }} has lost WAL that it should keep",
 			Meaning:    "The slot's consumer cannot continue.",
-			Runbook: "If a replica used the slot, Patroni creates a new one. If the replica still does not follow the " +
+			Runbook: "`pgrun site.yml` creates a replica's slot again. If the replica still does not follow the " +
 				"leader, run `pgrun reinit.yml -e host=NAME`. Logical subscribers must be resynchronized. " +
 				"If nobody reads from the slot any more, drop it: `SELECT pg_drop_replication_slot('{{ $labels.slot_name }}')`.",
 		},

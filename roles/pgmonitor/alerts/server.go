@@ -60,6 +60,20 @@ func serverAlerts() []Alert {
 				"If too much is pending (pgbackrest.queue_max_mb), it is dropped for that repository: this alert resolves, and " +
 				"WALDropped fires.",
 		},
+		archiveBehindAlert(),
+	}
+}
+
+func archiveBehindAlert() Alert {
+	return Alert{
+		Name: "ArchiveBehind", Severity: Warning, For: 5 * time.Minute,
+		Expression: `max by (cluster, instance) (pg_archiver_waiting_seconds unless pg_archiver_failing > 0) > 300`,
+		Summary:    "WAL on {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for the archiver",
+		Meaning: "The archiver is slower than the writes, or hangs. A restore would lack the commits since then, " +
+			"backups and switchovers wait, and the pending WAL fills the disk.",
+		Runbook: "`pgrun status` shows the backlog. Pause bulk writes, and look for a slow network or a slow disk of " +
+			"the repository. If the leader has idle CPUs, raise pgbackrest.processes and run `pgrun site.yml`. " +
+			"The alert resolves once the archiver has caught up.",
 	}
 }
 
