@@ -1,6 +1,7 @@
 package haproxy
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/observe"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/internal/tools"
@@ -88,6 +90,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 
 // awaitPrimary waits until HAProxy sends writes to exactly one server. It skips the wait if all database hosts have
 // dropped out of the run.
+//
+// Gauge: the members' recovery and replay.
 func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 	members := t.Group("postgres")
 	if len(members) == 0 {
@@ -101,7 +105,10 @@ func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 		return r.explainNoWriter(ctx, o, t.View)
 	}
 	if !t.AllLeft(members) {
-		wait := modules.Until{Name: oneWriter, Met: met, Failed: t.EndOnCause(r.serviceSpec(t.View).Status)}
+		endOnCause, report := t.EndOnCause(r.serviceSpec(t.View).Status), patronikit.ReportFromOutside(t).AsFailed()
+		wait := modules.Until{Name: oneWriter, Met: met, Failed: func(ctx context.Context, o modules.Reader) error {
+			return cmp.Or(endOnCause(ctx, o), report(ctx, o))
+		}}
 		if err := t.Ensure(ctx, wait); err != nil {
 			return err
 		}
@@ -244,6 +251,8 @@ func installedVersion(output []byte) (string, error) {
 
 // checkBackends verifies that the backends in the new configuration accept connections. Routing to a stopped pooler
 // would be an outage, whereas keeping the old configuration is not.
+//
+// Bounded: PgBouncer starts without the database.
 func checkBackends(ctx context.Context, t *runner.Target) error {
 	if err := rest.RefuseMoved(ctx, t, t.View); err != nil {
 		return err

@@ -46,6 +46,8 @@ func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 
 // updateEndpoints opens the ports that have a backend and closes the others, without waiting for the timer that
 // normally does so. After a promotion it also routes to the new leader without waiting for HAProxy's health checks.
+//
+// Bounded: it waits for no server to be promoted, only for ports to open or close.
 func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromotion bool) error {
 	if t.Check || !cluster.Replicates(t.View) {
 		return nil

@@ -117,6 +117,8 @@ const followTimeout = 25 * time.Second
 
 // Follow makes HAProxy route writes to the new leader as soon as the leader accepts them. HAProxy's own health checks
 // would take a second or two longer.
+//
+// Bounded: it is a shortcut. After its timeout, HAProxy's health checks find the leader.
 func Follow(ctx context.Context, h modules.Host, v *runner.View) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, followTimeout, fmt.Errorf("no server accepts writes after %s",
 		followTimeout))
@@ -140,6 +142,8 @@ func Follow(ctx context.Context, h modules.Host, v *runner.View) error {
 
 // waitForPrimary returns the first member that accepts writes. Clients are waiting, so it polls all members
 // concurrently: the former leader is busy and may respond slowly.
+//
+// Bounded: by the caller's timeout.
 func waitForPrimary(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
 	polling, cancel := context.WithCancel(ctx)
 	defer cancel()

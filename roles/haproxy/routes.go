@@ -57,6 +57,8 @@ func (s serverState) lacksResponse() bool {
 }
 
 // awaitChecks returns the servers of the writes port, once a failed check of those with open ports had time to pass.
+//
+// Bounded: by the interval of HAProxy's checks.
 func (r *Role) awaitChecks(ctx context.Context, o *runner.Observer, blocked map[string]string) ([]serverState, error) {
 	for end := time.Now().Add(recheckTimeout); ; {
 		text, err := r.fetchStats(ctx, o.Reader, "/;csv")

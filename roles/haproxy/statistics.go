@@ -241,6 +241,8 @@ func explainStatsDown(ctx context.Context, o modules.Reader, cause error) (strin
 
 // untilOpen waits until the reloaded process is serving: the statistics page accepts the current password, and every
 // frontend is open.
+//
+// Bounded: HAProxy reloads without the database.
 func (r *Role) untilOpen(content templateData) modules.Until {
 	return modules.Until{
 		Name: "every frontend is open",

@@ -80,6 +80,11 @@ func (k Kit) ReportServer() Reporter {
 // ReportProgress is like ReportServer for all members, and also reports the replay of those that are behind.
 func (k Kit) ReportProgress() Reporter { return k.reportMembers(k.members) }
 
+// ReportFromOutside is ReportProgress for a role that does not know PostgreSQL's installation.
+func ReportFromOutside(t *runner.Target) Reporter {
+	return Kit{target: t, members: t.Group("postgres")}.ReportProgress()
+}
+
 func (k Kit) reportMembers(members []runner.Peer) Reporter {
 	reportOwn, others, origins := k.ReportServer(), &consultation{}, replayOrigins{}
 	return func(ctx context.Context, r modules.Reader) string {
@@ -94,6 +99,9 @@ func (k Kit) reportMembers(members []runner.Peer) Reporter {
 			}
 		}
 		remote := others.report(ctx, isBusy)
+		if k.server.Data == "" {
+			return remote
+		}
 		return cmp.Or(reportOwn(ctx, r), remote)
 	}
 }
