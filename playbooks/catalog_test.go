@@ -36,7 +36,7 @@ func builtInCatalog() Catalog {
 		{Name: "etcd", Group: "etcd", Actions: []CatalogAction{all("check"), all("ready"), all("download"), one("replace"), one("restart"), one("upgrade"), all("removable"), one("remove"), all("leave"), all("reread")}},
 		{Name: "postgres", Group: "postgres", Actions: []CatalogAction{{Name: "check"}}},
 		{Name: "patroni", Group: "postgres", Actions: []CatalogAction{
-			all("locales"), all("complete"),
+			all("locales"), all("complete"), all("slots"),
 			all("check"), all("ready"), all("healthy"), all("recovered"), all("open-drill"), one("drill"), all("close-drill"), all("verify"), all("admit"), all("download"), {Name: "restart", OneByOne: true, Takes: []string{"force", "since"}},
 			one("pause"), {Name: "resume", OneByOne: true, Takes: []string{"force"}}, one("reinit"),
 			{Name: "switchover", OneByOne: true, Takes: []string{"to", "force"}}, one("upgrade"), all("close"), all("prove"),

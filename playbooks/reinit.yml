@@ -12,3 +12,8 @@
 - name: reinit
   hosts: postgres
   roles: [{role: patroni, action: reinit}]
+
+# A replica that fell too far behind has lost its slot too.
+- name: invalidated slots
+  hosts: postgres
+  roles: [{role: patroni, action: slots}]

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -47,7 +48,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := r.applyIfLeader(ctx, t); err != nil {
+	if err := inOrder(r.applyIfLeader, memberslot.Renew)(ctx, t); err != nil {
 		return err
 	}
 	if !copying {
@@ -108,11 +109,13 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 		modules.Directory{Path: path.Dir(conf.Path), Attributes: modules.Root(0o755)},
 		modules.Directory{Path: "/etc/systemd/system/patroni.service.d", Attributes: modules.Root(0o755)},
 		conf.DropIn(member.Paths(t.View).Data, t.Facts.Container),
+		conf.StopTimeout(),
 		program.Install(),
 		conf.Step(content),
 	)
 }
 
+// Bounded: it waits only for Patroni to choose among the replicas that already stream.
 func (r *Role) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
 	if !r.isSynchronous(t.View) {
 		return nil
@@ -127,7 +130,7 @@ func (r *Role) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
 		return health.Unsynchronized(c, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))), nil
 	}
 	wait := modules.Until{Name: "a replica is synchronous", Met: look, Deadline: t.Patience}
-	wait.Failed = t.EndOnCause(r.collectStatus)
+	wait.Failed = t.EndOnCause(r.collectCauses)
 	// The leader needs several HA loops to choose a synchronous replica.
 	return t.Ensure(ctx, r.asMember().WakeWhileWaiting(t.View, func() string { return leader }, wait))
 }

@@ -35,6 +35,7 @@ type machine struct {
 	server   *fakeServer
 	// unarchived is the WAL that the archiver has failed to archive, as JSON; "" is none.
 	unarchived  string
+	deadSlots   string // as JSON
 	commitsWait bool
 	catalogs    census.Census
 }
@@ -176,6 +177,11 @@ func (m *machine) psql(c modules.Command) (string, error) {
 		return "false", nil
 	case strings.Contains(script, "pg_stat_archiver"):
 		return cmp.Or(m.unarchived, "null"), nil
+	case strings.Contains(script, "invalidation_reason"):
+		return cmp.Or(m.deadSlots, "[]"), nil
+	case strings.Contains(script, "SET pgrun.slot"):
+		m.sql, m.deadSlots = append(m.sql, script), ""
+		return "", nil
 	case strings.Contains(script, "'sessions'"):
 		return `{"sessions":12,"oldest":{"user":"app","application":"batch","state":"active","seconds":640}}`, nil
 	case strings.Contains(script, "lower(name)"), strings.Contains(script, "FROM pg_catalog.pg_settings"):

@@ -67,6 +67,8 @@ func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 
 // awaitVacant waits for the backup hosts, and refuses if their archive belongs to another cluster. The wait is needed
 // with --local, where the backup hosts may be set up after this host.
+//
+// Bounded: the check reads only the list of backups.
 func awaitVacant(ctx context.Context, t *runner.Target) error {
 	if hosts := t.Group(runner.Backups); t.Check || len(hosts) == 0 || len(t.Unreached(hosts)) > 0 {
 		return checkVacant(ctx, t)

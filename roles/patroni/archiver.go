@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/reach"
@@ -83,7 +83,7 @@ const tailTimeout = 3 * time.Second
 func (s serverState) lostTailFindings(ctx context.Context, o *runner.Observer, node rest.Node) []runner.Finding {
 	hosts := runner.Names(o.Group(runner.Backups))
 	isDown := func(host string) bool { return slices.Contains(o.Failed, host) }
-	if o.Host.Archive() == nil || !segmentName.MatchString(s.Archived) || slices.ContainsFunc(hosts, isDown) {
+	if o.Host.Archive() == nil || !wal.IsSegment(s.Archived) || slices.ContainsFunc(hosts, isDown) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
@@ -109,8 +109,6 @@ func classifyStale(ofServer []runner.Finding) runner.Finding {
 	return runner.Finding{}
 }
 
-var segmentName = regexp.MustCompile(`^[0-9A-F]{24}$`)
-
 // walDir returns pg_wal, or its target: a Reader follows no link that belongs to postgres.
 func walDir(v *runner.View) string {
 	paths := member.Paths(v)
@@ -119,7 +117,7 @@ func walDir(v *runner.View) string {
 
 // isCutShort reports whether a file in pg_wal is a segment with a size that no segment has.
 func isCutShort(ctx context.Context, o *runner.Observer, name string) bool {
-	if !segmentName.MatchString(name) {
+	if !wal.IsSegment(name) {
 		return false
 	}
 	file, _ := modules.Lookup(ctx, o, walDir(o.View)+"/"+name) // then it is not known to be short
@@ -170,6 +168,8 @@ func isArchived(ctx context.Context, o *runner.Observer, segments []string) bool
 
 // wakeArchiver makes a failing archiver try again now. It would otherwise sleep for a minute, and the diagnosis would
 // report a failure whose cause is gone.
+//
+// Bounded: it sends one signal.
 func wakeArchiver(ctx context.Context, t *runner.Target) error {
 	if t.Check || t.Host.Archive() == nil || !rest.Of(t.Host).TakesWrites(ctx, t) {
 		return nil

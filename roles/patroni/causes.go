@@ -19,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -108,12 +109,16 @@ func findEtcdCauses(ctx context.Context, o *runner.Observer) (status runner.Stat
 
 // explainFailure returns why this member is not running or not streaming. All members see the fault, but only the
 // failed member has the logs that explain it.
-func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot) []runner.Finding {
+func explainFailure(
+	ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot, work progress.Work,
+) []runner.Finding {
 	cluster := snapshot.Clusters[o.Host.Name]
 	own, known := cluster.Member(o.Host.Name)
 	leader := snapshot.Nodes[cluster.Leader()]
 	var findings []runner.Finding
 	switch {
+	case work.IsHiddenFromPatroni():
+		return work.Findings(o.Host.Name)
 	case !node.Up():
 		findings = explainStoppedServer(ctx, o, node, leader)
 		if len(findings) == 0 && node.State == "starting" && leader.Up() { // it may need WAL to become consistent
@@ -124,16 +129,30 @@ func explainFailure(ctx context.Context, o *runner.Observer, node rest.Node, sna
 	default:
 		return nil
 	}
-	if len(findings) > 0 || cluster.Leader() == "" {
+	if len(findings) > 0 {
 		return findings
 	}
-	f := runner.Finding{Layer: runner.LayerReplication, Hosts: []string{o.Host.Name, cluster.Leader()}}
+	if cluster.Leader() == "" {
+		return work.Findings(o.Host.Name)
+	}
+	return explainDelay(ctx, o, node, snapshot, work)
+}
+
+// explainDelay describes a member that has logged no failure, and yet does not follow the leader.
+func explainDelay(
+	ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot, work progress.Work,
+) []runner.Finding {
+	leader := snapshot.Clusters[o.Host.Name].Leader()
+	f := runner.Finding{Layer: runner.LayerReplication, Hosts: []string{o.Host.Name, leader}}
 	what := fmt.Sprintf("PostgreSQL of %s is %s", o.Host.Name, node.State)
 	if node.Up() {
 		what += " and does not stream"
 	}
-	if line := member.Logs(o.View).FindRepeated(ctx, o, unusableWAL); line != "" && leader.Up() {
+	if line := member.Logs(o.View).FindRepeated(ctx, o, unusableWAL); line != "" && snapshot.Nodes[leader].Up() {
 		return []runner.Finding{f.Advise(what+"; it keeps logging: "+line, "if this persists, "+reinitAdvice(o.Host.Name))}
+	}
+	if busy := work.Findings(o.Host.Name); len(busy) > 0 {
+		return busy
 	}
 	return []runner.Finding{f.Advise(what+"; "+o.Host.Name+" has logged no persistent failure",
 		"wait; if this lasts, "+journal.NoCure(o.Host.Name, conf.Unit))}

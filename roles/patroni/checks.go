@@ -154,6 +154,8 @@ func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 
 // refuseExtraMembersOnceKnown is like refuseExtraMembers, but first waits for etcd. An extra member cannot be ruled out
 // until the member list is readable.
+//
+// Bounded: it reads one key for each member.
 func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
 	var keys map[string]member.Key
 	if err := t.Ensure(ctx, modules.Until{Name: "Patroni's members are known",

@@ -14,7 +14,8 @@ func TestADropInThatPgrunDidNotWriteIsNamed(t *testing.T) {
 	if err != nil || strings.Count(warned, "has the drop-in") != 1 || !strings.Contains(warned, "patroni.service on db1 has the drop-in /etc/systemd/system/patroni.service.d/zz.conf") {
 		t.Errorf("%v, %q", err, warned)
 	}
-	if !strings.Contains(warned, "in Restart (no instead of always), TimeoutStopSec (5 instead of 300)") {
+	if !strings.Contains(warned, "in Restart (no instead of always)") ||
+		!strings.Contains(warned, "in TimeoutStopSec (5 instead of infinity)") {
 		t.Errorf("the keys are not named: %q", warned)
 	}
 }

@@ -1,60 +1,77 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
 	"github.com/pgrun/pgrun/roles/patroni/internal/wipe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // joinCluster waits until there is a leader and this host is a running member. It does not wait for the clone of a
 // large database, which continues in the background.
+//
+// Gauge: every member's recovery and replay.
 func (r *Role) joinCluster(ctx context.Context, t *runner.Target) (copying bool, err error) {
 	watch := r.asMember().WatchStart(t.View)
-	watch.Grace, watch.EndOnCause = t.Patience/2, t.EndOnCause(r.collectStatus)
+	watch.Grace, watch.EndOnCause = t.Patience/2, t.EndOnCause(r.collectCauses)
 	founder := founding.Watch{Guard: founding.Guard{Namespace: r.Namespace}, View: t.View,
 		Data: member.Server(t.View).Data}
-	if err := t.Ensure(ctx,
-		modules.Until{Name: "there is a leader", Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			c, err := rest.Of(t.Host).Cluster(ctx, reader)
-			if err != nil {
-				return "", err
-			}
-			if c.Leader() == "" {
-				if err := founder.Abandoned(ctx, reader); err != nil {
-					return "", err
-				}
-				return fmt.Sprintf("%d members have registered but none is the leader", len(c.Members)), nil
-			}
-			return whyNotLeader(ctx, reader, t.View, c.Leader())
-		}, Failed: watch.FailedToLead}, r.replaceHalfRewound(t)); err != nil {
+	met := func(ctx context.Context, reader modules.Reader) (string, error) {
+		c, err := rest.Of(t.Host).Cluster(ctx, reader)
+		if err != nil {
+			return "", err
+		}
+		if c.Leader() == "" {
+			return fmt.Sprintf("%d members have registered but none is the leader", len(c.Members)),
+				founder.Abandoned(ctx, reader)
+		}
+		return whyNotLeader(ctx, reader, t.View, c.Leader())
+	}
+	report := r.asMember().Kit(t).ReportProgress().AsFailed()
+	failed := func(ctx context.Context, reader modules.Reader) error {
+		return cmp.Or(watch.FailedToLead(ctx, reader), report(ctx, reader))
+	}
+	wait := modules.Until{Name: "there is a leader", Met: met, Failed: failed}
+	if err := t.Ensure(ctx, wait, r.replaceHalfRewound(t)); err != nil {
 		return false, err
 	}
-	return awaitMember(ctx, t, "this host is a member", watch, nil)
+	state, err := awaitMember(ctx, t, "this host is a member", watch, nil)
+	return state == stillCopying, err
 }
 
-// awaitMember waits until this host is a running member, or has spent most of the timeout cloning the leader. If the
+// joinState is how far a member is when the wait for it ends.
+type joinState int
+
+const (
+	joined joinState = iota
+	stillCopying
+	stillCatchingUp
+)
+
+// awaitMember waits until this host is a running member. A long copy or catching up is left to go on by itself. If the
 // callback named first is not nil, every poll begins by calling it. The wait continues as long as the callback returns
 // a reason to wait.
+//
+// Gauge: the member's copy, rewind, recovery or WAL to replay.
 func awaitMember(ctx context.Context, t *runner.Target, name string, watch *memberwatch.Watch,
 	first func(context.Context, modules.Reader) string,
-) (copying bool, err error) {
-	begin := time.Now()
+) (joinState, error) {
+	state, join := joined, progress.FollowJoin(ctx, t)
 	met := func(ctx context.Context, reader modules.Reader) (string, error) {
 		if first != nil {
 			if missing := first(ctx, reader); missing != "" {
@@ -62,21 +79,44 @@ func awaitMember(ctx context.Context, t *runner.Target, name string, watch *memb
 			}
 		}
 		missing, copies, err := member.Missing(ctx, reader, t.View)
-		if !copies || time.Since(begin) <= t.Patience*3/4 {
-			return missing, err
+		if missing == "" {
+			return "", err
 		}
-		if copying, err = watch.CopyGoesOn(ctx, reader); copying {
+		missing = withCause(missing, join.Report(ctx, reader))
+		if join.CanLeaveCatchUp() {
+			state = stillCatchingUp
 			return "", nil
 		}
-		return missing, err
+		if !copies || !join.CanLeaveCopy() {
+			return missing, nil
+		}
+		if goesOn, err := watch.CopyGoesOn(ctx, reader); !goesOn {
+			return missing, err
+		}
+		state = stillCopying
+		return "", nil
 	}
-	err = t.Ensure(ctx, modules.Until{Name: name, Every: 500 * time.Millisecond, Met: met, Failed: watch.Failed})
-	if err == nil && copying {
-		t.Skip(ctx, "replica streams", "it is still cloning the leader")
+	wait := modules.Until{Name: name, Every: 500 * time.Millisecond, Met: met, Failed: watch.Failed}
+	if err := t.Ensure(ctx, wait); err != nil {
+		return state, err
+	}
+	warnOfUnfinishedJoin(ctx, t, state, join.Last)
+	return state, nil
+}
+
+func withCause(missing, cause string) string { return strings.TrimSuffix(missing+"; "+cause, "; ") }
+
+func warnOfUnfinishedJoin(ctx context.Context, t *runner.Target, state joinState, last gauge.Progress) {
+	switch state {
+	case joined:
+	case stillCopying:
+		t.Skip(ctx, "replica streams", withCause("it is still cloning the leader", last.String()))
 		t.Warn("%s is still cloning the leader and is not a replica until that finishes: `pgrun status` shows when it is "+
 			"streaming, or why the clone failed", t.Host.Name)
+	case stillCatchingUp:
+		t.Skip(ctx, "replica streams", "it is still catching up")
+		t.Warn("%s is still catching up (%s): `pgrun status` shows when it is streaming", t.Host.Name, last.Describe())
 	}
-	return copying, err
 }
 
 // whyNotLeader returns why the member that holds the leader key in etcd is not acting as the leader, or "" if it is.
@@ -89,6 +129,8 @@ func whyNotLeader(ctx context.Context, r modules.Reader, v *runner.View, name st
 		switch n, err := rest.Of(p).Node(ctx, r); {
 		case err != nil:
 			return "", fmt.Errorf("etcd names %s as the leader: %w", name, err)
+		case !n.Up(): // Patroni reports "stopped" during a crash recovery too
+			return fmt.Sprintf("etcd names %s as the leader, but its PostgreSQL accepts no connections", name), nil
 		case !n.HoldsLock():
 			return fmt.Sprintf("etcd names %s as the leader, but its PostgreSQL is %s (%s)", name, n.Role, n.State), nil
 		}
@@ -213,18 +255,19 @@ func (r *Role) awaitReinit(
 ) error {
 	watch := r.asMember().WatchStart(t.View)
 	// short: this run does not reconfigure the leader, so only a restart of the leader is tolerated
-	watch.Grace, watch.EndOnCause = t.Patience/8, t.EndOnCause(r.collectStatus)
-	copying, err := awaitMember(ctx, t, "this host is a member again", watch, begun)
+	watch.Grace, watch.EndOnCause = t.Patience/8, t.EndOnCause(r.collectCauses)
+	state, err := awaitMember(ctx, t, "this host is a member again", watch, begun)
 	if err != nil {
 		return err
 	}
-	if copying {
+	switch state {
+	case stillCopying:
 		return nil
+	case stillCatchingUp:
+		return r.ensureServerLocales(ctx, t)
+	default:
+		return inOrder(r.awaitOwnSlots, r.ensureServerLocales)(ctx, t)
 	}
-	if err := r.awaitOwnSlots(ctx, t); err != nil {
-		return err
-	}
-	return r.ensureServerLocales(ctx, t)
 }
 
 // prepareCloneDirs creates the empty directories that the leader's tablespaces need on this host.
@@ -252,64 +295,6 @@ func (r *Role) copyFromLeader(t *runner.Target) modules.Module {
 		modules.Change{Summary: "requested", Apply: func(ctx context.Context, h modules.Host) error {
 			return r.asMember().API(t.Host).Reinitialize(ctx, h)
 		}, Deadline: rest.RestartDeadline})
-}
-
-// clearPartialClone deletes the WAL and tablespace files left by an interrupted clone, for reinit.yml. pg_basebackup
-// requires these directories to be empty. Patroni cannot clear them itself: it finds them through symlinks in the data
-// directory, but an interrupted clone has not created those symlinks yet.
-func clearPartialClone(ctx context.Context, t *runner.Target, locations []string) (found bool, err error) {
-	major := clusterSection(t.View).PostgresVersion
-	paths := postgresSection(t.View).Paths(major, t.Cluster)
-	whole, err := postgres.HoldsData(ctx, t, paths.Data)
-	if err != nil {
-		return false, err
-	}
-	if whole {
-		return false, nil
-	}
-	left, err := entriesOf(ctx, t, locations, fmt.Sprintf("PG_%d_", major))
-	if err != nil {
-		return false, err
-	}
-	if paths.WAL != "" {
-		wal, err := entriesOf(ctx, t, []string{paths.WAL}, "")
-		if err != nil {
-			return false, err
-		}
-		left = append(left, wal...)
-	}
-	if len(left) == 0 {
-		return false, nil
-	}
-	remove := func(ctx context.Context, h modules.Host) error {
-		// not as root, because postgres could have placed symlinks in these directories
-		_, err := h.Exec(ctx, modules.Command{
-			Argv: append([]string{"rm", "--recursive", "--force"}, left...), User: postgres.Superuser, Deadline: time.Hour,
-		})
-		return err
-	}
-	return true, t.Ensure(ctx, modules.Always("leftover WAL and tablespaces",
-		modules.Change{Summary: "deleted", Deadline: time.Hour, Apply: remove}))
-}
-
-// entriesOf returns the paths of the entries in these directories whose names start with prefix.
-func entriesOf(ctx context.Context, r modules.Reader, dirs []string, prefix string) ([]string, error) {
-	var paths []string
-	for _, dir := range dirs {
-		names, err := r.ReadDir(ctx, dir)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range names {
-			if strings.HasPrefix(name, prefix) {
-				paths = append(paths, dir+"/"+name)
-			}
-		}
-	}
-	return paths, nil
 }
 
 // replaceHalfRewound reinitializes a former leader if pg_rewind ran out of disk space while writing. Such data never

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -20,7 +21,7 @@ import (
 // findUnmanagedPrimary reports a server that accepts writes while this host's Patroni is down and another member is the
 // leader.
 func findUnmanagedPrimary(ctx context.Context, o *runner.Observer) []runner.Finding {
-	if port, _ := member.ListensOn(ctx, o, member.Paths(o.View).Data); port == "" {
+	if port, _ := patronikit.ListensOn(ctx, o, member.Paths(o.View).Data); port == "" {
 		return nil
 	}
 	inRecovery := true // if the server does not tell
@@ -87,11 +88,13 @@ func hasSynchronousSender(leader rest.Node, cluster rest.Cluster) bool {
 	})
 }
 
+// readCommitsWait does not count the WAL stream of pg_basebackup. It matches the "*" of strict mode, but confirms only
+// whole segments, and reports no replay.
 const readCommitsWait = `SELECT pg_catalog.to_json(
   pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''
   AND pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{off,local}')
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication
-    WHERE sync_state OPERATOR(pg_catalog.=) ANY ('{sync,quorum}'))
+    WHERE sync_state OPERATOR(pg_catalog.=) ANY ('{sync,quorum}') AND replay_lsn IS NOT NULL)
   OR EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE wait_event OPERATOR(pg_catalog.=) 'SyncRep'
     AND pg_catalog.now() OPERATOR(pg_catalog.-) state_change OPERATOR(pg_catalog.>) '5 s'
     AND backend_xid IS NOT NULL));

@@ -69,6 +69,8 @@ func willChangePoolerPassword(ctx context.Context, t *runner.Target) (bool, erro
 }
 
 // tryPoolers returns how the poolers fare with the role's current password. Check mode tries none.
+//
+// Bounded: it logs in once to each pooler.
 func tryPoolers(ctx context.Context, t *runner.Target) ([]pooling.Lookup, error) {
 	var lookups []pooling.Lookup
 	try := modules.Change{Summary: "pgbouncer.password differs", Waits: true}

@@ -35,6 +35,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/major"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/removal"
 	"github.com/pgrun/pgrun/roles/patroni/internal/shutdown"
@@ -346,6 +347,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.awaitOtherSite, region.WarnOfSilence)},
 		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},
 		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sorting.Record)},
+		{Name: "slots", Do: memberslot.Renew},
 		{Name: "reload", Do: r.runReload},
 	}, work.Actions(), cloneActions(), shutdown.Actions(work.Member), []runner.Action{
 		{

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -57,16 +58,12 @@ type replayState struct {
 	Waits    string // the type of the process's wait event, and the event
 }
 
-const (
-	// minBacklog is more than a replica that keeps up is behind.
-	minBacklog = 32 << 20
-	// replayPause is how long replay may stand still with a backlog.
-	replayPause = 2 * time.Second
-)
+// replayPause is how long replay may stand still with a backlog.
+const replayPause = 2 * time.Second
 
 // replayFindings reports a replica that streams and does not replay. Patroni calls such a replica streaming.
 func (s serverState) replayFindings(ctx context.Context, o *runner.Observer) ([]runner.Finding, error) {
-	if s.Replay.Backlog < minBacklog {
+	if s.Replay.Backlog < progress.MinBacklog {
 		return nil, nil
 	}
 	if err := modules.Pause(ctx, replayPause); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/psql"
+	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -25,6 +26,7 @@ type serverState struct {
 	Paused    bool     // WAL replay
 	Free      *int     // connections left for applications
 	Command   string   // archive_command in quotes, if archive_mode is on
+	DeadSlots []string
 	Replay    replayState
 	ReadOnly  []readOnlyScope
 	Limit     int      // max_connections
@@ -65,6 +67,7 @@ const readServerState = `SELECT pg_catalog.json_build_object(
     'backlog', pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn()),
     'waits', pg_catalog.concat_ws(' ', wait_event_type, wait_event))
   FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type OPERATOR(pg_catalog.=) 'startup'),
+'deadslots', ` + memberslot.SelectInvalidated + `,
 'limit', pg_catalog.current_setting('max_connections')::pg_catalog.int8,
 'holder', (SELECT pg_catalog.json_build_object('role', pg_catalog.pg_get_userbyid(usesysid),
     'sessions', pg_catalog.count(*))
@@ -86,7 +89,8 @@ func (r *Role) serverFindings(ctx context.Context, o *runner.Observer, node rest
 	if err != nil || len(hangs) > 0 {
 		return hangs, err
 	}
-	all := slices.Concat(s.overrideFindings(o.View, node.TakesWrites()), s.connectionFindings(o.View, node.TakesWrites()))
+	all := slices.Concat(s.overrideFindings(o.View, node.TakesWrites()), s.connectionFindings(o.View, node.TakesWrites()),
+		memberslot.Findings(o.View, node, s.DeadSlots))
 	switch {
 	case node.TakesWrites():
 		all = slices.Concat(all, s.archiverFindings(ctx, o), s.commandFindings(o.View), s.readOnlyFindings(o.View))

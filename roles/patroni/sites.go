@@ -101,6 +101,8 @@ func (r *Role) confirmingSites(v *runner.View) health.Sites {
 
 // awaitOtherSite waits for a synchronous replica at another site. Without one, the next run would fail its health
 // checks. Patroni makes a new replica synchronous one or two HA loops after it starts streaming.
+//
+// Bounded: the run goes on after six HA loops.
 func (r *Role) awaitOtherSite(ctx context.Context, t *runner.Target) error {
 	of := r.confirmingSites(t.View)
 	if of == nil || t.Check || rest.Standby(ctx, t, t.View) {
@@ -159,6 +161,8 @@ func isAtOtherSite(v *runner.View) bool {
 }
 
 // yieldBootstrap waits so that a host at the preferred site wins the race to bootstrap a new cluster.
+//
+// Bounded: there is no data yet.
 func (r *Role) yieldBootstrap(ctx context.Context, t *runner.Target) error {
 	if t.Check || !isAtOtherSite(t.View) {
 		return nil

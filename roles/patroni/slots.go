@@ -212,6 +212,7 @@ func (r *Role) declareSlots(t *runner.Target, wanted settings.Map) modules.Modul
 	return modules.Func{Name: "permanent slots", Find: find}
 }
 
+// Bounded: a new slot begins at the end of the WAL, and waits only for open transactions.
 func slotsExist(t *runner.Target, names []string) modules.Module {
 	met := func(ctx context.Context, reader modules.Reader) (string, error) {
 		live, err := member.ReadSlots(ctx, reader, t.Observer)
@@ -324,6 +325,8 @@ func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Nod
 
 // awaitOwnSlots waits until a new replica has the logical slots; Patroni restarts the replica once more to copy them.
 // If the slots do not appear, a later switchover reports why.
+//
+// Bounded: the run goes on after the timeout.
 func (r *Role) awaitOwnSlots(ctx context.Context, t *runner.Target) error {
 	logical := func(name string) bool { return r.Slots[name].withDefaults().Type == member.Logical }
 	if r.effectiveTags().NoFailover || !slices.ContainsFunc(r.missingSlots(member.LiveSlots{}), logical) {

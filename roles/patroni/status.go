@@ -1,6 +1,7 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,12 +14,15 @@ import (
 	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/observe"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
+	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -29,7 +33,16 @@ import (
 
 // collectStatus returns this member's current status. Every member evaluates the whole cluster, so that a fault is
 // reported no matter which host is unreachable.
-func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
+func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	return r.readStatus(ctx, o, true)
+}
+
+// collectCauses is the status for a wait, which has its own gauges. It does not take the time to measure rates.
+func (r *Role) collectCauses(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	return r.readStatus(ctx, o, false)
+}
+
+func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool) (status runner.Status, err error) {
 	var unfinished []string
 	var down bool
 	stoppedBy := runner.Finding{Layer: runner.LayerProcedure, Kind: runner.FaultDown}
@@ -46,7 +59,7 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (status ru
 			}
 			return err
 		}
-		return r.runningStatus(ctx, o, &status)
+		return r.runningStatus(ctx, o, &status, measures)
 	})
 	if down && len(unfinished) > 0 { // do not advise site.yml to start Patroni: it would refuse to run
 		withdrawFaults(&status)
@@ -75,7 +88,7 @@ func withdrawFaults(status *runner.Status) {
 }
 
 // runningStatus adds the status of a running Patroni and its server.
-func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *runner.Status) error {
+func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *runner.Status, measures bool) error {
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
 		status.AddFindings(r.explainSilence(ctx, o)...)
@@ -107,10 +120,59 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		ofServer, err = r.serverFindings(ctx, o, node)
 		return err
 	})
-	own, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
+	var work progress.Work
+	var ofLag []runner.Finding
+	if measures {
+		work, ofLag = measureProgress(ctx, o, node, snapshot, ofServer, status)
+	}
+	if gate.CatchingUp = progress.ListOthersBehind(snapshot, o.View); len(ofLag) > 0 {
+		gate.CatchingUp = append(gate.CatchingUp, o.Host.Name)
+	}
+	own, _ := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
+	addFacts(status, o.Host.Name, node, snapshot, work)
+	status.Notes = append(status.Notes, preferredSiteNotes(o.View, snapshot.Clusters[o.Host.Name])...)
+	record.Add(status, r.observeCluster(ctx, o, node, gate, snapshot))
+	status.AddFindings(r.findClusterCauses(ctx, o, node, snapshot)...)
+	status.Faults = append(status.Faults, health.Versions(snapshot)...)
+	excused, unknownDelay := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), status)
+	if !excused && len(ofLag) == 0 {
+		status.AddFindings(suspectSilent(explainFailure(ctx, o, node, snapshot, work), snapshot)...)
+	}
+	// Of equal findings the first is shown, and this member's own have the evidence.
+	status.AddFindings(slices.Concat(ofLag, explainLeadership(ctx, o, node, snapshot), gate.Findings(snapshot))...)
+	status.AddFindings(classifyStale(ofServer).Each(ofFiles)...)
+	status.AddFindings(ofServer...)
+	return errors.Join(unanswered, unknownDelay, region.Status(ctx, o, node, status))
+}
+
+// measureProgress adds the member's work in progress to the status. It returns the findings about its lag, unless
+// those of the server explain it.
+func measureProgress(ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot,
+	ofServer []runner.Finding, status *runner.Status,
+) (progress.Work, []runner.Finding) {
+	work := progress.ReadWork(ctx, o, node)
+	if shown := work.Progress; shown.What != "" {
+		shown.What += " on " + o.Host.Name
+		observe.AddProgress(status, shown)
+	}
+	if slices.ContainsFunc(ofServer, func(f runner.Finding) bool {
+		return f.Kind == runner.FaultCause && f.Layer <= runner.LayerReplication
+	}) {
+		return work, nil
+	}
+	for _, sent := range progress.ReadBaseBackups(ctx, o, node) {
+		observe.AddProgress(status, sent)
+	}
+	lag := progress.MeasureLag(ctx, o, snapshot)
+	observe.AddProgress(status, lag)
+	return work, progress.LagFindings(o.Host.Name, lag)
+}
+
+func addFacts(status *runner.Status, host string, node rest.Node, snapshot rest.Snapshot, work progress.Work) {
+	own, _ := snapshot.Clusters[host].Member(host)
 	status.Add(details.FactRole, formatRole(node, own))
-	status.Add(details.FactState, stateOf(node, own))
-	status.Add(details.FactLag, formatLag(node, own, known))
+	status.Add(details.FactState, cmp.Or(work.State(), stateOf(node, own)))
+	status.Add(details.FactLag, formatLag(host, node, snapshot))
 	if node.Timeline > 0 {
 		status.Add("timeline", strconv.Itoa(node.Timeline))
 	}
@@ -120,19 +182,6 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		status.Add(details.FactRestartDue, strings.Join(append([]string{"yes"}, member.SortedNames(node.Reason)...), " "))
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
-	status.Notes = preferredSiteNotes(o.View, snapshot.Clusters[o.Host.Name])
-	record.Add(status, r.observeCluster(ctx, o, node, gate, snapshot))
-	status.AddFindings(r.findClusterCauses(ctx, o, node, snapshot)...)
-	status.Faults = append(status.Faults, health.Versions(snapshot)...)
-	excused, unknownDelay := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), status)
-	if !excused {
-		status.AddFindings(suspectSilent(explainFailure(ctx, o, node, snapshot), snapshot)...)
-	}
-	// Of equal findings the first is shown, and this member's own have the evidence.
-	status.AddFindings(slices.Concat(explainLeadership(ctx, o, node, snapshot), gate.Findings(snapshot))...)
-	status.AddFindings(classifyStale(ofServer).Each(ofFiles)...)
-	status.AddFindings(ofServer...)
-	return errors.Join(unanswered, unknownDelay, region.Status(ctx, o, node, status))
 }
 
 // restoreFaults returns a fault if a restore is unfinished. It ignores an unreachable etcd, which the status of the
@@ -170,7 +219,16 @@ func staleFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]str
 	return append(faults, behind...), err
 }
 
-func formatLag(n rest.Node, m rest.Member, known bool) string {
+// formatLag returns the lag of replay. Patroni's own figure is that of received WAL.
+func formatLag(host string, n rest.Node, snapshot rest.Snapshot) string {
+	m, known := snapshot.Clusters[host].Member(host)
+	if replay, isLive := pggauge.ReplayOf(snapshot, host); isLive {
+		lag := rest.Lag(replay.Left())
+		if !snapshot.Nodes[snapshot.Clusters[host].Leader()].Up() { // only etcd has the leader's last position
+			lag = max(lag, m.Lag)
+		}
+		m.Lag = lag
+	}
 	if !known || n.HoldsLock() || m.Lag < 0 {
 		return "-"
 	}
@@ -189,9 +247,9 @@ func formatRole(n rest.Node, m rest.Member) string {
 	return "replica"
 }
 
-// stateOf returns the member's state. It prefers "streaming" from etcd over the node's own "running".
+// stateOf returns the member's state. It prefers the source of WAL, from etcd, over the node's own "running".
 func stateOf(n rest.Node, m rest.Member) string {
-	if n.State == "running" && m.State == "streaming" {
+	if n.State == "running" && (m.State == "streaming" || m.State == "in archive recovery") {
 		return m.State
 	}
 	return n.State

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -75,22 +78,8 @@ func requireDisks(ctx context.Context, t *runner.Target, dirs []string) error {
 	} else if there, err := modules.Lookup(ctx, t, disksDropIn); err != nil || there == nil {
 		return err
 	}
-	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		change, err := file.Check(ctx, r)
-		if err != nil || change == nil {
-			return nil, err
-		}
-		write := change.Apply
-		change.Apply = func(ctx context.Context, h modules.Host) error {
-			if err := write(ctx, h); err != nil {
-				return err
-			}
-			return h.Job(ctx, "", "daemon-reload")
-		}
-		return change, nil
-	}
 	return t.Ensure(ctx, modules.Directory{Path: path.Dir(disksDropIn), Attributes: modules.Root(0o755)},
-		modules.Func{Name: file.String(), Find: find})
+		conf.WithDaemonReload(file))
 }
 
 // ensureLocations creates the directories of the leader's tablespaces, or refuses if one of the paths is not allowed on
@@ -139,6 +128,8 @@ func unpreparedDirs(ctx context.Context, r modules.Reader, dirs []string) (left 
 func isNotAdmitted(text string) bool { return hostlog.IsLoginRejected(text, postgres.RewindUser) }
 
 // leaderLocations queries the leader, if it is another member, for its tablespace directories.
+//
+// Bounded: it waits for the leader to reload pg_hba.conf.
 func (r *Role) leaderLocations(ctx context.Context, t *runner.Target, timeout time.Duration) ([]string, error) {
 	self := func(p runner.Peer) bool { return p.Name == t.Host.Name }
 	others := slices.DeleteFunc(slices.Clone(t.Group("postgres")), self)
@@ -206,4 +197,80 @@ func (r *Role) queryLocations(ctx context.Context, h modules.Host, o *runner.Obs
 	return slices.DeleteFunc(strings.Split(string(result.Stdout), "\n"), func(dir string) bool {
 		return !path.IsAbs(dir) || path.Clean(dir) != dir
 	}), nil
+}
+
+// clearPartialClone deletes the WAL and tablespace files left by an interrupted clone, for reinit.yml. pg_basebackup
+// requires these directories to be empty. Patroni cannot clear them itself: it finds them through symlinks in the data
+// directory, but an interrupted clone has not created those symlinks yet.
+func clearPartialClone(ctx context.Context, t *runner.Target, locations []string) (found bool, err error) {
+	major := clusterSection(t.View).PostgresVersion
+	paths := postgresSection(t.View).Paths(major, t.Cluster)
+	whole, err := postgres.HoldsData(ctx, t, paths.Data)
+	if err != nil {
+		return false, err
+	}
+	if whole {
+		return false, nil
+	}
+	left, err := entriesOf(ctx, t, locations, fmt.Sprintf("PG_%d_", major))
+	if err != nil {
+		return false, err
+	}
+	if paths.WAL != "" {
+		wal, err := entriesOf(ctx, t, []string{paths.WAL}, "")
+		if err != nil {
+			return false, err
+		}
+		left = append(left, wal...)
+	}
+	if len(left) == 0 {
+		return false, nil
+	}
+	return true, t.Ensure(ctx, modules.Always("leftover WAL and tablespaces", deleteLeftovers(left)))
+}
+
+func deleteLeftovers(paths []string) modules.Change {
+	// not as root, because postgres could have placed symlinks in these directories
+	rm := modules.Command{
+		Argv: append([]string{"rm", "--recursive", "--force"}, paths...), User: postgres.Superuser, Deadline: gauge.Deadline,
+	}
+	dirs := map[string]bool{}
+	for _, name := range paths {
+		dirs[path.Dir(name)] = true
+	}
+	remove := func(ctx context.Context, h modules.Host) error {
+		read := func(ctx context.Context) (gauge.Reading, error) {
+			reading := gauge.Reading{What: "deletion"}
+			for dir := range dirs {
+				size, _ := pggauge.ReadSize(ctx, h, dir) // the others may still give a pulse
+				reading.Pulse += size
+			}
+			return reading, nil
+		}
+		return gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
+			_, err := h.Exec(ctx, rm)
+			return err
+		})
+	}
+	return modules.Change{Summary: "deleted", Deadline: gauge.Deadline, Apply: remove}
+}
+
+// entriesOf returns the paths of the entries in these directories whose names start with prefix.
+func entriesOf(ctx context.Context, r modules.Reader, dirs []string, prefix string) ([]string, error) {
+	var paths []string
+	for _, dir := range dirs {
+		names, err := r.ReadDir(ctx, dir)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			if strings.HasPrefix(name, prefix) {
+				paths = append(paths, dir+"/"+name)
+			}
+		}
+	}
+	return paths, nil
 }

@@ -241,6 +241,8 @@ func hasValidCert(
 // runReload makes Patroni and PostgreSQL reload their certificates. During a CA rotation it waits until both present
 // the new certificates. Patroni reloads only in its next HA loop, so without the wait the next step could remove the
 // old CA too early.
+//
+// Bounded: a reload takes one HA loop.
 func (r *Role) runReload(ctx context.Context, t *runner.Target) error {
 	if err := ensureClientCA(ctx, t); err != nil {
 		return err

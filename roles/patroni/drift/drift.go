@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -78,6 +79,8 @@ const connectionLost = 2
 
 // observeAfterRestart reads the member's state, and waits for the server if it does not respond. Patroni may restart a
 // replica at any time to copy a logical slot.
+//
+// Gauge: the server's shutdown and recovery.
 func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x memberState, err error) {
 	err = rest.Insist(func() (err error) {
 		x, err = a.observeMember(ctx, t, t.Observer)
@@ -87,7 +90,9 @@ func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x mem
 	if t.Check || !exited || exit.Code != connectionLost {
 		return x, err
 	}
+	server := pggauge.NewServer(a.Server.Bin, a.Server.Data)
 	answers := func(ctx context.Context, r modules.Reader) (_ string, err error) {
+		server.Report(ctx, r)
 		x, err = a.observeMember(ctx, r, t.Observer)
 		return "", err
 	}
@@ -95,6 +100,7 @@ func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x mem
 	return x, err
 }
 
+// Bounded: a reload takes one HA loop.
 func (a Asked) awaitNoDrift(t *runner.Target, within time.Duration) modules.Until {
 	return modules.Until{Name: Step, Deadline: within, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		now, err := a.observeMember(ctx, reader, t.Observer)
@@ -125,6 +131,8 @@ const Step = "running configuration matches the inventory"
 
 // observeAfterLoop returns the running configuration after one HA loop, in which Patroni may correct the differences
 // itself.
+//
+// Bounded: by one HA loop.
 func (a Asked) observeAfterLoop(ctx context.Context, t *runner.Target, x memberState) (memberState, error) {
 	if t.Check || len(x.listDifferences()) == 0 {
 		return x, nil

@@ -131,6 +131,8 @@ func (x memberState) forceRewrite(ctx context.Context, h modules.Host) error {
 }
 
 // awaitMark waits until postgresql.conf contains rewriteMark, which shows that Patroni has rewritten it.
+//
+// Bounded: a reload takes one HA loop.
 func (x memberState) awaitMark(ctx context.Context, h modules.Host, value string) error {
 	return modules.Wait(ctx, h, modules.Until{Name: "Patroni has written postgresql.conf", Deadline: x.reloadTimeout(),
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {

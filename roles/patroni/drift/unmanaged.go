@@ -157,6 +157,8 @@ func (x memberState) revertSettings(ctx context.Context, h modules.Host, list []
 }
 
 // awaitReverted waits until the reverted settings are no longer in effect, except those pending a restart.
+//
+// Bounded: a reload takes one HA loop.
 func (a Asked) awaitReverted(x memberState, list []unmanagedSetting) modules.Module {
 	return modules.Until{Name: "the server runs without them", Deadline: x.reloadTimeout(),
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {

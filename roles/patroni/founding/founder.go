@@ -41,6 +41,8 @@ func (f bootstrapper) otherHosts() []string {
 
 // findChange returns a change that waits until this host may bootstrap or join a cluster. It returns nil if etcd
 // already has a cluster to join.
+//
+// Bounded: the hosts only announce whether they have data.
 func (f bootstrapper) findChange(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	joins, e, err := f.gatherEvidence(ctx, r)
 	if joins {
@@ -69,6 +71,8 @@ func (f bootstrapper) gatherEvidence(ctx context.Context, r modules.Reader) (joi
 
 // awaitDecision announces that this host has no data, and polls the other hosts' announcements until it can decide
 // whether a bootstrap is safe. It announces before it reads, so that hosts cannot deadlock.
+//
+// Bounded: the hosts only announce whether they have data.
 func (f bootstrapper) awaitDecision(ctx context.Context, h modules.Host) error {
 	began := time.Now()
 	var own ownAnnouncement
@@ -214,6 +218,8 @@ func (g Guard) readAnnouncements(ctx context.Context, r modules.Reader, v *runne
 
 // announceData records in etcd that this host holds data, just before the host refuses to start. Hosts without data can
 // then refuse at once. If the write fails, they refuse after their timeout.
+//
+// Bounded: it writes one key.
 func (g Guard) announceData(id string, v *runner.View) modules.Module {
 	return modules.Always("announce this host's data to hosts without data",
 		modules.Change{Summary: id, Waits: true, Apply: func(ctx context.Context, h modules.Host) error {

@@ -30,7 +30,9 @@ type Gate struct {
 	// Delayed lists the inventory's delayed replicas. They only have to be running: they lag on purpose, and resume
 	// streaming only after replaying the WAL they have.
 	Delayed []string
-	Sites   Sites // nil unless a synchronous replica at another site is required
+	// CatchingUp lists the replicas whose lag breaks no promise, as far as this host can tell. Only the status sets it.
+	CatchingUp []string
+	Sites      Sites // nil unless a synchronous replica at another site is required
 }
 
 // Refusals returns the conditions that a snapshot does not meet: the texts of Findings.
@@ -165,10 +167,13 @@ func (g Gate) memberFindings(name string, cluster rest.Cluster, snapshot rest.Sn
 		return nil
 	}
 	n := snapshot.Nodes[name]
-	if n.Copies() { // a clone may take hours, and goes on by itself
+	if n.Copies() || slices.Contains(g.CatchingUp, name) { // that may take hours, and goes on by itself
 		down.Broken, down.Settles = false, 0
 	}
 	findings := runner.Finding{Hosts: []string{name}, Settles: CatchUpTime / 8}.Each(g.entryRefusals(m, n.Patroni.Scope))
+	if n.State == "stopped" { // also Patroni's state during a crash recovery or pg_rewind
+		return append(findings, down.With("PostgreSQL of "+name+" accepts no connections"))
+	}
 	if why := g.whyBehind(m, cluster, snapshot.Senders()); why != "" {
 		behind := down
 		behind.Broken, behind.Hosts = down.Broken && !m.Streams(snapshot.Senders()), []string{name, cluster.Leader()}

@@ -81,6 +81,8 @@ func newRefusal(what string, response *modules.Response) *Refusal {
 
 // Restart restarts PostgreSQL. The member keeps the leader's key meanwhile, so
 // there is no failover.
+//
+// Bounded: it only repeats a rejected request. The caller watches the restart itself.
 func (a API) Restart(ctx context.Context, h modules.Host) error {
 	for end := time.Now().Add(busyTimeout); ; {
 		err := a.postCommand(ctx, h, "restarting PostgreSQL", "/restart", map[string]any{})
@@ -114,6 +116,8 @@ func (a API) postCommand(ctx context.Context, h modules.Host, what, path string,
 
 // Switchover makes one of the candidates the leader. It can be sent to any member. Pass either a single candidate or
 // every replica that Patroni could choose.
+//
+// Bounded: it only repeats a rejected request. The caller watches the shutdown and the promotion.
 func (a API) Switchover(ctx context.Context, h modules.Host, leader string, candidates []string) error {
 	body := map[string]string{"leader": leader}
 	what := fmt.Sprintf("switchover from %s to %s", leader, strings.Join(candidates, " or "))
@@ -154,6 +158,8 @@ func (a API) Switchover(ctx context.Context, h modules.Host, leader string, cand
 }
 
 // awaitSwitchover waits for a switchover that Patroni has accepted. last is its response to the last retry.
+//
+// Bounded: it gives up, and the caller goes on waiting while the shutdown or the promotion moves.
 func (a API) awaitSwitchover(ctx context.Context, r modules.Reader, candidates []string, last *Refusal) error {
 	for end := time.Now().Add(switchoverDeadline); !a.hasLeaderAmong(ctx, r, candidates); {
 		if time.Now().After(end) {
@@ -176,6 +182,8 @@ func (a API) hasLeaderAmong(ctx context.Context, r modules.Reader, candidates []
 }
 
 // sendRequest sends a modifying request, and retries while the member has not loaded the new password yet.
+//
+// Bounded: a reload takes one HA loop.
 func (a API) sendRequest(ctx context.Context, h modules.Host, method, path string, body any,
 	deadline time.Duration) (*modules.Response, error) {
 	if err := a.checkAddress(); err != nil {
