@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
@@ -336,11 +337,5 @@ func isHalfRewound(ctx context.Context, r modules.Reader, data string) (bool, er
 	if err != nil || version == nil {
 		return false, err
 	}
-	// Without --reverse, systemd before 252 searches only the last line.
-	last, err := r.Query(ctx, modules.Command{Argv: []string{
-		"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + conf.Unit,
-		fmt.Sprintf("--since=@%d", version.Changed.Unix()),
-		"--reverse", "--lines=1", "--grep=" + rewindOrCopy,
-	}})
-	return err == nil && noSpace.Match(last.Stdout), nil // journalctl fails if nothing matches
+	return noSpace.MatchString(journal.FindLast(ctx, r, conf.Unit, version.Changed, rewindOrCopy)), nil
 }

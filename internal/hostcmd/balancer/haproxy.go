@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -96,7 +97,7 @@ func saveState(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 		return 1, err
 	}
 	endPooledWait(socket, state)
-	return 0, helper.Replace(file, file+".new", stillConfigured(state, string(config)))
+	return 0, atomicfile.Publish(file, stillConfigured(state, string(config)))
 }
 
 // endPooledWait makes the old process close the pooler's connections that wait for a leader. It checks no servers after

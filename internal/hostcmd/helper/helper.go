@@ -5,7 +5,6 @@ package helper
 import (
 	"context"
 	"io"
-	"os"
 )
 
 // Prefix is the first argument that makes the binary run a helper command.
@@ -28,13 +27,4 @@ type Command struct {
 type Stdio struct {
 	In       io.Reader
 	Out, Err io.Writer
-}
-
-// Replace writes a file atomically through a temporary file. It does not sync, so use it only for data that need not
-// survive a crash.
-func Replace(path, temporary, text string) error {
-	if err := os.WriteFile(temporary, []byte(text), 0o666); err != nil {
-		return err
-	}
-	return os.Rename(temporary, path)
 }

@@ -24,6 +24,19 @@ func ReadKernel(ctx context.Context, r modules.Reader) []string {
 	return readLines(ctx, r, "--dmesg", time.Time{})
 }
 
+// FindLast is like Read, for the last line that matches a pattern, however long ago that was. It returns "" for none.
+func FindLast(ctx context.Context, r modules.Reader, unit string, since time.Time, pattern string) string {
+	// Without --reverse, systemd before 252 searches only the last line.
+	result, err := r.Query(ctx, modules.Command{Argv: []string{
+		"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + unit, fmt.Sprintf("--since=@%d", since.Unix()),
+		"--reverse", "--lines=1", "--grep=" + pattern,
+	}})
+	if err != nil { // also if nothing matches
+		return ""
+	}
+	return strings.TrimSpace(string(result.Stdout))
+}
+
 func readLines(ctx context.Context, r modules.Reader, filter string, since time.Time) []string {
 	argv := []string{"journalctl", "--no-pager", "--quiet", "--output=cat", filter, "--lines=4000"}
 	if !since.IsZero() {
