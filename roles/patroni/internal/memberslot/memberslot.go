@@ -71,11 +71,12 @@ func Renew(ctx context.Context, t *runner.Target) error {
 
 // replaceSlot retries within the server, since the replica takes its slot again within milliseconds. Patroni may drop
 // or create the slot meanwhile.
-const replaceSlot = `SET pgrun.slot = :'slot';
+const replaceSlot = `SET pgrun.slot TO :'slot';
+SET statement_timeout TO '20s';
 DO $$
-DECLARE slot pg_catalog.name := pg_catalog.current_setting('pgrun.slot');
+DECLARE slot pg_catalog.name DEFAULT pg_catalog.current_setting('pgrun.slot');
 BEGIN
-  FOR attempt IN 1..4000 LOOP
+  LOOP
     BEGIN
       PERFORM pg_catalog.pg_terminate_backend(active_pid) FROM pg_catalog.pg_replication_slots
         WHERE slot_name OPERATOR(pg_catalog.=) slot;
@@ -87,6 +88,5 @@ BEGIN
       WHEN undefined_object OR duplicate_object THEN RETURN;
     END;
   END LOOP;
-  RAISE 'the WAL sender of the slot % does not exit', slot;
 END $$;
 `

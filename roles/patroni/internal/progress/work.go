@@ -103,7 +103,8 @@ func (w Work) Findings(host string) []runner.Finding {
 func ReadBaseBackups(ctx context.Context, o *runner.Observer, node rest.Node) (all []gauge.Progress) {
 	const read = `SELECT pg_catalog.json_agg(c) FROM (SELECT pg_catalog.host(client_addr) AS address,
   backup_streamed AS done, backup_total AS total, backend_start AS began
-  FROM pg_catalog.pg_stat_progress_basebackup JOIN pg_catalog.pg_stat_replication USING (pid) ORDER BY 1) c;
+  FROM pg_catalog.pg_stat_progress_basebackup b
+  JOIN pg_catalog.pg_stat_replication r ON r.pid OPERATOR(pg_catalog.=) b.pid ORDER BY 1) c;
 `
 	if !slices.ContainsFunc(node.Senders, func(s rest.Sender) bool { return s.State == "backup" }) {
 		return nil
