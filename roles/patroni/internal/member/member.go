@@ -151,7 +151,6 @@ type Key struct {
 	State string    `json:"state"`
 	Role  string    `json:"role"`
 	API   string    `json:"api_url"` // its REST API
-	Pause bool      `json:"pause"`
 }
 
 // Keys returns the keys of the members in etcd, by name.
