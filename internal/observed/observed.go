@@ -2,7 +2,9 @@
 // sees, whether or not that is a fault.
 package observed
 
-import "time"
+import (
+	"time"
+)
 
 // Layout is what the inventory promises. The controller reports it, so that it is known even if no host responds.
 type Layout struct {
@@ -64,4 +66,17 @@ type Archive struct {
 	Current bool
 	// Why says in a few words why the repository is not current: "there is no backup yet".
 	Why string
+	// IsUnknown is set if the repository could not be read in time. Why then says so.
+	IsUnknown bool
+	// BackupEnd is when its newest backup ended.
+	BackupEnd time.Time
+}
+
+// Archiver says how far the reporting member's WAL is archived.
+type Archiver struct {
+	// Until is the time up to which all commits are archived.
+	Until time.Time
+	// Bytes of WAL wait, the oldest for Age. Both are 0 without a backlog.
+	Bytes int64
+	Age   time.Duration
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -243,11 +244,17 @@ func (v views) assessRestore() runner.Verdict {
 		return v.explainNoRepository()
 	}
 	best := slices.MaxFunc(v.archives, func(a, b observed.Archive) int {
-		return cmp.Or(compareBool(a.Current, b.Current), a.Until.Compare(b.Until))
+		return cmp.Or(compareBool(a.Current, b.Current), a.Until.Compare(b.Until), compareBool(a.IsUnknown, b.IsUnknown))
 	})
+	leader, _ := v.findLeader()
+	archiver := v.archivers[leader.Name]
+	if best.IsUnknown {
+		return v.noteStoppedArchiver(unknown("%s%s", best.Why, describeBacklog(archiver)))
+	}
 	if best.Until.IsZero() {
 		return no("%s", cmp.Or(best.Why, "there is no backup"))
 	}
+	best.Until = findNewestMoment(best, archiver)
 	verdict := yes("up to %s, from %s", best.Until.UTC().Format("2006-01-02 15:04:05Z"), best.Repository)
 	verdict.Until = best.Until.UTC()
 	why := ""
@@ -259,7 +266,24 @@ func (v views) assessRestore() runner.Verdict {
 	if why != "" {
 		verdict.State, verdict.Why = runner.VerdictPartly, verdict.Why+"; "+why
 	}
+	verdict.Why += describeBacklog(archiver)
 	return verdict
+}
+
+// findNewestMoment corrects the time at which a repository last received WAL, which may have been written long before.
+func findNewestMoment(a observed.Archive, leader observed.Archiver) time.Time {
+	if leader.Until.IsZero() {
+		return a.Until
+	}
+	return time.Unix(min(a.Until.Unix(), max(leader.Until.Unix(), a.BackupEnd.Unix())), 0)
+}
+
+func describeBacklog(a observed.Archiver) string {
+	if a.Bytes == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; %s of WAL wait to be archived, the oldest for %s", gauge.Bytes.Format(a.Bytes),
+		gauge.FormatDuration(a.Age))
 }
 
 // explainNoRepository does not say "no" for a backup host that is down: its repository may be in S3.
@@ -270,6 +294,10 @@ func (v views) explainNoRepository() runner.Verdict {
 			verdict = unknown("the backup host %s is down", e.Host)
 		}
 	}
+	return v.noteStoppedArchiver(verdict)
+}
+
+func (v views) noteStoppedArchiver(verdict runner.Verdict) runner.Verdict {
 	if slices.ContainsFunc(v.faults, v.stopsArchiving) {
 		verdict.Why += "; new WAL is not archived"
 	}
@@ -280,7 +308,7 @@ func (v views) explainNoRepository() runner.Verdict {
 // current, only a fault of the leader does.
 func (v views) stopsArchiving(e runner.Event) bool {
 	leader, _ := v.findLeader()
-	isOneBehind := slices.ContainsFunc(v.archives, func(a observed.Archive) bool { return !a.Current })
+	isOneBehind := slices.ContainsFunc(v.archives, func(a observed.Archive) bool { return !a.Current && !a.IsUnknown })
 	return e.Finding.Stops&runner.Restore != 0 && (!isOneBehind || e.Host == leader.Name)
 }
 

@@ -20,6 +20,7 @@ type scene struct {
 	balancers map[string]observed.Balancer
 	holder    string
 	archives  []observed.Archive
+	archiver  observed.Archiver
 	faults    []runner.Event
 	queried   []string
 }
@@ -71,6 +72,7 @@ func (s *scene) assess() runner.Impact {
 	for host, view := range s.views {
 		records = append(records, record.Event(host, view))
 	}
+	records = append(records, record.Event("db1", s.archiver))
 	for host, inQuorum := range s.etcd {
 		records = append(records, record.Event(host, observed.Etcd{InQuorum: inQuorum}))
 	}
@@ -153,6 +155,12 @@ func TestImpact(t *testing.T) {
 		"a gap": {func(s *scene) {
 			s.archives[0].Current, s.archives[0].Why = false, "a gap"
 		}, "yes yes yes partly", "up to 2026-12-29 12:00:00Z, from backup1; a gap"},
+		"the archiver is behind": {func(s *scene) {
+			s.archiver = observed.Archiver{Until: archivedUntil.Add(-time.Hour), Bytes: 3e9, Age: time.Hour}
+		}, "yes yes yes yes", "11:00:00Z, from backup1; 3.0 GB of WAL wait to be archived, the oldest for 60 min"},
+		"a slow listing": {func(s *scene) {
+			s.archives = []observed.Archive{{Why: "there is no backup yet"}, {IsUnknown: true, Why: "too slow"}}
+		}, "yes yes yes unknown", "too slow"},
 		"a gap in one of two repositories": {func(s *scene) {
 			block("backup1", runner.Finding{Stops: runner.Restore})(s)
 			s.archives = slices.Insert(s.archives, 0, observed.Archive{Repository: "s3", Until: archivedUntil})

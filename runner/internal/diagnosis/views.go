@@ -18,6 +18,7 @@ type views struct {
 	balancers map[string]observed.Balancer
 	holders   []string // of the virtual IP
 	archives  []observed.Archive
+	archivers map[string]observed.Archiver
 	faults    []runner.Event
 	queried   []string
 }
@@ -26,6 +27,7 @@ func collectViews(records, faults []runner.Event, queried []string) views {
 	v := views{
 		clusters: recordsByHost[observed.Cluster](records), etcd: recordsByHost[observed.Etcd](records),
 		balancers: recordsByHost[observed.Balancer](records), faults: faults, queried: queried,
+		archivers: recordsByHost[observed.Archiver](records),
 	}
 	for _, e := range records {
 		// The controller's own record has no role.
