@@ -1,6 +1,7 @@
 # Restores the newest backup as a test, and checks it.
 # It restores into a separate directory on the backup host, starts PostgreSQL
 # there, and checks every page, table and index. A timer also runs this test.
+# After ^C the test continues, and the same command joins it.
 #
 # Interrupts: nothing
 # Deletes: nothing

@@ -1,7 +1,8 @@
 # Runs an earlier state aside, to get back tables.
 # It restores a copy on the backup host, while the cluster keeps its data. Give
 # one target: time, latest, xid, lsn or name; or only set. The run then shows how
-# to bring a table back. The copy runs until you delete it with end.
+# to bring a table back. The copy runs until you delete it with end. After ^C its
+# restore continues, and the same command joins it.
 #
 # Interrupts: nothing
 # Deletes: with end, the copy

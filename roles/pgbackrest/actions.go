@@ -46,6 +46,7 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "begin-backup", Wanted: r.takesBackups, Do: r.backupAction(false)},
 		runner.Action{Name: details.Action, Wanted: r.takesBackups, Show: r.showTimelines},
 		runner.Action{Name: consult.Backups, Wanted: isBackupHost, Show: r.showStoredBackups},
+		runner.Action{Name: consult.BackupGauge, Wanted: r.takesBackups, Show: r.showBackupGauge},
 		r.historyAction(),
 		runner.Action{Name: audit.Action, Wanted: r.takesBackups, Show: r.auditBackups},
 		r.destroyCheckAction(), r.destroyBackupsAction(),

@@ -162,6 +162,8 @@ func (r *Role) stanzaStep(t *runner.Target, p repository, created *bool) modules
 
 // runWhenReady runs a pgBackRest command that needs the leader, and retries until the cluster has a leader. With
 // --local, each host sets itself up, so this host may be ready before the database hosts are.
+//
+// Bounded: it waits for a leader to respond, which the members' own steps have waited for.
 func runWhenReady(
 	ctx context.Context, h modules.Host, t *runner.Target, deadline time.Duration, command string, args ...string,
 ) error {
@@ -253,6 +255,8 @@ const (
 // archiveCheckStep makes the leader switch WAL segments and waits until all repositories have the completed segment.
 // It is due for a new repository, and for a configuration that ensureRestorable has not recorded. It then sets tested
 // to that configuration's digest.
+//
+// Gauge: the WAL that arrives, if the archiver has a backlog.
 func archiveCheckStep(t *runner.Target, created bool, tested *string) modules.Module {
 	digestPath := layoutOf(t.View).checkedDigestPath()
 	return modules.Func{Name: archiveCheckName, Find: func(ctx context.Context, r modules.Reader) (*modules.Change,
@@ -268,8 +272,7 @@ func archiveCheckStep(t *runner.Target, created bool, tested *string) modules.Mo
 		*tested = now
 		apply := func(ctx context.Context, h modules.Host) error {
 			if err := checkArchive(ctx, h, t, created); err != nil {
-				return modules.Hint(err, "`pgrun status` quotes the error of the leader's archive_command. "+
-					"If a lot of WAL was waiting to be archived, run this again once that backlog is cleared")
+				return modules.Hint(err, "`pgrun status` quotes the error of the leader's archive_command")
 			}
 			return nil
 		}
@@ -280,9 +283,12 @@ func archiveCheckStep(t *runner.Target, created bool, tested *string) modules.Mo
 // checkArchive runs `pgbackrest check`. If the repository was just created, a check that times out is retried once: an
 // archive-push from before the creation can block PostgreSQL's archiver for the whole first check.
 func checkArchive(ctx context.Context, h modules.Host, t *runner.Target, created bool) error {
-	err := runWhenReady(ctx, h, t, pushDeadline, "check")
+	check := func() error {
+		return repo.AwaitSegment(ctx, h, repo.Of(t.View), runWhenReady(ctx, h, t, pushDeadline, "check"))
+	}
+	err := check()
 	if created && repo.ArchiveTimeout(err) {
-		return runWhenReady(ctx, h, t, pushDeadline, "check")
+		return check()
 	}
 	return err
 }

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -25,9 +27,6 @@ func validateBackupType(_ *runner.View, kind string) error {
 	return fmt.Errorf(`%q is not a backup type; use "full", "diff" or "incr"`, kind)
 }
 
-// backupDeadline allows for a large database. The backup continues if the run ends earlier.
-const backupDeadline = 24 * time.Hour
-
 // backupAction returns an action that takes a backup now. If toEnd is true, the action waits for the backup and fails
 // if the backup fails.
 func (r *Role) backupAction(toEnd bool) func(context.Context, *runner.Target) error {
@@ -38,9 +37,6 @@ func (r *Role) backupAction(toEnd bool) func(context.Context, *runner.Target) er
 		return r.takeBackup(ctx, t, cmp.Or(t.Given["type"], "incr"), toEnd)
 	}
 }
-
-// startTimeout is how long systemd may take to start a backup.
-const startTimeout = 15 * time.Second
 
 func isNewBackup(b repo.Backup, before repo.Stanza) bool {
 	old, was := before.Last(0)
@@ -54,33 +50,62 @@ func (r *Role) takeBackup(ctx context.Context, t *runner.Target, kind string, to
 	if err != nil && !t.Check {
 		return err
 	}
-	name, started := layoutOf(t.View).backupUnit(kind), time.Now()
-	if err := t.Ensure(ctx, modules.Always(kind+" backup", modules.Change{Summary: "started", Apply: func(ctx context.Context, h modules.Host) error {
-		return h.Job(ctx, name, "start-no-block")
-	}})); err != nil || t.Check {
+	j := newBackupJob(t, kind, before)
+	if err := startJob(ctx, t, kind+" backup", j); err != nil {
 		return err
 	}
-	stillRunning, deadline := false, t.Patience
+	if t.Check {
+		return nil
+	}
+	isLeft := false
 	if toEnd {
-		deadline = backupDeadline
+		err = j.Follow(ctx, t)
+	} else {
+		isLeft, err = followBriefly(ctx, t, j)
 	}
-	if err := t.Ensure(ctx, modules.Until{Name: "the backup is complete", Deadline: deadline, Every: time.Second, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		complete, err := isBackupComplete(ctx, reader, t, name, before, started)
-		if err != nil || complete {
-			return "", err
-		}
-		if stillRunning = !toEnd && time.Since(started) > t.Patience*3/4; stillRunning {
-			return "", nil
-		}
-		return "it is still running", nil
-	}}); err != nil {
+	if err != nil {
 		return err
 	}
-	if stillRunning {
+	if isLeft {
 		t.Report("the "+kind+" backup continues in the background; `pgrun status` shows when it is complete", 0)
 		return nil
 	}
 	return reportBackup(ctx, t)
+}
+
+// followBriefly follows a job for a part of the run's timeout, and then leaves it.
+//
+// Gauge: the job's.
+func followBriefly(ctx context.Context, t *runner.Target, j *job.Job) (isLeft bool, _ error) {
+	await := func(ctx context.Context, h modules.Host) error {
+		brief, cancel := context.WithTimeout(ctx, t.Patience*3/4)
+		defer cancel()
+		err := j.Await(brief, h)
+		if isLeft = brief.Err() != nil; isLeft {
+			return ctx.Err()
+		}
+		return err
+	}
+	err := t.Ensure(ctx, modules.Always(j.Name,
+		modules.Change{Summary: "it is still running", Waits: true, Deadline: gauge.Deadline, Apply: await}))
+	return isLeft, err
+}
+
+// startJob starts a job, unless a timer or an earlier run has.
+func startJob(ctx context.Context, t *runner.Target, name string, j *job.Job) error {
+	isRunning, err := j.IsRunning(ctx, t)
+	if err != nil {
+		return err
+	}
+	summary := "started"
+	if isRunning {
+		summary = "joined the one that is running"
+	}
+	return t.Ensure(ctx, modules.Always(name, modules.Change{Summary: summary, Apply: j.Start}))
+}
+
+func adviseOnJob(v *runner.View, unit string) string {
+	return fmt.Sprintf("the same command follows it again, and `sudo systemctl stop %s` on %s stops it", unit, v.Host.Name)
 }
 
 // reportBackup reports the newest backup.
@@ -97,26 +122,28 @@ func reportBackup(ctx context.Context, t *runner.Target) error {
 	return err
 }
 
-// isBackupComplete reports whether the backup started by unit has completed.
-func isBackupComplete(ctx context.Context, r modules.Reader, t *runner.Target, unit string, before repo.Stanza,
-	began time.Time) (bool, error) {
-	state, err := r.Unit(ctx, unit)
-	if err != nil || state.Running() {
-		return false, err
+func newBackupJob(t *runner.Target, kind string, before repo.Stanza) *job.Job {
+	unit := layoutOf(t.View).backupUnit(kind)
+	outcome := func(ctx context.Context, r modules.Reader, end job.End) error {
+		// The unit fails if any one of several repositories has no new backup.
+		if end.Unit.ActiveState == "failed" {
+			return backupError(ctx, r, t, unit, end.Began)
+		}
+		now, err := repo.Read(ctx, r, repo.Of(t.View))
+		if err != nil {
+			return err
+		}
+		// A backup that was joined during its expiry was listed before.
+		last, there := now.Last(0)
+		if there && (isNewBackup(last, before) || before.Status.Lock.Backup.Held && last.End().After(end.Began)) {
+			return nil
+		}
+		return backupError(ctx, r, t, unit, end.Began)
 	}
-	now, err := repo.Read(ctx, r, repo.Of(t.View))
-	if err != nil {
-		return false, err
+	return &job.Job{
+		Unit: unit, Name: "the backup is complete", What: "the backup", Advice: adviseOnJob(t.View, unit),
+		Gauge: status.GaugeOf(unit), Outcome: outcome,
 	}
-	// The unit fails if any one of several repositories has no new backup.
-	if last, there := now.Last(0); there && isNewBackup(last, before) && state.ActiveState != "failed" {
-		return true, nil
-	}
-	// systemd may not have started it yet.
-	if state.ActiveState == "failed" || time.Since(began) > startTimeout {
-		return false, modules.Hopeless(backupError(ctx, r, t, unit, began))
-	}
-	return false, nil
 }
 
 // backupError returns the reason for a failed backup, from the unit's log in journald.

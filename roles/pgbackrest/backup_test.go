@@ -2,6 +2,7 @@ package pgbackrest_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -21,6 +22,7 @@ func TestBackupFails(t *testing.T) {
 			"`pgrun logs -l backup1 --service pgbackrest` shows more"},
 		{"P00  ERROR: [064]: raised from local-1 protocol: unable to write '/var/lib/pgbackrest/backup/orders/1'\n",
 			"unable to write '/var/lib/pgbackrest/backup/orders/1'", "backup-expire.yml"},
+		{tried + "ERROR: backup to s3 (files) made no progress for 10m0s\n", "no progress for 10m0s", "`pgrun status`"},
 		{"P00  ERROR: [052]: unable to sync file 'x' after write: [28] No space left on device\n",
 			"No space left on device", "backup-expire.yml"},
 	} {
@@ -55,6 +57,11 @@ func TestBackupThatFailsLate(t *testing.T) {
 			h.SetUnit(unit)
 			h.OnJob(unit.Name, func(string) error { return fake.NothingDone{} })
 			unit.ActiveState = "failed"
+			for minute := range 60 {
+				progress := fmt.Sprintf(`{"What": "backup", "Pulse": %d}`, minute+1)
+				publish := func() { h.Put("/run/pgrun-backup@incr/progress.json", progress) }
+				defer time.AfterFunc(time.Duration(minute)*time.Minute, publish).Stop()
+			}
 			defer time.AfterFunc(time.Hour, func() { h.SetUnit(unit) }).Stop()
 			target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
 			if err := c.Action(t, "backup1", "pgbackrest", action).Do(t.Context(), target); (err != nil) != fails || fails &&

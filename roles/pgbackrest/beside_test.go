@@ -59,6 +59,13 @@ then: ` + "`pgrun restore-copy.yml -e end=true` stops it and deletes it\n"
 	}
 
 	h.PutDir(copyFolder, modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o700})
+	if steps, err = do(); err != nil {
+		t.Fatal(err)
+	}
+	if len(steps.Changed()) > 0 || len(steps.Reports()) != 4 {
+		t.Errorf("the same command does not show the copy:\n%s", steps)
+	}
+	c.Given["timeline"] = "2"
 	if _, err := do(); !runner.IsRefused(err) || !strings.Contains(err.Error(), "a copy of the cluster ("+moment+
 		") has existed since 20") || !strings.Contains(err.Error(), "-e end=true") {
 		t.Errorf("a second copy: %v", err)
@@ -97,8 +104,10 @@ func TestCopyWithUnreachedTarget(t *testing.T) {
 	c, h, _ := copyFixture(t)
 	c.Given = map[string]string{"xid": "700"}
 	h.OnJob(copyUnit, func(string) error {
-		return &modules.ExitError{Code: 1, Stderr: "FATAL:  recovery ended before configured recovery target was reached\nLOG:  database system is shut down"}
+		h.SetUnit(modules.Unit{Name: copyUnit, ActiveState: "failed"})
+		return fake.NothingDone{}
 	})
+	h.Say("FATAL:  recovery ended before configured recovery target was reached\nLOG:  shut down\n", "journalctl")
 	target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
 	err := c.Action(t, "backup1", "pgbackrest", "copy").Do(t.Context(), target)
 	var hint *modules.HintError

@@ -70,6 +70,11 @@ func (r *Role) writeTimeouts(f *configFile, v *runner.View) {
 	if r.takesBackups(v) {
 		wait(20, "backup", "check") // a backup tries each database host three times before it starts
 	}
+	if v.Host.In("postgres") && r.runsTLSServer(v) {
+		// A backup's connections are idle while it waits for the archiver. It ends itself at a standstill.
+		f.startSection("global:server")
+		f.setOption("protocol-timeout", 7*24*60*60)
+	}
 }
 
 // writeGlobal writes the options that all configurations share.

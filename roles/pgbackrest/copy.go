@@ -5,25 +5,23 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/job"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
 	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
-)
-
-const (
-	// copyDeadline allows for restoring a large database and replaying days of WAL.
-	copyDeadline = 48 * time.Hour
-	// deleteDeadline allows for deleting the files of a large database.
-	deleteDeadline = time.Hour
 )
 
 func (r *Role) copyDir() string { return r.Folder + "/copy" }
@@ -45,10 +43,8 @@ CollectMode=inactive-or-failed
 Type=forking
 PIDFile=` + r.copyDir() + `/data/postmaster.pid
 ExecStart=` + layoutOf(v).scriptPath(backup.Try()) + ` ` + r.copyDir() + ` ` + options + `
-KillMode=mixed
 KillSignal=SIGQUIT
-TimeoutStartSec=infinity
-` + r.restoredDataSandbox(layoutOf(v))
+` + renderJobSettings(layoutOf(v).copyUnit(), r.copyDir()) + r.restoredDataSandbox(layoutOf(v))
 }
 
 // runCopy implements the copy action. It restores the cluster to a point in time in a separate directory and starts
@@ -60,8 +56,22 @@ func (r *Role) runCopy(ctx context.Context, t *runner.Target) error {
 	if !isFirstReachable(t.Observer) {
 		return nil
 	}
-	c, err := r.chooseCopy(ctx, t.Observer)
+	there, err := r.copyOn(t.View).Find(ctx, t)
 	if err != nil {
+		return err
+	}
+	if there != nil {
+		return r.joinCopy(ctx, t, there)
+	}
+	return r.startCopy(ctx, t)
+}
+
+func (r *Role) startCopy(ctx context.Context, t *runner.Target) error {
+	c, err := restore.CopyOf(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	if err := c.RefuseFull(ctx, t, r.Folder); err != nil {
 		return err
 	}
 	if members := t.Group("postgres"); len(t.Unreached(members)) == len(members) {
@@ -75,46 +85,69 @@ func (r *Role) runCopy(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	j := newCopyJob(t.View, c)
+	start := func(ctx context.Context, h modules.Host) error {
+		if err := h.Job(ctx, "", "daemon-reload"); err != nil {
+			return err
+		}
+		return j.Start(ctx, h)
+	}
 	steps := append(r.programFiles(t.View, queue), // the scripts of an older pgrun cannot make copies
 		modules.File{Path: unitDir + layoutOf(t.View).copyUnit(), Content: r.copyService(t.View, c),
 			Attributes: modules.Root(0o644)},
-		startCopyStep(layoutOf(t.View).copyUnit(), c))
-	if err := t.Ensure(ctx, steps...); err != nil || t.Check {
+		modules.Always("copy of the cluster",
+			modules.Change{Summary: c.Moment + ", from " + repo.Size(c.From.Info.Size) + " of " + c.From.Label, Apply: start}))
+	if err := t.Ensure(ctx, steps...); err != nil {
 		return err
+	}
+	return r.followCopy(ctx, t, j, c)
+}
+
+// joinCopy follows the copy that an earlier run has begun. It refuses one of another target, or that has stopped.
+func (r *Role) joinCopy(ctx context.Context, t *runner.Target, there *status.Copied) error {
+	c, err := restore.DescribeCopy(t.Observer)
+	if err != nil {
+		return err
+	}
+	if !there.IsOf(c.Moment, t.Given["set"], t.Given["timeline"]) {
+		return runner.Refusing("%s", there).Next(status.EndsCopy)
+	}
+	t.Warn("%s, so no new one is made", there)
+	c.From.Label = there.FindOption("set")
+	return r.followCopy(ctx, t, newCopyJob(t.View, c), c)
+}
+
+func (r *Role) followCopy(ctx context.Context, t *runner.Target, j *job.Job, c restore.Copy) error {
+	if t.Check {
+		return nil
+	}
+	if err := j.Follow(ctx, t); err != nil {
+		return err
+	}
+	if c.Major == 0 { // the backup may be from before a major upgrade
+		version, _ := t.ReadFile(ctx, r.copyDir()+"/data/PG_VERSION", 0)
+		c.Major, _ = strconv.Atoi(strings.TrimSpace(string(version)))
 	}
 	return r.reportCopy(ctx, t, c)
 }
 
-// chooseCopy selects the backup for a point-in-time copy. It refuses if a copy already exists or the disk is too full.
-func (r *Role) chooseCopy(ctx context.Context, o *runner.Observer) (restore.Copy, error) {
-	there, err := r.copyOn(o.View).Find(ctx, o)
-	if err != nil {
-		return restore.Copy{}, err
-	}
-	if there != nil {
-		return restore.Copy{}, runner.Refusing("%s", there).Next(status.EndsCopy)
-	}
-	c, err := restore.CopyOf(ctx, o)
-	if err != nil {
-		return c, err
-	}
-	return c, c.RefuseFull(ctx, o, r.Folder)
-}
-
-// startCopyStep restores the point-in-time copy and replays WAL until the copy's server accepts writes.
-func startCopyStep(copyUnit string, c restore.Copy) modules.Module {
-	return modules.Always("copy of the cluster", modules.Change{Summary: c.Moment + ", from " +
-		repo.Size(c.From.Info.Size) + " of " + c.From.Label, Deadline: copyDeadline, Apply: func(ctx context.Context,
-		h modules.Host) error {
-		if err := h.Job(ctx, "", "daemon-reload"); err != nil {
-			return err
+// newCopyJob returns the job that restores the copy, and replays WAL until its server accepts writes.
+func newCopyJob(v *runner.View, c restore.Copy) *job.Job {
+	unit := layoutOf(v).copyUnit()
+	outcome := func(_ context.Context, _ modules.Reader, end job.End) error {
+		if end.Unit.ActiveState == "active" {
+			return nil
 		}
-		err := h.Job(ctx, copyUnit, "start")
-		if restore.Unreached(err) {
+		if restore.Unreached(&modules.ExitError{Stderr: strings.Join(end.Log, "\n")}) {
 			return modules.Hint(fmt.Errorf("the archive ended before %s", c.Moment), "%s", c.Unreached)
 		}
-		return err
-	}})
+		return modules.Hint(fmt.Errorf("the copy did not finish: %s", quoteEnd(end)),
+			"the same command starts it again; %s", journal.More(v.Host.Name, unit))
+	}
+	return &job.Job{
+		Unit: unit, Name: "the copy is ready", What: "the copy", IsServer: true, Gauge: status.GaugeOf(unit),
+		Advice: "the same command follows it again, and " + status.EndsCopy, Outcome: outcome,
+	}
 }
 
 // isFirstReachable reports whether this is the first reachable backup host. Only that host makes the point-in-time
@@ -198,8 +231,11 @@ func (r *Role) tableRestoreCommands(t *runner.Target, major int, leader string) 
 func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 	c := r.copyOn(t.View)
 	remove := func(ctx context.Context, h modules.Host) error {
-		rm := modules.Command{Argv: []string{"rm", "-rf", c.Folder}, Deadline: deleteDeadline}
-		if _, err := h.Exec(ctx, rm); err != nil {
+		if err := stopCopy(ctx, h, c.Unit); err != nil {
+			return err
+		}
+		rm := modules.Command{Argv: []string{"rm", "-rf", c.Folder}}
+		if err := expire.RunDeletion(ctx, h, "deletion of the copy", rm); err != nil {
 			return err
 		}
 		if err := h.Remove(ctx, c.UnitFile); err != nil {
@@ -219,8 +255,13 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 		if dir == nil && file == nil {
 			return nil, nil
 		}
-		return &modules.Change{Summary: "it is deleted", Deadline: deleteDeadline, Apply: remove}, nil
+		return &modules.Change{Summary: "it is deleted", Deadline: gauge.Deadline, Apply: remove}, nil
 	}
-	return t.Ensure(ctx,
-		modules.Service{Name: c.Unit, Stopped: true, Disabled: true}, modules.Func{Name: "copy in " + c.Folder, Find: find})
+	return t.Ensure(ctx, modules.Func{Name: "copy in " + c.Folder, Find: find})
+}
+
+// stopCopy stops the copy's unit, which deletes an unfinished copy.
+func stopCopy(ctx context.Context, h modules.Host, unit string) error {
+	read := func(ctx context.Context) (gauge.Reading, error) { return status.GaugeOf(unit)(ctx, h) }
+	return gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error { return job.Stop(ctx, h, unit) })
 }

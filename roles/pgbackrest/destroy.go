@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -108,8 +110,8 @@ func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began ti
 	}
 	move := func(ctx context.Context, h modules.Host) error {
 		for _, argv := range commands {
-			command := modules.Command{Argv: argv, User: layoutOf(t.View).User(), Deadline: lifecycle.DeleteDeadline}
-			if _, err := h.Exec(ctx, command); err != nil {
+			command := modules.Command{Argv: argv, User: layoutOf(t.View).User()} // mv copies if it crosses a mount
+			if err := expire.RunDeletion(ctx, h, "move of the backups", command); err != nil {
 				return err
 			}
 		}
@@ -117,7 +119,7 @@ func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began ti
 		return nil
 	}
 	return t.Ensure(ctx, modules.Always("set the backups aside",
-		modules.Change{Summary: "in " + aside, Deadline: lifecycle.DeleteDeadline, Apply: move}))
+		modules.Change{Summary: "in " + aside, Deadline: gauge.Deadline, Apply: move}))
 }
 
 // vacateSharedRepo handles a bucket or a shared directory. Any cluster of the same name can write to those, so the
@@ -143,7 +145,7 @@ func (r *Role) vacateSharedRepo(ctx context.Context, t *runner.Target, p reposit
 		return vacateDirectory(ctx, t, place, began)
 	}
 	return t.Ensure(ctx, modules.Always("delete the backups in "+place, modules.Change{
-		Summary: "as listed", Deadline: lifecycle.DeleteDeadline,
+		Summary: "as listed", Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
 			return deleteStanza(ctx, h, repo.Of(t.View), p.number)
 		},
@@ -195,7 +197,8 @@ func deleteStanza(ctx context.Context, h modules.Host, c repo.Client, number int
 	if _, err := h.Exec(ctx, c.Command(time.Minute, "stop", "--force")); err != nil {
 		return repo.Explain(err)
 	}
-	_, err := h.Exec(ctx, c.Command(lifecycle.DeleteDeadline, "stanza-delete", fmt.Sprint("--repo=", number), "--force"))
+	err := expire.RunDeletion(ctx, h, "deletion of the backups",
+		c.Command(gauge.Deadline, "stanza-delete", fmt.Sprint("--repo=", number), "--force"))
 	_, cleanup := h.Exec(ctx, c.Command(time.Minute, "start")) // the stop file would keep a new cluster from archiving
 	return errors.Join(repo.Explain(err), cleanup)
 }

@@ -53,6 +53,8 @@ func (r *Role) expireHost(v *runner.View) (h expire.Host) {
 var lastBackupFailed = regexp.MustCompile(`(?m)^pgrun_backup_last_failed\S* 1$`)
 
 // expireBackups deletes backups, and renews the metrics, which have the times of the oldest and the newest.
+//
+// Bounded: the metrics take one `pgbackrest info`.
 func (r *Role) expireBackups(ctx context.Context, t *runner.Target) error {
 	if err := r.expireHost(t.View).Expire(ctx, t); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
 	"github.com/pgrun/pgrun/runner"
@@ -36,12 +37,14 @@ func (r *Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Clai
 	}
 	if o.Host.In("postgres") { // a new cluster would find dropped WAL in these logs
 		list = append(list, lifecycle.Timer(droppedUnit, logs+"-archive-push-async.log", logs+"-push-all.log"),
-			runner.Footprint{Stage: runner.StageSchedule, Jobs: []string{"pgrun-restore.service"}})
+			runner.Footprint{Stage: runner.StageSchedule, Jobs: []string{
+				"pgrun-restore.service", "pgrun-restore-files.service", "pgrun-restore-replay.service",
+			}})
 	}
 	if o.Host.In(group) {
 		list = append(list, runner.Footprint{
 			Stage: runner.StageMachine, Units: []string{l.copyUnit()}, Data: []string{r.copyDir(), r.restoreTestDir()},
-			Files: []string{unitDir + l.copyUnit(), r.reportPath()},
+			Files: []string{unitDir + l.copyUnit(), r.reportPath(), backup.UnfinishedFile(r.reportPath())},
 		})
 	}
 	if o.Host.Guest() {

@@ -12,7 +12,8 @@ import (
 )
 
 // missingService is the unit that scans for missing WAL. Scanning a large archive may take minutes, and the timer
-// starts no second scan meanwhile. The unit's memory is limited because it may run on a database host.
+// starts no second scan meanwhile. The unit's memory is limited because it may run on a database host. The scan
+// ends itself at a standstill.
 const missingService = `# Written by pgrun.
 [Unit]
 Description=Look for WAL that the repositories lack
@@ -21,7 +22,7 @@ ConditionPathIsDirectory=%s
 [Service]
 Type=oneshot
 %sExecStart=%s
-TimeoutStartSec=30min
+TimeoutStartSec=infinity
 Nice=19
 IOSchedulingClass=idle
 OOMScoreAdjust=1000

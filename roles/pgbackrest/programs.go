@@ -51,7 +51,7 @@ func (r *Role) backupSettings(v *runner.View) backup.Settings {
 		Stanza: v.Cluster, User: l.User(), Repositories: map[int]string{},
 		Standby: r.runsTLSServer(v) && rest.Undelayed(v) > 1,
 		Socket:  hostInfoOf(v.Host).Socket, Port: hostInfoOf(v.Host).Port,
-		Metrics: pgmonitor.TextFilesOf(v), Missing: missingWALDir(v),
+		Metrics: pgmonitor.TextFilesOf(v), Missing: missingWALDir(v), IsAlone: v.Size(group) < 2,
 		Trial: backup.Trial{
 			Scheduled: r.Schedule.Trial != "", Unit: l.restoreTestName(), Folder: r.restoreTestDir(), Report: r.reportPath(),
 			Config: l.restoreTestConfig(), GetWAL: l.getWALPath(), Major: major, Bin: (&postgres.Role{}).Paths(major, "").Bin,

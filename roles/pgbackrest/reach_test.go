@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -139,5 +140,28 @@ func TestRestorableSinceSkipsBackupsBeforeLostHistory(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("with %q, restorable since %q, want %s", files, got, want)
 		}
+	}
+}
+
+func TestLeaderReportsItsNewestArchivedCommit(t *testing.T) {
+	const name = "/pg_wal/archive_status/00000001000000000000000"
+	c, h := newInventory(t, password), newMachine()
+	runServer(h)
+	o := c.Observer(t, "db1", "pgbackrest", h)
+	pg := postgres.Wanted(o.View)
+	read := func() observed.Archiver {
+		s, _ := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), o)
+		return append(record.List[observed.Archiver](s), observed.Archiver{})[0]
+	}
+	h.Put(pg.Data+name+"5.ready", "")
+	h.Put(pg.Data+name+"6.ready", "")
+	h.Say("rmgr: Transaction tx: 8, desc: COMMIT 2020-12-20 14:06:00.500000 UTC\n", pg.Bin+"/pg_waldump")
+	if got := read(); got.Bytes != 32<<20 || !got.Until.Equal(time.Date(2020, 12, 20, 14, 6, 0, 0, time.UTC)) {
+		t.Errorf("after a checkpoint: %+v", got)
+	}
+	h.Put(pg.Data+name+"4.done", "")
+	h.Put(pg.Data+name+"7.done", "")
+	if done, _ := h.Lstat(t.Context(), pg.Data+name+"4.done"); !read().Until.Equal(done.ModTime) {
+		t.Errorf("%+v, want %s", read(), done.ModTime)
 	}
 }

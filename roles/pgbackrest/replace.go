@@ -26,6 +26,8 @@ import (
 // ensureRestorable takes a backup if a restore from one of this host's repositories would not reach the present. A
 // repository that was copied from another host lacks the WAL since. That gap shows only after the archive check has
 // added a later segment. The digest is recorded last, so that the run after an interrupted one repeats both.
+//
+// Gauge: the listing of the archive.
 func (r *Role) ensureRestorable(ctx context.Context, t *runner.Target, digest string) error {
 	var has repo.Stanza
 	known, err := t.Known(ctx, "the backups", func(ctx context.Context) (err error) {
@@ -86,6 +88,8 @@ func (r *Role) mayLackWAL(ctx context.Context, t *runner.Target) bool {
 
 // retestArchive has the leader archive a segment, after which missing WAL shows as a gap. It returns the digest of the
 // configuration, or "" if the segment did not arrive. That ends no run, since the archiver may merely have a backlog.
+//
+// Bounded: it does not wait for a backlog.
 func retestArchive(ctx context.Context, t *runner.Target) (string, error) {
 	var failure error
 	err := t.Ensure(ctx, modules.Always("the archive reaches the leader's WAL", modules.Change{

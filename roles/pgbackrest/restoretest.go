@@ -3,21 +3,42 @@ package pgbackrest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/locales"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// restoreTestDeadline allows for restoring and checking a large database.
-const restoreTestDeadline = 24 * time.Hour
+// renderJobSettings returns the systemd settings of a unit that restores into a directory. It needs no timeouts, since
+// its commands end at a standstill. Only the command gets the signal to stop, or it would take its programs' end for a
+// fault of the backup.
+func renderJobSettings(unit, dir string) string {
+	return `ExecStopPost=-` + program.Line(backup.Clean(), dir) + `
+RuntimeDirectory=` + status.RuntimeDir(unit) + `
+KillMode=mixed
+TimeoutStartSec=infinity
+TimeoutStopSec=infinity
+`
+}
+
+// quoteEnd returns the last lines of a job's log. Of systemd's own, it keeps the one about a signal.
+func quoteEnd(end job.End) string {
+	lines := slices.DeleteFunc(slices.Clone(end.Log), func(line string) bool {
+		return strings.HasPrefix(line, "+ ") || strings.Contains(line, end.Unit.Name) && !strings.Contains(line, "killed")
+	})
+	return cmp.Or(modules.LastLines(strings.Join(lines, "\n"), 20), "it was stopped")
+}
 
 // restoredDataSandbox returns systemd settings that confine a PostgreSQL server running on restored data. The data may
 // contain code written by the cluster's superuser, so the server must not be able to change backups or WAL.
@@ -53,8 +74,7 @@ Description=Trial of the newest backup of PostgreSQL
 Type=oneshot
 ` + primaryCondition(v) + `ExecStart=` + l.scriptPath(backup.Try()) + `
 ExecStopPost=+-` + l.scriptPath(backup.Metrics()) + ` trial
-TimeoutStartSec=24h
-` + r.restoredDataSandbox(l)
+` + renderJobSettings(l.restoreTestName(), r.restoreTestDir()) + r.restoredDataSandbox(l)
 }
 
 // restoreTestDir returns the restore test's directory. It is on the repository's disk, where there is the most room.
@@ -78,23 +98,38 @@ func (r *Role) renderRestoreTestConfig(v *runner.View, s sizing) string {
 // runRestoreTest implements the "try" action. It restores the newest backup to a separate directory, starts PostgreSQL
 // there and checks the data. A timer runs the same test on a schedule.
 func (r *Role) runRestoreTest(ctx context.Context, t *runner.Target) error {
-	testName := layoutOf(t.View).restoreTestName()
-	if err := t.Ensure(ctx, modules.Always("restore test of the newest backup",
-		modules.Change{Summary: "restored, started and checked", Deadline: restoreTestDeadline,
-			Apply: func(ctx context.Context, h modules.Host) error {
-				failure := h.Job(ctx, testName+".service", "start")
-				if failure == nil {
-					return nil
-				}
-				failure = modules.Hint(failure, "%s", journal.NoCure(t.Host.Name, testName))
-				unit, err := h.Unit(ctx, testName+".service")
-				if err != nil {
-					return failure
-				}
-				return cmp.Or(status.ExplainRejected(ctx, h, r.reportPath(), unit), failure)
-			}})); err != nil || t.Check {
+	j := r.newRestoreTestJob(t.View)
+	if err := startJob(ctx, t, "restore test of the newest backup", j); err != nil {
 		return err
 	}
+	if t.Check {
+		return nil
+	}
+	if err := j.Follow(ctx, t); err != nil {
+		return err
+	}
+	return r.reportRestoreTest(ctx, t)
+}
+
+func (r *Role) newRestoreTestJob(v *runner.View) *job.Job {
+	name := layoutOf(v).restoreTestName()
+	outcome := func(ctx context.Context, reader modules.Reader, end job.End) error {
+		if why := status.ExplainUnfinished(ctx, reader, r.reportPath()); why != "" {
+			return modules.Hint(errors.New(why), "the same command starts it again; %s", journal.More(v.Host.Name, name))
+		}
+		if end.Unit.ActiveState != "failed" {
+			return nil
+		}
+		return cmp.Or(status.ExplainRejected(ctx, reader, r.reportPath(), end.Unit),
+			modules.Hint(fmt.Errorf("the restore test failed: %s", quoteEnd(end)), "%s", journal.NoCure(v.Host.Name, name)))
+	}
+	return &job.Job{
+		Unit: name + ".service", Name: "the backup is restored and checked", What: "the restore test",
+		Advice: adviseOnJob(v, name), Gauge: status.GaugeOf(name), Outcome: outcome,
+	}
+}
+
+func (r *Role) reportRestoreTest(ctx context.Context, t *runner.Target) error {
 	last, err := status.LastTrial(ctx, t, r.reportPath())
 	if err != nil {
 		return err

@@ -3,8 +3,10 @@ package pgbackrest_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
 )
 
 // A report written by an earlier release has no age.
@@ -19,6 +21,11 @@ func TestRestoreTestIsReported(t *testing.T) {
 	} {
 		c, h := newInventory(t, password), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.service", LoadState: "loaded", ActiveState: "inactive"})
+		h.OnJob("pgrun-backup-trial.service", func(string) error {
+			h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.service", ActiveState: "inactive", Started: time.Now()})
+			return fake.NothingDone{}
+		})
+		h.Say("", "journalctl")
 		h.Put("/var/lib/pgbackrest/trial.json", `{"label": "20261221-083639F", "seconds": 4, `+report+`}`)
 		target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
 		if err := c.Action(t, "backup1", "pgbackrest", "try").Do(t.Context(), target); err != nil {

@@ -92,6 +92,8 @@ func primaryCondition(v *runner.View) string {
 
 // mayBeStandby reports whether the cluster is, or may be, a standby cluster. The answer can be uncertain with --local,
 // where the members may not be running yet.
+//
+// Bounded: it waits for a leader to respond, which the members' own steps have waited for.
 func mayBeStandby(ctx context.Context, t *runner.Target) (is bool, err error) {
 	if !cluster.Replicates(t.View) {
 		return false, nil

@@ -15,6 +15,10 @@ func (r *Role) showTimelines(ctx context.Context, o *runner.Observer) (runner.St
 	return r.statusHost(o.View).Describe(ctx, o), nil
 }
 
+func (r *Role) showBackupGauge(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	return r.statusHost(o.View).ShowBackupGauge(ctx, o)
+}
+
 func (r *Role) auditBackups(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	return r.statusHost(o.View).Audit(ctx, o), nil
 }
@@ -37,7 +41,7 @@ func (r *Role) statusHost(v *runner.View) status.Host {
 		Locks: l.lockPath(), User: l.User(),
 	}
 	if v.Host.In(group) {
-		h.TestUnit = l.restoreTestName() + ".service"
+		h.TestUnit, h.TestDir = l.restoreTestName()+".service", r.restoreTestDir()
 		h.StanzaDirs = []string{r.archiveDir() + "/" + v.Cluster, r.Folder + "/backup/" + v.Cluster}
 	}
 	for _, t := range r.backupTimers(v) {

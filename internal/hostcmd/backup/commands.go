@@ -8,17 +8,20 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 
 // Verbs lists the helper commands of this package.
 func Verbs() []helper.Command {
-	return []helper.Command{Take(), Try(), Metrics(), Missing(), Dropped()}
+	return []helper.Command{Take(), Try(), Metrics(), Missing(), Dropped(), Clean(), getUntil()}
 }
 
-// Settings is the JSON file that is the first argument of all commands except Dropped. It is a stored format.
+// Settings is the JSON file that is the first argument of most commands. It is a stored format.
 type Settings struct {
 	Stanza       string         `json:"stanza"`
 	User         string         `json:"user"`             // the user that runs pgBackRest
@@ -29,6 +32,7 @@ type Settings struct {
 	Metrics      string         `json:"metrics"`            // the directory that Prometheus collects, if it exists
 	Missing      string         `json:"missing"`            // the directory for the count of missing WAL
 	CatchUp      string         `json:"catch_up,omitempty"` // the unit that takes a backup when WAL is missing
+	IsAlone      bool           `json:"alone,omitempty"`    // no other host takes backups at the same time
 	Trial        Trial          `json:"trial"`
 }
 
@@ -64,14 +68,27 @@ func withSettings(name string, run func(host, context.Context, []string) (int, e
 		if err := loadJSON(args[0], &h.Settings); err != nil {
 			return exitBroken, fmt.Errorf("cannot load the settings in %s: %w: run site.yml", args[0], err)
 		}
-		return run(h, ctx, args[1:])
+		defer os.Remove(progressPath()) // the unit of a copy stays active
+		limit, _ := time.ParseDuration(os.Getenv(gauge.TestVariable))
+		return run(h, gauge.Shorten(ctx, limit), args[1:])
 	}}
 }
 
 func (h host) newCommand(ctx context.Context, argv ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	c.Env, c.Stdout, c.Stderr = append(os.Environ(), h.env...), h.Out, h.Err
+	c.Cancel = func() error { return killTree(c.Process) }
+	c.WaitDelay = time.Minute // for a worker that outlives its program, and keeps the output open
 	return c
+}
+
+// Query implements repo.Querier, as this command's own user.
+func (h host) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Deadline)
+	defer cancel()
+	h.Err = nil // a gauge's error must not pass for that of the work
+	text, err := h.captureOutput(ctx, c.Argv...)
+	return &modules.Result{Stdout: []byte(text)}, err
 }
 
 // captureOutput returns a program's standard output, even if it fails.

@@ -84,7 +84,11 @@ func (h host) writeMetrics(ctx context.Context, args []string) (int, error) {
 }
 
 func (h host) restoreTestMetrics(ctx context.Context, g *gauges, failed int64) error {
-	g.add("pgrun_backup_verify_failed", "Whether the last trial of a backup failed.", h.newSample(failed))
+	const verdict = "pgrun_backup_verify_failed"
+	if file, _ := os.Lstat(UnfinishedFile(h.Trial.Report)); file != nil && file.Size() == 0 { // somebody ended it
+		failed = readSamples(h.Metrics + "/pgrun_backup_trial.prom")[verdict+h.formatLabels()]
+	}
+	g.add(verdict, "Whether the last trial of a backup failed.", h.newSample(failed))
 	if !isFile(h.Trial.Report) {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
@@ -27,7 +28,9 @@ func Missing() helper.Command { return withSettings("tell-missing", host.reportM
 func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 	const name = "pgrun_backup_wal_"
 	file, began := h.Missing+"/pgrun_missing.prom", time.Now()
-	if h.Socket != "" && !h.isLeader(ctx, h.asUser()...) {
+	asking, cancel := context.WithTimeout(ctx, gauge.Standstill)
+	defer cancel()
+	if h.Socket != "" && !h.isLeader(asking, h.asUser()...) {
 		return 0, removeMetrics(file)
 	}
 	labels := func(number int) string { return h.formatLabels(`repository="` + h.Repositories[number] + `"`) }
@@ -49,7 +52,11 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 	}
 	var failed error
 	for _, number := range slices.Sorted(maps.Keys(h.Repositories)) {
-		lacks, err := h.findMissingWAL(ctx, number, began)
+		var lacks *repo.Missing
+		err := phase{what: "listing of the archive", read: readCPUPulse}.watch(ctx, func(ctx context.Context) (err error) {
+			lacks, err = h.findMissingWAL(ctx, number, began)
+			return err
+		})
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", h.Repositories[number], err))
 			continue

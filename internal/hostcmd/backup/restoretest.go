@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,16 +10,22 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
+
+// noTimeout leaves it to the gauge when pg_ctl has waited long enough.
+const noTimeout = "--timeout=100000000"
 
 var (
 	majorMinor  = regexp.MustCompile(`(\d+)\.(\d+)`)
@@ -26,7 +33,7 @@ var (
 )
 
 // Try is `try-backup SETTINGS`, the restore test. It restores the newest backup to a scratch directory, lets PostgreSQL
-// replay all WAL in the repository, checks the data, and removes the directory. If the newest backup has page checksum
+// replay the WAL archived so far, checks the data, and removes the directory. If the newest backup has page checksum
 // errors, Try tests the newest undamaged backup instead, as a restore would. It then reports a failure even if that
 // test passes.
 //
@@ -39,8 +46,10 @@ type restoreTest struct {
 	host
 	dir     string
 	isCopy  bool
-	target  []string // pgBackRest options
-	stop    []string // PostgreSQL options that replace a target time
+	target  []string     // pgBackRest options
+	stop    []string     // PostgreSQL options that replace a target time
+	stopAt  atomic.Int64 // the LSN in them
+	log     *console     // of the restore
 	stanza  repo.Stanza
 	backup  repo.Backup
 	damaged string // the label of a newer backup that was skipped
@@ -49,48 +58,83 @@ type restoreTest struct {
 }
 
 func (h host) runRestoreTest(ctx context.Context, args []string) (int, error) {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGQUIT) // SIGQUIT stops a copy; by default Go would print its stacks
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT) // SIGQUIT stops a copy
 	defer stop()
 	h.env = sessionEnv(h.Trial.Major)
-	t, wait := &restoreTest{host: h, dir: h.Trial.Folder}, 0
+	t := &restoreTest{host: h, dir: h.Trial.Folder, log: &console{out: h.Out}}
+	unfinished := UnfinishedFile(h.Trial.Report)
 	if len(args) > 0 {
-		t.isCopy, t.dir, t.target, wait = true, args[0], args[1:], syscall.LOCK_NB // an operator should not wait for the lock
+		t.isCopy, t.dir, t.target = true, args[0], args[1:]
+	} else {
+		_ = saveFile(unfinished, "") // the test reports a disk that is full or gone
 	}
-	lock, err := os.OpenFile(h.Trial.Report+".lock", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
+	err := t.runLocked(ctx)
+	switch {
+	case ctx.Err() != nil:
+		return 1, errors.New("it was stopped before it had finished")
+	case t.isCopy:
+	case isStandstill(err):
+		_ = saveFile(unfinished, err.Error())
+	default:
+		_ = os.Remove(unfinished)
+	}
+	return 0, err
+}
+
+func (t *restoreTest) runLocked(ctx context.Context) error {
+	lock, err := os.OpenFile(t.Trial.Report+".lock", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
 	if err != nil {
-		return 1, fmt.Errorf("%w; check whether the disk of the repository is mounted", err)
+		return fmt.Errorf("%w; check whether the disk of the repository is mounted", err)
 	}
 	defer lock.Close()
-	if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|wait) != nil { // each restore uses most of the disk space
-		return 1, fmt.Errorf("a restore test is running: wait for it to finish, or run `systemctl stop %s` here",
-			h.Trial.Unit)
+	takeLock := func(ctx context.Context) error { return t.takeLock(ctx, lock) }
+	if err := t.watched("start", readClock, takeLock, t.chooseBackup, t.selectVersion)(ctx); err != nil {
+		return err
 	}
-	if err := inOrder(ctx, t.chooseBackup, t.selectVersion, t.prepareDir); err != nil {
-		return 1, err
-	}
-	err = inOrder(ctx, t.restoreBackup, t.findStop, t.startServer)
+	err = inOrder(ctx, t.prepareDir, t.watched("files", t.log.readCopy, t.restoreBackup),
+		t.watched("search for the target", t.newWALGauge(), t.findStop),
+		t.watched("replay", t.newWALGauge(), t.startServer, t.awaitPromotion))
 	if err == nil {
 		if t.isCopy {
-			return 0, nil // the server keeps running
+			return saveFile(t.dir+readyFile, "") // the server keeps running
 		}
-		err = inOrder(ctx, t.checkReplay, t.checkData)
+		err = t.checkData(ctx)
 	}
-	t.cleanUp(ctx, err)
+	t.cleanUp(context.WithoutCancel(ctx), err)
 	if err != nil {
-		return 1, err
+		return err
 	}
 	// the live server may have the same damaged pages, and no other alert fires until a query reads one
 	if t.damaged != "" {
-		return 1, fmt.Errorf("%s can be restored, but the backup %s has page checksum errors: "+
+		return fmt.Errorf("%s can be restored, but the backup %s has page checksum errors: "+
 			"check the server's data with pg_amcheck, repair it, and take a full backup", t.backup.Label, t.damaged)
 	}
 	fmt.Fprintf(t.Out, "The backup %s is good.\n", t.backup.Label)
-	return 0, nil
+	return nil
 }
 
-func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
-	for _, step := range steps {
-		if err := step(ctx); err != nil {
+// takeLock admits one restore at a time, since each uses most of the disk space.
+//
+// Bounded: by the other restore, which ends at a standstill.
+func (t *restoreTest) takeLock(ctx context.Context, lock *os.File) error {
+	for {
+		err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		if !errors.Is(err, syscall.EWOULDBLOCK) {
+			return err
+		}
+		if t.isCopy { // an operator should not wait
+			return fmt.Errorf("a restore test is running: wait for it to finish, or run `systemctl stop %s` here",
+				t.Trial.Unit)
+		}
+		if err := modules.Pause(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}
+
+func inOrder(ctx context.Context, steps ...step) error {
+	for _, run := range steps {
+		if err := run(ctx); err != nil {
 			return err
 		}
 	}
@@ -117,7 +161,11 @@ func (t *restoreTest) pgCtl(what string, options ...string) []string {
 func (t *restoreTest) chooseBackup(ctx context.Context) (err error) {
 	// The check makes the leader switch to a new WAL segment. Dropped WAL shows up as a gap only once a later segment is
 	// archived.
-	if !t.isCopy && t.newCommand(ctx, "pgbackrest", "check", "--stanza="+t.Stanza).Run() != nil {
+	ctx, cancel := context.WithTimeout(ctx, 2*gauge.Standstill)
+	defer cancel()
+	checking, cancel := context.WithTimeout(ctx, gauge.Standstill)
+	defer cancel()
+	if !t.isCopy && t.newCommand(checking, "pgbackrest", "check", "--stanza="+t.Stanza).Run() != nil {
 		t.report.Behind = 1
 		fmt.Fprintln(t.Err, "The most recent WAL is not archived: the restore test covers only the earlier WAL.")
 	}
@@ -165,7 +213,10 @@ func (t *restoreTest) selectVersion(context.Context) error {
 // prepareDir recreates the scratch directory, in case an interrupted restore test left files in it, and checks the free
 // space.
 func (t *restoreTest) prepareDir(ctx context.Context) error {
-	if err := t.runCommands(ctx, []string{"rm", "-rf", t.dir}, []string{"mkdir", "-m", "0700", t.dir}); err != nil {
+	if err := t.removeDir(ctx); err != nil {
+		return err
+	}
+	if err := t.runCommands(ctx, []string{"mkdir", "-m", "0700", t.dir}); err != nil {
 		return err
 	}
 	text, err := t.captureOutput(ctx, "df", "--block-size=1", "--output=avail", t.dir)
@@ -198,12 +249,24 @@ func (t *restoreTest) restoreBackup(ctx context.Context) error {
 			options = append(slices.Clip(options), "--no-checksum-page-error")
 		}
 	}
-	get := strings.Join(t.getWAL(), " ") + ` %f "%p"`
-	return t.runCommands(ctx, []string{"mkdir", "-m", "0700", t.dir + "/tablespaces"}, slices.Concat(
-		[]string{"pgbackrest", "restore", "--config=" + t.Trial.Config, "--stanza=" + t.Stanza},
+	get, err := t.renderRestoreCommand()
+	if err != nil {
+		return err
+	}
+	if err := os.Mkdir(t.dir+"/tablespaces", 0o700); err != nil {
+		return err
+	}
+	restore := t.newCommand(ctx, slices.Concat(
+		[]string{"pgbackrest", "restore", verboseOption, noProtocolTimeout},
+		[]string{"--config=" + t.Trial.Config, "--stanza=" + t.Stanza},
 		[]string{"--archive-mode=off", "--pg1-path=" + t.dataDir()}, options,
 		[]string{"--tablespace-map-all=" + t.dir + "/tablespaces", "--recovery-option=restore_command=" + get},
-	))
+	)...)
+	restore.Stdout = t.log
+	if err := restore.Run(); err != nil {
+		return fmt.Errorf("pgbackrest failed: %w", err)
+	}
+	return nil
 }
 
 // getWAL returns the command that fetches WAL from the archive, preceded by its PGBACKREST_CONFIG assignment.
@@ -243,6 +306,7 @@ func (t *restoreTest) findStop(ctx context.Context) error {
 		return err
 	}
 	t.stop = walscan.StopBefore(stop)
+	t.stopAt.Store(int64(stop))
 	return nil
 }
 
@@ -255,6 +319,8 @@ func (t *restoreTest) serverSettings() inert.Settings {
 		"shared_preload_libraries": "", "session_preload_libraries": "", "local_preload_libraries": "",
 		"logging_collector": "off", "log_destination": "stderr", "log_error_verbosity": "default",
 		"log_connections": "off", "log_disconnections": "off",
+		// The gauges read titles and I/O. They would miss a sync of all files, and take a vacuum for progress.
+		"update_process_title": "on", "fsync": "off", "autovacuum": "off",
 	})
 	if t.isCopy {
 		settings["max_locks_per_transaction"] = "1024" // a dump locks all tables at once
@@ -262,7 +328,6 @@ func (t *restoreTest) serverSettings() inert.Settings {
 	return settings
 }
 
-// startServer starts the server and waits for the end of recovery, which pg_ctl does not wait for.
 func (t *restoreTest) startServer(ctx context.Context) error {
 	// Trust authentication is safe, because only this OS user can reach the socket. It lets operators inspect a copy as
 	// the database's owner, which matters because the owner's functions run in their session.
@@ -273,18 +338,30 @@ func (t *restoreTest) startServer(ctx context.Context) error {
 		return err
 	}
 	options := "--options=" + t.serverSettings().Options() + " " + strings.Join(t.stop, " ")
-	start := t.pgCtl("start", "--silent", "--wait", "--timeout=86400", "--log="+t.dir+"/log", options)
-	if err := t.runCommands(ctx, start); err != nil {
-		return err
-	}
+	start := t.pgCtl("start", "--silent", "--wait", noTimeout, "--log="+t.dir+"/log", options)
+	return t.runCommands(ctx, start)
+}
+
+// awaitPromotion waits for the end of recovery, which pg_ctl does not wait for.
+//
+// Gauge: the replay's, around this step.
+func (t *restoreTest) awaitPromotion(ctx context.Context) error {
 	quiet := t.host
 	quiet.Socket, quiet.Port, quiet.Err = t.dir, 5432, nil
-	for ; !quiet.isLeader(ctx); time.Sleep(time.Second) {
+	for recovering := time.Now(); time.Since(recovering) < gauge.Standstill; {
+		if _, isRecovering := t.readPIDFile(); isRecovering {
+			recovering = time.Now()
+		} else if quiet.isLeader(ctx) {
+			return nil
+		}
 		if _, err := t.captureOutput(ctx, t.pgCtl("status")...); err != nil {
-			return errors.New("PostgreSQL exited during recovery")
+			return cmp.Or(ctx.Err(), errors.New("PostgreSQL exited during recovery"))
+		}
+		if err := modules.Pause(ctx, time.Second); err != nil {
+			return err
 		}
 	}
-	return nil
+	return errors.New("PostgreSQL accepts no connection after its recovery")
 }
 
 // cleanUp stops the server and removes its data. It prints the server's log if that may explain a failure.
@@ -300,7 +377,7 @@ func (t *restoreTest) cleanUp(ctx context.Context, failure error) {
 			return
 		}
 	}
-	_ = t.newCommand(ctx, "rm", "-rf", t.dir).Run()
+	_ = t.removeDir(ctx) // the unit tries again
 }
 
 // parseNumber returns 0 for a string that is not a number.

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/modules"
@@ -17,6 +19,7 @@ import (
 
 const (
 	codeLocked = 50 // pgBackRest's exit code
+	lockPause  = 30 * time.Second
 	inRecovery = "SELECT pg_catalog.pg_is_in_recovery()"
 )
 
@@ -62,18 +65,37 @@ func (h host) isLeader(ctx context.Context, before ...string) bool {
 
 // runBackup takes a backup and reports whether it succeeded. If another backup host is taking a backup, runBackup
 // waits, because only one backup of a cluster can run at a time.
+//
+// Bounded: by the other backup, which ends at a standstill.
 func (h host) runBackup(ctx context.Context, kind string, repository int, from string) bool {
-	for {
-		c := h.newCommand(ctx, "pgbackrest", "backup", "--stanza="+h.Stanza, "--type="+kind,
-			"--repo="+strconv.Itoa(repository), from)
-		err := c.Run()
-		if c.ProcessState == nil { // otherwise pgBackRest has printed the error
-			fmt.Fprintln(h.Err, err)
+	wait := phase{what: "backup (wait for another)", read: readClock}
+	for seen := time.Now(); time.Since(seen) < gauge.Limit(ctx, gauge.Standstill); {
+		err := (&attempt{host: h, repository: repository}).run(ctx, kind, from)
+		if err == nil {
+			return true
 		}
-		if c.ProcessState.ExitCode() != codeLocked {
-			return err == nil
+		exit, hasExited := errors.AsType[*exec.ExitError](err)
+		if !hasExited { // otherwise pgBackRest has printed the error
+			fmt.Fprintln(h.Err, "ERROR:", err)
+		}
+		if !hasExited || exit.ExitCode() != codeLocked {
+			return false
 		}
 		fmt.Fprintln(h.Err, "Another backup is running: waiting for it to finish.")
-		time.Sleep(30 * time.Second)
+		if h.mayRunAnother(ctx) {
+			seen = time.Now().Add(lockPause)
+		}
+		_ = wait.watch(ctx, func(ctx context.Context) error { return modules.Pause(ctx, lockPause) })
 	}
+	fmt.Fprintln(h.Err, "ERROR: no other backup is running, but a pgBackRest process on a database host holds its lock")
+	return false
+}
+
+// mayRunAnother reports whether the lock may belong to a backup, rather than to a process that one has left behind.
+func (h host) mayRunAnother(ctx context.Context) bool {
+	if !h.IsAlone {
+		return true
+	}
+	has, _ := h.readInfo(ctx, h.infoCommand())
+	return has.Status.Lock.Backup.Held
 }

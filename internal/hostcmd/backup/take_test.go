@@ -24,7 +24,8 @@ func TestTakeBackup(t *testing.T) {
 		b.writeFile("pgbackrest", "#!/bin/sh\necho \"$*\" >>calls\ncase \"$*\" in *"+x.fails+"*) exit 56 ;; esac\n")
 		c := b.buildCommand("take-backup", "diff")
 		out, _ := c.CombinedOutput()
-		calls := strings.ReplaceAll(b.readFile("calls"), "backup --stanza=orders --type=diff ", "")
+		calls := strings.ReplaceAll(b.readFile("calls"), "backup --log-level-console=detail --protocol-timeout=604800 "+
+			"--db-timeout=604000 --archive-timeout=86400 --stanza=orders --type=diff ", "")
 		if calls != x.want || c.ProcessState.ExitCode() != x.code {
 			t.Errorf("%+v: %v\n%s%s", x, c.ProcessState, calls, out)
 		}

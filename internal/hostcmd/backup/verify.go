@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
@@ -24,7 +25,7 @@ type Report struct {
 	Ended   int64  `json:"ended"`
 	Seconds int64  `json:"seconds"` // until the restored server was up
 	Newest  int64  `json:"newest"`  // time of the last transaction; 0 if none followed the backup
-	Age     *int64 `json:"age"`     // age of the newest data, in seconds; nil in reports of earlier releases
+	Age     *int64 `json:"age"`     // of the newest data at the start, in seconds; nil in reports of earlier releases
 	Behind  int64  `json:"behind"`  // 1 if the leader could not archive its last WAL beforehand
 	Tables  int64  `json:"tables"`
 	Rows    int64  `json:"rows"`
@@ -94,7 +95,7 @@ func (t *restoreTest) checkReplay(ctx context.Context) error {
 		return err
 	}
 	t.report.Newest = parseNumber(newest)
-	t.report.Age = new(time.Now().Unix() - cmp.Or(t.report.Newest, t.backup.Timestamp.Stop))
+	t.report.Age = new(max(0, t.began.Unix()-cmp.Or(t.report.Newest, t.backup.Timestamp.Stop)))
 	end, err := t.runPsql(ctx, "postgres", "-c", "SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_last_wal_replay_lsn())")
 	if err != nil {
 		return err
@@ -115,28 +116,15 @@ func (t *restoreTest) checkReplay(ctx context.Context) error {
 
 // checkData counts the restored rows and checks the tables, B-tree indexes and pages. It then writes the report.
 func (t *restoreTest) checkData(ctx context.Context) error {
-	// A limit of -2 marks a database whose DROP was interrupted. A name may contain newlines.
-	names, err := t.runPsql(ctx, "postgres", "-0c", "SELECT datname FROM pg_catalog.pg_database "+
-		"WHERE datallowconn AND datconnlimit OPERATOR(pg_catalog.<>) '-2' ORDER BY 1")
-	if err != nil {
+	var databases []string
+	counted := rowCounts{}
+	count := func(ctx context.Context) (err error) {
+		databases, err = t.countDatabases(ctx, counted)
 		return err
 	}
-	counted, databases := rowCounts{}, strings.FieldsFunc(names, func(c rune) bool { return c == 0 })
-	for _, database := range databases {
-		if err := t.countDatabase(ctx, database, counted); err != nil {
-			return err
-		}
-		// pg_amcheck reinstalls amcheck in pg_catalog. In another schema, a user could add a function
-		// that pg_amcheck would call as the superuser.
-		const drop = "SET client_min_messages = error; DROP EXTENSION IF EXISTS amcheck CASCADE"
-		if _, err := t.runPsql(ctx, database, "-c", drop); err != nil {
-			return err
-		}
-	}
-	if err := t.runAmcheck(ctx, databases); err != nil {
-		return err
-	}
-	if err := t.checkPages(ctx); err != nil {
+	amcheck := func(ctx context.Context) error { return t.runAmcheck(ctx, databases) }
+	if err := inOrder(ctx, t.watched("count of rows", t.readScan, t.checkReplay, count),
+		t.watched("amcheck", t.readScan, amcheck), t.watched("checksums", t.readScan, t.checkPages)); err != nil {
 		return err
 	}
 	t.report.Label, t.report.Ended = t.backup.Label, time.Now().Unix()
@@ -146,6 +134,29 @@ func (t *restoreTest) checkData(ctx context.Context) error {
 		return err
 	}
 	return saveJSON(t.Trial.Report+".rows", counted)
+}
+
+// countDatabases counts the rows of all databases, and returns their names.
+func (t *restoreTest) countDatabases(ctx context.Context, counted rowCounts) ([]string, error) {
+	// A limit of -2 marks a database whose DROP was interrupted. A name may contain newlines.
+	names, err := t.runPsql(ctx, "postgres", "-0c", "SELECT datname FROM pg_catalog.pg_database "+
+		"WHERE datallowconn AND datconnlimit OPERATOR(pg_catalog.<>) '-2' ORDER BY 1")
+	if err != nil {
+		return nil, err
+	}
+	databases := strings.FieldsFunc(names, func(c rune) bool { return c == 0 })
+	for _, database := range databases {
+		if err := t.countDatabase(ctx, database, counted); err != nil {
+			return nil, err
+		}
+		// pg_amcheck reinstalls amcheck in pg_catalog. In another schema, a user could add a function
+		// that pg_amcheck would call as the superuser.
+		const drop = "SET client_min_messages = error; DROP EXTENSION IF EXISTS amcheck CASCADE"
+		if _, err := t.runPsql(ctx, database, "-c", drop); err != nil {
+			return nil, err
+		}
+	}
+	return databases, nil
 }
 
 // runAmcheck checks tables and indexes. If only indexes are rejected, it lists them for `pgrun status`.
@@ -167,7 +178,7 @@ func (t *restoreTest) runAmcheck(ctx context.Context, databases []string) error 
 }
 
 func (t *restoreTest) checkPages(ctx context.Context) error {
-	if err := t.runCommands(ctx, t.pgCtl("stop", "--silent", "--mode=fast", "--timeout=600")); err != nil {
+	if err := t.runCommands(ctx, t.pgCtl("stop", "--silent", "--mode=fast", noTimeout)); err != nil {
 		return err
 	}
 	control, err := t.captureOutput(ctx, "env", "LC_ALL=C", t.Trial.Bin+"/pg_controldata", t.dataDir())
@@ -222,7 +233,7 @@ func (t *restoreTest) compareRows(now rowCounts) {
 	t.report.Before, t.report.Shrunk = new(before.sum()), shrunk
 }
 
-func saveJSON[T Report | rowCounts | []reindex.Index](path string, value T) error {
+func saveJSON[T Report | rowCounts | []reindex.Index | gauge.Progress](path string, value T) error {
 	text, err := json.Marshal(value)
 	if err != nil {
 		return err

@@ -192,7 +192,8 @@ func (s Stanza) Failure() error {
 // codeWrite is the error code for a failed file write. pgBackRest does not always report the cause.
 const codeWrite = 64
 
-var errorLine = regexp.MustCompile(`ERROR: \[(\d{1,3})\]: (.*)`)
+// errorLine matches pgBackRest's errors, and those without a code of the command that watches it.
+var errorLine = regexp.MustCompile(`(?m)(?:ERROR: \[(\d{1,3})\]|^ERROR): (.*)`)
 
 // Failure returns the last error in a backup's log, or nil if there is none. Earlier errors belong to attempts that
 // were retried.
@@ -202,6 +203,9 @@ func Failure(log string) error {
 		return nil
 	}
 	output := all[len(all)-1][2]
+	if all[len(all)-1][1] == "" {
+		return modules.Hint(errors.New(output), "check with `pgrun status` that the members and the archiver work")
+	}
 	code, err := strconv.Atoi(all[len(all)-1][1])
 	if err != nil {
 		return err

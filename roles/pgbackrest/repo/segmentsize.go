@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -41,6 +42,11 @@ func (s Stanza) readSegmentBits(ctx context.Context, a archive, of Place) (int, 
 		})
 	}
 	return defaultSegmentBits, nil // the archive has no segment, so the size decides nothing
+}
+
+// GuessSegmentSize returns the size of a backup's WAL segments, or the default if the backups do not reveal it.
+func (s Stanza) GuessSegmentSize(b Backup) int64 {
+	return 1 << cmp.Or(s.deriveSegmentBits(b.Database), defaultSegmentBits)
 }
 
 // deriveSegmentBits compares a backup's start LSN with its segment: if 0/5000028 is in segment 5, the result is 24. It

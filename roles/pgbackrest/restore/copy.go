@@ -81,6 +81,12 @@ func (j *job) refuseAmbiguousPath(ctx context.Context) error {
 		"determine the backup and timeline for %s", j.target.text).Next("run this again with%s added", advice)
 }
 
+// DescribeCopy returns what the variables alone say about a copy.
+func DescribeCopy(o *runner.Observer) (Copy, error) {
+	t, err := targetOf(o.Given)
+	return Copy{Moment: t.text, Unreached: t.unreachedAdvice("Run this again")}, err
+}
+
 // CopyOf chooses the backup that leads to the target.
 func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) {
 	t, err := targetOf(o.Given)

@@ -7,11 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
@@ -194,9 +195,6 @@ func (h Host) refuseBusy(ctx context.Context, o *runner.Observer, has repo.Stanz
 	return nil
 }
 
-// deleteDeadline allows for many objects in a slow bucket.
-const deleteDeadline = 6 * time.Hour
-
 func (p plan) apply(ctx context.Context, t *runner.Target, r request) error {
 	size, err := p.estimateSize(ctx, t)
 	if err != nil {
@@ -205,7 +203,7 @@ func (p plan) apply(ctx context.Context, t *runner.Target, r request) error {
 	p.warnOfLosses(t)
 	labels := describeLabels(p.deleted)
 	if err := t.Ensure(ctx, modules.Always("delete backups in "+p.Title, modules.Change{
-		Summary: labels, Deadline: deleteDeadline,
+		Summary: labels, Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
 			if err := p.deleteBackups(ctx, h, r); err != nil {
 				return err
@@ -227,8 +225,9 @@ func (p plan) apply(ctx context.Context, t *runner.Target, r request) error {
 func (p plan) deleteBackups(ctx context.Context, h modules.Host, r request) error {
 	// The disk of the log may be full too.
 	options := append(r.renderOptions(p.Number, p.selection), "--log-level-file=off")
-	expire := p.client.Command(deleteDeadline, "expire", options...)
-	_, err := h.Exec(ctx, expire)
+	expire := p.client.Command(gauge.Deadline, "expire", options...)
+	const what = "deletion of backups"
+	err := RunDeletion(ctx, h, what, expire)
 	if p.Dir == "" || !isDiskFull(err) {
 		return repo.Explain(err)
 	}
@@ -236,12 +235,11 @@ func (p plan) deleteBackups(ctx context.Context, h modules.Host, r request) erro
 	// room for the list, delete the files first. It drops such backups from the list, and goes on with the WAL.
 	for _, b := range slices.Backward(p.deleted) {
 		remove := []string{"rm", "-rf", "--one-file-system", p.Dir + "/backup/" + p.client.Stanza + "/" + b.Label}
-		if _, err := h.Exec(ctx, modules.Command{Argv: remove, User: p.client.User(), Deadline: deleteDeadline}); err != nil {
+		if err := RunDeletion(ctx, h, what, modules.Command{Argv: remove, User: p.client.User()}); err != nil {
 			return err
 		}
 	}
-	_, err = h.Exec(ctx, expire)
-	return repo.Explain(err)
+	return repo.Explain(RunDeletion(ctx, h, what, expire))
 }
 
 func isDiskFull(err error) bool {
@@ -275,4 +273,13 @@ func (p plan) verify(ctx context.Context, o *runner.Observer) error {
 			formatTime(lost[0].From), formatTime(lost[0].Until)), "run `pgrun backup.yml -e type=full`")
 	}
 	return nil
+}
+
+// RunDeletion runs a command that deletes or moves files, for as long as it works. Its step needs gauge.Deadline.
+func RunDeletion(ctx context.Context, h modules.Host, what string, c modules.Command) error {
+	c.Deadline = gauge.Deadline
+	return pggauge.Activity{What: what, Argv: c.Argv}.Watch(ctx, h, func(ctx context.Context) error {
+		_, err := h.Exec(ctx, c)
+		return err
+	})
 }

@@ -4,12 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -173,23 +172,18 @@ func (p plan) addWAL(ctx context.Context, r modules.Reader, archive, end string,
 	if err != nil {
 		return err
 	}
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(4)
-	for dir, entry := range dirs {
-		if entry.Type != "path" || dir > end {
-			continue
-		}
-		all.Go(func() error {
-			files, err := p.listDir(ctx, r, archive+"/"+dir)
-			for name, file := range files {
-				if name < end {
-					size.Add(file.Size)
-				}
+	maps.DeleteFunc(dirs, func(dir string, entry dirEntry) bool { return entry.Type != "path" || dir > end })
+	listing := repo.StartListing(ctx, len(dirs))
+	defer listing.Stop()
+	return listing.ListEach(slices.Collect(maps.Keys(dirs)), func(ctx context.Context, dir string) error {
+		files, err := p.listDir(ctx, r, archive+"/"+dir)
+		for name, file := range files {
+			if name < end {
+				size.Add(file.Size)
 			}
-			return err
-		})
-	}
-	return all.Wait()
+		}
+		return err
+	})
 }
 
 type dirEntry struct {

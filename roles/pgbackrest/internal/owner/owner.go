@@ -60,6 +60,8 @@ func Outside(v *runner.View, hosts []netip.AddrPort) []netip.AddrPort {
 // Stopped returns a step that refuses if the cluster that owns the repository still responds or archives WAL. If a
 // firewall may be hiding that cluster's hosts, the step watches the archive long enough to see new WAL from a running
 // cluster.
+//
+// Bounded: by maxArchiveSilence.
 func (c *Cluster) Stopped(t *runner.Target) modules.Until {
 	var began time.Time
 	met := func(ctx context.Context, r modules.Reader) (string, error) {

@@ -79,10 +79,20 @@ func (h Host) checkRestoreTest(ctx context.Context, o *runner.Observer) (status 
 	if err != nil {
 		return status, err
 	}
+	f := runner.Finding{Layer: runner.LayerArchive}
 	if last.ActiveState != "failed" {
+		// The host went down during the test. A test that has only just begun has a newer directory.
+		dir, _ := modules.Lookup(ctx, o, h.TestDir)
+		if dir != nil && !last.Running() && time.Since(dir.ModTime) > time.Minute {
+			status.AddFindings(f.Advise("an interrupted restore test has left its data in "+h.TestDir,
+				"run `pgrun backup-verify.yml`, which deletes it"))
+		}
 		return status, nil
 	}
-	f := runner.Finding{Layer: runner.LayerArchive}
+	if why := ExplainUnfinished(ctx, o, h.Report); why != "" {
+		status.AddFindings(f.Advise(why, "run `pgrun backup-verify.yml`"))
+		return status, nil
+	}
 	if rejected := ExplainRejected(ctx, o, h.Report, last); rejected != nil {
 		status.AddFindings(f.With(rejected.Error()))
 		return status, nil

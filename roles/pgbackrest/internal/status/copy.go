@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -27,6 +28,22 @@ type Copied struct {
 	moment  string
 	since   time.Time
 	running bool // also true while it is being restored
+	// IsUnfinished is set while it is being restored.
+	IsUnfinished bool
+	unitText     string
+}
+
+// IsOf reports whether the copy runs, and was made for a target. An empty set or timeline matches any.
+func (c Copied) IsOf(moment, set, timeline string) bool {
+	return c.running && c.moment == moment && (set == "" || set == c.FindOption("set")) &&
+		(timeline == "" || timeline == c.FindOption("target-timeline") || c.FindOption("type") == "immediate")
+}
+
+// FindOption returns the value of one of the pgBackRest options that the copy was made with, or "".
+func (c Copied) FindOption(name string) string {
+	_, value, _ := strings.Cut(c.unitText, `"--`+name+"=")
+	value, _, _ = strings.Cut(value, `"`)
+	return value
 }
 
 func (c Copied) String() string {
@@ -38,23 +55,29 @@ var copyMoment = regexp.MustCompile(`(?m)^Description=Copy of [^ ]+: (.*)$`)
 // Find returns the point-in-time copy on this host, or nil if there is none.
 func (c Copy) Find(ctx context.Context, r modules.Reader) (*Copied, error) {
 	dir, err := modules.Lookup(ctx, r, c.Folder)
-	if dir == nil {
+	if err != nil {
 		return nil, err
 	}
 	text, err := r.ReadFile(ctx, c.UnitFile, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	if dir == nil && len(text) == 0 {
+		return nil, nil
+	}
 	unit, err := r.Unit(ctx, c.Unit)
 	if err != nil {
 		return nil, err
 	}
-	found := &Copied{moment: "of an unknown moment", since: dir.ModTime, running: unit.Running()}
+	found := &Copied{moment: "of an unknown moment", since: unit.Started, running: unit.Running(), unitText: string(text)}
+	if found.IsUnfinished = found.running && unit.ActiveState != "active"; dir == nil && !found.IsUnfinished {
+		return nil, nil
+	}
 	if match := copyMoment.FindSubmatch(text); match != nil {
 		found.moment = string(match[1])
 	}
-	if found.running {
-		found.since = unit.Started
+	if !found.running {
+		found.since = dir.ModTime
 	}
 	return found, nil
 }
@@ -72,7 +95,7 @@ func (c Copy) readStatus(ctx context.Context, o *runner.Observer) (status runner
 	switch {
 	case !there.running:
 		status.Faults = []string{there.String() + ", and is not running: " + EndsCopy}
-	case time.Since(there.since) > maxCopyAge:
+	case time.Since(there.since) > maxCopyAge && !there.IsUnfinished:
 		status.Faults = []string{there.String() + ": when it is no longer needed, " + EndsCopy}
 	}
 	return status, nil

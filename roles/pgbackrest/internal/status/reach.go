@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/record"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -39,8 +40,15 @@ func (h Host) checkReach(ctx context.Context, o *runner.Observer) (status runner
 }
 
 func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.Stanza, status *runner.Status) {
-	reach, err := info.ReadReach(ctx, o, repo.Of(o.View), p.Number)
-	archive := observed.Archive{Repository: p.Name, Until: reach.Until}
+	var listed string
+	listing := gauge.WithDisplay(ctx, func(now gauge.Progress) {
+		if now.What != "" {
+			listed = " (" + now.Amount() + ")"
+		}
+	})
+	reach, err := info.ReadReach(listing, o, repo.Of(o.View), p.Number)
+	last, _ := info.Last(p.Number)
+	archive := observed.Archive{Repository: p.Name, Until: reach.Until, BackupEnd: last.End()}
 	f := runner.Finding{Layer: runner.LayerArchive, Stops: runner.Restore}
 	advice, alternative := "run `pgrun backup.yml`", ", or run site.yml, which also takes a backup after a gap"
 	if info.Status.Lock.Backup.Held {
@@ -48,7 +56,9 @@ func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.
 	}
 	switch {
 	case ctx.Err() != nil:
-		return
+		archive = observed.Archive{Repository: p.Name, IsUnknown: true, Why: fmt.Sprintf(
+			"the WAL in %s could not be listed within %s%s; its last backup ended at %s", p, reachTimeout, listed,
+			formatMinute(last.End()))}
 	case runner.IsRefused(err):
 		archive.Why, f.Settles = "a timeline's history file is missing", historyDelay
 		status.AddFindings(f.With(fmt.Sprintf("%s: %v", p, err)))

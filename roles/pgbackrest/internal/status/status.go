@@ -25,6 +25,7 @@ type Host struct {
 	Units        []Unit       // the units that take the backups
 	Trial        string       // the base name of the restore test's units, or "" if it is not scheduled
 	TestUnit     string       // the service of restore tests, scheduled or not
+	TestDir      string       // their directory
 	Report       string       // the report file of the last restore test
 	Dropped      string       // the file that records dropped WAL
 	Locks        string       // pgBackRest's lock-path
@@ -74,6 +75,8 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 		{answer: startQuery(ctx, all, h.serviceQuery(s))},
 		{answer: startQuery(ctx, all, h.checkSchedule), needsService: true},
 		{answer: startQuery(ctx, all, restoreLeftovers)},
+		{answer: startQuery(ctx, all, h.showProgress)},
+		{answer: startQuery(ctx, all, h.readArchiver)},
 		{answer: startQuery(ctx, all, h.Copy.readStatus)},
 		{answer: startQuery(ctx, all, h.checkRestoreTest), minor: true},
 		{answer: startQuery(ctx, all, h.droppedWAL)},
@@ -93,6 +96,7 @@ func joinParts(ctx context.Context, o *runner.Observer, parts []part) (status ru
 	for _, part := range parts {
 		result, err := part.answer(ctx, o)
 		status.Facts, status.Records = append(status.Facts, result.Facts...), append(status.Records, result.Records...)
+		status.Notes = append(status.Notes, result.Notes...)
 		// Report only the cause: advice for other faults could destroy the only copy of the data.
 		if len(result.Causes) > 0 && part.minor {
 			status.Faults, status.Causes, status.Findings = nil, nil, nil
@@ -158,10 +162,11 @@ func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 	}
 }
 
-// restoreLeftovers reports directories that restores have left behind.
+// restoreLeftovers reports a running restore, and directories that restores have left behind.
 func restoreLeftovers(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	if o.Host.In("postgres") {
 		status.Faults, err = restore.Leftovers(ctx, o)
+		restore.AddProgress(ctx, o, &status)
 	}
 	return status, err
 }

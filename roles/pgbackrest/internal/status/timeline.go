@@ -72,7 +72,7 @@ func (h Host) readRestoreTest(ctx context.Context, o *runner.Observer) (details.
 		return test, err
 	}
 	report, err := LastTrial(ctx, o, h.Report)
-	if unit.ActiveState == "failed" {
+	if unit.ActiveState == "failed" && ExplainUnfinished(ctx, o, h.Report) == "" {
 		test.Text, test.Until = details.Failed, unit.Started.Unix()
 	} else if report.Ended > 0 {
 		test.Text, test.Until = details.Passed, report.Ended

@@ -1,0 +1,127 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+)
+
+// noProtocolTimeout is the longest that pgBackRest accepts. Its timeouts are fixed, and end work that moves.
+const noProtocolTimeout = "--protocol-timeout=604800"
+
+// checkpointTimeout is for the leader's checkpoint, whose progress a backup host cannot see. It writes shared_buffers at
+// most.
+const checkpointTimeout = time.Hour
+
+// attempt is one run of `pgbackrest backup`.
+type attempt struct {
+	host
+	repository int
+	log        *console
+	phases     chan phase // as they begin
+}
+
+// run takes the backup, and ends it if one of its phases stands still.
+func (b *attempt) run(ctx context.Context, kind, from string) error {
+	running, kill := context.WithCancel(ctx)
+	defer kill()
+	b.phases = make(chan phase)
+	b.log = &console{out: b.Out, onInfo: func(message string) { b.enterPhase(running, b.findPhase(message)) }}
+	c := b.newCommand(running, "pgbackrest", "backup", verboseOption, noProtocolTimeout, "--db-timeout=604000",
+		"--archive-timeout=86400", "--stanza="+b.Stanza, "--type="+kind, "--repo="+strconv.Itoa(b.repository), from)
+	c.Stdout = b.log
+	exited := make(chan error, 1)
+	go func() {
+		exited <- c.Run()
+		b.enterPhase(running, &phase{})
+	}()
+	standstill := b.followPhases(ctx)
+	kill()
+	failure := <-exited
+	return cmp.Or(standstill, failure)
+}
+
+// enterPhase does nothing for nil. The zero phase ends the backup.
+func (b *attempt) enterPhase(ctx context.Context, next *phase) {
+	if next == nil {
+		return
+	}
+	select {
+	case b.phases <- *next:
+	case <-ctx.Done():
+	}
+}
+
+func (b *attempt) followPhases(ctx context.Context) error {
+	for current := *b.newPhase("start", readIOPulse); current.read != nil; {
+		var next phase
+		if err := current.watch(ctx, func(ctx context.Context) error {
+			select {
+			case next = <-b.phases:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}); err != nil {
+			return err
+		}
+		current = next
+	}
+	return nil
+}
+
+func (b *attempt) newPhase(name string, read phaseGauge) *phase {
+	what := "backup to " + b.Repositories[b.repository] + " (" + name + ")"
+	return &phase{what: what, read: read, explain: b.log.quoteLast}
+}
+
+var archiveCheck = regexp.MustCompile(`^check archive for .* ([0-9A-F]{24})(?::([0-9A-F]{24}))?$`)
+
+// findPhase returns the phase that a message of pgBackRest begins, or nil.
+func (b *attempt) findPhase(message string) (p *phase) {
+	// pgBackRest polls in these phases, so its activity shows nothing.
+	unseen := func(context.Context, *activity) (gauge.Reading, error) { return gauge.Reading{}, nil }
+	switch segments := archiveCheck.FindStringSubmatch(message); {
+	case strings.Contains(message, "backup begins after"):
+		p = b.newPhase("checkpoint", unseen)
+		p.timeout = checkpointTimeout
+	case strings.HasPrefix(message, "wait for replay"): // nothing is lost if the backup then turns to the leader
+		p = b.newPhase("wait for the replica", unseen)
+	case strings.HasPrefix(message, "backup start archive"), strings.HasPrefix(message, "replay on the standby"):
+		p = b.newPhase("files", b.log.readCopy)
+	case strings.Contains(message, "backup stop and wait"):
+		p = b.newPhase("end", readIOPulse)
+	case strings.HasPrefix(message, "new backup label"):
+		p = b.newPhase("expiry", readCPUPulse)
+	case segments != nil && segments[2] == "": // before the files, so a broken archiver can fail it early
+		p = b.newArchivePhase("wait for earlier WAL", segments[1], segments[1], b.newPhase("files", b.log.readCopy))
+		p.timeout = repo.MaxArchiverSilence
+	case segments != nil:
+		p = b.newArchivePhase("wait for its WAL", segments[1], segments[2], b.newPhase("end", readCPUPulse))
+	}
+	return p
+}
+
+// newArchivePhase returns a wait for the archiver. pgBackRest does not log its end, so the gauge begins the next phase.
+func (b *attempt) newArchivePhase(name, first, last string, then *phase) *phase {
+	arrival := &repo.Arrival{Client: repo.Client{Stanza: b.Stanza}, Repository: b.repository, Next: first, Last: last}
+	before := b.log.countCopied()
+	p := b.newPhase(name, func(ctx context.Context, _ *activity) (reading gauge.Reading, err error) {
+		isCopying := b.log.countCopied() > before
+		if !isCopying {
+			reading, err = arrival.Read(ctx, b)
+		}
+		if isCopying || arrival.Next == "" {
+			b.enterPhase(ctx, then)
+		}
+		return reading, err
+	})
+	p.explain = func() string { return "the leader has not archived the WAL segment " + arrival.Next }
+	return p
+}

@@ -1,0 +1,120 @@
+package backup
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// process is a process of this host.
+type process struct {
+	pid, parent int
+	name, state string
+	ticks       int64 // of CPU time
+}
+
+// listTrees returns processes with their descendants. It omits what cannot be read, since a process may end any time.
+func listTrees(roots ...int) (trees []process) {
+	children := map[int][]process{}
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		switch p, isRunning := readProcess(int(parseNumber(entry.Name()))); {
+		case !isRunning:
+		case slices.Contains(roots, p.pid):
+			trees = append(trees, p)
+		default:
+			children[p.parent] = append(children[p.parent], p)
+		}
+	}
+	for i := 0; i < len(trees); i++ {
+		trees = append(trees, children[trees[i].pid]...)
+	}
+	return trees
+}
+
+func readProcess(pid int) (p process, isRunning bool) {
+	const userTicks, systemTicks = 11, 12
+	p.pid = pid
+	stat := p.readFile("stat")
+	open, end := strings.IndexByte(stat, '('), strings.LastIndexByte(stat, ')')
+	fields := strings.Fields(stat[end+1:])
+	if open < 0 || end < open || len(fields) <= systemTicks {
+		return p, false
+	}
+	p.name, p.state, p.parent = stat[open+1:end], fields[0], int(parseNumber(fields[1]))
+	p.ticks = parseNumber(fields[userTicks]) + parseNumber(fields[systemTicks])
+	return p, p.state != "Z"
+}
+
+func (p process) readFile(name string) string {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.pid, name))
+	return string(text)
+}
+
+// parseCounter returns the number in a line "name: 12".
+func parseCounter(text, name string) int64 {
+	_, value, _ := strings.Cut("\n"+text, "\n"+name+":")
+	value, _, _ = strings.Cut(value, "\n")
+	return parseNumber(value)
+}
+
+// killTree also ends the workers of a program, which would keep its locks if they hang.
+func killTree(root *os.Process) error {
+	for _, p := range listTrees(root.Pid) {
+		_ = syscall.Kill(p.pid, syscall.SIGKILL) // it may have ended
+	}
+	return root.Kill()
+}
+
+// activity is what the programs that this command has started, and a server, have done during a phase.
+type activity struct {
+	processes []process
+	bytesRead int64
+	// ioPulse rises while data is read or written. cpuPulse changes whenever a process runs, so it is only for programs
+	// that never poll.
+	ioPulse, cpuPulse int64
+	marks             map[int]ioMark // by PID
+}
+
+type ioMark struct{ read, all int64 }
+
+// minPulseBytes is less than a page, and more than an idle server's processes read in many minutes.
+const minPulseBytes = 4096
+
+// sample looks at the processes. postmaster is 0 without a server.
+func (a *activity) sample(postmaster int) {
+	marks := map[int]ioMark{}
+	a.processes, a.cpuPulse, a.ioPulse = listTrees(os.Getpid(), postmaster), 1, max(a.ioPulse, 1)
+	for _, p := range a.processes {
+		if p.pid == os.Getpid() || p.pid == postmaster || p.name == "pg_ctl" { // these poll
+			continue
+		}
+		a.cpuPulse += p.ticks + parseCounter(p.readFile("status"), "voluntary_ctxt_switches")
+		counters, mark := p.readFile("io"), a.marks[p.pid]
+		read := max(parseCounter(counters, "rchar"), parseCounter(counters, "read_bytes")) // rchar omits io_uring
+		all := read + parseCounter(counters, "wchar")
+		if counters == "" { // the kernel does not count I/O
+			all = p.ticks * minPulseBytes
+		}
+		if all-mark.all >= minPulseBytes {
+			a.ioPulse, a.bytesRead, mark = a.ioPulse+1, a.bytesRead+read-mark.read, ioMark{read, all}
+		}
+		marks[p.pid] = mark
+	}
+	a.marks = marks
+}
+
+// findCause returns what held up a process at the last sample, or "".
+func (a *activity) findCause() (cause string) {
+	for _, p := range a.processes {
+		switch p.state {
+		case "T", "t":
+			return fmt.Sprintf("a signal has stopped process %d (%s)", p.pid, p.name)
+		case "D":
+			cause = fmt.Sprintf("process %d (%s) waits for its disk", p.pid, p.name)
+		}
+	}
+	return cause
+}
