@@ -127,17 +127,6 @@ func loadJSON[T any](path string, into *T) error {
 	return json.Unmarshal(text, into)
 }
 
-// saveFile replaces a file atomically, and makes it world-readable.
-func saveFile(path, text string) error {
-	if err := os.WriteFile(path+".new", []byte(text), 0o644); err != nil {
-		return err
-	}
-	if err := os.Chmod(path+".new", 0o644); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
-}
-
 func fileExists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
@@ -36,7 +37,7 @@ func Dropped() helper.Command {
 		}
 		var g gauges
 		g.add(DroppedMetric, "When WAL was last dropped that the repository lacks; 0 if never.", samples{"": last})
-		return 0, saveFile(args[0], g.String())
+		return 0, atomicfile.Publish(args[0], g.String())
 	}}
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -80,7 +81,7 @@ func (h host) writeMetrics(ctx context.Context, args []string) (int, error) {
 	if err := collect(ctx, &g, failed); err != nil {
 		return 1, err
 	}
-	return 0, saveFile(file, g.String())
+	return 0, atomicfile.Publish(file, g.String())
 }
 
 func (h host) restoreTestMetrics(ctx context.Context, g *gauges, failed int64) error {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -43,7 +44,7 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 		g.add(name+"missing_segments", "Segments that a repository lacks since its oldest backup.", all)
 		g.add(name+"missing_since_last_segments", "Segments that a repository lacks since its last backup.", since)
 		g.add(name+"looked_timestamp_seconds", "When a look for missing segments last succeeded.", checked)
-		return saveFile(file, g.String())
+		return atomicfile.Publish(file, g.String())
 	}
 	if !fileExists(file) { // this check may be killed before it finishes
 		if err := publish(); err != nil {

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
+	"github.com/pgrun/pgrun/internal/diskfree"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
@@ -66,7 +68,7 @@ func (h host) runRestoreTest(ctx context.Context, args []string) (int, error) {
 	if len(args) > 0 {
 		t.isCopy, t.dir, t.target = true, args[0], args[1:]
 	} else {
-		_ = saveFile(unfinished, "") // the test reports a disk that is full or gone
+		_ = atomicfile.Publish(unfinished, "") // the test reports a disk that is full or gone
 	}
 	err := t.runLocked(ctx)
 	switch {
@@ -74,7 +76,7 @@ func (h host) runRestoreTest(ctx context.Context, args []string) (int, error) {
 		return 1, errors.New("it was stopped before it had finished")
 	case t.isCopy:
 	case isStandstill(err):
-		_ = saveFile(unfinished, err.Error())
+		_ = atomicfile.Publish(unfinished, err.Error())
 	default:
 		_ = os.Remove(unfinished)
 	}
@@ -96,7 +98,7 @@ func (t *restoreTest) runLocked(ctx context.Context) error {
 		t.watched("replay", t.newWALGauge(), t.startServer, t.awaitPromotion))
 	if err == nil {
 		if t.isCopy {
-			return saveFile(t.dir+readyFile, "") // the server keeps running
+			return atomicfile.Publish(t.dir+readyFile, "") // the server keeps running
 		}
 		err = t.checkData(ctx)
 	}
@@ -219,12 +221,16 @@ func (t *restoreTest) prepareDir(ctx context.Context) error {
 	if err := t.runCommands(ctx, []string{"mkdir", "-m", "0700", t.dir}); err != nil {
 		return err
 	}
-	text, err := t.captureOutput(ctx, "df", "--block-size=1", "--output=avail", t.dir)
+	query := diskfree.Of(t.dir, diskfree.Free)
+	text, err := t.captureOutput(ctx, query.Argv()...)
 	if err != nil {
 		return err
 	}
-	_, value, _ := strings.Cut(text, "\n")
-	free := float64(parseNumber(value))
+	disks, err := query.Parse(text)
+	if err != nil {
+		return err
+	}
+	free := float64(disks[0].Free)
 	// The repository also needs space for the next backup during the test.
 	if need := float64(t.backup.Info.Size)*1.1 + float64(t.backup.Info.Repository.Size) + 1e9; free < need {
 		return fmt.Errorf("the restored data and the next backup need %.1f GB, but only %.1f GB are free in %s",
@@ -331,10 +337,10 @@ func (t *restoreTest) serverSettings() inert.Settings {
 func (t *restoreTest) startServer(ctx context.Context) error {
 	// Trust authentication is safe, because only this OS user can reach the socket. It lets operators inspect a copy as
 	// the database's owner, which matters because the owner's functions run in their session.
-	if err := saveFile(t.dir+"/pg_hba.conf", "local all all trust\n"); err != nil {
+	if err := atomicfile.Publish(t.dir+"/pg_hba.conf", "local all all trust\n"); err != nil {
 		return err
 	}
-	if err := saveFile(t.dir+"/pg_ident.conf", ""); err != nil {
+	if err := atomicfile.Publish(t.dir+"/pg_ident.conf", ""); err != nil {
 		return err
 	}
 	options := "--options=" + t.serverSettings().Options() + " " + strings.Join(t.stop, " ")

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
@@ -192,7 +193,7 @@ func (t *restoreTest) checkPages(ctx context.Context) error {
 }
 
 func (t *restoreTest) countDatabase(ctx context.Context, database string, into rowCounts) error {
-	if err := saveFile(t.dir+"/count.sql", countRows); err != nil {
+	if err := atomicfile.Publish(t.dir+"/count.sql", countRows); err != nil {
 		return err
 	}
 	answer, err := t.runPsql(ctx, database, "-f", t.dir+"/count.sql")
@@ -238,5 +239,5 @@ func saveJSON[T Report | rowCounts | []reindex.Index | gauge.Progress](path stri
 	if err != nil {
 		return err
 	}
-	return saveFile(path, string(text))
+	return atomicfile.Publish(path, string(text))
 }
