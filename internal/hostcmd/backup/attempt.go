@@ -15,8 +15,8 @@ import (
 // noProtocolTimeout is the longest that pgBackRest accepts. Its timeouts are fixed, and end work that moves.
 const noProtocolTimeout = "--protocol-timeout=604800"
 
-// checkpointTimeout is for the leader's checkpoint, whose progress a backup host cannot see. It writes shared_buffers at
-// most.
+// checkpointTimeout is for the leader's checkpoint, whose progress a backup host cannot see. It writes shared_buffers
+// at most.
 const checkpointTimeout = time.Hour
 
 // attempt is one run of `pgbackrest backup`.
