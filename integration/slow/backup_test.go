@@ -156,7 +156,10 @@ func (l backupLab) throttleArchiver(t *testing.T) {
 	l.awaitUnit(t, "pgrun-backup@incr", "activating")
 	lift()
 	site.Wait(t).Want(t, 0)
-	l.awaitUnit(t, "pgrun-backup@incr", "inactive")
+	l.start(t, "backup.yml").Wait(t).Want(t, 0)
+	if log := harness.Exec(t, l.store, "journalctl", "--unit=pgrun-backup@incr"); strings.Contains(log, "ERROR") {
+		t.Error(log)
+	}
 }
 
 func (l backupLab) freezeArchiver(t *testing.T) {

@@ -111,17 +111,30 @@ func (b *attempt) findPhase(message string) (p *phase) {
 // newArchivePhase returns a wait for the archiver. pgBackRest does not log its end, so the gauge begins the next phase.
 func (b *attempt) newArchivePhase(name, first, last string, then *phase) *phase {
 	arrival := &repo.Arrival{Client: repo.Client{Stanza: b.Stanza}, Repository: b.repository, Next: first, Last: last}
-	before := b.log.countCopied()
+	before, began := b.log.countCopied(), time.Now()
 	p := b.newPhase(name, func(ctx context.Context, _ *activity) (reading gauge.Reading, err error) {
 		isCopying := b.log.countCopied() > before
 		if !isCopying {
 			reading, err = arrival.Read(ctx, b)
 		}
 		if isCopying || arrival.Next == "" {
-			b.enterPhase(ctx, then)
+			b.enterPhase(ctx, b.allowSleep(*then, time.Since(began)))
 		}
 		return reading, err
 	})
 	p.explain = func() string { return "the leader has not archived the WAL segment " + arrival.Next }
 	return p
+}
+
+// allowSleep returns a phase that does not stand still while pgBackRest may be asleep. Its pauses between two looks at
+// the archive grow like the Fibonacci numbers, so the last one is shorter than the wait before it.
+func (b *attempt) allowSleep(p phase, waited time.Duration) *phase {
+	read, before, awake := p.read, b.log.countCopied(), time.Now().Add(waited)
+	p.read = func(ctx context.Context, a *activity) (gauge.Reading, error) {
+		if time.Now().Before(awake) && b.log.countCopied() == before {
+			return readClock(ctx, a)
+		}
+		return read(ctx, a)
+	}
+	return &p
 }

@@ -204,7 +204,7 @@ func Failure(log string) error {
 	}
 	output := all[len(all)-1][2]
 	if all[len(all)-1][1] == "" {
-		return modules.Hint(errors.New(output), "check with `pgrun status` that the members and the archiver work")
+		return modules.Hint(errors.New(output), "repair what holds it up; `pgrun status` shows faults of the cluster")
 	}
 	code, err := strconv.Atoi(all[len(all)-1][1])
 	if err != nil {
