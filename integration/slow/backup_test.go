@@ -252,7 +252,7 @@ chmod 755 /usr/local/bin/pgbackrest`)
 	run := l.start(t, command)
 	l.showStatus(t, "can restore unknown", "could not be listed within 15s", "of 100 directories")
 	run.AwaitOutlasted(t, what)
-	run.Wait(t).Want(t, 0)
+	run.Wait(t).Want(t, harness.ExitWouldChange)
 	slowlab.Freeze(t, l.store, "repo-ls.*/0000000100000009")
 	l.start(t, command).WantStandstill(t, 2, what+" timed out at", "0000000100000009")
 }

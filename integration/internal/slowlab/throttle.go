@@ -25,10 +25,14 @@ for end in sport dport; do tc filter add dev eth0 parent 1: protocol ip u32 matc
 	return undoLater(t, sender, "tc", "qdisc", "del", "dev", "eth0", "root")
 }
 
+// resumeShells continues a child that was stopped while it still had its parent's command line, as restore_command has.
+const resumeShells = `parents=$(pgrep -d, -f "$PATTERN") && pkill -CONT -P "$parents" -x sh`
+
 // Starve lets the processes whose command line matches run for only so long in each second, future ones too.
 func Starve(t *testing.T, h *lab.Host, pattern string, share time.Duration) (lift func()) {
 	t.Helper()
 	return repeatOnHost(t, h, pattern, fmt.Sprintf(`for i in 1 2 3 4 5; do pkill -STOP -f "$PATTERN"; sleep 0.2; done
+`+resumeShells+`
 pids=$(pgrep -f "$PATTERN") && { kill -CONT $pids; sleep %.4f; kill -STOP $pids; }`, share.Seconds()))
 }
 
@@ -45,7 +49,7 @@ func repeatOnHost(t *testing.T, h *lab.Host, pattern, script string) (end func()
 	harness.Exec(t, h, "systemd-run", "--collect", "--unit="+unit, "--setenv=PATTERN="+pattern,
 		"--setenv=SCRIPT="+script, "--property=RuntimeMaxSec=20min", "sh", "-c", `while :; do eval "$SCRIPT"; done`)
 	// Two commands, since the running unit would stop one that has the pattern in its command line.
-	resume := undoLater(t, h, "sh", "-c", `pkill -CONT -f "$0"; :`, pattern)
+	resume := undoLater(t, h, "sh", "-c", `PATTERN=$0; pkill -CONT -f "$0"; `+resumeShells+`; :`, pattern)
 	stop := undoLater(t, h, "systemctl", "stop", unit)
 	return func() {
 		stop()
