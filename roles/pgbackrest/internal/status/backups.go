@@ -79,7 +79,7 @@ func (h Host) checkRestoreTest(ctx context.Context, o *runner.Observer) (status 
 	if err != nil {
 		return status, err
 	}
-	f := runner.Finding{Layer: runner.LayerArchive}
+	var f runner.Finding // without a layer, an unfinished test hides no failed backup
 	if last.ActiveState != "failed" {
 		// The host went down during the test. A test that has only just begun has a newer directory.
 		dir, _ := modules.Lookup(ctx, o, h.TestDir)
@@ -93,6 +93,7 @@ func (h Host) checkRestoreTest(ctx context.Context, o *runner.Observer) (status 
 		status.AddFindings(f.Advise(why, "run `pgrun backup-verify.yml`"))
 		return status, nil
 	}
+	f.Layer = runner.LayerArchive
 	if rejected := ExplainRejected(ctx, o, h.Report, last); rejected != nil {
 		status.AddFindings(f.With(rejected.Error()))
 		return status, nil
