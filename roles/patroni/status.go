@@ -229,7 +229,7 @@ func formatLag(host string, n rest.Node, snapshot rest.Snapshot) string {
 		}
 		m.Lag = lag
 	}
-	if !known || n.HoldsLock() || m.Lag < 0 {
+	if !known || !n.Up() || n.HoldsLock() || m.Lag < 0 {
 		return "-"
 	}
 	return fmt.Sprintf("%.1f MB", float64(m.Lag)/1e6)

@@ -33,16 +33,8 @@ func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapsho
 	} else if !now.isSingle {
 		return Work{}, nil
 	}
-	if s.recovering != p.PID {
-		control, err := controldata.Read(ctx, r, s.bin, s.data)
-		if err != nil {
-			return Work{}, err
-		}
-		if control.SegmentBytes <= 0 {
-			return Work{}, fmt.Errorf("pg_controldata for %s printed no segment size", s.data)
-		}
-		s.recovering, s.control, s.position = p.PID, control, 0
-		s.recoveries++
+	if err := s.followRecovery(ctx, r, p); err != nil {
+		return Work{}, err
 	}
 	size, files := s.control.SegmentBytes, p.listOpenFiles(ctx, r)
 	from := wal.SegmentStart(s.control.Redo.SegmentNumber(size), size)
@@ -56,7 +48,7 @@ func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapsho
 	work := Work{Kind: Recovery, PID: p.PID, Position: max(s.position, from)}
 	work.IsFetching = slices.ContainsFunc(now.all, func(child Process) bool { return child.Parent == p.PID })
 	work.Reading = gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: int64(work.Position - from)}
-	if now.isSingle || s.control.State == controldata.InProduction || s.control.State == "in crash recovery" {
+	if now.isSingle || slices.Contains([]string{controldata.InProduction, "in crash recovery"}, s.control.State) {
 		work.What, work.Began = "crash recovery", p.readStart(ctx, r) // no restartpoint moves its redo location
 	}
 	if time.Since(s.listed) >= listEvery {
@@ -76,6 +68,23 @@ func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapsho
 		work.Pulse += p.cpu
 	}
 	return work, nil
+}
+
+// followRecovery notes where a recovery begins, when its process is first seen.
+func (s *Server) followRecovery(ctx context.Context, r modules.Reader, p Process) error {
+	if s.recovering == p.PID {
+		return nil
+	}
+	control, err := controldata.Read(ctx, r, s.bin, s.data)
+	if err != nil {
+		return err
+	}
+	if control.SegmentBytes <= 0 {
+		return fmt.Errorf("pg_controldata for %s printed no segment size", s.data)
+	}
+	s.recovering, s.control, s.position = p.PID, control, 0
+	s.recoveries++
+	return nil
 }
 
 // findLastSegment returns the start of the segment that was written last. Those after it are recycled, and so older.

@@ -75,8 +75,13 @@ func (s *Server) takeSnapshot(ctx context.Context, r modules.Reader) snapshot {
 	text, _ := r.ReadFile(ctx, s.data+"/postmaster.pid", 0) // missing while no server runs
 	lines := append(strings.Split(string(text), "\n"), make([]string, statusLine)...)
 	pid, _ := strconv.Atoi(lines[0])
-	for _, p := range now.all.keep(WithPID(max(pid, -pid))).keep(Named("postgres")) {
-		now.main, now.isSingle, now.status = p, pid < 0, strings.TrimSpace(lines[statusLine])
+	for _, p := range now.all.keep(Named("postgres")) {
+		if slices.Contains(p.Args, "--single") && (p.PID == -pid || slices.Contains(p.Args, s.data)) {
+			return snapshot{all: now.all, main: p, isSingle: true} // it may not have written postmaster.pid yet
+		}
+		if p.PID == pid {
+			now.main, now.status = p, strings.TrimSpace(lines[statusLine])
+		}
 	}
 	return now
 }

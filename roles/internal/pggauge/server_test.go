@@ -57,11 +57,11 @@ func (h host) readWork() Work {
 
 func TestSingleUserRecovery(t *testing.T) {
 	h := newHost(t)
-	h.Put("/data/postmaster.pid", "-10\n")
+	h.Put("/data/postmaster.pid", "9\n")
 	if work := h.readWork(); work.Kind != Idle {
 		t.Errorf("a stale postmaster.pid gives %+v", work)
 	}
-	h.putProcess(10, 1, "postgres", "T", "/bin/postgres", "--single")
+	h.putProcess(10, 1, "postgres", "T", "/bin/postgres", "--single", "-D", "/data")
 	h.PutLink("/proc/10/fd/5", "/data/pg_wal/"+nameSegment(4))
 	for n, written := range map[int]int64{4: 40, 5: 50, 6: 60, 7: 10} { // the last one is recycled
 		h.PutBack("/data/pg_wal/"+nameSegment(n), "", time.Unix(written, 0))

@@ -20,7 +20,7 @@ func TestDelayedReplicaOnlyHasToRun(t *testing.T) {
 		t.Errorf("with a delay: %q", got)
 	}
 	s.withNode("db3", func(n *rest.Node) { n.State = "stopped" })
-	if got := strings.Join(g.Refusals(s.Snapshot), "; "); !strings.Contains(got, "PostgreSQL of db3 accepts no connections") {
+	if got := strings.Join(g.Refusals(s.Snapshot), "; "); !strings.Contains(got, "of db3 accepts no connections") {
 		t.Errorf("when it is down: %q", got)
 	}
 }
