@@ -151,10 +151,7 @@ func measureProgress(ctx context.Context, o *runner.Observer, node rest.Node, sn
 	ofServer []runner.Finding, status *runner.Status,
 ) (progress.Work, []runner.Finding) {
 	work := progress.ReadWork(ctx, o, node)
-	if shown := work.Progress; shown.What != "" {
-		shown.What += " on " + o.Host.Name
-		observe.AddProgress(status, shown)
-	}
+	observe.AddProgress(status, work.Progress)
 	if slices.ContainsFunc(ofServer, func(f runner.Finding) bool {
 		return f.Kind == runner.FaultCause && f.Layer <= runner.LayerReplication
 	}) {
