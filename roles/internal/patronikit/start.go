@@ -14,7 +14,8 @@ import (
 
 // Start returns the steps that start Patroni, and wait until it has read etcd.
 func (k Kit) Start() []modules.Module {
-	wait := k.Among(k.target.Host).UntilMember("Patroni responds", func(ctx context.Context, r modules.Reader) (string, error) {
+	own := k.Among(k.target.Host)
+	wait := own.UntilMember("Patroni responds", func(ctx context.Context, r modules.Reader) (string, error) {
 		_, err := rest.Of(k.target.Host).Cluster(ctx, r)
 		return "", err
 	})

@@ -78,7 +78,8 @@ func newKit(t *testing.T, db1, db2 course) (patronikit.Kit, *runner.Target, *fak
 func withRecovery(ctx context.Context, moves time.Duration) context.Context {
 	began := time.Now()
 	return consult.WithController(ctx, func(context.Context, string) ([]byte, error) {
-		work, _ := json.Marshal(gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: int64(min(time.Since(began), moves))})
+		done := int64(min(time.Since(began), moves))
+		work, _ := json.Marshal(gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: done})
 		return json.Marshal([]consult.Answer{{Host: "db2", Facts: map[string]string{"work": string(work), "cause": "disk"}}})
 	})
 }

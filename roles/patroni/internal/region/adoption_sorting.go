@@ -165,11 +165,12 @@ func (j *job) reindexDatabase(database string) modules.Module {
 	return modules.Func{Name: "indexes on text of the database " + database, Find: find}
 }
 
+const selectRebuilding = `SELECT index_relid FROM pg_catalog.pg_stat_progress_create_index
+  WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()`
+
 // countRebuilt relies on the order of reindexScript. It reads no size, which would wait for the lock of REINDEX.
 const countRebuilt = withStale + `SELECT pg_catalog.json_build_object('total', pg_catalog.count(*),
-  'done', pg_catalog.count(*) FILTER (WHERE indexrelid OPERATOR(pg_catalog.<) ANY (
-    SELECT index_relid FROM pg_catalog.pg_stat_progress_create_index
-    WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database())))
+  'done', pg_catalog.count(*) FILTER (WHERE indexrelid OPERATOR(pg_catalog.<) ANY (` + selectRebuilding + `)))
 FROM affected;
 `
 

@@ -91,7 +91,7 @@ func awaitQueue(ctx context.Context, h modules.Host, t *runner.Target, i postgre
 		}
 		return left[0] + " is not archived yet", err
 	}
-	return modules.Wait(ctx, h, modules.Until{Name: "the archiver", Met: met, Deadline: t.Patience,
+	return modules.Wait(ctx, h, modules.Until{Name: "the archiver", Met: met, Deadline: t.Patience, Every: time.Second,
 		Failed: patronikit.For(t).On(i).ReportServer().AsFailed()})
 }
 

@@ -1,10 +1,13 @@
 package shutdown_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/internal/shutdown"
 )
 
@@ -195,6 +198,23 @@ func TestOnlyTheClustersOwnDirectoriesAreFound(t *testing.T) {
 		}
 		if !slices.Equal(slices.Compact(found), own) {
 			t.Errorf("found %q", found)
+		}
+	})
+}
+
+func TestAStopWaitsForAnArchiverThatMoves(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const files = 20 // one is archived each second, and a wait times out after two
+		began := time.Now()
+		w.db1.Answer(func(modules.Command) (queue string, _ error) {
+			for i := int(time.Since(began).Seconds()); i < files; i++ {
+				queue += fmt.Sprintf("00000001%016X.ready\n", i)
+			}
+			return queue, nil
+		}, "find", data+"/pg_wal/archive_status")
+		w.mustRun(stop)
+		if took := time.Since(began); took < files*time.Second {
+			t.Errorf("the stop took only %s", took)
 		}
 	})
 }
