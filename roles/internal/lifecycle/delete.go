@@ -7,15 +7,11 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/internal/diskfree"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 )
-
-// DeleteDeadline is how long deleting a database or its backups may take.
-const DeleteDeadline = 12 * time.Hour
 
 // selectPaths returns the paths that exist. An empty directory does not count: it may be a mount point.
 func selectPaths(ctx context.Context, r modules.Reader, paths []string) (present []string, _ error) {
