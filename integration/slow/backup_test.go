@@ -77,12 +77,13 @@ func TestSlowBackups(t *testing.T) {
 	writer.Finish(t, "slow backups", 10*time.Second)
 }
 
-// writeSegments fills each segment with a new table of random rows, and returns the last segment.
+// writeSegments fills each segment with a new table of random rows, and returns the last segment. A vacuum would
+// make some segments much larger than the others.
 func (l backupLab) writeSegments(t *testing.T, count, rows int) string {
 	t.Helper()
 	harness.AppSQL(t, l.db, fmt.Sprintf(`DO $$ BEGIN FOR i IN 1..%d LOOP PERFORM pg_switch_wal();
-EXECUTE format('CREATE TABLE %%I AS SELECT gen_random_uuid() a, gen_random_uuid() b FROM generate_series(1, %d)',
-gen_random_uuid()); END LOOP; END $$`, count, rows))
+EXECUTE format('CREATE TABLE %%I WITH (autovacuum_enabled = off) AS SELECT gen_random_uuid() a, gen_random_uuid() b
+FROM generate_series(1, %d)', gen_random_uuid()); END LOOP; END $$`, count, rows))
 	return harness.SQL(t, l.db, "SELECT pg_walfile_name(pg_switch_wal())")
 }
 
@@ -139,8 +140,8 @@ func (l backupLab) freezeBackup(t *testing.T) {
 
 // The backup and the check of site.yml both wait for longer than pgBackRest's archive-timeout.
 func (l backupLab) throttleArchiver(t *testing.T) {
-	lift := slowlab.LimitRate(t, l.db, backupLabPort, 50_000)
-	l.writeSegments(t, 50, 5000)
+	lift := slowlab.LimitRate(t, l.db, backupLabPort, 120_000)
+	l.writeSegments(t, 50, 10000)
 	written := time.Now()
 	run := l.start(t, "backup.yml")
 	run.AwaitOutlasted(t, "(wait for earlier WAL)")
