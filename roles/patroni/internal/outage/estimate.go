@@ -35,7 +35,7 @@ type workLeft struct {
 	writing  time.Duration // buffers
 	draining time.Duration // WAL to replay or archive
 	isBusy   bool          // in a plan: clients are writing
-	waits    []string      // in a plan: the backlogs that come first
+	waits    []string      // the backlogs that are not small yet
 }
 
 func (w workLeft) extraTime() time.Duration { return max(w.writing+w.draining-usualWork, 0) }

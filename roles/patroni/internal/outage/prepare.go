@@ -61,15 +61,20 @@ func (out *Outage) awaitWork(ctx context.Context, t *runner.Target, leader strin
 			steps = slices.Insert(steps, 0, handover.WaitForBackup(member.Server(t.View)))
 			steps = append(steps, handover.Wait(archiveStep, archive...))
 		}
-		// The full-page images after a checkpoint may put the others behind again.
-		steps = append(steps, Checkpoint(t, &out.writing),
-			handover.Wait("little WAL is left", slices.Concat(replays, archive)...))
+		steps = append(steps, Checkpoint(t, &out.writing))
 	}
 	if err := t.Ensure(ctx, steps...); err != nil {
 		return err
 	}
 	// Patroni hands over while the archiver finishes, so only replay adds to the outage.
-	return out.forecast(ctx, t, replays, archive)
+	if err := out.forecast(ctx, t, replays, archive); err != nil {
+		return err
+	}
+	if t.Check || len(out.waits) == 0 {
+		return nil
+	}
+	// The full-page images after a checkpoint may have put a replica behind again.
+	return t.Ensure(ctx, handover.Wait(step, replays...))
 }
 
 const (
