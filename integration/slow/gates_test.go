@@ -63,8 +63,9 @@ func TestSlowHandovers(t *testing.T) {
 		check func(handoverRow, *testing.T)
 	}{
 		{"backup", handoverRow.checkRestartBesideBackup}, {"archiver", handoverRow.checkArchiver},
-		{"replay", handoverRow.checkReplay}, {"rejoin", handoverRow.checkRejoin},
+		{"replay", handoverRow.checkReplay},
 		{"checkpoints", handoverRow.checkCheckpoints}, {"frozen shutdown", handoverRow.checkFrozenShutdown},
+		{"rejoin", handoverRow.checkRejoin}, {"frozen rejoin", handoverRow.checkFrozenRejoin},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			c.AwaitMembers(t, time.Minute)
@@ -124,7 +125,8 @@ func (r handoverRow) checkArchiver(t *testing.T) {
 	thaw := slowlab.Freeze(t, r.leader, r.titleOf("archiver"))
 	harness.SQL(t, r.leader, `SELECT pg_logical_emit_message(false, 'test', noise), pg_switch_wal()
 FROM generate_series(1, 30), (SELECT string_agg(sha512(int4send(i)), '') noise FROM generate_series(1, 5000) i) n`)
-	r.switchOver(t).WantStandstill(t, 6, "WAL to archive does not shrink", "are done while", "force=true")
+	r.switchOver(t).WantStandstill(t, harness.ExitRefused, "WAL to archive does not shrink", "are done while",
+		"force=true")
 	thaw()
 	run := r.switchOver(t)
 	run.AwaitOutlasted(t, "WAL to archive")
@@ -142,7 +144,7 @@ func (r handoverRow) checkReplay(t *testing.T) {
 	r.writeSmallRecords(t)
 	what := "WAL to replay on " + r.replica.Name
 	r.switchOver(t, "--check").Wait(t).WantMentions(t, "it first waits for", what)
-	r.switchOver(t).WantStandstill(t, 6, what+" does not shrink", "are done while")
+	r.switchOver(t).WantStandstill(t, harness.ExitRefused, what+" does not shrink", "are done while")
 	lift := slowlab.Starve(t, r.replica, r.titleOf("startup"), 5*time.Millisecond)
 	thaw()
 	run := r.switchOver(t, "--max-outage", "30s")
@@ -151,9 +153,25 @@ func (r handoverRow) checkReplay(t *testing.T) {
 	r.finish(t, run, harness.SwitchoverNorm)
 }
 
-func (r handoverRow) checkRejoin(t *testing.T) {
-	lift := slowlab.Starve(t, r.replica, r.titleOf("startup.*recovering"), 10*time.Millisecond)
+// putReplicaBehind slows down the replica's replay, also after a restart, but not the rest of its start.
+func (r handoverRow) putReplicaBehind(t *testing.T) (lift func()) {
+	lift = slowlab.Starve(t, r.replica, r.titleOf("startup .* [0-9A-F]{24}"), 10*time.Millisecond)
 	r.writeSmallRecords(t)
+	return lift
+}
+
+func (r handoverRow) checkFrozenRejoin(t *testing.T) {
+	lift := r.putReplicaBehind(t)
+	run := r.restart(t)
+	run.AwaitGauge(t, "WAL to replay")
+	slowlab.Freeze(t, r.replica, r.titleOf("startup"))
+	lift()
+	run.WantStandstill(t, 2, "made no progress", "a signal has stopped", "not touched: "+r.leader.Name)
+	r.writer.Finish(t, t.Name(), harness.SwitchoverNorm)
+}
+
+func (r handoverRow) checkRejoin(t *testing.T) {
+	lift := r.putReplicaBehind(t)
 	run := r.restart(t)
 	what := "WAL to replay on " + r.replica.Name
 	run.AwaitOutlasted(t, what)

@@ -28,12 +28,14 @@ for end in sport dport; do tc filter add dev eth0 parent 1: protocol ip u32 matc
 // resumeShells continues a child that was stopped while it still had its parent's command line, as restore_command has.
 const resumeShells = `parents=$(pgrep -d, -f "$PATTERN") && pkill -CONT -P "$parents" -x sh`
 
-// Starve lets the processes whose command line matches run for only so long in each second, future ones too.
+// Starve lets the processes whose command line matches run for only so long in each second, future ones too. One
+// whose title no longer matches runs freely.
 func Starve(t *testing.T, h *lab.Host, pattern string, share time.Duration) (lift func()) {
 	t.Helper()
 	return repeatOnHost(t, h, pattern, fmt.Sprintf(`for i in 1 2 3 4 5; do pkill -STOP -f "$PATTERN"; sleep 0.2; done
 `+resumeShells+`
-pids=$(pgrep -f "$PATTERN") && { kill -CONT $pids; sleep %.4f; kill -STOP $pids; }`, share.Seconds()))
+pids=$(pgrep -f "$PATTERN") && { kill -CONT $pids; sleep %.4f; kill -STOP $pids; }
+for pid in $pids; do pgrep -f "$PATTERN" | grep -qx $pid || kill -CONT $pid; done`, share.Seconds()))
 }
 
 // Freeze stops the processes whose command line matches, future ones too.
