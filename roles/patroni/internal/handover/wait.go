@@ -1,5 +1,5 @@
-// Package handover waits, while clients still write, for the work that would otherwise lengthen a planned outage: WAL to
-// receive, replay and archive, and a backup that reads the server.
+// Package handover waits, while clients still write, for the work that would otherwise lengthen a planned outage: WAL
+// to receive, replay and archive, and a backup that reads the server.
 package handover
 
 import (
