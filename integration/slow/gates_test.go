@@ -230,6 +230,7 @@ func (r handoverRow) checkFrozenShutdown(t *testing.T) {
 		t.Errorf("the outage that has not ended is reported as %s", reported)
 	}
 	thaw()
-	r.writer.AwaitWrites(t, time.Minute)
+	r.AwaitMembers(t, time.Minute)
+	r.AwaitWritable(t, time.Minute)
 	r.writer.Finish(t, t.Name(), result.Took+harness.SwitchoverNorm)
 }
