@@ -43,7 +43,8 @@ func (c slowCopy) explainMissing(ctx context.Context, _ modules.Reader) (string,
 }
 
 func (c slowCopy) wait(ctx context.Context, t *runner.Target) error {
-	return t.Ensure(ctx, modules.Until{Name: "copy", Deadline: gauge.Standstill, Met: c.explainMissing, Every: time.Minute})
+	return t.Ensure(ctx,
+		modules.Until{Name: "copy", Deadline: gauge.Standstill, Met: c.explainMissing, Every: time.Minute})
 }
 
 // change is read every second, which is more frames than a play may otherwise send.

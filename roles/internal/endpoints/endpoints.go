@@ -143,6 +143,7 @@ const settleTimeout = 15 * time.Second
 // Settle updates the firewall rules repeatedly until the given port is open or closed, as requested. It returns nil on
 // a timeout.
 func Settle(ctx context.Context, h modules.Host, port int, open bool) error {
+	// Bounded: the rules follow a role that the member already has.
 	for end := time.Now().Add(settleTimeout); ; {
 		closed, err := Update(ctx, h)
 		if err != nil {

@@ -39,6 +39,7 @@ func (w Watch) Footprint() runner.Footprint {
 // Ensure runs the service for the ports of the LDAP servers, and removes it if there are none. On a machine where it
 // cannot work, Ensure warns.
 func (w Watch) Ensure(ctx context.Context, t *runner.Target, ports []uint16) error {
+	// Bounded: the probe tries one connection.
 	if len(ports) == 0 {
 		return w.remove(ctx, t)
 	}

@@ -147,6 +147,7 @@ func isSameBinary(ctx context.Context, r modules.Reader, source string) (bool, e
 }
 
 func installBinary(ctx context.Context, h modules.Host, source string) error {
+	// Bounded: another worker writes one file.
 	binary, err := h.ReadFile(ctx, source, maxBinaryBytes)
 	if err != nil {
 		return err

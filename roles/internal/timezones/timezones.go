@@ -23,6 +23,7 @@ const (
 // Ensure installs [Package] if the host lacks the old names. If apt cannot get it, Ensure only warns: the cluster
 // works for all other clients. PostgreSQL needs no restart.
 func Ensure(ctx context.Context, t *runner.Target) error {
+	// Bounded: it downloads one package.
 	name, err := findMissingZone(ctx, t)
 	if err != nil || name == "" {
 		return err

@@ -202,6 +202,7 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() b
 
 // Verify waits up to timeout for the leader's Patroni to open the watchdog device, and warns if Patroni does not.
 func (a Asked) Verify(ctx context.Context, t *runner.Target, timeout time.Duration) error {
+	// Bounded: Patroni opens the device in its next HA loop.
 	if a.Mode == Off || a.Identity(ctx, t) == "" {
 		return nil // Ensure has reported this
 	}

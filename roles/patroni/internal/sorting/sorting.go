@@ -49,6 +49,7 @@ func readLibraries(ctx context.Context, o *runner.Observer) (collation.Libraries
 // Record renews the record on the leader, if it is old or a host is about to join. It never fails a run, which may be
 // the one that repairs the cluster.
 func Record(ctx context.Context, t *runner.Target) error {
+	// Bounded: it sorts a fixed list of strings.
 	if t.Check || !isRecordDue(ctx, t.Observer) {
 		return nil
 	}
