@@ -24,10 +24,9 @@ func (j *job) estimateOutage(ctx context.Context) (outage time.Duration, parts s
 	if backlog, isBehind := j.readBacklog(ctx, j); isBehind && j.source == "" {
 		parts = "; they stop only once the archiver has caught up, which is " + backlog.Reading().Amount()
 	}
-	if start, end := repo.Position(j.from.LSN.Start), repo.Position(j.leaderLSN); j.target.incomplete && end > start {
-		bytes := int64(end - start)
+	if bytes := j.estimateLastReplay(ctx); bytes > smallLag {
 		outage += j.estimateTransfer(bytes)
-		parts += "; up to " + repo.Size(bytes) + " of WAL are replayed while they are stopped"
+		parts += "; about " + repo.Size(bytes) + " of WAL are replayed while they are stopped"
 	}
 	if j.isStrict(ctx, j) {
 		copying := j.estimateTransfer(j.from.Info.Size * int64(len(j.Group("postgres"))-1)) // they share the leader
@@ -37,6 +36,17 @@ func (j *job) estimateOutage(ctx context.Context) (outage time.Duration, parts s
 			"full backup"
 	}
 	return outage, parts
+}
+
+// estimateLastReplay returns the bytes of WAL that are replayed after the members have stopped. That replay begins
+// again at the last checkpoint before the target, and the leader's WAL since its own is a sample of that.
+func (j *job) estimateLastReplay(ctx context.Context) int64 {
+	start, end := repo.Position(j.from.LSN.Start), repo.Position(j.leaderLSN)
+	if j.target.kind != "default" || j.target.isFullRecovery() {
+		control, _ := j.readControlData(ctx, j, j.server.Data) // without it, all WAL counts
+		start = max(start, uint64(control.Redo))
+	}
+	return int64(max(start, end) - start)
 }
 
 // estimateTransfer returns how long some bytes take at the speed of the newest full backup.
