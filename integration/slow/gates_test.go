@@ -66,6 +66,7 @@ func TestSlowHandovers(t *testing.T) {
 		{"replay", handoverRow.checkReplay},
 		{"checkpoints", handoverRow.checkCheckpoints}, {"frozen shutdown", handoverRow.checkFrozenShutdown},
 		{"rejoin", handoverRow.checkRejoin}, {"frozen rejoin", handoverRow.checkFrozenRejoin},
+		{"pg_rewind", handoverRow.checkRewind},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			c.AwaitMembers(t, time.Minute)
@@ -180,6 +181,22 @@ func (r handoverRow) checkRejoin(t *testing.T) {
 	}
 	lift()
 	r.finish(t, run, harness.SwitchoverNorm)
+}
+
+func (r handoverRow) checkRewind(t *testing.T) {
+	harness.Exec(t, r.leader, "sh", "-c", "systemctl kill --signal=KILL patroni; systemctl stop patroni")
+	r.AwaitWritable(t, 2*time.Minute)
+	harness.SQL(t, r.replica, "CREATE TABLE bulk AS SELECT 1 FROM generate_series(1, 2000000); CHECKPOINT")
+	lift := slowlab.LimitRate(t, r.replica, 5432, 2_000_000)
+	run := slowlab.Start(t, "site.yml", "-i", r.Inventory())
+	run.AwaitOutlasted(t, "pg_rewind")
+	thaw := slowlab.Freeze(t, r.leader, "^/usr/lib/.*/pg_rewind")
+	run.WantStandstill(t, 2, "pg_rewind made no progress", "a signal has stopped")
+	lift()
+	thaw()
+	r.Site(t).Want(t, 0)
+	r.AwaitMembers(t, time.Minute)
+	r.writer.Finish(t, t.Name(), time.Minute)
 }
 
 // dirtyBuffers fills 400 MB of the leader's buffers, with little WAL.
