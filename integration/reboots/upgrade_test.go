@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/internal/slowlab"
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
@@ -80,6 +81,25 @@ func TestSystemUpgrade(t *testing.T) {
 	}
 	m.run(t, playbook).WantUnchanged(t, 4)
 	m.run(t, "status").Want(t, 0)
+	m.checkRebootBesideBackup(t)
+}
+
+func (m *machines) checkRebootBesideBackup(t *testing.T) {
+	countBackups := func() int {
+		info := harness.Exec(t, m.Host("db1"), "runuser", "-u", "postgres", "--", "pgbackrest", "info", "--stanza=orders")
+		return strings.Count(info, "full backup:")
+	}
+	before, lift := countBackups(), slowlab.LimitRate(t, m.Host("db1"), 8432, 80_000)
+	harness.Exec(t, m.Host("backup1"), "systemctl", "start", "--no-block", "pgrun-backup@full.service")
+	run := slowlab.Start(t, "reboot.yml", "-i", m.Inventory(), "-l", "backup1,stock-backup1")
+	run.AwaitOutlasted(t, "backup to")
+	m.wantShutdowns(t, "backup1", "db2")
+	lift()
+	run.Wait(t).Want(t, 0)
+	m.wantShutdowns(t, "backup1", "db2", "backup1")
+	if after := countBackups(); after != before+1 {
+		t.Errorf("%d full backups before the reboot, and %d after it", before, after)
+	}
 }
 
 // TestMemberThatSortsDifferently adds a host to a leader whose dpkg reports the libraries of Debian 12.

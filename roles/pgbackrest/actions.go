@@ -6,7 +6,9 @@ import (
 	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -33,7 +35,8 @@ func (r *Role) Actions() []runner.Action {
 	}
 	return append(append(actions, service.Reload(r.serviceSpec),
 		runner.Action{Name: "check", Wanted: r.Wanted, Unanimous: true, Do: r.runPreflight},
-		runner.Action{Name: runner.ActionIdle, Wanted: r.takesBackups, Do: refuseRebootDuringBackup},
+		runner.Action{Name: runner.ActionIdle, Wanted: r.takesBackups, Do: r.refuseRebootDuringBackup},
+		runner.Action{Name: consult.AwaitIdle, Wanted: r.takesBackups, Do: r.awaitBackup},
 		runner.Action{Name: "archivable", Wanted: r.backsUpToOneOfSeveral, Unanimous: true, Do: r.checkArchivable},
 		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installedVersion, SameVersion: true,
 			Do: withLocales(r.ensureArchive)},
@@ -54,7 +57,26 @@ func (r *Role) Actions() []runner.Action {
 	), append(r.restoreActions(), r.upgradeActions()...)...)
 }
 
-func refuseRebootDuringBackup(ctx context.Context, t *runner.Target) error {
+// awaitBackup keeps a reboot from interrupting a backup.
+//
+// Gauge: the backup's. One that was started by hand has none, and is refused.
+func (r *Role) awaitBackup(ctx context.Context, t *runner.Target) error {
+	host := r.statusHost(t.View)
+	met := func(ctx context.Context, reader modules.Reader) (string, error) {
+		reading := host.ReadBackupGauge(ctx, reader)
+		if reading.What == "" {
+			return "", ctx.Err()
+		}
+		gauge.Report(ctx, reading)
+		return "a reboot would interrupt the backup", nil
+	}
+	return t.Ensure(ctx, modules.Until{Name: "no backup runs", Met: met, Deadline: gauge.Standstill})
+}
+
+func (r *Role) refuseRebootDuringBackup(ctx context.Context, t *runner.Target) error {
+	if t.Check && r.statusHost(t.View).ReadBackupGauge(ctx, t).What != "" {
+		return nil // a real run would have waited
+	}
 	has, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil {
 		return err

@@ -217,7 +217,7 @@ func (r *run) consultResponder(from string) responder {
 		if !slices.Contains(known, action) {
 			return nil, protocolError("a request to run %.20q on other hosts", action)
 		}
-		if action != consult.Progress {
+		if action != consult.Progress && action != consult.BackupGauge { // gauges are read for as long as work lasts
 			asked++
 		}
 		if asked > maxConsultations {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -178,8 +179,10 @@ func (r *run) runRebootStep(ctx context.Context, l *link, play playbooks.Play, t
 		r.refuseForMissing(l, play, playPart{action: &turn}, missing)
 		return &workerFailure{&runner.Failure{Kind: runner.KindRefused}}
 	}
-	if err := r.runPhase(ctx, play, affected, runner.ActionIdle); err != nil {
-		return err
+	for _, action := range []string{consult.AwaitIdle, runner.ActionIdle} {
+		if err := r.runPhase(ctx, play, affected, action); err != nil {
+			return err
+		}
 	}
 	done, err := r.dispatch(ctx, l, play, wire.Request{Turn: &turn})
 	if err != nil {

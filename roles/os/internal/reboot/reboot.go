@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/turn"
@@ -59,10 +60,28 @@ func (w Work) rebootHost(ctx context.Context, t *runner.Target, why string) erro
 	return nil
 }
 
-// Bounded: the evacuation waits for what grows with the data, and a backup is refused.
+// untilBackupEnds waits for a backup that has begun during the installation or the handover.
+//
+// Gauge: the backup's.
+func untilBackupEnds() modules.Until {
+	met := func(ctx context.Context, _ modules.Reader) (string, error) {
+		reading, isRunning := consult.ReadBackupGauge(ctx)
+		if !isRunning {
+			return "", ctx.Err()
+		}
+		gauge.Report(ctx, reading)
+		return "a reboot would interrupt the backup", nil
+	}
+	return modules.Until{Name: "no backup runs", Met: met, Deadline: gauge.Standstill, Every: 10 * time.Second}
+}
+
+// Bounded: the evacuation and untilBackupEnds wait for what grows with the data.
 func awaitGates(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil
+	}
+	if err := t.Ensure(ctx, untilBackupEnds()); err != nil {
+		return err
 	}
 	end := time.Now().Add(t.Patience)
 	return t.Ensure(ctx, modules.Until{Name: "the cluster can do without this host", Deadline: t.Patience + time.Minute,

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -49,6 +50,31 @@ func TestBackupThatBeginsDuringTheHandover(t *testing.T) {
 			t.Errorf("the reboot was scheduled:\n%s", h.Log())
 		}
 	})
+}
+
+func TestRebootWaitsWhileABackupMoves(t *testing.T) {
+	for moves, isFinished := range map[time.Duration]bool{6 * time.Hour: true, time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			target, _ := newTarget(t, fake.New(), false, runner.Evacuation{})
+			ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
+				if time.Since(began) >= 6*time.Hour {
+					return []byte("[]"), nil
+				}
+				reading := fmt.Sprintf(`{"What": "backup", "Done": %d}`, min(time.Since(began), moves))
+				return json.Marshal([]consult.Answer{
+					{Refusal: "a backup is running", Facts: map[string]string{consult.BackupGauge: reading}},
+				})
+			})
+			err := awaitGates(ctx, target)
+			if (err == nil) != isFinished {
+				t.Errorf("a backup that moves for %s: %v", moves, err)
+			}
+			if took := time.Since(began); took.Round(time.Hour) != moves {
+				t.Errorf("it waited for %s, want %s", took, moves)
+			}
+		})
+	}
 }
 
 func TestOutageAcceptsOnlyTheOutage(t *testing.T) {

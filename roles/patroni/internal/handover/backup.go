@@ -2,7 +2,6 @@ package handover
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
@@ -52,7 +51,7 @@ func followBackup(server postgres.Server) func(context.Context, modules.Reader) 
 		if active == 0 {
 			return "", err
 		}
-		if !time.Now().Before(next) { // ever more seldom, since each reading is a login, and a run has only so many
+		if !time.Now().Before(next) { // ever more seldom, since each reading is a login
 			gauge.Report(ctx, readBackupGauge(ctx, active))
 			next = time.Now().Add(min(2*time.Second+time.Since(began)/20, gauge.Standstill/4))
 		}
@@ -61,12 +60,8 @@ func followBackup(server postgres.Server) func(context.Context, modules.Reader) 
 }
 
 func readBackupGauge(ctx context.Context, active int64) gauge.Reading {
-	answers, _ := consult.Hosts(ctx, consult.BackupGauge) // there are none with --local
-	for _, a := range answers {
-		var reading gauge.Reading
-		if json.Unmarshal([]byte(a.Facts[consult.BackupGauge]), &reading) == nil {
-			return reading
-		}
+	if reading, isKnown := consult.ReadBackupGauge(ctx); isKnown {
+		return reading
 	}
 	return gauge.Reading{What: "the backup's session", Pulse: active}
 }

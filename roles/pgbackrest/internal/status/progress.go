@@ -47,14 +47,19 @@ func (h Host) showProgress(ctx context.Context, o *runner.Observer) (status runn
 	return status, nil
 }
 
-// ShowBackupGauge answers a database host that waits for a backup. Of several, all but one wait too.
-func (h Host) ShowBackupGauge(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
-	var running gauge.Reading
+// ReadBackupGauge returns that of the backup that runs, or the zero value. Of several, all but one wait.
+func (h Host) ReadBackupGauge(ctx context.Context, r modules.Reader) (running gauge.Reading) {
 	for _, u := range h.Units {
-		if p := ReadProgress(ctx, o, u.Name); p.What != "" && running.Unit == "" {
+		if p := ReadProgress(ctx, r, u.Name); p.What != "" && running.Unit == "" {
 			running = p.Reading
 		}
 	}
+	return running
+}
+
+// ShowBackupGauge answers a host that waits for a backup.
+func (h Host) ShowBackupGauge(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+	running := h.ReadBackupGauge(ctx, o)
 	if running.What == "" {
 		return status, nil
 	}
