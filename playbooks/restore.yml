@@ -7,7 +7,7 @@
 # restored data replaces the old data, and the replicas copy it. Afterwards run
 # site.yml, since roles and passwords are those of that time. To resume an
 # interrupted run, repeat the command. restore-undo.yml aborts it, as long as the
-# data has not been replaced. The copy and the replay go on without the controller.
+# data has not been replaced. The copy and the replay need no controller.
 #
 # On new hosts, run site.yml first, and then this with latest=true. That is
 # refused while the former hosts still respond or archive.

@@ -48,6 +48,7 @@ func Procedure() runner.Procedure {
 		},
 		Allows: []runner.Step{
 			{Role: "pgbouncer", Action: runner.ActionRelease}, {Role: role, Action: "resume"}, {Role: role, Action: "reinit"},
+			{Role: role, Action: "slots"},
 			{Role: "etcd", Action: "removable"}, {Role: "etcd", Action: "remove"}, {Role: "etcd", Action: "leave"},
 		},
 	}

@@ -34,7 +34,7 @@ func Procedure() runner.Procedure {
 		Allows: []runner.Step{
 			// For when another member has taken over, Patroni is paused, or a member cannot follow the leader.
 			{Role: "pgbouncer", Action: runner.ActionRelease}, {Role: "patroni", Action: "switchover"},
-			{Role: "patroni", Action: "resume"}, {Role: "patroni", Action: "reinit"},
+			{Role: "patroni", Action: "resume"}, {Role: "patroni", Action: "reinit"}, {Role: "patroni", Action: "slots"},
 			// For when the archive has a gap, or the operator is looking for a better recovery target.
 			{Role: role, Action: "backup"}, {Role: role, Action: "try"},
 			{Role: role, Action: "copyable"}, {Role: role, Action: "copy"},
