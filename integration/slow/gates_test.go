@@ -126,8 +126,8 @@ func (r handoverRow) checkArchiver(t *testing.T) {
 	thaw := slowlab.Freeze(t, r.leader, r.titleOf("archiver"))
 	harness.SQL(t, r.leader, `SELECT pg_logical_emit_message(false, 'test', noise), pg_switch_wal()
 FROM generate_series(1, 30), (SELECT string_agg(sha512(int4send(i)), '') noise FROM generate_series(1, 5000) i) n`)
-	r.switchOver(t).WantStandstill(t, harness.ExitRefused, "WAL to archive does not shrink", "are done while",
-		"force=true")
+	r.switchOver(t, "-e", "to="+r.replica.Name).WantStandstill(t, harness.ExitRefused,
+		"WAL to archive does not shrink", "are done while", "force=true -e to="+r.replica.Name)
 	thaw()
 	run := r.switchOver(t)
 	run.AwaitOutlasted(t, "WAL to archive")

@@ -57,7 +57,7 @@ func (out *Outage) awaitWork(ctx context.Context, t *runner.Target, leader strin
 	var archive []handover.Backlog
 	if leader == t.Host.Name {
 		if !out.isForced {
-			archive = listArchive(ctx, t.Observer, adviseForce)
+			archive = listArchive(ctx, t.Observer, adviseForce(t.Observer))
 			steps = slices.Insert(steps, 0, handover.WaitForBackup(member.Server(t.View)))
 			steps = append(steps, handover.Wait(archiveStep, archive...))
 		}
@@ -77,11 +77,16 @@ func (out *Outage) awaitWork(ctx context.Context, t *runner.Target, leader strin
 	return t.Ensure(ctx, handover.Wait(step, replays...))
 }
 
-const (
-	archiveStep = "the archiver has caught up"
-	adviseForce = "see `pgrun status`, and repair the archive or wait until clients write less; or accept a gap in the " +
-		"archive with `pgrun switchover.yml -e force=true`"
-)
+const archiveStep = "the archiver has caught up"
+
+func adviseForce(o *runner.Observer) string {
+	command := "pgrun switchover.yml -e force=true"
+	if to := o.Given["to"]; to != "" {
+		command += " -e to=" + to
+	}
+	return "repair the archive if `pgrun status` shows a fault, or wait until clients write less; or accept a gap in " +
+		"the archive with `" + command + "`"
+}
 
 // listArchive returns the archiver's backlog if this host is a primary.
 func listArchive(ctx context.Context, o *runner.Observer, advice string) []handover.Backlog {
@@ -96,7 +101,7 @@ func listArchive(ctx context.Context, o *runner.Observer, advice string) []hando
 // PrepareDeparture waits for what only a member that is about to be removed can see: another requests its switchover.
 func PrepareDeparture(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, handover.WaitForBackup(member.Server(t.View)),
-		handover.Wait(archiveStep, listArchive(ctx, t.Observer, adviseForce)...))
+		handover.Wait(archiveStep, listArchive(ctx, t.Observer, adviseForce(t.Observer))...))
 }
 
 // AcceptRisks lets a switchover go ahead of a backup and of the archiver, and warns of each that it would wait for.
