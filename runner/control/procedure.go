@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -134,6 +135,20 @@ func (r *run) queryProcedureState(ctx context.Context, l *link, intent wire.Inte
 	defer r.mu.Unlock()
 	r.parked[r.plan.Cluster(l.host)] = done.Parked
 	return nil
+}
+
+// warnOfOpenProcedure says how to go on after ^C, which gets no diagnosis. A stopped worker reads no state any more.
+func (r *run) warnOfOpenProcedure() {
+	if r.options.Check || !r.summary().Kinds[runner.KindInterrupted] {
+		return
+	}
+	for _, p := range r.options.Registry.Procedures() {
+		if p.UndoPlaybook != "" && p.Playbook == filepath.Base(r.options.Playbook.Path) {
+			r.emitEvent(runner.Event{Event: runner.EventWarning, Why: fmt.Sprintf("^C does not undo what %s has begun, "+
+				"or stop its jobs: the same command continues it, and `pgrun status` shows whether `pgrun %s` rolls it back",
+				p.Playbook, p.UndoPlaybook)})
+		}
+	}
 }
 
 // afterPlay reports whether the run continues after a play. If the play may have changed which hosts are out of

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pgrun/pgrun/runner"
 )
@@ -76,6 +77,25 @@ const (
 		"`pgrun move.yml -e '{\"at\":\"it'\\''s 5\"}' -e to=b`"
 	goOnOrBack = goOn + "; or roll it back: `pgrun back.yml`"
 )
+
+func TestInterruptedProcedureSaysHowToGoOn(t *testing.T) {
+	for playbook, wants := range map[string]bool{"move.yml": true, "site.yml": false} {
+		synctest.Test(t, func(t *testing.T) {
+			stop := make(chan struct{})
+			l := storeLab(t, func(bool) (*runner.Journal, error) {
+				close(stop)
+				synctest.Wait()
+				return nil, nil
+			})
+			l.stop = stop
+			l.run(withStore, playOf("agree"), func(o *Options) { o.Playbook.Path = playbook })
+			advises := func(e runner.Event) bool { return strings.Contains(e.Why, "`pgrun back.yml` rolls it back") }
+			if slices.ContainsFunc(l.events, advises) != wants {
+				t.Errorf("%s: %+v", playbook, l.events)
+			}
+		})
+	}
+}
 
 func TestAnOpenProcedureRefusesOtherRuns(t *testing.T) {
 	begun, limit := openAt("move", "agree"), func(hosts string) func(*Options) {

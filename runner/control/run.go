@@ -145,6 +145,7 @@ func (r *run) executePlan(ctx context.Context) {
 		}
 	}
 	r.reportHeldRefusals()
+	r.warnOfOpenProcedure()
 	r.closeDelegates()
 	r.closeAssistants()
 	r.diagnoseClusters(ctx)
