@@ -149,13 +149,13 @@ func (r *Regions) CheckClientRouting(t *testing.T) {
 func FreezeAtShutdown(t *testing.T, source, standby *lab.Host) (thaw func()) {
 	t.Helper()
 	const find = "SELECT pid FROM pg_stat_activity WHERE backend_type = "
-	checkpointer, startup := harness.SQL(t, source, find+"'checkpointer'"), harness.SQL(t, standby, find+"'startup'")
-	harness.Exec(t, source, "timeout", "120", "sh", "-ec", `cd "$1"
-until grep -q '"pause": true' patroni.dynamic.json; do sleep 0.05; done
-kill -STOP "$2"
-until grep -q stopping postmaster.pid; do sleep 0.1; done`, "sh", harness.SQL(t, source, "SHOW data_directory"),
-		checkpointer)
+	// A shutdown waits for the launcher before its checkpoint, and no gate needs that process.
+	launcher := harness.SQL(t, source, find+"'logical replication launcher'")
+	harness.Exec(t, source, "kill", "-STOP", launcher)
+	startup := harness.SQL(t, standby, find+"'startup'")
+	harness.Exec(t, source, "timeout", "120", "sh", "-c", `until grep -q stopping "$0"; do sleep 0.1; done`,
+		harness.SQL(t, source, "SHOW data_directory")+"/postmaster.pid")
 	harness.Exec(t, standby, "kill", "-STOP", startup)
-	harness.Exec(t, source, "kill", "-CONT", checkpointer)
+	harness.Exec(t, source, "kill", "-CONT", launcher)
 	return func() { harness.Exec(t, standby, "kill", "-CONT", startup) }
 }
