@@ -34,7 +34,8 @@ func TestPagesThatReleasesNameResolve(t *testing.T) {
 		"adoption.md", "ansible.md", "audit.md", "aws.md", "backups.md#disaster-recovery", "backups.md#stop-taking-backups",
 		"certificates.md", "clones.md", "day-two.md", "delayed-replica.md", "major-upgrade.md#backups-from-before",
 		"major-upgrade.md#the-last-resort", "playbooks.md", "regions.md", "sites.md", "storage.md",
-		"system-upgrade.md#a-new-release-of-the-system",
+		"system-upgrade.md#a-new-release-of-the-system", "backups.md#point-in-time-recovery",
+		"backups.md#an-interrupted-restore", "backups.md#get-back-a-dropped-table",
 	} {
 		if err := resolve(os.DirFS("."), target); err != nil {
 			t.Error(err)
@@ -141,6 +142,9 @@ func resolve(root fs.FS, target string) error {
 	text, err := fs.ReadFile(root, name)
 	if err != nil {
 		return err
+	}
+	if strings.Contains(string(text), `<a id="`+anchor+`">`) { // of a section that has moved
+		return nil
 	}
 	for _, match := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(string(text), ""), -1) {
 		if slug(match[1]) == anchor {

@@ -8,7 +8,7 @@
 # Deletes: with end, the copy
 # Example: pgrun restore-copy.yml -e time=2026-11-21T14:05Z
 # Example: pgrun restore-copy.yml -e end=true
-# Manual: docs/backups.md#get-back-a-dropped-table
+# Manual: docs/restores.md#get-back-a-dropped-table
 # Purpose: Back up and restore
 
 - name: the archive has all WAL

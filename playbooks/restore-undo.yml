@@ -8,7 +8,7 @@
 # Deletes: the restored copy; if a lost host was already the leader on it, all writes to it. without=archive may
 #   lose a lost host's last commits
 # Example: pgrun restore-undo.yml
-# Manual: docs/backups.md#an-interrupted-restore
+# Manual: docs/restores.md#an-interrupted-restore
 # Purpose: Back up and restore
 
 - name: the former data is in its place

@@ -19,7 +19,7 @@
 # Example: pgrun restore.yml -e time=2026-11-21T14:05Z --check
 # Example: pgrun restore.yml -e time=2026-11-21T14:05Z
 # Example: pgrun restore.yml -e "time='2026-11-21 15:05:00+01'"
-# Manual: docs/backups.md#point-in-time-recovery
+# Manual: docs/restores.md#point-in-time-recovery
 # Purpose: Back up and restore
 
 - name: members that are down archive what they have

@@ -169,5 +169,5 @@ func (s tied) checkSetAside(t *testing.T) {
 	const pgCtl = "/usr/lib/postgresql/17/bin/pg_ctl -D DIRECTORY "
 	s.wantSlotUnused(t, s.source, func() { asPostgres(pgCtl + "start -l DIRECTORY/aside.log") }, "-p", "5999", "app")
 	asPostgres(pgCtl + "stop")
-	asPostgres(harness.FindSQL(t, "backups.md", "/usr/libexec/pgrun/pgrun __host make-inert"))
+	asPostgres(harness.FindSQL(t, "restores.md", "/usr/libexec/pgrun/pgrun __host make-inert"))
 }
