@@ -197,6 +197,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/internal/wal$
+            - github.com/pgrun/pgrun/internal/parallelism$
             - github.com/pgrun/pgrun/internal/diskfree$
             - github.com/pgrun/pgrun/internal/quote$
             - github.com/pgrun/pgrun/internal/partner$
@@ -228,6 +229,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/internal/wal$
+            - github.com/pgrun/pgrun/internal/parallelism$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/maxoutage$
