@@ -1,0 +1,34 @@
+package inert
+
+import (
+	"fmt"
+	"strings"
+)
+
+const (
+	minBuffers = 128 << 20
+	// maxBuffers keeps the replay of DROP and TRUNCATE fast, each of which may scan all buffers.
+	maxBuffers = 16 << 30
+)
+
+// SizeBuffers returns the shared_buffers of a server that replays WAL beside others: an eighth of the host's memory, but
+// no more than a quarter of what is available. total is in bytes, or 0 for what the kernel reports.
+func SizeBuffers(total int64, readFile func(path string) ([]byte, error)) string {
+	text, _ := readFile("/proc/meminfo") // without it, the server gets the minimum
+	memory := map[string]int64{}
+	for line := range strings.Lines(string(text)) {
+		var name string
+		var kB int64
+		_, _ = fmt.Sscan(line, &name, &kB)
+		memory[name] = kB << 10
+	}
+	size := min(memory["MemTotal:"]/8, memory["MemAvailable:"]/4, maxBuffers)
+	if total > 0 {
+		size = min(size, total/8)
+	}
+	// With strict overcommit, even untouched buffers are taken from the queries of the server that serves.
+	if mode, _ := readFile("/proc/sys/vm/overcommit_memory"); strings.TrimSpace(string(mode)) == "2" {
+		size = min(size, (memory["CommitLimit:"]-memory["Committed_AS:"])/4)
+	}
+	return fmt.Sprint(max(size, minBuffers)>>20, "MB")
+}
