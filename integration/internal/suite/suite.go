@@ -11,8 +11,11 @@ import (
 	"strings"
 )
 
-// benchGroup holds the tests that only measure. They run only when they are named.
-const benchGroup = "bench"
+// These groups only measure. They run only when they are named.
+const (
+	benchGroup = "bench"
+	largeGroup = "large"
+)
 
 // Test is a top-level test function.
 type Test struct {
@@ -71,7 +74,7 @@ func Select(tests []Test, names []string) ([]Test, error) {
 	}
 	return slices.DeleteFunc(slices.Clone(tests), func(t Test) bool {
 		if len(names) == 0 {
-			return t.Group == benchGroup
+			return t.Group == benchGroup || t.Group == largeGroup
 		}
 		return !slices.Contains(names, t.Group) && !slices.Contains(names, t.Name)
 	}), nil

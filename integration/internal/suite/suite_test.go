@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-const sample = "# comment\none a TestA:2 TestB:9\n\ntwo b TestC:5 TestD:3\nbench b TestE:1\n"
+const sample = "# comment\none a TestA:2 TestB:9\n\ntwo b TestC:5 TestD:3\nbench b TestE:1\nlarge b TestF:1\n"
 
 func selectFrom(t *testing.T, text, names, shard string) (string, error) {
 	t.Helper()
@@ -39,6 +39,7 @@ func TestSelection(t *testing.T) {
 		{"one TestD TestA", "1/1", "BDA"},
 		{"two", "2/2", "D"},
 		{"bench", "1/1", "E"},
+		{"large", "1/1", "F"},
 	} {
 		got, err := selectFrom(t, sample, c.names, c.shard)
 		if err != nil {
@@ -52,11 +53,11 @@ func TestSelection(t *testing.T) {
 
 func TestBadSelection(t *testing.T) {
 	for _, c := range []struct{ line, names, shard, want string }{
-		{"one a", "", "1/1", `groups.txt:6: "one a": want a group`},
-		{"one a TestF", "", "1/1", `groups.txt:6: "TestF": want a test and its minutes`},
+		{"one a", "", "1/1", `groups.txt:7: "one a": want a group`},
+		{"one a TestF", "", "1/1", `groups.txt:7: "TestF": want a test and its minutes`},
 		{"one a TestF:1:along", "", "1/1", "TestKernel:12:alone"},
-		{"two b TestA:1", "", "1/1", "groups.txt:6: TestA is listed twice"},
-		{"", "one three", "1/1", `"three": the groups are bench one two`},
+		{"two b TestA:1", "", "1/1", "groups.txt:7: TestA is listed twice"},
+		{"", "one three", "1/1", `"three": the groups are bench large one two`},
 		{"", "", "0/3", "such as 1/3"},
 		{"", "", "4/3", "the last part is 3/3"},
 		{"", "one", "3/3", "more parts than tests"},
