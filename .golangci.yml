@@ -149,6 +149,7 @@ linters:
           files: ["${base-path}/runner/worker/**"]
           allow:
             - github.com/pgrun/pgrun/internal/gauge$
+            - github.com/pgrun/pgrun/internal/walindex$
             - github.com/pgrun/pgrun/internal/observed$
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/history$
@@ -196,6 +197,7 @@ linters:
           files: ["${base-path}/roles/**", "!$test"]
           allow:
             - github.com/pgrun/pgrun/internal/gauge$
+            - github.com/pgrun/pgrun/internal/walindex$
             - github.com/pgrun/pgrun/internal/wal$
             - github.com/pgrun/pgrun/internal/parallelism$
             - github.com/pgrun/pgrun/internal/diskfree$
@@ -228,6 +230,7 @@ linters:
           files: ["${base-path}/roles/**/*_test.go"]
           allow:
             - github.com/pgrun/pgrun/internal/gauge$
+            - github.com/pgrun/pgrun/internal/walindex$
             - github.com/pgrun/pgrun/internal/wal$
             - github.com/pgrun/pgrun/internal/parallelism$
             - github.com/pgrun/pgrun/internal/bundle

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -36,12 +37,14 @@ func twoBackups(older string) string {
 // setArchived makes the repository list these segments of timeline 1, and other files.
 func setArchived(h *fake.Host, segments string, others ...string) {
 	names := append(others, "0000000100000000")
+	var files []string
 	for number := range strings.FieldsSeq(segments) {
 		names = append(names, "00000001000000000000000"+number+"-a.zst")
+		files = append(files, fmt.Sprintf(`%q:{"time":1}`, names[len(names)-1]))
 	}
 	h.Answer(func(c modules.Command) (string, error) {
 		if slices.Contains(c.Argv, "--output=json") {
-			return "{}", nil
+			return "{" + strings.Join(files, ",") + "}", nil
 		}
 		return strings.Join(names, "\n"), nil
 	}, "pgbackrest", "repo-ls")
@@ -132,4 +135,28 @@ func TestDamagedBackupBesideAnotherTimeline(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), newerBackup+" does not lead to timeline 2") {
 		t.Error(err)
 	}
+}
+
+// Without a leader, nothing shows where the restored data should end. So the run's earlier listing must not count.
+func TestSegmentThatIsDeletedDuringTheCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, h := restoreFixture(t, "")
+		h.Say(full, "pgbackrest", "info")
+		h.Say("0000000100000000", "pgbackrest", "repo-ls")
+		var files []string
+		for number := range 256 {
+			files = append(files, fmt.Sprintf(`"0000000100000000%08X-a":{"time":1}`, number))
+		}
+		h.Answer(func(modules.Command) (string, error) { return "{" + strings.Join(files, ",") + "}", nil },
+			listsSegments("0000000100000000")...)
+		h.Answer(func(modules.Command) (string, error) {
+			files = slices.Delete(files, 9, 10)
+			return "", nil
+		}, "pgbackrest", "restore")
+		target, steps := c.Target(t, "db1", "pgbackrest", h, false)
+		err := c.Action(t, "db1", "pgbackrest", "prepare").Do(walindex.WithRun(t.Context(), &walindex.Run{}), target)
+		if !strings.Contains(fmt.Sprint(err), "lacks the segment 000000010000000000000009") {
+			t.Errorf("%v\n%s", err, steps)
+		}
+	})
 }

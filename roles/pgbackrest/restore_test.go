@@ -89,16 +89,7 @@ func TestRestoreResumesItsCopy(t *testing.T) {
 			makeLeader(h, time.Hour)
 			both := `"backup":[{"archive":{"start":"000000010000000000000003"},"database":{"id":1,"repo-key":1},"label":"` + older + `","lsn":{"start":"0/3000028"}},`
 			h.Say(strings.NewReplacer(`"backup":[`, both, `"start":"000000010000000000000003"`, `"start":"000000010000000000000005"`).Replace(full), "pgbackrest", "info")
-			names := "0000000100000000\n"
-			for _, number := range strings.Fields(x.segments) {
-				names += "00000001000000000000000" + number + "-a.zst\n"
-			}
-			h.Answer(func(c modules.Command) (string, error) {
-				if slices.Contains(c.Argv, "--output=json") {
-					return "{}", nil
-				}
-				return names, nil
-			}, "pgbackrest", "repo-ls")
+			setArchived(h, x.segments)
 			h.Say("", "pgbackrest", "restore")
 			if x.copied != "" {
 				h.Put("/var/lib/postgresql/17/orders.restored/PG_VERSION", "17")

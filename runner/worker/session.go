@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/maxoutage"
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"
@@ -53,6 +54,8 @@ type session struct {
 	worked     bool          // the controller has asked for work
 	unfinished bool          // work on this host was left unfinished
 	refused    bool          // work was refused here
+
+	listed walindex.Run
 }
 
 func newSession(w Worker, box *outbox) *session {
@@ -95,7 +98,7 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 	case s.setup == nil:
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("received work before the setup"))}})
 	default:
-		ctx = maxoutage.With(ctx, s.setup.MaxOutage)
+		ctx = walindex.WithRun(maxoutage.With(ctx, s.setup.MaxOutage), &s.listed)
 		s.handleWork(gauge.OnMoved(gauge.Shorten(ctx, s.setup.Standstill), s.box.progress.renew), r)
 	}
 }

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 
@@ -32,6 +35,7 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 	asking, cancel := context.WithTimeout(ctx, gauge.Standstill)
 	defer cancel()
 	if h.Socket != "" && !h.isLeader(asking, h.asUser()...) {
+		defer h.refreshIndexes(ctx)
 		return 0, removeMetrics(file)
 	}
 	labels := func(number int) string { return h.formatLabels(`repository="` + h.Repositories[number] + `"`) }
@@ -53,11 +57,7 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 	}
 	var failed error
 	for _, number := range slices.Sorted(maps.Keys(h.Repositories)) {
-		var lacks *repo.Missing
-		err := phase{what: "listing of the archive", read: readCPUPulse}.watch(ctx, func(ctx context.Context) (err error) {
-			lacks, err = h.findMissingWAL(ctx, number, began)
-			return err
-		})
+		lacks, err := h.findMissingWAL(ctx, number)
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", h.Repositories[number], err))
 			continue
@@ -73,25 +73,84 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 	return 0, errors.Join(failed, h.catchUp(ctx, since))
 }
 
-// findMissingWAL looks for gaps by listing the whole WAL archive. That takes one request per directory of 256 segments,
-// or about 400 S3 requests for 100,000 segments.
-func (h host) findMissingWAL(ctx context.Context, number int, began time.Time) (*repo.Missing, error) {
-	at, archive := "--repo="+strconv.Itoa(number), "archive/"+h.Stanza
-	// List the archive before the backups. Any WAL that expires in between is then older than the oldest backup.
-	list, err := h.captureOutput(ctx, h.asUser("pgbackrest", "repo-ls", at, "--recurse", "--output=json", archive)...)
-	if err != nil {
-		return nil, err
+// refreshIndexes scans on a replica, so that the status need not list the archive after a change of leader. Gaps and
+// failures are for the leader to report.
+func (h host) refreshIndexes(ctx context.Context) {
+	h.Err = io.Discard
+	for number := range h.Repositories {
+		_, _ = h.findMissingWAL(ctx, number)
 	}
-	has, err := h.readInfo(ctx, h.asUser(h.infoCommand(at)...))
-	if err != nil {
-		return nil, err
-	}
-	if state := has.Of(number); state.Err() != nil {
-		return nil, errors.New(state.Status.Message)
-	}
-	return has.Missing(list, began, func(file string) (string, error) {
-		return h.captureOutput(ctx, h.asUser("pgbackrest", "repo-get", at, archive+"/"+file)...)
+}
+
+func (h host) findMissingWAL(ctx context.Context, number int) (lacks *walindex.Missing, _ error) {
+	err := phase{what: "listing of the archive", read: readCPUPulse}.watch(ctx, func(ctx context.Context) error {
+		has, err := h.readRepository(ctx, number)
+		if len(has.Archive) == 0 {
+			return err
+		}
+		lacks, err = h.newScan(ctx, number, has).CountMissing(ctx)
+		return err
 	})
+	return lacks, err
+}
+
+func (h host) readRepository(ctx context.Context, number int) (repo.Stanza, error) {
+	has, err := h.readInfo(ctx, h.asUser(h.infoCommand("--repo="+strconv.Itoa(number))...))
+	if state := has.Of(number); state.Err() != nil {
+		return repo.Stanza{}, errors.New(state.Status.Message)
+	}
+	return has, err
+}
+
+// newScan returns the scan of the cluster that a repository currently archives.
+func (h host) newScan(ctx context.Context, number int, has repo.Stanza) walindex.Scan {
+	current := has.Archive[len(has.Archive)-1]
+	archive := "archive/" + h.Stanza + "/" + current.ID
+	run := func(ctx context.Context, args ...string) (string, error) {
+		// runuser would log a session for each directory.
+		argv := []string{"setpriv", "--reuid=" + h.User, "--regid=" + h.User, "--init-groups", "pgbackrest", args[0],
+			"--stanza=" + h.Stanza, "--repo=" + strconv.Itoa(number)}
+		return h.captureOutput(ctx, append(argv, args[1:]...)...)
+	}
+	scan := h.resumeScan(number, archive, has.Current(number))
+	scan.ReadFile = func(name string) (string, error) { return run(ctx, "repo-get", archive+"/"+name) }
+	scan.ReadDir = func(ctx context.Context, dir string) (walindex.Files, error) {
+		text, err := run(ctx, "repo-ls", "--output=json", filepath.Join(archive, dir))
+		if err != nil {
+			return nil, fmt.Errorf("cannot list %s/%s: %w", archive, dir, err)
+		}
+		return walindex.ParseFiles(text)
+	}
+	scan.ReadBackups = func() (list []walindex.Backup, _ error) {
+		now, err := h.readRepository(ctx, number)
+		for _, b := range slices.DeleteFunc(now.Backups, func(b repo.Backup) bool { return b.Database != current.Database }) {
+			list = append(list, walindex.Backup{Start: b.Archive.Start, Stop: b.Archive.Stop, LSN: b.LSN.Start, End: b.End()})
+		}
+		return list, err
+	}
+	return scan
+}
+
+// resumeScan returns a scan with the last one's index. If that cannot be read or saved, scans only take longer.
+func (h host) resumeScan(number int, archive, system string) walindex.Scan {
+	configDir := filepath.Dir(h.Trial.Config) // the settings of every release have it
+	config, _ := os.ReadFile(configDir + "/pgbackrest.conf")
+	store := walindex.NewStore(configDir, string(config), number, archive, system)
+	content, _ := os.ReadFile(store.File)
+	scan := walindex.Scan{Began: time.Now(), Index: store.Decode(content), Save: func(x *walindex.Index) {
+		if err := atomicfile.Publish(store.File, string(store.Encode(x))); err != nil {
+			fmt.Fprintf(h.Err, "WARN: cannot save %s, so the archive will be listed again: %v\n", store.File, err)
+		}
+	}}
+	if store.Local != "" {
+		scan.Modified = func(dir string) int64 {
+			if file, _ := os.Lstat(store.Local + "/" + dir); file != nil {
+				return file.ModTime().UnixNano()
+			}
+			return 0
+		}
+	}
+	return scan
 }
 
 // catchUp starts a backup if the WAL archive has a gap after the latest backup.

@@ -15,8 +15,8 @@ const mockPgBackRest = `#!/bin/sh
 while [ "$1" != pgbackrest ]; do shift; done
 for last; do :; done
 case $2 in
-repo-ls) cd "$last" && printf '{".":{"type":"path"}' &&
-  find . -type f -printf ',"%P":{"type":"file","size":%s,"time":%Ts}' && echo '}' ;;
+repo-ls) echo "$last" >>listed && cd "$last" && printf '{".":{"type":"path"}' &&
+  find . -mindepth 1 -maxdepth 1 -printf ',"%P":{"type":"file","size":%s,"time":%Ts}' && echo '}' ;;
 info) cat info ;;
 repo-get) cat "$last" ;;
 esac
@@ -51,10 +51,11 @@ func (b backupHost) countMissing(has []span, backups ...string) string {
 			b.archiveFile(name[:16]+"/"+name+"-0a1b2c.zst", "", time.Hour)
 		}
 	}
-	if err := os.MkdirAll(filepath.Join(b.dir, "archive/orders"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(b.dir, "archive/orders/17-1"), 0o700); err != nil {
 		b.Fatal(err)
 	}
 	b.writeFile("runuser", mockPgBackRest)
+	b.writeFile("setpriv", mockPgBackRest)
 	b.writeFile("info", `[{"archive":[{"database":{"id":1},"id":"17-1"}],"backup":[`+strings.Join(backups, ",")+`]}]`)
 	b.mustRun("tell-missing")
 	text, err := os.ReadFile(filepath.Join(b.dir, "pgrun_missing.prom"))
@@ -256,5 +257,28 @@ func TestMissingWALWithoutSchedule(t *testing.T) {
 	got := b.countMissing([]span{{1, 0, 4, 5}, {1, 0, 8, 10}}, oldBackup(1, 0, 4, "0/4000028"))
 	if started := b.readFile("started"); got != "2 2" || started != "" {
 		t.Errorf("%q, %q", got, started)
+	}
+}
+
+// With segments of 1 GB, the archive has 70 complete directories. A replica's index serves it as the leader.
+func TestScanRemembersAcrossAChangeOfLeader(t *testing.T) {
+	b, first := newBackupHost(t), oldBackup(1, 0, 2, "0/80000028")
+	var has []span
+	for block := range 70 {
+		has = append(has, span{1, block, 0, 3})
+	}
+	b.writeFile("pgbackrest.conf", "repo1-path="+b.dir+"\n")
+	b.countMissing(has, first)
+	b.writeFile("wal-index-1", "damaged")
+	b.settings.Socket = "/run/postgresql"
+	b.writeFile("runuser", "#!/bin/sh\ncase $* in *psql*) echo t ;; *) cat info ;; esac\n")
+	if b.mustRun("tell-missing"); b.readFile("pgrun_missing.prom") != "" {
+		t.Error("a replica has metrics")
+	}
+	b.settings.Socket = ""
+	b.writeFile("listed", "")
+	if got, listed := b.countMissing(nil, first), strings.Count(b.readFile("listed"), "/0000"); got != "0 0" ||
+		listed != 64 {
+		t.Errorf("%q after %d directories", got, listed)
 	}
 }

@@ -2,15 +2,14 @@ package repo
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -23,11 +22,10 @@ type Querier interface {
 // archive is a cluster's WAL archive, across all repositories that may hold it.
 type archive struct {
 	Querier
-	client  Client
-	dirs    map[int]string // by repository number
-	names   []string       // the files and directories listed so far
-	bits    int            // log2 of the segment size
-	history wal.History    // of the target timeline
+	walindex.Path
+	client Client
+	dirs   map[int]string // by repository number
+	names  []string       // the files and directories listed so far
 }
 
 func (s Stanza) openArchive(r Querier, c Client, system string) archive {
@@ -61,19 +59,6 @@ func (s Stanza) Lacking(ctx context.Context, r modules.Reader, c Client, system 
 	}), nil
 }
 
-// isTemporary reports whether a file is still being written. On a full disk it stays, empty, and each further attempt
-// renews its time.
-func isTemporary(name string) bool { return strings.HasSuffix(name, ".pgbackrest.tmp") }
-
-// parseListing returns the complete files in the JSON output of repo-ls.
-func parseListing(text string) (files map[string]struct{ Time int64 }, err error) {
-	if err := json.Unmarshal([]byte(text), &files); err != nil {
-		return nil, fmt.Errorf("pgbackrest repo-ls: %w", err)
-	}
-	maps.DeleteFunc(files, func(name string, _ struct{ Time int64 }) bool { return isTemporary(name) })
-	return files, nil
-}
-
 // listDir appends the entries of an archive directory to a.names.
 func (a *archive) listDir(ctx context.Context, dir string) error {
 	names, err := a.readDir(ctx, dir)
@@ -83,23 +68,59 @@ func (a *archive) listDir(ctx context.Context, dir string) error {
 
 func (a *archive) readDir(ctx context.Context, dir string) (names []string, _ error) {
 	for repository, path := range a.dirs {
-		text, err := a.runRepoCommand(ctx, repository, "repo-ls", path+"/"+dir)
+		more, err := a.readNames(ctx, repository, path+"/"+dir)
 		if err != nil {
 			return nil, err
 		}
-		names = append(names, slices.DeleteFunc(strings.Fields(text), isTemporary)...)
+		names = append(names, slices.DeleteFunc(more, walindex.IsTemporary)...)
 	}
 	return names, nil
 }
 
+// maxOutput is the size from which a command's output lacks its middle. The names of 61,000 directories reach it.
+const maxOutput = 1 << 20
+
+// readNames lists a directory of one repository. If it is too large, it is listed in parts, by the names' last digit.
+func (a *archive) readNames(ctx context.Context, repository int, path string) (names []string, _ error) {
+	text, err := a.runRepoCommand(ctx, repository, "repo-ls", path)
+	if len(text) < maxOutput {
+		return strings.Fields(text), err
+	}
+	for digits := range strings.FieldsSeq("01 23 45 67 89 AB CD ^0123456789ABCD") {
+		if text, err = a.runRepoCommand(ctx, repository, "repo-ls", path, "--filter=["+digits+"]$"); err != nil {
+			return nil, err
+		}
+		if len(text) >= maxOutput {
+			return nil, fmt.Errorf("%s has too many entries to list: lower pgbackrest.keep_days", path)
+		}
+		names = append(names, strings.Fields(text)...)
+	}
+	return names, nil
+}
+
+func (a *archive) readFiles(ctx context.Context, repository int, dir string) (walindex.Files, error) {
+	text, err := a.runRepoCommand(ctx, repository, "repo-ls", a.dirs[repository]+"/"+dir, "--output=json")
+	if err != nil {
+		return nil, err
+	}
+	return walindex.ParseFiles(text)
+}
+
+// newLister returns a lister that relies only on what this run has listed.
+func (a *archive) newLister(ctx context.Context) walindex.Lister {
+	l := walindex.Lister{Path: a.Path, Index: walindex.OfRun(ctx, fmt.Sprint(a.client, a.dirs))}
+	for _, number := range slices.Sorted(maps.Keys(a.dirs)) {
+		l.Repositories = append(l.Repositories, func(ctx context.Context, dir string) (walindex.Files, error) {
+			return a.readFiles(ctx, number, dir)
+		})
+	}
+	return l
+}
+
 // archivedAt returns the latest time at which a repository received a segment.
 func (a *archive) archivedAt(ctx context.Context, name string) (at time.Time, err error) {
-	for repository, path := range a.dirs {
-		text, err := a.runRepoCommand(ctx, repository, "repo-ls", path+"/"+name[:16], "--output=json")
-		if err != nil {
-			return at, err
-		}
-		files, err := parseListing(text)
+	for repository := range a.dirs {
+		files, err := a.readFiles(ctx, repository, name[:16])
 		if err != nil {
 			return at, err
 		}
@@ -166,7 +187,7 @@ func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error
 	if err := a.parseHistory(text, timeline); err != nil {
 		return err
 	}
-	if _, last, isOnPath := a.findSpan(begun); !isOnPath || a.segmentNumber(from.Archive.Start) > last {
+	if _, last, isOnPath := a.FindSpan(begun); !isOnPath || a.SegmentNumber(from.Archive.Start) > last {
 		return runner.Refusing("the backup %s does not lead to timeline %d, which branched off before that backup",
 			from.Label, timeline).
 			Next("to stay on the backup's own timeline, add -e timeline=%d", begun).
@@ -177,19 +198,8 @@ func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error
 
 // parseHistory reads a timeline's ancestors and switch points from its history file.
 func (a *archive) parseHistory(text string, timeline int) (err error) {
-	a.history, err = wal.ParseHistory(timeline, text)
+	a.History, err = wal.ParseHistory(timeline, text)
 	return err
-}
-
-// findSpan returns the segments in which a timeline begins and ends on the path to the target.
-func (a *archive) findSpan(timeline int) (first, last uint64, isOnPath bool) {
-	for _, ancestor := range a.history.Ancestors {
-		if last = ancestor.End.SegmentNumber(1 << a.bits); ancestor.Timeline == timeline {
-			return first, last, true
-		}
-		first = last
-	}
-	return first, math.MaxUint64, timeline == a.history.Timeline
 }
 
 // RefuseLostHistory refuses an archive in which a missing history file hides a timeline from PostgreSQL. The last
@@ -215,7 +225,7 @@ func (a *archive) newestTimeline(timeline int) (int, error) {
 		timeline++
 	}
 	later := slices.IndexFunc(a.names, func(name string) bool {
-		return (wal.IsHistory(name) || segmentDir.MatchString(name)) && wal.TimelineOf(name) > timeline
+		return wal.TimelineOf(name) > timeline && (wal.IsHistory(name) || walindex.IsDir(name))
 	})
 	if later < 0 {
 		return timeline, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -53,16 +54,16 @@ func (w *Arrival) Read(ctx context.Context, q Querier) (gauge.Reading, error) {
 			return reading, err
 		}
 	}
-	a.bits, a.history.Timeline = w.bits, wal.TimelineOf(w.Last)
-	last := a.segmentNumber(w.Last)
-	end := min(a.segmentNumber(newest), last) + 1
+	a.Bits, a.History.Timeline = w.bits, wal.TimelineOf(w.Last)
+	last := a.SegmentNumber(w.Last)
+	end := min(a.SegmentNumber(newest), last) + 1
 	w.origin = min(cmp.Or(w.origin, end), end)
 	if err := w.measureDir(ctx, &a, newest[:16]); err != nil {
 		return reading, err
 	}
 	reading.Done, reading.Total = int64(end-w.origin)<<w.bits, int64(last+1-w.origin)<<w.bits
 	err = w.advanceNext(ctx, &a)
-	reading.Pulse = w.bytes + int64(a.segmentNumber(w.Next))
+	reading.Pulse = w.bytes + int64(a.SegmentNumber(w.Next))
 	return reading, err
 }
 
@@ -79,7 +80,7 @@ func (w *Arrival) measureDir(ctx context.Context, a *archive, dir string) error 
 	}
 	var bytes, written int64
 	for name, file := range files {
-		if file.Size > 0 && segmentFile.MatchString(name) && name[:wal.NameLength] <= w.Last {
+		if file.Size > 0 && walindex.IsSegment(name) && name[:wal.NameLength] <= w.Last {
 			bytes, written = bytes+file.Size, max(written, file.Time)
 		}
 	}
@@ -100,7 +101,7 @@ func (w *Arrival) advanceNext(ctx context.Context, a *archive) error {
 			w.Next = ""
 			break
 		}
-		w.Next = a.segmentName(a.segmentNumber(w.Next) + 1)
+		w.Next = a.SegmentName(a.SegmentNumber(w.Next) + 1)
 	}
 	return err
 }

@@ -166,8 +166,8 @@ func TestGapEndsAtTheLimit(t *testing.T) {
 		want   string
 		listed int64
 	}{
-		{Limit{}, gap, 96}, {Limit{LSN: 40 << 32}, "", 64}, {Limit{LSN: 95 << 32}, gap, 96},
-		{Limit{Time: time.Unix(254, 0)}, "", 32}, {Limit{Time: time.Unix(255, 0)}, gap, 96},
+		{Limit{}, gap, 96}, {Limit{LSN: 40 << 32}, "", 48}, {Limit{LSN: 95 << 32}, gap, 96},
+		{Limit{Time: time.Unix(254, 0)}, "", 8}, {Limit{Time: time.Unix(255, 0)}, gap, 96},
 	} {
 		var listed int64
 		ctx := gauge.WithDisplay(t.Context(), func(p gauge.Progress) { listed = max(listed, p.Done) })

@@ -2,11 +2,11 @@ package repo
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -29,13 +29,14 @@ func TestPeriods(t *testing.T) {
 		"still in flight":   {"xxxxx.x", [][3]uint64{{1, 1, 1}}, "", "95-500"},
 		"abandoned backup":  {"xxxx", [][3]uint64{{1, 1, 1}, {1, 6, 6}}, "1\t0/3000100\tno target\n", "95-400"},
 	} {
-		a, arrived := archive{bits: 24}, arrivals{}
+		a, arrived := archive{Path: walindex.Path{Bits: 24}}, walindex.Ranges{}
 		if err := a.parseHistory(c.history, 1+strings.Count(c.history, "\n")); err != nil {
 			t.Fatal(err)
 		}
 		for i, mark := range c.segments {
 			if mark == 'x' {
-				arrived[uint64(i+1)] = int64(100 * (i + 1))
+				n, at := uint64(i+1), int64(100*(i+1))
+				arrived = arrived.Join(walindex.Ranges{{First: n, Last: n, Earliest: at, Until: at}})
 			}
 		}
 		backups := make([]Backup, len(c.backups))
@@ -71,11 +72,12 @@ func TestAFailedPushIsNoSegment(t *testing.T) {
 		}
 		return complete + "-ab.zst\n" + failed + "-cd.zst.pgbackrest.tmp\n", nil
 	}, "pgbackrest", "repo-ls")
-	a := archive{Querier: h, bits: 24, dirs: map[int]string{1: "archive"}, names: []string{dir}}
+	a := archive{Querier: h, Path: walindex.Path{Bits: 24}, dirs: map[int]string{1: "archive"}, names: []string{dir}}
 	if err := a.parseHistory("", 1); err != nil {
 		t.Fatal(err)
 	}
-	if arrived, err := a.listArrivals(t.Context(), 1); !maps.Equal(arrived, arrivals{1: 100}) {
+	arrived, err := a.newLister(t.Context()).List(t.Context(), a.names)
+	if !slices.Equal(arrived, walindex.Ranges{{First: 1, Last: 1, Earliest: 100, Until: 100}}) {
 		t.Errorf("arrived: %v, %v", arrived, err)
 	}
 	if at, err := a.archivedAt(t.Context(), failed); !at.IsZero() {

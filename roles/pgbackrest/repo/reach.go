@@ -4,10 +4,10 @@ import (
 	"context"
 	"maps"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -18,8 +18,9 @@ type Reach struct {
 }
 
 // ReadReach returns how far a restore gets. Unlike ReadPeriods, it lists the WAL only from the newest backup on, as
-// long as that backup can be restored.
+// long as that backup can be restored, and relies on what this host's hourly scan has found complete.
 func (s Stanza) ReadReach(ctx context.Context, r modules.Reader, c Client, number int) (Reach, error) {
+	ctx = walindex.TrustScan(ctx)
 	periods, err := s.readLastPeriods(ctx, r, c, number)
 	if err != nil {
 		return Reach{}, err
@@ -48,7 +49,7 @@ func (s Stanza) readLastPeriods(ctx context.Context, r modules.Reader, c Client,
 		return nil, err
 	}
 	last := backups[len(backups)-1]
-	if a.bits, err = s.readSegmentBits(ctx, a, last.Database); err != nil {
+	if a.Bits, err = s.readSegmentBits(ctx, a, last.Database); err != nil {
 		return nil, err
 	}
 	if a.names = dirsBetween(last.Archive.Start, s.newestSegment(last.Database)); a.names != nil {
@@ -59,20 +60,55 @@ func (s Stanza) readLastPeriods(ctx context.Context, r modules.Reader, c Client,
 	if err != nil {
 		return nil, err
 	}
-	a.names = slices.DeleteFunc(a.names, func(name string) bool {
-		return !segmentDir.MatchString(name) || name[:8] < last.Archive.Start[:8] || name[8:] < last.Archive.Start[8:16]
-	})
-	return a.listPeriods(ctx, number, []Backup{last}, began)
-}
-
-// listPeriods lists the WAL, and returns the periods once it is known whether a hole after the newest backup stays.
-func (a *archive) listPeriods(ctx context.Context, number int, backups []Backup, now int64) ([]Period, error) {
-	arrived, err := a.listArrivals(ctx, number)
+	start := a.SegmentNumber(last.Archive.Start)
+	dirs := a.SelectDirs(a.names, start)
+	l := s.chooseLister(ctx, r, a, number, dirs)
+	l.IsEnough = func(has walindex.Ranges) bool {
+		hole, _ := has.FindHole(start)
+		return has.HasLater(hole, began-inFlightSeconds)
+	}
+	arrived, err := l.List(ctx, dirs)
 	if err != nil {
 		return nil, err
 	}
-	hole, _ := arrived.findHole(a.segmentNumber(backups[len(backups)-1].Archive.Start))
-	isLost, err := a.awaitSegment(ctx, number, hole, arrived)
+	return a.settlePeriods(ctx, []Backup{last}, arrived, began)
+}
+
+// newestDirs is how many directories a report lists, whatever the scan has found.
+const newestDirs = 4
+
+// chooseLister returns a lister for directories of one repository, with the scan's index if the context allows it.
+func (s Stanza) chooseLister(ctx context.Context, r modules.Reader, a archive, number int, dirs []string,
+) walindex.Lister {
+	if !walindex.IsScanTrusted(ctx) {
+		return a.newLister(ctx)
+	}
+	l := a.newLister(walindex.Afresh(ctx))
+	if len(dirs) <= newestDirs {
+		return l
+	}
+	// If either file cannot be read, the index is empty, and everything is listed.
+	config, _ := r.ReadFile(ctx, a.client.Config(), 0)
+	store := walindex.NewStore(a.client.Dir(), string(config), number, a.dirs[number], s.Current(number))
+	content, _ := r.ReadFile(ctx, store.File, modules.MaxFile)
+	l.Index = store.Decode(content)
+	l.Index.Forget(dirs[len(dirs)-newestDirs:]...)
+	if store.Local != "" {
+		l.Modified = func(dir string) int64 {
+			if file, _ := r.Lstat(ctx, store.Local+"/"+dir); file != nil {
+				return file.ModTime.UnixNano()
+			}
+			return 0
+		}
+	}
+	return l
+}
+
+// settlePeriods returns the periods once it is known whether a hole after the newest backup stays.
+func (a *archive) settlePeriods(ctx context.Context, backups []Backup, arrived walindex.Ranges, now int64,
+) ([]Period, error) {
+	hole, _ := arrived.FindHole(a.SegmentNumber(backups[len(backups)-1].Archive.Start))
+	isLost, err := a.awaitSegment(ctx, hole, &arrived)
 	if !isLost {
 		return a.findPeriods(backups, arrived, now), err
 	}
@@ -89,23 +125,22 @@ func (a *archive) listPeriods(ctx context.Context, number int, backups []Backup,
 // segment may be in flight, so it waits until that is known. It adds what arrives meanwhile to arrived.
 //
 // Bounded: by inFlightSeconds.
-func (a *archive) awaitSegment(ctx context.Context, number int, hole uint64, arrived arrivals) (bool, error) {
-	if !arrived.hasLater(hole, math.MaxInt64) {
+func (a *archive) awaitSegment(ctx context.Context, hole uint64, arrived *walindex.Ranges) (bool, error) {
+	if !arrived.HasLater(hole, math.MaxInt64) {
 		return false, nil
 	}
-	a.names = []string{a.segmentName(hole)[:16]}
-	for end := time.Now().Add(inFlightSeconds * time.Second); arrived[hole] == 0; {
-		if arrived.hasLater(hole, time.Now().Unix()-inFlightSeconds) || time.Now().After(end) { // clocks may differ
+	for end := time.Now().Add(inFlightSeconds * time.Second); !arrived.Contains(hole); {
+		if arrived.HasLater(hole, time.Now().Unix()-inFlightSeconds) || time.Now().After(end) { // clocks may differ
 			return true, nil
 		}
 		if err := modules.Pause(ctx, 300*time.Millisecond); err != nil {
 			return false, err
 		}
-		more, err := a.listArrivals(ctx, number)
+		more, err := a.newLister(walindex.Afresh(ctx)).List(ctx, []string{a.SegmentName(hole)[:16]})
 		if err != nil {
 			return false, err
 		}
-		maps.Copy(arrived, more)
+		*arrived = arrived.Join(more)
 	}
 	return false, nil
 }
@@ -151,20 +186,17 @@ func (s Stanza) IsBehind(ctx context.Context, r modules.Reader, c Client, number
 	}
 	a := s.openRepository(r, c, number)
 	var err error
-	if a.bits, err = s.readSegmentBits(ctx, a, last.Database); err != nil {
+	if a.Bits, err = s.readSegmentBits(ctx, a, last.Database); err != nil {
 		return false, err
 	}
-	return a.segmentNumber(newest)+1 < at>>a.bits, nil
+	return a.SegmentNumber(newest)+1 < at>>a.Bits, nil
 }
 
-// maxGuessedDirs limits dirsBetween, since a stray file may have any name.
-const maxGuessedDirs = 64
-
 // dirsBetween returns the directories from one segment to another of the same timeline, which saves two commands. It
-// returns nil if the archive must be listed to know them.
+// returns nil if the archive must be listed to know them, or to see that those in the scan's index still exist.
 func dirsBetween(first, last string) (dirs []string) {
 	from, to := wal.SegmentOf(first), wal.SegmentOf(last)
-	if !wal.IsSegment(last) || from.Timeline != to.Timeline || to.Block-from.Block >= maxGuessedDirs {
+	if !wal.IsSegment(last) || from.Timeline != to.Timeline || to.Block-from.Block >= newestDirs {
 		return nil
 	}
 	for i := range to.Block - from.Block + 1 {

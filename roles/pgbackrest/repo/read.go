@@ -137,8 +137,8 @@ func (s Stanza) allUnreadableError() (err error) {
 	return err
 }
 
-// Once returns a reader that lists the backups once per repository and caches the result or error. Use it for a single
-// inspection of a host, not for polling.
+// Once returns a reader that lists the backups and the archive's directories once per repository, and caches the result
+// or error. Use it for a single inspection of a host, not for polling.
 func Once(r modules.Reader) modules.Reader {
 	return &cachingReader{Reader: r, answers: map[string]func() (*modules.Result, error){}}
 }
@@ -149,13 +149,17 @@ type cachingReader struct {
 	answers map[string]func() (*modules.Result, error) // keyed by command line
 }
 
-func listsBackups(argv []string) bool {
-	return len(argv) > 1 && argv[0] == "pgbackrest" &&
-		(argv[1] == "info" || strings.HasPrefix(argv[len(argv)-1], "backup/"))
+// isOverview reports whether a command lists the backups, or an archive's directories.
+func isOverview(argv []string) bool {
+	if len(argv) < 2 || argv[0] != "pgbackrest" {
+		return false
+	}
+	isArchive, _ := path.Match("archive/*/*", argv[len(argv)-1])
+	return argv[1] == "info" || isArchive || strings.HasPrefix(argv[len(argv)-1], "backup/")
 }
 
 func (o *cachingReader) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
-	if !listsBackups(c.Argv) {
+	if !isOverview(c.Argv) {
 		return o.Reader.Query(ctx, c)
 	}
 	key := strings.Join(c.Argv, " ")

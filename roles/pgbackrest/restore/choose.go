@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -168,16 +169,23 @@ func (j *job) refuseGap(ctx context.Context) error {
 	if (j.needsAllWAL() || j.Check) && Leader(ctx, j, j.View) == "" {
 		return nil
 	}
-	timeline, _ := strconv.Atoi(j.target.timeline) // 0 for the newest
-	if err := j.stanza.RefuseLostHistory(ctx, j, repo.Of(j.View), j.from, timeline); err != nil {
+	if err := j.refuseLostHistory(ctx); err != nil {
 		return err
 	}
 	return j.target.refuseGap(ctx, j, repo.Of(j.View), j.stanza, j.from)
 }
 
+func (j *job) refuseLostHistory(ctx context.Context) error {
+	timeline, _ := strconv.Atoi(j.target.timeline) // 0 for the newest
+	return j.stanza.RefuseLostHistory(ctx, j, j.repoClient(), j.from, timeline)
+}
+
 // refuseLateGap checks the archive for gaps again after the backup is copied, while the cluster still serves clients.
 // Copying may take hours, and a gap may have appeared meanwhile. After a refusal, the next run copies a later backup.
 func (j *job) refuseLateGap(ctx context.Context) error {
+	if !j.canDetectTruncation() || j.isOtherCluster && j.target.isFullRecovery() {
+		ctx = walindex.Afresh(ctx) // nothing else would notice a segment that was deleted during the copy
+	}
 	err := j.refuseGap(ctx)
 	if runner.IsRefused(err) { // keep the copy if the repository is merely unreachable
 		err = errors.Join(err, j.discardCopy(ctx))

@@ -2,7 +2,6 @@ package restore
 
 import (
 	"encoding/json"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -37,15 +36,11 @@ func TestRefuseGap(t *testing.T) {
 				if c.Argv[len(c.Argv)-1] == "archive/orders/17-1" {
 					return "0000000100000000\n", nil
 				}
-				if slices.Contains(c.Argv, "--output=json") {
-					return `{"000000010000000000000004-a":{"type":"file","time":1795168800}}`, nil
+				files := `"000000010000000000000004-a":{"time":1795168800},"000000010000000000000006-a":{"time":1795168800}`
+				if x.looks--; x.looks < 0 {
+					files += `,"000000010000000000000005-a":{"time":1795168800}`
 				}
-				x.looks--
-				names := "000000010000000000000004-a\n000000010000000000000005-a\n000000010000000000000006-a\n"
-				if x.looks >= 0 {
-					names = strings.Replace(names, "000000010000000000000005-a\n", "", 1)
-				}
-				return names, nil
+				return "{" + files + "}", nil
 			}, "pgbackrest", "repo-ls", "--stanza=orders", "--repo=1", "--io-timeout=3")
 			target, err := targetOf(map[string]string{x.target: x.value})
 			if err == nil {

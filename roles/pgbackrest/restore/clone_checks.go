@@ -4,7 +4,6 @@ import (
 	"context"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -228,9 +227,11 @@ func (c *cloneJob) chooseSourceBackup(ctx context.Context) error {
 			c.Cluster, c.server.Major).Next("choose a target after a backup of the same major version")
 	}
 	c.stanza, c.archives = has, has.Having(c.from)
-	timeline, _ := strconv.Atoi(c.target.timeline) // 0 for the newest
-	if err := has.RefuseLostHistory(ctx, c, client, c.from, timeline); err != nil {
+	if err := c.refuseLostHistory(ctx); err != nil {
 		return err
+	}
+	if leader := Leader(ctx, c, c.View); leader != "" && leader != c.Host.Name {
+		return nil // the leader makes the copy, so it lists the WAL
 	}
 	return c.target.refuseGap(ctx, c, client, has, c.from)
 }

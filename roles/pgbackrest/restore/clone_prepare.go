@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/journal"
@@ -186,7 +187,7 @@ func (p *cloneCopy) writeIntoCopy(ctx context.Context, h modules.Host, name, tex
 func (p *cloneCopy) promoteCopy(ctx context.Context, h modules.Host) error {
 	if p.target.kind == "default" {
 		// PostgreSQL would take a gap for the end of the archive, and WAL may have expired during the copy.
-		if err := p.target.refuseGap(ctx, h, p.repoClient(), p.stanza, p.from); err != nil {
+		if err := p.target.refuseGap(walindex.Afresh(ctx), h, p.repoClient(), p.stanza, p.from); err != nil {
 			return err
 		}
 		last, err := repo.LastArchived(ctx, h, p.repoClient())

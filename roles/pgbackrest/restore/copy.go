@@ -45,7 +45,7 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	if j.target, err = targetOf(t.Given); err != nil {
 		return err
 	}
-	switch err := j.chooseBackup(ctx); {
+	switch err := runInOrder(ctx, j.selectBackup, j.refuseLostHistory); { // the backup host lists the WAL
 	case errors.Is(err, errOtherMajor): // that version's archive no longer grows, and the members know nothing about it
 		return nil
 	case err != nil:
@@ -69,7 +69,7 @@ func (j *job) refuseAmbiguousPath(ctx context.Context) error {
 	if len(j.target.past) == 0 {
 		return nil
 	}
-	if alone, err := CopyOf(ctx, j.Observer); err == nil &&
+	if alone, err := chooseCopy(ctx, j.Observer, false); err == nil &&
 		slices.Equal(alone.Options, j.target.restoreOptions(j.from, promoteAction)) {
 		return nil
 	}
@@ -88,7 +88,9 @@ func DescribeCopy(o *runner.Observer) (Copy, error) {
 }
 
 // CopyOf chooses the backup that leads to the target.
-func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) {
+func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) { return chooseCopy(ctx, o, true) }
+
+func chooseCopy(ctx context.Context, o *runner.Observer, listsWAL bool) (Copy, error) {
 	t, err := targetOf(o.Given)
 	if err != nil {
 		return Copy{}, err
@@ -98,7 +100,10 @@ func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) {
 		return Copy{}, err
 	}
 	from, err := t.bestBackup(ctx, o, repo.Of(o.View), has)
-	if err == nil {
+	if err != nil {
+		return Copy{}, err
+	}
+	if listsWAL {
 		err = t.refuseGap(ctx, o, repo.Of(o.View), has, from)
 	}
 	return Copy{

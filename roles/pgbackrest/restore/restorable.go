@@ -133,11 +133,6 @@ func (j *job) refuseGapOnce(ctx context.Context) error {
 	return j.refuseGap(ctx)
 }
 
-// chooseBackup selects the backup to restore from, and checks that the archive leads from it to the target.
-func (j *job) chooseBackup(ctx context.Context) error {
-	return runInOrder(ctx, j.selectBackup, j.refuseGap)
-}
-
 func (j *job) selectBackup(ctx context.Context) error {
 	has, err := repo.Read(ctx, j, repo.Of(j.View))
 	if err != nil {
@@ -184,7 +179,7 @@ var errOtherMajor = errors.New("the target needs a backup of another major versi
 
 // refuseOtherMajor refuses a target whose backup is from another major version.
 func (j *job) refuseOtherMajor(has repo.Stanza) error {
-	from, _ := j.target.findBackup(has) // chooseBackup reports a missing backup
+	from, _ := j.target.findBackup(has) // selectBackup reports a missing backup
 	major := has.Major(from)
 	if major == 0 || major == j.server.Major {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
@@ -173,7 +174,7 @@ func (p plan) addWAL(ctx context.Context, r modules.Reader, archive, end string,
 		return err
 	}
 	maps.DeleteFunc(dirs, func(dir string, entry dirEntry) bool { return entry.Type != "path" || dir > end })
-	listing := repo.StartListing(ctx, len(dirs))
+	listing := walindex.StartListing(ctx, len(dirs))
 	defer listing.Stop()
 	return listing.ListEach(slices.Collect(maps.Keys(dirs)), func(ctx context.Context, dir string) error {
 		files, err := p.listDir(ctx, r, archive+"/"+dir)

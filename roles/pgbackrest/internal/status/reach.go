@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// reachTimeout ends the listing of a large and slow archive. How far a restore gets is then not known.
+// reachTimeout ends the listing of the WAL that the hourly scan has not seen. The reach is then not known.
 const reachTimeout = 15 * time.Second
 
 // checkReach reports up to when each repository that this host backs up to can be restored. WAL that is missing since
