@@ -3,6 +3,7 @@
 package backups
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +22,7 @@ func hideSegment(t *testing.T, repository *lab.Host, segment string) string {
 }
 
 // TestDivergedSegment starts a replica after a failover, while the archive has the former leader's last segment but not
-// yet the new leader's first one.
+// yet the new leader's first one. The replica has prefetched the former.
 func TestDivergedSegment(t *testing.T) {
 	t.Parallel()
 	checkDivergedSegment(t, "diverged", "")
@@ -49,7 +50,9 @@ func checkDivergedSegment(t *testing.T, name, release string) {
 	harness.Exec(t, late, "systemctl", "stop", "patroni")
 	harness.AwaitAnswer(t, former, "postgres",
 		"SELECT current_setting('synchronous_standby_names') ~ '"+late.Name+"'", "f")
-	switchSegment(t, c)
+	for range 5 { // enough for the replica to prefetch
+		switchSegment(t, c)
+	}
 	harness.SQL(t, former, "CREATE TABLE marks AS SELECT 'shared' AS mark")
 	harness.AwaitAnswer(t, successor, "postgres", "TABLE marks", "shared")
 	harness.Must(t, former.Iptables(t.Context(), strings.Fields("-I OUTPUT -p tcp --sport 5432 -j DROP")...))
@@ -65,6 +68,14 @@ func checkDivergedSegment(t *testing.T, name, release string) {
 	hideSegment(t, repository, first)
 	harness.Exec(t, repository, "mv", "/var/tmp/"+diverged, archived)
 	harness.SQL(t, successor, "SET synchronous_commit = local; INSERT INTO marks VALUES ('new')")
+	// The miss of the first segment would empty the spool, so pgrun does not get to see it.
+	const proof = "/var/lib/postgresql/spooled"
+	harness.Exec(t, late, "sed", "-i", fmt.Sprintf(`1a case $2 in %s) exit 1 ;; %s) for i in $(seq 100); do `+
+		`[ -s %[3]s ] || find pg_wal/archive_status/prefetch -name $2 | grep . >%[3]s || sleep 0.1; done; esac`,
+		first, diverged, proof), "/etc/pgbackrest/wal")
 	harness.Exec(t, late, "systemctl", "start", "patroni")
 	harness.AwaitAnswer(t, late, "postgres", "SELECT string_agg(mark, ' ' ORDER BY mark) FROM marks", "new shared")
+	if !strings.Contains(harness.Exec(t, late, "cat", proof), diverged) {
+		t.Errorf("%s was not in the spool when the replica asked for it", diverged)
+	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/ldapwatch"
 	"github.com/pgrun/pgrun/internal/hostcmd/metrics"
+	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
@@ -33,7 +34,7 @@ const exitUnknown = 127
 func allCommands() []helper.Command {
 	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs(),
 		region.Verbs(), walscan.Verbs(), clone.Verbs(), ldapwatch.Verbs(),
-		[]helper.Command{inert.Make(), logstream.Command()})
+		[]helper.Command{inert.Make(), prefetch.Batch(), logstream.Command()})
 }
 
 // Main runs the helper command named by the first argument, and returns its exit code.

@@ -26,10 +26,13 @@ func TestMain(m *testing.M) {
 	if err := json.Unmarshal([]byte(settings), &a); err != nil {
 		panic(err)
 	}
-	prepareProcess()
+	if os.Args[1] != helper.Prefix {
+		prepareProcess()
+	}
 	code, err := exitCode(map[string]func([]string) error{
 		"wal": a.runWAL, "push-all": a.pushAllFor, "archive-inherited": a.archiveInherited, "vacant": a.checkVacant,
 		"copy-replica": a.copyReplica,
+		helper.Prefix:  runPrefetchBatch,
 		"get-wal":      func(args []string) error { return exitStatus(getWAL(args, 0)) },
 	}[os.Args[1]](os.Args[2:]))
 	if err != nil {

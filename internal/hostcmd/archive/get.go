@@ -7,11 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 // isReachable reports whether the repository accepts a connection. Checking first avoids pgBackRest's long retries.
@@ -76,14 +79,14 @@ const (
 	replayPace = 16 << 20
 )
 
-// watchPace returns a function that reports whether a file has just missed a pace.
-func (a *archiver) watchPace(file string, pace int64) (isSlow func() bool) {
-	size, since := fileSize(file), time.Now()
+// watchPace returns a function that reports whether a transfer has just missed a pace.
+func watchPace(countBytes func() int64, pace int64, seconds int) (isSlow func() bool) {
+	size, since := countBytes(), time.Now()
 	return func() bool {
 		// pgBackRest writes the file in place. It shrinks if an earlier attempt has left one.
-		now := fileSize(file)
+		now := countBytes()
 		isKept := now < size || now-size >= pace
-		isMissed := !isKept && time.Since(since) >= time.Duration(a.Longest)*time.Second
+		isMissed := !isKept && time.Since(since) >= time.Duration(seconds)*time.Second
 		if isKept || isMissed {
 			size, since = now, time.Now()
 		}
@@ -93,12 +96,15 @@ func (a *archiver) watchPace(file string, pace int64) (isSlow func() bool) {
 
 // archiveGet fetches a file from one repository, for as long as it moves.
 func (a *archiver) archiveGet(r Repository, name, to string) int {
-	return runUntil(a.watchPace(to, movingPace), a.buildGetArgv(r, name, to)...)
+	isStill := watchPace(func() int64 { return fileSize(to) }, movingPace, a.Longest)
+	return runUntil(isStill, a.buildGetArgv(r, name, to)...)
 }
+
+const getTimeout = "--io-timeout=5"
 
 func (a *archiver) buildGetArgv(r Repository, name, to string) []string {
 	return slices.Concat([]string{"pgbackrest", "archive-get", "--stanza=" + a.Stanza, fmt.Sprint("--repo=", r.Number),
-		"--no-archive-async", "--io-timeout=5"}, a.options, []string{name, to})
+		"--no-archive-async", getTimeout}, a.options, []string{name, to})
 }
 
 // givenUpMarker returns the path of a file with the name of the last WAL file that a repository was too slow for.
@@ -108,8 +114,8 @@ func (a *archiver) givenUpMarker(r Repository) string { return fmt.Sprint(a.Lock
 //
 // A slow transfer is given up once, so that the server tries streaming. If it asks for the same file again, only the
 // archive has it. The transfer then goes on while it moves, unless a promotion may be waiting for it.
-func (a *archiver) watchReplay(r Repository, name, to string) (isOverdue func() bool) {
-	isStill, isSlow := a.watchPace(to, movingPace), a.watchPace(to, replayPace)
+func (a *archiver) watchReplay(r Repository, name string, countBytes func() int64) (isOverdue func() bool) {
+	isStill, isSlow := watchPace(countBytes, movingPace, a.Longest), watchPace(countBytes, replayPace, a.Longest)
 	if givenUp, _ := os.ReadFile(a.givenUpMarker(r)); string(givenUp) == name {
 		return func() bool { return isStill() || isSlow() && a.mayBePromoted() }
 	}
@@ -138,30 +144,80 @@ func (a *archiver) getFile(name, to string) error {
 		a.Stanza, a.Repositories, a.Locks = a.Source.Stanza, a.Source.Repositories, a.Locks+"-source"
 		a.options = []string{"--config=" + SourceConfig}
 	}
-	// Use short timeouts, because a slow call delays a promotion, and no client can write meanwhile. The exception is
-	// pg_rewind, which passes an absolute path: a timeout would make the rewind fail permanently.
-	hurry := !strings.HasPrefix(to, "/")
-	if hurry && mayBeDiverged(name) { // pg_rewind needs just that WAL
-		return exitStatus(exitMissing)
+	source := prefetch.Source{Stanza: a.Stanza, Options: append([]string{getTimeout}, a.options...)}
+	for _, r := range a.Repositories {
+		source.Repositories = append(source.Repositories, r.Number)
 	}
-	var failed []Repository
-	for _, r := range a.listReachable(hurry) {
-		isOverdue := func() bool { return false }
-		if hurry {
-			isOverdue = a.watchReplay(r, name, to)
+	q := request{
+		archiver: a, name: name, to: to, isUrgent: !strings.HasPrefix(to, "/"),
+		spool: prefetch.Open(source, name, to), watches: map[int]func() bool{},
+	}
+	isWithheld := q.isUrgent && mayBeDiverged(name) // pg_rewind needs just that WAL
+	if !isWithheld && (q.takeFromSpool() || q.askRepositories()) {
+		return nil
+	}
+	q.spool.Discard()
+	return exitStatus(exitMissing)
+}
+
+// request is one call of a member's restore_command.
+type request struct {
+	*archiver
+	name, to string
+	// isUrgent means short timeouts, because a slow call delays a promotion, and no client can write meanwhile. The
+	// exception is pg_rewind, which passes an absolute path: a timeout would make the rewind fail permanently.
+	isUrgent bool
+	spool    *prefetch.Spool
+	watches  map[int]func() bool // by repository
+}
+
+// watchRepository returns watchReplay's function. The wait for the spool and a later transfer share its timeout.
+func (q request) watchRepository(r Repository) (isOverdue func() bool) {
+	if !q.isUrgent {
+		return func() bool { return false }
+	}
+	if q.watches[r.Number] == nil {
+		q.watches[r.Number] = q.watchReplay(r, q.name, func() int64 { return q.spool.CountBytes() + fileSize(q.to) })
+	}
+	return q.watches[r.Number]
+}
+
+// takeFromSpool contacts no repository, unless the segment keeps it waiting.
+func (q request) takeFromSpool() bool {
+	at := slices.IndexFunc(q.Repositories, func(r Repository) bool { return q.spool.IsOrderedFrom(r.Number) })
+	if at < 0 {
+		return false
+	}
+	r, isAlive := q.Repositories[at], false
+	return q.spool.Take(func() bool {
+		// A probe may time out on a link that the transfers fill, so it counts only if nothing arrives meanwhile.
+		isOverdue, before := q.watchRepository(r), q.spool.CountBytes()
+		isAlive = isAlive || r.isReachable(time.Second) || q.spool.CountBytes() != before
+		if isAlive && !isOverdue() {
+			return false
 		}
-		switch runUntil(isOverdue, a.buildGetArgv(r, name, to)...) {
+		touchFile(q.unreachableMarker(r))
+		return true
+	})
+}
+
+func (q request) askRepositories() (isFound bool) {
+	var failed []Repository
+	for _, r := range q.listReachable(q.isUrgent) {
+		began := time.Now()
+		switch runUntil(q.watchRepository(r), q.buildGetArgv(r, q.name, q.to)...) {
 		case 0:
-			return nil
+			q.spool.Follow(r.Number, time.Since(began))
+			return true
 		case exitMissing:
 		default:
 			failed = append(failed, r)
 		}
 	}
 	for _, r := range failed {
-		touchFile(a.unreachableMarker(r))
+		touchFile(q.unreachableMarker(r))
 	}
-	return exitStatus(exitMissing)
+	return false
 }
 
 // mayBeDiverged reports whether a segment reaches past the end of its timeline, by the newest history that a replica
@@ -169,12 +225,15 @@ func (a *archiver) getFile(name, to string) error {
 // leader wrote after the switch, and Patroni would see no need to rewind. Without the file, the replica streams.
 func mayBeDiverged(name string) bool {
 	histories, _ := filepath.Glob("pg_wal/????????.history")
-	segment := findNewestSegment("pg_wal") // for the size of segments
-	if len(histories) == 0 || segment == "" {
+	if len(histories) == 0 || wal.TimelineOf(name) >= wal.TimelineOf(filepath.Base(slices.Max(histories))) {
 		return false
 	}
-	return isSupersededBy(slices.Max(histories), name, fileSize("pg_wal/"+segment))
+	segment := findNewestSegment("pg_wal") // for the size of segments
+	return segment != "" && isSupersededBy(slices.Max(histories), name, fileSize("pg_wal/"+segment))
 }
+
+// exitFatal makes PostgreSQL abort its recovery.
+const exitFatal = 255
 
 // getWAL is the restore_command of a restored server. Its arguments are STANZA REPOSITORIES NAME FILE.
 //
@@ -182,33 +241,52 @@ func mayBeDiverged(name string) bool {
 // getWAL returns 1 only if the segment is really missing. If a repository fails, getWAL retries and finally aborts the
 // recovery.
 func getWAL(args []string, pause time.Duration) int {
-	const fatal = 255
-	if len(args) != 4 || args[1] == "" {
-		return fatal
+	if len(args) != 4 {
+		return exitFatal
 	}
 	data, err := syscall.Getwd()
 	if err != nil {
-		return fatal
+		return exitFatal
 	}
-	for try := range 5 {
-		if try > 0 {
-			time.Sleep(pause)
+	source, name, to := prefetch.Source{Stanza: args[0], Options: []string{"--pg1-path=" + data}}, args[2], args[3]
+	for field := range strings.SplitSeq(args[1], ",") {
+		number, err := strconv.Atoi(field)
+		if err != nil {
+			return exitFatal
 		}
-		failed := false
-		// Query each repository separately. In a combined query, pgBackRest also exits with 1 if one repository lacks the
-		// file and another fails.
-		for number := range strings.SplitSeq(args[1], ",") {
-			// In asynchronous mode, pgBackRest would wait for the WAL that the leader archives meanwhile.
-			code := runCommand("pgbackrest", "archive-get", "--stanza="+args[0], "--repo="+number, "--pg1-path="+data,
-				"--no-archive-async", args[2], args[3])
-			if code == 0 {
-				return 0
-			}
-			failed = failed || code != exitMissing
-		}
-		if !failed {
-			return exitMissing
+		source.Repositories = append(source.Repositories, number)
+	}
+	const stillSeconds = 60 // pgBackRest's io-timeout
+	spool := prefetch.Open(source, name, to)
+	if spool.Take(watchPace(spool.CountBytes, movingPace, stillSeconds)) {
+		return 0
+	}
+	code := askEach(source, spool, name, to)
+	for try := 1; try < 5 && code == exitFatal; try++ {
+		time.Sleep(pause)
+		code = askEach(source, spool, name, to)
+	}
+	if code != 0 {
+		spool.Discard()
+	}
+	return code
+}
+
+// askEach queries each repository separately, and returns getWAL's exit code. In a combined query, pgBackRest also
+// exits with 1 if one repository lacks the file and another fails.
+func askEach(source prefetch.Source, spool *prefetch.Spool, name, to string) int {
+	code := exitMissing
+	for _, number := range source.Repositories {
+		argv := []string{"pgbackrest", "archive-get", "--stanza=" + source.Stanza, fmt.Sprint("--repo=", number)}
+		began := time.Now()
+		switch runCommand(slices.Concat(argv, source.Options, []string{"--no-archive-async", name, to})...) {
+		case 0:
+			spool.Follow(number, time.Since(began))
+			return 0
+		case exitMissing:
+		default:
+			code = exitFatal
 		}
 	}
-	return fatal
+	return code
 }

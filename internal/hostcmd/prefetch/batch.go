@@ -1,0 +1,130 @@
+package prefetch
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+)
+
+const (
+	// lockPath is locked by the running batch, which gets it as its standard input.
+	lockPath = Dir + "/batch"
+	// exitWait is how long a killed process may take to exit. One that hangs in a network file system never does.
+	exitWait = 200 * time.Millisecond
+)
+
+// identifyRecovery returns a string that only this run of PostgreSQL's startup process has, or "" if it has ended.
+// That process leads the session in which restore_command runs.
+func identifyRecovery() string {
+	const stateField, startField = 0, 19 // after the program's name
+	session, _ := unix.Getsid(0)
+	stat, _ := os.ReadFile(fmt.Sprint("/proc/", session, "/stat"))
+	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+	if len(boot) == 0 || len(fields) <= startField || fields[stateField] == "Z" {
+		return ""
+	}
+	return fmt.Sprintf("%s %d %s", boot, session, fields[startField])
+}
+
+// startBatch fetches segments in the background. pgBackRest stops at the first one that is missing.
+func (s *Spool) startBatch(names []string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	data, err := syscall.Getwd()
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(s.segmentDir(), 0o700); err != nil {
+		return err
+	}
+	lock, err := os.OpenFile(lockPath, os.O_RDONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return err
+	}
+	dir := data + "/" + s.orderDir()
+	// archive-get:async is the process that archive-async would start.
+	c := exec.Command(self, slices.Concat([]string{
+		helper.Prefix, Batch().Name, "archive-get:async", "--stanza=" + s.source.Stanza,
+		fmt.Sprint("--repo=", s.state.Repository), "--archive-async", "--spool-path=" + dir, "--lock-path=" + dir,
+		"--log-level-file=off",
+	}, s.source.Options, names)...)
+	c.Stdin, c.Stderr = lock, os.Stderr // the server's log
+	if err := c.Start(); err != nil {
+		return err
+	}
+	s.state.Batch = int64(c.Process.Pid)
+	return nil
+}
+
+func (s *Spool) isFetching() bool {
+	lock, err := os.Open(lockPath)
+	if err != nil {
+		return false
+	}
+	defer lock.Close()
+	return s.state.Batch > 0 && unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil
+}
+
+// stopBatch ends the running batch.
+//
+// Bounded: its processes are killed.
+func (s *Spool) stopBatch() {
+	if !s.isFetching() {
+		return
+	}
+	_ = unix.Kill(int(s.state.Batch), unix.SIGTERM) // it may just have ended
+	for began := time.Now(); s.isFetching() && time.Since(began) < 2*exitWait; {
+		time.Sleep(pollInterval)
+	}
+	s.state.Batch = 0
+}
+
+// Batch is `prefetch-wal ARGUMENT...`, which runs pgBackRest for no longer than the recovery lasts. It stays in the
+// startup process's group, to get the signals of a shutdown.
+func Batch() helper.Command { return helper.Command{Name: "prefetch-wal", Needs: 1, Run: runBatch} }
+
+// Gauge: the request that waits for a segment watches Spool.CountBytes, and stops the batch.
+func runBatch(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
+	ctx, stop := signal.NotifyContext(ctx, unix.SIGTERM, unix.SIGQUIT, unix.SIGINT, unix.SIGABRT)
+	defer stop()
+	c := exec.Command("pgbackrest", args...)
+	c.Stdout, c.Stderr = os.Stderr, os.Stderr
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that its workers can be killed with it
+	if err := c.Start(); err != nil {
+		return 1, err
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- c.Wait() }()
+	for ctx.Err() == nil && identifyRecovery() != "" {
+		select {
+		case <-ended:
+			_ = unix.Kill(-c.Process.Pid, unix.SIGKILL) // a failure may leave workers
+			return c.ProcessState.ExitCode(), nil
+		case <-ctx.Done():
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+	_ = unix.Kill(-c.Process.Pid, unix.SIGKILL) // it may just have ended
+	select {
+	case <-ended:
+	case <-time.After(exitWait):
+	}
+	return 1, nil
+}
