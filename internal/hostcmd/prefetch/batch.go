@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/wal"
 )
 
 const (
@@ -61,7 +62,7 @@ func (s *Spool) startBatch(names []string) error {
 	dir := data + "/" + s.orderDir()
 	// archive-get:async is the process that archive-async would start.
 	c := exec.Command(self, slices.Concat([]string{
-		helper.Prefix, Batch().Name, "archive-get:async", "--stanza=" + s.source.Stanza,
+		helper.Prefix, Batch().Name, s.segmentDir(), "archive-get:async", "--stanza=" + s.source.Stanza,
 		fmt.Sprint("--repo=", s.state.Repository), "--archive-async", "--spool-path=" + dir, "--lock-path=" + dir,
 		"--log-level-file=off",
 	}, s.source.Options, names)...)
@@ -96,35 +97,64 @@ func (s *Spool) stopBatch() {
 	s.state.Batch = 0
 }
 
-// Batch is `prefetch-wal ARGUMENT...`, which runs pgBackRest for no longer than the recovery lasts. It stays in the
-// startup process's group, to get the signals of a shutdown.
-func Batch() helper.Command { return helper.Command{Name: "prefetch-wal", Needs: 1, Run: runBatch} }
+// Batch is `prefetch-wal DIRECTORY ARGUMENT...`, which runs pgBackRest for no longer than the recovery lasts. It stays
+// in the startup process's group, to get the signals of a shutdown.
+func Batch() helper.Command { return helper.Command{Name: "prefetch-wal", Needs: 2, Run: runBatch} }
 
 // Gauge: the request that waits for a segment watches Spool.CountBytes, and stops the batch.
 func runBatch(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 	ctx, stop := signal.NotifyContext(ctx, unix.SIGTERM, unix.SIGQUIT, unix.SIGINT, unix.SIGABRT)
 	defer stop()
-	c := exec.Command("pgbackrest", args...)
+	c := exec.Command("pgbackrest", args[1:]...)
 	c.Stdout, c.Stderr = os.Stderr, os.Stderr
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that its workers can be killed with it
 	if err := c.Start(); err != nil {
 		return 1, err
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- c.Wait() }()
+	running, markEnded := context.WithCancel(ctx)
+	defer markEnded()
+	ended := make(chan struct{})
+	go func() {
+		_ = c.Wait() // it has logged its error
+		markEnded()
+		close(ended)
+	}()
+	go func() {
+		flushSegments(running, args[0])
+		stop()
+	}()
 	for ctx.Err() == nil && identifyRecovery() != "" {
-		select {
-		case <-ended:
-			_ = unix.Kill(-c.Process.Pid, unix.SIGKILL) // a failure may leave workers
-			return c.ProcessState.ExitCode(), nil
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
+		pauseBriefly(ctx)
 	}
-	_ = unix.Kill(-c.Process.Pid, unix.SIGKILL) // it may just have ended
+	_ = unix.Kill(-c.Process.Pid, unix.SIGKILL) // a failure may have left workers too
 	select {
 	case <-ended:
 	case <-time.After(exitWait):
 	}
-	return 1, nil
+	return 0, nil
+}
+
+func pauseBriefly(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(100 * time.Millisecond):
+	}
+}
+
+// flushSegments writes segments to disk as they arrive, and a last time when ctx is done. PostgreSQL syncs each one
+// before it replays it, and need not wait for the disk then.
+//
+// Bounded: it ends with the batch.
+func flushSegments(ctx context.Context, dir string) {
+	isStarted := map[string]bool{}
+	for isLast := false; !isLast; pauseBriefly(ctx) {
+		isLast = ctx.Err() != nil
+		entries, _ := os.ReadDir(dir)
+		for _, e := range entries {
+			if wal.IsSegment(e.Name()) && !isStarted[e.Name()] {
+				isStarted[e.Name()] = true
+				startWriteback(dir + e.Name())
+			}
+		}
+	}
 }

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package prefetch
+
+// startWriteback does nothing: hosts run Linux.
+func startWriteback(string) {}
