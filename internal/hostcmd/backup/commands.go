@@ -46,6 +46,7 @@ type Trial struct {
 	GetWAL    string `json:"get_wal"` // the program for restore_command
 	Major     int    `json:"major"`   // PostgreSQL's major version
 	Bin       string `json:"bin"`
+	Processes int    `json:"processes,omitempty"`
 }
 
 // host runs programs for a helper command.
@@ -65,6 +66,7 @@ func withSettings(name string, run func(host, context.Context, []string) (int, e
 			return exitBroken, errors.New(name + " needs its settings file as the first argument")
 		}
 		h := host{Stdio: std}
+		h.Trial.Processes = 1 // for the settings of earlier releases
 		if err := loadJSON(args[0], &h.Settings); err != nil {
 			return exitBroken, fmt.Errorf("cannot load the settings in %s: %w: run site.yml", args[0], err)
 		}

@@ -19,7 +19,7 @@ const verboseOption = "--log-level-console=detail"
 
 var (
 	logLine  = regexp.MustCompile(`^(?:[-\d]+ [:.\d]+ )?P\d+ +([A-Z]+): (.*)`)
-	fileLine = regexp.MustCompile(`[( >]([.\d]+)([KMG]?)B, ([.\d]+)%\)`)
+	fileLine = regexp.MustCompile(`[( >/]([.\d]+)([KMG]?)B, ([.\d]+)%\)`)
 )
 
 // console reads pgBackRest's verbose log, and passes on only warnings and errors.

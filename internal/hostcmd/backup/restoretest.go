@@ -57,6 +57,8 @@ type restoreTest struct {
 	damaged string // the label of a newer backup that was skipped
 	began   time.Time
 	report  Report
+
+	largeTables []string // their first files, in the data directory
 }
 
 func (h host) runRestoreTest(ctx context.Context, args []string) (int, error) {
@@ -264,7 +266,7 @@ func (t *restoreTest) restoreBackup(ctx context.Context) error {
 	}
 	restore := t.newCommand(ctx, slices.Concat(
 		[]string{"pgbackrest", "restore", verboseOption, noProtocolTimeout},
-		[]string{"--config=" + t.Trial.Config, "--stanza=" + t.Stanza},
+		[]string{"--config=" + t.Trial.Config, "--stanza=" + t.Stanza, fmt.Sprint("--process-max=", t.Trial.Processes)},
 		[]string{"--archive-mode=off", "--pg1-path=" + t.dataDir()}, options,
 		[]string{"--tablespace-map-all=" + t.dir + "/tablespaces", "--recovery-option=restore_command=" + get},
 	)...)
@@ -320,7 +322,8 @@ func (t *restoreTest) findStop(ctx context.Context) error {
 // file paths, and libraries that are not installed here.
 func (t *restoreTest) serverSettings() inert.Settings {
 	settings := inert.For(t.Trial.Major).With(inert.Settings{
-		"port": "5432", "ssl": "off", "max_connections": "20", "shared_buffers": "256MB", "huge_pages": "off",
+		"port": "5432", "ssl": "off", "huge_pages": "off", "full_page_writes": "off", // or hint bits would write WAL
+		"max_connections": strconv.Itoa(20 + 2*t.Trial.Processes), "shared_buffers": inert.SizeBuffers(0, os.ReadFile),
 		"unix_socket_directories": t.dir, "hba_file": t.dir + "/pg_hba.conf", "ident_file": t.dir + "/pg_ident.conf",
 		"shared_preload_libraries": "", "session_preload_libraries": "", "local_preload_libraries": "",
 		"logging_collector": "off", "log_destination": "stderr", "log_error_verbosity": "default",
@@ -363,7 +366,7 @@ func (t *restoreTest) awaitPromotion(ctx context.Context) error {
 		if _, err := t.captureOutput(ctx, t.pgCtl("status")...); err != nil {
 			return cmp.Or(ctx.Err(), errors.New("PostgreSQL exited during recovery"))
 		}
-		if err := modules.Pause(ctx, time.Second); err != nil {
+		if err := modules.Pause(ctx, time.Second/4); err != nil {
 			return err
 		}
 	}

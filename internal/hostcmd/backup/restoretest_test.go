@@ -28,6 +28,7 @@ case "$*" in
 *pg_last_xact_replay_timestamp*) echo `+newest+` ;;
 *pg_walfile_name*) echo 000000010000000000000005 ;;
 *datname*) echo app ;;
+*prepare.sql*) cat large || true ;;
 *count.sql*) cat counted || true ;;
 esac
 `)
@@ -286,5 +287,36 @@ func TestCopyDoesNotWaitForARestoreTest(t *testing.T) {
 	out, err := b.runHelper("try-backup", filepath.Join(b.dir, "copy"), "--type=default")
 	if err == nil || !strings.Contains(out, "`systemctl stop pgrun-backup-trial`") {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestRestoreTestUsesItsProcesses(t *testing.T) {
+	b := newBackupHost(t)
+	b.settings.Trial.Processes = 3
+	mockRestoreTest(b, "0")
+	for _, program := range []string{"pgbackrest", "psql", "pg_ctl", "pg_amcheck"} {
+		b.writeFile(program, strings.Replace(b.readFile(program), "\n", "\necho \"$*\" >>calls\n", 1))
+	}
+	b.writeFile("large", "base/5/1\nbase/5/2\nbase/5/3\nbase/5/4\n")
+	b.mustRun("try-backup")
+	for _, want := range []string{
+		"--process-max=3", "--jobs=3", "sessions=3 --set=session=0", "session=1", "session=2",
+	} {
+		if strings.Count(b.readFile("calls"), want) != 1 {
+			t.Errorf("want %s once in\n%s", want, b.readFile("calls"))
+		}
+	}
+}
+
+func TestChecksumsOmitOnlyCheckedTables(t *testing.T) {
+	b := newBackupHost(t)
+	mockRestoreTest(b, "0")
+	b.writeFile("large", "SET\nbase/5/20\n../../large\nbase/5/20/../21\n")
+	b.writeFile("pg_amcheck", "#!/bin/sh\nmkdir -p trial/data/base/5\ncd trial/data/base/5\ntouch 20 20.1 20_vm 201 21\n")
+	b.writeFile("pg_controldata", "#!/bin/sh\necho 'Data page checksum version:           1'\n")
+	b.writeFile("pg_checksums", "#!/bin/sh\nLC_ALL=C ls trial/data/base/5 >left\n")
+	b.mustRun("try-backup")
+	if left := b.readFile("left"); left != "201\n20_vm\n21\n" || b.readFile("large") == "" {
+		t.Errorf("left: %q", left)
 	}
 }

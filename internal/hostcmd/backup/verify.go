@@ -12,8 +12,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/pgrun/pgrun/internal/atomicfile"
-	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -36,18 +37,28 @@ type Report struct {
 	Shrunk []string `json:"shrunk,omitzero"`
 }
 
+// prepareDatabase ends the prepared transactions, whose locks no coordinator would ever release on this copy. It drops
+// amcheck, which pg_amcheck reinstalls in pg_catalog. In another schema, a user could add a function that pg_amcheck
+// would call as the superuser.
+const prepareDatabase = `SELECT pg_catalog.format('ROLLBACK PREPARED %L', gid) FROM pg_catalog.pg_prepared_xacts
+WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database() \gexec
+SET client_min_messages = error;
+DROP EXTENSION IF EXISTS amcheck CASCADE;
+`
+
 // countRows counts each table's rows by running COPY on one column of a built-in type. It avoids count(*), because the
 // planner would run the table owner's functions as the superuser, and would need extension libraries that are not
-// installed here. It first ends the prepared transactions, whose locks no coordinator would ever release on this copy.
-const countRows = `SELECT pg_catalog.format('ROLLBACK PREPARED %L', gid) FROM pg_catalog.pg_prepared_xacts
-WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database() \gexec
-SELECT DISTINCT ON (c.oid)
+// installed here. The tables are dealt out to the sessions by size.
+const countRows = `SELECT DISTINCT ON (c.oid)
     pg_catalog.format('SELECT %L', pg_catalog.translate(
         pg_catalog.concat(pg_catalog.current_database(), '.', c.oid::pg_catalog.regclass), E'\n', ' ')),
     pg_catalog.format('COPY %s (%I) TO %L', c.oid::pg_catalog.regclass, attname, '/dev/null')
-FROM pg_catalog.pg_class c JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) c.oid
+FROM (SELECT oid, relam, relpersistence, pg_catalog.row_number() OVER (ORDER BY relpages DESC, oid) AS place
+    FROM pg_catalog.pg_class WHERE relkind OPERATOR(pg_catalog.=) 'r') c
+JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) c.oid
 WHERE c.oid OPERATOR(pg_catalog.>=) 16384 AND relam OPERATOR(pg_catalog.<) 16384
-    AND relkind OPERATOR(pg_catalog.=) 'r' AND relpersistence OPERATOR(pg_catalog.=) 'p'
+    AND (place OPERATOR(pg_catalog.%) :'sessions') OPERATOR(pg_catalog.=) :'session'
+    AND relpersistence OPERATOR(pg_catalog.=) 'p'
     AND attnum OPERATOR(pg_catalog.>) 0 AND NOT attisdropped
     AND attgenerated OPERATOR(pg_catalog.=) '' AND atttypid OPERATOR(pg_catalog.<) 16384
 ORDER BY c.oid, attlen OPERATOR(pg_catalog.<) 0, attnum \gexec
@@ -69,7 +80,7 @@ func (r rowCounts) sum() (sum int64) {
 func sessionEnv(major int) []string {
 	// Event triggers may need libraries that this host lacks, such as pgaudit. Before 17, session_replication_role
 	// disables them.
-	options := modules.SuperuserSessionOptions(major,
+	options := modules.SuperuserSessionOptions(major, "ignore_checksum_failure=off", "zero_damaged_pages=off",
 		"lc_messages=C", "session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
 	// Disable encoding conversion: names are read from psql and passed back to it, and a conversion could turn a character
 	// into a backslash.
@@ -79,10 +90,10 @@ func sessionEnv(major int) []string {
 	}
 }
 
-func (t *restoreTest) runPsql(ctx context.Context, database, option, query string) (string, error) {
+func (t *restoreTest) runPsql(ctx context.Context, database string, args ...string) (string, error) {
 	database = "dbname='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(database) + "'"
-	answer, err := t.captureOutput(ctx, "psql", "-XAtw", "-v", "ON_ERROR_STOP=1", "-h", t.dir, "-d", database, option,
-		query)
+	answer, err := t.captureOutput(ctx,
+		append([]string{"psql", "-XAtw", "-v", "ON_ERROR_STOP=1", "-h", t.dir, "-d", database}, args...)...)
 	return strings.TrimSuffix(answer, "\n"), err
 }
 
@@ -125,7 +136,7 @@ func (t *restoreTest) checkData(ctx context.Context) error {
 	}
 	amcheck := func(ctx context.Context) error { return t.runAmcheck(ctx, databases) }
 	if err := inOrder(ctx, t.watched("count of rows", t.readScan, t.checkReplay, count),
-		t.watched("amcheck", t.readScan, amcheck), t.watched("checksums", t.readScan, t.checkPages)); err != nil {
+		t.watched("amcheck", t.readScan, amcheck), t.checkPages); err != nil {
 		return err
 	}
 	t.report.Label, t.report.Ended = t.backup.Label, time.Now().Unix()
@@ -145,15 +156,15 @@ func (t *restoreTest) countDatabases(ctx context.Context, counted rowCounts) ([]
 	if err != nil {
 		return nil, err
 	}
+	if err := atomicfile.Publish(t.dir+"/prepare.sql", prepareDatabase+listLargeTables); err != nil {
+		return nil, err
+	}
+	if err := atomicfile.Publish(t.dir+"/count.sql", countRows); err != nil {
+		return nil, err
+	}
 	databases := strings.FieldsFunc(names, func(c rune) bool { return c == 0 })
 	for _, database := range databases {
 		if err := t.countDatabase(ctx, database, counted); err != nil {
-			return nil, err
-		}
-		// pg_amcheck reinstalls amcheck in pg_catalog. In another schema, a user could add a function
-		// that pg_amcheck would call as the superuser.
-		const drop = "SET client_min_messages = error; DROP EXTENSION IF EXISTS amcheck CASCADE"
-		if _, err := t.runPsql(ctx, database, "-c", drop); err != nil {
 			return nil, err
 		}
 	}
@@ -163,7 +174,7 @@ func (t *restoreTest) countDatabases(ctx context.Context, counted rowCounts) ([]
 // runAmcheck checks tables and indexes. If only indexes are rejected, it lists them for `pgrun status`.
 func (t *restoreTest) runAmcheck(ctx context.Context, databases []string) error {
 	output, failure := t.captureOutput(ctx, t.Trial.Bin+"/pg_amcheck", "--all", "--install-missing", "--host", t.dir,
-		"--no-password")
+		"--no-password", fmt.Sprint("--jobs=", t.Trial.Processes))
 	fmt.Fprint(t.Out, output)
 	if failure == nil {
 		return nil
@@ -178,25 +189,24 @@ func (t *restoreTest) runAmcheck(ctx context.Context, databases []string) error 
 	return errors.Join(failure, saveJSON(reindex.File(t.Trial.Report), indexes))
 }
 
-func (t *restoreTest) checkPages(ctx context.Context) error {
-	if err := t.runCommands(ctx, t.pgCtl("stop", "--silent", "--mode=fast", noTimeout)); err != nil {
-		return err
-	}
-	control, err := t.captureOutput(ctx, "env", "LC_ALL=C", t.Trial.Bin+"/pg_controldata", t.dataDir())
+func (t *restoreTest) countDatabase(ctx context.Context, database string, into rowCounts) error {
+	listed, err := t.runPsql(ctx, database, "-f", t.dir+"/prepare.sql")
 	if err != nil {
 		return err
 	}
-	if !controldata.Parse(control).Checksums {
-		return nil
+	large := tableFile.FindAllString(listed, -1)
+	t.largeTables = append(t.largeTables, large...)
+	answers := make([]string, max(min(t.Trial.Processes, len(large)), 1))
+	sessions, ctx := errgroup.WithContext(ctx)
+	for i := range answers {
+		sessions.Go(func() (err error) {
+			answers[i], err = t.runPsql(ctx, database, fmt.Sprint("--set=sessions=", len(answers)),
+				fmt.Sprint("--set=session=", i), "-f", t.dir+"/count.sql")
+			return err
+		})
 	}
-	return t.runCommands(ctx, []string{t.Trial.Bin + "/pg_checksums", "--check", "--pgdata=" + t.dataDir()})
-}
-
-func (t *restoreTest) countDatabase(ctx context.Context, database string, into rowCounts) error {
-	if err := atomicfile.Publish(t.dir+"/count.sql", countRows); err != nil {
-		return err
-	}
-	answer, err := t.runPsql(ctx, database, "-f", t.dir+"/count.sql")
+	err = sessions.Wait()
+	answer := strings.Join(answers, "\n")
 	if !utf8.ValidString(answer) { // decoded as Latin-1, such names survive a round trip through JSON
 		letters := make([]rune, len(answer))
 		for i := range letters {
