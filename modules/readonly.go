@@ -51,7 +51,7 @@ func readOnly() map[string]commandRule {
 		"pg_controldata": allowAll,
 		"pg_waldump":     waldumpRead,
 		"pgbackrest": func(_ Command, args []string) bool {
-			return len(args) > 0 && slices.Contains([]string{"info", "repo-get", "repo-ls"}, args[0])
+			return len(args) > 0 && slices.Contains([]string{"help", "info", "repo-get", "repo-ls"}, args[0])
 		},
 		"pg_isready":                   allowAll,
 		"postgres":                     postgresRead,

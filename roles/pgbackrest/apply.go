@@ -53,6 +53,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.installPackages(ctx, t); err != nil {
 		return err
 	}
+	if err := r.refuseUnknownOptions(ctx, t); err != nil {
+		return err
+	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
@@ -69,15 +72,14 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 func (r *Role) applyConfig(ctx context.Context, t *runner.Target) error {
 	s, l := r.serviceSpec(t.View), layoutOf(t.View)
 	warnOfFormerHosts(ctx, t)
-	queue, err := r.queueLimitMB(ctx, t.Observer)
+	size, err := r.readSizing(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
 	private := modules.Attributes{Owner: "root", Group: l.User(), Mode: 0o640}
 	files := []modules.Module{
 		modules.Directory{Path: l.Dir(), Attributes: modules.Root(0o755)},
-		modules.File{Path: l.Config(), Content: r.renderConfig(t.View, sizing{r.processCount(t.Facts.CPUs), queue}),
-			Attributes: private},
+		modules.File{Path: l.Config(), Content: r.renderConfig(t.View, size), Attributes: private},
 	}
 	if r.S3 != nil {
 		files = append(files, modules.File{Path: l.s3CAPath(), Content: string(r.S3.CACertificate),
@@ -87,14 +89,15 @@ func (r *Role) applyConfig(ctx context.Context, t *runner.Target) error {
 		if err := r.ensureRepoDir(ctx, t); err != nil {
 			return err
 		}
-		files = append(files, modules.File{Path: l.restoreTestConfig(), Content: r.renderRestoreTestConfig(t.View,
-			sizing{processes: 1}), Attributes: private})
+		files = append(files, modules.File{Path: l.restoreTestConfig(), Content: r.renderRestoreTestConfig(t.View, size),
+			Attributes: private})
 	}
-	pushes, err := r.pushFiles(ctx, t, sizing{r.processCount(t.Facts.CPUs), queue})
+	pushes, err := r.pushFiles(ctx, t, size)
 	if err != nil {
 		return err
 	}
-	files = slices.Concat(files, pushes, r.sourceFiles(ctx, t), r.programFiles(t.View, queue), r.droppedWALSteps(t.View))
+	files = slices.Concat(files, pushes, r.sourceFiles(ctx, t), r.programFiles(t.View, t.Facts, size.queueMB),
+		r.droppedWALSteps(t.View))
 	if r.runsTLSServer(t.View) {
 		return s.Apply(ctx, t, files...)
 	}
@@ -145,6 +148,33 @@ func refuseForeignConfig(ctx context.Context, o *runner.Observer) error {
 	}
 	return runner.Refuse("%s on %s has local changes, but pgBackRest would no longer read it: move it away if it is no "+
 		"longer needed, and run again", packaged, o.Host.Name)
+}
+
+// blocksSince is the first pgBackRest without a known fault in block incremental backups, which came with 2.46. All
+// hosts of a cluster have the same version.
+const blocksSince = "2.55"
+
+func (r *Role) readSizing(ctx context.Context, o *runner.Observer) (sizing, error) {
+	version, err := apt.InstalledVersion(ctx, o, mainPackage)
+	if err != nil {
+		return sizing{}, err
+	}
+	queue, err := r.queueLimitMB(ctx, o)
+	return sizing{
+		processes: r.processCount(o.Facts.CPUs), queueMB: queue, cpus: o.Facts.CPUs,
+		hasBlocks: !apt.Older(version, blocksSince),
+	}, err
+}
+
+func (r *Role) refuseUnknownOptions(ctx context.Context, t *runner.Target) error {
+	if r.Options == nil {
+		return nil
+	}
+	size, err := r.readSizing(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	return r.Options.RefuseUnknown(ctx, t, r.renderConfig(t.View, size))
 }
 
 func (r *Role) processCount(cpus int) int {

@@ -127,7 +127,7 @@ func newBackupJob(t *runner.Target, kind string, before repo.Stanza) *job.Job {
 	outcome := func(ctx context.Context, r modules.Reader, end job.End) error {
 		// The unit fails if any one of several repositories has no new backup.
 		if end.Unit.ActiveState == "failed" {
-			return backupError(ctx, r, t, unit, end.Began)
+			return backupError(ctx, r, t, kind, end.Began)
 		}
 		now, err := repo.Read(ctx, r, repo.Of(t.View))
 		if err != nil {
@@ -138,7 +138,7 @@ func newBackupJob(t *runner.Target, kind string, before repo.Stanza) *job.Job {
 		if there && (isNewBackup(last, before) || before.Status.Lock.Backup.Held && last.End().After(end.Began)) {
 			return nil
 		}
-		return backupError(ctx, r, t, unit, end.Began)
+		return backupError(ctx, r, t, kind, end.Began)
 	}
 	return &job.Job{
 		Unit: unit, Name: "the backup is complete", What: "the backup", Advice: adviseOnJob(t.View, unit),
@@ -147,17 +147,36 @@ func newBackupJob(t *runner.Target, kind string, before repo.Stanza) *job.Job {
 }
 
 // backupError returns the reason for a failed backup, from the unit's log in journald.
-func backupError(ctx context.Context, r modules.Reader, t *runner.Target, unit string, began time.Time) error {
+func backupError(ctx context.Context, r modules.Reader, t *runner.Target, kind string, began time.Time) error {
+	unit := layoutOf(t.View).backupUnit(kind)
 	began = began.Truncate(time.Second)
 	why := repo.Failure(strings.Join(journal.Read(ctx, r, unit, began), "\n"))
 	if why == nil {
 		why = errors.New(journal.Quote(ctx, r, unit, began))
 	}
 	failed := fmt.Errorf("the backup failed: %w", why)
-	if _, hasCure := errors.AsType[*modules.HintError](why); hasCure || runner.IsRefused(why) {
+	if runner.IsRefused(why) {
 		return failed
 	}
-	return modules.Hint(failed, "%s", journal.NoCure(t.Host.Name, unit))
+	advice := journal.NoCure(t.Host.Name, unit)
+	if cure, hasCure := errors.AsType[*modules.HintError](why); hasCure {
+		advice = cure.Hint
+	} else if lost := findLostRepo(ctx, r, t.View); lost != nil {
+		advice = fmt.Sprintf("%v: make it available again", lost)
+	}
+	if kind == "full" {
+		advice += ". Then `pgrun backup.yml -e type=full` resumes this backup; one of another type discards its files"
+	}
+	return modules.Hint(failed, "%s", advice)
+}
+
+// findLostRepo returns why one of this host's repositories cannot be used, or nil.
+func findLostRepo(ctx context.Context, r modules.Reader, v *runner.View) error {
+	has, err := repo.Read(ctx, r, repo.Of(v))
+	if slices.ContainsFunc(has.Repositories, repo.State.Empty) {
+		return errors.New("the repository is empty, as if its disk were not mounted")
+	}
+	return cmp.Or(err, has.Failure())
 }
 
 // coverTablespaces takes a backup if the inventory has a tablespace that the newest backup lacks. Without a new backup,

@@ -22,6 +22,8 @@ func TestBackupFails(t *testing.T) {
 			"`pgrun logs -l backup1 --service pgbackrest` shows more"},
 		{"P00  ERROR: [064]: raised from local-1 protocol: unable to write '/var/lib/pgbackrest/backup/orders/1'\n",
 			"unable to write '/var/lib/pgbackrest/backup/orders/1'", "backup-expire.yml"},
+		{"P00  ERROR: [064]: unable to write '/backup/1'\nERROR: backup (wait for earlier WAL) made no progress\n",
+			"unable to write '/backup/1'", "backup-expire.yml"},
 		{tried + "ERROR: backup to s3 (files) made no progress for 10m0s\n", "no progress for 10m0s", "`pgrun status`"},
 		{"P00  ERROR: [052]: unable to sync file 'x' after write: [28] No space left on device\n",
 			"No space left on device", "backup-expire.yml"},

@@ -35,6 +35,9 @@ func runPrechecks(ctx context.Context, t *runner.Target, list []precheck) error 
 // runPreflight implements the "check" action. It refuses a run that would break WAL archiving, before anything is
 // changed.
 func (r *Role) runPreflight(ctx context.Context, t *runner.Target) error {
+	if err := r.refuseUnknownOptions(ctx, t); err != nil {
+		return err
+	}
 	if err := refuseOtherVersion(ctx, t); err != nil || !r.takesBackups(t.View) && len(r.sharedRepos(t.View)) == 0 {
 		return err
 	}

@@ -1,11 +1,15 @@
 package pgbackrest
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/parallelism"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/options"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -19,16 +23,50 @@ const (
 )
 
 // configFile builds a pgBackRest configuration file.
-type configFile struct{ strings.Builder }
+type configFile struct {
+	strings.Builder
+	options *options.Sections
+	isGuest bool
+}
+
+// String returns the file, with the user's options in place of the defaults.
+func (f *configFile) String() string { return f.options.Merge(f.Builder.String(), f.isGuest) }
 
 func (f *configFile) startSection(name string) { fmt.Fprintf(f, "\n[%s]\n", name) }
 
 func (f *configFile) setOption(option string, value any) { fmt.Fprintf(f, "%s=%v\n", option, value) }
 
-// sizing holds the values that depend on the size of the host.
+// sizing holds the values that depend on the host.
 type sizing struct {
 	processes int
 	queueMB   int64
+	cpus      int
+	hasBlocks bool // backups are block incremental
+}
+
+// chooseProcesses returns the processes that the inventory sets for a command, or else automatic.
+func (r *Role) chooseProcesses(command string, automatic int) int {
+	return cmp.Or(r.Options.FindProcesses(command), r.Processes, automatic)
+}
+
+// countRestoreProcesses returns the default for a replica's copy, and on a backup host for a restore test or a copy.
+func countRestoreProcesses(host runner.Peer, cpus int) int {
+	serving := []string{"balancers", "monitor"}
+	if host.In(group) { // on a member, these are the rule, and have little to do while its PostgreSQL is down
+		serving = append(serving, "etcd", "poolers")
+	}
+	if host.Guest() || len(host.GuestPackages(Name)) > 0 || slices.ContainsFunc(serving, host.In) {
+		return parallelism.ForServingHost(cpus)
+	}
+	return parallelism.ForIdleHost(cpus)
+}
+
+// writeProcesses gives the commands that read a repository more processes than a backup has.
+func (r *Role) writeProcesses(f *configFile, v *runner.View, cpus int) {
+	f.startSection("global:restore")
+	f.setOption("process-max", cmp.Or(r.Processes, countRestoreProcesses(v.Host, cpus)))
+	f.startSection("global:archive-get")
+	f.setOption("process-max", cmp.Or(r.Processes, min(max(parallelism.ForServingHost(cpus), 2), 8))) // for one replay
 }
 
 func (r *Role) renderConfig(v *runner.View, s sizing) string {
@@ -38,12 +76,18 @@ func (r *Role) renderConfig(v *runner.View, s sizing) string {
 	for _, p := range r.allRepos(v) {
 		r.writeRepo(f, v, p)
 	}
+	if s.hasBlocks {
+		for _, p := range r.backupTargets(v) {
+			f.setOption(p.optionKey("block"), "y")
+		}
+	}
 	r.writeTLSServer(f, v)
 	if v.Host.In("postgres") && r.pushRepos(v) == nil {
 		f.setOption("archive-async", "y")
 		f.setOption("archive-push-queue-max", fmt.Sprintf("%dMiB", s.queueMB))
 	}
 	r.writeTimeouts(f, v)
+	r.writeProcesses(f, v, s.cpus)
 	f.startSection(v.Cluster)
 	r.writePgHosts(f, v)
 	return f.String()
@@ -79,6 +123,7 @@ func (r *Role) writeTimeouts(f *configFile, v *runner.View) {
 
 // writeGlobal writes the options that all configurations share.
 func (r *Role) writeGlobal(f *configFile, v *runner.View, s sizing, locks string) {
+	f.options, f.isGuest = r.Options, v.Host.Guest()
 	f.startSection("global")
 	f.setOption("compress-type", "zst")
 	f.setOption("lock-path", locks)

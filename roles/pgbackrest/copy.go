@@ -92,7 +92,7 @@ func (r *Role) startCopy(ctx context.Context, t *runner.Target) error {
 		}
 		return j.Start(ctx, h)
 	}
-	steps := append(r.programFiles(t.View, queue), // the scripts of an older pgrun cannot make copies
+	steps := append(r.programFiles(t.View, t.Facts, queue), // the scripts of an older pgrun cannot make copies
 		modules.File{Path: unitDir + layoutOf(t.View).copyUnit(), Content: r.copyService(t.View, c),
 			Attributes: modules.Root(0o644)},
 		modules.Always("copy of the cluster",

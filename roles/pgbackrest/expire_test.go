@@ -57,7 +57,7 @@ func runExpire(t *testing.T, h *fake.Host, check bool, given ...string) error {
 
 func TestExpireOverridesTheRetention(t *testing.T) {
 	for want, given := range map[string][]string{
-		"--repo=1 --repo1-retention-archive=1 --set=" + olderLabel:                               {"set", olderLabel},
+		"--reset-repo1-retention-diff --repo=1 --repo1-retention-archive=1 --set=" + olderLabel:  {"set", olderLabel},
 		"--repo1-retention-archive=1 --repo1-retention-full-type=count --repo1-retention-full=1": {"keep_full", "1"},
 	} {
 		for _, check := range []bool{true, false} {

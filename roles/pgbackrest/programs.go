@@ -21,7 +21,7 @@ func (l layout) scriptPath(v helper.Command) string { return l.Dir() + "/" + v.N
 
 // backupScripts returns the steps that write the scripts for the systemd timers. The scripts call the pgrun binary, so
 // install the binary first.
-func (r *Role) backupScripts(v *runner.View) (files []modules.Module) {
+func (r *Role) backupScripts(v *runner.View, facts runner.Facts) (files []modules.Module) {
 	l := layoutOf(v)
 	add := func(of helper.Command, args ...string) {
 		text := program.Script(of, append(args, `"$@"`)...)
@@ -34,7 +34,7 @@ func (r *Role) backupScripts(v *runner.View) (files []modules.Module) {
 		return files
 	}
 	settings := l.Dir() + "/backups.json"
-	text, _ := json.MarshalIndent(r.backupSettings(v), "", "  ") // cannot fail: only strings and numbers
+	text, _ := json.MarshalIndent(r.backupSettings(v, facts), "", "  ") // cannot fail: only strings and numbers
 	files = append(files, modules.File{Path: settings, Content: string(text) + "\n", Attributes: modules.Root(0o644)})
 	add(backup.Take(), settings)
 	add(backup.Metrics(), settings)
@@ -45,17 +45,20 @@ func (r *Role) backupScripts(v *runner.View) (files []modules.Module) {
 	return files
 }
 
-func (r *Role) backupSettings(v *runner.View) backup.Settings {
+func (r *Role) backupSettings(v *runner.View, facts runner.Facts) backup.Settings {
 	l, major := layoutOf(v), runner.Section[*cluster.Role](v).PostgresVersion
 	s := backup.Settings{
 		Stanza: v.Cluster, User: l.User(), Repositories: map[int]string{},
-		Standby: r.runsTLSServer(v) && rest.Undelayed(v) > 1,
+		Standby: r.runsTLSServer(v) && rest.Undelayed(v) > 1 && r.Options.Find("backup", "backup-standby") != "n",
 		Socket:  hostInfoOf(v.Host).Socket, Port: hostInfoOf(v.Host).Port,
 		Metrics: pgmonitor.TextFilesOf(v), Missing: missingWALDir(v), IsAlone: v.Size(group) < 2,
 		Trial: backup.Trial{
 			Scheduled: r.Schedule.Trial != "", Unit: l.restoreTestName(), Folder: r.restoreTestDir(), Report: r.reportPath(),
 			Config: l.restoreTestConfig(), GetWAL: l.getWALPath(), Major: major, Bin: (&postgres.Role{}).Paths(major, "").Bin,
 		},
+	}
+	if v.Host.In(group) {
+		s.Trial.Processes = r.chooseProcesses("restore", countRestoreProcesses(v.Host, facts.CPUs))
 	}
 	for _, p := range r.backupTargets(v) {
 		s.Repositories[p.number] = p.stableName()

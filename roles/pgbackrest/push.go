@@ -30,8 +30,8 @@ const (
 
 // programFiles returns pgrun's binary and the scripts that run its helper commands. A server may call a script at any
 // time, so each file comes after its dependencies and is replaced atomically by a rename.
-func (r *Role) programFiles(v *runner.View, queueMB int64) []modules.Module {
-	files := append([]modules.Module{program.Install()}, r.backupScripts(v)...)
+func (r *Role) programFiles(v *runner.View, facts runner.Facts, queueMB int64) []modules.Module {
+	files := append([]modules.Module{program.Install()}, r.backupScripts(v, facts)...)
 	if v.Host.In(group) {
 		files = append(files, scriptFile(layoutOf(v).getWALPath(), restore.GetWAL))
 	}

@@ -58,7 +58,7 @@ InaccessiblePaths=-/run/dbus -/run/user
 ReadWritePaths=-` + r.Folder + `
 ReadOnlyPaths=-` + r.Folder + `/backup -` + r.archiveDir() + `
 Nice=19
-CPUQuota=100%
+CPUWeight=10
 IOSchedulingClass=idle
 LimitCORE=0
 NoNewPrivileges=yes
@@ -90,6 +90,7 @@ func (r *Role) renderRestoreTestConfig(v *runner.View, s sizing) string {
 	for _, p := range r.allRepos(v) {
 		r.writeRepo(f, v, p)
 	}
+	r.writeProcesses(f, v, s.cpus)
 	f.startSection(v.Cluster)
 	f.setOption("pg1-path", r.restoreTestDir()+"/data")
 	return f.String()

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/options"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -61,9 +62,14 @@ type Role struct {
 	// changes during the outage. Other repositories get all WAL. The default, 0, selects a limit between an eighth and a
 	// quarter of the disk.
 	QueueMaxMB int `yaml:"queue_max_mb"`
-	// How many processes compress and copy in parallel. The default, 0, uses a quarter of the host's CPUs (1 to 4), which
-	// leaves the rest for the database.
+	// How many processes compress and copy in parallel, in backups, restores and archiving. With the default, 0, a backup
+	// uses a quarter of the host's CPUs (1 to 4), which leaves the rest for the database. A restore uses all of them, or
+	// half on a host that serves meanwhile. process-max in options sets the number for one command.
 	Processes int `yaml:"processes"`
+	// Further pgBackRest options by command, such as `backup: {compress-level: 6}`. They replace pgrun's defaults. A list
+	// repeats an option. Write repo-NAME without a number: it applies to each repository. Options that pgrun owns are
+	// refused, and so are those that the host's pgBackRest does not know.
+	Options *options.Sections `yaml:"options"`
 }
 
 // Schedule has a systemd calendar expression for each backup type; "" means never. Times are in the host's time zone.
@@ -96,6 +102,7 @@ func (r *Role) Wanted(v *runner.View) bool {
 
 // hostInfo is what a database host publishes for the hosts that take the backups.
 type hostInfo struct {
+	options.Published
 	Data    string `json:"data"`
 	Socket  string `json:"socket"`
 	Port    int    `json:"port"`    // of PostgreSQL
@@ -116,6 +123,7 @@ func (r *Role) Publish(v *runner.View) any {
 		pg := runner.Section[*postgres.Role](v)
 		paths := pg.Paths(m.Version, v.Cluster)
 		m.Data, m.Socket, m.Port = paths.Data, paths.Socket, pg.Port
+		m.RestoreProcesses = r.chooseProcesses("restore", 0)
 		m.WAL, m.Tablespaces, m.Packages = paths.WAL, pg.Locations(), pg.Packages
 	}
 	if v.Partner().Name != "" {

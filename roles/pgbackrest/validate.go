@@ -21,6 +21,7 @@ var (
 // Validate reports problems in the inventory's pgbackrest section.
 func (r *Role) Validate(v *runner.View) {
 	warnOfGuestPackages(v)
+	r.Options.Validate(v) // a clone without backups reads them too
 	if !r.Wanted(v) {
 		return
 	}
@@ -143,6 +144,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	if !r.Wanted(v) {
 		return
 	}
+	r.Options.ValidateSecrets(v)
 	secrets := map[string]string{"cipher_pass": r.CipherPass.Reveal()}
 	if r.S3 != nil {
 		secrets["s3.key"], secrets["s3.key_secret"] = r.S3.Key.Reveal(), r.S3.KeySecret.Reveal()

@@ -195,12 +195,18 @@ const codeWrite = 64
 // errorLine matches pgBackRest's errors, and those without a code of the command that watches it.
 var errorLine = regexp.MustCompile(`(?m)(?:ERROR: \[(\d{1,3})\]|^ERROR): (.*)`)
 
+// fullDisk matches a write to a file that has found no room. A short write has no error number.
+var fullDisk = regexp.MustCompile(`No space left on device|unable to write '/[^']*'$`)
+
 // Failure returns the last error in a backup's log, or nil if there is none. Earlier errors belong to attempts that
-// were retried.
+// were retried, but a full disk is also the cause of those after it.
 func Failure(log string) error {
 	all := errorLine.FindAllStringSubmatch(log, -1)
 	if all == nil {
 		return nil
+	}
+	if full := slices.IndexFunc(all, func(match []string) bool { return fullDisk.MatchString(match[0]) }); full >= 0 {
+		all = all[:full+1]
 	}
 	output := all[len(all)-1][2]
 	if all[len(all)-1][1] == "" {

@@ -110,6 +110,7 @@ func Parse(printed []byte) (Stanza, error) {
 	if json.Unmarshal(text, &stanzas) != nil || len(stanzas) != 1 {
 		return Stanza{}, fmt.Errorf("unexpected output from pgbackrest info: %.200q", printed)
 	}
+	stanzas[0].fillSizes()
 	return stanzas[0], nil
 }
 

@@ -2,6 +2,7 @@
 package repo
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -9,6 +10,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // The repository status codes that pgrun handles.
@@ -75,8 +79,9 @@ type Backup struct {
 	Info      struct {
 		Size       int64 `json:"size"` // of the database
 		Repository struct {
-			Size  int64 `json:"size"`  // of the backup, including those that it depends on
-			Delta int64 `json:"delta"` // of the backup alone
+			Size      int64 `json:"size"`     // of the backup, including those that it depends on
+			Delta     int64 `json:"delta"`    // of the backup alone
+			BlockMaps int64 `json:"size-map"` // 0 unless it is block incremental
 		} `json:"repository"`
 	} `json:"info"`
 	LSN       struct{ Start, Stop string } `json:"lsn"`       // the WAL between them belongs to the backup
@@ -91,6 +96,40 @@ var labelForm = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}F(_[0-9]{8}-[0-9]{6}[DI])?
 
 // IsLabel reports whether a string has the format of a pgBackRest backup label.
 func IsLabel(text string) bool { return labelForm.MatchString(text) }
+
+// fillSizes estimates the size in the repository of block incremental backups, which pgBackRest does not report. The
+// sum of a long chain would count a block many times, so it is that of the full backup, scaled to the data.
+func (s Stanza) fillSizes() {
+	for i, b := range s.Backups {
+		if b.Info.Repository.Size > 0 {
+			continue
+		}
+		size := b.Info.Repository.Delta
+		for _, full := range s.Backups[:i] {
+			if full.Type == "full" && full.Database == b.Database && slices.Contains(b.Reference, full.Label) {
+				growth := float64(b.Info.Size) / float64(max(full.Info.Size, 1))
+				size = max(size, int64(float64(full.Info.Repository.Delta)*growth))
+			}
+		}
+		s.Backups[i].Info.Repository.Size = size
+	}
+}
+
+// RefuseOldReader refuses a backup that this host's pgBackRest cannot read, as may happen on a clone or on new hosts.
+func (b Backup) RefuseOldReader(ctx context.Context, r modules.Reader) error {
+	if b.Info.Repository.BlockMaps == 0 {
+		return nil
+	}
+	version, err := apt.InstalledVersion(ctx, r, "pgbackrest")
+	if err != nil {
+		return err
+	}
+	if !apt.Older(version, "2.46") {
+		return nil
+	}
+	return runner.Refusing("the backup %s is block incremental, which pgBackRest %s cannot read", b.Label,
+		apt.Upstream(version)).Next("install pgBackRest 2.55 or later on this cluster's hosts; the source pgdg has it")
+}
 
 // End returns when the backup completed. The cluster can be restored to any later point in time.
 func (b Backup) End() time.Time { return time.Unix(b.Timestamp.Stop, 0) }

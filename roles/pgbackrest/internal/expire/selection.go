@@ -98,7 +98,9 @@ func (s selection) findLastFull() string {
 // more than the plan says, and which keeps all WAL if it is in days and not yet met.
 func (r request) renderOptions(number int, s selection) []string {
 	prefix, count := fmt.Sprintf("--repo%d-retention-", number), strconv.Itoa(len(filterBackups(s.kept, isFull)))
-	options := []string{fmt.Sprint("--repo=", number), prefix + "archive=" + count}
+	options := []string{
+		fmt.Sprintf("--reset-repo%d-retention-diff", number), fmt.Sprint("--repo=", number), prefix + "archive=" + count,
+	}
 	if r.label != "" {
 		return append(options, "--set="+r.label)
 	}

@@ -1,0 +1,126 @@
+// Package options checks pgbackrest.options, and merges them into the configuration files that pgrun writes.
+package options
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/runner"
+)
+
+const global = "global"
+
+// Sections has the options as the inventory gives them. A value is a scalar, a secret or a list. It may be nil.
+type Sections struct {
+	// For every command that has the option.
+	Global map[string]any `yaml:"global"`
+	// For backups, and the expiry after each.
+	Backup map[string]any `yaml:"backup"`
+	// For restores, restore tests, copies and new replicas.
+	Restore map[string]any `yaml:"restore"`
+	// For archiving WAL.
+	ArchivePush map[string]any `yaml:"archive-push"`
+	// For reading WAL from the archive.
+	ArchiveGet map[string]any `yaml:"archive-get"`
+	// For the test that WAL arrives.
+	Check map[string]any `yaml:"check"`
+	// For backup-expire.yml.
+	Expire map[string]any `yaml:"expire"`
+	// For `pgbackrest verify`, which pgrun does not run.
+	Verify map[string]any `yaml:"verify"`
+	// For the TLS server.
+	Server map[string]any `yaml:"server"`
+}
+
+// option is one entry of a section. Each value is a line of the configuration.
+type option struct {
+	section, name string
+	values        []value
+}
+
+type value struct {
+	text               string
+	isSecret, isNested bool
+}
+
+func (o option) key() string { return "options." + o.section + "." + o.name }
+
+func (s *Sections) byName() map[string]map[string]any {
+	if s == nil {
+		return nil
+	}
+	return map[string]map[string]any{
+		global: s.Global, "backup": s.Backup, "restore": s.Restore, "archive-push": s.ArchivePush,
+		"archive-get": s.ArchiveGet, "check": s.Check, "expire": s.Expire, "verify": s.Verify, "server": s.Server,
+	}
+}
+
+// list returns the options in a fixed order. One that is null is left out, so a host can undo its group's.
+func (s *Sections) list() (list []option) {
+	sections := s.byName()
+	for _, section := range slices.Sorted(maps.Keys(sections)) {
+		for _, name := range slices.Sorted(maps.Keys(sections[section])) {
+			given, o := sections[section][name], option{section: section, name: name}
+			items, isList := given.([]any)
+			if !isList && given != nil {
+				items = []any{given}
+			}
+			for _, item := range items {
+				o.values = append(o.values, convertValue(item))
+			}
+			if len(o.values) > 0 {
+				list = append(list, o)
+			}
+		}
+	}
+	return list
+}
+
+func convertValue(given any) value {
+	switch given := given.(type) {
+	case config.Secret:
+		return value{text: given.Reveal(), isSecret: true}
+	case nil, []any, map[string]any:
+		return value{isNested: true}
+	}
+	text := fmt.Sprint(given)
+	switch strings.ToLower(text) {
+	case "true", "yes", "on":
+		text = "y"
+	case "false", "no", "off":
+		text = "n"
+	}
+	return value{text: text}
+}
+
+// Find returns the value that an option has for a command, or "".
+func (s *Sections) Find(command, name string) (text string) {
+	for _, o := range s.list() {
+		if o.name == name && (o.section == command || o.section == global && text == "") {
+			text = o.values[0].text
+		}
+	}
+	return text
+}
+
+// FindProcesses returns a command's process-max, or 0.
+func (s *Sections) FindProcesses(command string) int {
+	count, _ := strconv.Atoi(s.Find(command, "process-max"))
+	return count
+}
+
+// Published is the part of the role's published values that other roles' restores read.
+type Published struct {
+	RestoreProcesses int `json:"restore_processes,omitempty"`
+}
+
+// ChooseRestoreProcesses returns the processes that the inventory sets for restores on this host, or else automatic.
+func ChooseRestoreProcesses(v *runner.View, automatic int) int {
+	p, _ := runner.Published[Published](v.Host, "pgbackrest")
+	return cmp.Or(p.RestoreProcesses, automatic)
+}
