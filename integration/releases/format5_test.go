@@ -4,6 +4,8 @@ package releases
 
 import (
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +17,7 @@ import (
 const format5 = "29e38aed"
 
 // TestClusterAndBundleOfFormat5 takes over a cluster that release 0.5.0 has built from its bundle, without a mirror.
-// The bundle then serves a new replica, and the release's backup is restored.
+// The bundle then serves a new replica, and the release's backup is restored from among block incremental ones.
 func TestClusterAndBundleOfFormat5(t *testing.T) {
 	t.Parallel()
 	former := harness.BuildRelease(t, format5)
@@ -70,6 +72,7 @@ func TestClusterAndBundleOfFormat5(t *testing.T) {
 	if got := harness.AppSQL(t, leader, "SELECT pg_postmaster_start_time()"); got != started {
 		t.Errorf("PostgreSQL was restarted at %s", got)
 	}
+	changed := addBlockBackups(t, c)
 
 	harness.WriteFile(t, filepath.Join(c.Dir, "replica.yml"),
 		c.Here("postgres:\n  hosts:\n    db2: {ansible_host: 10.0.0.12}\n"))
@@ -77,7 +80,7 @@ func TestClusterAndBundleOfFormat5(t *testing.T) {
 		return run(append(args, "-i", filepath.Join(c.Dir, "replica.yml"))...)
 	}
 	withReplica("site.yml").Want(t, 0)
-	harness.AwaitAnswer(t, replica, "app", storedChecksum, stored)
+	harness.AwaitAnswer(t, replica, "app", storedChecksum, changed)
 
 	harness.AppSQL(t, leader, "DELETE FROM stored WHERE n > 10")
 	withReplica("restore.yml", "-e", "time='"+moment+"'", "-e", "consent=orders").Want(t, 0)
@@ -86,6 +89,31 @@ func TestClusterAndBundleOfFormat5(t *testing.T) {
 	}
 	withReplica("status").Want(t, 0)
 	harness.RunCommand(t, bundle, "sha256sum", "--check", "--quiet", "SHA256SUMS")
+}
+
+// addBlockBackups takes block incremental backups on top of the release's, and restores them in a copy. It returns the
+// new checksum of the table.
+func addBlockBackups(t *testing.T, c *harness.Cluster) (checksum string) {
+	t.Helper()
+	leader, store := c.Host("db1"), c.Host("backup1")
+	run := func(args ...string) { harness.Run(t, append(args, "-i", c.Inventory())...).Want(t, 0) }
+	for range 2 { // the first stores the table's blocks, and the second refers to them
+		harness.AppSQL(t, leader, "UPDATE stored SET md5 = md5(md5) WHERE n <= 1000")
+		run("backup.yml")
+	}
+	checksum = harness.AppSQL(t, leader, storedChecksum)
+	info := harness.Exec(t, store, "runuser", "-u", "postgres", "--", "pgbackrest", "info", "--output=json")
+	if strings.Count(info, `"type":"full"`) != 1 || strings.Count(info, `"delta-map"`) != 2 {
+		t.Fatalf("want two block incremental backups after the release's full one: %s", info)
+	}
+	labels := regexp.MustCompile(`"label":"(.*?)"`).FindAllStringSubmatch(info, -1)
+	run("restore-copy.yml", "-e", "set="+labels[len(labels)-1][1])
+	if got := harness.Exec(t, store, "runuser", "-u", "postgres", "--", "psql", "-XAt", "-h", "/var/lib/pgbackrest/copy",
+		"-d", "app", "-c", storedChecksum); got != checksum {
+		t.Errorf("the copy has %s, want %s", got, checksum)
+	}
+	run("restore-copy.yml", "-e", "end=true")
+	return checksum
 }
 
 const fromBundle = "apt_repo: {source: bundle, path: ../bundle, from: distribution}\n"
