@@ -15,10 +15,6 @@ import (
 // noProtocolTimeout is the longest that pgBackRest accepts. Its timeouts are fixed, and end work that moves.
 const noProtocolTimeout = "--protocol-timeout=604800"
 
-// checkpointTimeout is for the leader's checkpoint, whose progress a backup host cannot see. It writes shared_buffers
-// at most.
-const checkpointTimeout = time.Hour
-
 // attempt is one run of `pgbackrest backup`.
 type attempt struct {
 	host
@@ -85,14 +81,12 @@ var archiveCheck = regexp.MustCompile(`^check archive for .* ([0-9A-F]{24})(?::(
 
 // findPhase returns the phase that a message of pgBackRest begins, or nil.
 func (b *attempt) findPhase(message string) (p *phase) {
-	// pgBackRest polls in these phases, so its activity shows nothing.
-	unseen := func(context.Context, *activity) (gauge.Reading, error) { return gauge.Reading{}, nil }
 	switch segments := archiveCheck.FindStringSubmatch(message); {
 	case strings.Contains(message, "backup begins after"):
-		p = b.newPhase("checkpoint", unseen)
-		p.timeout = checkpointTimeout
-	case strings.HasPrefix(message, "wait for replay"): // nothing is lost if the backup then turns to the leader
-		p = b.newPhase("wait for the replica", unseen)
+		p = b.newPhase("checkpoint", readUnlessHeld)
+	case strings.HasPrefix(message, "wait for replay"):
+		// pgBackRest asks ten times a second while the replay moves, and ever more seldom while it does not.
+		p = b.newPhase("wait for the replica", readIOPulse)
 	case strings.HasPrefix(message, "backup start archive"), strings.HasPrefix(message, "replay on the standby"):
 		p = b.newPhase("files", b.log.readCopy)
 	case strings.Contains(message, "backup stop and wait"):
@@ -106,6 +100,15 @@ func (b *attempt) findPhase(message string) (p *phase) {
 		p = b.newArchivePhase("wait for its WAL", segments[1], segments[2], b.newPhase("end", readCPUPulse))
 	}
 	return p
+}
+
+// readUnlessHeld is the gauge of work that no other host can see. pgBackRest fails by itself if it loses the server or
+// its host.
+func readUnlessHeld(ctx context.Context, a *activity) (gauge.Reading, error) {
+	if a.findCause() != "" {
+		return gauge.Reading{}, nil
+	}
+	return readClock(ctx, a)
 }
 
 // newArchivePhase returns a wait for the archiver. pgBackRest does not log its end, so the gauge begins the next phase.

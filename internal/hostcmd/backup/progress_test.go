@@ -39,6 +39,23 @@ kill -STOP $$
 	}
 }
 
+func TestBackupWaitsForTheCheckpointUntilItIsHeld(t *testing.T) {
+	t.Parallel()
+	b := newBackupHost(t)
+	b.writeFile("pgbackrest", `#!/bin/sh
+echo 'P00   INFO: execute backup start: backup begins after the requested immediate checkpoint completes'
+sleep 6
+echo 'P00   WARN: still there'
+kill -STOP $$
+`)
+	c := b.buildCommand("take-backup", "full")
+	c.Env = append(c.Env, gauge.TestVariable+"=4s")
+	const want = "still there\nERROR: backup to backup1 (checkpoint) made no progress for 4s: a signal has stopped"
+	if out, _ := c.CombinedOutput(); !strings.Contains(string(out), want) {
+		t.Errorf("%v\n%s", c.ProcessState, out)
+	}
+}
+
 func TestStoppedRestoreTestJudgesNothing(t *testing.T) {
 	b := newBackupHost(t)
 	mockRestoreTest(b, "0")
