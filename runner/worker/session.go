@@ -288,7 +288,7 @@ func (s *session) isLeader(ctx context.Context) (bool, error) {
 const (
 	// betweenStepsTimeout is how long a role may take between two steps.
 	betweenStepsTimeout = 10 * time.Minute
-	// lockWaitTimeout is how long a host may wait for the cluster's maintenance lock.
+	// lockWaitTimeout is how long a host may wait for the cluster's maintenance lock without seeing its holder.
 	lockWaitTimeout = 35 * time.Minute
 )
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
@@ -15,7 +16,7 @@ import (
 // The keys expire with the lease, soon after the host that holds it dies.
 const (
 	ttl         = 60 * time.Second
-	lockTimeout = 30 * time.Minute
+	readTimeout = 5 * time.Minute // for a lock that cannot be read
 	pollEvery   = time.Second
 	headStart   = 2 * time.Second // delay that lets a lower-ranked host, arriving at the same moment, queue first
 )
@@ -55,7 +56,7 @@ func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, r
 	return held, runner.Turn{Confirm: l.confirmHeld, Release: release}, nil
 }
 
-// Bounded: the refusal ends no work, since this host has begun none and the holder goes on.
+// Gauge: the lease of the host ahead. That host ends its own work at a standstill, and its keys expire if it dies.
 func (q queue) waitForLock(ctx context.Context, t *runner.Target) error {
 	if err := q.enqueueHost(ctx); err != nil {
 		return fmt.Errorf("cannot queue for the maintenance lock of cluster %s: %w", q.cluster, err)
@@ -66,20 +67,23 @@ func (q queue) waitForLock(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	reported := ""
-	for end := time.Now().Add(lockTimeout); ; {
+	for seen := time.Now(); ; {
 		before, err := q.tryLock(ctx)
 		if err == nil && before == "" {
 			return nil
 		}
 		if err != nil {
 			before = "etcd does not respond: " + err.Error()
+		} else {
+			seen = time.Now()
+			gauge.Report(ctx, gauge.Reading{What: before, Pulse: seen.UnixNano()})
 		}
 		if before != reported {
 			reported = before
 			t.Skip(ctx, "maintenance lock of cluster "+q.cluster, "waits: "+before)
 		}
-		if time.Now().After(end) {
-			return runner.Refuse("waiting for the maintenance lock of cluster %s timed out after %s: %s", q.cluster, lockTimeout,
+		if time.Since(seen) > readTimeout {
+			return runner.Refuse("waiting for the maintenance lock of cluster %s timed out after %s: %s", q.cluster, readTimeout,
 				before)
 		}
 		if err := modules.Pause(ctx, pollEvery); err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -103,6 +104,34 @@ func TestCanceledRunKeepsTheLockUntilItsStepEnds(t *testing.T) {
 			t.Error("two hosts hold the turn")
 		}
 		second.Release()
+	})
+}
+
+func TestTheQueueLastsWhileTheHolderLives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, etcd := threeMembers()
+		_, first, err := takeLock(t.Context(), t, etcd, "db1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(2*time.Hour, first.Release)
+		ctx, cancel := gauge.WithTimeout(t.Context(), time.Minute, nil) // as the controller has one
+		defer cancel()
+		_, second, err := takeLock(ctx, t, etcd, "db2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		second.Release()
+	})
+}
+
+func TestALockThatCannotBeReadIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, etcd := threeMembers()
+		cluster.Put("/pgrun/orders/turn", "by hand", 0)
+		if _, _, err := takeLock(t.Context(), t, etcd, "db1"); !strings.Contains(fmt.Sprint(err), "not written by pgrun") {
+			t.Error(err)
+		}
 	})
 }
 
