@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
@@ -86,7 +87,7 @@ func ReportFromOutside(t *runner.Target) Reporter {
 }
 
 func (k Kit) reportMembers(members []runner.Peer) Reporter {
-	reportOwn, others, origins := k.ReportServer(), &consultation{}, replayOrigins{}
+	reportOwn, others, origins, states := k.ReportServer(), &consultation{}, replayOrigins{}, stateHistories{}
 	return func(ctx context.Context, r modules.Reader) string {
 		snapshot := k.TakeSnapshot(ctx, r)
 		isBusy := map[string]bool{}
@@ -94,7 +95,10 @@ func (k Kit) reportMembers(members []runner.Peer) Reporter {
 			switch node, responds := snapshot.Nodes[p.Name]; {
 			case node.Up() && !node.TakesWrites() && rest.Delay(p) == 0:
 				gauge.Report(ctx, origins.readReplay(snapshot, p.Name))
-			case responds && !node.Up() && p.Name != k.target.Host.Name:
+			case !responds || node.Up() || p.Name == k.target.Host.Name:
+			case k.target.Local:
+				gauge.Report(ctx, states.readWork(p.Name, node))
+			default:
 				isBusy[p.Name] = true
 			}
 		}
@@ -126,6 +130,32 @@ func (origins replayOrigins) readReplay(snapshot rest.Snapshot, name string) gau
 	return gauge.Reading{What: "recovery on " + name, Unit: gauge.Bytes, Done: done}
 }
 
+// stateHistories has the states that each member went through during a wait. With --local, Patroni's state is all that
+// is known of another member whose server accepts no connections.
+type stateHistories map[string][]string
+
+// maxStates is more than a member goes through, unless it fails and starts over again and again.
+const maxStates = 10
+
+// readWork returns a reading that moves unless the member is certain not to be working.
+func (histories stateHistories) readWork(name string, node rest.Node) gauge.Reading {
+	histories[name] = slices.Compact(append(histories[name], node.State))
+	if len(histories[name]) > maxStates || !mayBeWorking(node) {
+		return gauge.Reading{}
+	}
+	return gauge.Reading{What: "work on " + name + " (--local cannot see how far it is)", Pulse: time.Now().UnixNano()}
+}
+
+func mayBeWorking(node rest.Node) bool {
+	switch node.State {
+	case "starting", "stopping", "restarting":
+		return true
+	case "stopped", "crashed": // also during pg_rewind, and a crash recovery in single-user mode
+		return !node.Pause && node.Role != "uninitialized"
+	}
+	return node.Copies()
+}
+
 // consultation reads the gauges of other members whose servers accept no connections. Each time, the controller starts
 // a worker there.
 type consultation struct {
@@ -151,7 +181,7 @@ func (c *consultation) report(ctx context.Context, isBusy map[string]bool) (caus
 	if time.Now().Before(c.next) {
 		return c.cause
 	}
-	answers, _ := consult.Hosts(ctx, consult.Progress) // there are none with --local
+	answers, _ := consult.Hosts(ctx, consult.Progress) // without them, the wait stands still
 	c.next, c.cause = time.Now().Add(gauge.Limit(ctx, minTimeout)/4), ""
 	for _, a := range answers {
 		var reading gauge.Reading

@@ -118,6 +118,34 @@ func TestTheWaitForALeader(t *testing.T) {
 	}
 }
 
+func TestALocalRunWaitsWhileAnotherMemberMayWork(t *testing.T) {
+	stayAs := func(node rest.Node) course { return func(time.Duration) rest.Node { return node } }
+	startOver := func(after time.Duration) rest.Node {
+		return rest.Node{State: []string{"creating replica", "stopped"}[after/(10*time.Second)%2], Role: "uninitialized"}
+	}
+	for name, c := range map[string]struct {
+		db2  course
+		want string
+	}{
+		"copy":                      {stayIn("creating replica"), "<nil>"},
+		"recovery":                  {stayIn("starting"), "<nil>"},
+		"recovery as a single user": {stayIn("stopped"), "<nil>"},
+		"failed start":              {stayIn("start failed"), "no leader"},
+		"pause":                     {stayAs(rest.Node{State: "stopped", Pause: true}), "no leader"},
+		"no data":                   {stayAs(rest.Node{State: "stopped", Role: "uninitialized"}), "no leader"},
+		"copy that keeps failing":   {startOver, "no leader"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			kit, target, _ := newKit(t, stayIn("stopped"), c.db2.leadAfter(3*patronikit.Timeout))
+			target.Local = true
+			err := target.Ensure(t.Context(), kit.UntilLeader("a leader", patronikit.AcceptsWrites))
+			if !strings.Contains(fmt.Sprint(err), c.want) {
+				t.Errorf("%s: got %v, want %q", name, err, c.want)
+			}
+		})
+	}
+}
+
 func TestAPrimaryMayRecoverForLongerThanPatroniWaits(t *testing.T) {
 	for process, want := range map[string]string{"postgres": "<nil>", "": "still starting"} {
 		synctest.Test(t, func(t *testing.T) {
