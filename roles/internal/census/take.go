@@ -96,19 +96,36 @@ func takeAll(ctx context.Context, query Query, count *tally) (*Census, error) {
 	return c, nil
 }
 
+// Sessions is what the sessions of a census on another host do at one moment.
+type Sessions struct {
+	IsWorking bool   `json:"working"`
+	Cause     string `json:"cause"` // what one of them waits for
+}
+
 // TakeUnprivileged returns a snapshot of the catalog data that any role may read. It omits Shared, password types and
 // subscription positions. It also omits settings that the role cannot see or that its session overrides.
-func TakeUnprivileged(ctx context.Context, query Query) (c *Census, err error) {
+//
+// It goes on for as long as observe finds its sessions at work.
+func TakeUnprivileged(ctx context.Context, query Query, observe func(context.Context) Sessions) (c *Census, err error) {
 	var count tally
+	var cause string
+	reading := gauge.Reading{What: "census", Unit: "databases", Pulse: 1}
 	read := func(ctx context.Context) (gauge.Reading, error) {
-		done, total := count.read(ctx)
-		return gauge.Reading{What: "census", Unit: "databases", Done: done, Total: total}, nil
+		now := observe(ctx)
+		if now.IsWorking {
+			reading.Pulse++
+		}
+		if ctx.Err() == nil {
+			cause = now.Cause
+		}
+		reading.Done, reading.Total = count.read(ctx)
+		return reading, nil
 	}
-	err = gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) (err error) {
+	err = gauge.Watch(ctx, standstill, read, func(ctx context.Context) (err error) {
 		c, err = takePublic(ctx, query, &count)
 		return err
 	})
-	return c, err
+	return c, pggauge.AddCause(err, func() string { return cause })
 }
 
 func takePublic(ctx context.Context, query Query, count *tally) (*Census, error) {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -86,7 +86,7 @@ func (g Region) checkForeign(ctx context.Context, t *runner.Target) error {
 
 // inspectSource runs a read-only step that logs in to the source.
 //
-// Gauge: that of the census. The other queries read settings.
+// Gauge: the databases that are read.
 func (g Region) inspectSource(ctx context.Context, t *runner.Target, name string,
 	do func(*adoption, context.Context) error,
 ) error {
@@ -103,7 +103,7 @@ func (g Region) inspectSource(ctx context.Context, t *runner.Target, name string
 		return do(&adoption{Target: t, host: h}, ctx)
 	}
 	return t.Ensure(ctx, modules.Always(name,
-		modules.Change{Summary: "query the source", Waits: true, Deadline: 10 * time.Minute, Apply: apply}))
+		modules.Change{Summary: "query the source", Waits: true, Deadline: gauge.Deadline, Apply: apply}))
 }
 
 // takeCensus lists the source's objects and settings. It skips the contents of databases that the replication role
@@ -115,10 +115,28 @@ func (a *adoption) takeCensus(ctx context.Context) (*census.Census, error) {
 			return output, err
 		}
 		if err != nil {
-			return []byte("{}"), nil
+			return []byte("{}"), ctx.Err()
 		}
 		return output, nil
-	})
+	}, a.observeSessions)
+}
+
+// readSessions needs no privilege, since the sessions are those of its own role.
+const readSessions = `SELECT pg_catalog.json_build_object('working', pg_catalog.bool_or(wait_event IS NULL),
+'cause', pg_catalog.max(pg_catalog.format('process %s of the source waits for %s (%s)', pid, wait_event_type,
+  wait_event)) FILTER (WHERE wait_event IS NOT NULL))
+FROM pg_catalog.pg_stat_activity WHERE application_name OPERATOR(pg_catalog.=) 'pgrun'
+  AND state OPERATOR(pg_catalog.=) 'active';
+`
+
+func (a *adoption) observeSessions(ctx context.Context) (now census.Sessions) {
+	text, err := a.querySource(ctx, "target_session_attrs=primary application_name=pgrun_gauge",
+		modules.Script{Text: readSessions})
+	if err != nil {
+		return census.Sessions{Cause: err.Error()}
+	}
+	_ = json.Unmarshal(text, &now) // the count of databases remains
+	return now
 }
 
 // compareFiles records a problem for each extension, library or dictionary file that the source needs and this host
@@ -270,7 +288,8 @@ func (a *adoption) compareDatabases(ctx context.Context, s foreignServer) error 
 	}
 	plain := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "-", "")) }
 	locales := strings.Fields(plain(string(listed.Stdout)))
-	for _, db := range s.Databases {
+	for i, db := range s.Databases {
+		gauge.Report(ctx, gauge.Reading{What: "locales", Unit: "databases", Done: int64(i), Total: int64(len(s.Databases))})
 		for _, locale := range slices.Compact(db.Locales) {
 			if !slices.Contains(locales, plain(locale)) {
 				a.addProblem("the database %s has the locale %s: add it to patroni.locale, or to that database in "+
