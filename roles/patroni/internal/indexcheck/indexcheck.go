@@ -6,10 +6,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/patroni/internal/batch"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -74,42 +76,57 @@ func warnOfDatabase(ctx context.Context, h modules.Host, d batch.Database, warn 
 	if err != nil {
 		return err
 	}
-	var rejected []batch.OID
-	var reason string
+	var found findings
+	what := "amcheck in " + d.Name
+	// A small database is done before the first reading, and there may be thousands.
+	gauge.Report(ctx, gauge.Reading{What: what, Unit: "indexes", Total: int64(len(all))})
+	activity := pggauge.Activity{
+		What: what, Unit: "indexes", Roles: []string{postgres.Superuser},
+		Count: func(context.Context) (int64, int64) { return found.checked.Load(), int64(len(all)) },
+	}
+	unchecked := activity.Watch(ctx, h, func(ctx context.Context) error { return found.checkAll(ctx, h, d, all) })
+	if len(found.rejected) == 0 {
+		return unchecked
+	}
+	const describe = reindex.Select + "i.indexrelid OPERATOR(pg_catalog.=) ANY (:'oids');"
+	indexes, err := batch.Query[[]reindex.Index](ctx, h, d, describe,
+		map[string]string{"oids": batch.FormatArray(found.rejected)})
+	if err != nil {
+		return err
+	}
+	warn("amcheck rejects indexes (%s), so queries may return wrong results, and restore tests fail: %s",
+		found.reason, reindex.Advise(indexes))
+	return unchecked
+}
+
+type findings struct {
+	checked  atomic.Int64
+	rejected []batch.OID
+	reason   string
+}
+
+// checkAll returns why some index was not checked.
+func (found *findings) checkAll(ctx context.Context, h modules.Host, d batch.Database, all []batch.OID) error {
 	var unchecked error
-	progress := gauge.Reading{What: "amcheck in " + d.Name, Unit: "indexes", Total: int64(len(all))}
 	for oids := range slices.Chunk(all, perTransaction) {
-		gauge.Report(ctx, progress)
-		progress.Done += int64(len(oids))
 		checks := batch.Batch{Setup: declareCheck}
 		for _, oid := range oids {
 			checks.Steps = append(checks.Steps, fmt.Sprintf(checkIndex, oid))
 		}
 		failures, err := checks.Run(ctx, h, d)
 		if err != nil {
-			unchecked = err
-			break
+			return err
 		}
+		found.checked.Add(int64(len(oids)))
 		for _, f := range failures {
 			switch f.State {
 			case queryCanceled:
 			case dataCorrupted, indexCorrupted:
-				rejected, reason = append(rejected, oids[f.Step]), f.Message
+				found.rejected, found.reason = append(found.rejected, oids[f.Step]), f.Message
 			default:
 				unchecked = fmt.Errorf("the index with the OID %d: %s", oids[f.Step], f.Message)
 			}
 		}
 	}
-	if len(rejected) == 0 {
-		return unchecked
-	}
-	const describe = reindex.Select + "i.indexrelid OPERATOR(pg_catalog.=) ANY (:'oids');"
-	indexes, err := batch.Query[[]reindex.Index](ctx, h, d, describe,
-		map[string]string{"oids": batch.FormatArray(rejected)})
-	if err != nil {
-		return err
-	}
-	warn("amcheck rejects indexes (%s), so queries may return wrong results, and restore tests fail: %s", reason,
-		reindex.Advise(indexes))
 	return unchecked
 }

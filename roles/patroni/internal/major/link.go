@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -255,7 +256,9 @@ func (j *job) unpackBundle(ctx context.Context, h modules.Host) error {
 	if err := discardData(ctx, h, j.new, j.old); err != nil { // remove what an interrupted attempt left behind
 		return err
 	}
-	if _, err := runHelper(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir()); err != nil {
+	argv := program.ArgvNow(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir())
+	activity := withRelations(pggauge.Activity{What: "linking of files"}, h, j.old, j.new)
+	if _, err := runWatched(ctx, h, activity, postgresCommand(argv...)); err != nil {
 		return err
 	}
 	return j.copyLocalConfig(ctx, h)

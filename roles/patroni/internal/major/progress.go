@@ -39,8 +39,12 @@ func (s *source) newActivity(what string) pggauge.Activity {
 
 // newUpgradeActivity counts the relations that pg_upgrade has created, which takes most of its time.
 func (s *source) newUpgradeActivity(r modules.Reader, from, to postgres.Installation) pggauge.Activity {
+	return withRelations(s.newActivity("pg_upgrade"), r, from, to)
+}
+
+// withRelations returns an activity that counts how many relations of the old data the new data has.
+func withRelations(a pggauge.Activity, r modules.Reader, from, to postgres.Installation) pggauge.Activity {
 	var total int64
-	a := s.newActivity("pg_upgrade")
 	a.Unit, a.Count = "relations", func(ctx context.Context) (int64, int64) {
 		if total == 0 {
 			total = countRelations(ctx, r, from.Data)
