@@ -132,20 +132,29 @@ func withBackups(t *testing.T, name string) *harness.Cluster {
 func killRestores(t *testing.T, c *harness.Cluster) {
 	// The last play deletes the plan; after that, the same command would start a new restore.
 	k := newKiller(c, restoreProcedure(), "close the procedure: plan in etcd ends", "close the procedure ends")
-	for _, x := range []struct {
+	targets := []struct {
 		table  string
 		target func(*testing.T, *harness.Cluster) []string
 	}{
 		{"to_time", toTime}, {"to_xid", toTransaction}, {"to_lsn", toPosition},
 		{"to_name", toPoint}, {"to_set", toBackup}, {"to_time_again", toTime},
-	} {
-		if !t.Run(x.table, func(t *testing.T) {
-			r := beginRestore(t, c, x.table, x.target)
+	}
+	// A round that has kills to spare has found no further point up to the end of the last play.
+	const maxRounds = 15
+	for round, kills := 0, 0; round < len(targets) || kills == k.MaxKills; round++ {
+		if round == maxRounds {
+			t.Fatalf("the kill points do not end: %v", k.Hit)
+		}
+		x, before := targets[min(round, len(targets)-1)], len(k.Hit)
+		table := fmt.Sprintf("%s_%d", x.table, round)
+		if !t.Run(table, func(t *testing.T) {
+			r := beginRestore(t, c, table, x.target)
 			k.OnEvent = r.recordEvent
 			r.checkRestored(t, k.RunUntilDone(t, c, r.args...))
 		}) {
 			return // the next round depends on this one
 		}
+		kills = len(k.Hit) - before
 	}
 }
 
