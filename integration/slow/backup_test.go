@@ -57,24 +57,26 @@ func TestSlowBackups(t *testing.T) {
 	l := backupLab{c, c.Host("db1"), c.Host("backup1")}
 	// The units judge a standstill themselves.
 	harness.Exec(t, l.store, "systemctl", "set-environment", slowlab.Variable+"="+slowlab.Timeout.String())
-	writer := harness.WriteTo(t, c.PrintedEndpoint(t), "written")
 	l.writeSegments(t, 14, 40000)
 	c.AwaitArchived(t, l.writeSegments(t, 1, 1))
 	for _, row := range []struct {
 		name string
 		run  func(*testing.T)
 	}{
-		{"backup", l.throttleBackup}, {"frozen backup", l.freezeBackup},
+		{"backup", l.throttleBackup}, {"frozen backup", l.freezeBackup}, {"frozen amcheck", l.freezeAmcheck},
 		{"archiver", l.throttleArchiver}, {"frozen archiver", l.freezeArchiver},
 		{"restore test", l.throttleRestoreTest}, {"ended restore test", l.endRestoreTest},
 		{"copy", l.throttleCopy}, {"ended copy", l.endCopy}, {"listing", l.throttleListing},
 	} {
-		if !t.Run(row.name, row.run) {
+		if !t.Run(row.name, func(t *testing.T) {
+			writer := harness.WriteTo(t, c.PrintedEndpoint(t), row.name) // one writes for ten minutes at most
+			row.run(t)
+			writer.Finish(t, row.name, 10*time.Second)
+		}) {
 			t.Log(harness.Exec(t, l.store, "journalctl", "--unit=pgrun-*", "--lines=40", "--no-pager"))
 			harness.Exec(t, l.store, "systemctl", "stop", "pgrun-backup*.service", "pgrun-copy*")
 		}
 	}
-	writer.Finish(t, "slow backups", 10*time.Second)
 }
 
 // writeSegments fills each segment with a new table of random rows, and returns the last segment. A vacuum would
@@ -180,9 +182,9 @@ func (l backupLab) throttleRestoreTest(t *testing.T) {
 	l.writeSegments(t, 2, 1)
 	l.showStatus(t, "restore test (replay): ")
 	run.AwaitOutlasted(t, "(replay)")
-	liftAmcheck := slowlab.Starve(t, l.store, "bin/pg_amcheck", 20*time.Millisecond)
+	liftAmcheck := slowlab.Starve(t, l.store, "bin/pg_amcheck", 2*time.Millisecond)
 	liftReplay()
-	run.AwaitGauge(t, "(amcheck)")
+	run.AwaitOutlasted(t, "(amcheck)")
 	liftAmcheck()
 	report := run.Wait(t).Want(t, 0).WantMentions(t, "joined the one that is running", "is good").Output()
 	_, report, _ = strings.Cut(report, "last transaction: ")
@@ -191,6 +193,13 @@ func (l backupLab) throttleRestoreTest(t *testing.T) {
 	if harness.Must(t, err); newest.After(later.Add(-time.Second)) {
 		t.Errorf("it has replayed up to %s, although it began before %s", newest, later)
 	}
+	l.wantNoData(t)
+}
+
+func (l backupLab) freezeAmcheck(t *testing.T) {
+	slowlab.Freeze(t, l.store, "bin/pg_amcheck")
+	l.start(t, "backup-verify.yml").WantStandstill(t, 2, "says nothing about the backup", "(amcheck) made no progress",
+		"a signal has stopped")
 	l.wantNoData(t)
 }
 

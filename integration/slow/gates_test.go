@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,7 +64,7 @@ func TestSlowHandovers(t *testing.T) {
 		check func(handoverRow, *testing.T)
 	}{
 		{"backup", handoverRow.checkRestartBesideBackup}, {"archiver", handoverRow.checkArchiver},
-		{"replay", handoverRow.checkReplay},
+		{"replay", handoverRow.checkReplay}, {"start of a backup", handoverRow.checkBackupStart},
 		{"checkpoints", handoverRow.checkCheckpoints}, {"frozen shutdown", handoverRow.checkFrozenShutdown},
 		{"rejoin", handoverRow.checkRejoin}, {"frozen rejoin", handoverRow.checkFrozenRejoin},
 		{"pg_rewind", handoverRow.checkRewind},
@@ -97,10 +98,49 @@ func (r handoverRow) finish(t *testing.T, run *slowlab.Run, gap time.Duration) {
 	if leader := r.Leader(t); leader.Name != r.replica.Name {
 		t.Errorf("the leader is %s", leader.Name)
 	}
-	r.writer.AwaitWrites(t, 10*time.Second)
+	r.awaitOneRoute(t, 10*time.Second)
 	r.writer.Finish(t, t.Name(), gap)
 	seen := r.writer.Ledger.Longest().Length()
 	harness.CheckGap(t, "the report's error", (reported - seen).Abs(), max(2*time.Second, seen*3/10))
+}
+
+// awaitOneRoute waits until HAProxy has dropped the former leader, which passes its checks throughout its shutdown.
+// While both are up, HAProxy rejects new connections, but redispatches one that it had accepted before. So the first
+// write shows only that the new leader is up.
+func (r handoverRow) awaitOneRoute(t *testing.T, within time.Duration) {
+	t.Helper()
+	r.writer.AwaitWrites(t, within)
+	r.AwaitWritable(t, within)
+}
+
+func (r handoverRow) checkBackupStart(t *testing.T) {
+	const replicaWait, fallback = "(wait for the replica)", "taking it from the leader"
+	repository := r.Host("lb1")
+	harness.Exec(t, repository, "systemctl", "set-environment", slowlab.Variable+"="+slowlab.Timeout.String())
+	args := []string{"backup.yml", "-i", r.Inventory(), "-e", "type=diff"}
+	readLog := func() string { return harness.Exec(t, repository, "journalctl", "--unit=pgrun-backup@diff") }
+
+	thawReplay := slowlab.Freeze(t, r.replica, r.titleOf("startup"))
+	r.writeSmallRecords(t)
+	harness.SQL(t, r.leader, "DROP TABLE bulk")
+	slowlab.Start(t, args...).Wait(t).Want(t, 0)
+	if log := readLog(); !strings.Contains(log, replicaWait+" made no progress") || !strings.Contains(log, fallback) {
+		t.Errorf("with a frozen replica:\n%s", log)
+	}
+
+	thaw := slowlab.Freeze(t, r.leader, r.titleOf("checkpointer"))
+	run := slowlab.Start(t, args...)
+	run.AwaitShownLong(t, "(checkpoint)")
+	lift := slowlab.Starve(t, r.replica, r.titleOf("startup"), 5*time.Millisecond)
+	thawReplay()
+	thaw()
+	run.AwaitShownLong(t, replicaWait)
+	lift()
+	run.Wait(t).Want(t, 0)
+	if log := readLog(); strings.Count(log, fallback) != 1 {
+		t.Errorf("with a slow replica:\n%s", log)
+	}
+	r.writer.Finish(t, t.Name(), harness.SwitchoverNorm)
 }
 
 func (r handoverRow) checkRestartBesideBackup(t *testing.T) {
@@ -248,6 +288,6 @@ func (r handoverRow) checkFrozenShutdown(t *testing.T) {
 	}
 	thaw()
 	r.AwaitMembers(t, time.Minute)
-	r.AwaitWritable(t, time.Minute)
+	r.awaitOneRoute(t, time.Minute)
 	r.writer.Finish(t, t.Name(), result.Took+harness.SwitchoverNorm)
 }

@@ -4,6 +4,7 @@ package slow
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +23,21 @@ SELECT format('CREATE TABLE t%s AS SELECT 1 AS n; CREATE INDEX ON t%1$s (slowly(
   FROM generate_series(1, 300) i \gexec
 CREATE UNLOGGED TABLE carts AS SELECT 7 AS n;`
 
+// slowIndexes makes indexes in a database. Every so many take the index check a second, as a large one does.
+const slowIndexes = `\connect %s
+CREATE FUNCTION compare(a int, b int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+  $$BEGIN PERFORM pg_sleep(2) WHERE current_setting('statement_timeout') = '1s'; RETURN btint4cmp(a, b); END$$;
+CREATE OPERATOR CLASS slow FOR TYPE int USING btree AS OPERATOR 1 <, OPERATOR 3 =, FUNCTION 1 compare(int, int);
+CREATE TABLE indexed AS SELECT generate_series(1, 2) n;
+SELECT concat('CREATE INDEX i', i, ' ON indexed (n ', CASE mod(i, %[3]d) WHEN 0 THEN 'slow' END, ')')
+  FROM generate_series(1, %[2]d) i \gexec
+`
+
+// dripBundle replaces the new catalogs, as they reach a replica, by a pipe that gives them in 20 s and never ends.
+const dripBundle = `until test -f $PART; do sleep 0.02; done
+mv $PART /tmp/bundle; mkfifo -m 644 $PART; exec >$PART
+for i in $(seq 20); do split -n $i/20 /tmp/bundle; sleep 1; done; sleep 120`
+
 type slowUpgrade struct {
 	*upgradelab.Upgrade
 	leader, replica *lab.Host
@@ -38,33 +54,39 @@ func TestSlowMajorUpgrade(t *testing.T) {
 	c.Site(t).Want(t, 0)
 	u.leader, u.replica = u.Leader(t), u.Replica(t)
 	u.SetVersion(t, u.To)
-	e := u.PrintedEndpoint(t)
-	e.Patience = 0
-	w := harness.WriteTo(t, e, "by_pgx")
-	t.Run("slow census", u.checkSlowCensus)
-	t.Run("frozen census", u.checkFrozenCensus)
-	t.Run("frozen replay", u.checkFrozenReplay)
+	u.runRow(t, "slow census", u.checkSlowCensus)
+	u.runRow(t, "frozen census", u.checkFrozenCensus)
+	u.runRow(t, "frozen replay", u.checkFrozenReplay)
 	u.AppSQL(t, u.leader, slowTables)
-	t.Run("slow replay and frozen pg_upgrade", u.checkRollback)
-	w.AwaitWrites(t, time.Minute)
-	t.Run("slow pg_upgrade and slow and frozen analyze", u.checkUpgrade)
-	w.AwaitWrites(t, time.Minute)
-	w.Finish(t, "throttled major upgrade", 2*time.Minute)
+	u.runRow(t, "slow replay and frozen pg_upgrade", u.checkRollback)
+	u.runRow(t, "pg_upgrade, replica sync, analyze and index check", u.checkUpgrade)
+}
+
+// runRow gives each row its own client, since one writes for ten minutes at most.
+func (u slowUpgrade) runRow(t *testing.T, name string, row func(*testing.T)) {
+	t.Run(name, func(t *testing.T) {
+		e := u.PrintedEndpoint(t)
+		e.Patience = 0
+		w := harness.WriteTo(t, e, name)
+		row(t)
+		w.AwaitWrites(t, time.Minute)
+		w.Finish(t, name, 2*time.Minute)
+	})
 }
 
 func (u slowUpgrade) start(t *testing.T, more ...string) *slowlab.Run {
 	return slowlab.Start(t, u.Args("major-upgrade.yml", more...)...)
 }
 
-// lockTable holds a lock on the leader until release is called or the test ends.
-func (u slowUpgrade) lockTable(t *testing.T, database, table string) (release func()) {
+// lockTable holds a lock until release is called or the test ends.
+func lockTable(t *testing.T, h *lab.Host, database, table string) (release func()) {
 	holder := " FROM pg_stat_activity WHERE query ~ '^BEGIN; LOCK' AND wait_event = 'PgSleep' AND datname = '" +
 		database + "'"
-	harness.Exec(t, u.leader, "systemd-run", "--collect", "--uid=postgres", "psql", "-d", database, "-c",
+	harness.Exec(t, h, "systemd-run", "--collect", "--uid=postgres", "psql", "-d", database, "-c",
 		"BEGIN; LOCK "+table+"; SELECT pg_sleep(300)")
-	harness.AwaitAnswer(t, u.leader, "postgres", "SELECT count(*)"+holder, "1")
+	harness.AwaitAnswer(t, h, "postgres", "SELECT count(*)"+holder, "1")
 	release = sync.OnceFunc(func() {
-		_, err := u.leader.Exec(context.WithoutCancel(t.Context()), "runuser", "-u", "postgres", "--", "psql", "-c",
+		_, err := h.Exec(context.WithoutCancel(t.Context()), "runuser", "-u", "postgres", "--", "psql", "-c",
 			"SELECT pg_terminate_backend(pid)"+holder)
 		harness.Must(t, err)
 	})
@@ -75,12 +97,13 @@ func (u slowUpgrade) lockTable(t *testing.T, database, table string) (release fu
 func (u slowUpgrade) checkSlowCensus(t *testing.T) {
 	var releases []func()
 	for _, database := range []string{"app", "postgres", "template1"} {
-		releases = append(releases, u.lockTable(t, database, "pg_ts_dict"))
+		releases = append(releases, lockTable(t, u.leader, database, "pg_ts_dict"))
 	}
 	r := u.start(t, "--check")
 	r.AwaitGauge(t, "census")
+	tick := time.Tick(7500 * time.Millisecond) // in all, less than the lock_timeout of pgrun's sessions
 	for _, release := range releases {
-		<-time.After(8 * time.Second)
+		<-tick
 		release()
 	}
 	r.AwaitOutlasted(t, "census")
@@ -88,7 +111,7 @@ func (u slowUpgrade) checkSlowCensus(t *testing.T) {
 }
 
 func (u slowUpgrade) checkFrozenCensus(t *testing.T) {
-	u.lockTable(t, "app", "pg_ts_dict")
+	lockTable(t, u.leader, "app", "pg_ts_dict")
 	u.start(t, "-e", "rehearse=true").WantStandstill(t, 2, "census made no progress", "waits for a lock")
 }
 
@@ -140,15 +163,31 @@ func (u slowUpgrade) checkUpgrade(t *testing.T) {
 		return last > 0 && all[last].At.Sub(all[0].At) > slowlab.Timeout &&
 			all[last].Figures["done"] > all[0].Figures["done"]
 	})
+	harness.Exec(t, u.replica, "systemd-run", "--collect", "--nice=-20", "--property=RuntimeMaxSec=5min",
+		"--setenv=PART=/var/lib/postgresql/"+u.To+"/minimum.upgrade/bundle.00000", "sh", "-ec", dripBundle)
 	lift()
+
+	r.AwaitGauge(t, "linking of files")
+	harness.AwaitAnswer(t, u.leader, "postgres", harness.MajorVersionQuery, u.To)
+	u.AppSQL(t, u.leader, fmt.Sprintf(slowIndexes, "postgres", 660, 30)+fmt.Sprintf(slowIndexes, "template1", 10, 1))
+	r.AwaitOutlasted(t, "linking of files")
+	thawLink := slowlab.Freeze(t, u.replica, "upgrade-unbundle")
+	r.AwaitWarning(t, "linking of files", "a signal has stopped") // and the replica copies the leader
+	thawLink()
+
 	r.AwaitOutlasted(t, "rough ANALYZE of app")
-	release := u.lockTable(t, "app", "t1")
-	r.Await(t, "the standstill of ANALYZE", func() bool {
-		return len(r.Select(func(e slowlab.Event) bool {
-			return strings.Contains(e.Why, "ANALYZE of app made no progress") && strings.Contains(e.Why, "waits for a lock")
-		})) > 0
-	})
+	release := lockTable(t, u.leader, "app", "t1")
+	r.AwaitWarning(t, "ANALYZE of app", "waits for a lock")
 	release()
+
+	r.AwaitOutlasted(t, "amcheck in postgres")
+	r.AwaitGauge(t, "amcheck in template1")
+	thaw := slowlab.Freeze(t, u.leader, "^postgres: .*postgres template1 .local. SELECT")
+	r.AwaitWarning(t, "amcheck in template1", "a signal has stopped")
+	thaw()
+	if len(r.Select(func(e slowlab.Event) bool { return strings.Contains(e.Why, "database postgres were checked") })) > 0 {
+		t.Error("the slow index check did not finish")
+	}
 	u.LogGap(t, r.Wait(t).Want(t, 0))
 	u.wantVersion(t, u.To)
 	harness.AwaitAnswer(t, u.leader, "app", "SELECT count(*) > 270 FROM pg_stats WHERE attname = 'slowly'", "t")

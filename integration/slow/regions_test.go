@@ -28,18 +28,22 @@ func TestSlowRegions(t *testing.T) {
 	if !t.Run("Switchover", r.checkSwitchover) {
 		r.Run(t, "region-switchover.yml", "-e", "to=milan").Want(t, 0)
 	}
-	leader := r.Sides["milan"].Leader(t)
+	leader, w := r.Sides["milan"].Leader(t), r.StartWriting(t, "during_stop")
 	if !t.Run("ShutdownCheckpoint", func(t *testing.T) { r.checkStop(t, leader) }) {
 		r.Run(t, "stop.yml", "-l", "milan", "-e", "consent=milan").Want(t, 0)
 	}
 	t.Run("CrashRecovery", func(t *testing.T) { r.checkStart(t, leader) })
+	w.AwaitWrites(t, time.Minute)
+	w.Finish(t, "a slow stop and start", 3*time.Minute)
 }
 
 func (r slowRegions) checkFirstCopy(t *testing.T) {
 	const gauge = "copy by pg_basebackup"
 	lift := slowlab.LimitRate(t, r.Host("db1"), 5432, 120_000)
 	run := slowlab.Start(t, r.Args("site.yml")...)
-	run.AwaitOutlasted(t, gauge)
+	run.AwaitGauge(t, gauge)
+	harness.AwaitAnswer(t, r.Host("db1"), "app", "SELECT has_schema_privilege('app', 'public', 'CREATE')", "t")
+	w := r.StartWriting(t, "during_copy")
 	const program = "bin/pg_basebackup"
 	thaw4, thaw5 := slowlab.Freeze(t, r.Host("db4"), program), slowlab.Freeze(t, r.Host("db5"), program)
 	run.WantStandstill(t, 2, gauge, "a signal has stopped")
@@ -52,7 +56,6 @@ func (r slowRegions) checkFirstCopy(t *testing.T) {
 		t.Errorf("the copy has no total: %s", all[len(all)-1].Why)
 	}
 	lift()
-	w := r.StartWriting(t, "during_copy") // it shares the limited port
 	run.Wait(t).Want(t, 0)
 	w.Finish(t, "the first copy", regionlab.SwitchoverGap)
 }

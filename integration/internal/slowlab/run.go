@@ -85,6 +85,29 @@ func (r *Run) AwaitOutlasted(t *testing.T, what string) {
 	t.Logf("%s", all[len(all)-1].Why)
 }
 
+// AwaitShownLong is AwaitOutlasted for a gauge without figures.
+func (r *Run) AwaitShownLong(t *testing.T, what string) {
+	t.Helper()
+	shows := func(e Event) bool { return e.isStart() && strings.Contains(e.Why, what) }
+	r.Await(t, what, func() bool { return len(r.Select(shows)) > 0 })
+	r.Await(t, what+" for longer than the timeout", func() bool {
+		all := r.Select(Event.isStart)
+		return shows(all[len(all)-1]) && time.Since(r.Select(shows)[0].At) > Timeout+3*time.Second
+	})
+}
+
+// AwaitWarning is WantStandstill for frozen work without which the run goes on.
+func (r *Run) AwaitWarning(t *testing.T, what, cause string) {
+	t.Helper()
+	began := time.Now()
+	r.Await(t, "the standstill of "+what, func() bool {
+		return len(r.Select(func(e Event) bool {
+			return strings.Contains(e.Why, what+" made no progress") && strings.Contains(e.Why, cause)
+		})) > 0
+	})
+	harness.CheckGap(t, "the warning at a standstill", time.Since(began), 2*Timeout)
+}
+
 // Await stops the test if the run ends before a condition holds.
 func (r *Run) Await(t *testing.T, what string, isMet func() bool) {
 	t.Helper()

@@ -6,6 +6,7 @@ package slowlab
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,13 +16,16 @@ import (
 )
 
 // LimitRate limits what a host sends from or to a port, until lift is called or the test ends. A host has one limit.
+// It spares the test's own clients of PostgreSQL, which come from the gateway.
 func LimitRate(t *testing.T, sender *lab.Host, port, bytesPerSecond int) (lift func()) {
 	t.Helper()
 	harness.Exec(t, sender, "sh", "-ec", fmt.Sprintf(`tc qdisc add dev eth0 root handle 1: htb
 tc class add dev eth0 parent 1: classid 1:1 htb rate %dbps quantum 1500
 tc qdisc add dev eth0 parent 1:1 pfifo limit 1000
-for end in sport dport; do tc filter add dev eth0 parent 1: protocol ip u32 match ip $end %d 0xffff flowid 1:1; done`,
-		bytesPerSecond, port))
+filter='tc filter add dev eth0 parent 1: protocol ip'
+$filter prio 1 u32 match ip dst "${0%%.*}.1" match ip sport 5432 0xffff flowid 1:0
+for end in sport dport; do $filter prio 2 u32 match ip $end %d 0xffff flowid 1:1; done`,
+		bytesPerSecond, port), sender.Address.String())
 	return undoLater(t, sender, "tc", "qdisc", "del", "dev", "eth0", "root")
 }
 
@@ -44,12 +48,16 @@ func Freeze(t *testing.T, h *lab.Host, pattern string) (thaw func()) {
 	return repeatOnHost(t, h, pattern, `pkill -STOP -f "$PATTERN"; sleep 0.1`)
 }
 
-// repeatOnHost passes the pattern in the environment, so that the script does not match itself.
+// repeatOnHost passes the pattern on no command line, or the script could stop itself or systemd-run. The
+// processes are stopped when it returns.
 func repeatOnHost(t *testing.T, h *lab.Host, pattern, script string) (end func()) {
 	t.Helper()
 	unit := fmt.Sprintf("throttle-%d", time.Now().UnixNano())
-	harness.Exec(t, h, "systemd-run", "--collect", "--unit="+unit, "--setenv=PATTERN="+pattern,
-		"--setenv=SCRIPT="+script, "--property=RuntimeMaxSec=20min", "sh", "-c", `while :; do eval "$SCRIPT"; done`)
+	_, err := h.Feed(t.Context(), strings.NewReader(pattern), "sh", "-c",
+		`PATTERN=$(cat); export PATTERN; pkill -STOP -f "$PATTERN"; exec "$0" "$@"`,
+		"systemd-run", "--collect", "--unit="+unit, "--setenv=PATTERN", "--setenv=SCRIPT="+script,
+		"--property=RuntimeMaxSec=20min", "sh", "-c", `while :; do eval "$SCRIPT"; done`)
+	harness.Must(t, err)
 	// Two commands, since the running unit would stop one that has the pattern in its command line.
 	resume := undoLater(t, h, "sh", "-c", `PATTERN=$0; pkill -CONT -f "$0"; `+resumeShells+`; :`, pattern)
 	stop := undoLater(t, h, "systemctl", "stop", unit)
