@@ -3,8 +3,8 @@
 # shows since when the cluster can be restored. For single tables, use
 # restore-copy.yml.
 #
-# One host restores while the cluster still serves. Then all members stop, the
-# restored data replaces the old data, and the replicas copy it. Afterwards run
+# The members restore beside their data while the cluster still serves. Then they
+# stop, and the restored data replaces the old data. Afterwards run
 # site.yml, since roles and passwords are those of that time. To resume an
 # interrupted run, repeat the command. restore-undo.yml aborts it, as long as the
 # data has not been replaced. The copy and the replay need no controller.
@@ -13,7 +13,7 @@
 # refused while the former hosts still respond or archive.
 #
 # Interrupts: all clients, from the members' stop until the leader runs on the restored data; in strict
-#   synchronous mode, until a replica has copied it
+#   synchronous mode, until a replica runs on it too
 # Deletes: all writes after the target, in all databases. The old data is moved aside on each host, and stays
 #   until you delete it; keep=leader deletes that of the replicas
 # Example: pgrun restore.yml -e time=2026-11-21T14:05Z --check
@@ -27,7 +27,7 @@
   roles: [{role: pgbackrest, action: archive-stopped}]
 - name: check that the cluster can be restored
   hosts: postgres # runs even if a host is unreachable, to explain what to do
-  roles: [{role: pgbackrest, action: restorable, with: [time, latest, xid, lsn, name, set, timeline, host, keep, ignore]}]
+  roles: [{role: pgbackrest, action: restorable, with: [time, latest, xid, lsn, name, set, timeline, host, keep, replicas, ignore]}]
 - name: restore next to the current data
   hosts: postgres
   any_errors_fatal: true

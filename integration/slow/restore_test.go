@@ -5,6 +5,7 @@ package slow
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,7 +97,7 @@ func TestSlowRestores(t *testing.T) {
 
 func (c restoreLab) abandonSlowCopy(t *testing.T) {
 	leader, client := c.Leader(t), c.startClient(t, "undone")
-	slowlab.LimitRate(t, c.Host("vote1"), restorePort, restoreRate)
+	slowlab.LimitRate(t, c.Host("vote1"), restorePort, 2*restoreRate) // both members copy
 	r := c.startRestore(t, "latest=true")
 	r.AwaitOutlasted(t, restoreCopyGauge)
 	killDuringJob(t, c.Cluster, r)
@@ -119,9 +120,10 @@ func (c restoreLab) abandonSlowCopy(t *testing.T) {
 	harness.Must(t, r.Cmd.Process.Signal(os.Interrupt))
 	r.Wait(t).WantMentions(t, "the copy of the backup goes on", "restore-undo.yml")
 	harness.Run(t, "restore-undo.yml", "-i", c.Inventory()).Want(t, 0).WantMentions(t, "pgrun-restore-files.service stops")
-	left := harness.Exec(t, leader, "find", "/var/lib/postgresql", "-maxdepth", "2", "-name", "*.restored*")
-	if left != "" {
-		t.Errorf("the undo has left %s", left)
+	for _, h := range c.Databases() {
+		if left := harness.Exec(t, h, "find", "/var/lib/postgresql", "-maxdepth", "2", "-name", "*.restored*"); left != "" {
+			t.Errorf("the undo has left %s on %s", left, h.Name)
+		}
 	}
 	client.Finish(t, "restore rolled back", 10*time.Second)
 }
@@ -145,7 +147,7 @@ func (c restoreLab) restorePastTarget(t *testing.T) {
 	r.Await(t, "the replay", func() bool {
 		return len(r.Select(func(e slowlab.Event) bool { return e.Step == "WAL of the restored data" })) > 0
 	})
-	liftReplay := slowlab.LimitRate(t, c.Host("vote1"), restorePort, restoreRate)
+	liftReplay := slowlab.LimitRate(t, c.Host("vote1"), restorePort, 2*restoreRate)
 	r.AwaitOutlasted(t, restoreReplayGauge)
 	thaw := slowlab.Freeze(t, leader, "^postgres: minimum: startup")
 	r.WantStandstill(t, 2, "a signal has stopped process", "(startup)")
@@ -167,22 +169,20 @@ func (c restoreLab) restoreStrictly(t *testing.T) {
 		"patroni: {synchronous_mode: on, synchronous_mode_strict: true}\n")
 	c.Site(t).Want(t, 0)
 	leader, client := c.Leader(t), c.startClient(t, "strictly")
-	harness.Run(t, c.restoreArgs("latest=true", "--check")...).WantMentions(t, "commits wait until a replica has copied")
-	lift := slowlab.LimitRate(t, leader, 5432, restoreRate)
+	harness.Run(t, c.restoreArgs("latest=true", "--check")...).WantMentions(t, "until a replica has started on its copy")
+	harness.Run(t, c.restoreArgs("latest=true", "--check", "-e", "replicas=after")...).
+		WantMentions(t, "commits wait until a replica has copied")
+	replica := slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h.Name == leader.Name })[0]
+	lift := slowlab.LimitRate(t, c.Host("vote1"), restorePort, 2*restoreRate)
 	r := c.startRestore(t, "latest=true")
-	r.AwaitOutlasted(t, "copy to a replica")
-	var thaws []func()
-	for _, h := range c.Databases() {
-		thaws = append(thaws, slowlab.Freeze(t, h, "bin/pg_basebackup"))
-	}
+	r.AwaitOutlasted(t, "replica's copy")
+	thaw := slowlab.Freeze(t, replica, "pgbackrest.* restore")
 	lift()
-	r.WantStandstill(t, 2, "no client can write", "a signal has stopped process")
+	r.Wait(t).Want(t, harness.ExitRefused).WantMentions(t, "a signal has stopped process", "-e replicas=after")
+	client.AwaitWrites(t, 5*time.Second)
+	thaw()
 	r = c.startRestore(t, "latest=true")
-	r.AwaitGauge(t, "copy to a replica")
-	for _, thaw := range thaws {
-		thaw()
-	}
-	r.Wait(t).Want(t, 0)
+	r.Wait(t).Want(t, 0).WantMentions(t, "starts on the copy of")
 	client.AwaitWrites(t, 5*time.Second)
 	client.Finish(t, "restore in strict mode", 5*time.Minute)
 }

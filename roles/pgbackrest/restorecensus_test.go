@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/census/censustest"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -26,6 +27,7 @@ type restoreHost struct {
 	*fake.Host
 	t                 *testing.T
 	cluster           roletest.Cluster
+	store             *etcdtest.Cluster
 	present, restored *census.Census
 	presentSystem     string
 	output            string // the plans, reports and the warnings of all runs
@@ -40,9 +42,9 @@ func anHourAgo() map[string]string {
 }
 
 func newRestoreHost(t *testing.T, target map[string]string) *restoreHost {
-	c, _, h := restoreFixture(t, "")
+	c, store, h := restoreFixture(t, "")
 	c.Given = target
-	r := &restoreHost{Host: h, t: t, cluster: c, present: shopCensus(), restored: shopCensus(),
+	r := &restoreHost{Host: h, t: t, cluster: c, store: store, present: shopCensus(), restored: shopCensus(),
 		presentSystem: archivedSystem}
 	makeLeader(h, 50*time.Hour)
 	h.Handle("GET", "https://10.0.0.11:8008/*", func(modules.Request) (*modules.Response, error) {

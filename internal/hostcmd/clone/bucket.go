@@ -31,6 +31,8 @@ type bucket struct {
 
 	mu     sync.Mutex
 	recent []cachedFile // the most recently used is last
+
+	requests, maxRequests int // in progress
 }
 
 // object is a path in a repository.
@@ -48,6 +50,8 @@ func (o object) isInfo() bool {
 }
 
 func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	b.countRequest(1)
+	defer b.countRequest(-1)
 	name, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/repo"), "/")
 	number, _ := strconv.Atoi(name)
 	var err error
@@ -224,7 +228,15 @@ func encryptFile(plain []byte, password, salt string) []byte {
 }
 
 // pgBackRest reads archive.info for every WAL segment, and a bundle of small files (20 MiB) in many ranges.
-const maxCachedBytes, maxCachedFiles = 24 << 20, processes + 1
+const maxCachedBytes = 24 << 20
+
+// countRequest measures how many processes the clone has, since each needs its own file in the cache.
+func (b *bucket) countRequest(change int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.requests += change
+	b.maxRequests = max(b.maxRequests, b.requests)
+}
 
 type cachedFile struct {
 	object
@@ -247,7 +259,7 @@ func (b *bucket) findCached(o object) (cachedFile, bool) {
 func (b *bucket) addCached(file cachedFile) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.recent = append(b.recent, file); len(b.recent) > maxCachedFiles {
+	if b.recent = append(b.recent, file); len(b.recent) > min(max(b.maxRequests, MinProcesses), MaxProcesses)+1 {
 		b.recent = slices.Delete(b.recent, 0, 1)
 	}
 }

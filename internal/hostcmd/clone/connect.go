@@ -28,8 +28,9 @@ import (
 // no use afterwards.
 const ConfigFile = "/run/pgrun-clone.conf"
 
-// processes is how many files pgBackRest copies at once.
-const processes = 4
+// How many files pgBackRest copies at once. Even a small host needs several, since they wait for the tunnel. Each costs
+// the source's host a process and a cached file.
+const MinProcesses, MaxProcesses = 4, 16
 
 // Connect returns the clone's end of the tunnel. Its arguments are USER GREETING.
 func Connect() helper.Command {
@@ -130,7 +131,7 @@ func (p *proxy) renderConfig(address net.Addr) string {
 	var text strings.Builder
 	// Without job-retry=0, a copy whose tunnel is gone would keep the host locked for minutes.
 	fmt.Fprintf(&text, "[global]\nlock-path=/run/postgresql/pgbackrest-clone\nlog-level-file=off\nio-timeout=30\n"+
-		"job-retry=0\nprocess-max=%d\n", processes)
+		"job-retry=0\nprocess-max=%d\n", MinProcesses)
 	for _, number := range p.Repositories {
 		options := []string{
 			"type=s3", "path=/", fmt.Sprint("s3-bucket=repo", number), "s3-endpoint=" + address.String(), "s3-region=none",

@@ -252,12 +252,7 @@ func (j *job) reachableRepoSettings(ctx context.Context, r modules.Reader) (map[
 	if err != nil {
 		return nil, err
 	}
-	j.archives = nil
-	for _, state := range has.Repositories {
-		if state.Err() == nil && has.Current(state.Number) == system {
-			j.archives = append(j.archives, state.Number)
-		}
-	}
+	j.archives = listReadable(has, system)
 	enough, err := j.hasAllTimelines(ctx, r, has, system)
 	if err != nil {
 		return nil, err
@@ -267,6 +262,16 @@ func (j *job) reachableRepoSettings(ctx context.Context, r modules.Reader) (map[
 	}
 	j.Warn("the recovery finishes without one of the repositories: %v", has.Failure())
 	return map[string]string{"restore_command": j.restoreCommand()}, nil
+}
+
+// listReadable returns the repositories that respond, and archive the cluster with a system identifier.
+func listReadable(has repo.Stanza, system string) (numbers []int) {
+	for _, state := range has.Repositories {
+		if state.Err() == nil && has.Current(state.Number) == system {
+			numbers = append(numbers, state.Number)
+		}
+	}
+	return numbers
 }
 
 // hasAllTimelines reports whether the reachable repositories have all timelines up to the old data's timeline. If one
@@ -346,7 +351,12 @@ func (j *job) restoredEndLSN(ctx context.Context, r modules.Reader) (wal.LSN, er
 	if err != nil {
 		return 0, err
 	}
-	path := j.walDirOf(ctx, r, j.restoredDir()) + "/" + wal.HistoryName(number)
+	return j.readTimelineStart(ctx, r, j.restoredDir(), number)
+}
+
+// readTimelineStart returns where a timeline begins, by the history file in a data directory.
+func (j *job) readTimelineStart(ctx context.Context, r modules.Reader, data string, number int) (wal.LSN, error) {
+	path := j.walDirOf(ctx, r, data) + "/" + wal.HistoryName(number)
 	text, err := r.ReadFile(ctx, path, 0)
 	if err != nil {
 		return 0, err

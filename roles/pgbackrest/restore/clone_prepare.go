@@ -41,6 +41,11 @@ func (c *cloneJob) prepareClone(ctx context.Context) error {
 	if err := c.Ensure(ctx, c.stopUnitsStep(), modules.File{Path: c.markerPath(clonedMarker), Absent: true}); err != nil {
 		return err
 	}
+	var mark string
+	if err := c.server.Query(ctx, c, "postgres", readCloneMark, nil, &mark); err != nil {
+		return err
+	}
+	c.isFirstClone = mark == ""
 	p := &cloneCopy{c, cloning.State{Host: c.Host.Name, From: c.source, Target: c.target.text, Began: time.Now()}}
 	err := runInOrder(ctx, c.chooseSourceBackup, p.recoverCopy, p.generateLocales, func(ctx context.Context) error {
 		return c.Ensure(ctx,
@@ -157,7 +162,7 @@ func (p *cloneCopy) configureRecovery(ctx context.Context, h modules.Host) error
 
 // smallSettings spare the clone's host, which may be much smaller than the source's.
 func smallSettings() inert.Settings {
-	return inert.Settings{"autovacuum": "off", "shared_buffers": "128MB"}
+	return inert.Settings{"autovacuum": "off"}
 }
 
 // keepRecoverySettings returns the lines that pgBackRest has added to postgresql.auto.conf.
@@ -179,9 +184,9 @@ func (p *cloneCopy) copyOwnFile(ctx context.Context, h modules.Host, name string
 	return p.writeIntoCopy(ctx, h, name, text)
 }
 
-func (p *cloneCopy) writeIntoCopy(ctx context.Context, h modules.Host, name, text string) error {
+func (j *job) writeIntoCopy(ctx context.Context, h modules.Host, name, text string) error {
 	private := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
-	return h.WriteFile(ctx, modules.Content{Path: p.restoredDir() + name, Data: []byte(text), Attributes: private})
+	return h.WriteFile(ctx, modules.Content{Path: j.restoredDir() + name, Data: []byte(text), Attributes: private})
 }
 
 func (p *cloneCopy) promoteCopy(ctx context.Context, h modules.Host) error {

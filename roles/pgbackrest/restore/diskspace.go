@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/diskfree"
@@ -99,8 +100,26 @@ func (j *job) refuseFull(ctx context.Context) error {
 	if j.plan != nil {
 		return nil // an earlier run has already put its copy on the disk
 	}
-	parent := j.server.Data[:strings.LastIndex(j.server.Data, "/")]
-	if stat, err := modules.Lookup(ctx, j, parent); err != nil || stat == nil {
+	full := j.checkRoom(ctx)
+	if !runner.IsRefused(full) {
+		return full
+	}
+	const advice = "make room, or attach a bigger disk"
+	switch host, err := j.restoringHost(ctx); {
+	case err != nil:
+		return err
+	case host == j.Host.Name:
+		return runner.Refuse("%v: %s", full, advice)
+	case j.Given["keep"] == "leader":
+		return nil
+	}
+	return runner.Refuse("%v: %s; or delete the replicas' old data: -e keep=leader", full, advice)
+}
+
+// checkRoom returns a refusal without advice for the first disk that is too small.
+func (j *job) checkRoom(ctx context.Context) error {
+	parent := path.Dir(j.server.Data)
+	if stat, err := modules.Lookup(ctx, j, parent); stat == nil {
 		return err
 	}
 	disks, err := j.spaceNeeded(ctx, parent)
@@ -108,29 +127,26 @@ func (j *job) refuseFull(ctx context.Context) error {
 		return err
 	}
 	for _, d := range disks {
-		if err := j.refuseFullDisk(ctx, d); err != nil {
+		free, err := freeBytesAt(ctx, j, d.dir)
+		if err != nil {
 			return err
+		}
+		if need := d.bytes + d.bytes/10 + 1<<30; free < need {
+			return runner.Refuse("%s on %s needs %s for the restored data next to the old data, but only %s are free",
+				d.dir, j.Host.Name, repo.Size(need), repo.Size(free))
 		}
 	}
 	return nil
 }
 
-func (j *job) refuseFullDisk(ctx context.Context, d diskUsage) error {
-	free, err := freeBytesAt(ctx, j, d.dir)
-	if err != nil {
-		return err
-	}
-	need := d.bytes + d.bytes/10 + 1<<30
-	host, err := j.restoringHost(ctx)
-	if err != nil || free >= need || j.Given["keep"] == "leader" && host != j.Host.Name {
-		return err
-	}
-	advice := "make room, or attach a bigger disk"
-	if host != j.Host.Name {
-		advice += "; or delete the replicas' old data: -e keep=leader"
-	}
-	return runner.Refuse("%s on %s needs %s for the restored data next to the old data, but only %s are free: %s",
-		d.dir, j.Host.Name, repo.Size(need), repo.Size(free), advice)
+func isDiskFull(err error) bool {
+	exit, hasExited := errors.AsType[*modules.ExitError](err)
+	return hasExited && strings.Contains(exit.Stderr, "No space left on device") || errors.Is(err, syscall.ENOSPC)
+}
+
+func (j *job) explainFullDisk(err error) error {
+	return modules.Hint(fmt.Errorf("a disk of %s is full: %w", j.Host.Name, err), "make room now, since the running "+
+		"server may need it too. Then run this again: it keeps what it has in %s", j.restoredDir())
 }
 
 // diskUsage is how much a restore writes to one file system, identified by a directory on it.

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -27,8 +28,8 @@ func readPlan(ctx context.Context, o *runner.Observer) (*restoring.Plan, error) 
 	return plan, err
 }
 
-// Follow makes the other members copy the restored data. For a large database it does not wait, and the copy continues
-// in the background.
+// Follow starts the other members on their copies of the restored data. Patroni creates those that have none, which for a
+// large database continues in the background.
 func Follow(ctx context.Context, t *runner.Target) error {
 	j, err := loadJob(ctx, t)
 	if err != nil || j.plan == nil || !j.plan.Replaced || j.plan.Followed || j.plan.Host == t.Host.Name {
@@ -38,12 +39,94 @@ func Follow(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	c := &replicaCopy{job: j}
 	if !unit.Running() {
-		if err := t.Ensure(ctx, j.waitForLeader(), j.retireOldData(), j.clearExternalDirs()); err != nil {
+		if err := c.replaceReplicaData(ctx); err != nil {
 			return err
 		}
 	}
-	return j.startReplica(ctx)
+	return runInOrder(ctx, j.startReplica, c.cleanUp)
+}
+
+// replaceReplicaData puts the replica's copy in the place of its data, or leaves that place empty for Patroni.
+func (c *replicaCopy) replaceReplicaData(ctx context.Context) error {
+	if err := c.Ensure(ctx, c.waitForLeader()); err != nil {
+		return err
+	}
+	if c.Check {
+		return c.Ensure(ctx, c.retireOldData())
+	}
+	whyNot, err := c.completeCopy(ctx)
+	if err != nil {
+		return err
+	}
+	if whyNot != "" {
+		c.Report("is created anew by Patroni ("+whyNot+")", 0)
+		// The replay may have created a tablespace in a directory that the old data does not use.
+		if c.locations, err = c.externalDirs(ctx, c, c.restoredDir()); err != nil {
+			return err
+		}
+		if err := c.discard(ctx); err != nil {
+			return err
+		}
+		return c.Ensure(ctx, c.waitForLeader(), c.retireOldData(), c.clearExternalDirs())
+	}
+	c.Report("starts on the copy of "+c.from.Label+" that it has made during the restore", 0)
+	if restored, err := modules.Lookup(ctx, c, c.restoredDir()); restored == nil { // an earlier run has moved it
+		return err
+	}
+	return c.Ensure(ctx, c.waitForLeader(), c.swapStep()) // the copy may have taken long
+}
+
+// completeCopy returns why the replica has no copy to start on, or "" if it has one.
+func (c *replicaCopy) completeCopy(ctx context.Context) (whyNot string, _ error) {
+	hasCopy, err := c.hasCopy(ctx)
+	if !hasCopy || c.guide.Fork == nil {
+		return cmp.Or(c.whyNoCopy(), "it has no copy from during the restore"), err
+	}
+	isVerified, err := c.hasMarker(ctx, c, verifiedMarker)
+	if err != nil {
+		return "", err
+	}
+	exists, err := hasEntries(ctx, c, c.restoredDir())
+	switch {
+	case err != nil:
+		return "", err
+	case isVerified && (exists || c.hasCrossed(ctx, c.server.Data)):
+		return "", nil
+	case isVerified:
+		return "its copy is gone", nil
+	case c.whyNoCopy() != "":
+		return c.whyNoCopy(), nil
+	}
+	failure := c.crossFork(ctx)
+	if ctx.Err() != nil {
+		return "", context.Cause(ctx)
+	}
+	if failure != nil {
+		c.Warn("the copy that this replica has made cannot be used, and is deleted: %v", failure)
+		return "its copy cannot be used", nil
+	}
+	return "", nil
+}
+
+// discard deletes the replica's copy. The markers go first, so that half of it is never trusted.
+func (c *replicaCopy) discard(ctx context.Context) error {
+	return c.Ensure(ctx, append(c.removeMarkers(), c.discardStep())...)
+}
+
+// cleanUp runs once the replica has started, so that no commit waits for a deletion.
+func (c *replicaCopy) cleanUp(ctx context.Context) error {
+	kept, err := modules.Lookup(ctx, c, c.plan.Former(c.server.Data))
+	if err != nil {
+		return err
+	}
+	if kept != nil && c.Given["keep"] == "leader" {
+		if err := c.Ensure(ctx, c.waitForLeader(), c.retireOldData()); err != nil { // which now only deletes
+			return err
+		}
+	}
+	return c.discard(ctx)
 }
 
 // startReplica starts Patroni and waits until the local server replicates. If the server is still copying the data, it
@@ -174,11 +257,12 @@ func Complete(ctx context.Context, t *runner.Target) error {
 }
 
 // removeMarkers removes this restore's progress markers and censuses (summaries of the databases' contents). The
-// "copied" marker is removed first, because the other markers are invalid without it. A unit would create
+// markers "replica" and "copied" go first, because the later ones are invalid without them. A unit would create
 // its marker again, so the units stop before.
 func (j *job) removeMarkers() []modules.Module {
 	marks := []modules.Module{j.stopUnitsStep()}
 	for _, stage := range []string{
+		replicaMarker, verifiedMarker, forkedMarker, forkedMarker + pendingSuffix,
 		"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker, clonedMarker, sourceMarker, promotingMarker,
 		caughtUpMarker, extentMarker, "copied" + pendingSuffix, "replayed" + pendingSuffix, caughtUpMarker + pendingSuffix,
 	} {
@@ -191,6 +275,9 @@ func (j *job) removeMarkers() []modules.Module {
 func deletePlan(t *runner.Target) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		if err := api.Of(t.View, h.Send).Delete(ctx, inspectionKey(t.View)); err != nil {
+			return err
+		}
+		if err := deleteGuide(ctx, h, t.View); err != nil {
 			return err
 		}
 		if err := restoring.Done(ctx, h, t.View); err != nil {

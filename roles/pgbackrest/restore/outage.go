@@ -24,11 +24,18 @@ func (j *job) estimateOutage(ctx context.Context) (outage time.Duration, parts s
 	if backlog, isBehind := j.readBacklog(ctx, j); isBehind && j.source == "" {
 		parts = "; they stop only once the archiver has caught up, which is " + backlog.Reading().Amount()
 	}
+	var replay time.Duration
 	if bytes := j.estimateLastReplay(ctx); bytes > smallLag {
-		outage += j.estimateTransfer(bytes)
+		replay = j.estimateTransfer(bytes)
+		outage += replay
 		parts += "; about " + repo.Size(bytes) + " of WAL are replayed while they are stopped"
 	}
-	if j.isStrict(ctx, j) {
+	switch {
+	case !j.isStrict(ctx, j):
+	case !j.mayLackReplicaCopies():
+		outage += replay // a replica repeats it when the leader has started
+		parts += "; commits wait until a replica has started on its copy (patroni.synchronous_mode_strict)"
+	default:
 		copying := j.estimateTransfer(j.from.Info.Size * int64(len(j.Group("postgres"))-1)) // they share the leader
 		outage += copying
 		parts += "; commits wait until a replica has copied " + repo.Size(j.from.Info.Size) +
@@ -77,7 +84,7 @@ const readSyncState = `SELECT pg_catalog.json_build_object(
 FROM pg_catalog.pg_stat_progress_basebackup;
 `
 
-// awaitSyncReplica waits on the leader until commits succeed. In strict mode, that takes a replica's whole copy.
+// awaitSyncReplica waits on the leader until commits succeed. In strict mode, that may take a replica's whole copy.
 //
 // Gauge: the copy that is furthest, and then the replicas' recovery.
 func (j *job) awaitSyncReplica(ctx context.Context) error {

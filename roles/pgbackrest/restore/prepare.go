@@ -8,15 +8,18 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/clone"
+	"github.com/pgrun/pgrun/internal/parallelism"
 	"github.com/pgrun/pgrun/modules"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/options"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Prepare restores the data next to the current data on one host, and replays the WAL up to the target. The cluster
+// Prepare restores the data next to the current data, and replays the WAL up to the target. The cluster
 // stays up meanwhile.
 func Prepare(ctx context.Context, t *runner.Target) error {
 	j, err := loadJob(ctx, t)
@@ -31,7 +34,7 @@ func Prepare(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if host != t.Host.Name {
-		return nil
+		return (&replicaCopy{job: j}).prepare(ctx)
 	}
 	if err := runInOrder(ctx, j.selectBackup, j.resumeCopy, j.archiveBeforeCopy, j.refuseGap); err != nil {
 		return err
@@ -46,21 +49,22 @@ func Prepare(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, append(steps, program.Install(), j.createPlan())...); err != nil {
 		return err
 	}
-	if err := j.copyBackup(ctx); err != nil {
+	if err := runInOrder(ctx, j.publishBackup, j.copyBackup); err != nil {
 		return err
 	}
 	if t.Check {
 		return nil
 	}
-	return j.prepareCopy(ctx)
+	err = runInOrder(ctx, j.prepareCopy, j.publishPrepared)
+	if runner.IsRefused(err) { // one that an override can accept ends the run only when all hosts are done
+		_ = j.updateGuide(ctx, "the restore is refused", func(g *guide) { g.Phase = prepared })
+	}
+	return err
 }
 
 // prepareCopy processes the copied backup as far as is possible without downtime.
 func (j *job) prepareCopy(ctx context.Context) error {
-	if err := j.awaitOtherCluster(ctx); err != nil {
-		return err
-	}
-	if err := j.replayWAL(ctx); err != nil {
+	if err := runInOrder(ctx, j.awaitOtherCluster, j.replayWAL, j.awaitReadyReplica); err != nil {
 		return err
 	}
 	steps := []modules.Module{j.saveCurrentCensus()}
@@ -128,14 +132,35 @@ func (j *job) writeMarker(ctx context.Context, h modules.Host, stage, text strin
 
 // copyBackup restores the files. It joins a copy that runs, and resumes one that was interrupted.
 func (j *job) copyBackup(ctx context.Context) error {
-	s := j.newStage(jobs.Job{
+	s := j.newCopy()
+	return j.runStage(ctx, s, modules.Always("copy of the backup in "+j.restoredDir(), j.describeCopy(s)))
+}
+
+func (j *job) newCopy() *stage {
+	return j.newStage(jobs.Job{
 		Unit: copyUnit, Name: "the backup is copied", What: "the copy of the backup",
 		Gauge: newGauge(j.server.Bin, j.restoredDir()).readCopy,
 	}, "copied", j.explainCopy)
-	return j.runStage(ctx, s, modules.Always("copy of the backup in "+j.restoredDir(), modules.Change{
+}
+
+func (j *job) describeCopy(s *stage) modules.Change {
+	return modules.Change{
 		Summary: repo.Size(j.from.Info.Size) + " of " + j.from.Label, Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, h modules.Host) error { return j.launchCopy(ctx, h, s) },
-	}))
+	}
+}
+
+// chooseProcesses leaves half of the cores to a server that has clients. The empty cluster that waits for a disaster
+// recovery or for its first clone has none.
+func (j *job) chooseProcesses(ctx context.Context, r modules.Reader) int {
+	count := parallelism.ForIdleHost(j.Facts.CPUs)
+	if isRunning, _ := isServerRunning(ctx, r, j.server.Data); isRunning && !j.isOtherCluster && !j.isFirstClone {
+		count = parallelism.ForServingHost(j.Facts.CPUs)
+	}
+	if j.source != "" {
+		return min(max(count, clone.MinProcesses), clone.MaxProcesses)
+	}
+	return options.ChooseRestoreProcesses(j.View, count)
 }
 
 func (j *job) launchCopy(ctx context.Context, h modules.Host, s *stage) error {
@@ -158,13 +183,16 @@ func (j *job) launchCopy(ctx context.Context, h modules.Host, s *stage) error {
 		return err
 	}
 	args := append([]string{
-		"--pg1-path=" + j.restoredDir(), "--delta",
+		"--pg1-path=" + j.restoredDir(), "--delta", fmt.Sprint("--process-max=", j.chooseProcesses(ctx, h)),
 		"--log-level-console=error", "--recovery-option=restore_command=" + j.restoreCommand(),
 	}, slices.Concat(j.target.restoreOptions(j.from, "shutdown"), checksumOptions, outside)...)
 	return j.startStage(ctx, h, s, j.from.Label, j.repoClient().Command(0, "restore", args...).Argv)
 }
 
 func (j *job) explainCopy(err error) error {
+	if isDiskFull(err) {
+		return j.explainFullDisk(err)
+	}
 	if j.source != "" {
 		return modules.Hint(repo.Explain(err), "the cluster has not been touched; run this again: the copy resumes")
 	}
@@ -183,7 +211,7 @@ func (j *job) resetCopy(ctx context.Context, h modules.Host) error {
 	// Markers from an earlier copy would make this one look finished. A killed server leaves its PID file behind.
 	for _, file := range []string{
 		j.markerPath("replayed"), j.markerPath(promotingMarker), j.markerPath("promoted"),
-		j.restoredDir() + "/postmaster.pid",
+		j.markerPath(caughtUpMarker), j.markerPath(verifiedMarker), j.restoredDir() + "/postmaster.pid",
 	} {
 		if err := h.Remove(ctx, file); err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -104,19 +105,12 @@ func (j *job) promotionSettings() inert.Settings {
 
 // startIsolated starts an inert server that is reachable only through a socket in its data directory.
 func (j *job) startIsolated(ctx context.Context, h modules.Host, data string, base inert.Settings) error {
-	settings := j.isolatedSettings(data, base)
+	settings, err := j.buildSettings(ctx, h, data, base)
+	if err != nil {
+		return err
+	}
 	// This server's WAL is archived later, by the server that Patroni starts.
 	settings["archive_mode"], settings["archive_command"] = "on", "/bin/false"
-	// The restored postgresql.conf names these files in the old data, which may be lost.
-	for setting, file := range map[string]string{"hba_file": "/pg_hba.conf", "ident_file": "/pg_ident.conf"} {
-		old, err := modules.Lookup(ctx, h, j.server.Data+file)
-		if err != nil {
-			return err
-		}
-		if old == nil {
-			settings[setting] = data + file
-		}
-	}
 	mounts, err := j.bindMountOptions(ctx, h, data)
 	if err != nil {
 		return err
@@ -276,4 +270,42 @@ func resetPatroniKey(ctx context.Context, etcd api.Client, kv api.KeyValue, name
 		return nil
 	}
 	return etcd.Delete(ctx, kv.Key)
+}
+
+// dropUncommitted removes the link and directory left by a CREATE TABLESPACE that was replayed without its commit. This
+// happens in a restore to just before that commit. pgBackRest refuses to back up data that contains such a link.
+func (j *job) dropUncommitted(ctx context.Context, h modules.Host, data string) error {
+	links, err := postgres.TablespaceLinks(ctx, h, data)
+	if err != nil || len(links) == 0 || data != j.restoredDir() {
+		return err
+	}
+	var known []string
+	const query = "SELECT pg_catalog.json_agg(oid::pg_catalog.text) FROM pg_catalog.pg_tablespace;"
+	if err := j.serverIn(data).Query(ctx, h, "postgres", query, nil, &known); err != nil {
+		return err
+	}
+	return dropTablespacesExcept(ctx, h, data, known)
+}
+
+func dropTablespacesExcept(ctx context.Context, h modules.Host, data string, known []string) error {
+	links, err := postgres.TablespaceLinks(ctx, h, data)
+	if err != nil {
+		return err
+	}
+	for _, link := range links {
+		if slices.Contains(known, path.Base(link.Path)) {
+			continue
+		}
+		own := livePath(link.Target) + restoredSuffix
+		names, _ := h.ReadDir(ctx, own) // there may be none
+		for _, name := range names {
+			if strings.HasPrefix(name, "PG_") {
+				_ = h.Remove(ctx, own+"/"+name) // fails unless empty; a leftover would block the next CREATE TABLESPACE
+			}
+		}
+		if err := h.Remove(ctx, link.Path); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -20,10 +20,17 @@ func EndRecovery(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if j.plan == nil || j.plan.Replaced || j.plan.Host != t.Host.Name {
+	if j.plan == nil || j.plan.Replaced {
 		return nil
 	}
-	return j.endRecovery(ctx)
+	if j.plan.Host != t.Host.Name {
+		(&replicaCopy{job: j}).accompanyRecovery(ctx)
+		return context.Cause(ctx)
+	}
+	if err := j.endRecovery(ctx); err != nil {
+		return err
+	}
+	return j.updateGuide(ctx, "the recovery has ended", func(g *guide) { g.Phase = recovered })
 }
 
 func (j *job) endRecovery(ctx context.Context) error {
@@ -52,7 +59,13 @@ func (j *job) replaceData(ctx context.Context) error {
 			return err
 		}
 	}
-	return j.Ensure(ctx, j.swapStep(), j.resetPatroniState(true))
+	if err := j.Ensure(ctx, j.swapStep()); err != nil {
+		return err
+	}
+	if err := j.publishFork(ctx); err != nil {
+		return err
+	}
+	return j.Ensure(ctx, j.resetPatroniState(true))
 }
 
 // Replace replaces the old data with the restored data, and starts Patroni on it as the leader.

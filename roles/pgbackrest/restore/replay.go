@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -57,7 +57,7 @@ const (
 // catchUp replays to the leader's position until little is left for the outage. During a replay of hours, the leader
 // writes WAL for more hours.
 func (j *job) catchUp(ctx context.Context) error {
-	from, to := repo.Position(j.from.LSN.Start), repo.Position(j.currentLSN(ctx))
+	from, to := repo.Position(j.from.LSN.Start), j.checkpointLeader(ctx)
 	for round, lost := 0, 0; to > 0; round++ {
 		began := time.Now()
 		if err := j.replayToLeader(ctx, wal.LSN(to)); err != nil {
@@ -81,20 +81,30 @@ func (j *job) catchUp(ctx context.Context) error {
 				Because("the remaining %s would be replayed while no client can write", repo.Size(int64(added))).
 				Next("stop the clients that write most, and run this again")
 		}
-		from, to = to, now
+		from, to = to, max(now, j.checkpointLeader(ctx))
 	}
 	return nil
+}
+
+// checkpointLeader returns the leader's position after a checkpoint, or 0 on another host. The replay during the outage
+// begins at the last checkpoint that the restored data has seen.
+func (j *job) checkpointLeader(ctx context.Context) uint64 {
+	if j.currentLSN(ctx) == "" {
+		return 0
+	}
+	_ = j.attempt(ctx, procedure.Checkpoint(j.server)) // damaged data may be the reason for the restore
+	return repo.Position(j.currentLSN(ctx))
 }
 
 func (j *job) replayToLeader(ctx context.Context, written wal.LSN) error {
 	if err := j.archiveCurrentWAL(ctx); err != nil { // up to that position
 		return err
 	}
+	if err := j.publishStop(ctx, written); err != nil {
+		return err
+	}
 	s := j.newReplay(caughtUpMarker)
 	apply := func(ctx context.Context, h modules.Host) error {
-		if err := h.Remove(ctx, j.markerPath(caughtUpMarker)); err != nil {
-			return err
-		}
 		return j.launchReplay(ctx, h, s, written, "", stopAtOptions(written.String()))
 	}
 	if err := j.Ensure(ctx, modules.Always("WAL of the restored data", modules.Change{
@@ -144,8 +154,18 @@ func (j *job) replayToTarget(ctx context.Context) error {
 		}
 		return j.launchReplay(ctx, h, s, j.findReplayEnd(ctx, h), "", nil)
 	}
-	return j.runStage(ctx, s, append(steps, modules.Always("WAL of the restored data",
+	isRunning, err := j.beginStage(ctx, s, append(steps, modules.Always("WAL of the restored data",
 		modules.Change{Summary: "up to " + j.target.text, Deadline: gauge.Deadline, Apply: apply}))...)
+	if err != nil {
+		return err
+	}
+	if err := j.publishTimeStop(ctx); err != nil {
+		return err
+	}
+	if !isRunning {
+		return nil
+	}
+	return s.Follow(ctx, j.Target)
 }
 
 // findStop returns the LSN of the first WAL record that must not be replayed for the target time.
@@ -206,13 +226,22 @@ func (j *job) launchReplay(ctx context.Context, h modules.Host, s *stage, end wa
 	if err := j.writeReplayExtent(ctx, h, end); err != nil {
 		return err
 	}
-	settings := j.isolatedSettings(j.restoredDir(), inert.For(j.server.Major))
+	if err := h.Remove(ctx, j.markerPath(s.marker)); err != nil {
+		return err
+	}
+	settings := inert.For(j.server.Major)
 	settings["restore_command"] = j.restoreCommand() // a repository may have been lost since the copy
+	if settings, err = j.buildSettings(ctx, h, j.restoredDir(), settings); err != nil {
+		return err
+	}
 	return j.startStage(ctx, h, s, result, slices.Concat(mounts, j.postgresArgv(j.restoredDir(), settings), options))
 }
 
 // explainReplay adds advice to an error from reading or replaying WAL.
 func (j *job) explainReplay(err error) error {
+	if isDiskFull(err) {
+		return j.explainFullDisk(err)
+	}
 	unreached := j.target.unreachedAdvice("Abandon the restore with restore-undo.yml; then run restore.yml")
 	if j.source != "" {
 		unreached = j.target.unreachedAdvice("Run clone.yml")
@@ -228,19 +257,6 @@ func Unreached(err error) bool {
 	var exit *modules.ExitError
 	return errors.As(err, &exit) && (strings.Contains(exit.Stderr, walscan.ErrUnreached.Error()) ||
 		strings.Contains(exit.Stderr, "recovery ended before configured recovery target was reached"))
-}
-
-// isolatedSettings adds to an inert server's settings those for running alongside the live server, with a socket in its
-// data directory. They override the restored configuration, which was written for the server that was backed up.
-func (j *job) isolatedSettings(data string, base inert.Settings) inert.Settings {
-	return base.With(inert.Settings{
-		"port": fmt.Sprint(j.server.Port), "unix_socket_directories": data, "ssl": "off",
-		"max_wal_size":   "1GB", // the leader needs the disk space
-		"shared_buffers": "256MB", "huge_pages": "off",
-		// pgrun reads this server's log.
-		"logging_collector": "off", "log_destination": "stderr", "log_error_verbosity": "default",
-		"update_process_title": "on", // and the segment that it replays
-	}).With(j.overrides)
 }
 
 func (j *job) postgresArgv(data string, settings inert.Settings) []string {
@@ -333,34 +349,4 @@ func (j *job) prepareBindMount(ctx context.Context, h modules.Host, dir string) 
 		return false, nil
 	}
 	return true, makeMissing(ctx, h, dir+restoredSuffix, dir)
-}
-
-// dropUncommitted removes the link and directory left by a CREATE TABLESPACE that was replayed without its commit. This
-// happens in a restore to just before that commit. pgBackRest refuses to back up data that contains such a link.
-func (j *job) dropUncommitted(ctx context.Context, h modules.Host, data string) error {
-	links, err := postgres.TablespaceLinks(ctx, h, data)
-	if err != nil || len(links) == 0 || data != j.restoredDir() {
-		return err
-	}
-	var known []string
-	const query = "SELECT pg_catalog.json_agg(oid::pg_catalog.text) FROM pg_catalog.pg_tablespace;"
-	if err := j.serverIn(data).Query(ctx, h, "postgres", query, nil, &known); err != nil {
-		return err
-	}
-	for _, link := range links {
-		if slices.Contains(known, path.Base(link.Path)) {
-			continue
-		}
-		own := livePath(link.Target) + restoredSuffix
-		names, _ := h.ReadDir(ctx, own) // there may be none
-		for _, name := range names {
-			if strings.HasPrefix(name, "PG_") {
-				_ = h.Remove(ctx, own+"/"+name) // fails unless empty; a leftover would block the next CREATE TABLESPACE
-			}
-		}
-		if err := h.Remove(ctx, link.Path); err != nil {
-			return err
-		}
-	}
-	return nil
 }

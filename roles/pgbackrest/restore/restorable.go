@@ -37,6 +37,8 @@ type job struct {
 	locations []string
 	// source is the cluster that is being cloned, or "" in a restore.
 	source string
+	// isFirstClone is set if the cluster that gets the clone is empty.
+	isFirstClone bool
 	// hasSkippedArchiving is set if the leader's backlog of WAL was not waited for.
 	hasSkippedArchiving bool
 	// overrides are further settings for the servers that run on the restored data.
@@ -105,7 +107,7 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	for _, refuse := range []func(context.Context) error{
-		j.refuseDeletion, j.refuseFutureLSN, j.refuseMount, j.checkExternalDirs, j.refuseFull,
+		j.refuseDeletion, j.refuseFutureLSN, j.refuseMount, j.checkExternalDirs, j.refuseFull, j.resetGuide,
 	} {
 		if err := refuse(ctx); err != nil {
 			return err
@@ -252,9 +254,13 @@ func (j *job) announcePlan(ctx context.Context) error {
 	if present := j.takeCurrentCensus(ctx, j); present != nil {
 		j.expectedLosses(present).Announce(j.Target)
 	}
+	replicas := "start on the copies that they have made meanwhile"
+	if j.replicasCopyAfter() {
+		replicas = "copy it"
+	}
 	outage, parts := j.estimateOutage(ctx)
-	j.Plan(outage, "all members of %s stop, the restored data replaces %s, and the replicas copy it; the old data "+
-		"stays in %s.before-...%s", j.Cluster, j.server.Data, j.server.Data, parts)
+	j.Plan(outage, "all members of %s stop, the restored data replaces %s, and the replicas %s; the old data "+
+		"stays in %s.before-...%s", j.Cluster, j.server.Data, replicas, j.server.Data, parts)
 	return nil
 }
 

@@ -1,7 +1,7 @@
 // Package restore restores a cluster to an earlier point in time, or restores a lost cluster to new hosts.
 //
 // One host restores the data next to the current data and replays the WAL up to the target, while the cluster stays up.
-// Only then do all members stop. The restored data replaces the old data, and the other members copy it. The old data
+// The other members do the same. Only then do all stop, and the restored data replaces the old data. The old data
 // is moved aside, never deleted. A plan in etcd records the progress, so the next run resumes one that crashed.
 package restore
 
@@ -52,6 +52,9 @@ func Variables() []runner.Variable {
 		runner.Variable{Name: "keep", Form: "leader", What: "leader, to delete the replicas' old data, for disks too " +
 			"small to hold both the old and the restored data",
 			Valid: acceptOnly("leader", "leave the variable out to keep the old data on all hosts")},
+		runner.Variable{Name: "replicas", Form: "after", What: "after, to create the replicas only when the restored " +
+			"leader serves, so that it has the repository's bandwidth to itself",
+			Valid: acceptOnly("after", "leave the variable out to let the replicas copy while the leader does")},
 		runner.Variable{Name: "ignore", Form: dataFaults + "|" + formerHosts, Valid: validIgnore, What: dataFaults +
 			" restores even data that lacks files or objects, or has a database that cannot be read; " + formerHosts +
 			" confirms that what responds at the addresses of the backup's hosts is not its cluster; " +
@@ -169,6 +172,17 @@ func targetOf(given map[string]string) (target, error) {
 // isFullRecovery reports whether the restored data must contain everything that the cluster has.
 func (t target) isFullRecovery() bool {
 	return t.kind == "default" && !t.incomplete && (t.timeline == "" || t.timeline == latest)
+}
+
+// needsStop reports whether only the restoring host can tell where a replay may stop.
+func (t target) needsStop() bool { return t.kind == "time" || t.kind == "default" }
+
+// replayMarker returns the marker of a replay before the members stop.
+func (t target) replayMarker() string {
+	if t.kind == "default" {
+		return caughtUpMarker
+	}
+	return "replayed"
 }
 
 // describePath describes the timeline and the backup, if the operator has specified them.

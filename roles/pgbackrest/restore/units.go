@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
@@ -104,24 +106,103 @@ func (j *job) startStage(ctx context.Context, h modules.Host, s *stage, result s
 
 // runStage joins a stage that runs, or starts it with the given steps unless it is done.
 func (j *job) runStage(ctx context.Context, s *stage, start ...modules.Module) error {
-	isRunning, err := s.IsRunning(ctx, j) // before the marker, which appears while it runs
-	if err != nil {
-		return err
-	}
-	if isRunning {
-		return s.Follow(ctx, j.Target)
-	}
-	isDone, err := j.hasMarker(ctx, j, s.marker)
-	if err != nil {
-		return err
-	}
-	if isDone {
-		return nil
-	}
-	if err := j.Ensure(ctx, start...); err != nil {
+	if isRunning, err := j.beginStage(ctx, s, start...); !isRunning {
 		return err
 	}
 	return s.Follow(ctx, j.Target)
+}
+
+// beginStage is runStage without the wait.
+func (j *job) beginStage(ctx context.Context, s *stage, start ...modules.Module) (isRunning bool, _ error) {
+	isRunning, err := s.IsRunning(ctx, j) // before the marker, which appears while it runs
+	if err != nil {
+		return false, err
+	}
+	if isRunning {
+		return true, nil
+	}
+	isDone, err := j.hasMarker(ctx, j, s.marker)
+	if err != nil {
+		return false, err
+	}
+	if isDone {
+		return false, nil
+	}
+	err = j.Ensure(ctx, start...)
+	return err == nil, err
+}
+
+// attempt returns the failure of a step that the restore can do without. The run shows that step as skipped.
+func (j *job) attempt(ctx context.Context, step modules.Module) (failure error) {
+	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		var change *modules.Change
+		if change, failure = step.Check(ctx, r); change == nil {
+			return nil, nil
+		}
+		tolerant := *change
+		tolerant.Apply = func(applying context.Context, h modules.Host) error {
+			if failure = change.Apply(applying, h); failure == nil {
+				return nil
+			}
+			if errors.Is(applying.Err(), context.Canceled) {
+				return failure
+			}
+			return &modules.LeftError{Why: "it has failed"}
+		}
+		return &tolerant, nil
+	}
+	if err := j.Ensure(ctx, modules.Func{Name: step.String(), Find: find}); err != nil {
+		return err
+	}
+	return failure
+}
+
+// buildSettings adds to an inert server's settings those for running alongside the live server, with a socket in its
+// data directory. They override the restored configuration, which was written for the server that was backed up.
+func (j *job) buildSettings(ctx context.Context, r modules.Reader, data string, base inert.Settings,
+) (inert.Settings, error) {
+	readFile := func(path string) ([]byte, error) { return r.ReadFile(ctx, path, 0) }
+	settings := base.With(inert.Settings{
+		"port": fmt.Sprint(j.server.Port), "unix_socket_directories": data, "ssl": "off",
+		"max_wal_size":   "1GB", // the leader needs the disk space
+		"shared_buffers": inert.SizeBuffers(j.Facts.Memory, readFile), "huge_pages": "off",
+		// pgrun reads this server's log.
+		"logging_collector": "off", "log_destination": "stderr", "log_error_verbosity": "default",
+		"update_process_title": "on", // and the segment that it replays
+	}).With(j.overrides)
+	// The restored postgresql.conf names these files in the old data, which may be lost.
+	for setting, file := range map[string]string{"hba_file": "/pg_hba.conf", "ident_file": "/pg_ident.conf"} {
+		old, err := modules.Lookup(ctx, r, j.server.Data+file)
+		if err != nil {
+			return nil, err
+		}
+		if old == nil {
+			settings[setting] = data + file
+		}
+	}
+	if data != j.restoredDir() {
+		return settings, nil
+	}
+	return settings, j.preferFetchedWAL(ctx, r, settings)
+}
+
+var restoreCommandLine = regexp.MustCompile(`(?m)^restore_command = '([^'\\\n]+)'$`)
+
+// preferFetchedWAL makes a server read the segments that the replay to the target has left in pg_wal, which it does if
+// restore_command fails. That is safe only with a target, since PostgreSQL then refuses to end anywhere else.
+func (j *job) preferFetchedWAL(ctx context.Context, r modules.Reader, settings inert.Settings) error {
+	if hasReplayed, err := j.hasMarker(ctx, r, "replayed"); !hasReplayed || j.target.kind == "default" {
+		return err
+	}
+	text, err := readIfExists(ctx, r, j.restoredDir()+autoConf)
+	command := settings["restore_command"]
+	if found := restoreCommandLine.FindStringSubmatch(text); found != nil {
+		command = cmp.Or(command, found[1])
+	}
+	if command != "" {
+		settings["restore_command"] = "case %f in *.history) ;; *) test ! -f pg_wal/%f || exit 1;; esac; " + command
+	}
+	return err
 }
 
 // hasMarker reports whether any of the markers exists.
