@@ -14,7 +14,6 @@ import (
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/options"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -160,7 +159,7 @@ func (j *job) chooseProcesses(ctx context.Context, r modules.Reader) int {
 	if j.source != "" {
 		return min(max(count, clone.MinProcesses), clone.MaxProcesses)
 	}
-	return options.ChooseRestoreProcesses(j.View, count)
+	return count
 }
 
 func (j *job) launchCopy(ctx context.Context, h modules.Host, s *stage) error {

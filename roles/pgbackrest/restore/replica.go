@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -207,7 +206,7 @@ func (c *replicaCopy) asReplica(s *stage, what string) *stage {
 		reading.What = what
 		return reading, err
 	}
-	return c.newStage(work, s.marker, func(err error) error { return err })
+	return c.newStage(work, s.marker, dropRoutineLines)
 }
 
 func (c *replicaCopy) newReplicaReplay(marker string) *stage {
@@ -276,17 +275,15 @@ func (c *replicaCopy) startReplay(ctx context.Context, s *stage, summary string,
 func (c *replicaCopy) awaitStage(ctx context.Context, s *stage, until phase) error {
 	apply := func(ctx context.Context, h modules.Host) error {
 		waiting, leave := context.WithCancel(ctx)
-		var watcher sync.WaitGroup
-		defer watcher.Wait()
 		defer leave()
 		if until != 0 {
-			watcher.Go(func() {
+			defer runBeside(ctx, func(ctx context.Context) {
 				defer leave()
-				_ = pollEtcd(waiting, func(ctx context.Context) (bool, error) {
+				_ = pollEtcd(ctx, func(ctx context.Context) (bool, error) {
 					g, err := c.readGuide(ctx, h)
 					return g.Phase >= until, err
 				})
-			})
+			})()
 		}
 		err := s.Await(waiting, h)
 		switch {
@@ -336,7 +333,7 @@ func (c *replicaCopy) crossFork(ctx context.Context) error {
 
 // awaitForkArchived keeps PostgreSQL from reading the old timeline's segment in place of the new one.
 //
-// Bounded: the leader archives these few files first.
+// Bounded: only the WAL that the leader has inherited is archived before. A larger copy is worth a longer wait.
 func (c *replicaCopy) awaitForkArchived(ctx context.Context) error {
 	f := c.guide.Fork
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
@@ -351,7 +348,8 @@ func (c *replicaCopy) awaitForkArchived(ctx context.Context) error {
 		}
 		return "", err
 	}
-	return c.attempt(ctx, modules.Until{Name: "the archive has the new timeline", Deadline: c.Patience, Met: met})
+	timeout := c.Patience + min(time.Duration(c.from.Info.Size/100e6)*time.Second, 30*time.Minute)
+	return c.attempt(ctx, modules.Until{Name: "the archive has the new timeline", Deadline: timeout, Met: met})
 }
 
 // hasCrossed reports whether a data directory is that of a replica on the restored timeline, or on a later one.

@@ -80,6 +80,16 @@ func parseFailure(unit string, log []string) error {
 	return &modules.ExitError{Argv: []string{unit}, Code: code, Stderr: modules.LastLines(strings.Join(output, "\n"), 20)}
 }
 
+var routineLine = regexp.MustCompile(`(?m)^.*\b(LOG|HINT|CONTEXT):  .*\n?`)
+
+// dropRoutineLines shortens the failure of a server that has logged an error, so that it fits a warning.
+func dropRoutineLines(err error) error {
+	if exit, hasExited := errors.AsType[*modules.ExitError](err); hasExited {
+		exit.Stderr = cmp.Or(strings.TrimSpace(routineLine.ReplaceAllString(exit.Stderr, "")), exit.Stderr)
+	}
+	return err
+}
+
 // startStage starts a stage's unit. result goes into its marker; args are systemd-run's options and the command.
 func (j *job) startStage(ctx context.Context, h modules.Host, s *stage, result string, args []string) error {
 	if err := j.writeMarker(ctx, h, s.marker+pendingSuffix, result); err != nil {
