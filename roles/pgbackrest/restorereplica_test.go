@@ -69,7 +69,8 @@ func TestReplicaReplaysOnlyAsFarAsItIsTold(t *testing.T) {
 		r.prepare()
 		r.prepare()
 		for _, option := range []string{
-			"--set=20261221-010003F", "/postgres -D", "target_action=shutdown", "inclusive=off -c recovery_target_lsn=0/5000060",
+			"--set=20261221-010003F", "/postgres -D", "target_action=shutdown",
+			"inclusive=off -c recovery_target_lsn=0/5000060",
 		} {
 			if strings.Count(r.Log(), option) != 2 { // the unit's stub logs it again
 				t.Errorf("%q was not used once:\n%s", option, r.Log())
@@ -182,6 +183,18 @@ func TestRestoreLeavesCoresToAServer(t *testing.T) {
 		err := r.cluster.Action(t, "db1", "pgbackrest", "prepare").Do(t.Context(), target)
 		if !strings.Contains(r.Log(), fmt.Sprintf("--process-max=%d ", x.want)) {
 			t.Errorf("%s: %v\n%s", name, err, r.Log())
+		}
+	}
+}
+
+// Without a target, a stale file in pg_wal would pass for the end of the archive.
+func TestOnlyAReplayToATargetReusesItsWAL(t *testing.T) {
+	for reuses, target := range map[bool]map[string]string{true: anHourAgo(), false: {"latest": "true"}} {
+		r := newRestoreHost(t, target)
+		r.Put(restoredData+"/postgresql.auto.conf", "# restore_command = 'old'\nrestore_command = 'get %f'\n")
+		wantRefusal(t, "replay", r.runActions("prepare", "end-recovery"), "")
+		if strings.Contains(r.Log(), "pg_wal/%f || exit 1;; esac; get %f") != reuses {
+			t.Errorf("%v:\n%s", target, r.Log())
 		}
 	}
 }

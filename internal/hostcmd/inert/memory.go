@@ -11,7 +11,7 @@ const (
 	maxBuffers = 16 << 30
 )
 
-// SizeBuffers returns the shared_buffers of a server that replays WAL beside others: an eighth of the host's memory, but
+// SizeBuffers returns the shared_buffers of a server that replays WAL beside others: an eighth of the memory, but
 // no more than a quarter of what is available. total is in bytes, or 0 for what the kernel reports.
 func SizeBuffers(total int64, readFile func(path string) ([]byte, error)) string {
 	text, _ := readFile("/proc/meminfo") // without it, the server gets the minimum

@@ -95,6 +95,9 @@ func (t target) bestBackup(ctx context.Context, r modules.Reader, c repo.Client,
 	if err != nil {
 		return newest, err
 	}
+	if err := newest.RefuseOldReader(ctx, r); err != nil {
+		return newest, err
+	}
 	// A name may have been used before, and PostgreSQL stops at the first restore point with that name.
 	if !newest.Error || t.set != "" || t.kind == "name" {
 		return newest, nil

@@ -28,8 +28,8 @@ func readPlan(ctx context.Context, o *runner.Observer) (*restoring.Plan, error) 
 	return plan, err
 }
 
-// Follow starts the other members on their copies of the restored data. Patroni creates those that have none, which for a
-// large database continues in the background.
+// Follow starts the other members on their copies of the restored data. Patroni creates those that have none. For a
+// large database, that continues in the background.
 func Follow(ctx context.Context, t *runner.Target) error {
 	j, err := loadJob(ctx, t)
 	if err != nil || j.plan == nil || !j.plan.Replaced || j.plan.Followed || j.plan.Host == t.Host.Name {

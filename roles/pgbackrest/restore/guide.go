@@ -18,7 +18,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// guide tells the replicas, through etcd, what to copy and how far to replay. Only the restoring host writes it, anew in
+// guide tells the replicas, through etcd, what to copy and how far to replay. Only the restoring host writes it, in
 // each run until the data is replaced. A restore that an earlier release has brought that far has none.
 type guide struct {
 	Began          time.Time   `json:"began"` // the plan's start time

@@ -14,6 +14,7 @@ import (
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/options"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -159,7 +160,7 @@ func (j *job) chooseProcesses(ctx context.Context, r modules.Reader) int {
 	if j.source != "" {
 		return min(max(count, clone.MinProcesses), clone.MaxProcesses)
 	}
-	return count
+	return options.ChooseRestoreProcesses(j.View, count)
 }
 
 func (j *job) launchCopy(ctx context.Context, h modules.Host, s *stage) error {
