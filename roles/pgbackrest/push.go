@@ -44,7 +44,7 @@ func (r *Role) programFiles(v *runner.View, facts runner.Facts, queueMB int64) [
 	for _, p := range r.allRepos(v) {
 		s.Repositories = append(s.Repositories, r.helperRepo(p))
 	}
-	if config, list := r.sourceArchive(v); config != "" {
+	if config, list := r.sourceArchive(v, facts.CPUs); config != "" {
 		s.Source = &archive.Source{Stanza: v.Partner().Name, Repositories: list}
 	} else if cluster.Replicates(v) { // a server that pgrun does not manage
 		s.Source = &archive.Source{}

@@ -33,7 +33,7 @@ func (s *S3) toLocation() *bucketLocation {
 
 // sourceArchive returns the pgBackRest configuration and the repositories for reading the WAL archive of the other
 // cluster in a primary/standby pair.
-func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repository) {
+func (r *Role) sourceArchive(v *runner.View, cpus int) (config string, list []archive.Repository) {
 	partner, f := v.Partner(), &configFile{}
 	members := partner.Group("postgres")
 	if len(members) == 0 || !v.Host.In("postgres") {
@@ -56,6 +56,7 @@ func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repo
 		there.writeRepo(f, v, p)
 		list = append(list, there.helperRepo(p))
 	}
+	r.writeProcesses(f, v, cpus)
 	f.startSection(partner.Name)
 	f.setOption("pg1-path", hostInfoOf(v.Host).Data)
 	return f.String(), list
@@ -64,7 +65,7 @@ func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repo
 // sourceFiles returns the step that configures access to the WAL archive of the other cluster in a primary/standby
 // pair. If the pair no longer exists, the step removes the configuration, because it contains the encryption password.
 func (r *Role) sourceFiles(ctx context.Context, t *runner.Target) []modules.Module {
-	text, _ := r.sourceArchive(t.View)
+	text, _ := r.sourceArchive(t.View, t.Facts.CPUs)
 	if there, _ := modules.Lookup(ctx, t, archive.SourceConfig); text == "" && there == nil || t.Host.Guest() {
 		return nil
 	}
