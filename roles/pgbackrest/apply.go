@@ -197,5 +197,7 @@ func (r *Role) queueLimitMB(ctx context.Context, o *runner.Observer) (int64, err
 	for queue*2 <= machine.Disk>>20/4 { // a power of two, so slight disk growth does not change it
 		queue *= 2
 	}
-	return queue, nil
+	var slots int64 // they retain the same files, so the queue may be as long without needing more room
+	_, err = fmt.Sscanf(new(postgres.Role).Local(machine)["max_slot_wal_keep_size"], "%dMB", &slots)
+	return max(queue, slots), err
 }

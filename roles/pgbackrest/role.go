@@ -60,7 +60,7 @@ type Role struct {
 	// as soon as any WAL has waited for ten minutes. Until the next backup, a restore from the affected repository cannot
 	// go past the dropped WAL, and `pgrun status` reports this. An unreachable repository also misses WAL if the leader
 	// changes during the outage. Other repositories get all WAL. The default, 0, selects a limit between an eighth and a
-	// quarter of the disk.
+	// quarter of the disk, or the default of max_slot_wal_keep_size if that is more.
 	QueueMaxMB int `yaml:"queue_max_mb"`
 	// How many processes compress and copy in parallel, in backups, restores and archiving. With the default, 0, a backup
 	// uses a quarter of the host's CPUs (1 to 4), which leaves the rest for the database. A restore uses all of them, or

@@ -59,17 +59,25 @@ func (*Role) Defaults() []Default {
 type Machine struct {
 	CPUs         int
 	Memory, Disk int64 // bytes; Disk is the file system that holds the WAL
+
+	hasWALDisk bool
 }
 
 // Machine returns the host's size, from which settings are derived. A container is treated as a small host.
 func (r *Role) Machine(ctx context.Context, o *runner.Observer, data string) (Machine, error) {
-	m, err := tuning.Measure(ctx, o, r.walPath(data))
-	return Machine(m), err
+	var tables []string
+	if r.WALDir != "" {
+		tables = append(r.Locations(), data)
+	}
+	m, err := tuning.Measure(ctx, o, r.walPath(data), tables...)
+	return Machine{CPUs: m.CPUs, Memory: m.Memory, Disk: m.Disk, hasWALDisk: m.HasWALDisk}, err
 }
 
 // Local returns the settings derived from a host's size, except those set in postgres.parameters.
 func (r *Role) Local(m Machine) map[string]string {
-	return r.tuningParameters().Local(tuning.Machine(m))
+	return r.tuningParameters().Local(tuning.Machine{
+		CPUs: m.CPUs, Memory: m.Memory, Disk: m.Disk, HasWALDisk: m.hasWALDisk,
+	})
 }
 
 // Shown reports whether a setting's value may appear in messages, diffs and logs. vartype is from pg_settings, or ""

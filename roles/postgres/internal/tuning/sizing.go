@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,15 +23,52 @@ const (
 type Machine struct {
 	CPUs         int
 	Memory, Disk int64 // bytes; Disk is the file system that holds the WAL
+	HasWALDisk   bool  // that file system is large, and holds neither data nor the system
 }
 
-// Measure returns the size of the host. wal is the current or future WAL directory.
-func Measure(ctx context.Context, o *runner.Observer, wal string) (Machine, error) {
+// Measure returns the size of the host. wal is the current or future WAL directory, and data are those of the tables.
+func Measure(ctx context.Context, o *runner.Observer, wal string, data ...string) (Machine, error) {
 	disk, err := diskOf(ctx, o, wal)
 	if err != nil {
 		return Machine{}, err
 	}
-	return machineFromFacts(o.Facts, disk), nil
+	m := machineFromFacts(o.Facts, disk)
+	if len(data) > 0 && m.Disk >= minWALDisk {
+		m.HasWALDisk, err = isOwnDisk(ctx, o, wal, append(data, "/", "/var/lib", "/var/log"))
+	}
+	return m, err
+}
+
+// minWALDisk is the size from which wal_keep_size and the WAL of a slow checkpoint fit beside a slot's larger share.
+const minWALDisk = 100 * gigabyte
+
+// isOwnDisk reports whether a directory shares its space with none of the others. It compares devices, because bind
+// mounts and subvolumes have mount points of their own. What has no device, such as ZFS, may be part of a pool.
+func isOwnDisk(ctx context.Context, o *runner.Observer, dir string, others []string) (bool, error) {
+	argv := []string{"df", "--output=source", findExisting(ctx, o, dir)}
+	for _, other := range others {
+		argv = append(argv, findExisting(ctx, o, other))
+	}
+	result, err := o.Query(ctx, modules.Command{Argv: argv, Recall: true})
+	if err != nil {
+		return false, err
+	}
+	return isFirstDeviceAlone(string(result.Stdout)), nil
+}
+
+func isFirstDeviceAlone(df string) bool {
+	devices := strings.Split(df, "\n")[1:]
+	return len(devices) > 1 && strings.HasPrefix(devices[0], "/dev/") && !slices.Contains(devices[1:], devices[0])
+}
+
+// findExisting returns a directory, or its nearest ancestor that exists.
+func findExisting(ctx context.Context, o *runner.Observer, dir string) string {
+	for ; dir != "/"; dir = path.Dir(dir) {
+		if _, err := o.Lstat(ctx, dir); err == nil {
+			break
+		}
+	}
+	return dir
 }
 
 // machineFromFacts treats a container as a small host, because the gathered facts describe the whole underlying
@@ -45,13 +83,7 @@ func machineFromFacts(facts runner.Facts, disk int64) Machine {
 
 // diskOf returns the size of the file system that holds, or will hold, a directory.
 func diskOf(ctx context.Context, o *runner.Observer, dir string) (int64, error) {
-	for dir != "/" {
-		if _, err := o.Lstat(ctx, dir); err == nil {
-			break
-		}
-		dir = path.Dir(dir)
-	}
-	df := diskfree.Of(dir, diskfree.Size)
+	df := diskfree.Of(findExisting(ctx, o, dir), diskfree.Size)
 	result, err := o.Query(ctx, modules.Command{Argv: df.Argv(), Recall: true})
 	if err != nil {
 		return 0, err
@@ -66,7 +98,7 @@ func diskOf(ctx context.Context, o *runner.Observer, dir string) (int64, error) 
 // Local returns the settings derived from a host's size, except those set in postgres.parameters.
 func (p Parameters) Local(m Machine) map[string]string {
 	set := memorySettings(m.Memory, int64(p.MaxConnections()))
-	maps.Copy(set, walSettings(m.Disk))
+	maps.Copy(set, walSettings(m))
 	// A third of the CPUs may vacuum; the rest are for queries.
 	set["autovacuum_max_workers"] = strconv.Itoa(min(max(m.CPUs/3, 3), 8))
 	set["max_parallel_workers"] = strconv.Itoa(min(max(m.CPUs, 2), 16))
@@ -103,12 +135,18 @@ func memorySettings(memory, connections int64) map[string]string {
 // walSettings limits the WAL to a fraction of the disk: 5 % between two checkpoints, and 10 % for replication slots. A
 // replica that stays down therefore loses its slot before the disk fills up, and is then reinitialized. Each value is a
 // power of two, so a small change in the file system's size does not affect it.
-func walSettings(disk int64) map[string]string {
-	between := powerOfTwo(disk/20, 128*megabyte, 8*gigabyte)
+//
+// On a disk that holds only WAL, slots get 60 %. The archive queue retains the same files, so it does not add to that.
+// The most is 1 TB: six hours at 50 MB/s.
+func walSettings(m Machine) map[string]string {
+	between, slots := powerOfTwo(m.Disk/20, 128*megabyte, 64*gigabyte), m.Disk/10
+	if m.HasWALDisk {
+		slots *= 6
+	}
 	return map[string]string{
 		"max_wal_size":           formatMB(between),
 		"min_wal_size":           formatMB(max(between/8, 80*megabyte)),
-		"max_slot_wal_keep_size": formatMB(powerOfTwo(disk/10, 256*megabyte, 256*gigabyte)),
+		"max_slot_wal_keep_size": formatMB(powerOfTwo(slots, 256*megabyte, 1024*gigabyte)),
 	}
 }
 

@@ -1,6 +1,7 @@
 package tuning
 
 import (
+	"fmt"
 	"maps"
 	"testing"
 )
@@ -18,7 +19,7 @@ func TestLocal(t *testing.T) {
 		}},
 		{"big", Machine{CPUs: 32, Memory: 256 * gigabyte, Disk: 2048 * gigabyte}, map[string]string{
 			"shared_buffers": "16384MB", "effective_cache_size": "196608MB", "maintenance_work_mem": "2048MB", "work_mem": "64MB",
-			"max_wal_size": "8192MB", "min_wal_size": "1024MB", "max_slot_wal_keep_size": "131072MB",
+			"max_wal_size": "65536MB", "min_wal_size": "8192MB", "max_slot_wal_keep_size": "131072MB",
 			"autovacuum_max_workers": "8", "max_parallel_workers": "16",
 		}},
 		{"tiny", Machine{CPUs: 1, Memory: 256 * megabyte, Disk: 2 * gigabyte}, map[string]string{
@@ -46,5 +47,31 @@ func TestLocal(t *testing.T) {
 	set := Parameters{"Shared_Buffers": "1GB", "max_connections": 1000}.Local(Machine{Memory: 64 * gigabyte})
 	if set["shared_buffers"] != "" || set["work_mem"] != "16MB" {
 		t.Errorf("the section's own settings do not count: %v", set)
+	}
+}
+
+func TestWALFitsSixHoursButNeverFillsTheDisk(t *testing.T) {
+	sizeOf := func(m Machine, name string) (mb int64) {
+		fmt.Sscanf(walSettings(m)[name], "%dMB", &mb)
+		return mb * megabyte
+	}
+	for _, m := range []Machine{{Disk: 2e12, HasWALDisk: true}, {Disk: 12e12}} {
+		if got := sizeOf(m, "max_slot_wal_keep_size"); got < 6*3600*50e6 {
+			t.Errorf("%+v keeps only %d", m, got)
+		}
+	}
+	for disk := minWALDisk; disk < 1e14; disk += disk / 7 {
+		for m, percent := range map[Machine]int64{{Disk: disk}: 15, {Disk: disk, HasWALDisk: true}: 65} {
+			if got := sizeOf(m, "max_slot_wal_keep_size") + sizeOf(m, "max_wal_size"); got*100 > disk*percent {
+				t.Errorf("%+v keeps %d", m, got)
+			}
+		}
+	}
+	for df, want := range map[string]bool{
+		"/dev/sdb\n/dev/sda1\n": true, "/dev/sdb\n/dev/sda1\n/dev/sdb\n": false, "tank/wal\ntank/data\n": false, "": false,
+	} {
+		if isFirstDeviceAlone("Filesystem\n"+df) != want {
+			t.Errorf("%q: want %t", df, want)
+		}
 	}
 }
