@@ -13,7 +13,7 @@
   hosts: postgres
   roles: [{role: patroni, action: reinit}]
 
-# A replica that fell too far behind has lost its slot too.
+# A replica that fell too far behind has lost its slot too. The leader also predicts the copy here.
 - name: invalidated slots
   hosts: postgres
   roles: [{role: patroni, action: slots}]

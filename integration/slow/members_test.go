@@ -114,8 +114,8 @@ func (m membersLab) writeRecords(t *testing.T) {
 }
 
 func (m membersLab) copyBackup(t *testing.T) {
-	// Patroni keeps the data for pgBackRest, which fetches only what differs.
-	harness.Exec(t, m.replica, "systemctl", "stop", "patroni")
+	// pgBackRest fetches only what differs.
+	harness.Exec(t, m.replica, "sh", "-c", "systemctl stop patroni; rm -r /var/lib/postgresql/*/members/base")
 	slowlab.LimitRate(t, m.repository, 8432, 50_000)
 	run := m.startReinit(t)
 	run.AwaitOutlasted(t, "copy of the backup")
@@ -206,9 +206,11 @@ func (m membersLab) recoverFromCrash(t *testing.T) {
 	run.Wait(t).Want(t, 0)
 }
 
-// copyLeader has no client, since the status must tell without one that a commit would wait. The backup is not used,
-// because the crash has begun a new timeline.
+// copyLeader has no client, since the status must tell without one that a commit would wait.
 func (m membersLab) copyLeader(t *testing.T) {
+	harness.Exec(t, m.replica, "chmod", "0644", "/etc/pgbackrest/copy-replica") // so that no backup is used
+	harness.SQL(t, m.leader, "CREATE TABLE noise AS SELECT sha512(n::text::bytea) FROM generate_series(1, 500000) n")
+	harness.AwaitAnswer(t, m.replica, "postgres", "SELECT to_regclass('noise')", "noise")
 	slowlab.LimitRate(t, m.leader, 5432, 400_000)
 	run := m.startReinit(t)
 	run.AwaitOutlasted(t, "copy by pg_basebackup")

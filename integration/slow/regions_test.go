@@ -39,7 +39,7 @@ func TestSlowRegions(t *testing.T) {
 
 func (r slowRegions) checkFirstCopy(t *testing.T) {
 	const gauge = "copy by pg_basebackup"
-	lift := slowlab.LimitRate(t, r.Host("db1"), 5432, 120_000)
+	lift := slowlab.LimitRate(t, r.Host("db1"), 5432, 40_000) // the copy is compressed to about 4 MB
 	run := slowlab.Start(t, r.Args("site.yml")...)
 	run.AwaitGauge(t, gauge)
 	harness.AwaitAnswer(t, r.Host("db1"), "app", "SELECT has_schema_privilege('app', 'public', 'CREATE')", "t")

@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/metrics"
 	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
+	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
 	"github.com/pgrun/pgrun/internal/logstream"
@@ -34,7 +35,7 @@ const exitUnknown = 127
 func allCommands() []helper.Command {
 	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs(),
 		region.Verbs(), walscan.Verbs(), clone.Verbs(), ldapwatch.Verbs(),
-		[]helper.Command{inert.Make(), prefetch.Batch(), logstream.Command()})
+		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command()})
 }
 
 // Main runs the helper command named by the first argument, and returns its exit code.

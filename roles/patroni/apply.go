@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/copyplan"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
@@ -115,8 +116,20 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 	)
 }
 
-// Bounded: it waits only for Patroni to choose among the replicas that already stream.
+// Bounded: see awaitSyncChoice.
 func (r *Role) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
+	return r.awaitSyncChoice(ctx, t, modules.Until{Deadline: t.Patience, Failed: t.EndOnCause(r.collectCauses)})
+}
+
+// hastenSyncReplica spares the closing diagnosis the leader's next HA loops, and leaves any fault to it.
+//
+// Bounded: one HA loop.
+func (r *Role) hastenSyncReplica(ctx context.Context, t *runner.Target) error {
+	return r.awaitSyncChoice(ctx, t, modules.Until{Deadline: r.resolveTiming().Loops(1), Optional: true})
+}
+
+// Bounded: it waits only for Patroni to choose among the replicas that already stream.
+func (r *Role) awaitSyncChoice(ctx context.Context, t *runner.Target, wait modules.Until) error {
 	if !r.isSynchronous(t.View) {
 		return nil
 	}
@@ -129,8 +142,7 @@ func (r *Role) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
 		leader = c.Leader()
 		return health.Unsynchronized(c, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))), nil
 	}
-	wait := modules.Until{Name: "a replica is synchronous", Met: look, Deadline: t.Patience}
-	wait.Failed = t.EndOnCause(r.collectCauses)
+	wait.Name, wait.Met = "a replica is synchronous", look
 	// The leader needs several HA loops to choose a synchronous replica.
 	return t.Ensure(ctx, r.asMember().WakeWhileWaiting(t.View, func() string { return leader }, wait))
 }
@@ -182,6 +194,9 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 				leader, t.ExplainLeftOut(leader))
 		}
 		return nil
+	}
+	if !r.appliedAsLeader {
+		copyplan.Announce(ctx, t, c, "", r.CopyMaxRateMB)
 	}
 	return r.applyClusterWide(ctx, t, c)
 }
@@ -273,7 +288,7 @@ func (r *Role) verifyMember(ctx context.Context, t *runner.Target) error {
 	}
 	c, clusterErr := member.Cluster(ctx, t.Observer)
 	if m, _ := c.Member(t.Host.Name); clusterErr == nil && m.Copies() && !m.HoldsLock() {
-		t.Skip(ctx, drift.Step, "this host is still cloning the leader, so PostgreSQL is not running yet")
+		t.Skip(ctx, drift.Step, "this host is still cloning, so PostgreSQL is not running yet")
 		return nil
 	}
 	if err := r.reapplyIfLeader(ctx, t, c, clusterErr); err != nil {

@@ -106,10 +106,6 @@ func checkVacant(ctx context.Context, t *runner.Target) error {
 	return errors.New(stderr)
 }
 
-// fromBackup is the replica creation method that restores a backup. It is configured only while a role archives the
-// WAL.
-const fromBackup = "from_backup"
-
 // refuseNoArchive refuses to configure archiving before the archive program is installed. PostgreSQL exits immediately
 // if it cannot run restore_command, so no replica could take over.
 func refuseNoArchive(ctx context.Context, t *runner.Target) error {
@@ -135,7 +131,7 @@ func (own installedConfig) refuseLostArchive(_ context.Context, t *runner.Target
 	if hasArchive(t.View) || hasArchiveSetting(postgresSection(t.View)) {
 		return nil
 	}
-	if !slices.Contains(own.PostgreSQL.CreateReplica, fromBackup) {
+	if !slices.Contains(own.PostgreSQL.CreateReplica, member.FromBackup) {
 		return nil
 	}
 	return runner.Refusing("PostgreSQL would stop archiving its WAL").

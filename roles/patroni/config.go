@@ -7,11 +7,14 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/copyplan"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -112,8 +115,9 @@ type postgresql struct {
 	Ident          []string               `yaml:"pg_ident,omitempty"`
 	CreateReplica  []string               `yaml:"create_replica_methods"`
 	FromBackup     map[string]any         `yaml:"from_backup,omitempty"`
+	FromLeader     *replicaMethod         `yaml:"from_leader"`
 	FromSource     *replicaMethod         `yaml:"from_source,omitempty"`
-	BaseBackup     []any                  `yaml:"basebackup"`
+	BaseBackup     []any                  `yaml:"basebackup"` // for patronictl reinit --from-leader
 	Callbacks      map[string]string      `yaml:"callbacks"`
 	BinName        map[string]string      `yaml:"bin_name"`
 	PrePromote     string                 `yaml:"pre_promote"`
@@ -171,7 +175,8 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 			Parameters:    local,
 			HBA:           hbaLines(o.View),
 			Ident:         logins.ServerOf(o.View).IdentLines(),
-			CreateReplica: []string{"basebackup"},
+			CreateReplica: []string{fromLeader},
+			FromLeader:    r.newCopyMethod(replica.CopyLeader(), paths, copyplan.NoBackups),
 			BaseBackup:    []any{map[string]string{"checkpoint": "fast"}},
 			// These are set locally so that nobody can make Patroni run other programs by editing the configuration in etcd.
 			Callbacks:  roleChangeCallbacks(o.Host, roleChangeCommand(paths, pg.Port, o.Host.Archive())),
@@ -183,7 +188,7 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 		Tags: r.allTags(o.View),
 	}
 	if archive := o.Host.Archive(); archive != nil {
-		f.PostgreSQL.CreateReplica = []string{fromBackup, "basebackup"}
+		f.PostgreSQL.CreateReplica, f.PostgreSQL.FromLeader.Reason = []string{member.FromBackup, fromLeader}, ""
 		f.PostgreSQL.FromBackup = map[string]any{"command": archive.Copy, "keep_data": true}
 	}
 	r.configureDelay(&f.PostgreSQL)

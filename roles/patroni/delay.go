@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/roles/patroni/internal/copyplan"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -48,7 +49,7 @@ func (r *Role) configureDelay(pg *postgresql) {
 	// and its slot would retain the leader's WAL up to the limit. Without the archive, the replica also cannot be created
 	// from a backup.
 	pg.Parameters["restore_command"] = ""
-	pg.CreateReplica, pg.FromBackup = []string{"basebackup"}, nil
+	pg.CreateReplica, pg.FromBackup, pg.FromLeader.Reason = []string{fromLeader}, nil, copyplan.Delayed
 }
 
 func (r *Role) validateDelay(v *runner.View) {

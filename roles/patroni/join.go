@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
+	"github.com/pgrun/pgrun/roles/patroni/internal/copyplan"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
 	"github.com/pgrun/pgrun/roles/patroni/internal/wipe"
@@ -97,10 +98,11 @@ func awaitMember(ctx context.Context, t *runner.Target, name string, watch *memb
 		state = stillCopying
 		return "", nil
 	}
-	wait := modules.Until{Name: name, Every: 500 * time.Millisecond, Met: met, Failed: watch.Failed}
+	wait := modules.Until{Name: name, Every: 250 * time.Millisecond, Met: met, Failed: watch.Failed}
 	if err := t.Ensure(ctx, wait); err != nil {
 		return state, err
 	}
+	memberwatch.ReportCopy(ctx, t, state == stillCopying)
 	warnOfUnfinishedJoin(ctx, t, state, join.Last)
 	return state, nil
 }
@@ -111,8 +113,8 @@ func warnOfUnfinishedJoin(ctx context.Context, t *runner.Target, state joinState
 	switch state {
 	case joined:
 	case stillCopying:
-		t.Skip(ctx, "replica streams", withCause("it is still cloning the leader", last.String()))
-		t.Warn("%s is still cloning the leader and is not a replica until that finishes: `pgrun status` shows when it is "+
+		t.Skip(ctx, "replica streams", withCause("it is still cloning", last.String()))
+		t.Warn("%s is still cloning and is not a replica until that finishes: `pgrun status` shows when it is "+
 			"streaming, or why the clone failed", t.Host.Name)
 	case stillCatchingUp:
 		t.Skip(ctx, "replica streams", "it is still catching up")
@@ -179,13 +181,13 @@ func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
 	return nil
 }
 
-// runReinit implements the "reinit" action, in which Patroni replaces this replica's data with a copy of the leader's.
+// runReinit implements the "reinit" action, in which Patroni replaces this replica's data with a new copy.
 // pgrun does not wait for the clone of a large database, which continues in the background.
 func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 	if wipe.IsNeeded(ctx, t, t.View) {
 		return r.reinitWithoutPatroni(ctx, t)
 	}
-	t.Plan(0, "its data is deleted and copied from the leader")
+	t.Plan(0, "its data is deleted and copied again; a copy from a backup keeps the files that match it")
 	before, err := rest.Of(t.Host).Node(ctx, t)
 	if err != nil {
 		return err
@@ -199,7 +201,7 @@ func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 	}
 	if before.Copies() {
 		t.Skip(ctx, copyStep, "it is already being copied: another request would start over")
-	} else if err := t.Ensure(ctx, r.copyFromLeader(t)); err != nil || t.Check {
+	} else if err := t.Ensure(ctx, r.requestCopy(t)); err != nil || t.Check {
 		return err
 	}
 	begun := func(ctx context.Context, reader modules.Reader) string {
@@ -215,7 +217,7 @@ func (r *Role) asReplica(v *runner.View) wipe.Replica {
 	return wipe.Replica{Member: r.asMember(), View: v, Locations: postgresSection(v).Locations()}
 }
 
-// reinitWithoutPatroni deletes the data itself, and starts Patroni, which then copies the leader. Each step can be
+// reinitWithoutPatroni deletes the data itself, and starts Patroni, which then makes a copy. Each step can be
 // repeated.
 func (r *Role) reinitWithoutPatroni(ctx context.Context, t *runner.Target) error {
 	locations, err := r.leaderLocations(ctx, t, 0)
@@ -247,7 +249,32 @@ func (r *Role) reinitWithoutPatroni(ctx context.Context, t *runner.Target) error
 	if err := t.Ensure(ctx, conf.Service()); err != nil {
 		return err
 	}
+	if plan.KeepsTables {
+		if err := r.requestDelta(ctx, t); err != nil {
+			return err
+		}
+	}
 	return r.awaitReinit(ctx, t, nil)
+}
+
+// requestDelta asks a Patroni that has just started for a copy. By itself it copies only into an empty directory.
+//
+// Bounded: Patroni starts without a server.
+func (r *Role) requestDelta(ctx context.Context, t *runner.Target) error {
+	met := func(ctx context.Context, reader modules.Reader) (string, error) {
+		_, err := rest.Of(t.Host).Cluster(ctx, reader)
+		return "", err
+	}
+	return t.Ensure(ctx, modules.Until{
+		Name: "Patroni responds", Met: met, Every: 250 * time.Millisecond, Failed: journal.CrashLoop(t.Host.Name, conf.Unit),
+	}, r.requestCopy(t))
+}
+
+// announceReinit lets the leader predict the copy.
+func (r *Role) announceReinit(ctx context.Context, t *runner.Target) error {
+	c, _ := rest.Of(t.Host).Cluster(ctx, t) // a member that does not respond predicts nothing
+	copyplan.Announce(ctx, t, c, t.Given["host"], r.CopyMaxRateMB)
+	return nil
 }
 
 // awaitReinit waits for the reinitialized member. begun is as awaitMember's callback.
@@ -267,7 +294,7 @@ func (r *Role) awaitReinit(
 	case stillCatchingUp:
 		return r.ensureServerLocales(ctx, t)
 	default:
-		return inOrder(r.awaitOwnSlots, r.ensureServerLocales)(ctx, t)
+		return inOrder(r.awaitOwnSlots, r.ensureServerLocales, r.hastenSyncReplica)(ctx, t)
 	}
 }
 
@@ -289,9 +316,9 @@ func (r *Role) prepareCloneDirs(ctx context.Context, t *runner.Target, now rest.
 	return ensureLocations(ctx, t, locations)
 }
 
-const copyStep = "copy the data from the leader"
+const copyStep = "copy the data"
 
-func (r *Role) copyFromLeader(t *runner.Target) modules.Module {
+func (r *Role) requestCopy(t *runner.Target) modules.Module {
 	return modules.Always(copyStep,
 		modules.Change{Summary: "requested", Apply: func(ctx context.Context, h modules.Host) error {
 			return r.asMember().API(t.Host).Reinitialize(ctx, h)
@@ -315,9 +342,9 @@ func (r *Role) replaceHalfRewound(t *runner.Target) modules.Module {
 			if err := r.checkReinit(ctx, t.Observer); err != nil {
 				return nil, err
 			}
-			change, err := r.copyFromLeader(t).Check(ctx, reader)
+			change, err := r.requestCopy(t).Check(ctx, reader)
 			if err == nil {
-				change.Summary = "it ran out of space, so the data is copied from the leader"
+				change.Summary = "it ran out of space, so the data is copied again"
 			}
 			return change, err
 		}}

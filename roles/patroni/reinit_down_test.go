@@ -251,3 +251,20 @@ func TestBadCRCIsCalledDamage(t *testing.T) {
 		}
 	}
 }
+
+func TestReinitWithoutPatroniKeepsTablesForADelta(t *testing.T) {
+	const config = "/etc/patroni/config.yml"
+	d := newDownReplica(t)
+	text, _ := d.ReadFile(t.Context(), config, 0)
+	d.Put(config, strings.Replace(string(text), "- from_leader", "- from_backup", 1))
+	d.Say("", "touch")
+	d.Serve("POST", "http://10.0.0.12:8008/reinitialize", 200, "")
+	steps, err := d.runReinit(false)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, steps)
+	}
+	want := []string{downData + "/base/5/1", "/srv/fast/PG_17_1/5/2"}
+	if !slices.Equal(d.atStart, want) || !strings.Contains(d.Log(), "/reinitialize") {
+		t.Errorf("Patroni started on %q\n%s", d.atStart, d.Log())
+	}
+}

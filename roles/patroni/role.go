@@ -83,8 +83,13 @@ type Role struct {
 	// 10, 20 or 30.
 	RetryTimeout int `yaml:"retry_timeout"`
 	// The seconds that a crashed leader has to restart before a replica takes over. 0 uses the rto preset: 15, 25, 45 or
-	// 95. With Patroni's own default, 300, a leader that cannot start causes a five-minute outage.
+	// 95. With Patroni's own default, 300, a leader that cannot start causes a five-minute outage. -1 sets Patroni's
+	// value to 0: a replica takes over at once, without waiting for a crash recovery. With asynchronous replication, any
+	// crash may then lose commits.
 	PrimaryStartTimeout int `yaml:"primary_start_timeout"`
+	// The highest rate, in MiB a second (1 to 1024), at which this host copies the leader or a standby cluster's source.
+	// It counts the bytes after compression, and not the WAL. 0 is no limit. A copy from a backup is not limited.
+	CopyMaxRateMB int `yaml:"copy_max_rate_mb"`
 
 	// The maximum lag, in bytes, of a replica that may take over. With asynchronous replication, a failover can lose at
 	// most this much WAL plus the WAL of the last ttl seconds. The default is two WAL segments (32 MiB); with a lower
@@ -302,6 +307,9 @@ func (r *Role) resolveTiming() member.Timing {
 	t.TTL, t.LoopWait = cmp.Or(r.TTL, t.TTL), cmp.Or(r.LoopWait, t.LoopWait)
 	t.RetryTimeout = cmp.Or(r.RetryTimeout, t.RetryTimeout)
 	t.PrimaryStartTimeout = cmp.Or(r.PrimaryStartTimeout, t.PrimaryStartTimeout)
+	if r.PrimaryStartTimeout == -1 { // 0 selects the preset
+		t.PrimaryStartTimeout = 0
+	}
 	return t
 }
 
@@ -347,13 +355,13 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.awaitOtherSite, region.WarnOfSilence)},
 		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},
 		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sorting.Record)},
-		{Name: "slots", Do: memberslot.Renew},
+		{Name: "slots", Do: inOrder(memberslot.Renew, r.announceReinit)},
 		{Name: "reload", Do: r.runReload},
 	}, work.Actions(), cloneActions(), shutdown.Actions(work.Member), []runner.Action{
 		{
 			Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.checkReinit, Do: r.runReinit,
 			Takes: []runner.Variable{{
-				Name: "host", Form: "HOST", What: "the replica whose data is deleted and copied from the leader",
+				Name: "host", Form: "HOST", What: "the replica whose data is replaced from a backup or the leader",
 				Required: true, Valid: maintenance.ValidMember,
 			}, runner.OptionalConsent()},
 		},

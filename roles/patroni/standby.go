@@ -4,11 +4,13 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/copyplan"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
@@ -39,6 +41,7 @@ func (r *Role) asRegion() region.Region {
 	return region.Region{
 		Member: work.Member, ReplicationPassword: r.ReplicationPassword, LoseSlots: work.LoseSlots, Unused: work.Unused,
 		Lead: r.applyIfLeader, OwnObjects: r.createOwnObjects, LogicalSlots: r.logicalSlots(), Run: &r.change,
+		CopyMaxRateMB: r.CopyMaxRateMB,
 		Bootstrap: func(ctx context.Context, o *runner.Observer) (settings.Map, error) {
 			decided, err := r.withOwnMode(ctx, o)
 			if err != nil {
@@ -84,7 +87,7 @@ func (r *Role) configureStandby(f *configFile, v *runner.View, paths postgres.Pa
 	if !cluster.Replicates(v) {
 		return
 	}
-	f.PostgreSQL.FromSource = &replicaMethod{Command: program.Line(hostcmd.CopySource(), paths.Bin), WALDir: paths.WAL}
+	f.PostgreSQL.FromSource = r.newCopyMethod(hostcmd.CopySource(), paths, copyplan.Standby)
 	// so that Patroni never bootstraps an empty primary if the record in etcd is missing
 	if clusterSection(v).StandbyOf != "" {
 		f.Bootstrap.DCS = f.Bootstrap.DCS.With(region.Following(v))
@@ -110,6 +113,17 @@ func (r *Role) configureStandby(f *configFile, v *runner.View, paths postgres.Pa
 type replicaMethod struct {
 	Command string `yaml:"command"`
 	WALDir  string `yaml:"waldir,omitempty"`
+	MaxRate int    `yaml:"max_rate,omitempty"` // KiB a second
+	Reason  string `yaml:"reason,omitempty"`   // why no backup is tried
+}
+
+// fromLeader is the replica creation method that runs pg_basebackup.
+const fromLeader = "from_leader"
+
+func (r *Role) newCopyMethod(command helper.Command, paths postgres.Paths, reason string) *replicaMethod {
+	return &replicaMethod{
+		Command: program.Line(command, paths.Bin), WALDir: paths.WAL, MaxRate: r.CopyMaxRateMB << 10, Reason: reason,
+	}
 }
 
 // requirePrimary wraps the actions that write to the database, so that they refuse to run on a standby cluster. It also

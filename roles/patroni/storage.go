@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/pggauge"
@@ -209,7 +210,11 @@ func clearPartialClone(ctx context.Context, t *runner.Target, locations []string
 	if err != nil {
 		return false, err
 	}
-	if whole {
+	manifest, err := modules.Lookup(ctx, t, paths.Data+"/"+replica.Manifest)
+	if err != nil {
+		return false, err
+	}
+	if whole || manifest != nil { // pgBackRest makes the symlinks first, and goes on with its files
 		return false, nil
 	}
 	left, err := entriesOf(ctx, t, locations, fmt.Sprintf("PG_%d_", major))

@@ -28,6 +28,8 @@ func TestTimingProblems(t *testing.T) {
 		{Role{RTO: "fast", RetryTimeout: 8}, "ttl"},
 		{Role{RTO: "norm", RetryTimeout: 2}, "retry_timeout"},
 		{Role{RTO: "norm", LoopWait: -1}, "loop_wait"},
+		{Role{RTO: "norm", PrimaryStartTimeout: -1}, ""},
+		{Role{RTO: "norm", PrimaryStartTimeout: -2}, "primary_start_timeout"},
 	} {
 		if key, message := c.role.resolveTiming().Problem(); key != c.key {
 			t.Errorf("%+v: %s: %s, want %q", c.role.resolveTiming(), key, message, c.key)
@@ -59,6 +61,14 @@ func TestTheWatchdogWaitsForARoundOfTheLoop(t *testing.T) {
 		}
 		if len(problems) != 1 || !strings.HasSuffix(problems[0], c.want) {
 			t.Errorf("%s, loop_wait %d, margin %d: %q, want %q", c.role.RTO, c.role.LoopWait, c.role.WatchdogSafetyMargin, problems, c.want)
+		}
+	}
+}
+
+func TestPrimaryStartTimeout(t *testing.T) {
+	for given, want := range map[int]int{0: 25, -1: 0, 7: 7} {
+		if got := (&Role{RTO: "norm", PrimaryStartTimeout: given}).resolveTiming().PrimaryStartTimeout; got != want {
+			t.Errorf("%d gives %d, want %d", given, got, want)
 		}
 	}
 }

@@ -47,6 +47,9 @@ func (r *Role) Validate(v *runner.View) {
 	if r.MaximumLagOnFailover < 0 {
 		v.Problem("maximum_lag_on_failover", "cannot be negative")
 	}
+	if r.CopyMaxRateMB < 0 || r.CopyMaxRateMB > 1024 {
+		v.Problem("copy_max_rate_mb", "%d is out of pg_basebackup's range; use 1 to 1024, or 0 for no limit", r.CopyMaxRateMB)
+	}
 	r.validateSynchronous(v)
 	r.validateSynchronousSite(v)
 	if !localeForm.MatchString(r.Locale) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
@@ -84,11 +85,13 @@ func (m Member) walGoneError(line string) error {
 }
 
 // copyAttempts counts the failed attempts to copy the leader's data since the last success. Only pg_basebackup failures
-// count, because it is the last method that Patroni tries, and restoring a backup always fails in a new cluster.
+// count, because it is the last method that Patroni tries, and restoring a backup always fails in a new cluster. A
+// method that waits for a repair counts each time that it logs the cause, until it goes on.
 type copyAttempts struct {
-	broken   int      // failed for a persistent reason
-	refused  int      // could not connect, or were stopped: the leader may still be starting or changing
-	messages []string // output of the last attempt, preceded by pgBackRest's error, if any
+	broken    int      // failed for a persistent reason
+	refused   int      // could not connect, or were stopped: the leader may still be starting or changing
+	messages  []string // output of the last attempt, preceded by pgBackRest's error, if any
+	isWaiting bool     // the running attempt waits for a repair
 }
 
 var (
@@ -96,6 +99,8 @@ var (
 	notConnected = regexp.MustCompile(`(?i)\bport \d+|could not connect`)
 	// cleanupMessage matches what pg_basebackup prints after its error.
 	cleanupMessage = regexp.MustCompile(`^pg_basebackup: (removing |changes to tablespace)`)
+	// copyFailed matches the failure of the last method: Patroni's own, which earlier releases configured, or pgrun's.
+	copyFailed = regexp.MustCompile(`Error when fetching backup|Error creating replica using method from_leader`)
 	// restoreFailed matches an error of pgBackRest.
 	restoreFailed = regexp.MustCompile(`\bERROR: \[\d+\]: `)
 )
@@ -107,11 +112,15 @@ func readCopies(ctx context.Context, r modules.Reader, since time.Time) copyAtte
 		switch {
 		case strings.Contains(line, "replica has been created using"):
 			c, restore, messages = copyAttempts{}, nil, nil
+		case strings.HasPrefix(line, replica.LogWaits):
+			c.broken, c.isWaiting, c.messages = c.broken+1, true, []string{strings.TrimPrefix(line, replica.LogWaits)}
+		case strings.HasPrefix(line, replica.LogBegins) && c.isWaiting:
+			c = copyAttempts{}
 		case restoreFailed.MatchString(line):
 			restore = []string{"pgBackRest: " + line}
 		case strings.HasPrefix(line, "pg_basebackup: ") && !cleanupMessage.MatchString(line):
 			messages = append(messages, line)
-		case strings.Contains(line, "Error when fetching backup"):
+		case copyFailed.MatchString(line):
 			c.addFailure(restore, messages, line)
 			messages = nil
 		}
@@ -138,7 +147,22 @@ func (c copyAttempts) lastError(host string) error {
 	if c.failureCount() == 0 {
 		return nil
 	}
+	if c.isWaiting {
+		return modules.Hint(fmt.Errorf("the copy to %s waits: %s", host, strings.Join(c.messages, "; ")),
+			"repair that; `pgrun status` then shows the copy's progress")
+	}
 	return modules.Hint(fmt.Errorf("the copy of the leader's data has failed: %s", strings.Join(c.messages, "; ")),
 		"Patroni retries the copy by itself, and `pgrun status` shows when %s is streaming; if it keeps failing, %s", host,
 		journal.NoCure(host, conf.Unit))
+}
+
+// ReportCopy reports where this host's data comes from and why, if it is being copied or was during this run.
+func ReportCopy(ctx context.Context, t *runner.Target, isCopying bool) {
+	note, _ := modules.Lookup(ctx, t, replica.WayFile) // Patroni's log has it too
+	if t.Check || note == nil || !isCopying && note.Changed.Before(runner.Began(ctx)) {
+		return
+	}
+	if way, _ := t.ReadFile(ctx, replica.WayFile, 0); len(way) > 0 {
+		t.Report("its data comes "+journal.Clean(string(way)), 0)
+	}
 }

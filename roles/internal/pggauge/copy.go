@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/hostcmd/region"
+	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -57,7 +57,7 @@ func (s *Server) readOfflineWork(ctx context.Context, r modules.Reader, all proc
 		work.What = "pg_rewind"
 	case p.Name == "pg_basebackup": // its child streams WAL, also while the copy stands still
 		work.What, workers = "copy by pg_basebackup", processes{p}
-		size, _ := r.ReadFile(ctx, region.CopySizeFile, 0) // only in a standby cluster
+		size, _ := r.ReadFile(ctx, replica.SizeFile, 0) // Patroni's own method leaves none
 		kB, _ := strconv.ParseInt(string(size), 10, 64)
 		work.Total = kB << 10
 	default:

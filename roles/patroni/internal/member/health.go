@@ -109,7 +109,7 @@ func Missing(ctx context.Context, r modules.Reader, v *runner.View) (missing str
 	case m.HoldsLock() && !m.Runs():
 		return "it is the leader, but is " + m.State, false, nil
 	case m.Copies():
-		return "it is cloning the leader", true, nil
+		return "it is being copied", true, nil
 	}
 	// After a restart, etcd may still have the old state, so query the member itself.
 	now, err := rest.Of(v.Host).Node(ctx, r)

@@ -141,6 +141,10 @@ func Configured(ctx context.Context, r modules.Reader) (conf.Own, error) {
 	return own, err
 }
 
+// FromBackup is the replica creation method that restores a backup. It is configured only while a role archives the
+// WAL.
+const FromBackup = "from_backup"
+
 // MostShown is the maximum number of names that a message lists.
 const MostShown = 20
 
@@ -242,7 +246,7 @@ func (t Timing) Problem() (key, message string) {
 	case t.RetryTimeout < 3:
 		return "retry_timeout", fmt.Sprintf("%d s is too short: Patroni requires 3 or more", t.RetryTimeout)
 	case t.PrimaryStartTimeout < 0:
-		return "primary_start_timeout", "cannot be negative"
+		return "primary_start_timeout", "cannot be negative, except for -1, which fails over at once"
 	case t.LoopWait+2*t.RetryTimeout > t.TTL:
 		return "ttl", fmt.Sprintf("loop_wait + 2 * retry_timeout = %d + 2 * %d = %d s does not fit into ttl = %d s: the "+
 			"leader would lose its key while it is still retrying; raise ttl to %d or lower loop_wait or retry_timeout",

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/patroni/internal/copyplan"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -81,7 +82,19 @@ func (a *adoption) addProblem(format string, args ...any) {
 // checkForeign checks that this host can replicate from the unmanaged source server. If not, it refuses and lists all
 // problems. It only reads from the source.
 func (g Region) checkForeign(ctx context.Context, t *runner.Target) error {
-	return g.inspectSource(ctx, t, partnerName(t.View)+" is ready for replication", (*adoption).checkSource)
+	check := func(a *adoption, ctx context.Context) error {
+		if err := a.checkSource(ctx); err != nil {
+			return err
+		}
+		var load copyplan.Load // a source that hides its statistics gets no warning
+		text, _ := a.querySource(ctx, "target_session_attrs=primary", modules.Script{Text: copyplan.LoadQuery})
+		_ = json.Unmarshal(text, &load)
+		if warning := load.DescribeExcess(partnerName(t.View), g.CopyMaxRateMB); warning != "" {
+			t.Warn("%s", warning)
+		}
+		return nil
+	}
+	return g.inspectSource(ctx, t, partnerName(t.View)+" is ready for replication", check)
 }
 
 // inspectSource runs a read-only step that logs in to the source.

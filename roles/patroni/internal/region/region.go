@@ -38,6 +38,8 @@ type Region struct {
 	// LogicalSlots are the permanent logical slots in the inventory.
 	LogicalSlots []member.LiveSlot
 	Run          *Run
+	// CopyMaxRateMB is the key of that name.
+	CopyMaxRateMB int
 }
 
 // Run is the state that a host keeps between plays.

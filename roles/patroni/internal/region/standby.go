@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -195,11 +196,11 @@ func AwaitCopy(ctx context.Context, t *runner.Target) error {
 		Every: time.Second, Failed: patronikit.For(t).ReportProgress().AsFailed()})
 }
 
-// copyFailure returns pg_basebackup's last error, but only after three failures. Earlier failures may just mean that
+// copyFailure returns the copy's last error, but only after three failures. Earlier failures may just mean that
 // the same run is still configuring the source.
 func copyFailure(ctx context.Context, r modules.Reader, since time.Time) string {
 	failures := slices.DeleteFunc(journal.Read(ctx, r, conf.Unit, since), func(line string) bool {
-		return !strings.HasPrefix(line, "pg_basebackup: error")
+		return !strings.HasPrefix(line, "pg_basebackup: error") && !strings.HasPrefix(line, replica.LogWaits)
 	})
 	if len(failures) < 3 {
 		return ""

@@ -1,5 +1,5 @@
-// Package wipe deletes the data of a replica whose Patroni cannot do that itself. Started again, Patroni then copies
-// the leader as it does on a new member.
+// Package wipe deletes the data of a replica whose Patroni cannot do that itself. Started again, Patroni then makes
+// a new copy.
 package wipe
 
 import (
@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/lifecycle"
 	"github.com/pgrun/pgrun/roles/internal/patronikit"
@@ -51,6 +52,8 @@ type Plan struct {
 	Leader string
 	// HasControl is false if a copy or a deletion was interrupted, or if there is no data.
 	HasControl bool
+	// KeepsTables is whether the files of tables stay, for a restore by delta. Patroni reads none of them at its start.
+	KeepsTables bool
 
 	control controldata.Control
 	data    string
@@ -61,11 +64,13 @@ type Plan struct {
 
 // String names what is lost.
 func (p Plan) String() string {
-	if len(p.entries) == 0 {
-		return "it has no data, and copies that of the leader " + p.Leader
+	if len(p.dirs) == 0 {
+		return "it has no data, and gets a new copy"
 	}
-	text := fmt.Sprintf("Patroni is stopped, and its data (%s) is deleted and copied from the leader %s",
-		strings.Join(p.dirs, ", "), p.Leader)
+	text := fmt.Sprintf("Patroni is stopped, and its data (%s) is deleted and copied again", strings.Join(p.dirs, ", "))
+	if p.KeepsTables {
+		text += "; a copy from a backup keeps the files that match it"
+	}
 	switch {
 	case !p.HasControl || p.control.IsDamaged:
 		return text + ". It has no valid pg_control: if it was ever the primary, commits that only it has are lost"
@@ -90,6 +95,7 @@ func (w Replica) listFiles(ctx context.Context, r modules.Reader, p *Plan) error
 	if !p.HasControl { // a copy makes the links last
 		tablespaces = append(tablespaces, w.Locations...)
 	}
+	p.KeepsTables = canRestoreByDelta(ctx, r, p)
 	var seen []string
 	for _, dir := range slices.Concat(tablespaces, wals, []string{p.data}) {
 		if dir == "" || slices.Contains(seen, dir) {
@@ -105,6 +111,14 @@ func (w Replica) listFiles(ctx context.Context, r modules.Reader, p *Plan) error
 		}
 	}
 	return nil
+}
+
+// canRestoreByDelta reports whether Patroni tries a backup, and the data has its links to the tablespaces. Patroni
+// needs them to delete the files if it copies the leader after all. What cannot be read is not kept.
+func canRestoreByDelta(ctx context.Context, r modules.Reader, p *Plan) bool {
+	own, _ := member.Configured(ctx, r)
+	manifest, _ := modules.Lookup(ctx, r, p.data+"/"+replica.Manifest)
+	return slices.Contains(own.PostgreSQL.CreateReplica, member.FromBackup) && (p.HasControl || manifest != nil)
 }
 
 // findWALDir returns the directory to which pg_wal is a link, or "". A directory that has no archive_status is not
@@ -136,13 +150,16 @@ func (p *Plan) addEntries(ctx context.Context, r modules.Reader, dir, prefix str
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	before := len(p.entries)
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, prefix) || name == "lost+found"
+	})
 	for _, name := range names {
-		if strings.HasPrefix(name, prefix) && name != "lost+found" {
+		isForDelta := prefix != "" || slices.Contains([]string{"base", "pg_tblspc", replica.Manifest}, name)
+		if !p.KeepsTables || !isForDelta {
 			p.entries = append(p.entries, dir+"/"+name)
 		}
 	}
-	if len(p.entries) > before {
+	if len(names) > 0 {
 		p.dirs = append(p.dirs, dir)
 	}
 	return nil
@@ -178,6 +195,9 @@ func (w Replica) stopAndDelete(ctx context.Context, h modules.Host) error {
 		if err := runAsPostgres(ctx, h, "sync", plan.data+"/global"); err != nil {
 			return err
 		}
+	}
+	if plan.KeepsTables { // a later run keeps them too. On a full disk it may not, which only takes longer
+		_ = runAsPostgres(ctx, h, "touch", plan.data+"/"+replica.Manifest)
 	}
 	rm := modules.Command{Argv: []string{"rm", "--recursive", "--force"}, User: postgres.Superuser}
 	return lifecycle.RunDeletion(ctx, h, rm, plan.entries)

@@ -1,0 +1,189 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+)
+
+// Leader is the server that the replica will follow.
+type Leader struct {
+	System      string
+	History     wal.History
+	Position    wal.LSN
+	SegmentSize int64
+	// HasSegment reports whether it can still send a segment.
+	HasSegment func(context.Context, wal.Segment) bool
+}
+
+// Chooser chooses the backup for a replica. The copy and its plan share it.
+type Chooser struct {
+	Leader Leader
+	Stanza repo.Stanza
+	// List returns what repo-ls prints.
+	List func(ctx context.Context, repository int, dir string) (string, error)
+	// Pause is the time that a segment gets to arrive after later ones, since several processes archive.
+	Pause time.Duration
+}
+
+// Choose returns the newest backup from which a replica can reach the leader. The error says why there is none.
+func (c Chooser) Choose(ctx context.Context) (repo.Backup, error) {
+	var newest error
+	for _, b := range slices.Backward(c.Stanza.Backups) {
+		flaw := c.findFlaw(b)
+		if flaw == "" {
+			return b, c.checkWAL(ctx, b) // an older backup needs the same WAL, and more
+		}
+		newest = cmp.Or(newest, fmt.Errorf("the backup %s %s", b.Label, flaw))
+	}
+	return repo.Backup{}, cmp.Or(newest, errors.New("there is no backup yet"))
+}
+
+// DescribeBackup returns the way of a copy from a backup.
+func DescribeBackup(b repo.Backup) string {
+	return fmt.Sprintf("from the backup %s in repository %d, the newest usable one in the leader's history", b.Label,
+		b.Database.Repository)
+}
+
+func (c Chooser) findFlaw(b repo.Backup) string {
+	switch {
+	case !c.isLeaders(b.Database):
+		return "is of another cluster or major version"
+	case !isInHistory(b, c.Leader.History):
+		return "is not in the leader's history"
+	case b.Error:
+		return "has pages with wrong checksums"
+	}
+	return ""
+}
+
+func (c Chooser) isLeaders(place repo.Place) bool {
+	return slices.ContainsFunc(c.Stanza.Systems, func(s repo.System) bool {
+		return s.Place == place && s.Identifier.String() == c.Leader.System
+	})
+}
+
+// isInHistory reports whether a backup began and ended while its timeline was that of a history.
+func isInHistory(b repo.Backup, h wal.History) bool {
+	findTimeline := func(at uint64) int {
+		timeline := h.Timeline
+		for _, a := range slices.Backward(h.Ancestors) {
+			if uint64(a.End) <= at {
+				break
+			}
+			timeline = a.Timeline
+		}
+		return timeline
+	}
+	start, stop := repo.Position(b.LSN.Start), repo.Position(b.LSN.Stop)
+	return start > 0 && stop > 0 && findTimeline(start) == wal.TimelineOf(b.Archive.Start) &&
+		findTimeline(stop-1) == wal.TimelineOf(b.Archive.Stop)
+}
+
+// checkWAL requires the archive to be complete from a backup on, and the leader to have the rest.
+//
+// Bounded: it pauses once.
+func (c Chooser) checkWAL(ctx context.Context, b repo.Backup) error {
+	top, err := c.listArchives(ctx, "")
+	if err != nil {
+		return err
+	}
+	if next := c.Leader.History.Timeline + 1; top[wal.HistoryName(next)] {
+		return fmt.Errorf("a recovery from the archive would follow timeline %d, which is not the leader's", next)
+	}
+	size := c.Leader.SegmentSize
+	first, end := wal.SegmentOf(b.Archive.Start).Number(size), c.Leader.Position.SegmentNumber(size)
+	missing, isGap, err := c.findMissing(ctx, first, end)
+	if err != nil {
+		return err
+	}
+	if isGap {
+		time.Sleep(c.Pause)
+		before := missing
+		if missing, _, err = c.findMissing(ctx, before, end); err != nil {
+			return err
+		}
+		isGap = missing == before
+	}
+	// The leader keeps what it has yet to archive. It may recycle a dropped segment at any time.
+	segment := c.Leader.History.Segment(missing, size)
+	if isGap || missing < end && !c.Leader.HasSegment(ctx, segment) {
+		return fmt.Errorf("the archive lacks the WAL segment %s, which the backup %s needs", segment, b.Label)
+	}
+	return nil
+}
+
+// parallelListings is how many directories, of 4 GB of WAL each, are listed at once.
+const parallelListings = 8
+
+// findMissing returns the first segment before end that is not archived, or end. isGap is whether later ones are.
+func (c Chooser) findMissing(ctx context.Context, next, end uint64) (missing uint64, isGap bool, _ error) {
+	missing = end
+	for next < end {
+		var dirs, names []string
+		for n := next; n < end; n++ {
+			segment := c.Leader.History.Segment(n, c.Leader.SegmentSize)
+			if !slices.Contains(dirs, segment.Dir()) {
+				if len(dirs) == parallelListings {
+					break
+				}
+				dirs = append(dirs, segment.Dir())
+			}
+			names = append(names, segment.String())
+		}
+		archived, err := c.listArchives(ctx, dirs...)
+		if err != nil {
+			return 0, false, err
+		}
+		for _, name := range names {
+			if !archived[name] {
+				missing = min(missing, next)
+			} else if missing < next {
+				return missing, true, nil
+			}
+			next++
+		}
+	}
+	return missing, false, nil
+}
+
+// listArchives returns the names, without their checksums, that any repository has in some directories.
+func (c Chooser) listArchives(ctx context.Context, dirs ...string) (names map[string]bool, failure error) {
+	var mu sync.Mutex
+	var listings sync.WaitGroup
+	names = map[string]bool{}
+	for _, archive := range c.Stanza.Archive {
+		if !c.isLeaders(archive.Database) {
+			continue
+		}
+		for _, dir := range dirs {
+			listings.Go(func() {
+				text, err := c.List(ctx, archive.Database.Repository, path.Join("archive", c.Stanza.Name, archive.ID, dir))
+				mu.Lock()
+				defer mu.Unlock()
+				if err != nil {
+					failure = fmt.Errorf("repository %d %w: %w", archive.Database.Repository, errUnreadable, err)
+				}
+				for file := range strings.FieldsSeq(text) {
+					if name, _, _ := strings.Cut(file, "-"); !strings.HasSuffix(file, ".tmp") {
+						names[name] = true
+					}
+				}
+			})
+		}
+	}
+	listings.Wait()
+	return names, failure
+}
+
+// errUnreadable marks a failure that may pass by itself.
+var errUnreadable = errors.New("cannot be read")
