@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -135,6 +136,7 @@ func (j *job) startReplica(ctx context.Context) error {
 	var copying bool
 	err := j.Ensure(ctx, conf.Service(),
 		patronikit.For(j.Target).UntilUpOrCopying("this host follows the restored server", &copying))
+	memberwatch.ReportCopy(ctx, j.Target, copying)
 	if err == nil && copying {
 		j.Report("is still copying the restored data; `pgrun status` shows when it replicates", 0)
 	}
