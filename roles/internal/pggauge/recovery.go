@@ -63,11 +63,29 @@ func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapsho
 	// Reading gives no pulse: a standby that waits for WAL reads its last page again and again.
 	_, written := p.readIO(ctx, r)
 	work.Pulse = written/pulseBytes + hashRelations(files) + now.selectBackends("checkpointer").readPulse(ctx, r)
+	work.Pulse += s.readPrefetched(ctx, r, now, work) / pulseBytes
 	// Before replay, each file is synced, and a small one is hardly ever seen open. Only a standby sleeps and retries.
 	if now.isSingle || s.position == 0 && p.State != "S" && !work.IsFetching {
 		work.Pulse += p.cpu
 	}
 	return work, nil
+}
+
+// readPrefetched rises while the recovery waits for segments that share a slow link, and so all arrive late. It does
+// not for a standby that fetches the same ones again and again.
+func (s *Server) readPrefetched(ctx context.Context, r modules.Reader, now snapshot, work Work) int64 {
+	if work.Position > s.furthest {
+		s.furthest, s.prefetched = work.Position, 0
+	}
+	var sum int64
+	for _, p := range now.all {
+		if work.IsFetching && slices.Contains(p.Args, "archive-get:local") {
+			_, written := p.readIO(ctx, r)
+			sum += written
+		}
+	}
+	s.prefetched = max(s.prefetched, sum)
+	return s.prefetched
 }
 
 // followRecovery notes where a recovery begins, when its process is first seen.

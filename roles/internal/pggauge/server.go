@@ -50,6 +50,8 @@ type Server struct {
 	position   wal.LSN
 	last       wal.LSN // the last segment of pg_wal, when that was listed
 	listed     time.Time
+	furthest   wal.LSN       // of all positions
+	prefetched int64         // the most bytes that were seen at that position
 	recoveries int           // how many were seen
 	written    map[int]int64 // by each checkpointer, as it was first seen
 	copying    int           // the process that copySize belongs to

@@ -97,6 +97,21 @@ func TestRecoveryPulse(t *testing.T) {
 	}
 }
 
+func TestPrefetchGivesAPulseOnce(t *testing.T) {
+	h := newHost(t)
+	h.putPostmaster("starting")
+	h.putProcess(11, 10, "postgres", "S", "postgres: orders: startup waiting for "+nameSegment(3))
+	h.putProcess(12, 11, "sh", "S", "sh")
+	h.putProcess(13, 1, "pgbackrest", "S", "pgbackrest", "archive-get:local")
+	for i, megabytes := range []int{1, 16, 1, 16} {
+		before := h.readWork().Pulse
+		h.putIO(13, 0, megabytes<<20)
+		if hasMoved := h.readWork().Pulse != before; hasMoved != (i < 2) {
+			t.Errorf("reading %d has moved: %t", i, hasMoved)
+		}
+	}
+}
+
 func TestShutdown(t *testing.T) {
 	h := newHost(t)
 	h.putPostmaster("stopping")
