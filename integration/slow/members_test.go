@@ -206,8 +206,10 @@ func (m membersLab) recoverFromCrash(t *testing.T) {
 	run.Wait(t).Want(t, 0)
 }
 
-// copyLeader has no client, since the status must tell without one that a commit would wait.
 func (m membersLab) copyLeader(t *testing.T) {
+	direct := m.Endpoint(t, 5432) // the balancer would share the limited port
+	direct.Host = m.leader.Address.String()
+	writes := harness.WriteTo(t, direct, "copied")
 	harness.Exec(t, m.replica, "chmod", "0644", "/etc/pgbackrest/copy-replica") // so that no backup is used
 	harness.SQL(t, m.leader, "CREATE TABLE noise AS SELECT sha512(n::text::bytea) FROM generate_series(1, 500000) n")
 	harness.AwaitAnswer(t, m.replica, "postgres", "SELECT to_regclass('noise')", "noise")
@@ -215,6 +217,7 @@ func (m membersLab) copyLeader(t *testing.T) {
 	run := m.startReinit(t)
 	run.AwaitOutlasted(t, "copy by pg_basebackup")
 	run.Wait(t).Want(t, 0).WantMentions(t, "db2 is still cloning")
+	writes.Finish(t, t.Name(), 10*time.Second) // the status must tell without a client that a commit would wait
 	harness.Exec(t, m.leader, "patronictl", "-c", "/etc/patroni/config.yml", "edit-config", "--force", "--quiet",
 		"--set=synchronous_mode=true", "--set=synchronous_mode_strict=true")
 	m.awaitStatus(t, "copy to db2: ", "can write no", "commits on db1 wait for a synchronous replica")

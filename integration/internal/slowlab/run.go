@@ -99,13 +99,18 @@ func (r *Run) AwaitShownLong(t *testing.T, what string) {
 // AwaitWarning is WantStandstill for frozen work without which the run goes on.
 func (r *Run) AwaitWarning(t *testing.T, what, cause string) {
 	t.Helper()
-	began := time.Now()
+	moved, done := time.Now(), int64(-1)
 	r.Await(t, "the standstill of "+what, func() bool {
 		return len(r.Select(func(e Event) bool {
 			return strings.Contains(e.Why, what+" made no progress") && strings.Contains(e.Why, cause)
 		})) > 0
 	})
-	harness.CheckGap(t, "the warning at a standstill", time.Since(began), 2*Timeout)
+	for _, e := range r.Readings(what) {
+		if e.Figures["done"] != done {
+			moved, done = e.At, e.Figures["done"]
+		}
+	}
+	harness.CheckGap(t, "the warning at a standstill", time.Since(moved), Timeout+5*time.Second)
 }
 
 // Await stops the test if the run ends before a condition holds.
