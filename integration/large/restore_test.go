@@ -142,6 +142,8 @@ func TestRestoreContinuesItsCopy(t *testing.T) {
 			s.AwaitArchived(t, harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())"))
 		}
 		s.Run(t, "destroy.yml", "-e", "consent=minimum").Want(t, 0)
+		harness.Exec(t, s.Host("vote1"), "sh", "-ec",
+			"cd /var/lib/pgbackrest; for d in archive backup; do mv -T destroyed-*/$d/minimum $d/minimum; done")
 		s.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "restore.yml -e latest=true")
 		s.wantRestored(t, "1300", restoreOwnCopy, "latest=true")
 	})
@@ -157,20 +159,20 @@ FROM generate_series(1, 3000) n`, i))
 	s.Run(t, "backup.yml", "-e", "type=full").Want(t, 0)
 	harness.Exec(t, leader, "sh", "-ec", `touch /tmp/began; mkdir -p /etc/pgbackrest/conf.d
 printf '[global:restore]\njob-retry=0\n' >/etc/pgbackrest/conf.d/impatient.conf`)
+	defer harness.Exec(t, leader, "rm", "/etc/pgbackrest/conf.d/impatient.conf")
 	lift := slowlab.LimitRate(t, repository, 8432, 4_000_000)
 
 	p := s.start(t, "latest=true")
 	first := awaitRestoredFiles(t, leader, 1)
 	harness.Exec(t, repository, "systemctl", "stop", "pgbackrest")
-	r := p.Wait(t).Want(t, 2).WantMentions(t, "ERROR", "the copy resumes")
-	t.Log(harness.Tail(r.Stdout, 3500))
+	p.Wait(t).Want(t, 2).WantMentions(t, "Connection refused", "the copy resumes")
 	harness.Exec(t, repository, "systemctl", "start", "pgbackrest")
 
 	p = s.start(t, "latest=true")
 	second := awaitRestoredFiles(t, leader, len(first)+2)
 	harness.Exec(t, leader, "sh", "-c",
 		"mount -o remount,size=$(($(df --output=used /srv/fast | tail -n 1) + 2000))k /srv/fast")
-	p.Wait(t).Want(t, 2).WantMentions(t, "a disk of "+leader.Name+" is full", "/srv/fast/main.restored")
+	p.Wait(t).Want(t, 2).WantMentions(t, "a disk of "+leader.Name+" is full", ".restored/pg_tblspc/")
 	harness.Exec(t, leader, "mount", "-o", "remount,size=4g", "/srv/fast")
 	lift()
 

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -55,12 +56,24 @@ func (j *job) newStage(work jobs.Job, marker string, explain func(error) error) 
 			return err
 		}
 		if failure := parseFailure(s.Unit, journal.Read(ctx, r, s.Unit, end.Began)); failure != nil {
-			return explain(failure)
+			return explain(j.addRepositoryFailure(ctx, r, failure))
 		}
 		return modules.Hint(errors.New(s.What+" was stopped or killed before it had finished"),
 			"the cluster has not been touched; run this again to resume it")
 	}
 	return s
+}
+
+// addRepositoryFailure names a repository that has gone away, of which pgBackRest reports only a broken protocol.
+func (j *job) addRepositoryFailure(ctx context.Context, r modules.Reader, failure error) error {
+	if isDiskFull(failure) || Unreached(failure) {
+		return failure
+	}
+	has, err := repo.Read(ctx, r, j.repoClient())
+	if cause := cmp.Or(err, has.Failure()); cause != nil {
+		return fmt.Errorf("%s; %w", cause.Error(), failure)
+	}
+	return failure
 }
 
 var exitLine = regexp.MustCompile(`Main process exited, code=exited, status=(\d+)`)
