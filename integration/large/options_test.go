@@ -69,9 +69,9 @@ func TestBackupOptions(t *testing.T) {
 	if harness.SQL(t, l.leader, "SELECT pg_is_in_recovery()") == "t" {
 		l.leader, l.replica = l.replica, l.leader
 	}
-	for i := range 8 {
-		harness.AppSQL(t, l.leader, fmt.Sprintf("CREATE TABLE t%d AS SELECT n, sha512(random()::text::bytea) AS filler "+
-			"FROM generate_series(1, 60000) n", i))
+	for i := range 8 { // a bulk load would make the files longer on the leader, and those are not resumed
+		harness.AppSQL(t, l.leader, fmt.Sprintf("CREATE TABLE t%d (n int, filler bytea); INSERT INTO t%[1]d "+
+			"SELECT n, sha512(random()::text::bytea) FROM generate_series(1, 60000) n", i))
 	}
 	harness.AppSQL(t, l.leader, "VACUUM FREEZE")
 	c.AwaitArchived(t, harness.SQL(t, l.leader, "SELECT pg_walfile_name(pg_switch_wal())"))
@@ -109,7 +109,7 @@ func (l optionsLab) refuseUnknown(t *testing.T) {
 		section, name, _ := strings.Cut(key, ".")
 		for _, mode := range []string{"--check", "--diff"} {
 			result := l.runWithOptions(t, fmt.Sprintf("%s: {%s: %s}", section, name, value), mode)
-			t.Log(result.Want(t, 6).WantMentions(t, "does not accept pgbackrest.options."+key).Stdout)
+			result.Want(t, 6).WantMentions(t, "does not accept pgbackrest.options."+key)
 		}
 	}
 	l.Site(t).WantUnchanged(t, 3)
@@ -129,12 +129,12 @@ func (l optionsLab) maskSecret(t *testing.T) {
 
 func (l optionsLab) wantResumed(t *testing.T, failed harness.Result, cause string) {
 	t.Helper()
-	t.Log(failed.Stdout)
 	failed.Want(t, 2).WantMentions(t, cause, "resumes this backup")
 	l.AwaitArchived(t, harness.SQL(t, l.leader, "SELECT pg_walfile_name(pg_switch_wal())"))
 	l.runOnStore(t, ": >"+optionsLog)
 	l.run(t, "backup.yml -e type=full").Want(t, 0)
-	if log := l.runOnStore(t, "grep -v bundle.[0-9] "+optionsLog); strings.Count(log, "checksum resumed file") < 2 {
+	log := l.runOnStore(t, "grep -vE 'bundle.[0-9]|zero-length' "+optionsLog)
+	if strings.Count(log, "checksum resumed file") < 2 {
 		t.Errorf("the backup has begun anew:\n%s", log)
 	}
 }
@@ -174,7 +174,7 @@ func (l optionsLab) storeBlocks(t *testing.T) {
 	if incremental > full/10 || !strings.Contains(info, `{"site":"lab","team":"orders"}`) {
 		t.Error(info)
 	}
-	l.run(t, "backup-expire.yml -e keep_full=1").Want(t, 0)
+	l.run(t, "backup-expire.yml -e keep_full=1 -e consent=orders").Want(t, 0)
 }
 
 func (l optionsLab) verifyInParallel(t *testing.T) {
@@ -186,7 +186,6 @@ func (l optionsLab) verifyInParallel(t *testing.T) {
 	})
 	thaw()
 	run.Wait(t).Want(t, 0).WantMentions(t, "is good", "tables: 8; rows: 480000")
-	t.Log(l.runOnStore(t, "journalctl -o short-precise -u pgrun-backup-trial"))
 }
 
 // The damage is in a table that pg_checksums leaves out, and only its checksum reveals it.

@@ -116,6 +116,7 @@ func (s Stanza) fillSizes() {
 }
 
 // RefuseOldReader refuses a backup that this host's pgBackRest cannot read, as may happen on a clone or on new hosts.
+// Version 2.45 would spin without an error.
 func (b Backup) RefuseOldReader(ctx context.Context, r modules.Reader) error {
 	if b.Info.Repository.BlockMaps == 0 {
 		return nil

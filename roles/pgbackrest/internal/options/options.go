@@ -15,7 +15,8 @@ import (
 
 const global = "global"
 
-// Sections has the options as the inventory gives them. A value is a scalar, a secret or a list. It may be nil.
+// Sections has the options as the inventory gives them. A value is a scalar, a secret or a list. A nil *Sections has
+// none.
 type Sections struct {
 	// For every command that has the option.
 	Global map[string]any `yaml:"global"`
@@ -114,7 +115,7 @@ func (s *Sections) FindProcesses(command string) int {
 	return count
 }
 
-// Published is the part of the role's published values that other roles' restores read.
+// Published is the part of the role's published values that a restore reads. A clone runs in another role.
 type Published struct {
 	RestoreProcesses int `json:"restore_processes,omitempty"`
 }
