@@ -93,10 +93,13 @@ func NewStore(dir, config string, number int, archive, system string) Store {
 	return s
 }
 
-// Encode returns the file's content: a checksum, and the entries.
+// Encode returns the file's content: a checksum, and the entries. An empty index has none.
 func (s Store) Encode(x *Index) []byte {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if len(x.dirs) == 0 {
+		return nil
+	}
 	body, _ := binary.Append(nil, binary.LittleEndian, slices.Collect(maps.Values(x.dirs))) // numbers cannot fail
 	return append(s.computeChecksum(body), body...)
 }

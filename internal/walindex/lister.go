@@ -22,6 +22,8 @@ type Lister struct {
 	Modified func(dir string) int64
 	// IsEnough, if set, ends the listing early.
 	IsEnough func(Ranges) bool
+	// HasTarget is set if IsEnough is expected to end the listing. Its gauge then has no total.
+	HasTarget bool
 }
 
 // List returns the segments in the directories.
@@ -29,7 +31,11 @@ type Lister struct {
 // Gauge: the directories that are listed.
 func (l Lister) List(ctx context.Context, dirs []string) (has Ranges, _ error) {
 	known := l.recall(dirs)
-	listing := StartListing(ctx, len(dirs)-len(known))
+	total := len(dirs) - len(known)
+	if l.HasTarget {
+		total = 0
+	}
+	listing := StartListing(ctx, total)
 	defer listing.Stop()
 	size := max(len(dirs), 1)
 	if l.IsEnough != nil {

@@ -21,7 +21,7 @@ type Listing struct {
 	reading gauge.Reading
 }
 
-// StartListing begins a listing of up to total directories. The caller must call Stop.
+// StartListing begins a listing of up to total directories; 0 is unknown. The caller must call Stop.
 func StartListing(ctx context.Context, total int) *Listing {
 	return &Listing{
 		wait:    gauge.StartWait(ctx, gauge.Standstill),
@@ -61,7 +61,7 @@ func (l *Listing) ListEach(dirs []string, list func(ctx context.Context, dir str
 func (l *Listing) countDir() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.reading.Done++; l.reading.Total > parallelListings { // fewer take no longer than one command
+	if l.reading.Done++; max(l.reading.Done, l.reading.Total) >= parallelListings { // fewer take as long as one
 		gauge.Report(l.wait, l.reading)
 	}
 }

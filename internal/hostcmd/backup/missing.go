@@ -138,7 +138,11 @@ func (h host) resumeScan(number int, archive, system string) walindex.Scan {
 	store := walindex.NewStore(configDir, string(config), number, archive, system)
 	content, _ := os.ReadFile(store.File)
 	scan := walindex.Scan{Began: time.Now(), Index: store.Decode(content), Save: func(x *walindex.Index) {
-		if err := atomicfile.Publish(store.File, string(store.Encode(x))); err != nil {
+		encoded := store.Encode(x)
+		if len(encoded) == 0 && !fileExists(store.File) {
+			return
+		}
+		if err := atomicfile.Publish(store.File, string(encoded)); err != nil {
 			fmt.Fprintf(h.Err, "WARN: cannot save %s, so the archive will be listed again: %v\n", store.File, err)
 		}
 	}}

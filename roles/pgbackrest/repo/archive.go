@@ -82,6 +82,9 @@ const maxOutput = 1 << 20
 
 // readNames lists a directory of one repository. If it is too large, it is listed in parts, by the names' last digit.
 func (a *archive) readNames(ctx context.Context, repository int, path string) (names []string, _ error) {
+	if names = a.readLocalNames(ctx, repository, path); len(names) > 0 {
+		return names, nil
+	}
 	text, err := a.runRepoCommand(ctx, repository, "repo-ls", path)
 	if len(text) < maxOutput {
 		return strings.Fields(text), err
@@ -96,6 +99,25 @@ func (a *archive) readNames(ctx context.Context, repository int, path string) (n
 		names = append(names, strings.Fields(text)...)
 	}
 	return names, nil
+}
+
+// readLocalNames lets a report read a directory of this host itself: repo-ls takes half a second for 15,000 entries.
+// It returns nil if repo-ls is needed, which also explains any error.
+func (a *archive) readLocalNames(ctx context.Context, repository int, path string) []string {
+	r, canRead := a.Querier.(modules.Reader)
+	if !canRead || !walindex.IsScanTrusted(ctx) {
+		return nil
+	}
+	config, _ := r.ReadFile(ctx, a.client.Config(), 0)
+	local := walindex.NewStore("", string(config), repository, strings.TrimSuffix(path, "/"), "").Local
+	if local == "" {
+		return nil
+	}
+	names, err := r.ReadDir(ctx, local)
+	if err != nil {
+		return nil
+	}
+	return names
 }
 
 func (a *archive) readFiles(ctx context.Context, repository int, dir string) (walindex.Files, error) {

@@ -64,6 +64,7 @@ func (s Stanza) Joins(ctx context.Context, r modules.Reader, c Client, older, ne
 // findGap returns the earliest missing segment, searching from the given segment to the limit.
 func (a *archive) findGap(ctx context.Context, first uint64, limit Limit) (missing string, until time.Time, _ error) {
 	l := a.newLister(ctx)
+	l.HasTarget = !limit.Time.IsZero() || limit.LSN != 0
 	l.IsEnough = func(has walindex.Ranges) bool {
 		hole, at := has.FindHole(first)
 		return has.HasLater(hole, math.MaxInt64) || hole > first && limit.isBefore((hole-1)<<a.Bits, time.Unix(at, 0))
