@@ -5,8 +5,8 @@
 // then keeps the segment, or streams it from another server. A failing command exits with 1, because PostgreSQL aborts
 // its archiver or its recovery on a code above 125.
 //
-// Each command needs a process of its own: it changes the working directory, and pgBackRest either inherits the
-// standard streams or replaces the process.
+// Each command needs a process of its own: it changes the working directory, and pgBackRest inherits the standard
+// streams.
 package archive
 
 import (

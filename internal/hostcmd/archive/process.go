@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"syscall"
 	"time"
 )
 
@@ -91,13 +90,4 @@ func runUntil(isOverdue func() bool, argv ...string) int {
 func captureOutput(argv ...string) []byte {
 	out, _ := exec.Command(argv[0], argv[1:]...).Output()
 	return out
-}
-
-// execProgram replaces this process with a program.
-func execProgram(argv ...string) error {
-	path, err := exec.LookPath(argv[0])
-	if err != nil {
-		return err
-	}
-	return fmt.Errorf("%s: %w", argv[0], syscall.Exec(path, argv, os.Environ()))
 }

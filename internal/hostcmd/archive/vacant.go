@@ -28,12 +28,7 @@ type stanzaInfo struct {
 		database
 		System json.Number `json:"system-id"`
 	}
-	Backup []struct {
-		Label    string
-		Error    bool
-		Database database
-		Archive  struct{ Stop string }
-	}
+	Backup []struct{}
 }
 
 type database struct {
