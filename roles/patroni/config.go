@@ -131,14 +131,20 @@ type watchdogConfig struct {
 	Identity     string `yaml:"identity,omitempty"` // not a Patroni key: see watchdog.Asked
 }
 
+// buildLocalParameters returns the PostgreSQL settings that are not kept in etcd.
+func buildLocalParameters(v *runner.View, machine postgres.Machine, socket string) map[string]string {
+	pg := postgresSection(v)
+	local := pg.Local(machine)
+	local["unix_socket_directories"] = socket
+	pinCommandSettings(local, pg, clusterSection(v).PostgresVersion, v.Host.Archive())
+	setServerTLS(local, v)
+	maps.Copy(local, hardening.Settings(v))
+	return local
+}
+
 func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byte, error) {
 	pg, c := postgresSection(o.View), clusterSection(o.View)
 	paths := pg.Paths(c.PostgresVersion, o.Cluster)
-	local := pg.Local(machine)
-	local["unix_socket_directories"] = paths.Socket
-	pinCommandSettings(local, pg, c.PostgresVersion, o.Host.Archive())
-	setServerTLS(local, o.View)
-	maps.Copy(local, hardening.Settings(o.View))
 	api := runner.HTTP(o.Host.Address, r.RestPort).Host.String()
 	f := configFile{
 		Scope: o.Cluster, Namespace: r.Namespace, Name: o.Host.Name,
@@ -172,7 +178,7 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byt
 				"replication": r.upstreamLogin(postgres.Replicator, r.ReplicationPassword),
 				"rewind":      r.upstreamLogin(postgres.RewindUser, r.RewindPassword),
 			},
-			Parameters:    local,
+			Parameters:    buildLocalParameters(o.View, machine, paths.Socket),
 			HBA:           hbaLines(o.View),
 			Ident:         logins.ServerOf(o.View).IdentLines(),
 			CreateReplica: []string{fromLeader},

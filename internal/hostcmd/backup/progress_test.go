@@ -19,7 +19,7 @@ func TestBackupEndsOnlyAtAStandstill(t *testing.T) {
 echo 'P00   INFO: backup start archive = 000000010000000000000004, lsn = 0/4000028'
 echo 'P00   WARN: a warning'
 for i in 1 2 3 4 5 6; do
-  echo "2026-12-21 08:00:00.000 P01 DETAIL: backup file db1:/data/$i (bundle 1/0, ${blocks}1.5MB, ${i}0.00%) checksum ab"
+  echo "2026-12-21 08:00:00.000 P01 DETAIL: backup file db1:/data/$i (bundle 1/0, ${blocks}1.5MB, ${i}0.00%) checksum a"
   blocks='bi 8KB/'
   sleep 1
 done

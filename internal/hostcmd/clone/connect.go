@@ -30,7 +30,10 @@ const ConfigFile = "/run/pgrun-clone.conf"
 
 // How many files pgBackRest copies at once. Even a small host needs several, since they wait for the tunnel. Each costs
 // the source's host a process and a cached file.
-const MinProcesses, MaxProcesses = 4, 16
+const (
+	MinProcesses = 4
+	MaxProcesses = 16
+)
 
 // Connect returns the clone's end of the tunnel. Its arguments are USER GREETING.
 func Connect() helper.Command {

@@ -18,7 +18,8 @@ func TestLocal(t *testing.T) {
 			"autovacuum_max_workers": "3", "max_parallel_workers": "2",
 		}},
 		{"big", Machine{CPUs: 32, Memory: 256 * gigabyte, Disk: 2048 * gigabyte}, map[string]string{
-			"shared_buffers": "16384MB", "effective_cache_size": "196608MB", "maintenance_work_mem": "2048MB", "work_mem": "64MB",
+			"shared_buffers": "16384MB", "effective_cache_size": "196608MB", "maintenance_work_mem": "2048MB",
+			"work_mem":     "64MB",
 			"max_wal_size": "65536MB", "min_wal_size": "8192MB", "max_slot_wal_keep_size": "131072MB",
 			"autovacuum_max_workers": "8", "max_parallel_workers": "16",
 		}},
@@ -33,7 +34,9 @@ func TestLocal(t *testing.T) {
 		}
 	}
 	// Patroni reads these only from the cluster-wide settings.
-	for _, name := range []string{"wal_keep_size", "wal_level", "max_connections", "max_wal_senders", "max_worker_processes", "max_replication_slots"} {
+	for _, name := range []string{
+		"wal_keep_size", "wal_level", "max_connections", "max_wal_senders", "max_worker_processes", "max_replication_slots",
+	} {
 		if value, is := (Parameters{}).Local(Machine{CPUs: 64, Memory: gigabyte, Disk: gigabyte})[name]; is {
 			t.Errorf("%s = %s of one member would not run", name, value)
 		}
