@@ -191,5 +191,6 @@ func findUnqualified(text string) (list []string) {
 var sqlKeywords = map[string]bool{
 	"AS": true, "SELECT": true, "FROM": true, "WHERE": true, "AND": true, "OR": true, "NOT": true, "ON": true, "EXISTS": true, "COALESCE": true, "EXTRACT": true,
 	"ANY": true, "ALL": true, "CASE": true, "WHEN": true, "THEN": true, "ELSE": true, "BY": true, "FILTER": true, "LATERAL": true, "VALUES": true, "JOIN": true, "UNION": true,
-	"IN": true, "ARRAY": true, "GREATEST": true,
+	"OVER": true,
+	"IN":   true, "ARRAY": true, "GREATEST": true,
 }
