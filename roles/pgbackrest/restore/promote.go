@@ -110,11 +110,8 @@ func (j *job) startIsolated(ctx context.Context, h modules.Host, data string, ba
 		return err
 	}
 	// This server's WAL is archived later, by the server that Patroni starts.
+	// It has no archive_command: the shutdown would wait for the retries of one that fails.
 	settings["archive_mode"] = "on"
-	// Without a command, version 14 does not complete the last segment. With one, the shutdown waits for its retries.
-	if j.server.Major < 15 {
-		settings["archive_command"] = "/bin/false"
-	}
 	mounts, err := j.bindMountOptions(ctx, h, data)
 	if err != nil {
 		return err
