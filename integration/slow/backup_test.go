@@ -63,8 +63,8 @@ func TestSlowBackups(t *testing.T) {
 		name string
 		run  func(*testing.T)
 	}{
-		{"backup", l.throttleBackup}, {"frozen backup", l.freezeBackup}, {"frozen amcheck", l.freezeAmcheck},
-		{"archiver", l.throttleArchiver}, {"frozen archiver", l.freezeArchiver},
+		{"backup", l.throttleBackup}, {"frozen backup", l.freezeBackup},
+		{"archiver", l.throttleArchiver}, {"frozen archiver", l.freezeArchiver}, {"frozen amcheck", l.freezeAmcheck},
 		{"restore test", l.throttleRestoreTest}, {"ended restore test", l.endRestoreTest},
 		{"copy", l.throttleCopy}, {"ended copy", l.endCopy}, {"listing", l.throttleListing},
 	} {
