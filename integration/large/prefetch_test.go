@@ -16,9 +16,10 @@ import (
 
 const (
 	prefetchSegments = 40
-	// prefetchWrapper logs each segment that a server fetches by itself. journald is within reach of a sandbox too.
+	// prefetchWrapper logs each batch, and each segment fetched by itself. journald is within reach of a sandbox too.
 	prefetchWrapper = `#!/bin/sh
 case "$*" in archive-get\ *RECOVERYXLOG) /usr/bin/pgbackrest "$@" || exit; logger -t single "$*"; exit 0 ;; esac
+[ "$1" != archive-get:async ] || logger -t batch "in $PWD"
 exec /usr/bin/pgbackrest "$@"`
 	prefetchProcesses = `pgrep -af 'archive-get:[al]'`
 )
@@ -37,7 +38,7 @@ func TestPrefetch(t *testing.T) {
 		"  children:\n", "  children:\n    backup: {hosts: {vote1: {}}}\n",
 		"    patroni:\n", "    pgbackrest: {cipher_pass: !file secrets/backups}\n    patroni:\n",
 	).Replace(harness.ReadExample(t, "bare-minimum"))
-	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(text)))
 	c.Site(t).Want(t, 0)
 	l := prefetchLab{Cluster: c, leader: c.Leader(t), store: c.Host("vote1")}
 	for _, h := range c.Hosts {
@@ -50,7 +51,7 @@ func TestPrefetch(t *testing.T) {
 	t.Run("replica", l.catchUp)
 	t.Run("restore test", func(t *testing.T) {
 		harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0).WantMentions(t, "is good")
-		l.wantPrefetched(t, l.store)
+		l.wantPrefetched(t, l.store, "/trial/data")
 	})
 	moment := time.Now()
 	t.Run("stop and lost repository", l.interruptCatchUp)
@@ -60,7 +61,7 @@ func TestPrefetch(t *testing.T) {
 		for _, h := range c.Databases() {
 			harness.AwaitAnswer(t, h, "postgres", "SELECT count(*) FROM marks", fmt.Sprint(prefetchSegments))
 		}
-		l.wantPrefetched(t, l.leader)
+		l.wantPrefetched(t, l.leader, ".restored")
 		l.awaitNoSpool(t, l.replica)
 	})
 }
@@ -85,7 +86,7 @@ func (l prefetchLab) catchUp(t *testing.T) {
 	l.leaveReplicaBehind(t)
 	harness.Exec(t, l.replica, "systemctl", "start", "patroni")
 	l.awaitReplica(t)
-	l.wantPrefetched(t, l.replica)
+	l.wantPrefetched(t, l.replica, "/minimum")
 	log := harness.Exec(t, l.replica, "sh", "-c", "cat /var/log/postgresql/*")
 	if strings.Count(log, "restored log file") < prefetchSegments {
 		t.Errorf("the WAL did not come from the archive:\n%s", log)
@@ -111,12 +112,12 @@ func (l prefetchLab) interruptCatchUp(t *testing.T) {
 	l.awaitReplica(t)
 }
 
-func (l prefetchLab) wantPrefetched(t *testing.T, h *lab.Host) {
-	singles := harness.Exec(t, h, "journalctl", "-t", "single")
-	count := strings.Count(singles, "RECOVERYXLOG")
+func (l prefetchLab) wantPrefetched(t *testing.T, h *lab.Host, dataSuffix string) {
+	calls := harness.Exec(t, h, "journalctl", "-t", "single", "-t", "batch")
+	count := strings.Count(calls, "RECOVERYXLOG")
 	t.Logf("measured: %s fetched %d segments one by one", h.Name, count)
-	if count == 0 || count > prefetchSegments/2 {
-		t.Errorf("want a few:\n%s", singles)
+	if count == 0 || count > prefetchSegments/2 || !strings.Contains(calls, dataSuffix+"\n") {
+		t.Errorf("want a few, and a batch in %s:\n%s", dataSuffix, calls)
 	}
 	l.awaitNoSpool(t, h)
 }
