@@ -56,7 +56,7 @@ type Role struct {
 	// memory, at most 16 GB), effective_cache_size, work_mem, maintenance_work_mem, autovacuum_max_workers and
 	// max_parallel_workers. Hosts with a MemTotal of 8 GiB or more get huge pages for shared_buffers. These are derived
 	// from the size of the WAL's disk: max_wal_size (5 %, at most 64 GB), min_wal_size (an eighth of that) and
-	// max_slot_wal_keep_size (10 %, or 60 % of a disk of 100 GB or more that holds only wal_dir; at most 1 TB).
+	// max_slot_wal_keep_size (10 %, or 40 % of a disk of 100 GB or more that holds only wal_dir; at most 1 TB).
 	// A replica that is down for a long time thus loses its slot before the disk is full.
 	//
 	// Once PostgreSQL is running, it reports how many huge pages it needs. If that is more than are reserved, the next run

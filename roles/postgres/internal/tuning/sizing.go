@@ -136,12 +136,12 @@ func memorySettings(memory, connections int64) map[string]string {
 // replica that stays down therefore loses its slot before the disk fills up, and is then reinitialized. Each value is a
 // power of two, so a small change in the file system's size does not affect it.
 //
-// On a disk that holds only WAL, slots get 60 %. The archive queue retains the same files, so it does not add to that.
+// On a disk that holds only WAL, slots get 40 %. The archive queue retains the same files, and may grow to twice that.
 // The most is 1 TB: six hours at 50 MB/s.
 func walSettings(m Machine) map[string]string {
 	between, slots := powerOfTwo(m.Disk/20, 128*megabyte, 64*gigabyte), m.Disk/10
 	if m.HasWALDisk {
-		slots *= 6
+		slots *= 4
 	}
 	return map[string]string{
 		"max_wal_size":           formatMB(between),

@@ -58,14 +58,15 @@ func TestWALFitsSixHoursButNeverFillsTheDisk(t *testing.T) {
 		fmt.Sscanf(walSettings(m)[name], "%dMB", &mb)
 		return mb * megabyte
 	}
-	for _, m := range []Machine{{Disk: 2e12, HasWALDisk: true}, {Disk: 12e12}} {
+	for _, m := range []Machine{{Disk: 3e12, HasWALDisk: true}, {Disk: 12e12}} {
 		if got := sizeOf(m, "max_slot_wal_keep_size"); got < 6*3600*50e6 {
 			t.Errorf("%+v keeps only %d", m, got)
 		}
 	}
 	for disk := minWALDisk; disk < 1e14; disk += disk / 7 {
-		for m, percent := range map[Machine]int64{{Disk: disk}: 15, {Disk: disk, HasWALDisk: true}: 65} {
-			if got := sizeOf(m, "max_slot_wal_keep_size") + sizeOf(m, "max_wal_size"); got*100 > disk*percent {
+		for m, percent := range map[Machine]int64{{Disk: disk}: 25, {Disk: disk, HasWALDisk: true}: 85} {
+			// The archive queue takes the limit of slots, and may grow to twice that.
+			if got := 2*sizeOf(m, "max_slot_wal_keep_size") + sizeOf(m, "max_wal_size"); got*100 > disk*percent {
 				t.Errorf("%+v keeps %d", m, got)
 			}
 		}
