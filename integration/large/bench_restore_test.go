@@ -141,9 +141,15 @@ func (b *benchLab) measureRestoreTest(t *testing.T) {
 			b.runShell(t, b.store, benchBareRestoreTest)
 		})
 	})
-	b.record(t, benchDefault, func(t *testing.T) benchFigure {
+	verify := func(t *testing.T) benchFigure {
 		b.ensureBackup(t)
 		return benchTimePgrun(func() { b.runPlaybook(t, "backup-verify.yml") })
+	}
+	b.record(t, benchDefault, verify) // with half of the cores, since the backup host also runs etcd
+	b.record(t, benchTuned, func(t *testing.T) benchFigure {
+		b.setProcesses(t, b.cores)
+		defer b.setProcesses(t, 0)
+		return verify(t)
 	})
 }
 
@@ -162,7 +168,8 @@ func (b *benchLab) measureCatchUp(t *testing.T) {
 	end := b.archiveWAL(t)
 	b.record(t, benchSerial, func(t *testing.T) benchFigure { return b.replayBare(t, end, "--no-archive-async") })
 	b.record(t, benchBare, func(t *testing.T) benchFigure {
-		return b.replayBare(t, end, "--archive-async --process-max=$cores --archive-get-queue-max=1GiB")
+		return b.replayBare(t, end,
+			"--archive-async --spool-path=$scratch/spool --process-max=$cores --archive-get-queue-max=1GiB")
 	})
 	b.record(t, benchDefault, func(t *testing.T) benchFigure {
 		b.runShell(t, replica, "sync -f $data")
@@ -184,7 +191,7 @@ func (b *benchLab) replayBare(t *testing.T, end, options string) benchFigure {
 	replica := b.findReplica(t)
 	defer b.removeScratch(t, replica)
 	b.runShell(t, replica, `mkdir -p $scratch/spool; cp -a $data $scratch/data; cd $scratch/data; sync -f .
-		get="pgbackrest archive-get --stanza=production --pg1-path=$PWD --spool-path=$scratch/spool `+options+`"
+		get="pgbackrest archive-get --stanza=production --pg1-path=$PWD `+options+`"
 		printf '%s\n' "restore_command='$get %f %p'" "primary_conninfo=''" "listen_addresses=''" archive_mode=off \
 			>>postgresql.auto.conf
 		pg_ctl start -D $PWD -l ../log || { cat ../log; exit 1; }`)
