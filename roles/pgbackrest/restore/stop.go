@@ -120,41 +120,25 @@ func Halt(ctx context.Context, t *runner.Target) error {
 	steps = append(steps, conf.StopTimeout())
 	stop := newJob(t, plan).stopSteps()
 	if plan != nil && plan.Host != t.Host.Name {
-		stop[0] = wakeDuring(t.View, plan.Host, stop[0])
+		stop[0] = patronikit.WakeLeaderDuring(t.View, wakeMember, stop[0])
 	}
 	return t.Ensure(ctx, append(steps, stop...)...)
 }
 
-// wakeDuring wakes the leader during a replica's stop. A synchronous one would wait for the leader's next HA loop.
-//
-// Bounded: three wakes.
-func wakeDuring(v *runner.View, leader string, stop modules.Module) modules.Module {
-	wake := func(ctx context.Context, h modules.Host) {
-		var own struct {
-			RestAPI struct{ Authentication struct{ Password string } }
-		}
-		text, _ := h.ReadFile(ctx, conf.Path, 0) // on any failure, the stop just takes longer
-		_ = yaml.Unmarshal(text, &own)
-		for _, p := range v.Group("postgres") {
+// wakeMember is a patronikit.Waker. It reads the password on the host, since this role is not sent Patroni's section.
+func wakeMember(ctx context.Context, h modules.Host, v *runner.View, name string) {
+	var own struct {
+		RestAPI struct{ Authentication struct{ Password string } }
+	}
+	text, _ := h.ReadFile(ctx, conf.Path, 0)
+	_ = yaml.Unmarshal(text, &own)
+	for _, p := range v.Group("postgres") {
+		if p.Name == name {
 			client := rest.Of(p)
 			client.Password = config.NewSecret(own.RestAPI.Authentication.Password)
-			for i := 0; i < 3 && p.Name == leader && modules.Pause(ctx, 400*time.Millisecond) == nil; i++ {
-				_ = client.Wake(ctx, h)
-			}
+			_ = client.Wake(ctx, h)
 		}
 	}
-	return modules.Func{Name: stop.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		change, err := stop.Check(ctx, r)
-		if change == nil {
-			return nil, err
-		}
-		apply := change.Apply
-		change.Apply = func(ctx context.Context, h modules.Host) error {
-			defer runBeside(ctx, func(ctx context.Context) { wake(ctx, h) })()
-			return apply(ctx, h)
-		}
-		return change, nil
-	}}
 }
 
 // runBeside starts work in the background. end cancels it, and waits for it.

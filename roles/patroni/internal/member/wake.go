@@ -2,11 +2,10 @@ package member
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -14,9 +13,8 @@ import (
 
 const (
 	// wakeTimeout keeps a member that does not respond, or has another password, from delaying a wait.
-	wakeTimeout = time.Second
-	// wakeInterval keeps a fast wait from occupying Patroni.
-	wakeInterval = 400 * time.Millisecond
+	wakeTimeout  = time.Second
+	wakeInterval = patronikit.WakeInterval
 )
 
 // wakeMember makes a member run its HA loop now.
@@ -74,38 +72,7 @@ func AwaitLoop(ctx context.Context, v *runner.View, wait modules.Until) modules.
 	return wait
 }
 
-// Before a synchronous replica stops, it asks the leader to release it, and looks for the answer every 2 s. The leader
-// is woken several times before the first look, because pgrun does not see when the replica has asked.
-const releaseWakes = 3
-
-// WakeLeaderDuring returns a step that stops this host's server, and wakes the leader meanwhile if this host is a
-// synchronous replica.
-//
-// Bounded: it wakes the leader releaseWakes times.
+// WakeLeaderDuring is patronikit's, with this member's password.
 func (m Member) WakeLeaderDuring(v *runner.View, stop modules.Module) modules.Module {
-	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		change, err := stop.Check(ctx, r)
-		if change == nil {
-			return nil, err
-		}
-		apply := change.Apply
-		change.Apply = func(ctx context.Context, h modules.Host) error {
-			c, _ := rest.Of(v.Host).Cluster(ctx, h) // on failure the stop just takes longer
-			if own, _ := c.Member(v.Host.Name); !own.Synchronous() {
-				return apply(ctx, h)
-			}
-			waking, end := context.WithCancel(ctx)
-			var waker sync.WaitGroup
-			defer waker.Wait()
-			defer end()
-			waker.Go(func() {
-				for i := 0; i < releaseWakes && modules.Pause(waking, wakeInterval) == nil; i++ {
-					m.wakeMember(waking, h, v, c.Leader())
-				}
-			})
-			return apply(ctx, h)
-		}
-		return change, nil
-	}
-	return modules.Func{Name: stop.String(), Find: find}
+	return patronikit.WakeLeaderDuring(v, m.wakeMember, stop)
 }

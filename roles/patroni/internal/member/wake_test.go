@@ -54,7 +54,7 @@ func TestAWaitWakesTheMemberAndOutlastsARefusal(t *testing.T) {
 }
 
 func TestOnlyASynchronousReplicaWakesItsLeader(t *testing.T) {
-	for role, want := range map[string]int{"sync_standby": releaseWakes, "quorum_standby": releaseWakes, "replica": 0} {
+	for role, want := range map[string]int{"sync_standby": 3, "quorum_standby": 3, "replica": 0} {
 		synctest.Test(t, func(t *testing.T) {
 			h := fake.New()
 			h.Serve("GET", "http://10.0.0.2:8008/cluster", 200,
