@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -48,13 +49,26 @@ func (t *restoreTest) readPIDFile() (pid int, isRecovering bool) {
 // lastSegmentName matches the segment in the startup process's title, or in the arguments of a program that fetches it.
 var lastSegmentName = regexp.MustCompile(`.*\b([0-9A-F]{24})\b`)
 
+// findWALRange returns the locations between which WAL is replayed, and the size of a segment.
+func (t *restoreTest) findWALRange() (start, end, size int64) {
+	size = t.stanza.GuessSegmentSize(t.backup)
+	start = int64(wal.SegmentOf(t.backup.Archive.Start).Start(size))
+	return start, cmp.Or(t.stopAt.Load(), int64(wal.SegmentOf(t.findLastSegment()).Start(size))+size), size
+}
+
+// sizeBuffers returns no more shared_buffers than the replay can use. The checks would fill the rest with pages that
+// they read once, at the cost of the page cache.
+func (t *restoreTest) sizeBuffers(readFile func(path string) ([]byte, error)) string {
+	const compression, minBuffers = 4, 256 << 20 // each page that is replayed has an image in the WAL
+	start, end, _ := t.findWALRange()
+	return inert.SizeBuffers(inert.MemoryPerBuffer*max(compression*(end-start), minBuffers), readFile)
+}
+
 // newWALGauge returns the gauge of a pass over the WAL since the backup.
 func (t *restoreTest) newWALGauge() phaseGauge {
 	var done int64
 	return func(_ context.Context, a *activity) (gauge.Reading, error) {
-		size := t.stanza.GuessSegmentSize(t.backup)
-		start := int64(wal.SegmentOf(t.backup.Archive.Start).Start(size))
-		end := cmp.Or(t.stopAt.Load(), int64(wal.SegmentOf(t.findLastSegment()).Start(size))+size)
+		start, end, size := t.findWALRange()
 		for _, p := range a.processes {
 			if match := lastSegmentName.FindStringSubmatch(p.readFile("cmdline")); match != nil {
 				done = max(done, min(int64(wal.SegmentOf(match[1]).Start(size)), end)-start)

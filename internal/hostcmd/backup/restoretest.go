@@ -323,7 +323,7 @@ func (t *restoreTest) findStop(ctx context.Context) error {
 func (t *restoreTest) serverSettings() inert.Settings {
 	settings := inert.For(t.Trial.Major).With(inert.Settings{
 		"port": "5432", "ssl": "off", "huge_pages": "off", "full_page_writes": "off", // or hint bits would write WAL
-		"max_connections": strconv.Itoa(20 + 2*t.Trial.Processes), "shared_buffers": inert.SizeBuffers(0, os.ReadFile),
+		"max_connections": strconv.Itoa(20 + 2*t.Trial.Processes), "shared_buffers": t.sizeBuffers(os.ReadFile),
 		"unix_socket_directories": t.dir, "hba_file": t.dir + "/pg_hba.conf", "ident_file": t.dir + "/pg_ident.conf",
 		"shared_preload_libraries": "", "session_preload_libraries": "", "local_preload_libraries": "",
 		"logging_collector": "off", "log_destination": "stderr", "log_error_verbosity": "default",

@@ -6,7 +6,9 @@ import (
 )
 
 const (
-	minBuffers = 128 << 20
+	// MemoryPerBuffer is the least ratio of memory to shared_buffers.
+	MemoryPerBuffer = 8
+	minBuffers      = 128 << 20
 	// maxBuffers keeps the replay of DROP and TRUNCATE fast, each of which may scan all buffers.
 	maxBuffers = 16 << 30
 )
@@ -22,9 +24,9 @@ func SizeBuffers(total int64, readFile func(path string) ([]byte, error)) string
 		_, _ = fmt.Sscan(line, &name, &kB)
 		memory[name] = kB << 10
 	}
-	size := min(memory["MemTotal:"]/8, memory["MemAvailable:"]/4, maxBuffers)
+	size := min(memory["MemTotal:"]/MemoryPerBuffer, memory["MemAvailable:"]/4, maxBuffers)
 	if total > 0 {
-		size = min(size, total/8)
+		size = min(size, total/MemoryPerBuffer)
 	}
 	// With strict overcommit, even untouched buffers are taken from the queries of the server that serves.
 	if mode, _ := readFile("/proc/sys/vm/overcommit_memory"); strings.TrimSpace(string(mode)) == "2" {
