@@ -166,9 +166,12 @@ func (b *benchLab) measureCatchUp(t *testing.T) {
 			CREATE TABLE filler AS TABLE t0; DROP TABLE filler; COMMIT;
 		END LOOP; END $$`)
 	end := b.archiveWAL(t)
-	b.record(t, benchSerial, func(t *testing.T) benchFigure { return b.replayBare(t, end, "--no-archive-async") })
+	b.record(t, benchSerial, func(t *testing.T) benchFigure {
+		harness.Must(t, replica.Copy(t.Context(), harness.BuildRelease(t, "29e38aed").Dir+"/bin", "/opt", "pgrun"))
+		return b.replayBare(t, end, "PGBACKREST_PG1_PATH=$PWD /opt/pgrun __host wal /etc/pgbackrest/archive.json get")
+	})
 	b.record(t, benchBare, func(t *testing.T) benchFigure {
-		return b.replayBare(t, end,
+		return b.replayBare(t, end, "pgbackrest archive-get --stanza=production --pg1-path=$PWD "+
 			"--archive-async --spool-path=$scratch/spool --process-max=$cores --archive-get-queue-max=1GiB")
 	})
 	b.record(t, benchDefault, func(t *testing.T) benchFigure {
@@ -182,16 +185,16 @@ func (b *benchLab) measureCatchUp(t *testing.T) {
 		return f
 	})
 	b.checkBudget(t, benchDefault, "1.25 times bare", b.findTime(t, b.size, benchBare)*5/4)
-	b.checkBudget(t, benchDefault, "half of serial", b.findTime(t, b.size, benchSerial)/2)
+	b.checkBudget(t, benchDefault, "half of 0.5.0", b.findTime(t, b.size, benchSerial)/2)
 }
 
-// replayBare starts a copy of the stopped replica, whose restore_command is pgBackRest with those options.
-func (b *benchLab) replayBare(t *testing.T, end, options string) benchFigure {
+// replayBare starts a copy of the stopped replica with another restore_command.
+func (b *benchLab) replayBare(t *testing.T, end, command string) benchFigure {
 	t.Helper()
 	replica := b.findReplica(t)
 	defer b.removeScratch(t, replica)
 	b.runShell(t, replica, `mkdir -p $scratch/spool; cp -a $data $scratch/data; cd $scratch/data; sync -f .
-		get="pgbackrest archive-get --stanza=production --pg1-path=$PWD `+options+`"
+		get="`+command+`"
 		printf '%s\n' "restore_command='$get %f %p'" "primary_conninfo=''" "listen_addresses=''" archive_mode=off \
 			>>postgresql.auto.conf
 		pg_ctl start -D $PWD -l ../log || { cat ../log; exit 1; }`)

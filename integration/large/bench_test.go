@@ -24,7 +24,7 @@ const (
 // The variants of a row.
 const (
 	benchBare    = "bare"    // pgBackRest alone, with a process for each core
-	benchSerial  = "serial"  // pgBackRest alone, without prefetch
+	benchSerial  = "0.5.0"   // its restore_command, which has no prefetch
 	benchDefault = "default" // pgrun
 	benchTuned   = "tuned"   // pgrun, with pgbackrest.processes set to the cores
 )
