@@ -224,8 +224,12 @@ func (r handoverRow) checkRejoin(t *testing.T) {
 }
 
 func (r handoverRow) checkRewind(t *testing.T) {
+	// Two members replicate asynchronously, so the kill may lose a commit. The client is for the rewind.
+	r.writer.AwaitWrites(t, 10*time.Second)
+	r.writer.Finish(t, "before the failover", 8*time.Second)
 	harness.Exec(t, r.leader, "sh", "-c", "systemctl kill --signal=KILL patroni; systemctl stop patroni")
 	r.AwaitWritable(t, 2*time.Minute)
+	r.writer = r.StartWriting(t, "during the rewind")
 	harness.SQL(t, r.replica, "CREATE TABLE bulk AS SELECT 1 FROM generate_series(1, 2000000); CHECKPOINT")
 	lift := slowlab.LimitRate(t, r.replica, 5432, 2_000_000)
 	run := slowlab.Start(t, "site.yml", "-i", r.Inventory())
@@ -236,7 +240,7 @@ func (r handoverRow) checkRewind(t *testing.T) {
 	thaw()
 	r.Site(t).Want(t, 0)
 	r.AwaitMembers(t, time.Minute)
-	r.writer.Finish(t, t.Name(), time.Minute)
+	r.writer.Finish(t, t.Name(), 8*time.Second)
 }
 
 // dirtyBuffers fills 400 MB of the leader's buffers, with little WAL.

@@ -90,14 +90,15 @@ func TestSlowRestores(t *testing.T) {
 			for _, h := range c.Databases() {
 				t.Log(harness.Exec(t, h, "journalctl", "--lines=40"))
 			}
-			c.RunAfterUnlock(t, "restore-undo.yml", "-i", c.Inventory())
+			c.AwaitUnlocked(t)
+			harness.Run(t, "restore-undo.yml", "-i", c.Inventory()).Want(t, 0)
 		}
 	}
 }
 
 func (c restoreLab) abandonSlowCopy(t *testing.T) {
 	leader, client := c.Leader(t), c.startClient(t, "undone")
-	slowlab.LimitRate(t, c.Host("vote1"), restorePort, 2*restoreRate) // both members copy
+	slowlab.LimitRateTo(t, c.Host("vote1"), leader, restorePort, restoreRate)
 	r := c.startRestore(t, "latest=true")
 	r.AwaitOutlasted(t, restoreCopyGauge)
 	killDuringJob(t, c.Cluster, r)
@@ -106,6 +107,7 @@ func (c restoreLab) abandonSlowCopy(t *testing.T) {
 
 	r = c.startRestore(t, "latest=true")
 	r.AwaitGauge(t, restoreCopyGauge)
+	t.Log("joined at", r.Readings(restoreCopyGauge)[0].Why)
 	thaw := slowlab.Freeze(t, leader, "pgbackrest.* restore")
 	wantNoChangeOf(t, r.WantStandstill(t, 2, "a signal has stopped process"), "copy of the backup in")
 	thaw()
@@ -147,7 +149,7 @@ func (c restoreLab) restorePastTarget(t *testing.T) {
 	r.Await(t, "the replay", func() bool {
 		return len(r.Select(func(e slowlab.Event) bool { return e.Step == "WAL of the restored data" })) > 0
 	})
-	liftReplay := slowlab.LimitRate(t, c.Host("vote1"), restorePort, 2*restoreRate)
+	liftReplay := slowlab.LimitRateTo(t, c.Host("vote1"), leader, restorePort, restoreRate)
 	r.AwaitOutlasted(t, restoreReplayGauge)
 	thaw := slowlab.Freeze(t, leader, "^postgres: minimum: startup")
 	r.WantStandstill(t, 2, "a signal has stopped process", "(startup)")
@@ -173,7 +175,7 @@ func (c restoreLab) restoreStrictly(t *testing.T) {
 	harness.Run(t, c.restoreArgs("latest=true", "--check", "-e", "replicas=after")...).
 		WantMentions(t, "commits wait until a replica has copied")
 	replica := slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h.Name == leader.Name })[0]
-	lift := slowlab.LimitRate(t, c.Host("vote1"), restorePort, 2*restoreRate)
+	lift := slowlab.LimitRateTo(t, c.Host("vote1"), replica, restorePort, restoreRate)
 	r := c.startRestore(t, "latest=true")
 	r.AwaitOutlasted(t, "replica's copy")
 	thaw := slowlab.Freeze(t, replica, "pgbackrest.* restore")

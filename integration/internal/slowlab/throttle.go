@@ -19,13 +19,25 @@ import (
 // It spares the test's own clients of PostgreSQL, which come from the gateway.
 func LimitRate(t *testing.T, sender *lab.Host, port, bytesPerSecond int) (lift func()) {
 	t.Helper()
+	return limitRate(t, sender, "0.0.0.0/0", port, bytesPerSecond)
+}
+
+// LimitRateTo is LimitRate for one receiver. With several, the transfer of one would fill the queue, and delay each
+// round trip of the others.
+func LimitRateTo(t *testing.T, sender, receiver *lab.Host, port, bytesPerSecond int) (lift func()) {
+	t.Helper()
+	return limitRate(t, sender, receiver.Address.String(), port, bytesPerSecond)
+}
+
+func limitRate(t *testing.T, sender *lab.Host, network string, port, bytesPerSecond int) (lift func()) {
+	t.Helper()
 	harness.Exec(t, sender, "sh", "-ec", fmt.Sprintf(`tc qdisc add dev eth0 root handle 1: htb
 tc class add dev eth0 parent 1: classid 1:1 htb rate %dbps quantum 1500
 tc qdisc add dev eth0 parent 1:1 pfifo limit 1000
 filter='tc filter add dev eth0 parent 1: protocol ip'
 $filter prio 1 u32 match ip dst "${0%%.*}.1" match ip sport 5432 0xffff flowid 1:0
-for end in sport dport; do $filter prio 2 u32 match ip $end %d 0xffff flowid 1:1; done`,
-		bytesPerSecond, port), sender.Address.String())
+for end in sport dport; do $filter prio 2 u32 match ip dst "$1" match ip $end %d 0xffff flowid 1:1; done`,
+		bytesPerSecond, port), sender.Address.String(), network)
 	return undoLater(t, sender, "tc", "qdisc", "del", "dev", "eth0", "root")
 }
 
