@@ -115,7 +115,10 @@ func (u slowUpgrade) checkFrozenCensus(t *testing.T) {
 	u.start(t, "-e", "rehearse=true").WantStandstill(t, 2, "census made no progress", "waits for a lock")
 }
 
-const upgradeReplayer = "^postgres: minimum: startup"
+const (
+	upgradeReplayer = "^postgres: minimum: startup"
+	upgradeRestorer = "^[^ ]*/pg_restore .*template1.*_[0-9]{5}.custom" // of the database app
+)
 
 // freezeReplay pauses replay first, so that the process holds no lock. Patroni would resume it.
 func (u slowUpgrade) freezeReplay(t *testing.T) (thaw func()) {
@@ -141,7 +144,7 @@ func (u slowUpgrade) checkRollback(t *testing.T) {
 	r.AwaitGauge(t, "WAL to replay")
 	lift := slowlab.Starve(t, u.replica, upgradeReplayer, 15*time.Millisecond)
 	thaw()
-	slowlab.Freeze(t, u.leader, "^postgres: .*postgres app .local. (CREATE|ALTER)")
+	slowlab.Freeze(t, u.leader, upgradeRestorer)
 	r.AwaitOutlasted(t, "WAL to replay")
 	u.AppSQL(t, u.leader, "DROP TABLE bulk") // the leader still accepts writes
 	lift()
@@ -154,7 +157,7 @@ func (u slowUpgrade) checkUpgrade(t *testing.T) {
 	r.Await(t, "the end of the rehearsal", func() bool {
 		return len(r.Select(func(e slowlab.Event) bool { return e.Action == "major-begin" })) > 0
 	})
-	lift := slowlab.Starve(t, u.leader, "^[^ ]*/pg_restore .*template1.*_[0-9]{5}.custom", 20*time.Millisecond)
+	lift := slowlab.Starve(t, u.leader, upgradeRestorer, 20*time.Millisecond)
 	r.Await(t, "pg_upgrade creating relations for longer than the timeout", func() bool {
 		all := r.Select(func(e slowlab.Event) bool {
 			return e.Step == "pg_upgrade --link" && e.Figures["total"] >= 600 && e.Figures["done"] > 0
