@@ -190,10 +190,11 @@ func (q request) takeFromSpool() bool {
 	}
 	r, isAlive := q.Repositories[at], false
 	return q.spool.Take(func() bool {
-		// A probe may time out on a link that the transfers fill, so it counts only if nothing arrives meanwhile.
+		// A probe may time out on a link that the transfers fill, so it counts only if nothing arrives meanwhile, and a
+		// promotion cannot wait for more evidence.
 		isOverdue, before := q.watchRepository(r), q.spool.CountBytes()
 		isAlive = isAlive || r.isReachable(time.Second) || q.spool.CountBytes() != before
-		if isAlive && !isOverdue() {
+		if !isOverdue() && (isAlive || !q.mayBePromoted()) {
 			return false
 		}
 		touchFile(q.unreachableMarker(r))

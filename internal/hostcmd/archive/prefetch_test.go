@@ -285,6 +285,18 @@ func TestHangingBatchIsGivenUp(t *testing.T) {
 	}
 }
 
+func TestBatchOutlastsAProbeOnAFullLink(t *testing.T) {
+	r := newRecovery(t, memberCommand, 4)
+	r.Longest, r.Repositories[0].Host = 900, "storage.invalid"
+	r.fakeProgram("getent", "[ -e full ] || echo 127.0.0.1 STREAM")
+	r.fakeProgram("patronictl", `: >asked; echo '[{"Member": "another", "Role": "Leader"}]'`)
+	r.startProcess()
+	r.writeFile("before-batch", "echo y >full; until [ -e asked ]; do sleep 0.05; done")
+	r.wantSegments("wal", 1, 2)
+	r.awaitCondition("the link is full", func() bool { return r.readFile("full") != "" })
+	r.wantSegments("wal", 3, 4)
+}
+
 func TestBatchEndsWithTheRecovery(t *testing.T) {
 	for name, end := range map[string]func(*recovery){
 		"shutdown":  func(r *recovery) { _ = syscall.Kill(-r.pid, syscall.SIGTERM) },
