@@ -64,6 +64,18 @@ func TestRemovedWALInAnyLanguage(t *testing.T) {
 	}
 }
 
+func TestRemovedWALIsNoFaultWhileReplayMoves(t *testing.T) {
+	const removed = "x: ERROR:  requested WAL segment 00000001000000000000000%d has already been removed"
+	var w Watch
+	for i, segment := range []int{3, 5, 5} {
+		m, h := newLogging("stderr", "", logged{7 + i, "walreceiver", "FATAL", "08P01", fmt.Sprintf(removed, segment)})
+		w.Member, w.wal.lastRead = m, time.Now().Add(-walRetry)
+		if err := w.checkMissingWAL(t.Context(), h, rest.Node{}); (err != nil) != (i == 2) {
+			t.Errorf("look %d: %v", i, err)
+		}
+	}
+}
+
 func TestClientsErrorsAreNotTheServers(t *testing.T) {
 	for _, destination := range []string{"jsonlog", "csvlog", "stderr"} {
 		m, h := newLogging(destination, "",

@@ -207,7 +207,8 @@ type missingWAL struct {
 }
 
 // checkMissingWAL returns an error if the replica was offline for so long that the WAL it needs is gone. Such a replica
-// logs the error repeatedly, so the error counts only once a new occurrence appears during the wait.
+// logs the error repeatedly, so the error counts only once a new occurrence appears during the wait. That must
+// be for the same segment: a replica that replays from a slow archive tries streaming now and then.
 func (w *Watch) checkMissingWAL(ctx context.Context, r modules.Reader, n rest.Node) error {
 	if n.HoldsLock() || time.Since(w.wal.lastRead) < walRetry {
 		return nil
@@ -215,13 +216,12 @@ func (w *Watch) checkMissingWAL(ctx context.Context, r modules.Reader, n rest.No
 	lines := w.serverLog(ctx, r, runner.Began(ctx))
 	w.wal.messages = ListTexts(fatalAmong(lines))
 	lines = keepGoneWAL(lines)
-	first := w.wal.lastRead.IsZero()
 	w.wal.lastRead = time.Now()
 	if len(lines) == 0 {
 		return nil
 	}
 	last := lines[len(lines)-1]
-	if first || last == w.wal.line {
+	if last == w.wal.line || findGoneWAL(last) != findGoneWAL(w.wal.line) {
 		w.wal.line = last
 		return nil
 	}
