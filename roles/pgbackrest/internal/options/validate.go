@@ -107,12 +107,21 @@ func (o option) judgeForm() string {
 	return ""
 }
 
+var postgresFile = regexp.MustCompile(`^/($|(base|global|PG_VERSION)(/|$)|pg_|postgresql\.)`)
+
+func isPostgresFile(v value) bool {
+	name := path.Clean("/" + v.text)
+	return postgresFile.MatchString(name) && !strings.HasPrefix(name+"/", "/pg_log/")
+}
+
 // judgeValue checks the values that pgrun itself acts on.
 func (o option) judgeValue() string {
 	text := o.values[0].text
 	switch count, _ := strconv.Atoi(text); {
 	case o.name == "process-max" && (count < 1 || count > 999):
 		return "must be a number from 1 to 999"
+	case o.name == "exclude" && slices.ContainsFunc(o.values, isPostgresFile):
+		return "names files of PostgreSQL, which restores and new replicas would then lack: exclude only others, like log/"
 	case o.name == "backup-standby" && text != "n":
 		return "can only be n: without it, pgrun takes a backup from a replica, and from the leader if that fails"
 	case o.name == "log-level-file" && (text == "n" || text == "error"):
