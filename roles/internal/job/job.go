@@ -147,7 +147,9 @@ func (j *Job) Read(ctx context.Context, r modules.Reader) (gauge.Reading, error)
 	if reading.What == "" {
 		reading.What = j.What
 	}
-	reading.Pulse += pggauge.ReadPulse(ctx, r, func(p pggauge.Process) bool { return j.hasProcess(ctx, r, p) })
+	reading.Pulse += pggauge.ReadPulse(ctx, r, func(p pggauge.Process) bool {
+		return !p.IsPrefetching() && j.hasProcess(ctx, r, p) // a replay's gauge counts that while it waits for it
+	})
 	return reading, ctx.Err()
 }
 

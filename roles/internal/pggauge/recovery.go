@@ -63,12 +63,19 @@ func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapsho
 	// Reading gives no pulse: a standby that waits for WAL reads its last page again and again.
 	_, written := p.readIO(ctx, r)
 	work.Pulse = written/pulseBytes + hashRelations(files) + now.selectBackends("checkpointer").readPulse(ctx, r)
-	work.Pulse += s.readPrefetched(ctx, r, now, work) / pulseBytes
+	if p.State != "T" { // a stopped process waits for no segment
+		work.Pulse += s.readPrefetched(ctx, r, now, work) / pulseBytes
+	}
 	// Before replay, each file is synced, and a small one is hardly ever seen open. Only a standby sleeps and retries.
 	if now.isSingle || s.position == 0 && p.State != "S" && !work.IsFetching {
 		work.Pulse += p.cpu
 	}
 	return work, nil
+}
+
+// IsPrefetching reports whether a process fetches WAL ahead of a recovery. It goes on while the recovery hangs.
+func (p Process) IsPrefetching() bool {
+	return slices.ContainsFunc(p.Args, func(arg string) bool { return strings.HasPrefix(arg, "archive-get:") })
 }
 
 // readPrefetched rises while the recovery waits for segments that share a slow link, and so all arrive late. It does

@@ -110,6 +110,12 @@ func TestPrefetchGivesAPulseOnce(t *testing.T) {
 			t.Errorf("reading %d has moved: %t", i, hasMoved)
 		}
 	}
+	h.putProcess(11, 10, "postgres", "T", "postgres: orders: startup waiting for "+nameSegment(3))
+	before := h.readWork().Pulse
+	h.putIO(13, 0, 64<<20)
+	if h.readWork().Pulse != before {
+		t.Error("a stopped recovery has moved")
+	}
 }
 
 func TestShutdown(t *testing.T) {
