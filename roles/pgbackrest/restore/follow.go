@@ -225,8 +225,11 @@ func (j *job) recordFinished(ctx context.Context) error {
 	}
 	t.Report("the cluster has the data of "+j.plan.Target, 0)
 	t.Report("its roles and passwords are those of that time: run `pgrun site.yml` to apply the inventory's again", 0)
-	t.Warn("the old data is in %s on the database hosts: delete it when it is no longer needed",
-		former+j.oldExternalDirList(ctx))
+	hosts := "the database hosts"
+	if j.Given["keep"] == "leader" {
+		hosts = j.plan.Host
+	}
+	t.Warn("the old data is in %s on %s: delete it when it is no longer needed", former+j.oldExternalDirList(ctx), hosts)
 	return nil
 }
 
