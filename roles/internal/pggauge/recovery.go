@@ -63,9 +63,7 @@ func (s *Server) readRecovery(ctx context.Context, r modules.Reader, now snapsho
 	// Reading gives no pulse: a standby that waits for WAL reads its last page again and again.
 	_, written := p.readIO(ctx, r)
 	work.Pulse = written/pulseBytes + hashRelations(files) + now.selectBackends("checkpointer").readPulse(ctx, r)
-	if p.State != "T" { // a stopped process waits for no segment
-		work.Pulse += s.readPrefetched(ctx, r, now, work) / pulseBytes
-	}
+	work.Pulse += s.readPrefetched(ctx, r, now, p, work) / pulseBytes
 	// Before replay, each file is synced, and a small one is hardly ever seen open. Only a standby sleeps and retries.
 	if now.isSingle || s.position == 0 && p.State != "S" && !work.IsFetching {
 		work.Pulse += p.cpu
@@ -80,7 +78,10 @@ func (p Process) IsPrefetching() bool {
 
 // readPrefetched rises while the recovery waits for segments that share a slow link, and so all arrive late. It does
 // not for a standby that fetches the same ones again and again.
-func (s *Server) readPrefetched(ctx context.Context, r modules.Reader, now snapshot, work Work) int64 {
+func (s *Server) readPrefetched(ctx context.Context, r modules.Reader, now snapshot, startup Process, work Work) int64 {
+	if startup.State == "T" { // a stopped process waits for no segment
+		return 0
+	}
 	if work.Position > s.furthest {
 		s.furthest, s.prefetched = work.Position, 0
 	}
