@@ -113,6 +113,7 @@ func (b *benchLab) measurePgbench(t *testing.T) {
 			return (benchParseNumber(t, b.awaitRow(t, leader, query)) - first) / time.Since(began).Seconds()
 		}
 		time.Sleep(2 * time.Second) // it connects and fills the buffers
+		// This pause is the period that is measured.
 		before := measureRate(func() { time.Sleep(8 * time.Second) })
 		during := measureRate(func() { f = b.takeBackup(t, "full") })
 		f.note = fmt.Sprintf("%.0f transactions a second before the backup, %.0f during it: %.2f (budget 0.5)",

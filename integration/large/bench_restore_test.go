@@ -110,7 +110,7 @@ func benchWatchRestore(ctx context.Context, endpoint client.Endpoint) string {
 			if err == nil {
 				break
 			}
-			time.Sleep(500 * time.Millisecond)
+			time.Sleep(500 * time.Millisecond) // more logins would take CPU from the restore
 		}
 		return time.Since(began).Seconds()
 	}

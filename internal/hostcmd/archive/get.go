@@ -264,7 +264,7 @@ func getWAL(args []string, pause time.Duration) int {
 	}
 	code := askEach(source, spool, name, to)
 	for try := 1; try < 5 && code == exitFatal; try++ {
-		time.Sleep(pause)
+		time.Sleep(pause) // a repository may be restarting
 		code = askEach(source, spool, name, to)
 	}
 	if code != 0 {

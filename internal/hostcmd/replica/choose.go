@@ -107,7 +107,7 @@ func (c Chooser) checkWAL(ctx context.Context, b repo.Backup) error {
 		return err
 	}
 	if isGap {
-		time.Sleep(c.Pause)
+		time.Sleep(c.Pause) // only time tells a late segment from a lost one
 		before := missing
 		if missing, _, err = c.findMissing(ctx, before, end); err != nil {
 			return err
