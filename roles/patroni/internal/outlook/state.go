@@ -51,12 +51,17 @@ type slot struct {
 
 type checksums struct{ Failures, Last int64 }
 
-// readState is a single SELECT, so that it needs no psql of its own.
-const readState = `WITH session AS (SELECT pid, datid, usesysid, application_name, state, backend_type,
+// readState is a single SELECT, so that it needs no psql of its own. pg_stat_get_activity takes time by the square of
+// the sessions, so it is read only if there can be a holder: none is older than every database.
+const readState = `WITH backend AS (` + member.SelectBackends + `),
+session AS (SELECT pid, datid, usesysid, application_name, state, backend_type,
     backend_start, xact_start, backend_xid, backend_xmin
-  FROM pg_catalog.pg_stat_get_activity(NULL) WHERE pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()),
-clients AS (SELECT datid, usesysid, pg_catalog.count(*) AS n FROM session
-  WHERE backend_type OPERATOR(pg_catalog.=) 'client backend' GROUP BY 1, 2),
+  FROM pg_catalog.pg_stat_get_activity(NULL) WHERE pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()
+  AND (EXISTS (SELECT FROM pg_catalog.pg_database WHERE pg_catalog.age(datfrozenxid) OPERATOR(pg_catalog.>=) :old)
+    OR EXISTS (SELECT FROM backend
+      WHERE pg_catalog.now() OPERATOR(pg_catalog.-) xact_start OPERATOR(pg_catalog.>=) '1 hour'))),
+clients AS (SELECT datid, usesysid, pg_catalog.count(*) AS n FROM backend
+  WHERE is_client AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid() GROUP BY 1, 2),
 open AS (SELECT s.*, coalesce(greatest(pg_catalog.age(backend_xid), pg_catalog.age(backend_xmin)), 0) AS age,
     extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-) xact_start)::pg_catalog.int8 AS seconds
   FROM session s WHERE backend_type OPERATOR(pg_catalog.<>) ALL ('{autovacuum worker,parallel worker,startup}')

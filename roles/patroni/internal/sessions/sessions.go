@@ -58,10 +58,17 @@ type sample struct {
 	Sync    *syncState
 }
 
-// readSample returns the 50 oldest statements at each wait event, and counts the others.
-const readSample = `WITH a AS (SELECT pid, backend_type AS kind, wait_event_type AS type, wait_event AS event,
+// readSample returns the 50 oldest statements at each wait event, and counts the others. If over 1,000 clients
+// are outside a transaction and few processes are busy, it reads only those. The PID NULL stands for all.
+const readSample = `WITH chosen AS (SELECT CASE
+    WHEN pg_catalog.count(*) FILTER (WHERE is_idle) OPERATOR(pg_catalog.>) 1000
+      AND pg_catalog.count(*) FILTER (WHERE NOT is_idle) OPERATOR(pg_catalog.<) 500
+      AND pg_catalog.current_setting('track_activities')::pg_catalog.bool
+    THEN pg_catalog.array_agg(pid) FILTER (WHERE NOT is_idle) ELSE '{NULL}' END AS pids
+  FROM (SELECT pid, is_client AND xact_start IS NULL AS is_idle FROM (` + member.SelectBackends + `) b OFFSET 0) s),
+a AS (SELECT pid, backend_type AS kind, wait_event_type AS type, wait_event AS event,
   state_change AS since, backend_xid AS xid, xact_start AS xact, application_name AS application
-  FROM pg_catalog.pg_stat_get_activity(NULL))
+  FROM chosen, pg_catalog.unnest(pids) one, pg_catalog.pg_stat_get_activity(one))
 SELECT pg_catalog.json_build_object('now', pg_catalog.now(),
 'waiting', (SELECT pg_catalog.json_agg(w) FROM (SELECT pid, kind, type, event, since, xid,
     CASE WHEN n OPERATOR(pg_catalog.=) 50 THEN total OPERATOR(pg_catalog.-) n END AS more
