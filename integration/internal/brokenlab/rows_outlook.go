@@ -53,6 +53,15 @@ var outlookRows = []Row{
 		undo:   func(s *scene) { harness.SQL(s.t, s.leader, "ALTER DATABASE app CONNECTION LIMIT -1") },
 	},
 	{
+		name: "connections_not_allowed", code: "database-closed", facts: []string{"database app", "allows no connections"},
+		impact: someRefused, onlyWarns: true, unchecked: "extension plpgsql in app",
+		inject: func(s *scene) {
+			s.wantExtension()
+			harness.SQL(s.t, s.leader, "ALTER DATABASE app ALLOW_CONNECTIONS false")
+		},
+		undo: func(s *scene) { harness.SQL(s.t, s.leader, "ALTER DATABASE app ALLOW_CONNECTIONS true") },
+	},
+	{
 		name: "certificate_expired", source: "https://github.com/openfoodfoundation/ofn-install/issues/872",
 		code: "certificate-expired", facts: []string{"lb1", "clients that verify the server are refused"},
 		impact: impact{writes: states{"partly"}},

@@ -56,9 +56,7 @@ var waitRows = []Row{
 		facts:  []string{"LEADER", "pg_class", "application forgetful"},
 		impact: impact{writes: impaired, reads: states{"yes", "partly"}},
 		inject: func(s *scene) {
-			const plain, extended = "owner: app}", "owner: app, extensions: [plpgsql]}"
-			s.RewriteInventory(s.t, plain, extended)
-			s.t.Cleanup(func() { s.RewriteInventory(s.t, extended, plain) })
+			s.wantExtension()
 			harness.Must(s.t, s.openSession(s.writesPort, "SET application_name = forgetful; BEGIN; SELECT FROM pg_class"))
 			s.startClients(s.writesPort, 1, "VACUUM FULL pg_class")
 			s.awaitShell(s.leader, `sql "SELECT 1 FROM pg_locks WHERE waitstart < now() - interval '5 s'" | grep 1`)
@@ -204,4 +202,11 @@ func CheckWaitEvents(t *testing.T, c *harness.Cluster) {
 			t.Errorf("%s lacks %s", list, name)
 		}
 	}
+}
+
+// wantExtension gives site.yml something to check in the application's database.
+func (s *scene) wantExtension() {
+	const plain, extended = "owner: app}", "owner: app, extensions: [plpgsql]}"
+	s.RewriteInventory(s.t, plain, extended)
+	s.t.Cleanup(func() { s.RewriteInventory(s.t, extended, plain) })
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// lockedError is a database whose owner may have locked a catalog, with VACUUM FULL or REINDEX SYSTEM.
-type lockedError struct{ database string }
+// lockedError is a database that its owner has closed, or in which VACUUM FULL or REINDEX SYSTEM locks a catalog.
+type lockedError struct{ why string }
 
-func (e *lockedError) Error() string {
-	return "another session locks a system catalog of the database " + e.database
-}
+func (e *lockedError) Error() string { return e.why }
+
+// lockedDatabases are those that cannot be read, by name.
+type lockedDatabases map[string]*lockedError
 
 // readCatalogLock also counts a lock that is only requested, since readers queue behind it.
 const readCatalogLock = `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_lock_status() l
@@ -30,7 +31,7 @@ const loginTimeout = 50 * time.Second
 // database.
 type lockAwareServer struct {
 	Server
-	isLocked map[string]bool
+	locked lockedDatabases
 }
 
 // Query implements Server.
@@ -40,8 +41,8 @@ func (s lockAwareServer) Query(
 	if database == "postgres" { // only a superuser can lock its catalogs
 		return s.Server.Query(ctx, r, database, text, values, into)
 	}
-	if s.isLocked[database] {
-		return &lockedError{database}
+	if err := s.locked[database]; err != nil {
+		return err
 	}
 	asking, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
@@ -55,11 +56,11 @@ func (s lockAwareServer) Query(
 	if !isLocked {
 		return failure
 	}
-	s.isLocked[database] = true
-	return &lockedError{database}
+	s.locked[database] = &lockedError{"another session locks a system catalog of the database " + database}
+	return s.locked[database]
 }
 
-// skipIfLocked skips a step that a locked catalog keeps from being checked. A change that it has found still fails.
+// skipIfLocked skips a step that a lockedError keeps from being checked. A change that it has found still fails.
 //
 // Bounded: it does nothing.
 func skipIfLocked(t *runner.Target, step modules.Module) modules.Module {

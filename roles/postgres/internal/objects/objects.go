@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -67,16 +68,17 @@ func (w *Wanted) Ensure(ctx context.Context, t *runner.Target, s Server, own []R
 			own = append(own, role)
 		}
 	}
-	s = lockAwareServer{s, map[string]bool{}}
+	locked := lockedDatabases{}
+	s = lockAwareServer{s, locked}
 	v := w.newCatalogCache(s, own)
 	live, err := v.readCluster(ctx, t)
 	if err != nil {
 		return err
 	}
+	maps.Copy(locked, live.listClosed())
 	w = w.skipBarred(ctx, t, live.Barred)
 	for _, refuse := range []func() error{
 		func() error { return w.refuseMissing(live, own) },
-		func() error { return w.refuseClosed(live) },
 		func() error { return w.RefuseUncreatable(ctx, t, s) },
 		func() error { return w.refuseUnsafeDrops(ctx, t, v, live) },
 	} {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/quote"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // unmanagedRolesWarning returns a warning about database roles that are not in the inventory, so that forgotten logins
@@ -214,17 +213,13 @@ func quoteIdent(name string) string {
 	return quote.Identifier(name)
 }
 
-// refuseClosed refuses databases that have extensions or grants in the inventory but accept no connections.
-func (w *Wanted) refuseClosed(live *liveCluster) error {
-	for _, db := range w.Databases {
-		there := live.Databases[db.Name]
-		if there == nil || db.isAbsent() || len(w.extensionsOf(db))+len(db.Grants) == 0 {
-			continue
-		}
-		if why := there.whyClosed(db.Name); why != "" {
-			return runner.Refusing("the extensions and grants of the database %s cannot be checked", db.Name).
-				Because("%s", why)
+// listClosed returns the databases that accept no connections, as their owners may decide.
+func (l *liveCluster) listClosed() lockedDatabases {
+	closed := lockedDatabases{}
+	for name, db := range l.Databases {
+		if db != nil && db.whyClosed(name) != "" {
+			closed[name] = &lockedError{"nobody can connect to the database " + name}
 		}
 	}
-	return nil
+	return closed
 }

@@ -1,11 +1,10 @@
 package objects
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/pgrun/pgrun/runner"
 )
 
 // A setting of a role or database overrides the server's. One that was set by hand can break the inventory's
@@ -133,27 +132,20 @@ func TestExpiredOwnPasswordsAreReported(t *testing.T) {
 }
 
 // pgrun connects as a superuser, and ALLOW_CONNECTIONS false blocks superusers too.
-func TestClosedDatabaseWithWorkIsRefused(t *testing.T) {
-	two := -2
-	for _, c := range []struct {
-		section string
-		live    *liveDatabase
-		refused string
-	}{
-		{"databases: [{name: app}]", &liveDatabase{Closed: true}, ""},
-		{"databases: [{name: app, extensions: [citext]}]", &liveDatabase{}, ""},
-		{"databases: [{name: app, extensions: [citext]}]", nil, ""},
-		{"databases: [{name: app, extensions: [citext]}]", &liveDatabase{Closed: true}, "the extensions and grants of the " +
-			"database app cannot be checked: nobody can connect to the database app: it allows no connections"},
-		{"{extensions: [citext], databases: [{name: app}]}", &liveDatabase{Limit: &two}, "DROP DATABASE was interrupted"},
-		{"databases: [{name: app, grants: [{to: public, database: [connect]}]}]", &liveDatabase{Closed: true},
-			"ALTER DATABASE app ALLOW_CONNECTIONS true"},
-		{"databases: [{name: app, state: absent, drop_data: app, extensions: [citext]}]", &liveDatabase{Closed: true}, ""},
-	} {
-		err := parseSection(t, c.section).refuseClosed(&liveCluster{Databases: map[string]*liveDatabase{"app": c.live}})
-		if runner.IsRefused(err) != (c.refused != "") || c.refused != "" && !strings.Contains(err.Error(), c.refused) {
-			t.Errorf("%s: %v", c.section, err)
+func TestClosedDatabasesAreNotQueried(t *testing.T) {
+	invalid := -2
+	live := liveCluster{Databases: map[string]*liveDatabase{
+		"open": {}, "closed": {Closed: true}, "half dropped": {Limit: &invalid},
+	}}
+	s := lockAwareServer{locked: live.listClosed()}
+	for _, name := range []string{"closed", "half dropped"} {
+		err := s.Query(t.Context(), nil, name, "", nil, nil)
+		if _, is := errors.AsType[*lockedError](err); !is {
+			t.Errorf("%s: %v", name, err)
 		}
+	}
+	if err := s.locked["open"]; err != nil {
+		t.Error(err)
 	}
 }
 
