@@ -144,7 +144,8 @@ func replicationAlerts() []Alert {
 			Meaning: "The slot's consumer is disconnected or far behind. At the limit (max_slot_wal_keep_size) the slot " +
 				"is lost, and a replica must be reinitialized.",
 			Runbook: "Bring the replica back. If nobody reads from the slot any more, drop it: `SELECT pg_drop_replication_slot('{{ $labels.slot_name }}')`. " +
-				"For a replica that is permanently gone, run `pgrun remove-node.yml -e host=NAME`.",
+				"For a replica that is permanently gone, run `pgrun remove-node.yml -e host=NAME`. " +
+				"Keep a slot that begins with `pgrun_import`: `pgrun status` on the importing cluster has the cause.",
 		},
 		{
 			Name: "SlotLost", Severity: Warning, For: 5 * time.Minute,
