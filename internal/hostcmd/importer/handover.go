@@ -147,15 +147,15 @@ func (l *link) stopReceiving(ctx context.Context) error {
 
 // startRollback lets the new cluster's rows flow back, and proves that they do.
 func (t *task) startRollback(ctx context.Context) error {
-	if is, err := t.areAllBarred(ctx); !is {
-		return err // an earlier run has got past this
-	}
 	err := t.forAll(func(l *link, ctx context.Context) error { return l.reverse().setPublishing(ctx, true) })(ctx)
 	if err != nil {
 		return err
 	}
 	if t.IgnoresSource {
 		return nil
+	}
+	if is, err := t.areAllBarred(ctx); !is {
+		return err // the switchover can only go on
 	}
 	return t.forAll(func(l *link, ctx context.Context) error { return l.reverse().awaitLastRows(ctx) })(ctx)
 }

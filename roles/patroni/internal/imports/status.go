@@ -46,6 +46,12 @@ func AddStatus(ctx context.Context, o *runner.Observer, j *runner.Journal, isPri
 		return err
 	}
 	r := &statusReport{Observer: o, status: status, plan: p}
+	if what := describeLostSwitch(p, barred); what != "" && isPrimary {
+		f := runner.Finding{Code: fault.ImportUnfinished, Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true,
+			Stops: runner.Writes | runner.Reads}
+		status.AddFindings(f.Cure(what, adviseOnLostSwitch()))
+		return nil
+	}
 	if p != nil && p.Phase != importing.Switched && p.Phase != importing.Finishing {
 		record.Add(status,
 			observed.Closed{Why: "the import from " + p.Source.String() + " keeps clients out of this cluster"})

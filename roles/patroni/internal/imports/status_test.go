@@ -113,6 +113,7 @@ func TestStatusOfOtherPhases(t *testing.T) {
 		"switching":     {plan: `"switching"`, want: "import-unfinished broken=true.*import-switchover.yml.*\nclosed"},
 		"returning":     {plan: `"returning"`, want: "import-unfinished broken=true.*import-undo.yml.*\nclosed"},
 		"not cleaned":   {plan: `"switched"`, want: `import-unfinished broken=false.*\n\[\]`},
+		"lost":          {plan: switched, barred: []string{"shop"}, want: "import-unfinished broken=true.*ignore=rows.*\n"},
 		"undone":        {plan: `"undone"`, want: "closed partly=false .*rolled back"},
 		"flows back":    {plan: switched, seen: slot + `{"isactive": true, "lag": 2000}}`, want: `\[.*old is 2.0 kB behind`},
 		"does not flow": {plan: switched, seen: slot + "{}}", want: "import-rollback-failing broken=false.*\n"},

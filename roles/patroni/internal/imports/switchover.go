@@ -18,6 +18,9 @@ func (p *part) checkSwitchover(ctx context.Context) error {
 	if err := p.settleInterrupted(ctx); err != nil {
 		return err
 	}
+	if err := p.settleLostSwitch(ctx); err != nil {
+		return err
+	}
 	p.run.isReviewed = true
 	switch {
 	case p.plan == nil && p.isFinishing(), p.isIn(importing.Switching, importing.Opening, importing.Returning):

@@ -15,6 +15,10 @@ import (
 
 // checkUndo is the first play of import-undo.yml.
 func (p *part) checkUndo(ctx context.Context) error {
+	if p.ignores(ignoreSource) && p.isIn(importing.Opening, importing.Switched, importing.Returning) {
+		return runner.Refusing("clients cannot go back to a source that is ignored").Next("leave out -e ignore=source").
+			Next("or stay with %s: `pgrun import-switchover.yml -e ignore=source`", p.Cluster)
+	}
 	if err := p.settleInterrupted(ctx); err != nil {
 		return err
 	}
@@ -38,8 +42,8 @@ func (p *part) checkUndo(ctx context.Context) error {
 }
 
 func (p *part) reviewReturn(ctx context.Context) error {
-	if p.ignores(ignoreSource) {
-		return runner.Refusing("clients cannot go back to a source that is ignored").Next("leave out -e ignore=source")
+	if _, err := p.checkLostSwitch(ctx, ignoreRows); err != nil {
+		return err
 	}
 	if p.plan.HasRollback && !p.ignores(ignoreRows) {
 		_, err := p.reviewHandover(ctx, backward, p.Cluster, p.plan.Source.String())
@@ -153,6 +157,11 @@ func (p *part) removeRollback(ctx context.Context) error {
 func (p *part) removeAll(ctx context.Context) error {
 	if p.ignores(ignoreSource) {
 		p.Warn("accepted by -e ignore=source: %s keeps pgrun's slots and objects, if it still exists", p.plan.Source)
+	}
+	if p.plan.IsClean { // a failover may have brought them back
+		if err := p.perform(ctx, "drop the subscriptions", importer.Unsubscribe, forward); err != nil {
+			return err
+		}
 	}
 	if err := p.removeForward(ctx); err != nil {
 		return err

@@ -1,0 +1,69 @@
+package imports
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/roles/internal/importing"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// describeLostSwitch returns "" unless etcd has a switchover that the leader lacks, after a failover to an asynchronous
+// replica. Each side may then have rows that the other lacks, so the operator chooses.
+func describeLostSwitch(plan *importing.Plan, barred []string) string {
+	if plan == nil || plan.Phase != importing.Switched {
+		return ""
+	}
+	lost := slices.DeleteFunc(slices.Clone(barred), func(name string) bool {
+		return !slices.Contains(plan.Databases, name)
+	})
+	if len(lost) == 0 {
+		return ""
+	}
+	return "a failover has lost the commit that opened " + journal.Clean(strings.Join(lost, ", ")) +
+		", so both sides are barred, and this one may lack the last rows and sequence values"
+}
+
+func adviseOnLostSwitch() advice.Advice {
+	return advice.Say("to open the source as it is, ").Run("import-undo.yml", "-e", "ignore=rows").
+		Say("; or, to open this cluster as it is, ").Run("import-switchover.yml", "-e", "ignore=source")
+}
+
+// checkLostSwitch reports whether the switchover is lost, and refuses unless the run has that value of -e ignore.
+func (p *part) checkLostSwitch(ctx context.Context, choice string) (isLost bool, err error) {
+	if !p.isIn(importing.Switched) {
+		return false, nil
+	}
+	var barred []string
+	const read = "SELECT pg_catalog.to_json(" + member.SelectBarred + ");\n"
+	if err := member.Server(p.View).Query(ctx, p, "postgres", read, nil, &barred); err != nil {
+		return false, err
+	}
+	what := describeLostSwitch(p.plan, barred)
+	if what == "" {
+		return false, nil
+	}
+	if !p.ignores(choice) {
+		return true, runner.Refusing("%s", what).Next("%s", adviseOnLostSwitch())
+	}
+	p.Warn("accepted by -e ignore=%s: %s", choice, what)
+	return true, nil
+}
+
+// settleLostSwitch opens this cluster again, if the operator has chosen it.
+func (p *part) settleLostSwitch(ctx context.Context) error {
+	isLost, err := p.checkLostSwitch(ctx, ignoreSource)
+	if err != nil {
+		return err
+	}
+	if !isLost {
+		return nil
+	}
+	p.Plan(0, "%s is opened as it is", p.Cluster)
+	return p.perform(ctx, "let clients in", importer.Open, forward)
+}
