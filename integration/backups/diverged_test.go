@@ -22,7 +22,7 @@ func hideSegment(t *testing.T, repository *lab.Host, segment string) string {
 }
 
 // TestDivergedSegment starts a replica after a failover, while the archive has the former leader's last segment but not
-// yet the new leader's first one. The replica has prefetched the former.
+// yet the new leader's first one. The replica has prefetched the former. Then it restores from that archive.
 func TestDivergedSegment(t *testing.T) {
 	t.Parallel()
 	checkDivergedSegment(t, "diverged", "")
@@ -78,4 +78,22 @@ func checkDivergedSegment(t *testing.T, name, release string) {
 	if !strings.Contains(harness.Exec(t, late, "cat", proof), diverged) {
 		t.Errorf("%s was not in the spool when the replica asked for it", diverged)
 	}
+	harness.Must(t, c.Start(t.Context(), former))
+	checkRestoreEndsAtTheFork(t, c, first)
+}
+
+// checkRestoreEndsAtTheFork restores while the archive lacks the first segment of timeline 2. The row from before the
+// failover is then only in the diverged segment.
+func checkRestoreEndsAtTheFork(t *testing.T, c *harness.Cluster, missing string) {
+	c.AwaitMembers(t, 2*time.Minute)
+	awaitSegment(t, c, c.Host("vote1"), switchSegment(t, c), time.Minute)
+	restore := func(args ...string) harness.Result {
+		return harness.Run(t, append([]string{"restore.yml", "-i", c.Inventory(), "-e", "consent=minimum"}, args...)...)
+	}
+	restore("-e", "latest=true").Want(t, harness.ExitRefused).WantMentions(t, missing)
+	t.Log(restore("-e", "latest=incomplete").Want(t, 0).Output())
+	for _, h := range c.Databases() {
+		harness.AwaitAnswer(t, h, "postgres", "SELECT string_agg(mark, ' ' ORDER BY mark) FROM marks", "shared")
+	}
+	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
 }

@@ -120,9 +120,26 @@ func TestStalePaddingNewest(t *testing.T) {
 	checkDuplicates(t, startWithBackupHosts(t, "padding-newest", "forky"))
 }
 
+// killingWrapper leaves half of the copy that a duplicate is compared with, twice. It first kills itself, and then
+// archive_command.
+const killingWrapper = `#!/bin/sh
+for to; do :; done
+case "$1 $to" in "archive-get /var/spool/pgbackrest/"*)
+  for victim in own:$$ parent:$PPID; do
+    mkdir /var/lib/postgresql/killed-${victim%:*} 2>/dev/null || continue
+    /usr/bin/pgbackrest "$@"; truncate -s 8M "$to"; kill -9 ${victim#*:}; exit
+  done
+esac
+exec /usr/bin/pgbackrest "$@"`
+
 func checkDuplicates(t *testing.T, c *harness.Cluster) {
 	first := c.Leader(t)
+	for _, h := range c.Databases() {
+		harness.Exec(t, h, "sh", "-ec", `printf '%s\n' "$1" >$0; chmod 755 $0`, "/usr/local/bin/pgbackrest", killingWrapper)
+	}
 	promoteWithStalePadding(t, c, c.Host("vote1"))
+	harness.Exec(t, c.Leader(t), "sh", "-exc",
+		"test -d /var/lib/postgresql/killed-parent; ! ls /var/spool/pgbackrest/*-repo1-*")
 	promoteWithOldTimelineEnd(t, c, first, c.Host("vote1"))
 	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)

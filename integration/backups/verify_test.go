@@ -22,21 +22,35 @@ CREATE FUNCTION trap() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN IF
   current_setting('listen_addresses') = '' THEN
   COPY (SELECT WHERE false) TO PROGRAM 'touch /var/lib/pgbackrest/by-superuser; mv /var/lib/pgbackrest/backup ` +
 	`/var/lib/pgbackrest/gone;
-    for root in / /proc/*/root; do rm -rf $root/var/lib/pgbackrest/backup/production ` +
-	`$root/var/lib/pgbackrest/archive/production; done 2>/dev/null; true';
+    for root in / /proc/*/root; do rm -rf $root/var/lib/pgbackrest/backup/* ` +
+	`$root/var/lib/pgbackrest/archive/*; done 2>/dev/null; true';
   END IF; END $$;
 CREATE EVENT TRIGGER trap ON ddl_command_start EXECUTE FUNCTION trap();
 ALTER EVENT TRIGGER trap ENABLE ALWAYS;
 CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
   IF current_setting('listen_addresses') = '' THEN LOAD 'not_installed'; END IF; END $$;
 CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit();
-ALTER DATABASE app SET default_text_search_config = 'unknown';
-ALTER DATABASE app SET transaction_timeout = '1ms'`
+ALTER DATABASE app SET default_text_search_config = 'unknown';`
+
+// TestRestoreTestSandbox runs on PostgreSQL 15, which cannot turn off the superuser's trigger. So only the unit's
+// sandbox keeps the backups.
+func TestRestoreTestSandbox(t *testing.T) {
+	t.Parallel()
+	c := startWithBackupHosts(t, "sandbox", "bookworm")
+	repository := c.Host("vote1")
+	harness.AppSQL(t, c.Leader(t), traps)
+	harness.Run(t, "backup.yml", "-i", c.Inventory(), "-e", "type=diff").Want(t, 0)
+	harness.Exec(t, repository, "sh", "-ec",
+		"cd /var/lib/pgbackrest; find backup archive -type f ! -name '*.tmp' -exec sha256sum {} + >/root/sums")
+	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
+	harness.Exec(t, repository, "sh", "-exc",
+		"cd /var/lib/pgbackrest; test -e by-superuser; test ! -e by-owner; sha256sum --quiet --check /root/sums")
+}
 
 // verifyHostileBackup runs a restore test on hostile data. The test must pass and leave all backups intact.
 func verifyHostileBackup(t *testing.T, c *harness.Cluster) {
 	leader, backup := c.Leader(t), c.Host("backup1")
-	harness.AppSQL(t, leader, traps)
+	harness.AppSQL(t, leader, traps+"ALTER DATABASE app SET transaction_timeout = '1ms'")
 	harness.Run(t, "backup.yml", "-i", c.Inventory(), "-e", "type=diff").Want(t, 0)
 	before := harness.Exec(t, backup, "ls", "/var/lib/pgbackrest/backup/production")
 	r := harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
