@@ -1,4 +1,4 @@
-# make build | release | demo | demo-down | demo-aws | demo-aws-down | unit | test | test-all | bench | lint | vuln | generate | picture
+# make build | release | demo | demo-down | demo-aws | demo-aws-down | unit | test | test-all | groups | bench | lint | vuln | generate | picture
 
 GO      ?= go
 VULN    := golang.org/x/vuln/cmd/govulncheck@v1.1.4
@@ -31,7 +31,7 @@ export CGO_ENABLED := 0
 export GOFLAGS     := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: build release demo demo-down unit race test test-all bench lint linter vet api vuln generate
-.PHONY: demo-aws demo-aws-down docker image images cc checks picture
+.PHONY: demo-aws demo-aws-down docker image images cc checks picture groups
 
 build: bin/pgrun
 
@@ -121,6 +121,9 @@ test-all: $(if $(LIST),,bin/pgrun docker)
 	@$(GO) build -buildvcs=false -o bin/queue ./integration/cmd/queue
 	@exec bin/queue -labs "$(LABS)" -timeout "$(TIMEOUT)" -results "$(RESULTS)" -shard "$(SHARD)" -since "$(SINCE)" \
 	  $(if $(filter-out 0,$(AGAIN)),-again) $(if $(LIST),-list) $(GROUP:%='%')
+
+groups:
+	@$(GO) run ./integration/cmd/queue -groups
 
 # Times, on a machine that does nothing else: the table of speeds, then the tests of the gate and of the upgrade's gap,
 # with their budgets enforced. With GROUP, the budgets of those groups instead.

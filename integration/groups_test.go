@@ -89,11 +89,16 @@ func TestEveryTestIsInOneGroup(t *testing.T) {
 	}
 }
 
-func TestContributingNamesEveryGroup(t *testing.T) {
-	text := readFile(t, "../CONTRIBUTING.md")
-	for _, g := range readGroupings(t) {
-		if !strings.Contains(text, "\n| `"+g.Group+"` |") {
-			t.Fatalf("CONTRIBUTING.md has no row for the group %s", g.Group)
+func TestEveryGroupIsDescribed(t *testing.T) {
+	tests, groups, err := suite.ReadWithGroups("groups.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range tests {
+		if !slices.ContainsFunc(groups, func(g suite.Group) bool {
+			return g.Name == test.Group && len(g.Shows) > 0 && len(g.After) > 0
+		}) {
+			t.Fatalf(`groups.txt: the group %s needs the lines "shows:" and "after:"`, test.Group)
 		}
 	}
 }

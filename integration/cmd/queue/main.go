@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 	"time"
 
@@ -19,12 +18,15 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
+const groupsPath = "integration/groups.txt"
+
 type options struct {
 	names             []string
 	shard, since, dir string
 	labs              int
 	timeout           time.Duration
 	again, list       bool
+	groups            bool
 }
 
 func main() {
@@ -36,6 +38,7 @@ func main() {
 	flag.DurationVar(&o.timeout, "timeout", time.Hour, "for one test")
 	flag.BoolVar(&o.again, "again", false, "also run the tests that have a result")
 	flag.BoolVar(&o.list, "list", false, "print the table and run nothing")
+	flag.BoolVar(&o.groups, "groups", false, "describe the groups and run nothing")
 	flag.Parse()
 	o.names = flag.Args()
 
@@ -54,7 +57,7 @@ func (o options) selectTests() ([]suite.Test, error) {
 	if o.labs < 1 {
 		return nil, errors.New("LABS must be at least 1")
 	}
-	tests, err := suite.Read(filepath.Join("integration", "groups.txt"))
+	tests, err := suite.Read(groupsPath)
 	if err != nil {
 		return nil, err
 	}

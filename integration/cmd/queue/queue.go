@@ -28,6 +28,9 @@ type queue struct {
 
 // run runs the selected tests that have no result, and prints the table. It fails unless all have passed.
 func (q *queue) run(ctx context.Context) error {
+	if q.groups {
+		return q.printGroups()
+	}
 	tests, err := q.selectTests()
 	if err != nil {
 		return err

@@ -188,3 +188,8 @@ func TestKeptLabIsNotRemoved(t *testing.T) {
 	t.Setenv("PGRUN_LAB", t.TempDir())
 	wantRun(t.Context(), t, options{}, "", "total 1 0 0")
 }
+
+func TestGroupsAreDescribed(t *testing.T) {
+	enterSampleRepository(t, "TestPasses:1 TestFails:5\nsample shows: a pass\nsample after: x\nsample shows: and more")
+	wantRun(t.Context(), t, options{groups: true}, "", "sample 6 min shows a pass and more after x error: <nil>")
+}

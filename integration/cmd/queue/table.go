@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/pgrun/pgrun/integration/internal/suite"
@@ -58,4 +59,24 @@ func (q *queue) printTable(tests []suite.Test) (total tally) {
 	total.printRow(w, "total")
 	_ = w.Flush() // the results file has the same
 	return total
+}
+
+// printGroups prints each group with the estimated minutes of its tests.
+func (q *queue) printGroups() error {
+	tests, groups, err := suite.ReadWithGroups(groupsPath)
+	if err != nil {
+		return err
+	}
+	w := tabwriter.NewWriter(q.out, 0, 0, 2, ' ', 0)
+	for _, g := range groups {
+		minutes := 0
+		for _, test := range tests {
+			if test.Group == g.Name {
+				minutes += test.Minutes
+			}
+		}
+		fmt.Fprintf(w, "%s\t%2d min\tshows\t%s\n\t\tafter\t%s\n", g.Name, minutes,
+			strings.Join(g.Shows, "\n\t\t\t"), strings.Join(g.After, "\n\t\t\t"))
+	}
+	return w.Flush()
 }

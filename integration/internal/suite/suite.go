@@ -27,21 +27,49 @@ type Test struct {
 
 var entryPattern = regexp.MustCompile(`^(Test\w+):([1-9]\d{0,2})(:alone)?$`)
 
+// Group describes the tests with one Test.Group.
+type Group struct {
+	Name  string
+	Shows []string // lines of text
+	After []string // the changes that call for it, likewise
+}
+
 // Read returns the tests of a file, the longest first.
 func Read(path string) ([]Test, error) {
+	tests, _, err := ReadWithGroups(path)
+	return tests, err
+}
+
+// ReadWithGroups is like Read, and also returns the groups that the file describes, in its order.
+func ReadWithGroups(path string) (tests []Test, groups []Group, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var tests []Test
 	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
 		line, _, _ = strings.Cut(line, "#")
-		if tests, err = appendTests(tests, strings.Fields(line)); err != nil {
-			return nil, fmt.Errorf("%s:%d: %w", path, i+1, err)
+		words := strings.Fields(line)
+		if len(words) > 2 && (words[1] == "shows:" || words[1] == "after:") {
+			groups = appendDescription(groups, words)
+		} else if tests, err = appendTests(tests, words); err != nil {
+			return nil, nil, fmt.Errorf("%s:%d: %w", path, i+1, err)
 		}
 	}
 	slices.SortStableFunc(tests, func(a, b Test) int { return cmp.Compare(b.Minutes, a.Minutes) })
-	return tests, nil
+	return tests, groups, nil
+}
+
+func appendDescription(groups []Group, words []string) []Group {
+	at := slices.IndexFunc(groups, func(g Group) bool { return g.Name == words[0] })
+	if at < 0 {
+		at, groups = len(groups), append(groups, Group{Name: words[0]})
+	}
+	lines := &groups[at].Shows
+	if words[1] == "after:" {
+		lines = &groups[at].After
+	}
+	*lines = append(*lines, strings.Join(words[2:], " "))
+	return groups
 }
 
 func appendTests(tests []Test, words []string) ([]Test, error) {
