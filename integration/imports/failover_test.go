@@ -68,10 +68,11 @@ func (m migration) loseSwitchover(t *testing.T) {
 		m.routes().write(t, "INSERT INTO orders (changes) VALUES (-1)")
 	})
 	m.failOver(t)
+	m.run(t, "status").WantMentions(t, "can write no", "can read no")
 	for _, args := range [][]string{{"status"}, {"import-switchover.yml", consent}, {"import-undo.yml", consent},
 		{"import-switchover.yml", finish, consent}} {
-		t.Log(m.run(t, args[0], args[1:]...).Want(t, harness.ExitRefused).
-			WantMentions(t, "both sides are barred", "-e ignore=rows", "-e ignore=source").Output())
+		m.run(t, args[0], args[1:]...).Want(t, harness.ExitRefused).
+			WantMentions(t, "both sides are barred", "-e ignore=rows", "-e ignore=source")
 	}
 }
 

@@ -46,12 +46,6 @@ func AddStatus(ctx context.Context, o *runner.Observer, j *runner.Journal, isPri
 		return err
 	}
 	r := &statusReport{Observer: o, status: status, plan: p}
-	if what := describeLostSwitch(p, barred); what != "" && isPrimary {
-		f := runner.Finding{Code: fault.ImportUnfinished, Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true,
-			Stops: runner.Writes | runner.Reads}
-		status.AddFindings(f.Cure(what, adviseOnLostSwitch()))
-		return nil
-	}
 	if p != nil && p.Phase != importing.Switched && p.Phase != importing.Finishing {
 		record.Add(status,
 			observed.Closed{Why: "the import from " + p.Source.String() + " keeps clients out of this cluster"})
@@ -59,6 +53,15 @@ func AddStatus(ctx context.Context, o *runner.Observer, j *runner.Journal, isPri
 		r.addBarred(barred)
 	}
 	if p == nil {
+		return nil
+	}
+	return r.addImport(ctx, isPrimary, barred)
+}
+
+func (r *statusReport) addImport(ctx context.Context, isPrimary bool, barred []string) error {
+	p := r.plan
+	if what := describeLostSwitch(p, barred); what != "" && isPrimary {
+		r.status.AddFindings(newUnfinishedFinding().Cure(what, adviseOnLostSwitch()))
 		return nil
 	}
 	if r.addPhase(); isPrimary && (p.Phase == importing.Following || p.Phase == importing.Switched && p.HasRollback) {
@@ -85,12 +88,18 @@ func (r *statusReport) addBarred(barred []string) {
 	record.Add(r.status, observed.Closed{
 		Why: why, IsPartial: slices.ContainsFunc(runner.Section[*postgres.Role](r.View).DatabaseNames(), isOpen),
 	})
-	r.addNote(why+"; their clients belong on its other side", nil)
+	if describeLostSwitch(r.plan, barred) == "" {
+		r.addNote(why+"; their clients belong on its other side", nil)
+	}
+}
+
+func newUnfinishedFinding() runner.Finding {
+	return runner.Finding{Code: fault.ImportUnfinished, Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true}
 }
 
 func (r *statusReport) addPhase() {
 	const outage = " has not finished, so clients may be unable to write on either side"
-	f := runner.Finding{Code: fault.ImportUnfinished, Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true}
+	f := newUnfinishedFinding()
 	source, unless := r.plan.Source.String(), advice.Say("unless it is still running, ")
 	switch p := r.plan; {
 	case p.Phase == importing.Switching, p.Phase == importing.Opening:
