@@ -135,7 +135,8 @@ func TestACensusOfRelease040StillCompares(t *testing.T) {
 func TestTakeFollowsTheServersLayout(t *testing.T) {
 	var shared string
 	var connected []string
-	c, err := census.TakeAsSuperuser(t.Context(), func(_ context.Context, database, script string) ([]byte, error) {
+	c, err := census.TakeWatched(t.Context(), fake.New(), func(_ context.Context, database, script string,
+	) ([]byte, error) {
 		switch {
 		case strings.Contains(script, "'census', 'cluster'"):
 			return []byte(`{"databases": [{"name": "caf` + "\xe9" + `", "allows_connections": true}]}`), nil

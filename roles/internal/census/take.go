@@ -59,7 +59,7 @@ type tally struct{ done, total atomic.Int64 }
 
 func (t *tally) read(context.Context) (done, total int64) { return t.done.Load(), t.total.Load() }
 
-// TakeWatched is like TakeAsSuperuser for a server on this host. It goes on for as long as its sessions work.
+// TakeWatched is like Take, with its own way to query this host's server. It goes on while its sessions work.
 func TakeWatched(ctx context.Context, r modules.Reader, query Query) (c *Census, err error) {
 	var count tally
 	activity := pggauge.Activity{
@@ -70,11 +70,6 @@ func TakeWatched(ctx context.Context, r modules.Reader, query Query) (c *Census,
 		return err
 	})
 	return c, err
-}
-
-// TakeAsSuperuser is like Take, but runs its SQL through the given query function, and has no gauge.
-func TakeAsSuperuser(ctx context.Context, query Query) (*Census, error) {
-	return takeAll(ctx, query, &tally{})
 }
 
 func takeAll(ctx context.Context, query Query, count *tally) (*Census, error) {

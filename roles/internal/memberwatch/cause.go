@@ -151,23 +151,6 @@ func (m Member) FindRepeated(ctx context.Context, r modules.Reader, pattern *reg
 	return ""
 }
 
-// quoteEvery keeps a fast wait from reading the logs at each poll.
-const quoteEvery = 5 * time.Second
-
-// QuoteWhileWaiting returns a Failed function for modules.Until, which adds Quote to what a long wait is missing.
-func (m Member) QuoteWhileWaiting() func(context.Context, modules.Reader) error {
-	var next time.Time
-	var quoted error
-	return func(ctx context.Context, r modules.Reader) error {
-		if next.IsZero() {
-			next = time.Now().Add(quoteEvery)
-		} else if time.Now().After(next) {
-			quoted, next = errors.New(m.Quote(ctx, r)), time.Now().Add(quoteEvery)
-		}
-		return quoted
-	}
-}
-
 // WithQuote appends Quote to err. It returns nil if err is nil.
 func (m Member) WithQuote(ctx context.Context, r modules.Reader, err error) error {
 	if err == nil || ctx.Err() != nil {
