@@ -229,6 +229,7 @@ linters:
             - github.com/pgrun/pgrun/internal/details$
             - github.com/pgrun/pgrun/internal/history$
             - github.com/pgrun/pgrun/internal/observed$
+            - github.com/pgrun/pgrun/internal/pguri$
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/controldata$
             - github.com/pgrun/pgrun/internal/scram$

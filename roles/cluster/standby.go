@@ -5,13 +5,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/pguri"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -24,8 +22,6 @@ type Source struct {
 
 // String names the source in messages.
 func (s Source) String() string { return strings.Join(s.Hosts, ",") }
-
-var sourceHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$`)
 
 // ParseSource parses postgresql://HOST[,HOST...][:PORT][?sslmode=MODE]. Its errors do not include the URI, which may
 // contain a password.
@@ -51,22 +47,14 @@ func ParseSource(uri string) (Source, error) {
 }
 
 func (s *Source) addHost(host string) error {
-	if i := strings.LastIndex(host, ":"); i > strings.LastIndex(host, "]") {
-		port, err := strconv.ParseUint(host[i+1:], 10, 16)
-		if err != nil {
-			return errors.New("the port is not a number up to 65535")
-		}
-		if s.Port != 0 && s.Port != int(port) {
-			return errors.New("all hosts must have the same port, since Patroni accepts only one")
-		}
-		host, s.Port = host[:i], int(port)
+	name, port, err := pguri.ParseHost(host)
+	if err != nil {
+		return err
 	}
-	if address, _ := netip.ParseAddr(strings.Trim(host, "[]")); address.Is6() && host[0] == '[' {
-		host = address.WithZone("").String()
-	} else if !sourceHost.MatchString(host) {
-		return errors.New("the URI has an invalid host name or address; an IPv6 address needs brackets")
+	if port != 0 && s.Port != 0 && s.Port != port {
+		return errors.New("all hosts must have the same port, since Patroni accepts only one")
 	}
-	s.Hosts = append(s.Hosts, host)
+	s.Hosts, s.Port = append(s.Hosts, name), cmp.Or(port, s.Port)
 	return nil
 }
 

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/pguri"
 )
 
 // Source says where a server is, and as whom to log in. It is stored in etcd.
@@ -25,8 +24,6 @@ type Source struct {
 
 // String names the server in messages.
 func (s Source) String() string { return strings.Join(s.Hosts, ",") }
-
-var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$`)
 
 // ParseSource parses postgresql://USER@HOST[:PORT][,HOST...][/DATABASE][?OPTIONS]. Its errors do not include the URI,
 // which may contain a password.
@@ -48,29 +45,14 @@ func ParseSource(uri string) (s Source, err error) {
 		return s, errors.New("the database has a % without two hexadecimal digits")
 	}
 	for host := range strings.SplitSeq(hosts, ",") {
-		if err := s.addHost(host); err != nil {
+		name, port, err := pguri.ParseHost(host)
+		if err != nil {
 			return s, err
 		}
+		s.Hosts, s.Ports = append(s.Hosts, name), append(s.Ports, strconv.Itoa(cmp.Or(port, 5432)))
 	}
 	err = s.setOptions(query)
 	return s, err
-}
-
-func (s *Source) addHost(host string) error {
-	port := "5432"
-	if i := strings.LastIndex(host, ":"); i > strings.LastIndex(host, "]") {
-		host, port = host[:i], host[i+1:]
-	}
-	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return errors.New("the port is not a number up to 65535")
-	}
-	if address, _ := netip.ParseAddr(strings.Trim(host, "[]")); address.Is6() && host[0] == '[' {
-		host = address.WithZone("").String()
-	} else if !hostName.MatchString(host) {
-		return errors.New("the URI has an invalid host name or address; an IPv6 address needs brackets")
-	}
-	s.Hosts, s.Ports = append(s.Hosts, host), append(s.Ports, port)
-	return nil
 }
 
 func (s *Source) setOptions(query string) error {
