@@ -91,7 +91,7 @@ func checkRestoreEndsAtTheFork(t *testing.T, c *harness.Cluster, missing string)
 		return harness.Run(t, append([]string{"restore.yml", "-i", c.Inventory(), "-e", "consent=minimum"}, args...)...)
 	}
 	restore("-e", "latest=true").Want(t, harness.ExitRefused).WantMentions(t, missing)
-	t.Log(restore("-e", "latest=incomplete").Want(t, 0).Output())
+	restore("-e", "latest=incomplete").Want(t, 0)
 	for _, h := range c.Databases() {
 		harness.AwaitAnswer(t, h, "postgres", "SELECT string_agg(mark, ' ' ORDER BY mark) FROM marks", "shared")
 	}

@@ -257,6 +257,15 @@ func getWAL(args []string, pause time.Duration) int {
 		}
 		source.Repositories = append(source.Repositories, number)
 	}
+	code, err := fetchUpToFork(func(name, to string) int { return fetchRetrying(source, name, to, pause) }, name, to)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return exitFatal
+	}
+	return code
+}
+
+func fetchRetrying(source prefetch.Source, name, to string, pause time.Duration) int {
 	const stillSeconds = 60 // pgBackRest's io-timeout
 	spool := prefetch.Open(source, name, to)
 	if spool.Take(watchPace(spool.CountBytes, movingPace, stillSeconds)) {

@@ -57,6 +57,7 @@ func TestGetFromARepositoryWithAName(t *testing.T) {
 // Only a segment that no repository has ends the recovery normally.
 func TestGetWAL(t *testing.T) {
 	s := newServer(t, 0)
+	s.addSegment(segmentName(1, 0, 2), ".done")
 	const files = "000000010000000000000003 pg_wal/RECOVERYXLOG"
 	for _, x := range []struct {
 		first, second string

@@ -24,9 +24,9 @@ const (
 	exitWait = 200 * time.Millisecond
 )
 
-// identifyRecovery returns a string that only this run of PostgreSQL's startup process has, or "" if it has ended.
+// IdentifyRecovery returns a string that only this run of PostgreSQL's startup process has, or "" if it has ended.
 // That process leads the session in which restore_command runs.
-func identifyRecovery() string {
+func IdentifyRecovery() string {
 	const stateField, startField = 0, 19 // after the program's name
 	session, _ := unix.Getsid(0)
 	stat, _ := os.ReadFile(fmt.Sprint("/proc/", session, "/stat"))
@@ -127,7 +127,7 @@ func runBatch(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 		flushSegments(running, args[0])
 		stop()
 	}()
-	for ctx.Err() == nil && identifyRecovery() != "" {
+	for ctx.Err() == nil && IdentifyRecovery() != "" {
 		pauseBriefly(ctx)
 	}
 	_ = unix.Kill(-c.Process.Pid, unix.SIGKILL) // a failure may have left workers too

@@ -74,7 +74,7 @@ func Open(source Source, name, to string) *Spool {
 	}
 	text, _ := os.ReadFile(statePath)
 	_, _ = binary.Decode(text, binary.LittleEndian, &s.state) // it stays zero
-	recovery := identifyRecovery()
+	recovery := IdentifyRecovery()
 	owner := sha256.Sum256(fmt.Append(nil, recovery, source))
 	if s.state.Owner != owner || s.nameOf(s.state.Next) != name {
 		s.removeFiles()
