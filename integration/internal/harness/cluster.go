@@ -32,6 +32,9 @@ func StartLab(t *testing.T, config lab.Config) *Cluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
+		if t.Failed() {
+			logPatroni(t, l)
+		}
 		if t.Failed() && os.Getenv("PGRUN_KEEP") != "" {
 			return
 		}
@@ -40,6 +43,19 @@ func StartLab(t *testing.T, config lab.Config) *Cluster {
 		}
 	})
 	return &Cluster{l}
+}
+
+// logPatroni keeps the evidence of a failover or a crash that a test did not expect.
+func logPatroni(t *testing.T, l *lab.Lab) {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	for _, h := range l.Hosts {
+		lines, _ := h.Exec(ctx, "sh", "-c", // the host may be down
+			"journalctl -qu patroni -o cat | grep -Ev '^ |no action|Lock owner' | tail -n 40 | cut -c -200")
+		if lines != "" {
+			t.Logf("Patroni on %s:\n%s", h.Name, lines)
+		}
+	}
 }
 
 // LabDir returns a directory for the inventory and the key. It is removed after the test, unless PGRUN_KEEP is set.
