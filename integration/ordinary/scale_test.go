@@ -53,6 +53,8 @@ func startLargeCluster(t *testing.T) largeCluster {
 	harness.Exec(t, leader, "systemctl", "set-property", "--runtime", "patroni", "TasksMax=infinity")
 	// Without TLS and SCRAM's iterations, the logins take a fraction of the time.
 	harness.SQL(t, leader, "SET scram_iterations = 1; ALTER ROLE app PASSWORD 'quick'")
+	// Each waiter's search for a deadlock walks the whole queue.
+	harness.SQL(t, leader, "ALTER ROLE app SET deadlock_timeout = '1h'")
 	return largeCluster{c, leader, client.Endpoint{
 		URI:      fmt.Sprintf("postgres://app@%s/app?sslmode=disable", leader.Address),
 		Password: "quick", ConnectTimeout: connectTimeout,
@@ -133,17 +135,19 @@ func (c largeCluster) checkSessions(t *testing.T) {
 	t.Cleanup(func() { queue.Wait() }) // a connection must not be closed while it is in use
 	queue.Go(func() error { return execute(ctx, c.direct, "ALTER TABLE orders ADD note text") })
 	c.awaitSessions(t, "wait_event_type = 'Lock'", 1)
-	// In batches, since thousands of runnable processes would starve Patroni and etcd on two cores.
-	for batch := range slices.Chunk(crowd, 50) {
+	// Thousands of runnable processes would starve etcd on two cores, and Patroni would demote the leader.
+	harness.Exec(t, c.leader, "sh", "-c", "renice -n 19 -p $(pgrep -f '^postgres: .* app app ') >/dev/null")
+	waiters := 1
+	for batch := range slices.Chunk(crowd, 100) {
 		for _, conn := range batch {
 			queue.Go(func() error {
 				_, err := conn.Exec(ctx, "LOCK orders IN ACCESS SHARE MODE; SELECT")
 				return err
 			})
 		}
-		time.Sleep(150 * time.Millisecond) // lets the batch reach the lock
+		waiters += len(batch)
+		c.awaitSessions(t, "wait_event_type = 'Lock'", waiters)
 	}
-	c.awaitSessions(t, "wait_event_type = 'Lock'", manySessions+1)
 	pid := fmt.Sprintf(`\b%d\b`, head.PgConn().PID())
 	c.measureFault(t, "5,000 sessions behind a lock", "lock-queue", pid+`.*\b5,?001\b|\b5,?001\b.*`+pid)
 
