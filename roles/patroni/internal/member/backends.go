@@ -1,7 +1,7 @@
 package member
 
 // SelectBackends is SQL for the columns of pg_stat_activity that are cheap. The view searches all processes for the
-// wait event of each one, which takes 0.1 s with 5,000 sessions.
+// wait event of each one, so its time grows by the square of the sessions.
 const SelectBackends = `SELECT pg_catalog.pg_stat_get_backend_pid(id) AS pid,
     pg_catalog.pg_stat_get_backend_dbid(id) AS datid, pg_catalog.pg_stat_get_backend_userid(id) AS usesysid,
     pg_catalog.pg_stat_get_backend_xact_start(id) AS xact_start,

@@ -51,8 +51,8 @@ type slot struct {
 
 type checksums struct{ Failures, Last int64 }
 
-// readState is a single SELECT, so that it needs no psql of its own. pg_stat_get_activity takes time by the square of
-// the sessions, so it is read only if there can be a holder: none is older than every database.
+// readState is a single SELECT, so that it needs no psql of its own. It calls the slow pg_stat_get_activity only
+// if there can be a holder: none is older than every database.
 const readState = `WITH backend AS (` + member.SelectBackends + `),
 session AS (SELECT pid, datid, usesysid, application_name, state, backend_type,
     backend_start, xact_start, backend_xid, backend_xmin
