@@ -37,8 +37,6 @@ func (s survey) readProcessName(ctx context.Context, pid int) string {
 
 // listOpenFiles takes PostgreSQL's processes last, since there may be no time for thousands of them.
 func (s survey) listOpenFiles(ctx context.Context, isWanted func(target string) bool) (files []openFile) {
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
-	defer cancel()
 	var first, last []int
 	for _, name := range s.listNames(ctx, "/proc") {
 		switch pid, _ := strconv.Atoi(name); {
@@ -59,18 +57,21 @@ func (s survey) listOpenFiles(ctx context.Context, isWanted func(target string) 
 	return files
 }
 
-// findHolder returns the process whose deleted files take the most of the disk.
-func (s survey) findHolder(ctx context.Context) (most holder) {
+// findHolder returns the process whose deleted files take the most of the disk, and whether it has seen all.
+func (s survey) findHolder(ctx context.Context) (most holder, isComplete bool) {
+	search, cancel := context.WithTimeout(ctx, holderTimeout)
+	defer cancel()
 	files := map[string]openFile{}
 	argv := []string{"stat", "--dereference", "--format=%d %i %b %B %n", s.disk.Mount}
-	for _, f := range s.listOpenFiles(ctx, func(target string) bool {
+	for _, f := range s.listOpenFiles(search, func(target string) bool {
 		return isWithin(target, s.disk.Mount) && strings.HasSuffix(target, deletedSuffix)
 	}) {
 		files[f.link], argv = f, append(argv, f.link)
 	}
-	result, _ := s.Query(ctx, modules.Command{Argv: argv, Deadline: searchTimeout}) // it fails for a file that was closed
-	if result == nil {
-		return most
+	isComplete = search.Err() == nil && len(files) < maxOpenFiles
+	result, _ := s.Query(ctx, modules.Command{Argv: argv, Deadline: holderTimeout}) // it fails for a file that was closed
+	if result == nil || len(files) > 0 && len(result.Stdout) == 0 {
+		return most, false
 	}
 	ownDevice, _, _ := strings.Cut(string(result.Stdout), " ")
 	holders, seen := map[int]holder{}, map[string]bool{}
@@ -90,7 +91,7 @@ func (s survey) findHolder(ctx context.Context) (most holder) {
 			most = h
 		}
 	}
-	return most
+	return most, isComplete
 }
 
 // explainHolder has no command for an unknown process: the open file may be the last copy of its data.

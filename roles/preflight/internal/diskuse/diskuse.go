@@ -87,7 +87,8 @@ func (s survey) listUsages(ctx context.Context) (usages []Usage) {
 	}
 	rest := used - counted
 	if rest > used/minShare {
-		if h := s.findHolder(ctx); h.bytes > used/minShare {
+		h, hasSeenAll := s.findHolder(ctx)
+		if isComplete = isComplete && hasSeenAll; h.bytes > used/minShare {
 			usages, rest = append(usages, s.explainHolder(ctx, h)), rest-h.bytes
 		}
 	}

@@ -40,6 +40,7 @@ func newFullHost(entries ...string) *fullHost {
 		du += strings.Replace(e, " ", "000000000\t", 1) + "\x00"
 	}
 	h.Say(du, "du")
+	h.Say("", "stat")
 	h.Put(data+"/postmaster.pid", "7\n\n\n5432\n\n")
 	h.Put("/proc/7/comm", "postgres\n")
 	return h
@@ -115,6 +116,12 @@ func TestOnlyLogsAreEmptied(t *testing.T) {
 		h.Put(file, "")
 		h.check(t, "100 GB of logs, the most in "+file, want)
 	}
+}
+
+func TestAnUnfinishedSearchRulesNothingOut(t *testing.T) {
+	h := newFullHost("10 " + data)
+	h.PutLink("/proc/7/fd/3", temp+"/pgsql_tmp7.0 (deleted)") // for which stat prints nothing
+	h.check(t, "90 GB that pgrun could not count", "!snapshots")
 }
 
 func TestDeletedFilesLeadToTheirHolder(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 const (
 	countTimeout  = 2 * time.Second
 	searchTimeout = time.Second
+	holderTimeout = 3 * time.Second // for all open files of a busy host
 
 	// minInodes is the least that du reports of a directory.
 	minInodes = 100
