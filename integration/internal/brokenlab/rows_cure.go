@@ -47,7 +47,8 @@ var cureRows = []Row{
 		inject: func(s *scene) {
 			s.shell(s.replica, "as_postgres fallocate -l $(($(du -sm "+logDisk+" | cut -f1) + 64))M "+hugeLog)
 			s.shrinkDisk(s.replica, logDisk, 1)
-			s.shell(s.replica, "yes 2>&1 >>"+hugeLog+" | grep 'No space left'")
+			// With fs.protected_regular, root cannot append to it.
+			s.shell(s.replica, "as_postgres sh -c 'yes >>"+hugeLog+"' 2>&1 | grep 'No space left'")
 		},
 		undo: func(s *scene) { s.shell(s.replica, "rm "+hugeLog) },
 	},
