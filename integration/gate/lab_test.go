@@ -56,6 +56,8 @@ func TestLabOnOtherMachines(t *testing.T) {
 		}
 	})
 
+	t.Run("a boot leaves the shared kernel alone", func(t *testing.T) { harness.Exec(t, host, "sh", "-exc", bootSysctl) })
+
 	t.Run("an installation waits for another apt", func(t *testing.T) {
 		script, err := os.ReadFile(harness.RepoPath(t, "integration", "image", "apt-install.sh"))
 		harness.Must(t, err)
@@ -103,3 +105,9 @@ func wantMentions(t *testing.T, text string, wanted ...string) {
 		}
 	}
 }
+
+// bootSysctl lets kernel.msgmni stand for the shared settings. It is the host's own, so a failure does no harm.
+const bootSysctl = `printf '%s\n' kernel.msgmni=1234 net.core.somaxconn=1234 >/etc/sysctl.d/probe.conf
+systemctl restart systemd-sysctl
+test $(sysctl -n net.core.somaxconn) = 1234
+test $(sysctl -n kernel.msgmni) != 1234`

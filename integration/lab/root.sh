@@ -15,6 +15,10 @@ if [ ! -e /own/seeded ]; then
 	rm -f /mnt/usr/sbin/policy-rc.d
 	# This unit would remove the machine's own binary formats, such as those of qemu-user.
 	ln -sf /dev/null /mnt/etc/systemd/system/systemd-binfmt.service
+	# Other settings than the network's are the machine's, such as Debian 12's fs.protected_regular.
+	mkdir -p /mnt/usr/lib/systemd/system/systemd-sysctl.service.d
+	printf '%s\n' '[Service]' ExecStart= 'ExecStart=/lib/systemd/systemd-sysctl --prefix=/net' \
+		>/mnt/usr/lib/systemd/system/systemd-sysctl.service.d/lab.conf
 	cp --recursive /lab-files/. /mnt
 	# The stamps spare the first boot an update of caches that are current.
 	touch /mnt/etc/.updated /mnt/var/.updated /own/seeded
