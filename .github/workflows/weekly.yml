@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        shard: [1, 2, 3, 4] # under two hours each on two cores, which leaves room for a slower runner
+        shard: [1, 2, 3, 4] # an estimated two hours each on two cores, which leaves room for a slower runner
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
