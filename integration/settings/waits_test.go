@@ -70,6 +70,8 @@ func lostSlot(t *testing.T, c *harness.Cluster, leader, replica *lab.Host) {
 
 // failedCopy damages the replica's data, and leaves a file in the leader's that only root can read.
 func failedCopy(t *testing.T, c *harness.Cluster, leader, replica *lab.Host) {
+	// At this rate the copy is compressed, and pg_basebackup then drops the server's error.
+	c.Site(t, "-e", "{patroni: {copy_max_rate_mb: 50}}").Want(t, 0)
 	data := harness.SQL(t, leader, "SHOW data_directory")
 	harness.Exec(t, replica, "systemctl", "stop", "patroni")
 	harness.Exec(t, replica, "rmdir", data+"/pg_twophase")

@@ -222,3 +222,19 @@ func TestAFailedCopyDeletesOnlyItsOwnTablespaces(t *testing.T) {
 		t.Error("it has succeeded, or deleted the wrong directory")
 	}
 }
+
+func TestATruncatedCopyLogsTheServersError(t *testing.T) {
+	const failed = "pg_basebackup: error: backup failed: ERROR: could not open file"
+	for again, want := range map[string]string{
+		"echo 'WARNING: aborting\n" + failed + "'; exit 1": "\n" + failed,
+		"exit 0": "the leader's log has the cause",
+	} {
+		h := newHost(t)
+		h.fake("pg_basebackup", "case $* in *blackhole*) "+again+"; esac\n"+
+			"echo pg_basebackup: error: COPY stream ended before last file was finished; exit 1")
+		if h.FromServer(t.Context(), "./bin") == nil {
+			t.Error("it has succeeded")
+		}
+		h.want(h.log.String(), want)
+	}
+}

@@ -132,9 +132,10 @@ func (c *Copy) runBaseBackup(ctx context.Context, bin string, s survey, how stri
 	noted, _ := os.ReadFile(c.notes + reasonNote)
 	c.announce(fmt.Sprintf("from the leader (%s), because %s", how,
 		cmp.Or(c.reason, string(noted), "no backup could be used")))
-	before, lacksZstd := c.listTablespaces(s), false
+	before, lacksZstd, isTruncated := c.listTablespaces(s), false, false
 	err := runByLine(ctx, argv, func(line string) {
 		lacksZstd = lacksZstd || strings.Contains(line, "ZSTD")
+		isTruncated = isTruncated || strings.Contains(line, "COPY stream ended")
 		fmt.Fprint(c.log, line)
 	})
 	if err == nil {
@@ -150,7 +151,33 @@ func (c *Copy) runBaseBackup(ctx context.Context, bin string, s survey, how stri
 	if lacksZstd {
 		return errNoZstd
 	}
+	if isTruncated {
+		fmt.Fprint(c.log, c.reproduceServerError(ctx, bin))
+	}
 	return fmt.Errorf("pg_basebackup failed: %w", err)
+}
+
+// reproduceServerError returns a line for the log. pg_basebackup drops the server's error if the stream ends within a
+// file, as a compressed one does. A backup that the server discards meets that error again, and has no stream.
+//
+// Bounded: it must not delay the next attempt, so a large database is not read to its end.
+func (c *Copy) reproduceServerError(ctx context.Context, bin string) string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	argv := []string{
+		bin + "/pg_basebackup", "--no-password", "--checkpoint=fast", "--wal-method=fetch", "--target=blackhole",
+		"--dbname=" + c.connstring,
+	}
+	if c.maxRate != "" {
+		argv = append(argv, "--max-rate="+c.maxRate)
+	}
+	cause := "pg_basebackup: the leader's log has the cause\n"
+	_ = runByLine(ctx, argv, func(line string) { // only its message counts
+		if strings.Contains(line, "backup failed: ") {
+			cause = line
+		}
+	})
+	return cause
 }
 
 // listTablespaces returns what PostgreSQL has in the locations of the server's tablespaces.
