@@ -85,7 +85,7 @@ func checkBackups(t *testing.T, a *awslab.Account) {
 		t.Error(info)
 	}
 	a.AwaitFirstWrite(t, "lb1", time.Minute)
-	segment := harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())")
+	segment := harness.SwitchWAL(t, leader)
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
 		_, err := a.AWS.Exec(ctx, "sh", "-c", `find /srv/s3/backups -name "$0-*" | grep .`, segment)
 		return err

@@ -67,11 +67,11 @@ func loseBackupHost(t *testing.T, c *harness.Cluster) {
 	backup, lost := c.Host("backup1"), c.Leader(t)
 	w := c.StartWriting(t, "unarchived")
 	harness.Must(t, backup.Kill(t.Context()))
-	left := harness.SQL(t, lost, "SELECT pg_walfile_name(pg_switch_wal())")
+	left := harness.SwitchWAL(t, lost)
 	w.AwaitWrites(t, 10*time.Second)
 	harness.Must(t, lost.Kill(t.Context())) // a replica fetches WAL from the repository before its promotion
 	w.AwaitWrites(t, time.Minute)
-	kept := harness.SQL(t, c.Leader(t), "SELECT pg_walfile_name(pg_switch_wal())")
+	kept := harness.SwitchWAL(t, c.Leader(t))
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "backup host and leader lost", 41*time.Second)
 	harness.Must(t, c.Start(t.Context(), backup))
@@ -100,8 +100,7 @@ func loseTimelineHistory(t *testing.T, c *harness.Cluster) {
 func checkArchiveGap(t *testing.T, c *harness.Cluster) {
 	leader, segments := c.Leader(t), [2]string{}
 	for i := range segments {
-		harness.SQL(t, leader, "SELECT pg_logical_emit_message(false, 'lab', 'x')")
-		segments[i] = harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())")
+		segments[i] = harness.SwitchWAL(t, leader)
 	}
 	c.AwaitArchived(t, segments[1])
 	harness.Exec(t, c.Host("backup1"), "sh", "-ec", "rm /var/lib/pgbackrest/archive/production/*/*/"+segments[0]+"-*")

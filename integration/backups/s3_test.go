@@ -59,7 +59,7 @@ func loseBucket(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 	harness.Exec(t, c.Host("vote1"), "mv", "/srv/s3/backups", "/srv/elsewhere")
 	c.AwaitWritable(t, 10*time.Second)
-	kept := harness.SQL(t, c.Leader(t), "SELECT pg_walfile_name(pg_switch_wal())")
+	kept := harness.SwitchWAL(t, c.Leader(t))
 	r := harness.Run(t, "status", "-i", c.Inventory())
 	if r.Code == 0 || !strings.Contains(r.Stdout+r.Stderr, "NoSuchBucket") {
 		t.Errorf("exit %d, and the output does not report that the bucket is gone:\n%s%s", r.Code, r.Stdout, r.Stderr)

@@ -73,9 +73,7 @@ func wantDoneWithoutArchive(t *testing.T, r harness.Result) {
 // switchSegment closes the current WAL segment and returns its name.
 func switchSegment(t *testing.T, c *harness.Cluster) string {
 	t.Helper()
-	leader := c.Leader(t)
-	harness.SQL(t, leader, "SELECT pg_create_restore_point('end')") // pg_switch_wal ignores an empty segment
-	return harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())")
+	return harness.SwitchWAL(t, c.Leader(t))
 }
 
 // awaitSegment waits until a backup host has a segment.

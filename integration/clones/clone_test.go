@@ -41,7 +41,7 @@ func (p pair) runClone(t *testing.T, more ...string) harness.Result {
 }
 
 func (p pair) archiveWAL(t *testing.T) {
-	segment := harness.SQL(t, p.source, "SELECT pg_walfile_name(pg_switch_wal())")
+	segment := harness.SwitchWAL(t, p.source)
 	harness.AwaitAnswer(t, p.source, "app", "SELECT last_archived_wal >= '"+segment+"' FROM pg_stat_archiver", "t")
 }
 

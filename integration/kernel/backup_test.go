@@ -30,6 +30,6 @@ func TestBackupHostVM(t *testing.T) {
 	c.wantOutput(t, "findmnt --task "+mainPID("pgbackrest")+" -no OPTIONS / | cut -d, -f1", "ro")
 
 	harness.AppSQL(t, c.Host("db1"), "CREATE TABLE archived ()")
-	c.AwaitArchived(t, harness.SQL(t, c.Host("db1"), "SELECT pg_walfile_name(pg_switch_wal())"))
+	c.AwaitArchived(t, harness.SwitchWAL(t, c.Host("db1")))
 	c.runPlaybook(t, "backup-verify.yml").Want(t, 0)
 }

@@ -115,7 +115,7 @@ func TestLargeArchiveInS3(t *testing.T) {
 
 func (l archiveLab) archiveSegment(t *testing.T) {
 	harness.SQL(t, l.db, "SELECT pg_logical_emit_message(true, 'lab', 'x')")
-	l.AwaitArchived(t, harness.SQL(t, l.db, "SELECT pg_walfile_name(pg_switch_wal())"))
+	l.AwaitArchived(t, harness.SwitchWAL(t, l.db))
 }
 
 // skipWAL fills the archive, and has the leader continue after that WAL. After pg_resetwal, a server must run once as a

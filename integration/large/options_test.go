@@ -74,7 +74,7 @@ func TestBackupOptions(t *testing.T) {
 			"SELECT n, sha512(random()::text::bytea) FROM generate_series(1, 60000) n", i))
 	}
 	harness.AppSQL(t, l.leader, "VACUUM FREEZE")
-	c.AwaitArchived(t, harness.SQL(t, l.leader, "SELECT pg_walfile_name(pg_switch_wal())"))
+	c.AwaitArchived(t, harness.SwitchWAL(t, l.leader))
 	t.Run("refused", l.refuseUnknown)
 	t.Run("secret", l.maskSecret)
 	t.Run("full disk", l.fillDisk)
@@ -130,7 +130,7 @@ func (l optionsLab) maskSecret(t *testing.T) {
 func (l optionsLab) wantResumed(t *testing.T, failed harness.Result, cause string) {
 	t.Helper()
 	failed.Want(t, 2).WantMentions(t, cause, "resumes this backup")
-	l.AwaitArchived(t, harness.SQL(t, l.leader, "SELECT pg_walfile_name(pg_switch_wal())"))
+	l.AwaitArchived(t, harness.SwitchWAL(t, l.leader))
 	l.runOnStore(t, ": >"+optionsLog)
 	l.run(t, "backup.yml -e type=full").Want(t, 0)
 	log := l.runOnStore(t, "grep -vE 'bundle.[0-9]|zero-length' "+optionsLog)

@@ -73,7 +73,7 @@ func (l prefetchLab) leaveReplicaBehind(t *testing.T) {
 PERFORM pg_switch_wal();
 INSERT INTO marks SELECT string_agg(sha512(n::text::bytea), '') FROM generate_series(1, 4700) n; COMMIT;
 END LOOP; END $$`, prefetchSegments))
-	l.AwaitArchived(t, harness.SQL(t, l.leader, "SELECT pg_walfile_name(pg_switch_wal())"))
+	l.AwaitArchived(t, harness.SwitchWAL(t, l.leader))
 }
 
 func (l prefetchLab) awaitReplica(t *testing.T) {

@@ -139,7 +139,7 @@ func TestRestoreContinuesItsCopy(t *testing.T) {
 		leader := s.Leader(t)
 		for range 3 {
 			harness.AppSQL(t, leader, restoreInsert)
-			s.AwaitArchived(t, harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())"))
+			s.AwaitArchived(t, harness.SwitchWAL(t, leader))
 		}
 		s.Run(t, "destroy.yml", "-e", "consent=minimum").Want(t, 0)
 		harness.Exec(t, s.Host("vote1"), "sh", "-ec",

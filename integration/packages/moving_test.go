@@ -73,7 +73,7 @@ func (m *movingLab) wantRelease(t *testing.T, release int, hosts string, names .
 func (m *movingLab) writeRows(t *testing.T, leader *lab.Host) {
 	harness.AppSQL(t, leader, "CREATE TABLE IF NOT EXISTS kept (n int); INSERT INTO kept SELECT generate_series(1, 1000)")
 	m.rows += 1000
-	segment := harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())")
+	segment := harness.SwitchWAL(t, leader)
 	harness.AwaitAnswer(t, leader, "postgres", "SELECT last_archived_wal >= '"+segment+"' FROM pg_stat_archiver", "t")
 }
 

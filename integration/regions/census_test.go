@@ -82,7 +82,7 @@ func followSlotAdvice(t *testing.T, r *regionlab.Regions) {
 func restorePrepared(t *testing.T, r *regionlab.Regions, target time.Time) {
 	primary := r.Host("db4")
 	harness.SQL(t, primary, "ALTER ROLE ALL SET lock_timeout = '12min'; ALTER ROLE analyst PASSWORD 'another'")
-	r.Sides["milan"].AwaitArchived(t, harness.SQL(t, primary, "SELECT pg_walfile_name(pg_switch_wal())"))
+	r.Sides["milan"].AwaitArchived(t, harness.SwitchWAL(t, primary))
 	restore := r.Args("restore.yml", "-l", "milan", "-e", "consent=milan", "-e", harness.TimeTarget(target))
 	killAt(t, "resume archiving begins", restore)
 	resumed := harness.Run(t, restore...)

@@ -231,7 +231,7 @@ func (j *journey) restoreDroppedDatabase(t *testing.T) {
 	moment := time.Now()
 	fixturelab.MustRunSQL(t, primary, "app", "DROP DATABASE swedish; DELETE FROM shop.invoices")
 	w.AwaitWrites(t, 10*time.Second)
-	j.Sides["milan"].AwaitArchived(t, harness.SQL(t, primary, "SELECT pg_walfile_name(pg_switch_wal())"))
+	j.Sides["milan"].AwaitArchived(t, harness.SwitchWAL(t, primary))
 	restore := j.Args("restore.yml", "-l", "milan", "-e", "consent=milan", "-e", harness.TimeTarget(moment))
 	j.checkPlan(t, restore, "shop.carts", "feed", "outbox")
 	j.runPlaybook(t, restore)

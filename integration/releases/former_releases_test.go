@@ -63,7 +63,7 @@ func TestClusterOfFormat2(t *testing.T) {
 	moment := time.Now()
 	w.AwaitWrites(t, 10*time.Second)
 	w.Stop()
-	c.AwaitArchived(t, harness.SQL(t, c.Leader(t), "SELECT pg_walfile_name(pg_switch_wal())"))
+	c.AwaitArchived(t, harness.SwitchWAL(t, c.Leader(t)))
 
 	checkArchivingThroughout(t, c, func() { takeOver(t, c, stored) })
 	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)

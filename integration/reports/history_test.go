@@ -273,7 +273,7 @@ func (i incident) wantNoIncident(t *testing.T) {
 func testRestore(t *testing.T, i incident) {
 	run(t, i.Cluster, "backup.yml").Want(t, 0)
 	harness.SQL(t, i.leader, "SELECT pg_create_restore_point('history')")
-	i.AwaitArchived(t, harness.SQL(t, i.leader, "SELECT pg_walfile_name(pg_switch_wal())"))
+	i.AwaitArchived(t, harness.SwitchWAL(t, i.leader))
 	harness.Run(t, i.RestoreArgs("name=history")...).Want(t, 0)
 	i.wantNoIncident(t)
 	if e := i.readHistory(t, 0, "restore")[0]; e.Cause != "" {

@@ -183,7 +183,7 @@ func loseSegment(t *testing.T, c *harness.Cluster) string {
 	var segments []string
 	for range 3 {
 		harness.SQL(t, c.Leader(t), "SELECT pg_current_xact_id()")
-		segments = append(segments, harness.SQL(t, c.Leader(t), "SELECT pg_walfile_name(pg_switch_wal())"))
+		segments = append(segments, harness.SwitchWAL(t, c.Leader(t)))
 		c.AwaitArchived(t, segments[len(segments)-1])
 	}
 	harness.Exec(t, c.Host("backup1"), "sh", "-ec", "rm /var/lib/pgbackrest/archive/*/*/*/"+segments[1]+"-*")

@@ -64,7 +64,7 @@ func (l backupLab) writeSegments(t *testing.T, count, rows int) string {
 	harness.AppSQL(t, l.db, fmt.Sprintf(`DO $$ BEGIN FOR i IN 1..%d LOOP PERFORM pg_switch_wal();
 EXECUTE format('CREATE TABLE %%I WITH (autovacuum_enabled = off) AS SELECT gen_random_uuid() a, gen_random_uuid() b
 FROM generate_series(1, %d)', gen_random_uuid()); END LOOP; END $$`, count, rows))
-	return harness.SQL(t, l.db, "SELECT pg_walfile_name(pg_switch_wal())")
+	return harness.SwitchWAL(t, l.db)
 }
 
 func (l backupLab) start(t *testing.T, command string) *slowlab.Run {

@@ -135,7 +135,7 @@ func (c restoreLab) restorePastTarget(t *testing.T) {
 	addNoise(t, leader, 30, 1)
 	moment := time.Now()
 	harness.SQL(t, leader, "SELECT pg_current_xact_id()")
-	c.AwaitArchived(t, harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())"))
+	c.AwaitArchived(t, harness.SwitchWAL(t, leader))
 	liftArchiver := slowlab.LimitRate(t, leader, restorePort, restoreRate)
 	addNoise(t, leader, 60, 1)
 

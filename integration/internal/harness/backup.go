@@ -5,9 +5,22 @@ package harness
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/pgrun/pgrun/integration/lab"
 )
+
+// SwitchWAL finishes the current segment, and returns its name. It writes first: PostgreSQL does not switch an empty
+// segment, and since version 17 still returns that one's name.
+func SwitchWAL(t *testing.T, leader *lab.Host) string {
+	t.Helper()
+	segment, offset, _ := strings.Cut(SQL(t, leader, "SELECT s.* FROM (SELECT pg_switch_wal() lsn "+
+		"FROM pg_logical_emit_message(false, 'lab', '')) w, pg_walfile_name_offset(lsn) s"), "|")
+	t.Logf("%s ends after %s bytes", segment, offset)
+	return segment
+}
 
 // AwaitArchived waits until a segment is archived.
 func (c *Cluster) AwaitArchived(t *testing.T, segment string) {
