@@ -146,10 +146,7 @@ func (s *scene) provokeLog(h *lab.Host, script, text string) {
 }
 
 // switchWAL completes a WAL segment and returns its name.
-func (s *scene) switchWAL() string {
-	return harness.SQL(s.t, s.Leader(s.t),
-		"SELECT pg_walfile_name(pg_switch_wal() - 1) FROM pg_logical_emit_message(false, 'lab', 'x')")
-}
+func (s *scene) switchWAL() string { return harness.SwitchWAL(s.t, s.Leader(s.t)) }
 
 func (s *scene) awaitArchiveFailure() {
 	s.switchWAL()
