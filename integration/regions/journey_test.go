@@ -177,6 +177,7 @@ func (j *journey) upgradeAndRollBack(t *testing.T) {
 	checkOneRangeLost(t, upgraded, upgraded.Ledger.LastBefore(begun))
 	before.WantUnchanged(t, paris.Leader(t), fixturelab.EmptiedCarts)
 	recopyFeed(t, paris.Leader(t))
+	j.recreateOutboxSlot(t, "paris")
 	resubscribeToOutbox(t, j.external, paris.Databases()...)
 	j.checkServing(t, "paris", "15")
 }
@@ -240,8 +241,9 @@ func (j *journey) restoreDroppedDatabase(t *testing.T) {
 	checkOneRangeLost(t, w, w.Ledger.LastBefore(moment))
 	before.WantUnchanged(t, primary, fixturelab.EmptiedCarts)
 	recopyFeed(t, primary)
-	resubscribeToOutbox(t, j.external, primary)
 	j.Run(t, "region-rejoin.yml", "-e", "consent=paris").Want(t, 0)
+	j.recreateOutboxSlot(t, "milan")
+	resubscribeToOutbox(t, j.external, primary)
 	j.checkServing(t, "milan", "17")
 	j.AwaitStandbyLeader(t, "paris")
 	fixturelab.RunAmcheck(t, j.Sides["paris"].Databases()...)

@@ -51,9 +51,25 @@ DROP SUBSCRIPTION outbox; TRUNCATE live.outbox;
 CREATE SUBSCRIPTION outbox CONNECTION '`+outboxConnection(servers)+`' PUBLICATION outbox WITH (create_slot = false)`)
 }
 
+// recreateOutboxSlot follows docs/slots.md for a cluster that went back in time.
+func (j *journey) recreateOutboxSlot(t *testing.T, side string) {
+	t.Helper()
+	const slot = " FROM pg_replication_slots WHERE slot_name = 'outbox'"
+	c := j.Sides[side]
+	t.Logf("the slot is %s bytes ahead of the WAL",
+		harness.SQL(t, c.Leader(t), "SELECT confirmed_flush_lsn - pg_current_wal_lsn()"+slot))
+	j.external.Run(t, "ALTER SUBSCRIPTION outbox DISABLE")
+	j.Run(t, "site.yml", "-e", "{patroni: {slots: {outbox: {state: absent}}}}").Want(t, 0)
+	for _, h := range c.Databases() {
+		harness.AwaitAnswer(t, h, "app", "SELECT count(*)"+slot, "0")
+	}
+	j.Site(t).Want(t, 0)
+}
+
 // awaitOutbox inserts a row, and waits until the subscriber has every row of the primary.
 func awaitOutbox(t *testing.T, o fixturelab.ExternalServer, primary *lab.Host) {
 	t.Helper()
+	awaitTableSync(t, o)
 	const ids = "SELECT id FROM live.outbox"
 	want := strings.Fields(fixturelab.MustRunSQL(t, primary, "app", "INSERT INTO live.outbox DEFAULT VALUES; "+ids))
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
@@ -63,6 +79,22 @@ func awaitOutbox(t *testing.T, o fixturelab.ExternalServer, primary *lab.Host) {
 		}
 		if missing := len(fixture.Missing(want, strings.Fields(got))); missing > 0 {
 			return fmt.Errorf("the subscriber lacks %d of %d rows of live.outbox", missing, len(want))
+		}
+		return nil
+	})
+}
+
+// awaitTableSync waits for the end of the subscriber's first copy. Until then, rows arrive through a slot of that copy,
+// and prove nothing about the slot outbox.
+func awaitTableSync(t *testing.T, o fixturelab.ExternalServer) {
+	t.Helper()
+	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+		state, err := o.Query(ctx, "SELECT srsubstate FROM pg_subscription_rel")
+		if err != nil {
+			return err
+		}
+		if state != "r" {
+			return fmt.Errorf("the subscriber's table is in the state %q", state)
 		}
 		return nil
 	})
