@@ -75,7 +75,8 @@ func (j *job) expectedLosses(present *census.Census) census.Plan {
 	}
 	if len(publications) > 0 {
 		plan = append(plan, census.Change{Text: "the subscribers of these publications keep changes that the restore " +
-			"removes from this cluster: " + census.List(publications)})
+			"removes from this cluster, and may skip new ones until you recreate their slots (docs/slots.md): " +
+			census.List(publications)})
 	}
 	return plan
 }

@@ -186,7 +186,8 @@ func (j *job) announceLosses(ctx context.Context, saved *census.Census) {
 			names = append(names, slot.Name)
 		}
 		plan = append(plan, census.Change{Text: "the clients of these logical slots keep rows that the cluster loses, " +
-			"and may skip new ones, so recreate each slot and let its client copy all data again: " + census.List(names)})
+			"and may skip new ones, so recreate each slot (docs/slots.md) and let its client copy all data again: " +
+			census.List(names)})
 	}
 	if saved == nil {
 		append(plan, planResubscription(now)...).Announce(j.Target)
