@@ -34,6 +34,7 @@ func StartLab(t *testing.T, config lab.Config) *Cluster {
 	t.Cleanup(func() {
 		if t.Failed() {
 			logPatroni(t, l)
+			logBalancers(t, l)
 		}
 		if t.Failed() && os.Getenv("PGRUN_KEEP") != "" {
 			return
@@ -54,6 +55,21 @@ func logPatroni(t *testing.T, l *lab.Lab) {
 			"journalctl -qu patroni -o cat | grep -Ev '^ |no action|Lock owner' | tail -n 40 | cut -c -200")
 		if lines != "" {
 			t.Logf("Patroni on %s:\n%s", h.Name, lines)
+		}
+	}
+}
+
+// logBalancers keeps the evidence of a failed connection: a server that was marked down, or a virtual IP that moved.
+func logBalancers(t *testing.T, l *lab.Lab) {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	load, _ := os.ReadFile("/proc/loadavg") // only a hint
+	t.Logf("at %s, the machine's load is %s", time.Now().UTC().Format(time.TimeOnly), load)
+	for _, h := range l.Hosts {
+		lines, _ := h.Exec(ctx, "sh", "-c", // the host may be down
+			"journalctl -q --utc -u haproxy -u pacemaker -u keepalived -n 30 | cut -c -240")
+		if lines != "" {
+			t.Logf("the balancer %s:\n%s", h.Name, lines)
 		}
 	}
 }
