@@ -59,10 +59,11 @@ func (c tcpCounters) hasLossSince(before tcpCounters) bool {
 // it probes only if this host has lost segments meanwhile, or the controller has lost a host that is not silent.
 func (s *session) watchPacketLoss(ctx context.Context) (report func()) {
 	host, self := s.worker.Host, s.findPeer(s.setup.Host)
-	if !slices.ContainsFunc(s.peers, func(p runner.Peer) bool { return chooseProbedPort(self, p) != 0 }) {
+	failed := s.failed
+	if !slices.ContainsFunc(s.peers, func(p runner.Peer) bool { return chooseProbedPort(self, p, failed) != 0 }) {
 		return func() {}
 	}
-	before, failed := readTCPCounters(ctx, host), s.failed
+	before := readTCPCounters(ctx, host)
 	return func() {
 		hasLoss := readTCPCounters(ctx, host).hasLossSince(before)
 		findings := make([]runner.Finding, len(s.peers))
@@ -70,7 +71,7 @@ func (s *session) watchPacketLoss(ctx context.Context) (report func()) {
 		for i, p := range s.peers {
 			isSuspect := hasLoss || slices.Contains(failed, p.Name)
 			if isSuspect && p.Address != self.Address && !slices.Contains(runner.Names(s.silent), p.Name) {
-				group.Go(func() { findings[i] = measureLoss(ctx, host, self, p) })
+				group.Go(func() { findings[i] = measureLoss(ctx, host, self, p, failed) })
 			}
 		}
 		group.Wait()
@@ -83,8 +84,8 @@ func (s *session) watchPacketLoss(ctx context.Context) (report func()) {
 }
 
 // measureLoss returns the zero value unless the peer answers only at times.
-func measureLoss(ctx context.Context, r modules.Reader, self, peer runner.Peer) runner.Finding {
-	port := chooseProbedPort(self, peer)
+func measureLoss(ctx context.Context, r modules.Reader, self, peer runner.Peer, failed []string) runner.Finding {
+	port := chooseProbedPort(self, peer, failed)
 	if port == 0 {
 		return runner.Finding{}
 	}
@@ -105,13 +106,20 @@ func measureLoss(ctx context.Context, r modules.Reader, self, peer runner.Peer) 
 
 // chooseProbedPort returns the port of the service that logs the least, or 0. It is never Patroni's, whose short listen
 // queue drops connections by itself.
-func chooseProbedPort(self, peer runner.Peer) int {
+//
+// HAProxy passes each probe on to the primary, where those of all hosts would delay the clients' logins. So a balancer
+// finds its loss by its own probes, unless it has failed.
+func chooseProbedPort(self, peer runner.Peer, failed []string) int {
 	for _, role := range []string{"postgres", "haproxy", "pgbackrest", "etcd"} {
 		for _, c := range peer.Claims {
 			i := slices.IndexFunc(c.Ports, func(port runner.Port) bool { return port.IsTCPOpenTo(self) })
-			if c.Role == role && c.Guest == "" && i >= 0 {
-				return c.Ports[i].Number
+			if c.Role != role || c.Guest != "" || i < 0 {
+				continue
 			}
+			if role == "haproxy" && !slices.Contains(failed, peer.Name) {
+				return 0
+			}
+			return c.Ports[i].Number
 		}
 	}
 	return 0

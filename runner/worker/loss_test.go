@@ -55,11 +55,24 @@ func TestOnlyRepeatedGapsArePacketLoss(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			link := &lossyLink{pattern: c.pattern}
-			f := measureLoss(t.Context(), link, runner.Peer{Name: "db1"}, peer)
+			f := measureLoss(t.Context(), link, runner.Peer{Name: "db1"}, peer, nil)
 			if f.Code != c.code || link.attempts.Load() != c.attempts || f.Code != "" && f.Link.Port != 5432 {
 				t.Errorf("%s: %+v after %d attempts", name, f, link.attempts.Load())
 			}
 		})
+	}
+}
+
+func TestOnlyAFailedBalancerIsProbed(t *testing.T) {
+	peer := runner.Peer{Name: "lb1", Address: netip.MustParseAddr("10.0.0.3"), Claims: []runner.Claims{
+		{Role: "haproxy", Ports: []runner.Port{{Number: 5000, Groups: []string{"all"}}}},
+	}}
+	for failed, want := range map[string]int64{"db2": 0, "lb1": quickAttempts} {
+		link := &lossyLink{pattern: "."}
+		measureLoss(t.Context(), link, runner.Peer{Name: "db1"}, peer, []string{failed})
+		if got := link.attempts.Load(); got != want {
+			t.Errorf("%s has failed: %d connections reach the primary, want %d", failed, got, want)
+		}
 	}
 }
 
