@@ -2,6 +2,8 @@
 
 package brokenlab
 
+import "fmt"
+
 // lostHostAdvice is what a host that still serves must never get.
 const lostHostAdvice = "remove-node|recover-quorum|start (the|that) host"
 
@@ -15,6 +17,7 @@ var networkRows = []Row{
 		},
 		never: lostHostAdvice, isStatusOnly: true,
 		inject: func(s *scene) {
+			s.setLockTimeouts(300, 120) // or chance would decide whether the leader keeps its lock
 			for chain, device := range map[string]string{"INPUT": "-i", "OUTPUT": "-o"} {
 				s.dropPackets(s.leader, chain, "!", device, "lo", "-m", "statistic", "--mode", "random", "--probability", "0.25")
 			}
@@ -22,8 +25,18 @@ var networkRows = []Row{
 				s.checkSameLoss()
 			}
 		},
-		undo: (*scene).openLeaderPorts,
+		undo: func(s *scene) {
+			s.openLeaderPorts()
+			s.awaitHealthy()
+			s.setLockTimeouts(20, 5) // those of rto: fast
+		},
 	},
+}
+
+// setLockTimeouts returns once the leader has loaded them.
+func (s *scene) setLockTimeouts(ttl, retry int) {
+	s.shell(s.leader, fmt.Sprintf("%s ttl=%d --set retry_timeout=%d", editConfig, ttl, retry))
+	s.awaitShell(s.leader, fmt.Sprintf(`grep -w '"ttl": %d' $data/patroni.dynamic.json`, ttl))
 }
 
 // checkSameLoss checks that the diagnosis does not depend on which packets are lost.
