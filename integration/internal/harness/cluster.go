@@ -33,8 +33,7 @@ func StartLab(t *testing.T, config lab.Config) *Cluster {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			logPatroni(t, l)
-			logBalancers(t, l)
+			logJournals(t, l)
 		}
 		if t.Failed() && os.Getenv("PGRUN_KEEP") != "" {
 			return
@@ -46,30 +45,24 @@ func StartLab(t *testing.T, config lab.Config) *Cluster {
 	return &Cluster{l}
 }
 
-// logPatroni keeps the evidence of a failover or a crash that a test did not expect.
-func logPatroni(t *testing.T, l *lab.Lab) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	for _, h := range l.Hosts {
-		lines, _ := h.Exec(ctx, "sh", "-c", // the host may be down
-			"journalctl -qu patroni -o cat | grep -Ev '^ |no action|Lock owner' | tail -n 40 | cut -c -200")
-		if lines != "" {
-			t.Logf("Patroni on %s:\n%s", h.Name, lines)
-		}
-	}
-}
-
-// logBalancers keeps the evidence of a failed connection: a server that was marked down, or a virtual IP that moved.
-func logBalancers(t *testing.T, l *lab.Lab) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
+// logJournals keeps the evidence of what a test did not expect: a failover, a crash, a server that was marked down, or
+// a virtual IP that moved.
+func logJournals(t *testing.T, l *lab.Lab) {
 	load, _ := os.ReadFile("/proc/loadavg") // only a hint
 	t.Logf("at %s, the machine's load is %s", time.Now().UTC().Format(time.TimeOnly), load)
+	logOutputOfHosts(t, l, "Patroni on",
+		"journalctl -qu patroni -o cat | grep -Ev '^ |no action|Lock owner' | tail -n 40 | cut -c -200")
+	logOutputOfHosts(t, l, "the balancer",
+		"journalctl -q --utc -u haproxy -u pacemaker -u keepalived -n 30 | cut -c -240")
+}
+
+func logOutputOfHosts(t *testing.T, l *lab.Lab, heading, script string) {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
 	for _, h := range l.Hosts {
-		lines, _ := h.Exec(ctx, "sh", "-c", // the host may be down
-			"journalctl -q --utc -u haproxy -u pacemaker -u keepalived -n 30 | cut -c -240")
+		lines, _ := h.Exec(ctx, "sh", "-c", script) // the host may be down
 		if lines != "" {
-			t.Logf("the balancer %s:\n%s", h.Name, lines)
+			t.Logf("%s %s:\n%s", heading, h.Name, lines)
 		}
 	}
 }
