@@ -25,14 +25,15 @@ const (
 // restoreLab is the example bare-minimum, with backups on the etcd-only host.
 type restoreLab struct{ *harness.Cluster }
 
-func startRestoreLab(t *testing.T, name string) restoreLab {
+func startRestoreLab(t *testing.T, name string, megabytes int) restoreLab {
 	t.Helper()
 	c := harness.StartLab(t, lab.Config{Name: name, Ready: true, Hosts: []string{"db1", "db2", "vote1"}})
 	text := harness.ReadExample(t, "bare-minimum") + "    backup:\n      hosts: {vote1: {}}\n"
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
 	harness.WriteFile(t, c.Dir+"/group_vars/etcd.yml", "pgbackrest: {cipher_pass: a password of many characters}\n")
 	c.Site(t).Want(t, 0)
-	addNoise(t, c.Leader(t), 1, 80)
+	addNoise(t, c.Leader(t), 1, megabytes)
+	harness.AppSQL(t, c.Leader(t), "VACUUM FREEZE noise") // or autovacuum writes it all to the WAL at some later time
 	harness.Run(t, "backup.yml", "-i", c.Inventory()).Want(t, 0)
 	return restoreLab{c}
 }
@@ -81,7 +82,7 @@ func wantNoChangeOf(t *testing.T, r harness.Result, step string) {
 
 func TestSlowRestores(t *testing.T) {
 	t.Parallel()
-	c := startRestoreLab(t, "slow-restores")
+	c := startRestoreLab(t, "slow-restores", 160) // the copy must outlast three runs, whose checks queue behind it
 	for _, row := range []struct {
 		name string
 		run  func(*testing.T)

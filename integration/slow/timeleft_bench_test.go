@@ -14,9 +14,7 @@ import (
 // TestTimeLeft compares the time left that a restore shows at half of its copy with the time that the rest takes.
 func TestTimeLeft(t *testing.T) {
 	t.Parallel()
-	c := startRestoreLab(t, "time-left")
-	addNoise(t, c.Leader(t), 1, 220) // so that the catalogs, which compress well, count as little as in a large database
-	harness.Run(t, "backup.yml", "-i", c.Inventory()).Want(t, 0)
+	c := startRestoreLab(t, "time-left", 300) // so that the catalogs, which compress well, count little
 	slowlab.LimitRate(t, c.Host("vote1"), restorePort, 10*restoreRate)
 	r := c.startRestore(t, "latest=true")
 	isCopied := func(e slowlab.Event) bool { return e.Step == "the backup is copied" && e.State == "unchanged" }
