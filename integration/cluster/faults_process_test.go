@@ -5,6 +5,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,6 +28,7 @@ func processFaults() []fault {
 		{name: "Patroni and PostgreSQL killed", do: scriptFault("systemctl kill --signal=KILL patroni"),
 			bound: 15 * time.Second},
 		{name: "Patroni stopped", do: scriptFault("systemctl stop patroni"), bound: harness.SwitchoverGap},
+		{name: "Patroni stopped right after a crash", do: stopBeforeRedo, bound: harness.FailoverGap},
 		{name: "etcd's leader killed", do: func(t *testing.T, c *faultLab, _ *lab.Host) {
 			for _, h := range c.Databases() {
 				if c.IsEtcdLeader(t, h) {
@@ -59,6 +61,25 @@ func processFaults() []fault {
 				c.runPlaybook(t, "reinit.yml", "-e", "host="+h.Name).Want(t, 0)
 			}},
 	}
+}
+
+// stopBeforeRedo requests a fast shutdown between a crash and its replay, which PostgreSQL never finishes. Another
+// member must take over meanwhile, and the manual's cure must end it. The files prolong the sync before the replay.
+func stopBeforeRedo(t *testing.T, c *faultLab, h *lab.Host) {
+	data := strings.TrimSpace(harness.SQL(t, h, "show data_directory"))
+	harness.Exec(t, h, "timeout", "60", "sh", "-ec", `cd "$0"
+runuser -u postgres -- sh -ec 'mkdir many; cd many; seq 20000 | xargs touch'
+pkill -KILL -f '^postgres: .* walwriter'
+until pkill -STOP -f '^postgres: .* startup'; do :; done
+systemctl stop --no-block patroni
+until grep -q stopping postmaster.pid; do sleep 0.1; done
+rm -r many
+pkill -CONT -f '^postgres: .* startup'`, data)
+	c.w.AwaitWrites(t, 3*harness.FailoverGap)
+	t.Log(harness.Exec(t, h, "timeout", "60", "sh", "-ec", `if test -e "$0/postmaster.pid"; then
+  sudo -u postgres /usr/lib/postgresql/$1/bin/pg_ctl stop -m immediate -D "$0"
+fi
+systemctl stop patroni`, data, c.Postgres()))
 }
 
 // offlineTooLong makes the leader remove WAL that a replica needs. The leader's Patroni is frozen meanwhile, or it
