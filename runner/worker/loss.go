@@ -25,34 +25,41 @@ const (
 )
 
 // tcpCounters are the kernel's counts of TCP segments.
-type tcpCounters struct{ sent, retransmitted int64 }
+type tcpCounters struct{ sent, lost int64 }
 
-// readTCPCounters returns the zero value if the kernel has none.
-func readTCPCounters(ctx context.Context, r modules.Reader) (c tcpCounters) {
-	text, _ := r.ReadFile(ctx, "/proc/net/snmp", modules.MaxFile) // they only raise a suspicion
+// readTCPCounters returns the zero value if the kernel has none. A busy peer acknowledges late, and then reports the
+// retransmission as a duplicate (DSACK): that segment was not lost.
+func readTCPCounters(ctx context.Context, r modules.Reader) tcpCounters {
+	basic := readCounters(ctx, r, "/proc/net/snmp", "Tcp:")
+	extended := readCounters(ctx, r, "/proc/net/netstat", "TcpExt:")
+	return tcpCounters{sent: basic["OutSegs"], lost: basic["RetransSegs"] - extended["TCPDSACKRecv"]}
+}
+
+// countersByName has the kernel's counters of one protocol.
+type countersByName map[string]int64
+
+// readCounters parses the two lines that begin with prefix: one of names, and one of values.
+func readCounters(ctx context.Context, r modules.Reader, path, prefix string) countersByName {
+	text, _ := r.ReadFile(ctx, path, modules.MaxFile) // they only raise a suspicion
+	counters := countersByName{}
 	var names []string
 	for line := range strings.Lines(string(text)) {
-		if !strings.HasPrefix(line, "Tcp:") {
+		if !strings.HasPrefix(line, prefix) {
 			continue
 		}
 		fields := strings.Fields(line)
 		for i := range min(len(names), len(fields)) {
-			switch n, _ := strconv.ParseInt(fields[i], 10, 64); names[i] {
-			case "OutSegs":
-				c.sent = n
-			case "RetransSegs":
-				c.retransmitted = n
-			}
+			counters[names[i]], _ = strconv.ParseInt(fields[i], 10, 64)
 		}
 		names = fields
 	}
-	return c
+	return counters
 }
 
-// hasLossSince reports whether 1 % of the segments were sent again. A single one may be due to a late ACK.
+// hasLossSince reports whether 1 % of the segments were lost. The DSACK of a single one may be on its way.
 func (c tcpCounters) hasLossSince(before tcpCounters) bool {
-	again := c.retransmitted - before.retransmitted
-	return again > 1 && 100*again >= c.sent-before.sent
+	lost := c.lost - before.lost
+	return lost > 1 && 100*lost >= c.sent-before.sent
 }
 
 // watchPacketLoss returns a function that reports the peers which answer only at times. Services may log each probe, so

@@ -17,8 +17,8 @@ import (
 // lossyLink answers attempts to connect by a repeating pattern: x is lost, and r is refused.
 type lossyLink struct {
 	modules.Reader
-	pattern, snmp string
-	attempts      atomic.Int64
+	pattern, snmp, netstat string
+	attempts               atomic.Int64
 }
 
 func (l *lossyLink) Get(context.Context, modules.Request) (*modules.Response, error) {
@@ -31,7 +31,10 @@ func (l *lossyLink) Get(context.Context, modules.Request) (*modules.Response, er
 	return &modules.Response{}, nil
 }
 
-func (l *lossyLink) ReadFile(context.Context, string, int64) ([]byte, error) {
+func (l *lossyLink) ReadFile(_ context.Context, path string, _ int64) ([]byte, error) {
+	if path == "/proc/net/netstat" {
+		return []byte(l.netstat), nil
+	}
 	return []byte(l.snmp), nil
 }
 
@@ -81,6 +84,18 @@ func TestRetransmissionsRaiseTheSuspicion(t *testing.T) {
 		link := &lossyLink{snmp: "Ip: A\nIp: 1\nTcp: MaxConn OutSegs RetransSegs\nTcp: -1 " + counts + "\nUdp: A\n"}
 		if got := readTCPCounters(t.Context(), link).hasLossSince(tcpCounters{1000, 10}); got != want {
 			t.Errorf("%q: got %v", counts, got)
+		}
+	}
+}
+
+func TestSegmentsThatArrivedTwiceAreNoLoss(t *testing.T) {
+	for duplicates, want := range map[string]bool{"16": false, "15": false, "17": false, "8": true, "": true} {
+		link := &lossyLink{
+			snmp:    "Tcp: OutSegs RetransSegs\nTcp: 300 16\n",
+			netstat: "TcpExt: TCPDSACKOldSent TCPDSACKRecv\nTcpExt: 2 " + duplicates + "\nMPTcpExt: A\nMPTcpExt: 0\n",
+		}
+		if got := readTCPCounters(t.Context(), link).hasLossSince(tcpCounters{}); got != want {
+			t.Errorf("%q of 16 arrived twice: got %v", duplicates, got)
 		}
 	}
 }
