@@ -9,6 +9,8 @@ configure_guest() {
 	install -D -m 0600 /home/admin/.ssh/authorized_keys /root/.ssh/authorized_keys
 	systemd-id128 new >/etc/machine-id
 	rm -f /.dockerenv /etc/dpkg/dpkg.cfg.d/unsafe-io
+	# The guest's kernel is its own, so it takes every setting.
+	rm /usr/lib/systemd/system/systemd-sysctl.service.d/lab.conf
 	echo 'LABEL=root / ext4 defaults 0 1' >/etc/fstab
 	systemctl unmask systemd-udevd.service systemd-logind.service
 	systemctl enable systemd-networkd.service
