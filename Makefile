@@ -5,10 +5,7 @@ VULN    := golang.org/x/vuln/cmd/govulncheck@v1.1.4
 ARCHES  ?= amd64 arm64
 # No path of this machine is in a binary, and the commit is: who builds the same
 # commit with the same Go gets the same bytes.
-# The tag leaves out a Markdown converter that pgrun does not call. It and the functions' alignment save 0.55 MB.
-# The command line's code runs once, and roles wait for other programs, so inlining would only make them larger.
-BUILD    = $(GO) build -buildvcs=auto -tags urfave_cli_no_docs -gcflags ./command/...=-l -gcflags ./roles/...=-l \
-             -ldflags "-s -w -funcalign=16"
+BUILD    = $(GO) build -buildvcs=auto -ldflags "-s -w"
 SOURCES := go.mod go.sum $(shell find *.go command config internal inventory modules playbooks roles runner -type f \
              -not -path '*/testdata/*' -not -name '*_test.go' 2>/dev/null)
 LAB     := bin/lab

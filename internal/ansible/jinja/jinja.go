@@ -3,8 +3,6 @@
 //
 // Only the lexer comes from gonja, because gonja's grammar and values differ from Python's. Inside this package,
 // failures panic with an error; Parse and Template.Value recover and return it.
-//
-// Helpers with many callers are not inlined, to keep the binary small.
 package jinja
 
 import (
@@ -113,12 +111,9 @@ func toTyped(n *yaml.Node, isText func(*yaml.Node) bool) *yaml.Node {
 	return plainCopy(value.Typed(n, nil))
 }
 
-//go:noinline
 func failWith(format string, args ...any) { panic(fmt.Errorf(format, args...)) }
 
 // failUnless fails with the message if the condition is false.
-//
-//go:noinline
 func failUnless(holds bool, format string, args ...any) {
 	if !holds {
 		failWith(format, args...)

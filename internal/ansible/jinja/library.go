@@ -152,22 +152,16 @@ func (c *call) requireMapping(v *yaml.Node) *yaml.Node {
 }
 
 // fromStringFunc wraps a function from string to string as a builtin.
-//
-//go:noinline
 func fromStringFunc(f func(string) string) builtin {
 	return builtin{"", func(c *call) *yaml.Node { return stringNode(f(c.input())) }}
 }
 
 // boolBuiltin creates a builtin that returns a boolean.
-//
-//go:noinline
 func boolBuiltin(parameters string, f func(*call) bool) builtin {
 	return builtin{parameters, func(c *call) *yaml.Node { return value.Bool(f(c)) }}
 }
 
 // stringBuiltin creates a builtin that returns a string.
-//
-//go:noinline
 func stringBuiltin(parameters string, f func(*call) string) builtin {
 	return builtin{parameters, func(c *call) *yaml.Node { return stringNode(f(c)) }}
 }

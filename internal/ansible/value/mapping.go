@@ -9,8 +9,6 @@ import (
 )
 
 // Map returns an empty mapping.
-//
-//go:noinline
 func Map() *yaml.Node { return &yaml.Node{Kind: yaml.MappingNode, Tag: TagMap} }
 
 // IsMap reports whether a node is a mapping.
@@ -28,8 +26,6 @@ func Pairs(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 }
 
 // Get returns the value of a key, or nil.
-//
-//go:noinline
 func Get(n *yaml.Node, name string) *yaml.Node {
 	for key, value := range Pairs(n) {
 		if key.Value == name {
@@ -40,8 +36,6 @@ func Get(n *yaml.Node, name string) *yaml.Node {
 }
 
 // Set sets a key of a mapping in place, and returns the mapping.
-//
-//go:noinline
 func Set(n *yaml.Node, name string, value *yaml.Node) *yaml.Node {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == name {

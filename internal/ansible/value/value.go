@@ -1,7 +1,5 @@
 // Package value represents the values of Ansible variables as YAML nodes. A typed node has one of the tags below and a
 // canonical value, such as true, false or a decimal number.
-//
-// The functions with hundreds of callers are not inlined, to keep the binary small.
 package value
 
 import (
@@ -31,23 +29,15 @@ func scalarNode(tag, text string) *yaml.Node {
 }
 
 // Null returns a null node (Python's None).
-//
-//go:noinline
 func Null() *yaml.Node { return scalarNode(TagNull, "null") }
 
 // Bool returns a boolean node.
-//
-//go:noinline
 func Bool(yes bool) *yaml.Node { return scalarNode(TagBool, strconv.FormatBool(yes)) }
 
 // Int returns an integer node.
-//
-//go:noinline
 func Int(number int) *yaml.Node { return scalarNode(TagInt, strconv.Itoa(number)) }
 
 // Text returns a string node that is never interpreted as a number or a template.
-//
-//go:noinline
 func Text(text string) *yaml.Node {
 	n := Written(text)
 	if IsTemplate(n) {
@@ -57,15 +47,11 @@ func Text(text string) *yaml.Node {
 }
 
 // Written returns a node for a string written by the user, which may be a template.
-//
-//go:noinline
 func Written(text string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: TagText, Value: text, Style: yaml.DoubleQuotedStyle}
 }
 
 // List returns a list node.
-//
-//go:noinline
 func List(items ...*yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.SequenceNode, Tag: TagList, Content: items}
 }
@@ -80,8 +66,6 @@ func Texts(texts []string) *yaml.Node {
 }
 
 // IsTemplate reports whether a node is a string that Ansible would render.
-//
-//go:noinline
 func IsTemplate(n *yaml.Node) bool {
 	return n != nil && n.Kind == yaml.ScalarNode && n.ShortTag() == TagText &&
 		(strings.Contains(n.Value, "{{") || strings.Contains(n.Value, "{%") || strings.Contains(n.Value, "{#"))

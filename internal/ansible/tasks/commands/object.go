@@ -6,17 +6,15 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// object builds a mapping whose keys depend on the host. Its setters are not inlined, to keep the binary small.
+// object builds a mapping whose keys depend on the host.
 type object struct{ *yaml.Node }
 
 func newObject() object { return object{value.Map()} }
 
 func (o object) set(key string, n *yaml.Node) object { return object{value.Set(o.Node, key, n)} }
 
-//go:noinline
 func (o object) setString(key, text string) object { return o.set(key, value.Text(text)) }
 
-//go:noinline
 func (o object) setInt(key string, number int) object { return o.set(key, value.Int(number)) }
 
 // setNonEmpty sets a string unless it is empty.

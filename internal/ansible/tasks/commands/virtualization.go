@@ -14,9 +14,6 @@ type virtualization struct {
 	guest, host []string
 }
 
-// noteSign is not inlined, since its many copies would add kilobytes to the binary.
-//
-//go:noinline
 func (v *virtualization) noteSign(seen bool, kind, role string, list *[]string) {
 	if seen && v.kind == "" {
 		v.kind, v.role = kind, role

@@ -259,9 +259,7 @@ func (m *aptTask) buildOptions(subcommand string) []string {
 	return list
 }
 
-// appendIf appends words to a command if wanted is true. It is not inlined, to keep the binary small.
-//
-//go:noinline
+// appendIf appends words to a command if wanted is true.
 func appendIf(argv []string, wanted bool, words ...string) []string {
 	if wanted {
 		return append(argv, words...)
