@@ -185,7 +185,8 @@ func settingLines(values map[string]string) string {
 	return text.String()
 }
 
-func validateSettings(v *runner.View, key string, settings map[string]any) {
+// validateSettings checks the settings of a role, which is a member of groups, or those of a database.
+func validateSettings(v *runner.View, key string, settings map[string]any, groups []string) {
 	for name, value := range settings {
 		text, err := tuning.ValueText(name, value)
 		switch {
@@ -195,8 +196,10 @@ func validateSettings(v *runner.View, key string, settings map[string]any) {
 			v.Problem(key+"."+name, "%v", err)
 		case value == nil || text == "":
 			v.Problem(key+"."+name, "has no value; to reset the setting, remove it from the inventory")
-		case slices.Contains([]string{"role", "session_authorization"}, strings.ToLower(name)):
-			v.Problem(key+"."+name, "would run every session as another role")
+		case strings.EqualFold(name, "session_authorization"),
+			strings.EqualFold(name, "role") && !slices.Contains(groups, text):
+			v.Problem(key+"."+name, "would run every session as another role, which only a member of that role may do: "+
+				"give the login role `member_of: [%s]` and `settings: {role: %[1]s}`", shownName(text))
 		}
 	}
 }

@@ -74,9 +74,9 @@ func (w *Wanted) validateRoles(v *runner.View) {
 				role.ValidUntil)
 		}
 		validateState(v, key, role.State)
-		validateSettings(v, key+".settings", role.Settings)
+		validateSettings(v, key+".settings", role.Settings, role.MemberOf)
 		for name, settings := range role.SettingsIn {
-			validateSettings(v, key+".settings_in."+name, settings)
+			validateSettings(v, key+".settings_in."+name, settings, role.MemberOf)
 			if !slices.ContainsFunc(w.Databases, func(d Database) bool { return d.Name == name && !d.isAbsent() }) {
 				v.Problem(key+".settings_in."+name, "is not in postgres.databases")
 			}
@@ -148,7 +148,7 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 		}
 		db.validateCreation(v, key)
 		validateState(v, key, db.State)
-		validateSettings(v, key+".settings", db.Settings)
+		validateSettings(v, key+".settings", db.Settings, nil)
 		validateExtensions(v, key+".extensions", db.Extensions)
 		w.validateGrants(v, key+".grants", db)
 	}
