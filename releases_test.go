@@ -22,7 +22,7 @@ func TestPlaybooksAndInventoriesOfTheFirstRelease(t *testing.T) {
 }
 
 func TestPlaybooksAndInventoriesOfLaterReleases(t *testing.T) {
-	for _, release := range []string{"b5a4fe98", "694b0d32", "29e38aed"} {
+	for _, release := range []string{"b5a4fe98", "694b0d32", "29e38aed", "bb649b7e"} {
 		t.Run(release, func(t *testing.T) { prepareReleaseRuns(t, "testdata/releases/"+release) })
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // releaseNumber is hard-coded, because a clone may have no tags. Between releases it ends in -dev.
-const releaseNumber = "0.6.0"
+const releaseNumber = "0.7.0-dev"
 
 func (p *program) versionCommand() *cli.Command {
 	return &cli.Command{

@@ -11,7 +11,7 @@ import (
 )
 
 // release is the commit of the last release.
-const release = "29e38aed"
+const release = "bb649b7e"
 
 func main() {
 	if err := run(); err != nil {

@@ -1,0 +1,68 @@
+# What a company's main database needs: three hosts with etcd, PostgreSQL, Patroni and PgBouncer
+# each, two balancers that share the address 10.0.0.20, a host for backups and one that watches the
+# others. Any one of the seven may be lost. The backup host has 14 days of backups and all WAL
+# since, and runs a restore test every week. The monitor host sends alerts, each with what to do.
+#
+#   pgrun init production.yml         # asks for your hosts, and writes this for them
+#   pgrun site.yml -i production.yml --check
+#   pgrun site.yml -i production.yml
+all:
+  vars:
+    ansible_user: admin
+    cluster:
+      name: production
+      postgres_version: 17
+      networks: [10.0.0.0/24]       # where clients come from
+    pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, required: true, members: true}
+    # Keep a copy of this file elsewhere: without it nobody can read a backup.
+    pgbackrest: {cipher_pass: !file secrets/backups}
+    # Without a receiver only `pgrun status` and the pages of Prometheus show the alerts.
+    pgmonitor: {password: !file secrets/monitor}
+    pgbouncer:
+      # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
+      application_name_add_host: false    # cluster.hardening turns it on
+  hosts:
+    db1: {ansible_host: 10.0.0.11}
+    db2: {ansible_host: 10.0.0.12}
+    db3: {ansible_host: 10.0.0.13}
+    lb1: {ansible_host: 10.0.0.21}
+    lb2: {ansible_host: 10.0.0.22}
+    backup1: {ansible_host: 10.0.0.31}
+    mon1: {ansible_host: 10.0.0.41}
+  children:
+    etcd:
+      hosts: {db1: {}, db2: {}, db3: {}}
+    postgres:
+      hosts: {db1: {}, db2: {}, db3: {}}
+      vars:
+        patroni:
+          rto: norm
+          synchronous_mode: auto    # a commit that was acknowledged survives the loss of the leader
+          superuser_password: !file secrets/superuser
+          replication_password: !file secrets/replication
+          rewind_password: !file secrets/rewind
+          restapi_password: !file secrets/restapi
+        postgres:
+          parameters: {max_connections: 200}
+          roles:
+            - {name: app, password: !file secrets/app, settings: {statement_timeout: 60s}}
+            - {name: readers, nologin: true}     # for people who only read: member_of: [readers]
+          databases:
+            - name: app
+              owner: app
+              grants:
+                - {to: public, database: [connect], state: absent}
+                - {to: readers, database: [connect], tables: [select], sequences: [select]}
+    balancers:
+      hosts: {lb1: {}, lb2: {}}
+      vars:
+        haproxy: {statistics_password: !file secrets/statistics}
+        keepalived: {virtual_ips: [10.0.0.20]}    # a free one: clients connect to it
+    poolers:
+      # Writes and reads are pooled, and clients connect again after a switchover. If the poolers
+      # run on the balancers, as in reference.yml, clients keep their connections and wait.
+      hosts: {db1: {}, db2: {}, db3: {}}
+    backup:
+      hosts: {backup1: {}}
+    monitor:
+      hosts: {mon1: {}}

@@ -1,0 +1,28 @@
+# Lets an imported cluster take over from its source.
+# It bars the application at the source, brings the last rows and the sequences,
+# starts a replication back, and lets clients in. With finish, it later ends that
+# replication. To resume an interrupted run, repeat the command.
+#
+# Interrupts: all sessions on the source, and writes for some seconds
+# Deletes: with finish, the possibility of a rollback; with recopy, the copy's tables that differ
+# Example: pgrun import-switchover.yml --check
+# Example: pgrun import-switchover.yml
+# Example: pgrun import-switchover.yml -e finish=true
+# Manual: docs/import.md#the-switchover
+# Purpose: Upgrade
+
+- name: what is in the way
+  hosts: postgres
+  any_errors_fatal: true
+  roles: [{role: patroni, action: import-switchable, with: [finish, keyless, recopy, ignore]}]
+- name: the cluster takes over
+  hosts: postgres
+  any_errors_fatal: true
+  roles: [{role: patroni, action: import-switch}]
+- name: open the ports
+  hosts: all
+  roles: [{action: import-route}]
+- name: stop following the source
+  hosts: postgres
+  any_errors_fatal: true
+  roles: [{role: patroni, action: import-clean}]

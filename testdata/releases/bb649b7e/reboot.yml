@@ -1,0 +1,32 @@
+# Reboots the hosts one at a time, while clients write.
+# The leader and the balancer with the virtual IP come last, after they have
+# handed over. The same command continues an interrupted run, and reboots no host
+# twice.
+#
+# Interrupts: the sessions of each host, and writes for the seconds of a switchover; with outage, all clients
+#   until the host is back
+# Deletes: the rows of unlogged tables, in a switchover
+# Example: pgrun reboot.yml
+# Example: pgrun reboot.yml -l db2
+# Manual: docs/system-upgrade.md#a-reboot
+# Purpose: Maintain
+
+- name: an unfinished run
+  hosts: all
+  tags: [always]
+  any_errors_fatal: true
+  roles: [{role: os, action: rebooted}]
+
+- name: gates
+  hosts: all
+  tags: [always]
+  any_errors_fatal: true
+  roles: [{action: healthy}]
+
+- name: reboot
+  hosts: all
+  roles: [{role: os, action: reboot, with: [outage]}]
+
+- name: close
+  hosts: all
+  roles: [{role: os, action: close-reboots}]

@@ -1,0 +1,39 @@
+# Promotes a standby cluster whose source is lost.
+# Hosts in the lost region may be unreachable. For one cluster that spans several
+# sites, to is the surviving site, and consent is the cluster's name. To resume
+# an interrupted run, repeat the command.
+#
+# Interrupts: the source, whose members are fenced when they can be reached
+# Deletes: commits that were not replicated (--check shows since when), the rows of unlogged tables, and the
+#   position of logical slots
+# Example: pgrun region-failover.yml -e to=milan --check
+# Example: pgrun region-failover.yml -e to=milan
+# Manual: docs/regions.md#failover
+# Purpose: Recover, and change region
+
+- name: check that the source accepts no writes
+  hosts: postgres
+  roles: [{role: patroni, action: region-lost}]
+- name: fencing
+  hosts: postgres
+  roles: [{role: patroni, action: region-fence}]
+- name: etcd has a quorum
+  hosts: etcd
+  roles: [{role: etcd, action: region-refound}]
+- name: promotion
+  hosts: postgres
+  roles:
+    - {role: patroni, action: region-force}
+    - {role: patroni, action: region-close}
+- name: route clients to the new primary
+  hosts: balancers
+  roles: [{role: haproxy, action: region-route}]
+- name: roles and slots
+  hosts: postgres
+  roles: [{role: patroni, action: region-settle}]
+- name: resume backups
+  hosts: all
+  roles: [{role: pgbackrest, action: region-archive}]
+- name: verify the promotion
+  hosts: postgres
+  roles: [{role: patroni, action: region-verify}]

@@ -1,0 +1,54 @@
+# Takes a host out of its cluster, even a lost one.
+# If the host can be reached, its services are stopped for good. It may also be
+# missing from the inventory. Afterwards take it out of the inventory, and run
+# site.yml. To replace it, put the new host into its groups before that run. With
+# -t etcd, only its etcd is removed; then take it out of the group etcd. A bogus
+# member entry in etcd is removed too, if no Patroni responds for it. A backup
+# host's backups do not move: see docs/backups.md#replace-the-backup-host.
+#
+# Interrupts: the host's sessions; if it is the leader, a switchover comes first
+# Deletes: its membership of etcd and Patroni, and its keys for etcd; its data stays. A switchover empties
+#   unlogged tables
+# Example: pgrun remove-node.yml -e host=db3
+# Manual: docs/hosts.md#remove-a-host
+# Purpose: Build and change
+
+- name: check that it can leave etcd
+  hosts: etcd
+  tags: [etcd]
+  roles: [{role: etcd, action: removable}]
+
+- name: check that it can leave Patroni
+  hosts: postgres
+  tags: [patroni]
+  roles: [{role: patroni, action: removable}]
+
+- name: switch over to another member
+  hosts: postgres
+  tags: [patroni]
+  roles: [{role: patroni, action: yield}]
+
+- name: its Patroni and PostgreSQL
+  hosts: postgres
+  tags: [patroni]
+  roles: [{role: patroni, action: leave}]
+
+- name: remove its member key
+  hosts: postgres
+  tags: [patroni]
+  roles: [{role: patroni, action: forget}]
+
+- name: its membership of etcd
+  hosts: etcd
+  tags: [etcd]
+  roles: [{role: etcd, action: remove}]
+
+- name: its etcd
+  hosts: etcd
+  tags: [etcd]
+  roles: [{role: etcd, action: leave}]
+
+- name: remove its access to etcd
+  hosts: all # a balancer has one too
+  tags: [pki]
+  roles: [{role: pki, action: leave}]

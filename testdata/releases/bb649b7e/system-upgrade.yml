@@ -1,0 +1,38 @@
+# Installs the system's updates, one host at a time.
+# It reboots a host that needs it, with the cluster in service. The cluster's own
+# packages are left to rolling-upgrade.yml. -t download only refreshes apt's
+# lists, and downloads the updates.
+#
+# Interrupts: the sessions of each rebooted host, and writes for the seconds of a switchover; with outage, all
+#   clients until the host is back
+# Deletes: the rows of unlogged tables, in a switchover
+# Example: pgrun system-upgrade.yml -t download
+# Example: pgrun system-upgrade.yml
+# Manual: docs/system-upgrade.md
+# Purpose: Upgrade
+
+- name: an unfinished run
+  hosts: all
+  tags: [always]
+  any_errors_fatal: true
+  roles: [{role: os, action: rebooted}]
+
+- name: gates
+  hosts: all
+  tags: [always]
+  any_errors_fatal: true
+  roles: [{action: healthy}]
+
+- name: download
+  hosts: all
+  tags: [download]
+  any_errors_fatal: true
+  roles: [{role: preflight, action: ready}, {role: os, action: download-updates}]
+
+- name: update
+  hosts: all
+  roles: [{role: os, action: update, with: [outage]}]
+
+- name: close
+  hosts: all
+  roles: [{role: os, action: close-reboots}]
