@@ -144,7 +144,7 @@ func (r *lineReader) Read(into []byte) (int, error) {
 // diagnose returns the offset of the mistake, and advice on how to fix it.
 func (m *mistake) diagnose() (at int, what string) {
 	for _, find := range []func() (int, string){
-		m.findOddSpace, m.strayTab, m.findMissingColon, m.tooDeep, m.findMisaligned,
+		m.findFence, m.findOddSpace, m.strayTab, m.findMissingColon, m.tooDeep, m.findMisaligned,
 	} {
 		if at, what := find(); what != "" {
 			return at, what
@@ -164,6 +164,17 @@ func (m *mistake) diagnose() (at int, what string) {
 		return begin, adviceFor(m.message)
 	}
 	return m.findRejectedToken(from, from+len(line)), adviceFor(m.message)
+}
+
+var markdownFence = regexp.MustCompile("(?m)^(?:```|~~~)")
+
+// findFence finds the fence of a code block that was copied with the YAML. An indented one may be part of a string.
+func (m *mistake) findFence() (at int, what string) {
+	found := markdownFence.FindStringIndex(string(m.lines[:m.to]))
+	if found == nil {
+		return 0, ""
+	}
+	return found[0], "a Markdown code fence: remove the fences, and keep only the YAML between them"
 }
 
 // findRejectedToken returns the start of the token that the parser rejected in a line. To find the token, it shortens
