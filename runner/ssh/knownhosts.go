@@ -249,6 +249,10 @@ func checkKnownHostsFile(path string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if len(bytes.TrimSpace(text)) == 0 {
+		return fmt.Errorf("%s is missing or empty, and pgrun starts a new file of host keys only if its name begins with "+
+			"known_hosts", path)
+	}
 	if !hasOnlyHostKeys(text) {
 		return fmt.Errorf("%s does not look like a known_hosts file: it has an unusual name and lines that are not host keys",
 			path)

@@ -37,6 +37,14 @@ func TestNewHostKeysComeByTheFlagOnly(t *testing.T) {
 	}
 }
 
+func TestAMissingKnownHostsFileIsCalledMissing(t *testing.T) {
+	s, path := newServer(t), filepath.Join(t.TempDir(), "kh")
+	d := s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) {
+		o.KnownHostsFiles, o.AcceptNewHostKeys = []string{path}, true
+	})
+	wantError(t, openError(t, d, s.connection()), runner.KindUnreachable, path+" is missing", "named known_hosts")
+}
+
 // A key is added only to files of host keys. In another file the line could
 // allow a login.
 func TestNewHostKeysGoToKnownHostsOnly(t *testing.T) {
