@@ -2,6 +2,7 @@ package patroni_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/keepalived"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/runner"
@@ -96,6 +98,31 @@ func TestProve(t *testing.T) {
 					t.Errorf("after %s, changed %q", time.Since(began), steps.Changed())
 				}
 			})
+		})
+	}
+}
+
+func TestProveBlamesTheVirtualIPOnlyIfEachBalancerWorks(t *testing.T) {
+	for lost, want := range map[string]string{"host=10.0.0.20 ": "Most clouds", "host=10.0.0.2": "firewall"} {
+		synctest.Test(t, func(t *testing.T) {
+			c, m := threeMembers(nil), newMachine(t, "db1")
+			c.Registry = append(c.Registry,
+				runner.Entry{Name: "haproxy", Group: "balancers", New: haproxy.New, Reads: []string{"cluster", "pki"}},
+				runner.Entry{Name: "keepalived", Group: "balancers", New: keepalived.New, Reads: []string{"cluster", "haproxy"}})
+			c.Hosts = append(c.Hosts, roletest.Host{Name: "lb2", Address: "10.0.0.22", Groups: []string{"balancers"},
+				Sections: map[string]string{"keepalived": "virtual_ips: [10.0.0.20]"}})
+			m.serve("db1")
+			m.Answer(func(command modules.Command) (string, error) {
+				if strings.Contains(strings.Join(command.Argv, " "), lost) {
+					return "", fake.Exit(2, "psql: error: timeout expired\n")
+				}
+				return "", nil
+			}, "/usr/lib/postgresql/17/bin/psql")
+			target, _ := c.Target(t, "db1", "patroni", m, false)
+			err := c.Action(t, "db1", "patroni", "prove").Do(t.Context(), target)
+			if hint, ok := errors.AsType[*modules.HintError](err); !ok || !strings.Contains(hint.Hint, want) {
+				t.Errorf("without %s: %#v, want %q", lost, hint, want)
+			}
 		})
 	}
 }

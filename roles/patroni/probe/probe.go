@@ -40,7 +40,8 @@ type Endpoint struct {
 	Name, Hosts, Ports string
 	Pooled             bool // a pooler there queues clients during planned maintenance
 
-	busy time.Duration // extra time allowed for a write, since the hosts may be busy
+	busy      time.Duration // extra time allowed for a write, since the hosts may be busy
+	isVirtual bool          // a virtual IP
 }
 
 // Endpoints returns the cluster's endpoints, excluding those of the named balancers.
@@ -55,7 +56,7 @@ func Endpoints(v *runner.View, without ...string) []Endpoint {
 			e := Endpoint{Name: p.Name, Hosts: endpoint.Address.String(), Ports: strconv.Itoa(endpoint.Port),
 				Pooled: endpoint.Rank > 0}
 			if endpoint.Shared { // a virtual IP belongs to no fixed host
-				e.Name = e.Hosts
+				e.Name, e.isVirtual = e.Hosts, true
 			}
 			if e.Pooled {
 				e.Name += ":" + e.Ports
@@ -103,6 +104,14 @@ type Probe struct {
 	File      string // holds the password while the probe writes
 	// Rows, if set, makes the probe insert and count rows.
 	Rows *Rows
+
+	failed map[string]error // by endpoint, once Everywhere has given up
+}
+
+// HasOnlyVirtualIPFailed reports whether Everywhere has given up although each balancer's own address works.
+func (p *Probe) HasOnlyVirtualIPFailed() bool {
+	return len(p.failed) > 0 &&
+		!slices.ContainsFunc(p.Endpoints, func(e Endpoint) bool { return !e.isVirtual && p.failed[e.Name] != nil })
 }
 
 // passwordRounds is the PBKDF2 iteration count. It slows down an attacker who knows the probe's password and tries to
@@ -204,6 +213,7 @@ func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) e
 					return nil
 				}
 				if !time.Now().Before(end) {
+					p.failed = failed
 					return failure(describeFailures(failed))
 				}
 				if err := modules.Pause(ctx, time.Second); err != nil {

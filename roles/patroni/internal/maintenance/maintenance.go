@@ -176,7 +176,11 @@ func (w Work) checkWritable(ctx context.Context, t *runner.Target) error {
 	if err != nil || c.Leader() != t.Host.Name || c.Standby() {
 		return err
 	}
-	return t.Ensure(ctx, w.Probe(t).Everywhere(0, func(failed []string) error {
+	p := w.Probe(t)
+	return t.Ensure(ctx, p.Everywhere(0, func(failed []string) error {
+		if isVirtualIPUnreachable(p, failed) {
+			return modules.Hint(health.Refuse(failed), virtualIPAdvice)
+		}
 		return modules.Hint(health.Refuse(failed),
 			"run site.yml: it starts HAProxy, creates the role %s and allows it to log in; if that does not help, "+
 				"see the statistics page of HAProxy and `pgrun status`", postgres.Probe)
@@ -277,7 +281,7 @@ func (w Work) proveWritable(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	if *w.IsRebooting { // the write is a gate for the next reboot
-		return t.Ensure(ctx, p.Everywhere(probeTimeout, explainFailedWrites))
+		return t.Ensure(ctx, p.Everywhere(probeTimeout, explainFailedWrites(p)))
 	}
 	return proveUnlessFull(ctx, t, p)
 }
@@ -285,9 +289,10 @@ func (w Work) proveWritable(ctx context.Context, t *runner.Target) error {
 // proveUnlessFull only warns of the endpoints at which the application has left no connection for a test write.
 func proveUnlessFull(ctx context.Context, t *runner.Target, p *probe.Probe) error {
 	var others []probe.Endpoint
+	explain := explainFailedWrites(p)
 	err := t.Ensure(ctx, p.Everywhere(probeTimeout, func(failed []string) error {
 		if isLoginDenied(strings.Join(failed, "; ")) {
-			return explainFailedWrites(failed)
+			return explain(failed)
 		}
 		var reasons []string
 		others = slices.Clone(p.Endpoints)
@@ -298,7 +303,7 @@ func proveUnlessFull(ctx context.Context, t *runner.Target, p *probe.Probe) erro
 			}
 		}
 		if len(reasons) == 0 {
-			return explainFailedWrites(failed)
+			return explain(failed)
 		}
 		why := strings.Join(reasons, "; ")
 		t.Warn("not checked: whether a new client can write (%s); run site.yml again when connections are free", why)
@@ -310,7 +315,7 @@ func proveUnlessFull(ctx context.Context, t *runner.Target, p *probe.Probe) erro
 	if p.Endpoints = others; len(others) == 0 {
 		return nil
 	}
-	return t.Ensure(ctx, p.Everywhere(probeTimeout, explainFailedWrites))
+	return t.Ensure(ctx, p.Everywhere(probeTimeout, explainFailedWrites(p)))
 }
 
 // isBehindLimit reports whether a write through an endpoint must pass a limit. v is the leader's view.
@@ -322,9 +327,23 @@ func isBehindLimit(v *runner.View, e probe.Endpoint, limit consult.Limit) bool {
 	return slices.Contains(probe.Endpoints(v, others...), e) && (e.Pooled || limit.Kind == consult.BalancerLimit)
 }
 
-func explainFailedWrites(failed []string) error {
-	why := strings.Join(failed, "; ")
-	return modules.Hint(errors.New(why), "the hosts are configured as in the inventory; %s", WhereToLook(why))
+func explainFailedWrites(p *probe.Probe) func(failed []string) error {
+	return func(failed []string) error {
+		why := strings.Join(failed, "; ")
+		if isVirtualIPUnreachable(p, failed) {
+			return modules.Hint(errors.New(why), virtualIPAdvice)
+		}
+		return modules.Hint(errors.New(why), "the hosts are configured as in the inventory; %s", WhereToLook(why))
+	}
+}
+
+const virtualIPAdvice = "each balancer works at its own address, and only the virtual IP does not. Most clouds do " +
+	"not route one: there, remove the section keepalived or pacemaker from the inventory, and run `pgrun site.yml`. " +
+	"Clients then name all balancers, or use the cloud's load balancer. Elsewhere, check that the address is a free " +
+	"one of the balancers' network, and see `pgrun status`"
+
+func isVirtualIPUnreachable(p *probe.Probe, failed []string) bool {
+	return p.HasOnlyVirtualIPFailed() && slices.ContainsFunc(failed, unreachableError.MatchString)
 }
 
 // deniedError matches the errors of a server that rejected the login. unreachableError matches the errors of a
