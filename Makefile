@@ -47,11 +47,11 @@ release:
 	done
 	$(GO) run ./integration/cmd/release -dist "$(DIST)" -nfpm $(NFPM)
 
-# Three database hosts and two balancers, from bare systems to a running cluster.
+# Three database hosts, two balancers and a backup host, from bare systems to a running cluster.
 # The hosts' image is built while the programs are compiled.
 demo: docker
 	@$(MAKE) --no-print-directory -j3 image $(LAB) bin/pgrun
-	$(LAB) -hosts db1,db2,db3,lb1,lb2 -inventory playbooks/examples/reference.yml up
+	$(LAB) -hosts db1,db2,db3,lb1,lb2,backup1 -inventory playbooks/examples/reference.yml up
 	bin/pgrun site.yml -i .lab/inventory.yml
 	bin/pgrun status -i .lab/inventory.yml
 	bin/pgrun connect -i .lab/inventory.yml

@@ -50,7 +50,7 @@ func TestBench(t *testing.T) {
 	benchBinarySize(t, f)
 }
 
-// TestBenchDemo builds the cluster of make demo from bare hosts.
+// TestBenchDemo builds the cluster of make demo from bare hosts, without its backup host.
 func TestBenchDemo(t *testing.T) {
 	f := resultTable{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
 	defer f.Flush()

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 )
 
 var (
@@ -72,6 +73,16 @@ func (l *Lab) Here(text string) string {
 // Named renames the cluster of an example to the lab's name, which is what the user types to confirm an action.
 func (l *Lab) Named(text string) string {
 	return clusterNamePattern.ReplaceAllString(text, "$1 "+l.Name)
+}
+
+// WithBackupHost adds the lab's host backup1, if there is one, to an example that has no backups.
+func (l *Lab) WithBackupHost(text string) string {
+	h := l.Host("backup1")
+	if h == nil || strings.Contains(text, "pgbackrest:") {
+		return text
+	}
+	text = strings.Replace(text, "\n    pki:", "\n    pgbackrest: {cipher_pass: !file secrets/backups}\n    pki:", 1)
+	return fmt.Sprintf("%s    backup:\n      hosts:\n        %s: {ansible_host: %s}\n", text, h.Name, h.Address)
 }
 
 // HostsOf returns the names of an example's hosts. A lab must have them all: any other would keep the example's

@@ -16,9 +16,10 @@ import (
 func TestDemoSurvivesReboots(t *testing.T) {
 	t.Parallel()
 	config := lab.Default()
-	config.Name, config.Dir, config.Hosts = "reboot-demo", harness.LabDir(t), strings.Fields("db1 db2 db3 lb1 lb2")
+	config.Name, config.Dir = "reboot-demo", harness.LabDir(t)
+	config.Hosts = strings.Fields("db1 db2 db3 lb1 lb2 backup1")
 	c := harness.StartLab(t, config)
-	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.ReadExample(t, "reference")))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), c.WithBackupHost(harness.ReadExample(t, "reference"))))
 	c.Site(t).Want(t, 0)
 	harness.Run(t, "reboot.yml", "-i", c.Inventory()).Want(t, 0)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)

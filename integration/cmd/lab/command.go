@@ -49,7 +49,7 @@ func startLab(ctx context.Context, config lab.Config, inventory string) error {
 		return err
 	}
 	if inventory != "" {
-		if err := l.Describe(ctx, filepath.Join("bin", "pgrun"), l.Named(string(text))); err != nil {
+		if err := l.Describe(ctx, filepath.Join("bin", "pgrun"), l.Named(l.WithBackupHost(string(text)))); err != nil {
 			return err
 		}
 	}

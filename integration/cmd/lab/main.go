@@ -40,7 +40,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&config.Stage, "stage", "", "hosts of this stage of integration/image, such as former")
 	flags.BoolVar(&config.Older, "older", false, "hosts that see only older package versions until the publish subcommand")
 	inventory := flags.String("inventory", "", "an inventory from playbooks/examples to use instead of the lab's own; "+
-		"its hosts are started too, and it needs bin/pgrun")
+		"its hosts are started too, a host backup1 keeps its backups, and it needs bin/pgrun")
 	hosts := flags.String("hosts", strings.Join(config.Hosts, ","), "names of the hosts: db* and lb* get their groups")
 	flags.Usage = func() {
 		fmt.Fprintln(flags.Output(), "lab [flags] up | down | list | publish | exec H ARGV... | kill|start|pause|unpause|cut|heal H")
