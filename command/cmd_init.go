@@ -26,12 +26,13 @@ var starter []byte
 
 const initHelp = `FILE is inventory.yml by default. The CA certificate is written to ca.crt beside
 it, the CA key and the passwords to secrets/, and a schema for editors to
-inventory.schema.json. Existing files are never overwritten. On a terminal, and
-without flags, init asks for what it needs.
+inventory.schema.json. Existing files are never overwritten. git ignores
+secrets/, so keep a copy of it. On a terminal, and without flags, init asks for
+what it needs.
 For the topology aws, init writes inventory/ and the other files into DIR.
 
-Topologies, with their hosts in order. Only production and aws have backups; for
-another, put a host into the inventory's group backup (docs/backups.md).
+Topologies, with their hosts in order. production and aws include backups; the
+others need --backup.
   reference      3 databases with etcd, 2 balancers with PgBouncer
   production     3 databases with etcd and PgBouncer, 2 balancers, 1 backup
                  host, 1 monitor host
@@ -47,11 +48,20 @@ another, put a host into the inventory's group backup (docs/backups.md).
                            cluster that spans both
       --hosts HOSTS        comma-separated host addresses, in the topology's
                            order; NAME=ADDRESS also sets a host's name
-  -u, --user USER          log in as this user (default: admin)
-      --address ADDRESS    a free address for the balancers to share
+  -u, --user USER          log in as this user (default: admin; Ubuntu's cloud
+                           images have ubuntu)
+      --private-key FILE   log in with this key (default: SSH agent and ~/.ssh)
+      --address ADDRESS    a free address for the balancers to share, or none:
+                           clients then name all balancers. Most clouds do not
+                           route such an address, so give none there
+      --backup PLACE       where backups go: the ADDRESS or NAME=ADDRESS of a
+                           further host, s3://BUCKET[/DIRECTORY], or none
+      --s3-region REGION   the bucket's region
+      --s3-endpoint HOST   the storage's HOST[:PORT] (default: Amazon's)
       --networks NETWORKS  networks that clients may connect from (default: the
                            hosts' own networks, a /24 or /64 each)
-      --name NAME          the cluster's name (default: main)
+      --name NAME          the cluster's permanent name (default: main)
+      --database NAME      the application's database (default: app)
       --hardened           write cluster.hardening: cis, for the CIS benchmark
       --from URI           fill the inventory from a running server, to move it
                            to other hosts: by adoption if USER is a superuser
@@ -75,6 +85,8 @@ func (p *program) initCommand() *cli.Command {
 			&cli.StringFlag{Name: "user", Aliases: []string{"u"}},
 			&cli.StringFlag{Name: "address"}, &cli.StringFlag{Name: "networks"}, &cli.StringFlag{Name: "name"},
 			&cli.StringFlag{Name: "regions"}, &cli.StringFlag{Name: "standby"}, &cli.StringFlag{Name: "from"},
+			&cli.StringFlag{Name: "backup"}, &cli.StringFlag{Name: "s3-region"}, &cli.StringFlag{Name: "s3-endpoint"},
+			&cli.StringFlag{Name: "private-key"}, &cli.StringFlag{Name: "database"},
 			&cli.BoolFlag{Name: "next"}, &cli.BoolFlag{Name: "hardened"}, &cli.IntFlag{Name: "postgres-version"},
 		},
 		Action: p.runInit,
@@ -117,7 +129,7 @@ func (p *program) initFile(c *cli.Context, path string) error {
 	if c.IsSet("from") {
 		return p.initFrom(c, path)
 	}
-	text, err := p.buildInventory(c, path)
+	text, _, err := p.buildInventory(c, path)
 	if err != nil {
 		return err
 	}
@@ -126,7 +138,10 @@ func (p *program) initFile(c *cli.Context, path string) error {
 			return err
 		}
 	}
-	return p.writeInventory(c, path, text)
+	if err := p.writeInventory(c, path, text); err != nil {
+		return err
+	}
+	return scaffold.PrintBuildSteps(p.stdout, path)
 }
 
 func (p *program) writeInventory(c *cli.Context, path string, text []byte) error {
@@ -143,6 +158,9 @@ func (p *program) writeInventory(c *cli.Context, path string, text []byte) error
 // initFrom writes the inventory for a cluster that replaces a running server. It queries the server before it
 // prompts the user.
 func (p *program) initFrom(c *cli.Context, path string) error {
+	if c.IsSet("database") {
+		return usagef("--database: with --from, the cluster gets the source's databases: leave the flag out")
+	}
 	address, err := adopt.Parse(c.String("from"))
 	if err != nil {
 		return usagef("--from: %v", err)
@@ -151,7 +169,7 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 	if err != nil {
 		return p.refuseSource(err)
 	}
-	text, err := p.buildInventory(c, path)
+	text, name, err := p.buildInventory(c, path)
 	if err != nil {
 		return err
 	}
@@ -174,7 +192,7 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 	if err := source.SavePassword(filepath.Dir(path)); err != nil {
 		return err
 	}
-	source.Tell(p.stdout, p.stderr, path, cmp.Or(c.String("name"), "main"))
+	source.Tell(p.stdout, p.stderr, path, cmp.Or(name, "main"))
 	return nil
 }
 
@@ -187,22 +205,25 @@ func (p *program) refuseSource(err error) error {
 }
 
 // buildInventory returns the text of the new inventory, based on the flags or on the user's answers. With neither flags
-// nor a terminal, it returns the example starter.yml.
-func (p *program) buildInventory(c *cli.Context, path string) ([]byte, error) {
+// nor a terminal, it returns the example starter.yml. name is the cluster's name, if the user has chosen one.
+func (p *program) buildInventory(c *cli.Context, path string) (text []byte, name string, err error) {
 	wanted := scaffold.Cluster{
 		Topology: c.String("topology"), Hosts: c.String("hosts"), User: c.String("user"),
 		Address: c.String("address"), Networks: c.String("networks"), Name: c.String("name"),
+		Database: c.String("database"), Key: c.String("private-key"),
+		Backup: scaffold.Backup{Target: c.String("backup"), Region: c.String("s3-region"), Endpoint: c.String("s3-endpoint")},
 	}
 	if wanted == (scaffold.Cluster{}) {
 		if !isTerminal(os.Stdin) || !isTerminal(p.stdout) {
-			return starter, nil
+			return starter, "", nil
 		}
-		var err error
-		if wanted, err = scaffold.Ask(os.Stdin, p.stdout); err != nil {
-			return nil, err
+		validate := func(text []byte) error { return p.validateInventory(c.Context, path, text) }
+		if wanted, err = scaffold.Ask(os.Stdin, p.stdout, c.IsSet("from"), validate); err != nil {
+			return nil, "", err
 		}
 	}
-	return wanted.Inventory(path)
+	text, err = wanted.Inventory(path)
+	return text, wanted.Name, err
 }
 
 // validateInventory checks the text of a new inventory as site.yml would.
@@ -219,7 +240,9 @@ func (p *program) validateInventory(ctx context.Context, path string, text []byt
 
 // initAWS writes the inventory of a cluster on EC2, and its secrets. It does not contact AWS.
 func (p *program) initAWS(c *cli.Context) error {
-	for _, flag := range []string{"hosts", "user", "address", "networks", "from"} {
+	for _, flag := range []string{
+		"hosts", "user", "address", "networks", "from", "backup", "s3-region", "s3-endpoint", "private-key", "database",
+	} {
 		if c.IsSet(flag) {
 			return usagef("--%s: --topology aws takes only --regions, --name and --standby: leave the flag out, "+
 				"and edit the files that init writes", flag)

@@ -4,6 +4,8 @@
 #   pgrun inventory -i inventory.yml --graph    # who is in which group
 #   pgrun site.yml -i inventory.yml --check     # what would change
 #   pgrun site.yml -i inventory.yml             # do it
+#
+# If SSH does not know the hosts yet, add --accept-new-host-keys to the first run.
 all:
   vars:
     # How to reach the hosts: Ansible's variables; ~/.ssh/config also applies.

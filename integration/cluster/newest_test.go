@@ -105,7 +105,7 @@ func silentConnections(t *testing.T, c *harness.Cluster) {
 func readOnlyWhenPooled(t *testing.T, c *harness.Cluster) {
 	e := c.Endpoint(t, 5000)
 	harness.Must(t, harness.WriteThroughPool(t, e))
-	c.RewriteInventory(t, "{statement_timeout: 60s}", "{statement_timeout: 60s, default_transaction_read_only: 'on'}")
+	c.RewriteInventory(t, "secrets/app}", "secrets/app, settings: {default_transaction_read_only: 'on'}}")
 	c.Site(t).Want(t, 0)
 	if err := harness.WriteThroughPool(t, e); !strings.Contains(fmt.Sprint(err), "read-only transaction") {
 		t.Errorf("the write of a read-only role: %v", err)

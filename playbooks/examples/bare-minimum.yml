@@ -3,7 +3,7 @@
 # finds the one that accepts writes (`pgrun connect` prints the strings).
 #
 #   pgrun init bare-minimum.yml       # asks for your hosts, and writes this for them
-#   pgrun site.yml -i bare-minimum.yml
+#   pgrun site.yml -i bare-minimum.yml --accept-new-host-keys
 #   pgrun connect -i bare-minimum.yml
 #
 # Choose it for a small service whose driver takes several hosts. With two databases, a

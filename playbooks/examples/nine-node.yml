@@ -3,7 +3,7 @@
 # if all three lose one at once. The hosts have Debian 12, and a disk for data at /data.
 #
 #   pgrun init nine-node.yml          # asks for your hosts, and writes this for them
-#   pgrun site.yml -i nine-node.yml --check
+#   pgrun site.yml -i nine-node.yml --check --accept-new-host-keys
 #   pgrun site.yml -i nine-node.yml
 #
 # Choose it where the databases are busy: etcd has its own disks, so their load cannot slow it

@@ -4,7 +4,7 @@
 # since, and runs a restore test every week. The monitor host sends alerts, each with what to do.
 #
 #   pgrun init production.yml         # asks for your hosts, and writes this for them
-#   pgrun site.yml -i production.yml --check
+#   pgrun site.yml -i production.yml --check --accept-new-host-keys
 #   pgrun site.yml -i production.yml
 all:
   vars:
@@ -45,7 +45,7 @@ all:
         postgres:
           parameters: {max_connections: 200}
           roles:
-            - {name: app, password: !file secrets/app, settings: {statement_timeout: 60s}}
+            - {name: app, password: !file secrets/app}
             - {name: readers, nologin: true}     # for people who only read: member_of: [readers]
           databases:
             - name: app

@@ -2,7 +2,7 @@
 # that share the address 10.0.0.20. Any one of the five may be lost.
 #
 #   pgrun init reference.yml          # asks for your hosts, and writes this for them
-#   pgrun site.yml -i reference.yml --check
+#   pgrun site.yml -i reference.yml --check --accept-new-host-keys
 #   pgrun site.yml -i reference.yml
 all:
   vars:
@@ -39,7 +39,7 @@ all:
         postgres:
           parameters: {max_connections: 200}
           roles:
-            - {name: app, password: !file secrets/app, settings: {statement_timeout: 60s}}
+            - {name: app, password: !file secrets/app}
             - {name: readers, nologin: true}     # for people who only read: member_of: [readers]
           databases:
             - name: app

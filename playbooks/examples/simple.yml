@@ -2,7 +2,7 @@
 # balancer. Stop Patroni on the leader, and a client on port 5000 keeps working.
 #
 #   pgrun init simple.yml             # asks for your hosts, and writes this for them
-#   pgrun site.yml -i simple.yml
+#   pgrun site.yml -i simple.yml --accept-new-host-keys
 #
 # One etcd is enough for learning. While it is down, the leader keeps running, but no
 # replica can take over: for anything else, choose the topology `reference`.

@@ -4,7 +4,7 @@
 #
 # Each cluster needs its own CA: `pgrun init` in an empty directory creates one.
 #
-#   pgrun site.yml -i two-regions.yml
+#   pgrun site.yml -i two-regions.yml --accept-new-host-keys
 #   pgrun region-switchover.yml -i two-regions.yml -e to=milan
 all:
   vars:

@@ -5,23 +5,37 @@ import (
 	"testing"
 )
 
+func acceptAny([]byte) error { return nil }
+
 func TestAskRepeatsAQuestionAfterABadAnswer(t *testing.T) {
 	const hosts = "10.1.0.1,10.1.0.2,10.1.0.3,10.1.0.4,10.1.0.5"
-	answers := strings.Join([]string{"referenc", "reference", "10.1.0.1", "10.1.0.5" + hosts[8:], hosts,
+	released := strings.Join([]string{"referenc", "reference", "10.1.0.1", "10.1.0.5" + hosts[8:], hosts,
 		"", "10.1.0.5", "10.1.0.9", "10.1.0", "", "", ""}, "\n")
+	answers := released + strings.Join([]string{"", "orders", "shop", "", "nas", "10.1.0.1", "10.1.0.6", ""}, "\n")
 	var out strings.Builder
-	got, err := Ask(strings.NewReader(answers), &out)
-	want := Cluster{Topology: "reference", Hosts: hosts, User: "admin", Address: "10.1.0.9", Networks: "10.1.0.0/24"}
+	got, err := Ask(strings.NewReader(answers), &out, false, acceptAny)
+	former := Cluster{Topology: "reference", Hosts: hosts, User: "admin", Address: "10.1.0.9", Networks: "10.1.0.0/24"}
+	want := former
+	want.Name, want.Database, want.Backup.Target = "orders", "shop", "10.1.0.6"
 	if err != nil || got != want {
 		t.Errorf("%+v, %v\n%s", got, err, &out)
 	}
-	if text := out.String(); strings.Count(text, "invalid answer") != 6 || strings.Contains(text, "--hosts") ||
-		strings.Count(text, "; no backups") != 4 || !strings.Contains(text, "backup1 (backup)") {
+	if text := out.String(); strings.Count(text, "invalid answer") != 9 || strings.Contains(text, ": --") {
 		t.Error(text)
 	}
 	for i := range len(answers) {
-		if _, err := Ask(strings.NewReader(answers[:i]), &out); err == nil {
-			t.Errorf("no error when the input ends after %q", answers[:i])
+		got, err := Ask(strings.NewReader(answers[:i]), &out, false, acceptAny)
+		if isComplete := answers[:i] == released; isComplete != (err == nil) || isComplete && got != former {
+			t.Errorf("the input ends after %q: %+v, %v", answers[:i], got, err)
 		}
+	}
+}
+
+// A source has its databases, and production has its backup host.
+func TestAskSkipsWhatIsKnown(t *testing.T) {
+	var out strings.Builder
+	got, err := Ask(strings.NewReader("production\n\nnone\n\n\n\norders\n"), &out, true, acceptAny)
+	if err != nil || got.Name != "orders" || got.Address != "none" {
+		t.Errorf("%+v, %v\n%s", got, err, &out)
 	}
 }

@@ -15,8 +15,18 @@ import (
 )
 
 // MakeAuthority creates the CA that the pki section of a new inventory refers to. It keeps an existing CA, because a
-// new one would invalidate all certificates.
-func MakeAuthority(out io.Writer, dir string) error { return ensureCA(out, dir, "ca") }
+// new one would invalidate all certificates. It also keeps secrets/, which has the CA's key, out of git.
+func MakeAuthority(out io.Writer, dir string) error {
+	if err := ensureCA(out, dir, "ca"); err != nil {
+		return err
+	}
+	path := filepath.Join(dir, "secrets", ".gitignore")
+	if _, err := os.Lstat(path); err == nil {
+		return nil
+	}
+	// The file itself is committed, so that it also covers secrets that are copied into a clone.
+	return createFile(path, []byte("*\n!.gitignore\n"), 0o600)
+}
 
 func ensureCA(out io.Writer, dir, name string) error {
 	certificate, key := filepath.Join(dir, name+".crt"), filepath.Join(dir, "secrets", name+".key")

@@ -3,23 +3,23 @@
 package scaffold
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // UsageError is an error in the user's input.
 type UsageError struct{ error }
+
+func (e UsageError) Unwrap() error { return e.error }
 
 func usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
 
@@ -28,10 +28,16 @@ type Cluster struct {
 	Topology string
 	Hosts    string // comma-separated ADDRESS or NAME=ADDRESS entries
 	User     string
-	Address  string // virtual IP that the balancers share
+	Address  string // virtual IP that the balancers share, or none
 	Networks string // comma-separated
 	Name     string
+	Database string
+	Key      string // path of the private key for SSH
+	Backup   Backup
 }
+
+// isNone reports whether the user has declined a virtual IP or backups.
+func isNone(answer string) bool { return strings.EqualFold(answer, "none") }
 
 // newHost is a host of the new cluster.
 type newHost struct {
@@ -59,13 +65,23 @@ func (n Cluster) Inventory(path string) ([]byte, error) {
 	if networks == "" {
 		return nil, usagef("--networks is missing: the hosts have public addresses, so name the networks of your clients")
 	}
+	keyLine, err := formatKeyLine(n.Key)
+	if err != nil {
+		return nil, err
+	}
+	database := formatScalar(cmp.Or(n.Database, "app"))
 	values := []string{
-		"-i " + example.name + ".yml", "-i " + path,
-		"ansible_user: admin\n", "ansible_user: " + cmp.Or(n.User, "admin") + "\n",
+		"-i " + example.name + ".yml", "-i " + quote.ShellIfNeeded(path),
+		"ansible_user: admin\n", "ansible_user: " + cmp.Or(n.User, "admin") + "\n" + keyLine,
+		"- name: app\n", "- name: " + database + "\n",
+		"{name: app, owner:", "{name: " + database + ", owner:",
 		"name: " + example.cluster + "\n", "name: " + cmp.Or(n.Name, "main") + "\n",
 		"networks: [10.0.0.0/24]", "networks: [" + networks + "]",
 	}
-	if example.shared != "" {
+	text := initLine.ReplaceAllString(example.text, "")
+	if isNone(n.Address) {
+		text = removeVirtualIP(text)
+	} else if example.shared != "" {
 		values = append(values, example.shared, n.Address)
 	}
 	for i, h := range hosts {
@@ -74,8 +90,62 @@ func (n Cluster) Inventory(path string) ([]byte, error) {
 			old.name+": {ansible_host: "+old.address.String()+"}", h.name+": {ansible_host: "+h.address.String()+"}",
 			old.name+": {}", h.name+": {}")
 	}
-	text := initLine.ReplaceAllString(example.text, "")
-	return []byte(strings.NewReplacer(values...).Replace(text)), nil
+	text, err = n.Backup.addTo(strings.NewReplacer(values...).Replace(text), example, hosts)
+	return []byte(text), err
+}
+
+var (
+	virtualIPSection = regexp.MustCompile(`(?m)^( {8})(?:keepalived|pacemaker):.*\n(?: {10}.*\n)*`)
+	virtualIPComment = regexp.MustCompile(`share the address [0-9.]+[0-9]`)
+)
+
+func removeVirtualIP(text string) string {
+	return virtualIPSection.ReplaceAllString(virtualIPComment.ReplaceAllString(text, "share no address"),
+		"${1}# There is no virtual IP: clients name all balancers, as `pgrun connect` prints.\n")
+}
+
+// formatKeyLine returns the inventory's line for a private key, or "" without one. A path below ~ stays as it is, so
+// that it fits other users too. Any other becomes absolute, since later runs may start in another directory.
+func formatKeyLine(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	file, err := filepath.Abs(path)
+	if rest, isInHome := strings.CutPrefix(path, "~/"); isInHome {
+		file, err = os.UserHomeDir()
+		file = filepath.Join(file, rest)
+	} else {
+		path = file
+	}
+	if err != nil {
+		return "", usagef("--private-key: %v", err)
+	}
+	info, err := os.Stat(file)
+	if err != nil {
+		return "", usagef("--private-key: %v", err)
+	}
+	if info.IsDir() {
+		return "", usagef("--private-key: %s is a directory: give the key's file, such as ~/.ssh/id_ed25519", path)
+	}
+	return "    ansible_ssh_private_key_file: " + formatScalar(path) + "\n", nil
+}
+
+var (
+	plainScalar = regexp.MustCompile(`^(?:[A-Za-z/]|~/)[\w./-]*$`)
+	yamlKeyword = regexp.MustCompile(`^(?i:null|true|false|yes|no|on|off)$`)
+)
+
+// formatScalar quotes a string unless YAML reads it as it is, also inside braces.
+func formatScalar(value string) string {
+	if plainScalar.MatchString(value) && !yamlKeyword.MatchString(value) {
+		return value
+	}
+	return strconv.Quote(value)
+}
+
+func insertAfter(text string, line *regexp.Regexp, added string) string {
+	found := line.FindString(text)
+	return strings.Replace(text, found, found+added, 1)
 }
 
 var versionLine = regexp.MustCompile(`(?m)^( +)postgres_version: .*\n`)
@@ -101,29 +171,4 @@ func networksOf(hosts []newHost) string {
 		}
 	}
 	return strings.Join(networks, ", ")
-}
-
-// Write creates an inventory file, its secrets and its JSON Schema, and prints the next steps.
-func Write(out io.Writer, path string, text, jsonSchema []byte) error {
-	if err := createFile(path, withSchemaLine(schema.FileName, text), 0o644); err != nil {
-		return err
-	}
-	if err := MakeAuthority(out, filepath.Dir(path)); err != nil {
-		return errors.Join(err, os.Remove(path)) // the inventory is unusable without its CA
-	}
-	if err := makeSecrets(filepath.Dir(path), passwordFile, text); err != nil {
-		return err
-	}
-	if err := ensureSchema(out, filepath.Dir(path), jsonSchema); err != nil {
-		return err
-	}
-	if bytes.Contains(text, []byte("i_accept_split_brain: true")) {
-		fmt.Fprintf(out, "This inventory has no fencing: if a balancer hangs, "+
-			"two balancers may hold the shared address at once. To prevent that, set pacemaker.fencing in %s.\n\n", path)
-	}
-	_, err := fmt.Fprintf(out, "wrote %s, and what it needs: passwords in secrets/, and a CA for TLS, whose "+
-		"certificate is ca.crt.\nEditors complete and check its keys with %s: see pgrun schema --help.\n"+
-		"Make sure that the inventory lists your hosts, then see what would happen:\n\n  pgrun site.yml -i %s --check\n",
-		path, schema.FileName, path)
-	return err
 }

@@ -31,7 +31,8 @@ func TestNewClusterHasTheUsersValues(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if strings.Contains(string(text), "10.0.0.") || strings.Contains(string(text), "pgrun init") || !strings.Contains(string(text), "-i orders.yml\n") {
+			if strings.Contains(string(text), "10.0.0.") || strings.Contains(string(text), "pgrun init") ||
+				!strings.Contains(string(text), "-i orders.yml ") {
 				t.Errorf("something of the example is left:\n%s", text)
 			}
 			if strings.Count(string(text), wanted.Address) < 1 {

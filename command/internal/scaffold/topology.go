@@ -76,14 +76,14 @@ func (t *topology) assignHosts(list string) ([]newHost, error) {
 }
 
 // checkShared validates --address. The flag is required if the topology's balancers share a virtual IP address, and
-// rejected otherwise.
+// can only be none otherwise.
 func (t *topology) checkShared(address string) error {
 	switch {
-	case t.shared == "" && address != "":
+	case t.shared == "" && address != "" && !isNone(address):
 		return usagef("--address: the topology %s has no virtual IP address: leave the flag out", t.name)
 	case t.shared != "" && address == "":
 		return usagef("--address is missing: the balancers of the topology %s share an address, "+
-			"so give an unused IP address in their network", t.name)
+			"so give an unused IP address in their network; or give none on cloud hosts, which cannot share one", t.name)
 	}
 	return nil
 }
@@ -127,10 +127,4 @@ func (t *topology) describeHosts() string {
 	return b.String()
 }
 
-// noteMissingBackups returns a remark for the list of topologies, or "" if this one has a backup host.
-func (t *topology) noteMissingBackups() string {
-	if slices.Contains(slices.Concat(t.groups...), "backup") {
-		return ""
-	}
-	return "; no backups"
-}
+func (t *topology) hasBackupHost() bool { return slices.Contains(slices.Concat(t.groups...), "backup") }

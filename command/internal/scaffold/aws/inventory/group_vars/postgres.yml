@@ -15,7 +15,6 @@ postgres:
   roles:
     - name: app
       password: !ssm /pgrun/{{ .Name }}/app
-      settings: {statement_timeout: 60s}
     - {name: readers, nologin: true}     # for people who only read: member_of: [readers]
   databases:
     - name: app
