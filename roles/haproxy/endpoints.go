@@ -27,8 +27,10 @@ func (r *Role) describeEndpoints(v *runner.View) hostcmd.Endpoints {
 			e.Writes.Ports, e.Pooler = append(e.Writes.Ports, endpoint.Port), endpoints.PoolerPath
 		}
 	}
-	for _, l := range r.listListeners() {
-		if l.Name != writes {
+	for _, l := range r.listListeners(v) {
+		if l.Direct {
+			e.Writes.Ports = append(e.Writes.Ports, l.Port)
+		} else if l.Name != writes {
 			e.Reads = append(e.Reads, hostcmd.Route{Backend: l.Name, Ports: []int{l.Port}})
 		}
 	}

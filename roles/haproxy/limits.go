@@ -86,9 +86,9 @@ func (r *Role) abilitiesOf(proxy string) runner.Ability {
 	switch {
 	case proxy == writes && r.ReplicasPort == 0:
 		return runner.Writes | runner.Reads
-	case proxy == writes || proxy == "pooled":
+	case proxy == writes || proxy == "pooled" || proxy == direct:
 		return runner.Writes
-	case slices.ContainsFunc(r.listListeners(), func(l listener) bool { return l.Name == proxy }):
+	case proxy == "replicas" || proxy == "synchronous" || proxy == "asynchronous":
 		return runner.Reads
 	}
 	return 0

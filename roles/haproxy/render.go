@@ -53,6 +53,8 @@ type listener struct {
 	Port   int
 	Check  string
 	Single bool // at most one server should be up
+	// Direct follows the writes port, but connects to PostgreSQL instead of its pooler.
+	Direct bool
 	// Fallback routes to the server of the writes port when no other server is up.
 	Fallback bool
 	// Streaming prefers the replicas that stream, and leaves a replica its sessions when it fails the check.
@@ -86,7 +88,7 @@ func (r *Role) buildTemplateData(v *runner.View) (templateData, error) {
 	if usesTLS(v) {
 		certificate = pki.CertificatePath(Name)
 	}
-	listens, leader := r.listListeners(), writes
+	listens, leader := r.listListeners(v), writes
 	if cluster.Replicates(v) {
 		leader = "leader"
 	}
@@ -137,7 +139,7 @@ func (r *Role) Networks(v *runner.View) []netip.Prefix {
 	return runner.Section[*cluster.Role](v).Networks
 }
 
-func (r *Role) listListeners() []listener {
+func (r *Role) listListeners(v *runner.View) []listener {
 	lag := ""
 	if r.MaxLag != "" {
 		lag = "?lag=" + r.MaxLag
@@ -153,6 +155,7 @@ func (r *Role) listListeners() []listener {
 		{Name: "synchronous", Port: r.SynchronousPort, Check: "/sync", Quorum: true, Seldom: true},
 		{Name: "asynchronous", Port: r.AsynchronousPort, Check: "/async" + lag, Seldom: true, Streaming: true,
 			PartOf: allReplicas},
+		{Name: direct, Port: r.directPort(v), Direct: true},
 	} {
 		if l.Port != 0 {
 			offered = append(offered, l)

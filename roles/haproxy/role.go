@@ -44,6 +44,9 @@ type Role struct {
 	SynchronousPort int `yaml:"synchronous_port"`
 	// The port that routes to the asynchronous replicas that lag less than max_lag; 0 turns it off.
 	AsynchronousPort int `yaml:"asynchronous_port"`
+	// The port that routes to the leader's PostgreSQL without a pool, for migrations, dumps, LISTEN and psql; 0 turns it
+	// off. It exists only if PgBouncer runs on the database hosts. Otherwise writes_port has no pool either.
+	DirectPort int `yaml:"direct_port"`
 
 	// The networks that may connect to this balancer's ports, in addition to the cluster's hosts; HAProxy rejects all
 	// other connections before reading from them. The default is cluster.networks. PostgreSQL sees the balancer's address
@@ -96,6 +99,7 @@ func New() runner.Role {
 		ReplicasFallback: true,
 		SynchronousPort:  5002,
 		AsynchronousPort: 5003,
+		DirectPort:       defaultDirectPort,
 		StatisticsPort:   7000,
 		StatisticsUser:   "pgrun",
 		MaxLag:           "100MB",

@@ -24,6 +24,8 @@ type server struct {
 	Address string
 	Port    int
 	Check   string // the options of the health check against Patroni
+	// PostgresPort differs from Port if the host has a pooler.
+	PostgresPort int
 }
 
 var serverName = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
@@ -44,6 +46,8 @@ func findServers(v *runner.View) ([]server, error) {
 			Address: formatHost(p.Address),
 			Port:    endpoint.Port,
 			Check:   checkOptions(p.Name, known.REST),
+
+			PostgresPort: known.PostgresPort,
 		})
 	}
 	return servers, nil
@@ -72,6 +76,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		{"replicas_port", "HAProxy for replicas", r.ReplicasPort, false},
 		{"synchronous_port", "HAProxy for synchronous replicas", r.SynchronousPort, false},
 		{"asynchronous_port", "HAProxy for asynchronous replicas", r.AsynchronousPort, false},
+		{"direct_port", "HAProxy for writes without a pool", r.directPort(v), false},
 		{"statistics_port", "HAProxy's statistics", r.StatisticsPort, true},
 	} {
 		if p.number != 0 || p.required {
@@ -97,7 +102,7 @@ func (r *Role) Publish(v *runner.View) any {
 	if !ok {
 		return nil
 	}
-	ports := []int{r.WritesPort, r.ReplicasPort, r.SynchronousPort, r.AsynchronousPort, r.StatisticsPort}
+	ports := []int{r.WritesPort, r.ReplicasPort, r.SynchronousPort, r.AsynchronousPort, r.directPort(v), r.StatisticsPort}
 	ports = slices.DeleteFunc(ports, func(port int) bool { return port == 0 })
 	return published.HAProxy{Address: address.String(), WritesPort: r.WritesPort, Ports: ports}
 }

@@ -59,7 +59,7 @@ func (r *Role) findStall(ctx context.Context, o *runner.Observer) []runner.Findi
 //
 // Bounded: by acceptTime.
 func (r *Role) isEveryPortStuck(ctx context.Context, o *runner.Observer) bool {
-	open := slices.DeleteFunc(r.listListeners(), func(l listener) bool {
+	open := slices.DeleteFunc(r.listListeners(o.View), func(l listener) bool {
 		address := netip.AddrPortFrom(r.localAddress(), uint16(l.Port))
 		_, err := o.Get(ctx, modules.Request{URL: "tcp://" + address.String(), Deadline: acceptTime})
 		return errors.Is(err, syscall.ECONNREFUSED) // a standby cluster closes its port for writes

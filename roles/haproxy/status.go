@@ -22,7 +22,7 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 		return nil, err
 	}
 	var facts []runner.Fact
-	for _, port := range r.listListeners() {
+	for _, port := range r.listListeners(o.View) {
 		facts = append(facts, runner.Fact{Name: port.Name, Value: routedServers(port.Name, lines)})
 	}
 	return facts, nil

@@ -127,14 +127,21 @@ func PooledPorts(v *runner.View, pooler runner.Peer) string {
 			ports = append(ports, clientPorts(host, "haproxy")...)
 		}
 	}
-	return formatPorts(ports)
+	return formatPorts(slices.DeleteFunc(ports, isDirectPort))
 }
+
+func isDirectPort(p runner.Port) bool { return p.Key == "direct_port" }
 
 // directPorts describes the ports that bypass the pooler of a host.
 func directPorts(v *runner.View, pooler runner.Peer) string {
 	ports := clientPorts(v.Host, "postgres")
 	if !pooler.In("postgres") {
 		ports = append(ports, clientPorts(pooler, "haproxy")...)
+	}
+	for _, p := range v.First("balancers").Ports() {
+		if isDirectPort(p) {
+			ports = append(ports, p)
+		}
 	}
 	return formatPorts(ports)
 }
