@@ -40,6 +40,9 @@ func TestExamples(t *testing.T) {
 
 // appliesTo reports whether a built-in playbook is applicable to an inventory.
 func appliesTo(text []byte, playbook string) bool {
+	if playbook == "reconnect.yml" {
+		return strings.Contains(string(text), "poolers:")
+	}
 	if playbook == "clone.yml" { // no example has two independent clusters
 		return false
 	}

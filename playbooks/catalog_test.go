@@ -133,7 +133,9 @@ func TestBuiltInPlaybooks(t *testing.T) {
 	for _, name := range BuiltIns() {
 		var problems config.Problems
 		book := Load(name, &config.Files{}, &problems)
-		pooler := CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{{Name: "release"}, {Name: "reconnect"}}}
+		pooler := CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{
+			{Name: "release"}, {Name: "reconnect"}, {Name: "recycle"},
+		}}
 		catalog := withClone(withReboots(withDowntime(withImport(builtInCatalog()))))
 		book.Validate(append(withMajorUpgrade(append(withRegions(withQuorum(catalog)), pooler)),
 			CatalogRole{Name: "pgmonitor", Actions: []CatalogAction{{Name: "introduce"}, {Name: "forget"}}}), &problems)

@@ -6,6 +6,7 @@ const (
 	DataCorrupted         Code = "data-corrupted"
 	InsufficientResources Code = "insufficient-resources"
 	LoginsRefused         Code = "logins-refused"
+	PoolSessionState      Code = "pool-session-state"
 	PoolerErrors          Code = "pooler-errors"
 	ReadOnlySessions      Code = "read-only-sessions"
 	RecoveryConflicts     Code = "recovery-conflicts"

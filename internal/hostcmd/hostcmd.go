@@ -21,6 +21,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/ldapwatch"
 	"github.com/pgrun/pgrun/internal/hostcmd/metrics"
+	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
@@ -37,7 +38,7 @@ func allCommands() []helper.Command {
 	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs(),
 		region.Verbs(), walscan.Verbs(), clone.Verbs(), ldapwatch.Verbs(),
 		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command(),
-			importer.Inspect(), importer.Work(), importer.Observe()})
+			importer.Inspect(), importer.Work(), importer.Observe(), pooler.Reconnect()})
 }
 
 // Main runs the helper command named by the first argument, and returns its exit code.

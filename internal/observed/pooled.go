@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/fault"
 )
 
 // Pool lists the server processes that the reporting host's PgBouncer passes on after each transaction.
@@ -14,13 +15,15 @@ type Pool struct {
 	Starts []time.Time
 }
 
-// SessionLock is an advisory lock that has outlived its transaction, and that a few sessions wait for. It is a fault
-// only if its holder is in a Pool, which the server cannot tell.
-type SessionLock struct {
-	PID        int
-	IsOnLeader bool
-	IsOnSocket bool
-	Start      time.Time // of the holder's connection
-	What       string
-	Advice     advice.Advice
+// SessionState is something that has outlived its transaction, such as an advisory lock or a setting. It is a fault
+// only if its session is in a Pool, which the server cannot tell.
+type SessionState struct {
+	Code          fault.Code
+	Object, Query string
+	PID           int
+	IsOnLeader    bool
+	IsOnSocket    bool
+	Start         time.Time // of the holder's connection
+	What          string
+	Advice        advice.Advice
 }

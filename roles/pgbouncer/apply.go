@@ -131,6 +131,7 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkChanges},
 		runner.Action{Name: audit.Action, Show: r.auditTLS},
 		runner.Action{Name: "reconnect", Do: r.reconnectIfChanged},
+		runner.Action{Name: "recycle", Do: recycleConnections},
 		runner.Action{Name: consult.Limits, Show: r.showLimits},
 		// Installs the psql of the configured major version, which pgrun needs to pause clients.
 		runner.Action{Name: "major-client", Wanted: isOnBalancer, Do: func(ctx context.Context, t *runner.Target) error {
@@ -193,7 +194,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 			"Monitor": monitorUser(t.View), "Databases": listedDatabases(t.View), "TLS": usesTLS(t.View),
 			"Certificate": pki.CertificatePath(Name), "Key": pki.KeyPath(Name), "Authority": pki.AuthorityPath,
 			"Hardened": runner.Section[*cluster.Role](t.View).IsHardened(), "Ciphers": audit.Ciphers,
-			"AddHost": r.ApplicationNameAddHost,
+			"AddHost": r.ApplicationNameAddHost, "FormatMode": r.formatPoolMode,
 		}},
 	}, surplus...)
 	if err := s.Apply(ctx, t, append(certificates, files...)...); err != nil {

@@ -6,27 +6,32 @@ import (
 
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/roles/internal/logfaults"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// addPool reports the server connections that no client keeps beyond a transaction.
-func (r *Role) addPool(ctx context.Context, o *runner.Observer, status *runner.Status) {
-	if r.PoolMode == "session" {
-		return
-	}
+// addPool reports the server connections that no client keeps beyond a transaction, and returns them.
+func (r *Role) addPool(ctx context.Context, o *runner.Observer, status *runner.Status) logfaults.PooledServers {
 	var pool observed.Pool
+	open := logfaults.PooledServers{}
 	all, _ := runningProcesses(ctx, o) // statusFacts reports these errors
 	for _, p := range all {
 		servers, _ := r.showTable(ctx, o, p, serversTable)
 		for _, server := range servers {
+			if r.PoolModeOf(resolveAlias(o.View, server["database"])) == sessionMode {
+				continue
+			}
+			start, err := time.Parse(time.DateTime+" MST", server["connect_time"])
 			if isOnBalancer(o.View) {
 				pool.PIDs = append(pool.PIDs, number(server["remote_pid"]))
-			} else if start, err := time.Parse(time.DateTime+" MST", server["connect_time"]); err == nil {
+			} else if err == nil {
 				pool.Starts = append(pool.Starts, start)
 			}
+			open[server["ptr"]] = start
 		}
 	}
 	if len(pool.PIDs)+len(pool.Starts) > 0 {
 		record.Add(status, pool)
 	}
+	return open
 }

@@ -157,7 +157,7 @@ func (r *Role) multiProcessFiles(o *runner.Observer, n int) []modules.Module {
 			modules.Template{Path: p.Config(), Text: processText, Attributes: privateAttributes(), Data: map[string]any{
 				"Process": p, "Peers": r.wantedProcesses(), "Port": r.Port, "Databases": listedDatabases(o.View),
 				"Server": lookupConninfo(o.View), "PoolSize": r.poolSize(o.View, n),
-				"Unnamed": hasUnlistedDatabases(o.View),
+				"Unnamed": hasUnlistedDatabases(o.View), "FormatMode": r.formatPoolMode,
 			}})
 	}
 	return steps

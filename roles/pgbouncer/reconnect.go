@@ -8,9 +8,12 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -33,7 +36,7 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil // no setting has changed
 	}
-	consoles, err := r.reconnectCommands(ctx, t.Observer)
+	consoles, err := listConsoles(ctx, t.Observer)
 	if err != nil || len(consoles) == 0 {
 		return err
 	}
@@ -67,7 +70,7 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 
 // reconnectStep makes the pooler reconnect, unless the digest of the server's settings is unchanged since the last
 // reconnect. If either digest is unknown, the pooler reconnects as a precaution, and the step reports no change.
-func reconnectStep(consoles []modules.Command, digest string) modules.Module {
+func reconnectStep(consoles []console, digest string) modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		seen, err := r.ReadFile(ctx, seenPath, 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -81,11 +84,8 @@ func reconnectStep(consoles []modules.Command, digest string) modules.Module {
 			return nil, nil
 		}
 		change.Apply = func(ctx context.Context, h modules.Host) error {
-			for _, command := range consoles {
-				if _, err := h.Exec(ctx, command); err != nil {
-					return modules.Hint(journal.WithQuote(ctx, h, allUnits, err),
-						"pooled connections may still use the old settings: run site.yml again")
-				}
+			if err := reconnectAll(ctx, h, consoles); err != nil {
+				return modules.Hint(err, "pooled connections may still use the old settings: run site.yml again")
 			}
 			return writeRunFile(ctx, h, modules.Content{Path: seenPath, Data: []byte(digest), Attributes: modules.Root(0o600)})
 		}
@@ -94,14 +94,67 @@ func reconnectStep(consoles []modules.Command, digest string) modules.Module {
 	return modules.Func{Name: reconnectName, Find: find}
 }
 
-// reconnectCommands returns a RECONNECT command for each listening process. The port is taken from the socket's name,
-// since a changed port applies only after a restart.
-func (r *Role) reconnectCommands(ctx context.Context, o *runner.Observer) ([]modules.Command, error) {
+func reconnectAll(ctx context.Context, h modules.Host, consoles []console) error {
+	for _, c := range consoles {
+		argv := program.ArgvNow(ctx, h, pooler.Reconnect(), c.Sockets(), strconv.Itoa(c.port))
+		if _, err := h.Exec(ctx, modules.Command{Argv: argv}); err != nil {
+			return journal.WithQuote(ctx, h, allUnits, err)
+		}
+	}
+	return nil
+}
+
+// closeTimeout is how long reconnect.yml waits for the connections that are in use.
+const closeTimeout = 5 * time.Second
+
+// recycleConnections is the action of reconnect.yml.
+//
+// Bounded: by closeTimeout. PgBouncer closes the remaining connections by itself.
+func recycleConnections(ctx context.Context, t *runner.Target) error {
+	consoles, err := listConsoles(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	if len(consoles) == 0 {
+		t.Skip(ctx, reconnectName, "PgBouncer is not running")
+		return nil
+	}
+	replace := func(ctx context.Context, h modules.Host) error {
+		if err := reconnectAll(ctx, h, consoles); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+		defer cancel()
+		for _, c := range consoles {
+			_, err := h.Exec(ctx, (&Role{Port: c.port}).consoleCommand(t.View, c.process, "WAIT_CLOSE"))
+			if errors.Is(err, context.DeadlineExceeded) {
+				t.Warn("some of PgBouncer's old connections are still in use, and keep their locks and settings; each is " +
+					"replaced when its transaction ends, or in session mode when its client disconnects")
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return t.Ensure(ctx, modules.Always(reconnectName, modules.Change{Summary: "replaced", Apply: replace}))
+}
+
+// console is the admin console of a process.
+type console struct {
+	process
+	port int
+}
+
+// listConsoles returns the console of each listening process. The port is taken from the socket's name, since a changed
+// port applies only after a restart.
+func listConsoles(ctx context.Context, o *runner.Observer) ([]console, error) {
 	all, err := processesWith(ctx, o, process.Sockets)
 	if err != nil {
 		return nil, err
 	}
-	var list []modules.Command
+	var list []console
 	for _, p := range all {
 		names, err := o.ReadDir(ctx, p.Sockets())
 		if err != nil {
@@ -109,7 +162,7 @@ func (r *Role) reconnectCommands(ctx context.Context, o *runner.Observer) ([]mod
 		}
 		for _, name := range names {
 			if port, err := strconv.Atoi(strings.TrimPrefix(name, ".s.PGSQL.")); err == nil {
-				list = append(list, (&Role{Port: port}).consoleCommand(o.View, p, "RECONNECT"))
+				list = append(list, console{p, port})
 			}
 		}
 	}

@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -33,17 +35,19 @@ func newPooling() *pooling {
 		switch {
 		case slices.Contains(c.Argv, "SHOW POOLS"):
 			return "", nil
-		case !slices.Contains(c.Argv, "RECONNECT") && p.digest == "":
-			return "", fake.Exit(2, "connection refused")
-		case !slices.Contains(c.Argv, "RECONNECT"):
-			p.password = p.Content(passfile)
-			return p.digest + "\n", nil
-		case p.refuses && c.Argv[8] == "6000":
+		case p.digest == "":
 			return "", fake.Exit(2, "connection refused")
 		}
-		p.reconnected = append(p.reconnected, c.Argv[6]+":"+c.Argv[8])
-		return "", nil
+		p.password = p.Content(passfile)
+		return p.digest + "\n", nil
 	}, psql)
+	p.Answer(func(c modules.Command) (string, error) {
+		if p.refuses && c.Argv[4] == "6000" {
+			return "", fake.Exit(1, "connection refused")
+		}
+		p.reconnected = append(p.reconnected, c.Argv[3]+":"+c.Argv[4])
+		return "", nil
+	}, program.ArgvNow(context.Background(), p.Host, pooler.Reconnect())...)
 	return p
 }
 

@@ -40,8 +40,10 @@ type Role struct {
 	Port int `yaml:"port"`
 	// How long a client keeps a connection to the server: `transaction` (for one transaction, the default) or `session`
 	// (until it disconnects). In transaction mode these do not work: SET, LISTEN, WITH HOLD cursors and session-level
-	// advisory locks. Use `session` for applications that need them.
+	// advisory locks. Clients that need them use the direct address of `pgrun connect`, or a pool in session mode.
 	PoolMode string `yaml:"pool_mode"`
+	// The databases whose pools have another mode, such as `[{name: wiki, pool_mode: session}]`.
+	Databases *[]Database `yaml:"databases"`
 	// The maximum number of server connections for each database in postgres.databases. Other databases get 5, and only
 	// pgrun can use the database postgres. With 0, pgrun computes the size. It takes max_connections, subtracts 22 (for
 	// Patroni, monitoring and operators) and 8 for each pooler process, and divides the rest among the listed databases
@@ -82,9 +84,7 @@ func New() runner.Role {
 
 // Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
-	if !slices.Contains([]string{"transaction", "session"}, r.PoolMode) {
-		v.Problem("pool_mode", "%q is not a mode: use \"transaction\" or \"session\"", r.PoolMode)
-	}
+	validateMode(v, "pool_mode", r.PoolMode)
 	if r.MaxClients < 10 || r.MaxClients > 60000 {
 		v.Problem("max_clients", "%d is out of range: use a value from 10 to 60000", r.MaxClients)
 	}
@@ -97,6 +97,7 @@ func (r *Role) Validate(v *runner.View) {
 	}
 	r.validatePlace(v)
 	r.validateSizes(v)
+	r.validatePools(v)
 	r.validateParameters(v)
 	validateNames(v)
 	validateRules(v)

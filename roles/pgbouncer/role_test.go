@@ -152,6 +152,8 @@ func TestValidate(t *testing.T) {
 	for _, c := range []struct{ section, server, want string }{
 		{"", "", ""},
 		{"pool_mode: statement", "", "problem: pool_mode:"},
+		{"databases: [{name: a, pool_mode: statement}]", "databases: [{name: a}]", "problem: databases[0].pool_mode:"},
+		{"databases: [{name: wikki}]", "databases: [{name: wiki}]", "problem: databases[0].name:"},
 		{"max_clients: 1", "", "problem: max_clients:"},
 		{"port: 5432", "", "problem: port: 5432 is the port of PostgreSQL (postgres.port) on this host too"},
 		{"pool_size: 85", "databases: [{name: a}, {name: b}]", ""},

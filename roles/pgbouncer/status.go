@@ -42,11 +42,12 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (runner.St
 	if err != nil {
 		return status, err
 	}
-	if !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool { return f.Stops|f.Hinders != 0 }) {
-		logfaults.ReadPooler(ctx, o, unitNames(r.wantedProcesses()), poolerAbilities(o.View)).AddTo(&status)
-	}
+	var open logfaults.PooledServers
 	if slices.ContainsFunc(status.Facts, func(f runner.Fact) bool { return f.Name == details.FactClients }) {
-		r.addPool(ctx, o, &status) // the console has answered
+		open = r.addPool(ctx, o, &status) // the console has answered
+	}
+	if !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool { return f.Stops|f.Hinders != 0 }) {
+		logfaults.ReadPooler(ctx, o, unitNames(r.wantedProcesses()), poolerAbilities(o.View), open).AddTo(&status)
 	}
 	return status, nil
 }

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
@@ -129,11 +128,10 @@ func (r *Role) explainFullPool(v *runner.View, q queue, server runner.Peer, f ru
 	role := slices.MaxFunc(slices.Sorted(maps.Keys(q.held)), func(a, b string) int {
 		return cmp.Compare(q.held[a], q.held[b])
 	})
-	database := q.database
-	if name, isAlias := strings.CutSuffix(database, "_ldap"); isAlias && !slices.Contains(appDatabases(v), database) {
-		database = name
+	database := resolveAlias(v, q.database)
+	sessions := psql.Sessions{
+		Server: server, Role: role, Database: database, InTransaction: r.PoolModeOf(database) != sessionMode,
 	}
-	sessions := psql.Sessions{Server: server, Role: role, Database: database, InTransaction: r.PoolMode != "session"}
 	what := fmt.Sprintf("%s at the full pool of the database %s", q.describeWait(), journal.Clean(database))
 	f = f.Cure(fmt.Sprintf("%s, where the role %s holds %d connections", what, journal.Clean(role), q.held[role]),
 		sessions.AdviseEnd().Say("; or, if all of them are at work, raise pgbouncer.pool_size"))

@@ -56,8 +56,8 @@ func (r *run) noteEvent(host string, e runner.Event) {
 		r.ipHolders = append(r.ipHolders, host)
 	}
 	_, isPool := record.Parse[observed.Pool](e)
-	_, isLock := record.Parse[observed.SessionLock](e)
-	if isPool || isLock {
+	_, isState := record.Parse[observed.SessionState](e)
+	if isPool || isState {
 		r.poolRecords = append(r.poolRecords, e)
 	}
 }

@@ -39,16 +39,17 @@ func (r *run) collectStatus(ctx context.Context) {
 	})
 	r.compareVersions()
 	r.compareIPHolders()
-	r.reportStrandedLocks()
+	r.reportPoolFaults()
 }
 
-// reportStrandedLocks compares the holders of the servers' session locks with the poolers' connections.
-func (r *run) reportStrandedLocks() {
+// reportPoolFaults compares the sessions that keep a lock or a setting with the poolers' connections.
+func (r *run) reportPoolFaults() {
 	r.mu.Lock()
 	records := r.poolRecords
 	r.poolRecords = nil
 	r.mu.Unlock()
-	for _, e := range diagnosis.FindStrandedLocks(records, r.plan.Cluster) {
+	for _, e := range diagnosis.FindPoolFaults(records, r.plan.Cluster) {
+		e.Finding = sanitizeFinding(e.Finding, r.options.Verbosity > 0)
 		r.emitEvent(e)
 	}
 }

@@ -25,8 +25,8 @@ func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Fail
 	fresh.engine.Send = func(e runner.Event) {
 		_, isVirtualIP := record.Parse[observed.VirtualIP](e)
 		_, isPool := record.Parse[observed.Pool](e)
-		_, isLock := record.Parse[observed.SessionLock](e)
-		isCompared := e.Step == runner.FactVersion || isVirtualIP || isPool || isLock // by the controller
+		_, isState := record.Parse[observed.SessionState](e)
+		isCompared := e.Step == runner.FactVersion || isVirtualIP || isPool || isState // by the controller
 		if e.State == runner.Failed || isCompared {
 			s.engine.Tell(e)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/internal/pgcodes"
 	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -74,6 +75,9 @@ func (s *series) toFinding(from source, now time.Time) runner.Finding {
 		}
 	case fault.PoolerErrors:
 		format = "connections of %s fail at %s"
+	case fault.PoolSessionState:
+		format, f.Object, f.Hinders = "notifications for %s are lost in the pool of %s", f.Object+"/LISTEN", 0
+		cure = pooling.AdviseReconnect("give the client that runs LISTEN " + pooling.UseDirect)
 	case fault.ReadOnlySessions:
 		format, cure, f.Hinders = "sessions of %s are read-only at %s, the primary", s.adviseReadOnly(from), runner.Writes
 	case fault.BackgroundErrors:
@@ -91,7 +95,24 @@ func (s *series) toFinding(from source, now time.Time) runner.Finding {
 	return f.Cure(what+"; "+s.describeErrors(now), cure)
 }
 
+func isPreparedStatementError(m hostlog.Message) bool {
+	return m.User != "" && (m.State == "26000" || m.State == "42P05" || m.State == "0A000")
+}
+
+func advisePreparedInPool(m hostlog.Message) advice.Advice {
+	const settings = "use the driver's settings for a pool (connect --driver), or "
+	if m.State == "0A000" {
+		return advice.Say("PgBouncer's pool keeps plans from before a table changed, even for new clients; ").
+			Add(pooling.AdviseReconnect(settings + "run that playbook after each migration"))
+	}
+	return advice.Say("in PgBouncer's pool, a statement stays on the connection that prepared it; ").
+		Add(pooling.AdviseReconnect(settings + pooling.UseDirect))
+}
+
 func adviseByState(from source, m hostlog.Message) advice.Advice {
+	if from.hasPooler && isPreparedStatementError(m) {
+		return advisePreparedInPool(m)
+	}
 	more := journal.More(from.host.Name, from.unit)
 	switch m.State {
 	case "2200H":
@@ -171,6 +192,10 @@ func (s *series) adviseReadOnly(from source) advice.Advice {
 	pids := slices.Sorted(maps.Keys(s.pids))
 	if len(pids) == 0 {
 		return advice.Say("remove default_transaction_read_only from the role's settings, or READ ONLY from the client")
+	}
+	if from.hasPooler {
+		return advice.Say("a client's SET stays on a connection of PgBouncer's pool; ").
+			Add(pooling.AdviseReconnect("let clients use BEGIN READ ONLY, or " + pooling.UseDirect))
 	}
 	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(pids[:min(len(pids), maxPIDs)]), "[]"), " ", ", ")
 	end := "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity " +

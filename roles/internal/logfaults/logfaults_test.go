@@ -177,7 +177,7 @@ func TestPooler(t *testing.T) {
 				slices.Reverse(lines)
 				return strings.Join(lines, ""), nil
 			}, "journalctl")
-			check(t, c.reason, ReadPooler(t.Context(), o, []string{"pgbouncer"}, runner.Writes), c.code, c.words)
+			check(t, c.reason, ReadPooler(t.Context(), o, []string{"pgbouncer"}, runner.Writes, nil), c.code, c.words)
 		})
 	}
 }
@@ -190,7 +190,7 @@ func TestTheAttemptWithoutTLSIsNotQuoted(t *testing.T) {
 				second, reason))
 		}
 	}
-	if list := listRefusals(lines); len(list) != 1 || list[0].last.Text != "SASL authentication failed" {
+	if list := listRefusals(lines, nil); len(list) != 1 || list[0].last.Text != "SASL authentication failed" {
 		t.Errorf("%+v", list)
 	}
 }

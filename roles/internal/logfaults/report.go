@@ -23,6 +23,8 @@ import (
 type Report struct {
 	Findings []runner.Finding
 	Notes    []runner.Note
+	// PoolSuspects is set for a server of a cluster with poolers.
+	PoolSuspects []PoolSuspect
 
 	quoted map[string]hostlog.Message // by the text of its finding
 }
@@ -58,6 +60,7 @@ type source struct {
 	unit      string // as package journal names it
 	host      runner.Peer
 	abilities runner.Ability // of its clients
+	hasPooler bool
 }
 
 func (s source) String() string { return s.title + " on " + s.host.Name }

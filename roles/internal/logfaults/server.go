@@ -27,6 +27,7 @@ type FileNamer func(ctx context.Context, database, file string) string
 // ReadServer reads the log of this member's PostgreSQL, which need not be running.
 func ReadServer(ctx context.Context, o *runner.Observer, isPrimary bool, nameFile FileNamer) (r Report) {
 	from := source{title: "PostgreSQL", unit: journal.Server, host: o.Host, abilities: runner.Reads}
+	from.hasPooler = o.Host.In("poolers") || isPrimary && o.Size("poolers") > 0
 	if isPrimary {
 		from.abilities |= runner.Writes
 	}
@@ -54,6 +55,9 @@ func ReadServer(ctx context.Context, o *runner.Observer, isPrimary bool, nameFil
 	r.addCrashes(from, log.findCrashes(ctx, now), now)
 	r.addSeries(from, list, now)
 	r.Notes = append(r.Notes, log.countStates(from, now)...)
+	if from.hasPooler {
+		r.PoolSuspects = log.listPoolSuspects(now)
+	}
 	return r
 }
 
@@ -133,6 +137,9 @@ func (l *serverLog) countErrors(ctx context.Context) tally {
 		s.isCured = s.Fault != fault.DataCorrupted && reloaded.After(s.end())
 		if s.Fault == fault.ReadOnlySessions {
 			l.checkSessions(ctx, s)
+		} else if isPreparedStatementError(s.last) {
+			l.checkSessions(ctx, s)
+			s.isUncured = false // a driver without a pool prepares the statement again
 		}
 	}
 	return all
@@ -172,6 +179,7 @@ func (l serverLog) checkSessions(ctx context.Context, s *series) {
 func (l serverLog) countStates(from source, now time.Time) []runner.Note {
 	const maxShown = 5
 	since, counts := now.Add(-pgcodes.ErrorWindow), map[string]int64{}
+	last := map[string]hostlog.Message{}
 	if l.WholeSince.After(since) {
 		since = l.WholeSince
 	}
@@ -179,7 +187,9 @@ func (l serverLog) countStates(from source, now time.Time) []runner.Note {
 		m := e.Message
 		isStop := m.State == "57P01" || m.State == "57P03"
 		if (m.Severity == "ERROR" || m.IsFatal()) && m.User != "" && !isOwn(m) && !isStop && !e.Time.Before(since) {
-			counts[cmp.Or(pgcodes.InferState(m), "unknown")]++
+			state := cmp.Or(pgcodes.InferState(m), "unknown")
+			counts[state]++
+			last[state] = m
 		}
 	}
 	if len(counts) == 0 {
@@ -196,5 +206,10 @@ func (l serverLog) countStates(from source, now time.Time) []runner.Note {
 	}
 	note.Text = fmt.Sprintf("the commonest SQLSTATEs on %s in the last %s: %s", from.host.Name,
 		formatSpan(now.Sub(since)), strings.Join(parts, ", "))
+	m := last[states[0]]
+	note.Text += fmt.Sprintf("; the last %s was of the role %s", states[0], clean(m.User))
+	if strings.HasPrefix(m.State, "42") && m.State != "42601" || strings.HasPrefix(m.State, "23") { // these quote no data
+		note.Text += " (" + clean(m.Text) + ")"
+	}
 	return []runner.Note{note}
 }

@@ -142,6 +142,7 @@ func listLogRules() table {
 			fault.ServiceLoginDenied, fault.ReplicationRejected, fault.PoolerClientLimit),
 			isAnywhere, codes(fault.LoginsRefused)},
 		{outage, sharesSuspect, codes(fault.LoginsRefused, fault.ReadOnlySessions)},
+		{procedures(), isAnywhere, codes(fault.PoolSessionState)},
 		{codes(fault.LoginsRefused), isSameObject, codes(fault.LoginsRefused)},
 		{procedures().with(fault.ReadOnlyDefault), isAnywhere, codes(fault.ReadOnlySessions)},
 	}

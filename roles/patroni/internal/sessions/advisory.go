@@ -4,11 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/pgcodes"
-	"github.com/pgrun/pgrun/roles/internal/psql"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 )
 
 // isBehindSessionLock reports whether the head has kept an advisory lock beyond a transaction. Locks are granted in
@@ -39,24 +43,81 @@ func (s *Server) noteSessionLocks(ctx context.Context, queues []*queue) error {
 		if !holders[q.head.PID] || !q.isBehindSessionLock() {
 			continue
 		}
-		holder := psql.Session{Login: s.Login(), PID: q.head.PID, BackendStart: q.head.Began}
-		s.sessionLocks = append(s.sessionLocks, observed.SessionLock{
+		s.sessionStates = append(s.sessionStates, observed.SessionState{
+			Code: fault.LockQueue, Object: strconv.Itoa(q.head.PID),
 			PID: q.head.PID, IsOnSocket: q.head.Port < 0, Start: q.head.Began,
 			What: fmt.Sprintf("%s, which a client has left on the pooled connection with %s", s.describeWait(ctx, table, q),
 				q.describeHead()),
-			Advice: advice.Say("in transaction mode a client may never get that connection again, so let it use " +
-				"pg_advisory_xact_lock, or connect past the pooler; if the work under the lock is over, ").
-				Add(holder.AdviseEnd()).Say(", which ends the connection only while it is idle"),
+			Advice: adviseUnlock(),
 		})
 	}
 	return nil
 }
 
-// ListSessionLocks returns the locks that FindWaits has left for the controller to judge.
-func (s *Server) ListSessionLocks(isLeader bool) []observed.SessionLock {
-	locks := slices.Clone(s.sessionLocks)
+// ListSessionStates returns what FindWaits and ExaminePoolSuspects have left for the controller to judge.
+func (s *Server) ListSessionStates(isLeader bool) []observed.SessionState {
+	locks := slices.Clone(s.sessionStates)
 	for i := range locks {
 		locks[i].IsOnLeader = isLeader
 	}
 	return locks
+}
+
+// readLockHolders returns the holders of advisory locks. State is empty for one that is in a transaction.
+const readLockHolders = `SELECT coalesce(pg_catalog.json_agg(h), '[]') FROM (
+  SELECT l.pid, pg_catalog.pg_get_userbyid(usesysid) AS role, backend_start AS began, client_port AS port,
+    CASE WHEN virtualtransaction OPERATOR(pg_catalog.~~) '%/0' THEN state END AS state
+  FROM (SELECT DISTINCT pid, virtualtransaction FROM pg_catalog.pg_lock_status()
+    WHERE locktype OPERATOR(pg_catalog.=) 'advisory' AND granted AND pid IS NOT NULL LIMIT 500) l,
+  pg_catalog.pg_stat_get_activity(l.pid)) h;
+`
+
+// noteIdleLockHolders keeps the sessions that hold an advisory lock outside a transaction. Nobody need wait for it:
+// migration tools only try the lock, and give up. A holder must be seen twice, since a commit looks the same for a
+// moment.
+//
+// Bounded: by maxSamples.
+func (s *Server) noteIdleLockHolders(ctx context.Context) error {
+	const maxSamples, interval = 5, 5 * time.Millisecond
+	if s.Size("poolers") == 0 || len(s.sessionStates) > 0 {
+		return nil
+	}
+	seenIdle := map[int]int{}
+	for range maxSamples {
+		holders, err := query[[]session](ctx, s, readLockHolders)
+		if err != nil {
+			return err
+		}
+		for _, holder := range holders {
+			if holder.State != "idle" {
+				continue
+			}
+			if seenIdle[holder.PID]++; seenIdle[holder.PID] == 2 {
+				s.sessionStates = append(s.sessionStates, describeLeftLock(holder))
+			}
+		}
+		if !slices.ContainsFunc(holders, func(holder session) bool { return seenIdle[holder.PID] < 2 }) {
+			break
+		}
+		if err := pauseInRound(ctx, interval); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func describeLeftLock(holder session) observed.SessionState {
+	role := journal.Clean(holder.Role)
+	return observed.SessionState{
+		Code: fault.PoolSessionState, Object: role + "/advisory lock",
+		PID: holder.PID, IsOnSocket: holder.Port < 0, Start: holder.Began,
+		What: fmt.Sprintf("a client of the role %s has left an advisory lock in PgBouncer's pool; it is on the connection "+
+			"with PID %d, which other clients share, and which that client may never get again", role, holder.PID),
+		Advice: adviseUnlock(),
+	}
+}
+
+func adviseUnlock() advice.Advice {
+	return advice.Say("if the work under the lock is over, ").
+		Add(pooling.AdviseReconnect("use pg_advisory_xact_lock, and give migrations " + pooling.UseDirect))
 }

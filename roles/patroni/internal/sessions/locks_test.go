@@ -139,8 +139,8 @@ func TestSessionLocksAreLeftToTheController(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			locks := s.ListSessionLocks(true)
-			if len(found) > 0 || len(locks) != c.want || strings.Count(fmt.Sprint(locks), "xact_start IS NULL") != c.want {
+			locks := s.ListSessionStates(true)
+			if len(found) > 0 || len(locks) != c.want || strings.Count(fmt.Sprint(locks), "reconnect.yml") != c.want {
 				t.Errorf("%s: %+v, %+v", name, found, locks)
 			}
 		})

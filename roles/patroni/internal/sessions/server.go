@@ -36,7 +36,7 @@ type Server struct {
 	reader   *reader
 	database string // from which the sessions are read
 
-	sessionLocks []observed.SessionLock
+	sessionStates []observed.SessionState
 }
 
 // NewServer does not connect yet.

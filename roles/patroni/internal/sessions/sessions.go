@@ -91,7 +91,7 @@ FROM a;
 const queryTimeout = 10 * time.Second
 
 // query reads from another database if a catalog of postgres is locked.
-func query[T sample | lockTable](ctx context.Context, s *Server, text string) (result T, err error) {
+func query[T sample | lockTable | []session](ctx context.Context, s *Server, text string) (result T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	err = member.Server(s.View).Query(ctx, s, s.database, text, nil, &result)
@@ -121,12 +121,18 @@ func (s *Server) FindWaits(ctx context.Context) ([]runner.Finding, error) {
 	}
 	findings := slices.Concat(stalls.explain(ctx, s), commits.explain(s.View))
 	if !last.mayHaveQueue() {
-		return findings, nil
+		return findings, s.noteIdleLockHolders(ctx)
 	}
 	queues, err := s.findQueues(ctx, func(head session) bool {
 		return commits.isFault && isCommitting(head) || stalls.includes(head)
 	})
-	return append(findings, queues...), err
+	if err != nil {
+		return append(findings, queues...), err
+	}
+	if len(queues) > 0 { // each names its holder
+		return append(findings, queues...), nil
+	}
+	return findings, s.noteIdleLockHolders(ctx)
 }
 
 // watch takes samples until both watches have a result, and returns the last one.

@@ -1,0 +1,52 @@
+package pgcodes
+
+import (
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/hostlog"
+)
+
+// PoolCause is a feature that a pool in transaction mode lacks, and whose errors look like the application's own.
+// Read-only sessions, PREPARE and cached plans are faults with or without a pool: see LookupError.
+type PoolCause int
+
+// The causes, the most harmful first.
+const (
+	NotByPool PoolCause = iota
+	// HiddenRelation is a search_path of another client, or a temporary table of another connection.
+	HiddenRelation
+	ForeignRole
+	LeftTempTable
+	HeldCursor
+	// UnnamedStatement is one that a driver prepares in one transaction and executes in the next.
+	UnnamedStatement
+	// ForeignTimeout cannot be told from a timeout that the client has set for itself.
+	ForeignTimeout
+)
+
+// LookupPoolCause returns how a pool could have caused an error.
+func LookupPoolCause(m hostlog.Message) PoolCause {
+	// A function may have its own search_path and role. A FROM clause that lacks a table has the code 42P01 too.
+	if m.Severity != "ERROR" || m.User == "" || m.Context != "" || strings.Contains(m.Text, "FROM") {
+		return NotByPool
+	}
+	switch m.State {
+	case "42P01":
+		return HiddenRelation
+	case "42501":
+		return ForeignRole
+	case "42P07":
+		return LeftTempTable
+	case "34000", "42P03":
+		return HeldCursor
+	case "08P01":
+		if strings.HasPrefix(m.Text, "bind message") {
+			return UnnamedStatement
+		}
+	case "57014", "55P03":
+		if strings.HasSuffix(m.Text, " timeout") {
+			return ForeignTimeout
+		}
+	}
+	return NotByPool
+}
