@@ -12,6 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
+	"github.com/pgrun/pgrun/command/internal/connstring"
 	"github.com/pgrun/pgrun/command/internal/helptext"
 	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/command/internal/shell"
@@ -189,6 +190,9 @@ func (t completer) completeValue(flag, word string) []shell.Choice {
 	case "role", "database":
 		return matchingChoices(word, "", t.objectNames(flag+"s")...)
 	}
+	if flag == "output" && t.command.Name == "connect" {
+		return matchingChoices(word, "", append(fixedValues(flag), "string")...)
+	}
 	if flag == "output" && slices.Contains([]string{"status", "audit"}, t.command.Name) {
 		return matchingChoices(word, "", append(fixedValues(flag), "html")...)
 	}
@@ -233,6 +237,8 @@ func fixedValues(name string) []string {
 	switch name {
 	case "output":
 		return []string{"text", "json"}
+	case "driver":
+		return connstring.DriverNames()
 	case "since", "until":
 		return []string{"10m", "1h", "1d", "today", "yesterday"}
 	case "become-method":

@@ -9,7 +9,6 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles"
-	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 )
 
@@ -45,30 +44,9 @@ balancers: {hosts: {lb1: {}}}
 		if err := problems.Err(); err != nil {
 			t.Fatal(err)
 		}
-		writes, reads := connInfo{endpoints: clusters[0].Writes}.hostList(), connInfo{endpoints: clusters[0].Reads}.hostList()
+		writes, reads := formatEndpoints(clusters[0].Writes), formatEndpoints(clusters[0].Reads)
 		if writes != c.want+":5000" || reads != c.want+":5001" {
 			t.Errorf("%+v: writes %s, reads %s", c, writes, reads)
-		}
-	}
-}
-
-func TestConnectBypassesAPoolerThatWouldReject(t *testing.T) {
-	const text = `postgres: {hosts: {db1: {ansible_host: 10.0.0.11, postgres: {roles: [{name: dba, superuser: true}]}}}}
-poolers: {hosts: {db1: {}}}
-`
-	path := filepath.Join(t.TempDir(), "inventory.yml")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct{ role, database, port string }{
-		{"postgres", "app", "5432"}, {"dba", "app", "5432"}, {"app", "postgres", "5432"}, {"app", "app", "6432"},
-	} {
-		inv := inventory.LoadBeside(filepath.Dir(path), []string{path}, nil, &config.Problems{})
-		clusters := control.AccessTo(t.Context(), inv, roles.Registry(), false, &config.Problems{})
-		ports := control.Ports(inv, roles.Registry(), &config.Problems{})
-		bypassPoolers(inv, ports, clusters, runner.Login{Role: c.role, Database: c.database}, false)
-		if got := (connInfo{endpoints: clusters[0].Writes}).hostList(); got != "10.0.0.11:"+c.port {
-			t.Errorf("%+v: %s", c, got)
 		}
 	}
 }

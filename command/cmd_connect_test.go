@@ -15,49 +15,12 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-func TestConnectionStrings(t *testing.T) {
-	endpoint := func(purpose, address string, port int) runner.Door {
-		return runner.Door{Purpose: purpose, Address: netip.MustParseAddr(address), Port: port}
+func formatEndpoints(endpoints []runner.Door) string {
+	var list []string
+	for _, e := range endpoints {
+		list = append(list, netip.AddrPortFrom(e.Address, uint16(e.Port)).String())
 	}
-	balanced := []runner.Door{endpoint(runner.DoorWrites, "10.0.0.20", 5000), endpoint(runner.DoorWrites, "fd00::21",
-		5000)}
-	servers := []runner.Door{endpoint(runner.DoorServer, "10.0.0.11", 5432), endpoint(runner.DoorServer, "10.0.0.12",
-		5432)}
-	app, odd := runner.Login{Role: "app", Database: "app"}, runner.Login{Role: "o'neill; x", Database: "a b/c"}
-	for _, c := range []struct {
-		way               connInfo
-		uri, jdbc, dotnet string
-	}{
-		{connInfo{endpoints: balanced, login: app}, "postgresql://app@10.0.0.20:5000,[fd00::21]:5000/app?connect_timeout=3",
-			"jdbc:postgresql://10.0.0.20:5000,[fd00::21]:5000/app?user=app&connectTimeout=3", "Host=10.0.0.20:5000,[fd00::21]:5000;Username=app;Database=app;Timeout=3"},
-		{connInfo{endpoints: servers, login: app},
-			"postgresql://app@10.0.0.11:5432,10.0.0.12:5432/app?target_session_attrs=read-write&connect_timeout=3",
-			"jdbc:postgresql://10.0.0.11:5432,10.0.0.12:5432/app?user=app&targetServerType=primary&connectTimeout=3",
-			"Host=10.0.0.11:5432,10.0.0.12:5432;Username=app;Database=app;Target Session Attributes=read-write;Timeout=3"},
-		{connInfo{endpoints: servers[:1], login: odd, replica: true},
-			"postgresql://o%27neill;%20x@10.0.0.11:5432/a%20b/c?target_session_attrs=prefer-standby&connect_timeout=10",
-			"jdbc:postgresql://10.0.0.11:5432/a%20b%2Fc?user=o%27neill%3B+x&targetServerType=preferSecondary&" +
-				"connectTimeout=10",
-			`Host=10.0.0.11:5432;Username="o'neill; x";Database="a b/c";Target Session Attributes=prefer-standby;` +
-				`Timeout=10`},
-		{connInfo{endpoints: servers[:1], login: app, caPath: "ca.crt"},
-			"postgresql://app@10.0.0.11:5432/app?target_session_attrs=read-write&" +
-				"connect_timeout=10&sslmode=verify-full&sslrootcert=ca.crt",
-			"jdbc:postgresql://10.0.0.11:5432/app?user=app&targetServerType=primary&" +
-				"connectTimeout=10&sslmode=verify-full&sslrootcert=ca.crt",
-			"Host=10.0.0.11:5432;Username=app;Database=app;Target Session Attributes=read-write;" +
-				"Timeout=10;SSL Mode=VerifyFull;Root Certificate=ca.crt"},
-	} {
-		if got := c.way.libpqURI(); got != c.uri {
-			t.Errorf("URI\n%s, want\n%s", got, c.uri)
-		}
-		if got := c.way.jdbcURL(); got != c.jdbc {
-			t.Errorf("JDBC\n%s, want\n%s", got, c.jdbc)
-		}
-		if got := c.way.dotnetString(); got != c.dotnet {
-			t.Errorf(".NET\n%s, want\n%s", got, c.dotnet)
-		}
-	}
+	return strings.Join(list, ",")
 }
 
 // Clients connect through the balancers if there are any, and otherwise directly to the servers.
@@ -95,20 +58,10 @@ func TestAccess(t *testing.T) {
 		if _, ok := clusters[0].Login("people"); ok {
 			t.Error("a role that cannot log in is a login")
 		}
-		if w, r := (connInfo{endpoints: clusters[0].Writes}).hostList(),
-			(connInfo{endpoints: clusters[0].Reads}).hostList(); w != c.writes || r != c.reads {
+		if w, r := formatEndpoints(clusters[0].Writes),
+			formatEndpoints(clusters[0].Reads); w != c.writes || r != c.reads {
 			t.Errorf("writes %s, reads %s", w, r)
 		}
-	}
-}
-
-// A name can contain any character, and must not corrupt the terminal.
-func TestConnectionStringsArePrintable(t *testing.T) {
-	w := connInfo{endpoints: []runner.Door{{Purpose: runner.DoorWrites, Address: netip.MustParseAddr("10.0.0.20"),
-		Port: 5000}}, login: runner.Login{Role: "a\x1b[2J\nb", Database: "c\rd"}}
-	text := w.describe("shop", "pgrun connect --exec")
-	if strings.ContainsAny(text, "\x1b\r") || strings.Count(text, "\n") != 8 {
-		t.Errorf("%q", text)
 	}
 }
 

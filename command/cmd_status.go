@@ -12,6 +12,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pgrun/pgrun/command/internal/access"
+	"github.com/pgrun/pgrun/command/internal/connstring"
 	"github.com/pgrun/pgrun/command/internal/statuspage"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/advice"
@@ -176,35 +178,40 @@ func (p *program) writePage(c *cli.Context, run statusRun, clusters []*statuspag
 	inv, reported := run.options.Inventory, &config.Problems{} // for the clusters of the run
 	all, ports := control.AccessTo(c.Context, inv, p.registry, false, reported), control.Ports(inv, p.registry, reported)
 	for _, cluster := range clusters {
-		access, _ := chooseCluster(all, cluster.Name)
-		if cluster.Partner = access.Partner; len(access.Writes) == 0 || len(access.Reads) == 0 {
-			continue
+		chosen, _ := chooseCluster(all, cluster.Name)
+		if cluster.Partner = chosen.Partner; len(chosen.Writes) > 0 && len(chosen.Reads) > 0 {
+			cluster.Connect = listConnectFields(access.New(inv, ports, all, chosen))
 		}
-		access.Logins = append(access.Logins, listOwners(inv, ports, access.Cluster)...)
-		login, known := access.Login("")
-		if !known {
-			login = runner.Login{Role: "ROLE", Database: "DATABASE"}
-		}
-		writes, _ := buildConnInfo(inv, ports, all, access, login, false)
-		reads, _ := buildConnInfo(inv, ports, all, access, login, true)
-		cluster.Connect = listConnectFields(writes, reads)
 	}
 	return statuspage.Page{Time: time.Now(), Version: releaseNumber, Clusters: clusters}.Write(p.stdout)
 }
 
-func listConnectFields(writes, reads connInfo) []statuspage.Field {
+func listConnectFields(cluster access.Cluster) []statuspage.Field {
+	login, _, err := cluster.ChooseLogin("", "")
+	if err != nil {
+		login = runner.Login{Role: "ROLE", Database: "DATABASE"}
+	}
+	writes := cluster.Target(access.Request{Login: login})
+	reads := cluster.Target(access.Request{Login: login, IsReplica: true})
+	direct := cluster.Target(access.Request{Login: login, IsDirect: true})
 	tls := "none"
-	if writes.bothClusters {
+	if cluster.Partner != "" {
 		tls = "both.crt has the CA certificates of both clusters (pki.ca_certificate)"
-	} else if writes.caPath != "" {
-		writes.caPath, reads.caPath = "ca.crt", "ca.crt" // the reader has other directories
+	} else if writes.CAFile != "" {
+		writes.CAFile, reads.CAFile, direct.CAFile = "ca.crt", "ca.crt", "ca.crt" // the reader has other directories
 		tls = "ca.crt is the cluster's CA certificate (pki.ca_certificate)"
 	}
-	return []statuspage.Field{
-		{Name: "Login", Value: replaceUnprintable("role " + writes.login.Role + ", database " + writes.login.Database)},
-		{Name: "Writes", Value: "`" + writes.libpqURI() + "`"}, {Name: "Reads", Value: "`" + reads.libpqURI() + "`"},
-		{Name: "JDBC", Value: "`" + writes.jdbcURL() + "`"}, {Name: "TLS", Value: tls},
+	fields := []statuspage.Field{
+		{Name: "Login", Value: connstring.ReplaceUnprintable("role " + login.Role + ", database " + login.Database)},
+		{Name: "Writes", Value: "`" + writes.URI() + "`"}, {Name: "Reads", Value: "`" + reads.URI() + "`"},
+		{Name: "JDBC", Value: "`" + writes.JDBC() + "`"}, {Name: "TLS", Value: tls},
 	}
+	if writes.PoolMode == connstring.NoPool {
+		return fields
+	}
+	return slices.Insert(fields, 2, statuspage.Field{
+		Name: "Direct", Value: "`" + direct.URI() + "` has no pool: for migrations, dumps, LISTEN and people",
+	})
 }
 
 func checkStatusFlags(c *cli.Context) error {

@@ -10,9 +10,10 @@ import (
 
 // Printed holds the connection strings in the output of pgrun connect.
 type Printed struct {
-	Psql string // a shell command line
-	URI  string
-	JDBC string
+	// Psql is a shell command for the application's address, and DirectPsql the printed one, which has no pool.
+	Psql, DirectPsql string
+	URI              string
+	JDBC             string
 }
 
 // ParsePrinted reads the output of pgrun connect.
@@ -21,8 +22,9 @@ func ParsePrinted(output string) (Printed, error) {
 	for _, found := range labelledLine.FindAllStringSubmatch(output, -1) {
 		lines[found[1]] = found[2]
 	}
-	p := Printed{Psql: lines["psql"], URI: lines["libpq, pgx, psycopg"], JDBC: lines["JDBC"]}
-	if p.Psql == "" || p.URI == "" || p.JDBC == "" {
+	p := Printed{DirectPsql: lines["psql"], URI: lines["libpq, pgx, psycopg"], JDBC: lines["JDBC"]}
+	p.Psql = "psql '" + p.URI + "'"
+	if p.DirectPsql == "" || p.URI == "" || p.JDBC == "" {
 		return p, fmt.Errorf("no line for psql, libpq or JDBC in:\n%s", output)
 	}
 	return p, nil
@@ -50,7 +52,8 @@ func (p Printed) URIWithCA(path string) string {
 
 // Reversed returns the strings with their hosts in the opposite order.
 func (p Printed) Reversed() Printed {
-	return Printed{Psql: reverseHosts(p.Psql), URI: reverseHosts(p.URI), JDBC: reverseHosts(p.JDBC)}
+	return Printed{Psql: reverseHosts(p.Psql), DirectPsql: reverseHosts(p.DirectPsql),
+		URI: reverseHosts(p.URI), JDBC: reverseHosts(p.JDBC)}
 }
 
 func reverseHosts(s string) string {

@@ -17,6 +17,7 @@ func TestPrintedStringsAreReversed(t *testing.T) {
 		URI:  "postgresql://app@10.0.0.2:2,10.0.0.1:1/app?sslrootcert=/a%20b/ca.crt",
 		JDBC: "jdbc:postgresql://10.0.0.2:2,10.0.0.1:1/app?user=app",
 	}
+	want.DirectPsql = want.Psql
 	if got := p.Reversed(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

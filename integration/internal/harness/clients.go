@@ -102,6 +102,10 @@ func (c Connection) WantAnswerFromAll(t *testing.T, statement, want string) {
 		}
 		got, err := c.Machine.Psql(t.Context(), c.Printed, statement)
 		check("psql", got, err)
+		if direct := c.Printed.DirectPsql; direct != "" && direct != c.Printed.Psql {
+			got, err = c.Machine.Psql(t.Context(), client.Printed{Psql: direct}, statement)
+			check("psql at the direct address", got, err)
+		}
 		got, err = c.Machine.JDBC(t.Context(), c.Printed, statement)
 		check("JDBC", got, err)
 		got, err = c.queryByPgx(t.Context(), statement)

@@ -1,0 +1,170 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/command/internal/connstring"
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+const absent = "absent"
+
+// objects are the roles and databases of the inventory.
+type objects struct{ postgres.Role }
+
+func (c Cluster) readObjects() (o objects) {
+	c.decode(c.findMember(), postgres.Name, &o.Role)
+	o.Databases = slices.DeleteFunc(o.Databases, func(d postgres.Database) bool { return d.State == absent })
+	return o
+}
+
+func (o objects) findRole(name string) postgres.DatabaseRole {
+	if i := slices.IndexFunc(o.Roles, func(r postgres.DatabaseRole) bool { return r.Name == name }); i >= 0 {
+		return o.Roles[i]
+	}
+	return postgres.DatabaseRole{}
+}
+
+func (o objects) listLogins() (names []string) {
+	for _, r := range o.Roles {
+		if !r.NoLogin && r.State != absent {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// findDatabase returns the database that a role or its nearest group owns or has grants in, else the only one, else "".
+func (o objects) findDatabase(role string) string {
+	for groups, i := []string{role}, 0; i < len(groups); i++ {
+		isGranted := func(g postgres.Grant) bool { return g.To == groups[i] && g.State != absent }
+		at := slices.IndexFunc(o.Databases, func(d postgres.Database) bool { return d.Owner == groups[i] })
+		if at < 0 {
+			at = slices.IndexFunc(o.Databases, func(d postgres.Database) bool { return slices.ContainsFunc(d.Grants, isGranted) })
+		}
+		if at >= 0 {
+			return o.Databases[at].Name
+		}
+		for _, group := range o.findRole(groups[i]).MemberOf {
+			if !slices.Contains(groups, group) {
+				groups = append(groups, group)
+			}
+		}
+	}
+	if len(o.Databases) == 1 {
+		return o.Databases[0].Name
+	}
+	return ""
+}
+
+// findOwner returns the first login that owns a database. After `init --from` the inventory lacks its password.
+func (o objects) findOwner() string {
+	for _, name := range o.listLogins() {
+		if slices.ContainsFunc(o.Databases, func(d postgres.Database) bool { return d.Owner == name }) {
+			return name
+		}
+	}
+	return ""
+}
+
+// ChooseLogin fills in the defaults of a role and a database. It also accepts a role that the inventory does not list,
+// such as one created by hand. The notes say what it had to guess.
+func (c Cluster) ChooseLogin(role, database string) (login runner.Login, notes []string, err error) {
+	o := c.readObjects()
+	login, _ = c.Login(role)
+	login.Role = cmp.Or(role, login.Role, o.findOwner())
+	switch listed := o.findRole(login.Role); {
+	case login.Role == "":
+		return login, nil, errors.New("postgres.roles has no role that can log in with a password or owns a database: " +
+			"name one with --role")
+	case login.Role == postgres.Superuser:
+		database = cmp.Or(database, "postgres")
+	case listed.NoLogin || listed.State == absent:
+		return login, nil, fmt.Errorf("the role %s cannot log in, since postgres.roles has it with nologin or as absent: "+
+			"add a role with a password and `member_of: [%[1]s]`, or name another with --role", role)
+	case listed.Name == "":
+		notes = append(notes, fmt.Sprintf("postgres.roles does not have the role %s%s.", login.Role,
+			config.DidYouMean(login.Role, o.listLogins())))
+	}
+	known := o.DatabaseNames()
+	switch database = cmp.Or(database, o.findDatabase(login.Role)); {
+	case database == "" && len(known) > 0:
+		notes = append(notes, "The inventory gives this role no database; --database names one, such as "+known[0]+".")
+	case !slices.Contains(append(known, "postgres", ""), database):
+		notes = append(notes, fmt.Sprintf("postgres.databases does not have the database %s%s.", database,
+			config.DidYouMean(database, known)))
+	}
+	login.Database = cmp.Or(database, login.Database, "postgres")
+	return login, notes, nil
+}
+
+// IsRejectedByPooler reports whether a pooler is on the application's way, and would not let this login in.
+func (c Cluster) IsRejectedByPooler(r Request) bool {
+	pooler, _ := c.findPooler(r.IsReplica)
+	role := c.readObjects().findRole(r.Role)
+	return pooler != nil && (r.Role == postgres.Superuser || r.Database == "postgres" || role.Superuser || role.Replication)
+}
+
+func (c Cluster) findPasswordNode(role string) (password *yaml.Node) {
+	member := c.findMember()
+	if member == nil {
+		return nil
+	}
+	if role == postgres.Superuser {
+		_, password = config.Get(member.Section("patroni"), "superuser_password")
+	} else if _, roles := config.Get(member.Section(postgres.Name), "roles"); roles != nil {
+		for _, entry := range roles.Content {
+			if _, name := config.Get(entry, "name"); name != nil && name.Value == role {
+				_, password = config.Get(entry, "password")
+			}
+		}
+	}
+	return password
+}
+
+// LocatePassword reads no secret.
+func (c Cluster) LocatePassword(role string) connstring.Password {
+	node := c.findPasswordNode(role)
+	if node == nil || node.ShortTag() == "!!null" {
+		return connstring.Password{Source: connstring.NoPassword}
+	}
+	at := c.inv.Files.Pos(node)
+	p := connstring.Password{Source: strings.TrimPrefix(node.ShortTag(), "!"), Name: fmt.Sprint(at.File, ":", at.Line)}
+	switch p.Source {
+	case "file":
+		p.Name = config.Absolute(filepath.Dir(at.File), node.Value)
+	case "env", "ssm", "secretsmanager":
+		p.Name = cmp.Or(node.Value, p.Name)
+	case "vault", "command":
+	default:
+		p.Source = "inventory"
+	}
+	return p
+}
+
+// ReadSuperuserPassword returns patroni.superuser_password, which no runner.Login has.
+func (c Cluster) ReadSuperuserPassword(ctx context.Context) (config.Secret, error) {
+	node := c.findPasswordNode(postgres.Superuser)
+	if node == nil {
+		return config.Secret{}, nil
+	}
+	const key = "patroni.superuser_password"
+	resolved, err := c.inv.Files.Resolve(ctx, node, key)
+	if err != nil {
+		return config.Secret{}, err
+	}
+	var password config.Secret
+	problems := &config.Problems{}
+	config.Decode(c.inv.Files, resolved, &password, key, problems)
+	return password, problems.Err()
+}

@@ -1,0 +1,143 @@
+package connstring
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Driver is a driver or a framework.
+//
+// Behind a pool in transaction mode, each gets its named prepared statements turned off. PgBouncer would keep their
+// plans after a migration, and the driver's own recovery from "cached plan must not change result type" would fail.
+type Driver struct {
+	Name    string
+	aliases string
+	// Settings returns what to paste.
+	Settings func(Target) string
+	// Usage says where that goes, and how the client gets the password.
+	Usage string
+	// HasOneHost is set if the driver takes no list of hosts.
+	HasOneHost bool
+	// NeedsSession is set if no setting makes it safe in a pool in transaction mode.
+	NeedsSession bool
+}
+
+func listDrivers() []Driver {
+	const fromEnv = "The driver reads the password from PGPASSWORD."
+	return []Driver{
+		{Name: "asyncpg", Settings: formatAsyncpg, Usage: fromEnv},
+		{Name: "django", Settings: formatDjango, Usage: "This goes into settings.py. " + fromEnv},
+		{Name: "dotnet", aliases: ".net npgsql", Settings: Target.DotNet, Usage: "Add the password as Password=."},
+		{Name: "jdbc", aliases: "java spring", Settings: Target.JDBC, Usage: `Pass the password as the property "password".`},
+		{Name: "libpq", aliases: "psql pgx psycopg2", Settings: Target.URI, Usage: fromEnv},
+		{Name: "miniflux", Settings: formatMiniflux, HasOneHost: true, NeedsSession: true,
+			Usage: "This goes into miniflux.conf. " + fromEnv},
+		{Name: "node", aliases: "node-pg node-postgres nodejs pg", Settings: formatNode, HasOneHost: true, Usage: fromEnv},
+		{Name: "pdo", aliases: "php", Settings: formatPDO, Usage: fromEnv},
+		{Name: "pq", aliases: "lib/pq", Settings: formatPq, HasOneHost: true,
+			Usage: "With binary_parameters, pass JSON as a string and not as []byte. " + fromEnv},
+		{Name: "psycopg", aliases: "psycopg3", Settings: formatPsycopg, Usage: fromEnv},
+		{Name: "rails", aliases: "activerecord", Settings: formatRails, Usage: "This goes into database.yml. " + fromEnv},
+		{Name: "sqlalchemy", Settings: formatSQLAlchemy, Usage: fromEnv},
+	}
+}
+
+// DriverNames returns the names that --driver takes, without their aliases.
+func DriverNames() (names []string) {
+	for _, d := range listDrivers() {
+		names = append(names, d.Name)
+	}
+	return names
+}
+
+// LookupDriver ignores case.
+func LookupDriver(name string) (Driver, bool) {
+	for _, d := range listDrivers() {
+		if slices.Contains(strings.Fields(d.Name+" "+d.aliases), strings.ToLower(name)) {
+			return d, true
+		}
+	}
+	return Driver{}, false
+}
+
+func formatPsycopg(t Target) string {
+	return fmt.Sprintf("conn = psycopg.connect(%q%s)", t.URI(), t.ifPooled(", prepare_threshold=None"))
+}
+
+// formatSQLAlchemy puts the hosts into the query, where SQLAlchemy accepts several, and decodes a database's name.
+func formatSQLAlchemy(t Target) string {
+	host, port := t.splitHosts()
+	options := append([]option{{"host", host}, {"port", port}, {"dbname", t.Database}}, t.libpqOptions()...)
+	uri := "postgresql+psycopg://" + url.User(t.Role).String() + "@/?" + formatOptions(options, "%s=%s", "&", escapeQuery)
+	return fmt.Sprintf("engine = sqlalchemy.create_engine(\n    %q,\n    pool_pre_ping=True%s)", uri,
+		t.ifPooled(`, connect_args={"prepare_threshold": None}`))
+}
+
+// formatAsyncpg leaves out connect_timeout, which asyncpg would send to the server. Its own timeout is for all hosts
+// together, so a short one would never reach the second.
+func formatAsyncpg(t Target) string {
+	uri := t.formatURI(append([]option{{"target_session_attrs", t.SessionAttrs}}, t.tlsOptions()...))
+	return fmt.Sprintf("pool = await asyncpg.create_pool(%q%s)", uri, t.ifPooled(", statement_cache_size=0"))
+}
+
+func formatDjango(t Target) string {
+	host, port := t.splitHosts()
+	return fmt.Sprintf(`DATABASES = {"default": {
+    "ENGINE": "django.db.backends.postgresql", "NAME": %q, "USER": %q, "HOST": %q, "PORT": %q,
+    "OPTIONS": {%s},%s
+}}`, t.Database, t.Role, host, port, formatOptions(t.libpqOptions(), "%q: %s", ", ", strconv.Quote),
+		t.ifPooled("\n    \"DISABLE_SERVER_SIDE_CURSORS\": True,"))
+}
+
+// formatRails uses no URL, since Ruby's parser takes only one host.
+func formatRails(t Target) string {
+	host, port := t.splitHosts()
+	return fmt.Sprintf("production: {\n  adapter: postgresql, database: %q, username: %q, host: %q, port: %q,\n  %s%s}",
+		t.Database, t.Role, host, port, formatOptions(t.libpqOptions(), "%s: %s", ", ", strconv.Quote),
+		t.ifPooled(", prepared_statements: false"))
+}
+
+// formatNode repeats the host for TLS: given an IP address, node-postgres would verify the name localhost.
+func formatNode(t Target) string {
+	h := t.Hosts[0]
+	return fmt.Sprintf(`const pool = new pg.Pool({
+  host: %q, port: %d, database: %q, user: %q, connectionTimeoutMillis: 60000,%s
+}).on("error", console.error);`, h.Name, h.Port, t.Database, t.Role,
+		t.ifTLS(fmt.Sprintf("\n  ssl: {host: %q, ca: fs.readFileSync(%q)},", h.Name, t.CAFile)))
+}
+
+// formatPDO passes the timeout as an attribute, with which PDO overrides connect_timeout.
+func formatPDO(t Target) string {
+	host, port := t.splitHosts()
+	options := []option{{"host", host}, {"port", port}, {"dbname", t.Database}, {"target_session_attrs", t.SessionAttrs}}
+	dsn := "pgsql:" + formatOptions(append(options, t.tlsOptions()...), "%s=%s", ";", func(value string) string {
+		if strings.ContainsAny(value, `'\ `) {
+			return quoteSingly(value)
+		}
+		return value
+	})
+	return fmt.Sprintf("$pdo = new PDO(%s,\n    %s, null, [PDO::ATTR_TIMEOUT => %d%s]);", quoteSingly(dsn),
+		quoteSingly(t.Role), t.Timeout, t.ifPooled(", PDO::PGSQL_ATTR_DISABLE_PREPARES => true"))
+}
+
+// quoteSingly quotes for PHP, and for libpq's keywords.
+func quoteSingly(value string) string {
+	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
+}
+
+// formatPq makes lib/pq send a statement and its parameters together. Otherwise they may reach two server connections.
+func formatPq(t Target) string {
+	t.Hosts, t.SessionAttrs = t.Hosts[:1], ""
+	return t.formatURI(append(t.libpqOptions(), option{"binary_parameters", t.ifPooled("yes")}))
+}
+
+// formatMiniflux keeps no idle connection to a pool in session mode, for which a switchover would have to wait.
+func formatMiniflux(t Target) string {
+	if t.PoolMode == NoPool {
+		return "DATABASE_URL=" + formatPq(t)
+	}
+	return "DATABASE_URL=" + formatPq(t) + "\nDATABASE_MIN_CONNS=0"
+}
