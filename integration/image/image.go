@@ -37,6 +37,9 @@ var ansibleStages []byte
 //go:embed clients.Dockerfile
 var clientStages []byte
 
+//go:embed applications.Dockerfile
+var applicationStages []byte
+
 //go:embed fixture.Dockerfile
 var fixtureStages []byte
 
@@ -65,7 +68,7 @@ var aptInstallScript string
 func dockerfileFor(stage string) []byte {
 	for _, more := range [][]byte{
 		awsStages, ansibleStages, clientStages, fixtureStages, poolerStages, kernelStages, arm64Stages, browserStages,
-		olderStages, stockStages,
+		olderStages, stockStages, applicationStages,
 	} {
 		if bytes.Contains(more, []byte(" AS "+stage+"\n")) {
 			return slices.Concat(dockerfile, more)
