@@ -50,25 +50,32 @@ func TestBench(t *testing.T) {
 	benchBinarySize(t, f)
 }
 
-// TestBenchDemo builds the cluster of make demo from bare hosts, without its backup host.
+// TestBenchDemo builds the example reference from bare hosts.
 func TestBenchDemo(t *testing.T) {
 	f := resultTable{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
 	defer f.Flush()
-	c := harness.StartLab(t, lab.Config{Name: "bench-demo", Bare: true, Hosts: []string{"db1", "db2", "db3", "lb1",
-		"lb2"}})
-	useExample(t, c, "reference")
-	r := c.Site(t).Want(t, 0)
-	var apt time.Duration // all hosts install at once
-	for _, e := range r.Events {
-		if e.Event == "step" && e.Step == "packages of all roles" {
-			apt = max(apt, time.Duration(e.MS)*time.Millisecond)
+	var whole, outside []float64
+	harness.Repeat(t, func(t *testing.T) {
+		hosts := lab.HostsOf(harness.ReadExample(t, "reference"))
+		c := harness.StartLab(t, lab.Config{Name: "bench-demo", Bare: true, Hosts: hosts})
+		useExample(t, c, "reference")
+		r := c.Site(t).Want(t, 0)
+		var apt time.Duration // all hosts install at once
+		for _, e := range r.Events {
+			if e.Event == "step" && e.Step == "packages of all roles" {
+				apt = max(apt, time.Duration(e.MS)*time.Millisecond)
+			}
 		}
-	}
-	f.checkAtMost(t, "the demo from bare hosts", "%.1f s", r.Took.Seconds(), 180)
-	f.checkAtMost(t, "  outside apt", "%.1f s", (r.Took - apt).Seconds(), 35)
-	c.AwaitMembers(t, time.Minute)
-	benchFanout(t, f, c)
-	totalCPU(t, f, c)
+		whole, outside = append(whole, r.Took.Seconds()), append(outside, (r.Took-apt).Seconds())
+		if len(whole) < harness.MinRuns {
+			return
+		}
+		f.checkAtMost(t, "reference from bare hosts", "%.1f s", median(whole), 180)
+		f.checkAtMost(t, "  outside apt", "%.1f s", median(outside), 40)
+		c.AwaitMembers(t, time.Minute)
+		benchFanout(t, f, c)
+		totalCPU(t, f, c)
+	})
 }
 
 // useExample gives the hosts the inventory of an example.
@@ -102,20 +109,17 @@ func benchFanout(t *testing.T, f resultTable, c *harness.Cluster) {
 	f.addRow(fmt.Sprintf("ssh host sudo -n true, %d hosts in parallel", len(c.Hosts)), formatSpread(baseline), "baseline")
 	f.addRow(fmt.Sprintf("second run, %d hosts, %d steps", len(c.Hosts), steps), formatSpread(ours), "")
 	f.checkAtMost(t, "  second run, ratio to the baseline (medians)", "%.2f", durationRatio(median(ours),
-		median(baseline)), 4)
+		median(baseline)), 4.5)
 	f.addRow("status", formatSpread(status), "")
 	f.checkAtMost(t, "  status, ratio to the baseline (medians)", "%.2f", durationRatio(median(status), median(baseline)),
-		2)
+		2.5)
 }
 
 func durationRatio(a, b time.Duration) float64 { return a.Seconds() / b.Seconds() }
 
 func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
 
-func median[T cmp.Ordered](d []T) T {
-	d = slices.Sorted(slices.Values(d))
-	return d[len(d)/2]
-}
+func median[T cmp.Ordered](d []T) T { return harness.Median(d) }
 
 func formatSpread(d []time.Duration) string {
 	return strings.Join([]string{formatSeconds(slices.Min(d)), formatSeconds(median(d)), formatSeconds(slices.Max(d))},

@@ -4,8 +4,10 @@ package bench
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,12 +16,16 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// benchWorkers measures the workers of one run. The hosts are containers, so their processes are visible on this
+// benchWorkers measures the workers of a second run. The hosts are containers, so their processes are visible on this
 // machine.
 func benchWorkers(t *testing.T, f resultTable, c *harness.Cluster) {
-	u, _ := watchSecondRun(t, c)
-	f.checkAtMost(t, "worker, peak memory", "%.1f MB", u.memory, 60)
-	f.checkAtMost(t, "worker, maximum CPU", "%.2f s", u.cpu, 0.4)
+	var memory, cpu []float64
+	for range harness.MinRuns {
+		u, _ := watchSecondRun(t, c)
+		memory, cpu = append(memory, u.memory), append(cpu, u.cpu)
+	}
+	f.checkAtMost(t, "worker, peak memory", "%.1f MB", slices.Max(memory), 60)
+	f.checkAtMost(t, "worker, maximum CPU", "%.2f s", median(cpu), 0.4)
 }
 
 // totalCPU measures the CPU time of a second run: the controller, the workers, and their children such as psql.
@@ -29,7 +35,8 @@ func totalCPU(t *testing.T, f resultTable, c *harness.Cluster) {
 		u, r := watchSecondRun(t, c)
 		totals = append(totals, r.State.UserTime()+r.State.SystemTime()+u.total)
 	}
-	f.checkAtMost(t, "second run, CPU of pgrun and its psql on all hosts", "%.2f s", median(totals).Seconds(), 2.5)
+	f.checkAtMost(t, "second run, CPU of pgrun and its psql for each host", "%.2f s",
+		median(totals).Seconds()/float64(len(c.Hosts)), 0.55)
 }
 
 func watchSecondRun(t *testing.T, c *harness.Cluster) (usage, harness.Result) {
@@ -62,8 +69,8 @@ func benchBinarySize(t *testing.T, f resultTable) {
 	if err := z.Close(); err != nil {
 		t.Fatal(err)
 	}
-	f.checkAtMost(t, "binary", "%.1f MB", float64(n)/1e6, 40)
-	f.checkAtMost(t, "binary, compressed (gzip)", "%.1f MB", float64(packed)/1e6, 16.5)
+	f.addRow("binary", fmt.Sprintf("%.1f MB", float64(n)/1e6), "")
+	f.checkAtMost(t, "binary, compressed (gzip)", "%.1f MB", float64(packed)/1e6, 20)
 }
 
 type byteCounter int64

@@ -27,6 +27,8 @@ func TestBenchProduction(t *testing.T) {
 	c.Site(t).Want(t, 0)
 	c.AwaitMembers(t, time.Minute)
 	benchFanout(t, f, c)
+	totalCPU(t, f, c)
+	benchReload(t, f, c)
 	leader := c.Leader(t)
 	ours := harness.SQL(t, leader, "SHOW archive_command")
 	stanza := harness.SQL(t, leader, "SHOW cluster_name")
@@ -39,6 +41,23 @@ func TestBenchProduction(t *testing.T) {
 	f.addRow("pgBackRest alone, segments a second", rate(baseline), "baseline")
 	f.addRow("archive_command, segments a second", rate(took), "")
 	f.checkAtMost(t, "  archiving, ratio to the baseline", "%.2f", durationRatio(median(took), median(baseline)), 1.6)
+}
+
+// benchReload compares a run that changes one setting, which needs only a reload, with the run after it.
+func benchReload(t *testing.T, f resultTable, c *harness.Cluster) {
+	var changed, unchanged []time.Duration
+	for i := range harness.MinRuns {
+		value := fmt.Sprint(200 + i)
+		setting := "{postgres: {parameters: {default_statistics_target: " + value + "}}}"
+		changed = append(changed, c.Site(t, "-e", setting).Want(t, 0).Took)
+		for _, h := range c.Databases() {
+			harness.AwaitAnswer(t, h, "postgres", "SHOW default_statistics_target", value)
+		}
+		unchanged = append(unchanged, c.Site(t, "-e", setting).WantUnchanged(t, len(c.Hosts)).Took)
+	}
+	f.addRow("one changed setting", formatSpread(changed), "")
+	f.checkAtMost(t, "  one changed setting, ratio to a second run (medians)", "%.2f",
+		durationRatio(median(changed), median(unchanged)), 2)
 }
 
 // timeBacklog builds up a backlog of segments, and returns how long command takes to archive them, by the server's

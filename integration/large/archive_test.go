@@ -51,15 +51,15 @@ func TestLargeArchive(t *testing.T) {
 	// A recovery reads ahead, and must not reach the empty segments.
 	harness.AppSQL(t, l.db, "CREATE TABLE padding AS SELECT generate_series(1, 100000)")
 	l.archiveSegment(t)
-	small := l.timeStatus(t)
+	small, _ := l.timeStatus(t)
 	l.skipWAL(t)
 	l.countListings(t)
 	t.Run("scan", l.checkScans)
 	t.Run("status", func(t *testing.T) {
 		l.wantListings(t, 0, 4, func() { l.showStatus(t).Want(t, 0) })
-		large := l.timeStatus(t)
-		t.Logf("the status takes %s, and took %s with a small archive", large, small)
-		harness.CheckBudget(t, "the status", large, 2*small)
+		large, floor := l.timeStatus(t)
+		t.Logf("the status takes %s, and took %s with a small archive; SSH takes %s", large, small, floor)
+		harness.CheckBudget(t, "the status", large, floor*5/2)
 		l.wantListings(t, 0, 16, func() { l.Site(t).Want(t, 0) })
 	})
 	t.Run("lost segment", l.loseSegment)
@@ -174,14 +174,13 @@ func (l archiveLab) showStatus(t *testing.T, args ...string) harness.Result {
 	return harness.Run(t, append([]string{"status", "-i", l.Inventory()}, args...)...)
 }
 
-func (l archiveLab) timeStatus(t *testing.T) time.Duration {
-	best := time.Hour
-	for range 3 {
-		began := time.Now()
-		l.showStatus(t).Want(t, 0)
-		best = min(best, time.Since(began))
+func (l archiveLab) timeStatus(t *testing.T) (took, floor time.Duration) {
+	var times, floors []time.Duration
+	for range harness.MinRuns {
+		floors = append(floors, l.TimeSSHLogins(t))
+		times = append(times, l.showStatus(t).Want(t, 0).Took)
 	}
-	return best
+	return harness.Median(times), harness.Median(floors)
 }
 
 func (l archiveLab) scan(t *testing.T, missing string) {

@@ -56,6 +56,7 @@ type benchLab struct {
 	changes    int  // how often 1 % of the rows were changed
 	isBackedUp bool // no data was written since the last backup
 	figures    map[benchKey]benchFigure
+	runsLeft   int // of the row that is being measured
 }
 
 func startBenchLab(t *testing.T) *benchLab {

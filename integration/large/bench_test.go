@@ -41,6 +41,7 @@ type benchFigure struct {
 	took     time.Duration
 	memoryMB int // of the largest pgrun process
 	note     string
+	runs     []time.Duration // once recorded, took is their median
 }
 
 // TestLargeDatabases measures each operation that moves data, beside bare pgBackRest. Its subtests are
@@ -55,9 +56,9 @@ func TestLargeDatabases(t *testing.T) {
 		t.Run(size.name, func(t *testing.T) {
 			b.size = size.name
 			b.loadTables(t, size.tables)
-			t.Run("backup", b.measureFullBackup)
-			t.Run("replica", b.measureReplica)
-			t.Run("restore", b.measureRestore)
+			t.Run("backup", b.repeat(b.measureFullBackup))
+			t.Run("replica", b.repeat(b.measureReplica))
+			t.Run("restore", b.repeat(b.measureRestore))
 			if size.name == benchEmpty {
 				return
 			}
@@ -65,8 +66,18 @@ func TestLargeDatabases(t *testing.T) {
 			t.Run("incremental", b.measureIncremental)
 			t.Run("scattered", b.measureScattered)
 			t.Run("pgbench", b.measurePgbench)
-			t.Run("catch-up", b.measureCatchUp)
+			t.Run("catch-up", b.repeat(b.measureCatchUp))
 		})
+	}
+}
+
+// repeat measures a row several times, with its variants in turns. Only the last run checks the budgets.
+func (b *benchLab) repeat(measure func(*testing.T)) func(*testing.T) {
+	return func(t *testing.T) {
+		defer func() { b.runsLeft = 0 }()
+		for b.runsLeft = harness.MinRuns - 1; b.runsLeft >= 0; b.runsLeft-- {
+			measure(t)
+		}
 	}
 }
 
@@ -75,8 +86,13 @@ func (b *benchLab) record(t *testing.T, variant string, measure func(*testing.T)
 	t.Helper()
 	row := path.Base(t.Name())
 	t.Run(variant, func(t *testing.T) {
-		f := measure(t)
-		b.figures[benchKey{b.size, row, variant}] = f
+		f, key := measure(t), benchKey{b.size, row, variant}
+		f.runs = append([]time.Duration{f.took}, b.figures[key].runs...)
+		f.took, f.memoryMB = harness.Median(f.runs), max(f.memoryMB, b.figures[key].memoryMB)
+		b.figures[key] = f
+		if b.runsLeft > 0 {
+			return
+		}
 		line := fmt.Sprintf("%-5s %-11s %-7s %5.1f s", b.size, row, variant, f.took.Seconds())
 		if f.memoryMB > 0 {
 			line += fmt.Sprintf(", %d MB of memory", f.memoryMB)
@@ -100,7 +116,7 @@ func (b *benchLab) findTime(t *testing.T, size, variant string) time.Duration {
 
 func (b *benchLab) checkBudget(t *testing.T, variant, rule string, budget time.Duration) {
 	t.Helper()
-	if took := b.findTime(t, b.size, variant); took > 0 && budget > 0 {
+	if took := b.findTime(t, b.size, variant); took > 0 && budget > 0 && b.runsLeft == 0 {
 		row := path.Base(t.Name())
 		t.Logf("measured: %-5s %-11s budget  %5.1f s for %s: %s", b.size, row, budget.Seconds(), variant, rule)
 		harness.CheckBudget(t, b.size+" "+row, took, budget)

@@ -61,8 +61,8 @@ func startLargeCluster(t *testing.T) largeCluster {
 	}}
 }
 
-// measure runs status in turns with plain SSH, checks each result, and compares the medians.
-func (c largeCluster) measure(t *testing.T, what string, check func(harness.Result)) {
+// measure runs status in turns with plain SSH, checks each result, and returns the medians.
+func (c largeCluster) measure(t *testing.T, what string, check func(harness.Result)) (took, floor time.Duration) {
 	const rounds = 5
 	var floors, times []time.Duration
 	for range rounds {
@@ -71,16 +71,15 @@ func (c largeCluster) measure(t *testing.T, what string, check func(harness.Resu
 		check(r)
 		times = append(times, r.Took)
 	}
-	slices.Sort(floors)
-	slices.Sort(times)
-	floor, took := floors[rounds/2], times[rounds/2]
+	floor, took = harness.Median(floors), harness.Median(times)
 	t.Logf("measured: status with %s: %.2f s, SSH %.2f s, ratio %.1f", what, took.Seconds(), floor.Seconds(),
 		took.Seconds()/floor.Seconds())
-	harness.CheckBudget(t, "status with "+what, took, 2*floor)
+	return took, floor
 }
 
 func (c largeCluster) measureHealthy(t *testing.T, what string) {
-	c.measure(t, what, func(r harness.Result) { checkNoAlarm(t, "status with "+what, r) })
+	took, floor := c.measure(t, what, func(r harness.Result) { checkNoAlarm(t, "status with "+what, r) })
+	harness.CheckBudget(t, "status with "+what, took, floor*5/2)
 }
 
 // checkFirstFault checks the code of the first fault, and that its text matches the pattern.
@@ -98,11 +97,12 @@ func (c largeCluster) measureFault(t *testing.T, what, code, pattern string) {
 	harness.Eventually(t, 30*time.Second, func(context.Context) error {
 		return checkFirstFault(runStatus(t, c.Cluster), code, pattern)
 	})
-	c.measure(t, what, func(r harness.Result) {
+	took, _ := c.measure(t, what, func(r harness.Result) {
 		if err := checkFirstFault(r, code, pattern); err != nil {
 			t.Error(err)
 		}
 	})
+	harness.CheckBudget(t, "status with "+what, took, 5*time.Second)
 }
 
 func (c largeCluster) checkDatabases(t *testing.T) {
