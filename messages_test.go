@@ -106,7 +106,7 @@ func TestMistakesInInventories(t *testing.T) {
 		{"owner: app", "owner: apps",
 			`warning: inventory.yml:23:42: postgres.databases[0].owner: postgres.roles has no "apps" (did you mean "app"?): the cluster must have this role already`},
 		{"postgres_version: 17", "postgres_version: 9",
-			"inventory.yml:4:47: cluster.postgres_version: PostgreSQL 9 is not supported: choose 15 to 18"},
+			"inventory.yml:4:47: cluster.postgres_version: PostgreSQL 9 is not supported: choose 15 to 19"},
 		{"    etcd:\n      hosts: {\"db[1:3]\": {}}\n", "    etcd:\n      hosts: {\"db[1:3]\": {}}\n    db4: {ansible_host: 10.0.0.14}\n",
 			`inventory.yml:19:11: all.children.db4: unknown key "ansible_host": db4 is a group here: write a host below ` +
 				`"hosts", and the variables of a group below "vars"`},

@@ -140,13 +140,28 @@ func readLogSettings(ctx context.Context, r modules.Reader) logSettings {
 func findObstacle(values map[string]string) string {
 	for _, hiding := range [][]string{
 		{"logging_collector", "off", "false", "no", "0"}, {"log_destination", "syslog"},
-		{"log_min_messages", "log", "fatal", "panic"},
 	} {
 		if value := strings.ToLower(values[hiding[0]]); slices.Contains(hiding[1:], value) {
 			return hiding[0] + " is " + value
 		}
 	}
+	if level := findBackendLevel(values["log_min_messages"]); slices.Contains([]string{"log", "fatal", "panic"}, level) {
+		return "log_min_messages is " + level
+	}
 	return ""
+}
+
+// findBackendLevel returns the level for sessions. From PostgreSQL 19 on, log_min_messages can name process types.
+func findBackendLevel(setting string) (level string) {
+	for entry := range strings.SplitSeq(strings.ToLower(setting), ",") {
+		switch first, own, hasType := strings.Cut(strings.Trim(entry, ` "`), ":"); {
+		case !hasType:
+			level = first
+		case first == "backend":
+			return own
+		}
+	}
+	return level
 }
 
 var strftimeEscape = regexp.MustCompile(`%.`)

@@ -81,3 +81,14 @@ func TestASampleNamesTheSettingThatHidesErrors(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestLevelsThatHideErrors(t *testing.T) {
+	for setting, isHidden := range map[string]bool{
+		"": false, "warning": false, "FATAL": true, "backend:log, warning": true, "panic, backend:error": false,
+		"fatal, autovacuum:debug1": true, "error,archiver:panic": false,
+	} {
+		if got := findObstacle(map[string]string{"log_min_messages": setting}); (got != "") != isHidden {
+			t.Errorf("%q: %q", setting, got)
+		}
+	}
+}

@@ -71,11 +71,13 @@ func listWaits() []waitRow {
 		{"IPC", "BtreePage ExecuteGather Hash MessageQueue Parallel", ordinary},
 		// Backups and other commands that wait for long work on purpose.
 		{"IPC", "BackupWaitWalArchive CheckpointDone CheckpointStart Promote SafeSnapshot WalSummaryReady", ordinary},
+		{"IPC", "RepackWorkerExport WaitForWal", ordinary},
 		// The archive, replay and slots have checks of their own.
 		{"IPC", "Archive Logical Recovery Replication RestoreCommand WalReceiver", ordinary},
 		{"IPC", "AppendReady", remote},
 		{"IPC", "", stuck},
 
+		{"IO", "CopyFromRead CopyToWrite", ordinary}, // the other end may be a program
 		// One such call may cover a gigabyte.
 		{"IO", "DataFileImmediateSync DataFileSync DataFileTruncate CopyFile LogicalRewrite",
 			Wait{Verdict{fault.DiskStalled, 10, LongWait}, 0}},
@@ -86,6 +88,9 @@ func listWaits() []waitRow {
 
 		{"LWLock", "", Wait{Verdict{fault.SessionsStuck, 1, LongWait}, 0}},
 		{"BufferPin", "", stuck},
+		// From PostgreSQL 19 on, these replace BufferPin and the LWLock BufferContent.
+		{"Buffer", "BufferCleanup", stuck},
+		{"Buffer", "", Wait{Verdict{fault.SessionsStuck, 1, LongWait}, 0}},
 		{"InjectionPoint", "", stuck},
 		{"Extension", "", remote},
 	}

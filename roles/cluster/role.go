@@ -20,7 +20,7 @@ const Name = "cluster"
 // and Patroni 3 and later can run.
 const (
 	OldestPostgres = 15
-	NewestPostgres = 18
+	NewestPostgres = 19
 )
 
 // Role holds the settings that all hosts of a cluster share.

@@ -102,6 +102,9 @@ func (r Rule) validateMethod(v *runner.View, key string) {
 			"or \"peer\" with type \"local\"")
 	case !slices.Contains(hbaMethods(), r.authMethod()):
 		v.Problem(key+".method", "%q is not a supported method; use one of %s", r.Method, strings.Join(hbaMethods(), ", "))
+	case r.Method == "radius" && runner.Section[*cluster.Role](v).PostgresVersion >= 19:
+		v.Problem(key+".method", "PostgreSQL 19 has removed the method \"radius\": use another one, such as \"pam\" or "+
+			"\"ldap\", or stay with cluster.postgres_version: 18")
 	case r.typeMismatch() != "":
 		v.Problem(key+".method", "%s", r.typeMismatch())
 	case r.cleartextProblem() != "":

@@ -22,12 +22,13 @@ const (
 
 func (r *Role) tuningParameters() tuning.Parameters { return r.Parameters }
 
-// effectiveParameters returns postgres.parameters together with those of cluster.hardening.
+// effectiveParameters returns postgres.parameters together with those of the version and of cluster.hardening.
 func (r *Role) effectiveParameters() tuning.Parameters {
+	all := r.tuningParameters().ForVersion(r.major)
 	if r.isHardened {
-		return r.tuningParameters().Hardened()
+		return all.Hardened()
 	}
-	return r.Parameters
+	return all
 }
 
 func (r *Role) tuningServer(i Installation) tuning.Server {

@@ -59,6 +59,9 @@ type Role struct {
 	// max_slot_wal_keep_size (10 %, or 40 % of a disk of 100 GB or more that holds only wal_dir; at most 1 TB).
 	// A replica that is down for a long time thus loses its slot before the disk is full.
 	//
+	// From PostgreSQL 19 on, max_locks_per_transaction is 256, which gives as much room as 128 did before, and
+	// log_autoanalyze_min_duration is 10s.
+	//
 	// A new cluster gets a temp_file_limit between a third and a half of the leader's largest data disk, at most 1.5 TB.
 	// It applies to each process, and site.yml raises it when the disk has grown. pgrun's own sessions have no limit, and
 	// neither has a cluster that a release before 0.6.0 has built.
@@ -86,19 +89,21 @@ type Role struct {
 	ClientCA config.Text `yaml:"client_ca"`
 
 	isHardened bool // by cluster.hardening
+	major      int  // cluster.postgres_version
 }
 
 // New returns the inventory's postgres section with its defaults.
 func New() runner.Role { return &Role{DataDir: storage.PackagedRoot, Port: 5432} }
 
-// Adapt implements runner.Adapter for cluster.hardening.
+// Adapt implements runner.Adapter for cluster.hardening and cluster.postgres_version.
 func (r *Role) Adapt(section runner.Role) runner.Role {
-	if c, ok := section.(*cluster.Role); !ok || !c.IsHardened() {
+	c, ok := section.(*cluster.Role)
+	if !ok {
 		return r
 	}
-	hardened := *r
-	hardened.isHardened = true
-	return &hardened
+	adapted := *r
+	adapted.isHardened, adapted.major = c.IsHardened(), c.PostgresVersion
+	return &adapted
 }
 
 // Told is the information that database hosts publish for the poolers, which divide the connections among themselves.

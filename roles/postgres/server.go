@@ -75,9 +75,12 @@ func (s Server) Live(ctx context.Context, r modules.Reader) (Live, error) {
 }
 
 // ServerVersion returns the number that a server reports as its version:
-// 170011 for the package 17.11-0+deb13u1.
+// 170011 for the package 17.11-0+deb13u1, and 190000 for 19~rc1-1.
 func ServerVersion(version string) (int, error) {
 	major, minor, found := strings.Cut(apt.Upstream(version), ".")
+	if !found && strings.Contains(version, major+"~") { // a beta or release candidate
+		minor, found = "0", true
+	}
 	m, err := strconv.Atoi(major)
 	n, err2 := strconv.Atoi(minor)
 	if !found || err != nil || err2 != nil {

@@ -60,7 +60,7 @@ func TestServerVersion(t *testing.T) {
 	if n, err := postgres.ServerVersion("17.12-0+deb13u1"); err != nil || n != 170012 {
 		t.Errorf("server version %d, %v", n, err)
 	}
-	if _, err := postgres.ServerVersion("17~beta1-1"); err == nil {
-		t.Error("a beta has a server version")
+	if _, err := postgres.ServerVersion("devel-1"); err == nil {
+		t.Error("a word has a server version")
 	}
 }

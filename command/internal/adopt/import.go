@@ -31,6 +31,8 @@ var (
 	// unimported matches settings that a newer version or another machine may reject.
 	unimported = regexp.MustCompile(`^(operator_precedence_warning|vacuum_cleanup_index_scale_factor|` +
 		`old_snapshot_threshold|temp_tablespaces)$`)
+	// goneIn19 matches the settings that PostgreSQL 19 lacks, or no longer lets anybody change.
+	goneIn19 = regexp.MustCompile(`^(escape_string_warning|io_workers|standard_conforming_strings)$`)
 )
 
 func (s *Source) isImport() bool { return s.whyImport != "" }
@@ -136,7 +138,7 @@ func (s *Source) adaptSettings() {
 	for i, one := range s.Settings {
 		prefix, _, isCustom := strings.Cut(one.Name, ".")
 		s.Settings[i].isForeign = unimported.MatchString(one.Name) || importer.IsVendorExtension(prefix) ||
-			importer.IsVendorRole(prefix+"_") ||
+			importer.IsVendorRole(prefix+"_") || s.target >= 19 && goneIn19.MatchString(one.Name) ||
 			isCustom && one.Type != "" && isUnknownLibrary(prefix) && isUnknownLibrary("pg_"+prefix)
 		if strings.HasSuffix(one.Name, "_preload_libraries") {
 			s.Settings[i].Value = strings.Join(slices.DeleteFunc(librariesOf(one.Value), isUnknownLibrary), ",")

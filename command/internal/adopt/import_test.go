@@ -45,3 +45,20 @@ func TestImportLeavesTheVendorOut(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsFollowVersion19(t *testing.T) {
+	for _, c := range []struct {
+		from, to                int
+		locks, want, wantEscape string
+	}{{17, 18, "200", "200", "off"}, {17, 19, "200", "400", ""}, {19, 19, "300", "300", ""}, {19, 19, "128", "256", ""}} {
+		s := Source{Version: c.from * 10000, target: c.to, Settings: []setting{
+			{Name: "max_locks_per_transaction", Running: c.locks},
+			{Name: "escape_string_warning", Category: "Version and Platform", Type: "bool", Value: "off", Set: true},
+		}}
+		s.adaptSettings()
+		got, _ := s.copiedParameters()
+		if got["max_locks_per_transaction"] != c.want || got["escape_string_warning"] != c.wantEscape {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}

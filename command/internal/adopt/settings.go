@@ -63,9 +63,7 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 		}
 		switch {
 		case standbyMinimums.MatchString(one.Name):
-			running, _ := strconv.Atoi(one.Running) // both are integers
-			usual, _ := strconv.Atoi(defaults[one.Name])
-			carried[one.Name] = strconv.Itoa(max(running, usual))
+			carried[one.Name] = s.chooseMinimum(one, defaults[one.Name])
 		case one.Name == "shared_preload_libraries":
 			carried[one.Name] = withLibrary(librariesOf(one.Value), defaults[one.Name])
 		case one.Name == "lc_messages":
@@ -89,6 +87,19 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 		runCronInWorkers(carried)
 	}
 	return carried, libraries
+}
+
+// chooseMinimum returns the larger of the source's value and pgrun's default for versions up to 18.
+func (s *Source) chooseMinimum(one setting, standard string) string {
+	running, _ := strconv.Atoi(one.Running) // both are integers
+	usual, _ := strconv.Atoi(standard)
+	if one.Name == "max_locks_per_transaction" && s.target >= 19 { // the same value gives half the room
+		usual *= 2
+		if s.majorVersion() < 19 {
+			running *= 2
+		}
+	}
+	return strconv.Itoa(max(running, usual))
 }
 
 // runCronInWorkers makes pg_cron run its jobs in background workers. By default pg_cron connects without a password,
@@ -126,7 +137,7 @@ btree_gist citext cube dblink dict_int dict_xsyn earthdistance file_fdw fuzzystr
 intarray isn lo ltree moddatetime old_snapshot pageinspect passwordcheck pg_buffercache pg_freespacemap
 pg_logicalinspect pg_overexplain pg_prewarm pg_stat_statements pg_surgery pg_trgm pg_visibility pg_walinspect pgcrypto
 pgoutput pgrowlocks pgstattuple plpgsql postgres_fdw refint seg sepgsql sslinfo tablefunc tcn test_decoding
-tsm_system_rows tsm_system_time unaccent uuid-ossp xml2`
+tsm_system_rows tsm_system_time unaccent uuid-ossp xml2 pg_plan_advice pg_stash_advice`
 
 var languageName = regexp.MustCompile(`(?:^|_)(plpython3|plperl|pltcl)u?$`)
 

@@ -56,9 +56,10 @@ func (w *healthWatch) check(ctx context.Context, failure error) (slotState, erro
 			return slot, errObstructed
 		}
 	}
-	// A subscriber before version 15 lacks the view. Its wait ends on a standstill.
-	count, _ := l.to.queryValue(ctx, `SELECT apply_error_count OPERATOR(pg_catalog.+) sync_error_count
-  FROM pg_catalog.pg_stat_subscription_stats WHERE subid OPERATOR(pg_catalog.=) `+l.subscription())
+	// A subscriber before version 15 lacks the view. Its wait ends on a standstill. Version 19 has renamed a column.
+	count, _ := l.to.queryValue(ctx, `SELECT pg_catalog.sum(value::pg_catalog.int8)
+  FROM pg_catalog.pg_stat_subscription_stats s, pg_catalog.json_each_text(pg_catalog.to_json(s))
+  WHERE key OPERATOR(pg_catalog.~) '_error_count$' AND subid OPERATOR(pg_catalog.=) `+l.subscription())
 	failure = cmp.Or(failure, err)
 	if !slot.IsActive || w.errorCount != "" && count != w.errorCount {
 		failure = cmp.Or(failure, errors.New("its subscription keeps failing, for a reason in the log of "+l.to.name))

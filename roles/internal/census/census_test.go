@@ -58,6 +58,7 @@ func TestVerify(t *testing.T) {
 	}{
 		{"nothing", func(*census.Census) {}, ""},
 		{"another order", func(c *census.Census) { slices.Reverse(feed(c).Tables) }, ""},
+		{"a position as version 19 prints it", func(c *census.Census) { feed(c).Position = "0/000000F0" }, ""},
 		{"a later position", func(c *census.Census) { feed(c).Position = "0/100" }, ""},
 		{"a new role", func(c *census.Census) { c.Roles = append(c.Roles, census.Role{Name: "new"}) }, ""},
 		{"first unlogged rows", func(c *census.Census) { c.Databases[0].Unlogged[1].HasData = true }, ""},

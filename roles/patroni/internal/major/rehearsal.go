@@ -160,6 +160,7 @@ func (j *job) rehearseMember(ctx context.Context) error {
 	if j.isLeader() {
 		found = append(found, j.findBlockers(s)...)
 		j.announceUpgrade(s)
+		j.warnOfFewerLocks(s)
 		found.addError(j.warnOfBacklogs(ctx))
 	}
 	if j.Check {
@@ -258,8 +259,8 @@ func (j *job) checkToolVersions(ctx context.Context, found *problems) error {
 		major         int
 		name, version string
 	}{
-		{16, "patroni", "3.0.3"}, {17, "patroni", "4.0.0"}, {18, "patroni", "4.0.7"},
-		{16, "pgbackrest", "2.46"}, {17, "pgbackrest", "2.53.1"}, {18, "pgbackrest", "2.55"},
+		{16, "patroni", "3.0.3"}, {17, "patroni", "4.0.0"}, {18, "patroni", "4.0.7"}, {19, "patroni", "4.1.5"},
+		{16, "pgbackrest", "2.46"}, {17, "pgbackrest", "2.53.1"}, {18, "pgbackrest", "2.55"}, {19, "pgbackrest", "2.60"},
 	} {
 		pkg := installed[oldest.name]
 		if oldest.major == j.plan.To && pkg.Installed() && apt.Older(apt.Upstream(pkg.Version), oldest.version) {

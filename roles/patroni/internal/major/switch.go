@@ -35,6 +35,9 @@ func (j *job) startNewLeader(ctx context.Context) error {
 	}
 	err := j.Ensure(ctx, j.ensureSystemID(j.plan.NewSystem))
 	if err == nil {
+		err = j.raiseMaxLocks(ctx)
+	}
+	if err == nil {
 		err = j.startPrimary(ctx, j.new)
 	}
 	if err != nil {

@@ -16,13 +16,16 @@ import (
 )
 
 // tryPublisher logs in to the publisher as the apply worker would, and runs nothing there. The connection string
-// contains a password, so it never leaves psql.
-const tryPublisher = `SELECT subconninfo AS publisher FROM pg_catalog.pg_subscription s, pg_catalog.pg_database d
+// contains a password, so it never leaves psql. A subscription by a foreign server has none, and is not tried.
+const tryPublisher = `SELECT subconninfo AS publisher, subconninfo IS NOT NULL AS has_conninfo
+  FROM pg_catalog.pg_subscription s, pg_catalog.pg_database d
   WHERE subname OPERATOR(pg_catalog.=) :'name' AND subdbid OPERATOR(pg_catalog.=) d.oid
     AND datname OPERATOR(pg_catalog.=) pg_catalog.current_database() \gset
 \setenv PGOPTIONS
 \setenv PGCONNECT_TIMEOUT 5
+\if :has_conninfo
 \connect :publisher
+\endif
 `
 
 // tryPublishers returns advice for each enabled subscription whose publisher this member cannot connect to.

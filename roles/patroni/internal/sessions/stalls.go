@@ -145,7 +145,7 @@ func (w *stallWatch) explainStuck(ctx context.Context, s *Server, stuck []sessio
 			f.Stops = runner.Writes
 		}
 	}
-	cause, cure := "inside PostgreSQL", adviseWait(main.Type).Add(journal.More(s.Host.Name, journal.Server))
+	cause, cure := "inside PostgreSQL", adviseWait(main).Add(journal.More(s.Host.Name, journal.Server))
 	if main.Type == "IO" {
 		f.Code, cause, cure = fault.DiskStalled, "for the disk", s.adviseDisk()
 	}
@@ -181,11 +181,11 @@ func (s *Server) adviseDisk() advice.Advice {
 		CommandOn(s.Host.Name, "sudo dmesg -T -l err,warn").Say(" shows the kernel's errors")
 }
 
-func adviseWait(waitType string) advice.Advice {
-	switch waitType {
-	case "BufferPin":
+func adviseWait(p session) advice.Advice {
+	switch {
+	case p.Type == "BufferPin" || p.Event == "BufferCleanup":
 		return advice.Say("end the open cursor or the long query that reads the same table; ")
-	case "Extension":
+	case p.Type == "Extension":
 		return advice.Say("check what the extension waits for, such as the server of a foreign table or of dblink; ")
 	}
 	return advice.Say("pgrun knows no cure for this, and PostgreSQL's manual explains the wait event; ")

@@ -44,6 +44,19 @@ func (p Parameters) Settings() (set map[string]string, removed []string) {
 	return set, removed
 }
 
+// ForVersion adds the settings that keep the effect of pgrun's defaults in a major version.
+func (p Parameters) ForVersion(major int) Parameters {
+	if major < 19 {
+		return p
+	}
+	// The same setting gives half the room for locks, and log_autovacuum_min_duration no longer covers ANALYZE.
+	all := Parameters{"max_locks_per_transaction": 256, "log_autoanalyze_min_duration": "10s"}
+	for name, value := range p {
+		all[strings.ToLower(name)] = value
+	}
+	return all
+}
+
 // settingText formats a single value for PostgreSQL.
 func settingText(value any) (string, error) {
 	switch v := value.(type) {
@@ -165,7 +178,7 @@ func quotesElements(name string) bool {
 func takesList(name string) bool {
 	return quotesElements(name) || strings.Contains(name, ".") || slices.Contains([]string{
 		"createrole_self_grant", "datestyle", "debug_io_direct", "log_connections", "log_destination",
-		"restrict_nonsystem_relation_kind", "synchronized_standby_slots", "wal_consistency_checking",
+		"log_min_messages", "restrict_nonsystem_relation_kind", "synchronized_standby_slots", "wal_consistency_checking",
 	}, name)
 }
 
