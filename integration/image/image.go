@@ -43,6 +43,9 @@ var applicationStages []byte
 //go:embed fixture.Dockerfile
 var fixtureStages []byte
 
+//go:embed next.Dockerfile
+var nextStages []byte
+
 //go:embed older.Dockerfile
 var olderStages []byte
 
@@ -68,7 +71,7 @@ var aptInstallScript string
 func dockerfileFor(stage string) []byte {
 	for _, more := range [][]byte{
 		awsStages, ansibleStages, clientStages, fixtureStages, poolerStages, kernelStages, arm64Stages, browserStages,
-		olderStages, stockStages, applicationStages,
+		olderStages, stockStages, applicationStages, nextStages,
 	} {
 		if bytes.Contains(more, []byte(" AS "+stage+"\n")) {
 			return slices.Concat(dockerfile, more)

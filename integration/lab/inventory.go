@@ -46,7 +46,12 @@ func (l *Lab) Secret(name string) (string, error) {
 }
 
 // Postgres returns the PostgreSQL major version of the lab's Debian release.
-func (l *Lab) Postgres() string { return image.Releases()[l.Release] }
+func (l *Lab) Postgres() string {
+	if l.Stage == "next" {
+		return "19"
+	}
+	return image.Releases()[l.Release]
+}
 
 // Databases returns the hosts that run etcd and PostgreSQL.
 func (l *Lab) Databases() []*Host { return l.hostsWithPrefix("db") }

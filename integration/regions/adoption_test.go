@@ -28,7 +28,17 @@ type adoption struct {
 // TestAdoption migrates a plain Debian PostgreSQL server to pgrun by following the advice in its messages.
 func TestAdoption(t *testing.T) {
 	t.Parallel()
-	c := harness.StartLab(t, lab.Config{Name: "adoption", Ready: true, Hosts: []string{"db1", "db2", "vote1", "old"}})
+	runAdoption(t, lab.Config{Name: "adoption", Ready: true})
+}
+
+func TestAdoptionOf19(t *testing.T) {
+	t.Parallel()
+	runAdoption(t, lab.Config{Name: "adoption-19", Release: "forky", Extras: lab.Extras{Stage: "next"}})
+}
+
+func runAdoption(t *testing.T, config lab.Config) {
+	config.Hosts = []string{"db1", "db2", "vote1", "old"}
+	c := harness.StartLab(t, config)
 	a := adoption{Cluster: c, old: startLegacyServer(t, c), members: c.Hosts[:2]}
 	a.external = fixturelab.StartExternalServer(t, c.Host("vote1"))
 	a.external.StartFeed(t, a.old)
