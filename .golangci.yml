@@ -218,6 +218,7 @@ linters:
             - github.com/pgrun/pgrun/internal/partner$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/pgextension$
             - github.com/pgrun/pgrun/internal/maxoutage$
             - github.com/pgrun/pgrun/internal/groups$
             - github.com/pgrun/pgrun/internal/versions$

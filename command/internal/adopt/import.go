@@ -17,6 +17,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/pgextension"
 	"github.com/pgrun/pgrun/internal/quote"
 )
 
@@ -118,7 +119,7 @@ func (s *Source) importedOwner(name string) string {
 }
 
 func isUnknownLibrary(name string) bool {
-	return packageOf(name) == "" && !slices.Contains(strings.Fields(contrib), name)
+	return pgextension.PackageOf(name) == "" && !slices.Contains(strings.Fields(contrib), name)
 }
 
 // adaptSettings drops the libraries that the new hosts cannot load, such as a vendor's, with their settings. It infers

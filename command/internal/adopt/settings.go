@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/pgextension"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -139,36 +140,13 @@ pg_logicalinspect pg_overexplain pg_prewarm pg_stat_statements pg_surgery pg_trg
 pgoutput pgrowlocks pgstattuple plpgsql postgres_fdw refint seg sepgsql sslinfo tablefunc tcn test_decoding
 tsm_system_rows tsm_system_time unaccent uuid-ossp xml2 pg_plan_advice pg_stash_advice`
 
-var languageName = regexp.MustCompile(`(?:^|_)(plpython3|plperl|pltcl)u?$`)
-
-// packageOf returns the Debian package of an extension or library, with %d for the version, or "" if it is unknown.
-func packageOf(name string) string {
-	const sameName = `credcheck decoderbufs hll hypopg http ip4r mysql_fdw orafce pg_failover_slots pg_hint_plan
-pg_qualstats pg_stat_kcache pg_wait_sampling pgaudit pglogical pgrouting pgtap plpgsql_check rum semver set_user tds_fdw
-timescaledb wal2json`
-	if slices.Contains(strings.Fields(sameName), name) {
-		return "postgresql-%d-" + strings.ReplaceAll(name, "_", "-")
-	}
-	if strings.HasPrefix(name, "postgis") || strings.HasPrefix(name, "address_standardizer") {
-		return "postgresql-%d-postgis-3"
-	}
-	if language := languageName.FindStringSubmatch(name); language != nil {
-		return "postgresql-" + language[1] + "-%d"
-	}
-	return map[string]string{
-		"vector": "postgresql-%d-pgvector", "pg_cron": "postgresql-%d-cron", "pg_repack": "postgresql-%d-repack",
-		"pg_partman": "postgresql-%d-partman", "pg_partman_bgw": "postgresql-%d-partman",
-		"pg_squeeze": "postgresql-%d-squeeze",
-	}[name]
-}
-
 func (s *Source) requiredPackages(libraries []string) []string {
 	var packages, unknown []string
 	for _, one := range s.Slots {
 		libraries = append(libraries, one.Plugin)
 	}
 	for _, name := range sortedUnique(append(libraries, s.extensions...)) {
-		if pack := packageOf(name); pack != "" {
+		if pack := pgextension.PackageOf(name); pack != "" {
 			packages = append(packages, fmt.Sprintf(pack, s.target))
 		} else if isUnknownLibrary(name) {
 			unknown = append(unknown, name)
