@@ -236,13 +236,13 @@ func slotsExist(t *runner.Target, names []string) modules.Module {
 	return modules.Until{Name: "the leader has the permanent slots", Met: met, Failed: slotFailed()}
 }
 
-// refuseObjects refuses slots and databases that could not be created. It runs on the leader, as part of the checks.
+// refuseObjects refuses impossible changes to slots and other objects. It runs on the leader, as part of the checks.
 func (r *Role) refuseObjects(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
 	if n, _ := rest.Of(t.Host).Node(ctx, t); !n.TakesWrites() || !n.Up() {
 		return nil
 	}
-	if err := pg.RefuseUncreatable(ctx, t, member.Server(t.View)); err != nil {
+	if err := pg.CheckObjects(ctx, t, member.Server(t.View)); err != nil {
 		return err
 	}
 	if len(r.Slots) == 0 {

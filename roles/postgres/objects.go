@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -52,7 +53,8 @@ type DatabaseRole struct {
 	// When the password expires: 2026-12-31 (the start of that day, in UTC), 2026-12-31T18:00:00+01:00, or infinity. If
 	// omitted, the date is left unchanged, so that deleting the line does not reactivate an expired role.
 	ValidUntil string `yaml:"valid_until"`
-	// Default settings for the role's sessions. If given, the role's other settings are reset; {} resets all.
+	// Default settings for the role's sessions. If given, the role's other settings are reset; {} resets all. `role` may
+	// name one of member_of: sessions then act as that role, which owns the tables that they create.
 	Settings map[string]any `yaml:"settings"`
 	// Like settings, but for the role's sessions in one database. The key is the database's name.
 	SettingsIn map[string]map[string]any `yaml:"settings_in"`
@@ -69,6 +71,8 @@ type Database struct {
 	// tables keep their owner, with a warning. The postgres database stays owned by postgres, because Patroni and pgrun
 	// use it.
 	Owner string `yaml:"owner"`
+	// Schemas to create in this database. Other schemas are left alone, and none is dropped.
+	Schemas []Schema `yaml:"schemas"`
 	// Extensions to create in this database, in addition to those in postgres.extensions.
 	Extensions []Extension `yaml:"extensions"`
 	// What roles other than the owner may do in the database.
@@ -94,8 +98,24 @@ type Database struct {
 	// Whether the database exists: present, the default, or absent. Removing the entry does not drop the database.
 	State string `yaml:"state"`
 	// The database's name again, to confirm that its data may be deleted. Without it, state: absent does not drop the
-	// database. A database with open sessions is never dropped.
+	// database. A database is not dropped while it has sessions on the leader, or clients at a pooler. Direct sessions on
+	// replicas are not counted, and with --local neither are a pooler's idle clients.
 	DropData string `yaml:"drop_data"`
+}
+
+// Schema is a schema in a database. It can be written as just its name.
+type Schema struct {
+	// The schema's name.
+	Name string `yaml:"name"`
+	// The role that owns the schema. An existing schema is transferred to it, without its tables. By default a new schema
+	// belongs to the database's owner, and an existing one keeps its owner.
+	Owner string `yaml:"owner"`
+}
+
+// UnmarshalText reads the short form, which is just the name.
+func (s *Schema) UnmarshalText(text []byte) error {
+	s.Name = string(text)
+	return nil
 }
 
 // Grant lists a role's privileges in a database. Privileges that no entry mentions are left unchanged.
@@ -108,6 +128,9 @@ type Grant struct {
 	// The schema of the objects below; the default is public. The role also gets usage on the schema. If the schema does
 	// not exist, pgrun grants nothing in it and warns.
 	Schema string `yaml:"schema"`
+	// Applies the grant to all schemas instead of one, also to those that the roles of created_by add later. Schemas of
+	// other superusers are left out, except public, since extensions keep their tables there.
+	AllSchemas bool `yaml:"all_schemas"`
 	// Lets the role create objects in the schema.
 	Create bool `yaml:"create"`
 	// Privileges on all tables and views of the schema: select, insert, update,
@@ -121,8 +144,8 @@ type Grant struct {
 	// future functions. This applies to all schemas of the database, since PostgreSQL cannot limit it to one schema.
 	Functions []string `yaml:"functions"`
 	// The roles whose future tables, sequences and functions get the same privileges (default privileges). The default is
-	// the database's owner; [] means none. For functions that a superuser creates, the privileges are granted only by the
-	// next run.
+	// the database's owner, and the schema's owner in `schemas`; [] means none. For functions that a superuser creates,
+	// the privileges are granted only by the next run.
 	CreatedBy *[]string `yaml:"created_by"`
 	// Whether the role has these privileges: present, the default, or absent, which revokes them regardless of who granted
 	// them. Removing the entry does not revoke them.
@@ -131,12 +154,12 @@ type Grant struct {
 
 // Extension is an extension in a database. It can be written as just its name.
 type Extension struct {
-	// The extension's name.
+	// The extension's name, as in CREATE EXTENSION: vector, not pgvector.
 	Name string `yaml:"name"`
 	// The schema for the extension's objects. pgrun creates the schema if it is missing. The default is public, or the
-	// schema that the extension requires. The extension's script runs as a superuser, so pgrun does not create an
-	// untrusted extension in a schema where other roles could plant functions. Use a schema owned by postgres, such as
-	// `extensions`.
+	// schema that the extension requires. The extension's script runs as a superuser, so pgrun does not run an
+	// untrusted one in a schema where other roles could plant functions. Most extensions, PostGIS too, are created apart
+	// and then moved. The others need a schema owned by postgres, such as `extensions`, in the search_path.
 	Schema string `yaml:"schema"`
 	// Whether the extension exists: present, the default, or absent. It is not dropped while other objects in the database
 	// depend on it.
@@ -168,6 +191,7 @@ func (d Database) toObject() objects.Database {
 		Encoding: d.Encoding, Locale: d.Locale, LocaleProvider: d.LocaleProvider, ICULocale: d.ICULocale,
 		ICURules: d.ICURules, BuiltinLocale: d.BuiltinLocale, Settings: d.Settings,
 		Extensions: mapSlice(d.Extensions, Extension.toObject),
+		Schemas:    mapSlice(d.Schemas, func(s Schema) objects.Schema { return objects.Schema(s) }),
 		Grants:     mapSlice(d.Grants, func(g Grant) objects.Grant { return objects.Grant(g) }),
 	}
 }
@@ -196,6 +220,26 @@ func EnsureOwn(ctx context.Context, t *runner.Target, s Server, own []DatabaseRo
 // RefuseUncreatable refuses new databases whose tablespace or ICU locale the leader does not have.
 func (r *Role) RefuseUncreatable(ctx context.Context, reader modules.Reader, leader Server) error {
 	return r.wantedObjects().RefuseUncreatable(ctx, reader, leader)
+}
+
+// CheckObjects is like RefuseUncreatable. It also refuses extensions that the leader does not have, and the drop of a
+// database or role that has clients at a pooler.
+func (r *Role) CheckObjects(ctx context.Context, t *runner.Target, leader Server) error {
+	wanted := r.wantedObjects()
+	if err := wanted.RefuseUncreatable(ctx, t, leader); err != nil {
+		return err
+	}
+	if err := wanted.RefusePooledDrops(ctx, t, leader); err != nil {
+		return err
+	}
+	installed, err := apt.InstalledPackages(ctx, t)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(r.PackageNames(leader.Major), func(name string) bool { return !installed[name].Installed() }) {
+		return nil // that package may provide the extension
+	}
+	return wanted.RefuseUnavailable(ctx, t, leader)
 }
 
 // UpdateExtensions updates a database's outdated extensions. It skips an extension if the update script could call code

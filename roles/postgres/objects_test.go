@@ -21,6 +21,7 @@ func parseSection(t *testing.T, text string) *Role {
 func TestEveryKeyOfADatabaseIsPassedOn(t *testing.T) {
 	d := Database{
 		Extensions: []Extension{{Name: "citext"}}, Grants: []Grant{{To: "app"}}, Settings: map[string]any{"jit": "off"},
+		Schemas: []Schema{{Name: "billing"}},
 	}
 	given := reflect.ValueOf(&d).Elem()
 	for field, value := range given.Fields() {

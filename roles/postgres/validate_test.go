@@ -156,3 +156,45 @@ func TestOnlyALogThatCanBeReadIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestValidateADatabase(t *testing.T) {
+	const read, all = "grants: [{to: r, tables: [select]", "grants: [{to: r, all_schemas: true, tables: [select]"
+	for _, c := range []struct{ role, database, want string }{
+		{"member_of: [app]", read + "}]", "warning: roles[1].member_of: tables that migrator creates"},
+		{"member_of: [app], settings: {role: app}", read + "}]", ""},
+		{"member_of: [app], settings_in: {d: {role: app}}", read + "}]", ""},
+		{"member_of: [app], nologin: true", read + "}]", ""},
+		{"member_of: [app]", read + ", created_by: [app, migrator]}]", ""},
+		{"", "extensions: [pgvector]", `(did you mean "vector"?)`},
+		{"", "schemas: [a, {name: b, owner: migrator}]", ""},
+		{"", "schemas: [a, a]", `schemas[1]: "a" is listed twice`},
+		{"", "schemas: [pg_a]", "not a valid name"},
+		{"", "schemas: [{name: a, owner: migratr}]", `(did you mean "migrator"?)`},
+		{"state: absent", "schemas: [{name: a, owner: migrator}]", "has state: absent"},
+		{"", all + "}, {to: r, tables: [insert], state: absent}]", ""},
+		{"", all + "}, {to: r, tables: [SELECT], state: absent}]", "allows no exceptions"},
+		{"", all + ", schema: a}]", "cannot be combined"},
+		{"", all + ", created_by: [postgres]}]", "would cover all that postgres creates"},
+	} {
+		section := fmt.Sprintf("{roles: [{name: app}, {name: migrator, %s}], databases: [{name: d, owner: app, %s}]}",
+			c.role, c.database)
+		got := oneHostCluster(section).Validate(t, "db1", "postgres").Lines()
+		if len(got) != min(1, len(c.want)) || !strings.Contains(fmt.Sprint(got), c.want) {
+			t.Errorf("%s: %q, want %q", section, got, c.want)
+		}
+	}
+}
+
+func TestValidationIsLinearInRoles(t *testing.T) {
+	countAllocations := func(n int) float64 {
+		var roles strings.Builder
+		for i := range n {
+			fmt.Fprintf(&roles, ", {name: user%d, member_of: [staff, pg_monitor]}", i)
+		}
+		c := oneHostCluster("roles: [{name: staff}" + roles.String() + "]")
+		return testing.AllocsPerRun(1, func() { c.Validate(t, "db1", "postgres") })
+	}
+	if few, many := countAllocations(100), countAllocations(400); many > 6*few {
+		t.Errorf("%.0f allocations for 100 roles, and %.0f for 400", few, many)
+	}
+}

@@ -128,6 +128,7 @@ func (w *Wanted) newCatalogCache(s Server, own []Role) *catalogCache {
 	for _, db := range w.Databases {
 		databases = append(databases, map[string]string{"name": db.Name, "encoding": db.Encoding})
 		roles = append(roles, db.referencedRoles()...)
+		roles = append(roles, db.schemaOwners()...)
 		if db.Owner != "" {
 			roles = append(roles, db.Owner)
 		}

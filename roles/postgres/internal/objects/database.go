@@ -20,6 +20,7 @@ type Database struct {
 	Name, Owner, Tablespace, State, DropData                             string
 	Encoding, Locale, LocaleProvider, ICULocale, ICURules, BuiltinLocale string
 	Extensions                                                           []Extension
+	Schemas                                                              []Schema
 	Grants                                                               []Grant
 	Settings                                                             map[string]any
 }

@@ -75,7 +75,11 @@ func (h roleDependency) describeObjects(names []string) string {
 	if n := h.Count - len(names); len(names) > 0 && n > 0 {
 		names = append(names, fmt.Sprintf("%d more", n))
 	}
-	text := fmt.Sprintf("%s %s %d objects%s", h.Role, what, h.Count, where)
+	noun := "objects"
+	if h.Count == 1 {
+		noun = "object"
+	}
+	text := fmt.Sprintf("%s %s %d %s%s", h.Role, what, h.Count, noun, where)
 	if len(names) > 0 {
 		text += " (" + strings.Join(names, ", ") + ")"
 	}
@@ -194,7 +198,8 @@ func (d Database) checkDrop(live *liveDatabase) error {
 			Next("to confirm, also set drop_data: %s", d.Name)
 	case live.Sessions > 0:
 		return runner.Refusing("the database %s has %d open sessions and cannot be dropped", d.Name, live.Sessions).
-			Next("stop its clients first")
+			Next("stop its clients first").
+			Next("or, if they have stopped, wait: PgBouncer closes its own connections a minute after their last use")
 	}
 	return nil
 }
@@ -207,7 +212,7 @@ func (w *Wanted) dropSteps(v *catalogCache) []modules.Module {
 			if !there(live) {
 				return nil, nil
 			}
-			return v.scriptChange("exists", name+"\n", "", text, map[string]string{"name": name}), nil
+			return v.scriptChange("state: absent drops it", name+"\n", "", text, map[string]string{"name": name}), nil
 		}))
 	}
 	for _, db := range w.Databases {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
@@ -111,7 +110,12 @@ func (w *Wanted) extensionStep(t *runner.Target, v *catalogCache, e Extension, d
 			}
 			return nil, err
 		}
-		apply := func(ctx context.Context, h modules.Host) error { return e.createExtension(ctx, h, s, database, values) }
+		apply := func(ctx context.Context, h modules.Host) error {
+			if err := e.createExtension(ctx, h, s, database, values); err != nil {
+				return err
+			}
+			return w.restoreSettings(ctx, h, v, database)
+		}
 		return &modules.Change{Summary: "does not exist", After: []byte(e.Name + "\n"), Apply: apply}, nil
 	}
 	return modules.Func{Name: "extension " + e.Name + " in " + database, Find: find}
@@ -133,14 +137,24 @@ func (e Extension) createExtension(ctx context.Context, h modules.Host, s Server
 	if err := s.Query(ctx, h, database, readExtension, values, &live); err != nil {
 		return err
 	}
+	if !live.Known { // the checks could not tell before the packages were installed
+		var available availableExtensions
+		if err := s.Query(ctx, h, "postgres", readAvailable, nil, &available); err != nil {
+			return err
+		}
+		return available.refuse(e.Name, database)
+	}
 	text, err := e.createSQL(database, live)
 	if err != nil {
 		return err
 	}
+	if e.isPostGIS() {
+		text += "RESET ROLE;\n" + grantPostGISTables
+	}
 	all := map[string]string{"owner": live.Owner, "clean": "pgrun makes " + e.Name, "fixed": live.Fixed}
 	maps.Copy(all, values)
 	_, err = h.Exec(ctx, s.Script(ctx, h, database, text, all).Command())
-	return e.addPackageHint(err)
+	return err
 }
 
 func (e Extension) targetSchema() string { return cmp.Or(e.Schema, "public") }
@@ -174,21 +188,24 @@ func (e Extension) createSQL(database string, live liveExtension) (string, error
 		"ALTER EXTENSION :\"name\" SET SCHEMA :\"schema\";\nDROP SCHEMA :\"clean\";\nCOMMIT;\n"
 	switch {
 	case !live.Known:
-		return e.createInPlaceSQL(live), nil // the server reports the error
+		return e.createInPlaceSQL(live), nil // its package may be yet to come
 	case live.Trusted && !live.Super:
 		return e.createAsOwnerSQL(live), nil
+	case e.needsStandIn(live):
+		return createInStandInSQL(live), nil
 	case live.Beside != "":
 		return "", e.refuseOpenDependency(database, live).
 			Next("first move the required extension to a schema owned by postgres, such as extensions").
-			Next("or create %s by hand", e.Name)
+			Next("%s", e.adviseByHand(database))
 	case live.Fixed != "" && live.FixedOpen:
-		return "", e.refuseCreation(database, live.Fixed, "which the extension requires")
+		return "", e.refuseOpenSchema(database, live.Fixed, "which the extension requires").
+			Next("if that schema is empty, drop it, and do not list it in `schemas`").Next("%s", e.adviseByHand(database))
 	case live.Fixed != "" || !live.Open:
 		return e.createInPlaceSQL(live), nil
 	case live.Relocatable && !live.Requires:
 		return moved, nil
 	}
-	return "", e.refuseCreation(database, e.targetSchema(), "where the extension would be created")
+	return "", e.refuseCreation(database)
 }
 
 // createAsOwnerSQL creates the extension as the database owner. If the schema must be created, postgres becomes its
@@ -230,20 +247,20 @@ func (e Extension) refuseOpenDependency(database string, live liveExtension) *ru
 		Because("that schema holds a required extension, and other roles may create functions in it")
 }
 
-func (e Extension) refuseCreation(database, schema, which string) error {
-	return e.refuseOpenSchema(database, schema, which).
-		Next("set `extensions: [{name: %s, schema: extensions}]`; pgrun then creates that schema, writable only by postgres",
-			e.Name).
-		Next("or create the extension by hand")
+func (e Extension) refuseCreation(database string) error {
+	return e.refuseOpenSchema(database, e.targetSchema(), "where the extension would be created").
+		Next("give the database `extensions: [{name: %s, schema: extensions}]`, a schema that pgrun creates for postgres, "+
+			"and `settings: {search_path: [$user, public, extensions]}`, so that queries find the extension", e.Name).
+		Next("%s", e.adviseByHand(database))
 }
 
-func (e Extension) addPackageHint(err error) error {
-	if err == nil {
-		return nil
+func (e Extension) adviseByHand(database string) string {
+	in := ""
+	if e.Schema != "" {
+		in = " SCHEMA " + quoteIdent(e.Schema)
 	}
-	return modules.Hint(err,
-		"if the server does not have the extension, add its package to postgres.packages, for instance postgresql-17-%s",
-		strings.ReplaceAll(e.Name, "_", "-"))
+	return "or, if you trust those roles, run `CREATE EXTENSION " + quoteIdent(e.Name) + in +
+		" CASCADE` as postgres in the database " + database
 }
 
 // needsRestartFirst reports whether an extension is configured for preloading but the server has not restarted since.

@@ -61,3 +61,15 @@ func TestAnExtensionWaitsForItsLibrary(t *testing.T) {
 		}
 	}
 }
+
+func TestPostGISNeverRunsBesideOthersFunctions(t *testing.T) {
+	for live, isRefused := range map[liveExtension]bool{
+		{}: false, {Beside: "public"}: false, {Beside: "gis"}: true, {Fixed: "topology", FixedOpen: true}: true,
+	} {
+		live.Known, live.Schema, live.Open = true, true, true
+		got, err := Extension{Name: "postgis_topology"}.createSQL("app", live)
+		if runner.IsRefused(err) != isRefused || strings.Contains(got, swapSchemas+createInSchema) == isRefused {
+			t.Errorf("%+v: %q, %v", live, got, err)
+		}
+	}
+}

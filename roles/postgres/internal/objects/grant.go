@@ -14,7 +14,7 @@ type Grant struct {
 	To                           string
 	Database                     []string
 	Schema                       string
-	Create                       bool
+	AllSchemas, Create           bool
 	Tables, Sequences, Functions []string
 	CreatedBy                    *[]string
 	State                        string
@@ -22,7 +22,15 @@ type Grant struct {
 
 func (g Grant) isAbsent() bool { return g.State == Absent }
 
-func (g Grant) targetSchema() string { return cmp.Or(g.Schema, "public") }
+// targetSchema returns the grant's schema, or "" for all schemas.
+func (g Grant) targetSchema() string {
+	if g.AllSchemas {
+		return ""
+	}
+	return cmp.Or(g.Schema, "public")
+}
+
+func (g Grant) coversSchema(name string) bool { return g.AllSchemas || g.targetSchema() == name }
 
 // hasSchemaPrivileges reports whether the grant includes any privilege in a schema.
 func (g Grant) hasSchemaPrivileges() bool {
@@ -34,7 +42,13 @@ func (g Grant) creatorRoles(db Database) []string {
 	if g.CreatedBy != nil {
 		return *g.CreatedBy
 	}
-	return []string{cmp.Or(db.Owner, Superuser)}
+	names := []string{cmp.Or(db.Owner, Superuser)}
+	for _, s := range db.Schemas {
+		if s.Owner != "" && s.Owner != Superuser && g.coversSchema(s.Name) && !slices.Contains(names, s.Owner) {
+			names = append(names, s.Owner)
+		}
+	}
+	return names
 }
 
 // privilege is one privilege on all objects of a kind, in the format that readGrants expects.
@@ -42,7 +56,7 @@ type privilege struct {
 	N       int    `json:"n"`
 	Kind    string `json:"kind"`    // database, schema, tables, sequences, functions
 	Name    string `json:"name"`    // SELECT
-	Schema  string `json:"schema"`  // "" with a creator means all schemas
+	Schema  string `json:"schema"`  // "" means all schemas
 	Creator string `json:"creator"` // of future objects; "" means existing objects
 	To      string `json:"role"`
 }
@@ -59,13 +73,10 @@ func (g Grant) listPrivileges(db Database) []privilege {
 	if !g.hasSchemaPrivileges() {
 		return list
 	}
-	if !g.isAbsent() { // usage is never revoked, since other grants may need it
-		add("schema", g.targetSchema(), "", []string{"usage"})
-	}
-	if g.Create {
-		add("schema", g.targetSchema(), "", []string{"create"})
-	}
 	for _, creator := range append([]string{""}, g.creatorRoles(db)...) {
+		if creator == "" || g.AllSchemas {
+			add("schema", g.targetSchema(), creator, g.privilegesOnSchema())
+		}
 		add("tables", g.targetSchema(), creator, g.Tables)
 		add("sequences", g.targetSchema(), creator, g.Sequences)
 		if creator != Superuser || g.isAbsent() { // see readGrants
@@ -78,17 +89,31 @@ func (g Grant) listPrivileges(db Database) []privilege {
 	return list
 }
 
+func (g Grant) privilegesOnSchema() (names []string) {
+	if !g.isAbsent() { // usage is never revoked, since other grants may need it
+		names = append(names, "usage")
+	}
+	if g.Create {
+		names = append(names, "create")
+	}
+	return names
+}
+
 func (p privilege) String() string {
 	text := strings.ToLower(p.Name) + " on "
 	switch {
 	case p.Kind == "database":
 		return text + "the database"
+	case p.Kind == "schema" && p.Creator != "":
+		return text + "future schemas of " + p.Creator
+	case p.Kind == "schema" && p.Schema == "":
+		return text + "all schemas"
 	case p.Kind == "schema":
 		return text + "the schema " + p.Schema
 	case p.Creator != "":
 		return fmt.Sprintf("%sfuture %s of %s in %s", text, p.Kind, p.Creator, cmp.Or(p.Schema, "all schemas"))
 	}
-	return text + "all " + p.Kind + " in " + p.Schema
+	return text + "all " + p.Kind + " in " + cmp.Or(p.Schema, "all schemas")
 }
 
 // toSQL returns the statement that grants or revokes the privilege.
@@ -113,6 +138,9 @@ func (p privilege) toSQL(revoke bool, values map[string]string) string {
 	switch {
 	case p.Kind == "database":
 		return text + `DATABASE :"database"` + preposition + to + ";\n" + others
+	case p.Kind == "schema" && p.Creator != "":
+		p.Kind = "schemas"
+		return p.toSQL(revoke, values)
 	case p.Kind == "schema":
 		return text + "SCHEMA " + name("schema", p.Schema) + preposition + to + ";\n" + others
 	case p.Creator != "":
@@ -147,15 +175,17 @@ func (w *Wanted) validateGrants(v *runner.View, key string, db Database) {
 		if !ValidName(g.To) {
 			v.Problem(at+".to", "%q is not a valid role name", g.To)
 		}
-		if !ValidName(g.targetSchema()) || strings.HasPrefix(g.targetSchema(), "pg_") {
+		if g.AllSchemas {
+			g.validateAllSchemas(v, at+".all_schemas", db)
+		} else if !ValidName(g.targetSchema()) || strings.HasPrefix(g.targetSchema(), "pg_") {
 			v.Problem(at+".schema", "%q is not a valid name for a user schema", g.Schema)
 		}
 		if !g.hasSchemaPrivileges() && len(g.Database) == 0 {
 			v.Problem(at, `grants nothing; set "database", "create", "tables", "sequences" or "functions"`)
 		}
 		g.validatePrivileges(v, at)
-		for _, role := range w.Roles {
-			if role.isAbsent() && slices.Contains(g.referencedRoles(db), role.Name) {
+		for _, name := range slices.Compact(g.referencedRoles(db)) {
+			if role := w.indexRoles().byName[name]; role.isAbsent() {
 				v.Problem(at, "the role %s has state: absent: first run with `state: absent` on this grant only; "+
 					"then remove the grant and set `state: absent` on the role", role.Name)
 			}

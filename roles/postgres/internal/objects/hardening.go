@@ -83,7 +83,7 @@ func closeSchemas(ctx context.Context, h modules.Host, s Server, databases []str
 func (w *Wanted) grantsToPublic(database string) bool {
 	return slices.ContainsFunc(w.Databases, func(d Database) bool {
 		return d.Name == database && slices.ContainsFunc(d.Grants, func(g Grant) bool {
-			return g.To == "public" && !g.isAbsent() && g.targetSchema() == "public" && g.hasSchemaPrivileges()
+			return g.To == "public" && !g.isAbsent() && g.coversSchema("public") && g.hasSchemaPrivileges()
 		})
 	})
 }

@@ -34,6 +34,8 @@ type Wanted struct {
 	Databases   []Database
 	Extensions  []Extension // for all databases
 	Parameters  tuning.Parameters
+
+	index *roleIndex // see indexRoles
 }
 
 // Server runs scripts on the leader. postgres.Server implements it.
@@ -142,17 +144,23 @@ func (w *Wanted) allSteps(t *runner.Target, v *catalogCache, own []Role) []modul
 	for _, c := range w.managedScopes() {
 		steps = append(steps, c.ensureStep(v))
 	}
-	for _, db := range w.Databases {
-		for _, e := range w.extensionsOf(db) {
-			steps = append(steps, skipIfLocked(t, w.extensionStep(t, v, e, db.Name)))
-		}
-	}
 	for _, db := range withoutAbsent(w.Databases) {
-		for _, g := range db.Grants {
-			steps = append(steps, skipIfLocked(t, g.ensureStep(t, v, db)))
-		}
+		steps = append(steps, w.stepsInDatabase(t, v, db)...)
 	}
 	return append(steps, w.dropSteps(v)...)
+}
+
+func (w *Wanted) stepsInDatabase(t *runner.Target, v *catalogCache, db Database) (steps []modules.Module) {
+	for _, s := range db.Schemas {
+		steps = append(steps, skipIfLocked(t, s.ensureStep(v, db)))
+	}
+	for _, e := range w.extensionsOf(db) {
+		steps = append(steps, skipIfLocked(t, w.extensionStep(t, v, e, db.Name)))
+	}
+	for _, g := range db.Grants {
+		steps = append(steps, skipIfLocked(t, g.ensureStep(t, v, db)))
+	}
+	return steps
 }
 
 // Claimed returns the database roles and SQL objects needed by the services that pgrun installs, without duplicates.
@@ -209,6 +217,7 @@ func (w *Wanted) refuseMissing(live *liveCluster, own []Role) error {
 			need("the database "+db.Name+" should be owned by", db.Owner)
 		}
 		need("the grants of the database "+db.Name+" name the role", db.referencedRoles()...)
+		need("a schema of the database "+db.Name+" should be owned by", db.schemaOwners()...)
 	}
 	for _, role := range withoutAbsent(w.Roles) {
 		need("the role "+role.Name+" should be a member of", role.MemberOf...)

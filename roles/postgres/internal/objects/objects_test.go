@@ -19,7 +19,7 @@ func TestUnsafeDropsAreRefused(t *testing.T) {
 		{"owns", role, `[{"role":"bob","database":"app","kind":"o","count":3},
 			{"role":"bob","database":"","kind":"o","count":1}]`,
 			"bob owns 3 objects in the database app (table a, table b, 1 more); " +
-				"bob owns 1 objects that all databases share (table a, table b)"},
+				"bob owns 1 object that all databases share (table a, table b)"},
 		{"has privileges", role, `[{"role":"bob","database":"app","kind":"a","count":2}]`,
 			"bob has privileges on 2 objects in the database app (table a, table b)"},
 		{"nothing held", role, `[]`, ""},

@@ -1,8 +1,10 @@
 package objects
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
@@ -105,7 +107,7 @@ FROM (SELECT n, there, pg_catalog.count(*) FILTER (WHERE found AND has) AS has,
 func (g Grant) ensureStep(t *runner.Target, v *catalogCache, db Database) modules.Module {
 	name := fmt.Sprintf("privileges of %s in %s", g.To, db.Name)
 	if g.hasSchemaPrivileges() {
-		name += "." + g.targetSchema()
+		name += "." + cmp.Or(g.targetSchema(), "*")
 	}
 	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		cluster, err := v.readCluster(ctx, r)
@@ -120,17 +122,29 @@ func (g Grant) ensureStep(t *runner.Target, v *catalogCache, db Database) module
 		if cluster.Databases[db.Name] == nil || g.To != "public" && cluster.Roles[g.To] == nil {
 			return v.privilegeChange(db, g, list), nil // in check mode the roles may not exist yet
 		}
+		if g.AllSchemas {
+			return v.allSchemasChange(ctx, r, db, g, list)
+		}
 		live, err := v.countGrants(ctx, r, db, list)
 		if err != nil {
 			return nil, err
 		}
-		differ, waits := g.diffPrivileges(list, live)
-		if waits && !g.isAbsent() {
-			t.Warn("the database %s has no schema %s yet, so %s got no privileges in it: create the schema and run again",
-				db.Name, g.targetSchema(), g.To)
-		}
-		return v.privilegeChange(db, g, differ), nil
+		return v.privilegeChange(db, g, g.choosePrivileges(t, db, list, live)), nil
 	}}
+}
+
+// choosePrivileges is like diffPrivileges, and warns about a missing schema.
+func (g Grant) choosePrivileges(t *runner.Target, db Database, list []privilege, live []grantCount) []privilege {
+	differ, waits := g.diffPrivileges(list, live)
+	if !waits || g.isAbsent() {
+		return differ
+	}
+	if slices.ContainsFunc(db.Schemas, func(s Schema) bool { return g.coversSchema(s.Name) }) {
+		return list // in check mode the schema has not been created
+	}
+	t.Warn("the database %s has no schema %s yet, so %s got no privileges in it: add it to the database's `schemas`, "+
+		"or run again when a migration has created it", db.Name, g.targetSchema(), g.To)
+	return differ
 }
 
 // diffPrivileges returns the privileges to grant or revoke. It postpones those in a schema that does not exist yet.

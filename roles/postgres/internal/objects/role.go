@@ -65,6 +65,7 @@ func (d Role) ensureStep(t *runner.Target, v *catalogCache) modules.Module {
 		}
 		values := map[string]string{"name": d.Name, "until": d.validUntilSQL()}
 		if plan.password {
+			d.warnOfPooledClients(t, live.Roles[d.Name])
 			stored, err := newVerifier(d.Password.Reveal())
 			if err != nil {
 				return nil, modules.Hint(err, "choose another password for the role %s", d.Name)

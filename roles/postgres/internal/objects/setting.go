@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -82,6 +83,24 @@ func (c scope) ensureStep(v *catalogCache) modules.Module {
 		return v.scriptChange("differ: "+c.summarizeDiff(live), settingLines(live), settingLines(c.wantedValues()), text,
 			values), nil
 	})
+}
+
+// restoreSettings reverts what an extension's script has done to the settings of a database, if the inventory has them.
+// postgis_topology, for example, extends the search path.
+func (w *Wanted) restoreSettings(ctx context.Context, h modules.Host, v *catalogCache, database string) error {
+	at := slices.IndexFunc(w.Databases, func(d Database) bool { return d.Name == database && d.Settings != nil })
+	if at < 0 {
+		return nil
+	}
+	v.live = nil
+	change, err := scope{database: database, wanted: w.Databases[at].Settings}.ensureStep(v).Check(ctx, h)
+	if err != nil {
+		return err
+	}
+	if change == nil {
+		return nil
+	}
+	return change.Apply(ctx, h)
 }
 
 // wantedValues returns the inventory's values in the format that PostgreSQL stores.

@@ -2,10 +2,8 @@ package objects
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -46,7 +44,10 @@ func whyNameTaken(v *runner.View, name string) string {
 }
 
 func (w *Wanted) validateRoles(v *runner.View) {
-	var seen []string
+	seen, databases := map[string]bool{}, map[string]bool{}
+	for _, db := range w.Databases {
+		databases[db.Name] = !db.isAbsent()
+	}
 	for i, role := range w.Roles {
 		key := fmt.Sprintf("roles[%d]", i)
 		switch {
@@ -55,10 +56,10 @@ func (w *Wanted) validateRoles(v *runner.View) {
 				role.Name)
 		case whyNameTaken(v, role.Name) != "":
 			v.Problem(key+".name", "%s %s", role.Name, whyNameTaken(v, role.Name))
-		case slices.Contains(seen, role.Name):
+		case seen[role.Name]:
 			v.Problem(key+".name", "%q is listed twice", role.Name)
 		}
-		seen = append(seen, role.Name)
+		seen[role.Name] = true
 		for j, group := range role.MemberOf {
 			if !ValidName(group) {
 				v.Problem(fmt.Sprintf("%s.member_of[%d]", key, j), "%q is not a valid role name", group)
@@ -77,7 +78,7 @@ func (w *Wanted) validateRoles(v *runner.View) {
 		validateSettings(v, key+".settings", role.Settings, role.MemberOf)
 		for name, settings := range role.SettingsIn {
 			validateSettings(v, key+".settings_in."+name, settings, role.MemberOf)
-			if !slices.ContainsFunc(w.Databases, func(d Database) bool { return d.Name == name && !d.isAbsent() }) {
+			if !databases[name] {
 				v.Problem(key+".settings_in."+name, "is not in postgres.databases")
 			}
 		}
@@ -124,7 +125,7 @@ func (d Database) validateDrop(v *runner.View, key string) {
 }
 
 func (w *Wanted) validateDatabases(v *runner.View) {
-	var seen []string
+	seen := map[string]bool{}
 	for i, db := range w.Databases {
 		key := fmt.Sprintf("databases[%d]", i)
 		switch {
@@ -133,10 +134,10 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 				db.Name)
 		case db.Name == "template0" || db.Name == "template1":
 			v.Problem(key+".name", "%s belongs to PostgreSQL", db.Name)
-		case slices.Contains(seen, db.Name):
+		case seen[db.Name]:
 			v.Problem(key+".name", "%q is listed twice", db.Name)
 		}
-		seen = append(seen, db.Name)
+		seen[db.Name] = true
 		switch {
 		case db.Owner != "" && !ValidName(db.Owner):
 			v.Problem(key+".owner", "%q is not a valid role name", db.Owner)
@@ -151,21 +152,10 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 		validateSettings(v, key+".settings", db.Settings, nil)
 		validateExtensions(v, key+".extensions", db.Extensions)
 		w.validateGrants(v, key+".grants", db)
+		w.validateSchemas(v, key+".schemas", db)
+		w.warnOfClosedTables(v, db)
 	}
 	validateExtensions(v, "extensions", w.Extensions)
-}
-
-// ValidateNamed warns about a role name that looks like a misspelling of an entry in postgres.roles. This is not an
-// error, because the role may have been created outside pgrun.
-func (w *Wanted) ValidateNamed(v *runner.View, key, name string) {
-	var names []string
-	for _, role := range w.Roles {
-		names = append(names, role.Name)
-	}
-	if near := config.Nearest(name, names); name != "" && name != Superuser && near != "" &&
-		!slices.Contains(names, name) {
-		v.Warning(key, "postgres.roles has no %q (did you mean %q?): the cluster must have this role already", name, near)
-	}
 }
 
 func validateExtensions(v *runner.View, key string, list []Extension) {
@@ -173,6 +163,9 @@ func validateExtensions(v *runner.View, key string, list []Extension) {
 		at := fmt.Sprintf("%s[%d]", key, i)
 		if !ValidName(e.Name) {
 			v.Problem(at, "%q is not a valid extension name", e.Name)
+		}
+		if right := correctExtensionName(e.Name); right != e.Name && e.State != Absent {
+			v.Problem(at, "PostgreSQL knows no extension %q (did you mean %q?)", e.Name, right)
 		}
 		validateState(v, at, e.State)
 		if e.Schema != "" && !ValidName(e.Schema) {
