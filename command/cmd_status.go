@@ -20,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -37,8 +38,8 @@ takes no locks, so it also works during another run.
   -l, --limit PATTERN      only hosts of this pattern
 ` + localHelp + `  -u, --user USER          log in as this user
       --private-key FILE   log in with this key
-  -v, --verbose            also show the effects of each cause, and the text
-                           of queries, which may hold users' data
+  -v, --verbose            also show the effects of each cause, and the longest
+                           running and the costliest statements
       --output FORMAT      text, json or html. json: one line per cluster with
                            "ok" and "impact", then one line per fault (state:
                            failed) and per fact. html: a self-contained page,
@@ -70,7 +71,17 @@ func (p *program) runStatus(c *cli.Context) error {
 	if err := checkStatusFlags(c); err != nil {
 		return err
 	}
-	return p.withStatusPlan(c, listStatusActions(c, runner.ActionStatus), p.showStatus)
+	actions := listStatusActions(c, runner.ActionStatus)
+	if c.Bool("verbose") && !isHTML(c) && slices.ContainsFunc(p.registry, canShowStatements) {
+		actions = append(actions, observed.StatementsAction)
+	}
+	return p.withStatusPlan(c, actions, p.showStatus)
+}
+
+// canShowStatements is false for all roles of a program that does without patroni.
+func canShowStatements(role runner.Entry) bool {
+	_, can := runner.ActionOf(role.New(), observed.StatementsAction)
+	return can
 }
 
 // statusConnectTimeout allows for one lost SYN. A host that has accepted the connection gets the usual time.

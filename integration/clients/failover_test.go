@@ -59,6 +59,7 @@ func (c pooledLab) checkClientsWait(t *testing.T) {
 			t.Errorf("the query ended otherwise: %v", err)
 		}
 	})
+	t.Run("slow statements", func(t *testing.T) { checkSlowStatements(t, c.Cluster) })
 	t.Run("switchover", func(t *testing.T) {
 		gap := c.writeDuring(t, 0, func() { harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0) })
 		harness.CheckGap(t, "pooled switchover", gap, harness.HeldGap)

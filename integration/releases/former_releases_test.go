@@ -76,8 +76,9 @@ func TestClusterOfFormat2(t *testing.T) {
 		t.Errorf("the former login function was replaced %d times, want once", count)
 	}
 	for _, change := range changes {
-		// The restored data lacks the one function, and has the former release's version of the other.
+		// The restored data lacks the extension and one function, and has the former release's version of the other.
 		if !strings.HasSuffix(change, "function pgbouncer.settings") &&
+			!strings.HasSuffix(change, "extension pg_stat_statements") &&
 			!strings.HasSuffix(change, "function pgbouncer.login") {
 			t.Errorf("the run after the restore changed %s", change)
 		}

@@ -190,6 +190,8 @@ func (m *machine) psql(c modules.Command) (string, error) {
 		return `{"sessions":12,"oldest":{"user":"app","application":"batch","state":"active","seconds":640}}`, nil
 	case strings.Contains(script, "lower(name)"), strings.Contains(script, "FROM pg_catalog.pg_settings"):
 		return "[]", nil
+	case strings.Contains(script, "extname OPERATOR(pg_catalog.=) 'pg_stat_statements'"):
+		return "true", nil
 	case strings.Contains(script, "FROM pg_catalog.pg_extension"):
 		return m.object("extension "+name, `{"there":true}`, `{"known":true,"trusted":true,"relocatable":true,"owner":"app","schema":true,"open":true}`), nil
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/internal/importing"
 	"github.com/pgrun/pgrun/roles/internal/quorum"
@@ -33,6 +34,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
 	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/removal"
+	"github.com/pgrun/pgrun/roles/patroni/internal/sessions"
 	"github.com/pgrun/pgrun/roles/patroni/internal/shutdown"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sorting"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -242,6 +244,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		Metrics:  metrics,
 		Units:    []string{conf.Unit},
 		Packages: member.Packages().Names,
+		Objects:  sessions.ListObjects(v),
 
 		AsksToHold:   true,
 		Certificates: neededCertificates(v),
@@ -293,6 +296,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "locales", Unanimous: true, Do: inOrder(r.ensureServerLocales, sorting.Record)},
 		{Name: "status", Show: r.collectStatus},
 		{Name: details.Action, Show: collectDetails},
+		{Name: observed.StatementsAction, Show: sessions.ShowStatements},
 		history.NewAction(r.showHistory),
 		{Name: audit.Action, Show: r.auditMember},
 		{Name: "ready", Do: inOrder(refuseOtherMajor, work.Ready)},

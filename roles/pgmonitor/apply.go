@@ -137,7 +137,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		claims.Metrics = append(claims.Metrics, runner.Endpoint{Job: e.job, Address: e.listenAddress(v), Password: true})
 	}
 	if v.Host.In("postgres") {
-		claims.Roles, claims.Rules, claims.Objects = []string{user}, hbaRules(), databaseObjects(v)
+		claims.Roles, claims.Rules, claims.Objects = []string{user}, hbaRules(), []runner.Object{monitorMembership()}
 	}
 	if !isMonitorHost(v) {
 		return claims

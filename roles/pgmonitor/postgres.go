@@ -70,15 +70,6 @@ func hbaRules() []string {
 	return []string{"local postgres " + user + " peer", "host all " + user + " all reject"}
 }
 
-// databaseObjects returns the objects that the leader creates for the exporters.
-func databaseObjects(v *runner.View) []runner.Object {
-	list := []runner.Object{monitorMembership()}
-	if countsStatements(v) {
-		list = append(list, statementsExtension())
-	}
-	return list
-}
-
 // monitorMembership makes the exporter's database role a member of pg_monitor, and of no other role.
 func monitorMembership() runner.Object {
 	return runner.Object{
@@ -92,22 +83,6 @@ BEGIN
     FROM pg_catalog.pg_auth_members m WHERE pg_catalog.pg_get_userbyid(m.member) OPERATOR(pg_catalog.=) 'pgrun_monitor'), 'SELECT');
 END $do$;
 GRANT pg_monitor TO pgrun_monitor;
-`,
-	}
-}
-
-// statementsExtension installs pg_stat_statements. It gets its own schema, so that its script cannot call functions
-// created by other users.
-func statementsExtension() runner.Object {
-	return runner.Object{
-		Name: "extension " + statementsLibrary,
-		Is: `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'pg_stat_statements'));
-`,
-		Make: `BEGIN;
-CREATE SCHEMA pgrun_monitor;
-GRANT USAGE ON SCHEMA pgrun_monitor TO pgrun_monitor;
-CREATE EXTENSION pg_stat_statements SCHEMA pgrun_monitor;
-COMMIT;
 `,
 	}
 }

@@ -133,7 +133,7 @@ func (s *statusView) formatCluster(name string) string {
 	for _, role := range roles {
 		text += "\n" + s.formatTable(role, func(e runner.Event) bool { return in(e) && e.Role == role })
 	}
-	return text + s.formatNotes(name)
+	return text + s.formatStatements(name) + s.formatNotes(name)
 }
 
 // formatTable returns a table with a row for each host and a column for each fact.
@@ -237,7 +237,7 @@ func (s *statusView) formatNotes(cluster string) string {
 }
 
 // StatusJSON is like Status, with machine-readable output. For each cluster it writes one line with its health, then
-// one per fault, then one per fact and note.
+// one per fault, then one per fact, note and statement.
 func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string) Reporter {
 	s := newStatusView(w, Options{}, hosts, clusterOf)
 	s.format = func(cluster string) string {
@@ -246,7 +246,7 @@ func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string)
 		events = slices.DeleteFunc(events, func(e runner.Event) bool { return s.clusterFor(e) != cluster })
 		healthy := !slices.ContainsFunc(events, Faulty)
 		var text strings.Builder
-		out := JSON(&text) // writing to a strings.Builder cannot fail
+		out := newJSONWriter(&text) // writing to a strings.Builder cannot fail
 		head := runner.Event{Event: runner.EventCluster, OK: &healthy, Impact: impact}
 		if state := s.faultyState(cluster); state == stateStopped || state == stateUnknown {
 			head.Why = state
@@ -254,6 +254,9 @@ func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string)
 		for _, e := range append([]runner.Event{head}, events...) {
 			e.Play, e.Cluster = "", cluster
 			out.Event(e)
+		}
+		for _, line := range s.listStatements(cluster) {
+			_ = out.encoder.Encode(line) // it was decoded from JSON
 		}
 		return text.String()
 	}

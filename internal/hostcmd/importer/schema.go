@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -155,6 +156,10 @@ WHERE installed_version IS NULL AND requires IS NULL AND schema OPERATOR(pg_cata
   AND e.name OPERATOR(pg_catalog.=) ANY (`+literals(extensions)+")")
 	if err != nil {
 		return err
+	}
+	if l.database == "postgres" && slices.Contains(extensions, "pg_stat_statements") {
+		// pgrun's own is in another schema than the source's views expect. The archive creates it again.
+		moved = append(moved, "DROP EXTENSION IF EXISTS pg_stat_statements")
 	}
 	if err := l.local.exec(ctx, moved...); err != nil {
 		return err

@@ -56,7 +56,7 @@ func (s *Server) describeWait(ctx context.Context, t lockTable, q *queue) string
 
 func (q queue) classify() runner.Finding {
 	f := runner.Finding{
-		Code: fault.LockQueue, Object: strconv.Itoa(q.head.PID), Query: journal.Clean(q.head.Query),
+		Code: fault.LockQueue, Object: strconv.Itoa(q.head.PID), Query: journal.Clean(maskStrings(q.head.Query)),
 		Layer: runner.LayerClients, Kind: runner.FaultCause, Hinders: runner.Writes,
 	}
 	if slices.ContainsFunc(append([]*owner{q.findFirst()}, q.waiters...), func(o *owner) bool {
