@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -151,7 +153,8 @@ func Follow(ctx context.Context, h modules.Host, v *runner.View) error {
 }
 
 // waitForPrimary returns the first member that accepts writes. Clients are waiting, so it polls all members
-// concurrently: the former leader is busy and may respond slowly.
+// concurrently: the former leader is busy and may respond slowly. While one member holds the leader lock, it polls the
+// others seldom. Each request then makes their Patroni log in to PostgreSQL, while the first commit waits for them.
 //
 // Bounded: by the caller's timeout.
 func waitForPrimary(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
@@ -159,14 +162,23 @@ func waitForPrimary(ctx context.Context, r modules.Reader, v *runner.View) (stri
 	defer cancel()
 	members := v.Group("postgres")
 	found := make(chan string, len(members))
+	const interval, maxSkipped = 50 * time.Millisecond, 10
+	var holder atomic.Pointer[string]
 	for _, p := range members {
 		go func() {
-			for polling.Err() == nil {
-				if patroniOf(p).TakesWrites(polling, r) {
-					found <- p.Name
-					return
+			for round := 0; polling.Err() == nil; round++ {
+				pause := interval
+				if name := holder.Load(); name == nil || *name == p.Name || round%maxSkipped == 0 {
+					switch hasLock, isPrimary := patroniOf(p).ReadPromotion(polling, r); {
+					case isPrimary:
+						found <- p.Name
+						return
+					case hasLock:
+						holder.Store(&p.Name)
+						pause /= 2
+					}
 				}
-				_ = modules.Pause(polling, 50*time.Millisecond) // the loop condition handles cancellation
+				_ = modules.Pause(polling, pause) // the loop condition handles cancellation
 			}
 		}()
 	}
@@ -187,8 +199,12 @@ func routeCommands(v *runner.View, leader string) string {
 			commands = append(commands, fmt.Sprintf("set server %s/%s health down", writes, p.Name))
 		}
 	}
-	return strings.Join(append(commands, fmt.Sprintf("set server %s/%s health up", writes, leader),
-		"show servers state "+writes), "; ")
+	commands = append(commands, fmt.Sprintf("set server %s/%s health up", writes, leader))
+	if pooling.MaxWait(v) > 0 {
+		// Until its next check, the pooler's backend would try the former leader, and pause before the next attempt.
+		commands = append(commands, fmt.Sprintf("set server pooled-checks/%s health up", leader))
+	}
+	return strings.Join(append(commands, "show servers state "+writes), "; ")
 }
 
 // explainMisrouting returns where HAProxy sends writes, or "" if the leader is the only server that is up.

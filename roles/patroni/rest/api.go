@@ -70,10 +70,20 @@ func (a API) Leads(ctx context.Context, r modules.Reader) bool { return a.TakesW
 
 // TakesWrites reports whether the member is a running primary, and holds the leader lock.
 func (a API) TakesWrites(ctx context.Context, r modules.Reader) bool {
+	_, isPrimary := a.ReadPromotion(ctx, r)
+	return isPrimary
+}
+
+// ReadPromotion reports whether the member holds the leader lock of a primary cluster, and whether it accepts writes
+// too. Both are false if it does not respond.
+func (a API) ReadPromotion(ctx context.Context, r modules.Reader) (hasLock, isPrimary bool) {
 	response, err := a.getPath(ctx, r, "/primary")
+	if err != nil {
+		return false, false
+	}
 	var n Node
-	return err == nil && response.Status == statusOK && json.Unmarshal(response.Body, &n) == nil && n.TakesWrites() &&
-		n.Up()
+	hasLock = response.Status == statusOK
+	return hasLock, hasLock && json.Unmarshal(response.Body, &n) == nil && n.TakesWrites() && n.Up()
 }
 
 // MemberOf reports whether the Patroni at this address is the expected member of the given cluster. Older Patroni
