@@ -33,6 +33,8 @@ const (
 	// resumeDeadline is how long clients may be unable to write after a change:
 	// twice what the balancers' checks take with the slowest preset.
 	resumeDeadline = 2 * time.Minute
+	// usualPause outlasts most switchovers. The former leader takes longer to stream again, so the run loses no time.
+	usualPause = 3 * time.Second
 	// linkTimeout is how long a balancer may take to accept a connection. It allows for a lost SYN.
 	linkTimeout = 2 * time.Second
 )
@@ -48,6 +50,8 @@ type stream struct {
 	steady      []float64  // commit times of the writes over the persistent connection
 	ended       chan struct{}
 	isCutOff    atomic.Bool // this host has lost its link to the endpoint
+
+	disconnected chan struct{} // closed when the persistent connection has ended
 }
 
 // newStream returns a stream of test writes to e. The second argument is the number of streams that share the limit on
@@ -60,7 +64,19 @@ func newStream(e Endpoint, several int) *stream {
 	if e.Name == membersEndpoint {
 		limit = min(limit, maxDirect)
 	}
-	return &stream{Endpoint: e, maxInFlight: limit, began: time.Now(), ended: make(chan struct{}, 1)}
+	return &stream{Endpoint: e, maxInFlight: limit, began: time.Now(), ended: make(chan struct{}, 1),
+		disconnected: make(chan struct{})}
+}
+
+// sitOutPause leaves the measurement to the persistent connection, unless that is lost.
+//
+// Bounded: by usualPause.
+func (s *stream) sitOutPause(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-s.disconnected:
+	case <-time.After(usualPause):
+	}
 }
 
 // writeLoop writes until ctx is done. Writes are sequential, unless one hangs: then others start in parallel.

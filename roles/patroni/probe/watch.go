@@ -28,6 +28,9 @@ type Watch struct {
 	// SkipsCutOff skips an endpoint once this host's packets no longer reach it. That says nothing about its clients,
 	// unless the change affects the endpoint's own host.
 	SkipsCutOff bool
+	// ExpectsPause is for a change that begins by pausing the poolers. In its first seconds the probe opens no
+	// connections to them: those logins would compete with the change, and then with the clients that resume.
+	ExpectsPause bool
 }
 
 // During wraps a module so that the probe writes through every endpoint during its change. The change is complete once
@@ -69,21 +72,33 @@ func (w *Watch) measureOutage(ctx context.Context, h modules.Host, do func() err
 	})
 	before, closed := w.writeToAll(ctx, h, endpoints)
 	w.Unwatched = append(w.Unwatched, slices.Sorted(maps.Keys(closed))...)
-	if len(closed) > 0 { // write again for a fresh baseline: the successful writes finished long before the others failed
-		endpoints = slices.DeleteFunc(endpoints, func(e Endpoint) bool { return closed[e.Name] != nil })
-		before, _ = w.writeToAll(ctx, h, endpoints)
-	}
+	endpoints = slices.DeleteFunc(endpoints, func(e Endpoint) bool { return closed[e.Name] != nil })
 
 	writing, stop := context.WithCancel(ctx)
 	var group sync.WaitGroup
 	var streams []*stream
 	for _, e := range endpoints {
 		s := newStream(e, len(endpoints))
-		s.before = before[e.Name]
 		streams = append(streams, s)
-		group.Go(func() { s.writeLoop(writing, func() (float64, error) { return w.sendWrite(writing, h, e) }) })
-		group.Go(func() { s.steady = w.writePersistent(writing, h, e) })
-		group.Go(func() { s.watchLink(writing, func() bool { return w.isCutOff(writing, h, e) }) })
+		group.Go(func() {
+			defer close(s.disconnected)
+			s.steady = w.writePersistent(writing, h, e)
+		})
+	}
+	// Write again for a fresh baseline if the successful writes finished long before the others failed. Before a pause,
+	// that also gives the persistent connections the time to log in.
+	if len(closed) > 0 || slices.ContainsFunc(endpoints, w.willPause) {
+		before, _ = w.writeToAll(ctx, h, endpoints)
+	}
+	for _, s := range streams {
+		s.began, s.before = time.Now(), before[s.Name]
+		group.Go(func() {
+			if w.willPause(s.Endpoint) {
+				s.sitOutPause(writing)
+			}
+			s.writeLoop(writing, func() (float64, error) { return w.sendWrite(writing, h, s.Endpoint) })
+		})
+		group.Go(func() { s.watchLink(writing, func() bool { return w.isCutOff(writing, h, s.Endpoint) }) })
 	}
 	if err = do(); err == nil {
 		err = waitForWrites(ctx, streams)
@@ -95,6 +110,8 @@ func (w *Watch) measureOutage(ctx context.Context, h modules.Host, do func() err
 	return err
 }
 
+func (w *Watch) willPause(e Endpoint) bool { return w.ExpectsPause && e.Pooled }
+
 // recordOutage takes the results of streams that have ended. Unless clients are known to write again, the time since
 // their last write counts too.
 func (w *Watch) recordOutage(streams []*stream, end time.Time, hasResumed bool) {
@@ -105,7 +122,7 @@ func (w *Watch) recordOutage(streams []*stream, end time.Time, hasResumed bool) 
 			continue
 		}
 		w.Longest = max(w.Longest, s.maxOutage())
-		if silence := end.Sub(s.lastAcknowledged()); !hasResumed && silence > haproxyHold {
+		if silence := end.Sub(s.lastAcknowledged()); !hasResumed && len(s.attempts) > 0 && silence > haproxyHold {
 			w.Longest, w.IsOngoing = max(w.Longest, silence), true
 		}
 	}

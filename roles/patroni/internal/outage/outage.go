@@ -140,6 +140,8 @@ func Holding(t *runner.Target, m modules.Module) modules.Module {
 func (out *Outage) SwitchOver(ctx context.Context, t *runner.Target,
 	find func(context.Context, modules.Reader) (*modules.Change, error), prefix, from string,
 ) error {
+	out.ExpectsPause = true
+	defer func() { out.ExpectsPause = false }()
 	var isDone bool
 	var unwritable error
 	watched := patronikit.WithProgress(postgres.Wanted(t.View), modules.Func{Name: "switchover", Find: find})
