@@ -279,9 +279,12 @@ func freeSpaceCommand(data string) string {
 // beforeStop returns Patroni's before_stop command, which stops PostgreSQL with pg_ctl to shorten the outage. Patroni
 // 3.0 does not support before_stop.
 func beforeStop(p postgres.Paths) string {
-	// pg_ctl polls for the shutdown ten times a second, but Patroni polls only once a second. After the one-second
-	// timeout, Patroni stops the server as usual, even if the member has lost the leader key.
-	return fmt.Sprintf("%s/pg_ctl stop --silent --mode=fast --timeout=1 --pgdata=%s", p.Bin, p.Data)
+	// If the postmaster still exists afterwards, Patroni sleeps for a second. So this waits for the process, which
+	// outlives the PID file that pg_ctl would wait for. After the one-second timeout, Patroni stops the server as usual,
+	// even if the member has lost the leader key.
+	return fmt.Sprintf(`/bin/sh -c 'read -r pid <"%[2]s/postmaster.pid" && `+
+		`%[1]s/pg_ctl stop --silent --mode=fast --no-wait --pgdata="%[2]s" && `+
+		`timeout 1 tail --pid=$pid --sleep-interval=0.01 -f /dev/null'`, p.Bin, p.Data)
 }
 
 // allTags returns the member's Patroni tags: those from the inventory and those that pgrun adds.

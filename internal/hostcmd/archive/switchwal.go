@@ -38,6 +38,13 @@ func switchWAL(ctx context.Context, args []string, _ helper.Stdio) (int, error) 
 
 const (
 	promotionStandstill = time.Hour
+	wakeStartup         = "SELECT pg_catalog.pg_reload_conf() WHERE pg_catalog.pg_is_in_recovery()"
+	// A switch sends the rest of the segment to the replicas, and synchronous commits wait behind it. After a clean
+	// shutdown no replica is blocked, so the waiting clients get a second to go first. The WAL then ends with one whole
+	// record, the checkpoint, at the start of a segment.
+	switchSegment = `SELECT pg_catalog.pg_switch_wal() FROM pg_catalog.pg_sleep(CASE
+  WHEN pg_catalog.pg_last_wal_receive_lsn() OPERATOR(pg_catalog.=) pg_catalog.pg_last_wal_replay_lsn()
+    AND pg_catalog.pg_last_wal_replay_lsn()::pg_catalog.text OPERATOR(pg_catalog.~~) '%0000__' THEN 1 ELSE 0 END)`
 	// A server that streams has become a replica again.
 	readReplayed = "SELECT pg_catalog.pg_last_wal_replay_lsn() " +
 		"WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver)"
@@ -45,9 +52,12 @@ const (
 
 // Gauge: the position of the replay that precedes the promotion.
 func switchOncePromoted(ctx context.Context, query func(sql string) ([]byte, error)) error {
+	// If the request to promote came during an attempt to stream, the startup process first sleeps for
+	// wal_retrieve_retry_interval. A reload wakes it. If that fails, the promotion only takes longer.
+	_, _ = query(wakeStartup)
 	var before []byte
 	for since := time.Now(); ; {
-		if _, err := query("SELECT pg_catalog.pg_switch_wal()"); err == nil {
+		if _, err := query(switchSegment); err == nil {
 			return nil
 		}
 		if time.Since(since) >= promotionStandstill {

@@ -14,8 +14,8 @@ import (
 
 func TestOnlyALeaderSwitchesWAL(t *testing.T) {
 	// The server is in recovery for the first two tries.
-	const script = "#!/bin/sh\necho \"$@\" >>\"$0.calls\"\n[ $(wc -l <\"$0.calls\") -ge 3 ]\n"
-	const call = "-XAtqw -h /run/postgresql -p 5433 -d postgres -c SELECT pg_catalog.pg_switch_wal()\n"
+	const script = "#!/bin/sh\necho \"$@\" >>\"$0.calls\"\n[ $(grep -c pg_switch_wal <\"$0.calls\") -ge 3 ]\n"
+	const call = "-XAtqw -h /run/postgresql -p 5433 -d postgres -c "
 	for role, tries := range map[string]int{"primary": 3, "master": 3, "replica": 0, "standby_leader": 0, "": 0} {
 		psql := filepath.Join(t.TempDir(), "psql")
 		if err := os.WriteFile(psql, []byte(script), 0o755); err != nil {
@@ -26,7 +26,8 @@ func TestOnlyALeaderSwitchesWAL(t *testing.T) {
 			t.Fatal(err)
 		}
 		calls, _ := os.ReadFile(psql + ".calls")
-		if (code == 0) != (tries > 0) || string(calls) != strings.Repeat(call, tries) {
+		want := strings.Repeat(call+wakeStartup+"\n", min(tries, 1)) + strings.Repeat(call+switchSegment+"\n", tries)
+		if (code == 0) != (tries > 0) || string(calls) != want {
 			t.Errorf("%q: exit %d after %q", role, code, calls)
 		}
 	}
