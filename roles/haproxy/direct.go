@@ -10,6 +10,9 @@ const (
 	// direct is the proxy that reaches the leader's PostgreSQL past the pooler on its host.
 	direct            = "direct"
 	defaultDirectPort = 5004
+	// directConnections is the most that this port adds to HAProxy's global limit. PostgreSQL has few connections beside
+	// the pools, and HAProxy rejects a configuration for which it cannot get the file descriptors.
+	directConnections = 200
 )
 
 // directPort returns 0 if the balancer has no such port.

@@ -93,6 +93,9 @@ func (r *Role) buildTemplateData(v *runner.View) (templateData, error) {
 		leader = "leader"
 	}
 	total, pooled := len(listens)*r.MaxConnections+statisticsConnections, r.buildPooledBackend(v, times)
+	if r.directPort(v) != 0 {
+		total -= max(r.MaxConnections-directConnections, 0)
+	}
 	if pooled != nil {
 		total += pooled.Connections
 	}
