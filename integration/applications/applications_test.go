@@ -59,10 +59,11 @@ func TestApplicationsBesidePoolers(t *testing.T) {
 	s := startSite(t, "applications-beside", "keepalived: {", "# keepalived: {", "processes: 2", "processes: 1",
 		"poolers:\n      hosts: {lb1: {}, lb2: {}}", "poolers:\n      hosts: {db1: {}, db2: {}, db3: {}}",
 		"haproxy: {", "haproxy: {direct_port: 0, ")
+	s.RewriteInventory(t, "direct_port: 0, ", "") // a reload adds the port, as after an upgrade of pgrun
+	s.Site(t).Want(t, 0)
 	traffic := s.deploy(t, "by-address")
 
-	s.RewriteInventory(t, "direct_port: 0, ", "", "processes: 1", sessionPool,
-		"members: true", "members: true, names: [pg.test]")
+	s.RewriteInventory(t, "processes: 1", sessionPool, "members: true", "members: true, names: [pg.test]")
 	for _, h := range s.Balancers() {
 		harness.Exec(t, s.host, "sh", "-c", "echo "+h.Address.String()+" pg.test >> /etc/hosts")
 	}

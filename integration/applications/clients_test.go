@@ -54,7 +54,6 @@ func startSite(t *testing.T, name string, edits ...string) site {
 	s.writeFile(t, caFile, string(harness.ReadFile(t, s.connect(t).CAFile)))
 	s.pgrun(t, "status").Want(t, 0)
 	s.runShell(t, `psql "$DIRECT" -c 'CREATE TABLE orders (id bigserial PRIMARY KEY, client text)'`)
-	s.migrate(t, miniflux)
 	return s
 }
 
@@ -123,9 +122,12 @@ type deployment struct {
 func (s site) deploy(t *testing.T, name string, flags ...string) *deployment {
 	t.Helper()
 	d := &deployment{site: s, dir: "/srv/" + name}
+	s.migrate(t, miniflux)
+	var commands [][]string
 	for _, p := range programs {
-		argv := s.install(t, p, d.dir, ">"+p.driver+".log 2>&1", flags...)
-		s.writeFile(t, path.Join(d.dir, p.driver+".log"), "")
+		commands = append(commands, s.install(t, p, d.dir, ">"+p.driver+".log 2>&1", flags...))
+	}
+	for _, argv := range commands {
 		d.running.Go(func() { _, _ = s.host.Exec(t.Context(), argv...) }) // the log has the errors
 	}
 	d.awaitRequests(t)

@@ -62,8 +62,8 @@ func (s *Screen) ChooseDriver(d Driver) error {
 	}
 	if s.Application.SessionAttrs != "" || s.Direct.SessionAttrs == ReadWrite {
 		return fmt.Errorf("the driver %s takes only one host, but clients of %s must find the right server among "+
-			"several: it needs a balancer (a host in the group balancers), and with a standby cluster a DNS name that "+
-			"you move to the active cluster", d.Name, s.Cluster)
+			"several: it needs a balancer (a host in the group balancers) with a direct port, and with a standby "+
+			"cluster a DNS name that you move to the active cluster", d.Name, s.Cluster)
 	}
 	s.Notes = append(s.Notes, "This driver takes only one host, and fails while that host is down. Give it a DNS name "+
 		"with all balancers' addresses, or a load balancer, and put that name into pki.names.")
