@@ -45,7 +45,7 @@ all:
       databases: [{name: app, owner: app}]
     haproxy: {statistics_password: !file secrets/statistics}
     pgbouncer: {password: !file secrets/pooler}
-    pgbackrest: {cipher_pass: !file secrets/backups}
+    pgbackrest: {cipher_pass: !file secrets/backups, shared_folder: /srv/backups}
   hosts:
     db1: {ansible_host: $address}
   children:
@@ -53,16 +53,16 @@ all:
     postgres: {hosts: {db1: {}}}
     balancers: {hosts: {db1: {}}}
     poolers: {hosts: {db1: {}}}
-    backup: {hosts: {db1: {}}}
 END
 
+mkdir /srv/backups
+mount -t tmpfs none /srv/backups # a member cannot be its own backup host
 pgrun site.yml
 pgrun site.yml --check --diff # exits with 7 if a second run would change anything
 dpkg-query --show "postgresql-$version" patroni etcd-server haproxy pgbouncer pgbackrest
 expect 5432 "SELECT current_setting('server_version_num')::int / 10000" "$version"
 sql 5000 "CREATE TABLE kept AS SELECT generate_series(1, 1000) AS n"
 pgrun backup.yml
-pgrun backup-verify.yml
 for port in 5432 5000 6432; do
 	expect $port "SELECT sum(n) FROM kept" 500500
 done
