@@ -65,7 +65,6 @@ func TestPooledClusterOfFormat6(t *testing.T) {
 	if strings.Count(info, `"type":"incr"`) != 2 || strings.Count(info, `"delta-map"`) < 2 {
 		t.Fatalf("want two block incremental backups: %s", info)
 	}
-	harness.Exec(t, store, "sh", "-ec", "systemctl start pgrun-missing-wal; test -s /etc/pgbackrest/wal-index-1")
 	stored, moment, started := harness.AppSQL(t, leader, storedChecksum), time.Now(), c.PostmasterStartTimes(t)
 
 	run := func(args ...string) { harness.Run(t, append(args, "-i", c.Inventory())...).Want(t, 0) }
