@@ -6,7 +6,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -31,20 +30,18 @@ func mustExec(t *testing.T, conn *pgconn.PgConn, statement string) {
 // wantPoolNamed also follows the advice.
 func (s site) wantPoolNamed(t *testing.T, cause string) {
 	t.Helper()
-	status := s.pgrun(t, "status").Want(t, 6).WantMentions(t, cause, "pool", "pgrun reconnect.yml")
-	t.Log(status.Stdout)
+	s.pgrun(t, "status").Want(t, 6).WantMentions(t, cause, "pool", "pgrun reconnect.yml")
 	s.pgrun(t, "reconnect.yml").Want(t, 0)
 	s.pgrun(t, "status").Want(t, 0)
 }
 
-// repeatFailure fails the test unless each attempt fails. Some errors count only if they come for eight seconds.
-func repeatFailure(t *testing.T, lasts time.Duration, attempt func() error) {
+// repeatFailure fails the test unless each attempt fails.
+func repeatFailure(t *testing.T, attempt func() error) {
 	t.Helper()
-	for range 12 {
+	for range 4 {
 		if err := attempt(); err == nil {
 			t.Fatal("the statement did not fail")
 		}
-		time.Sleep(lasts / 12)
 	}
 }
 
@@ -57,18 +54,17 @@ func (s site) checkMisuse(t *testing.T) {
 	const cursor, table = "DECLARE c CURSOR WITH HOLD FOR SELECT", "CREATE TEMPORARY TABLE scratch ()"
 	for _, row := range []struct {
 		cause, leave, victim string
-		lasts                time.Duration
 	}{
-		{"another search_path", "SELECT set_config('search_path', '', false)", insert, 0}, // as pg_dump does
-		{"SET ROLE", "SET ROLE readers", insert, 0},
-		{"read-only", "SET default_transaction_read_only = on", insert, 0},
-		{"WITH HOLD", cursor, cursor, 0},
-		{"temporary table", table, table, 0},
-		{"that prepared it", "PREPARE p AS SELECT", "PREPARE p AS SELECT", 10 * time.Second},
+		{"another search_path", "SELECT set_config('search_path', '', false)", insert}, // as pg_dump does
+		{"SET ROLE", "SET ROLE readers", insert},
+		{"read-only", "SET default_transaction_read_only = on", insert},
+		{"WITH HOLD", cursor, cursor},
+		{"temporary table", table, table},
+		{"that prepared it", "PREPARE p AS SELECT", "PREPARE p AS SELECT"},
 	} {
 		t.Run(row.cause, func(t *testing.T) {
 			mustExec(t, conn, row.leave)
-			repeatFailure(t, row.lasts, func() error { return conn.Exec(t.Context(), row.victim).Close() })
+			repeatFailure(t, func() error { return conn.Exec(t.Context(), row.victim).Close() })
 			s.wantPoolNamed(t, row.cause)
 			mustExec(t, s.openPooled(t), row.victim)
 		})
@@ -78,7 +74,7 @@ func (s site) checkMisuse(t *testing.T) {
 		harness.Must(t, err)
 		mustExec(t, conn, "ALTER TABLE orders ADD COLUMN extra int")
 		execute := func() error { return conn.ExecPrepared(t.Context(), "all", nil, nil, nil).Read().Err }
-		repeatFailure(t, 10*time.Second, execute)
+		repeatFailure(t, execute)
 		s.wantPoolNamed(t, "keeps plans")
 		harness.Must(t, execute())
 	})
@@ -94,7 +90,7 @@ func (s site) checkMisuse(t *testing.T) {
 	})
 	t.Run("what is not the pool's fault", func(t *testing.T) {
 		for _, statement := range []string{"TABLE no_such_table", "LOAD 'auto_explain'", "TABLE pg_authid"} {
-			repeatFailure(t, 0, func() error { return conn.Exec(t.Context(), statement).Close() })
+			repeatFailure(t, func() error { return conn.Exec(t.Context(), statement).Close() })
 		}
 		s.pgrun(t, "status").Want(t, 0)
 	})

@@ -6,8 +6,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostlog"
 )
 
-// PoolCause is a feature that a pool in transaction mode lacks, and whose errors look like the application's own.
-// Read-only sessions, PREPARE and cached plans are faults with or without a pool: see LookupError.
+// PoolCause is a feature that a pool in transaction mode lacks. Read-only sessions are a fault with or without a
+// pool: see LookupError.
 type PoolCause int
 
 // The causes, the most harmful first.
@@ -18,8 +18,9 @@ const (
 	ForeignRole
 	LeftTempTable
 	HeldCursor
-	// UnnamedStatement is one that a driver prepares in one transaction and executes in the next.
-	UnnamedStatement
+	CachedPlan
+	// PreparedStatement is made by PREPARE, or is an unnamed one that a driver executes in a later transaction.
+	PreparedStatement
 	// ForeignTimeout cannot be told from a timeout that the client has set for itself.
 	ForeignTimeout
 )
@@ -30,6 +31,10 @@ func LookupPoolCause(m hostlog.Message) PoolCause {
 	if m.Severity != "ERROR" || m.User == "" || m.Context != "" || strings.Contains(m.Text, "FROM") {
 		return NotByPool
 	}
+	return lookupPoolState(m)
+}
+
+func lookupPoolState(m hostlog.Message) PoolCause {
 	switch m.State {
 	case "42P01":
 		return HiddenRelation
@@ -39,9 +44,15 @@ func LookupPoolCause(m hostlog.Message) PoolCause {
 		return LeftTempTable
 	case "34000", "42P03":
 		return HeldCursor
+	case "0A000":
+		if strings.HasPrefix(m.Text, "cached plan must not") {
+			return CachedPlan
+		}
+	case "26000", "42P05":
+		return PreparedStatement
 	case "08P01":
 		if strings.HasPrefix(m.Text, "bind message") {
-			return UnnamedStatement
+			return PreparedStatement
 		}
 	case "57014", "55P03":
 		if strings.HasSuffix(m.Text, " timeout") {

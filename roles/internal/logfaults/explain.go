@@ -96,22 +96,13 @@ func (s *series) toFinding(from source, now time.Time) runner.Finding {
 }
 
 func isPreparedStatementError(m hostlog.Message) bool {
-	return m.User != "" && (m.State == "26000" || m.State == "42P05" || m.State == "0A000")
-}
-
-func advisePreparedInPool(m hostlog.Message) advice.Advice {
-	const settings = "use the driver's settings for a pool (connect --driver), or "
-	if m.State == "0A000" {
-		return advice.Say("PgBouncer's pool keeps plans from before a table changed, even for new clients; ").
-			Add(pooling.AdviseReconnect(settings + "run that playbook after each migration"))
-	}
-	return advice.Say("in PgBouncer's pool, a statement stays on the connection that prepared it; ").
-		Add(pooling.AdviseReconnect(settings + pooling.UseDirect))
+	cause := pgcodes.LookupPoolCause(m)
+	return cause == pgcodes.CachedPlan || cause == pgcodes.PreparedStatement
 }
 
 func adviseByState(from source, m hostlog.Message) advice.Advice {
 	if from.hasPooler && isPreparedStatementError(m) {
-		return advisePreparedInPool(m)
+		return pooling.AdviseByCause(pgcodes.LookupPoolCause(m))
 	}
 	more := journal.More(from.host.Name, from.unit)
 	switch m.State {

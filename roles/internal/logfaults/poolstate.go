@@ -24,7 +24,7 @@ type PoolSuspect struct {
 
 // listPoolSuspects goes by the last minute: a pool uses a connection again only when its load needs it.
 func (l serverLog) listPoolSuspects(now time.Time) (suspects []PoolSuspect) {
-	const minErrors, maxSuspects = 3, 5
+	const minErrors, maxSuspects = 3, 10
 	type key struct{ role, database, state string }
 	byKey := map[key][]hostlog.Entry{}
 	for _, e := range l.Entries {

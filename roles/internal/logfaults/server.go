@@ -56,7 +56,11 @@ func ReadServer(ctx context.Context, o *runner.Observer, isPrimary bool, nameFil
 	r.addSeries(from, list, now)
 	r.Notes = append(r.Notes, log.countStates(from, now)...)
 	if from.hasPooler {
-		r.PoolSuspects = log.listPoolSuspects(now)
+		r.PoolSuspects = slices.DeleteFunc(log.listPoolSuspects(now), func(s PoolSuspect) bool {
+			return slices.ContainsFunc(r.Findings, func(f runner.Finding) bool { // steady errors are a fault already
+				return r.quoted[f.Text].User == s.Last.User && r.quoted[f.Text].State == s.Last.State
+			})
+		})
 	}
 	return r
 }

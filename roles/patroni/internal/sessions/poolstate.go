@@ -19,8 +19,8 @@ import (
 // evidence is what the server knows about a suspect's sessions, and about the relation that they failed on.
 type evidence struct {
 	Sessions []session // those that are still open
-	// Schema has a permanent relation of that name which the role may use.
-	Schema            string
+	// IsVisible is set if the relation is in a schema that the role may use.
+	IsVisible         bool
 	IsTemporary       bool
 	MayRead, MayDoAll bool
 }
@@ -28,13 +28,11 @@ type evidence struct {
 const readEvidence = `SELECT pg_catalog.json_build_object('sessions', (SELECT pg_catalog.json_agg(a) FROM (
     SELECT pid, backend_start AS began, client_port AS port
     FROM pg_catalog.unnest(:'pids'::pg_catalog.int4[]) one, pg_catalog.pg_stat_get_activity(one)) a),
-  'schema', pg_catalog.min(nspname::pg_catalog.text) FILTER (WHERE relpersistence OPERATOR(pg_catalog.<>) 't'
-    AND pg_catalog.has_schema_privilege(:'role', n.oid, 'USAGE')),
+  'isvisible', pg_catalog.bool_or(pg_catalog.has_schema_privilege(:'role', relnamespace, 'USAGE')),
   'istemporary', pg_catalog.bool_or(relpersistence OPERATOR(pg_catalog.=) 't'),
   'mayread', pg_catalog.bool_and(pg_catalog.has_table_privilege(:'role', c.oid, 'SELECT')),
   'maydoall', pg_catalog.bool_and(pg_catalog.has_table_privilege(:'role', c.oid, privilege) AND NOT relrowsecurity))
-FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) relnamespace,
-  pg_catalog.unnest('{SELECT,INSERT,UPDATE,DELETE}'::pg_catalog.text[]) privilege
+FROM pg_catalog.pg_class c, pg_catalog.unnest('{SELECT,INSERT,UPDATE,DELETE}'::pg_catalog.text[]) privilege
 WHERE relname OPERATOR(pg_catalog.=) :'relation';
 `
 
@@ -57,44 +55,32 @@ func (s *Server) ExaminePoolSuspects(ctx context.Context, suspects []logfaults.P
 		if err := member.Server(s.View).Query(ctx, s, m.Database, readEvidence, values, &found); err != nil {
 			continue // the role or the database may be gone; a note has the errors
 		}
-		cause, prevention := found.explain(suspect)
-		if cause == "" {
+		cause := found.confirmCause(suspect)
+		if cause == pgcodes.NotByPool {
 			continue
 		}
 		for _, victim := range found.Sessions {
 			s.sessionStates = append(s.sessionStates, observed.SessionState{
 				Code: fault.PoolSessionState, Object: journal.Clean(m.User) + "/" + m.State, Query: suspect.Statement,
 				PID: victim.PID, IsOnSocket: victim.Port < 0, Start: victim.Began,
-				What:   fmt.Sprintf("statements of %s fail in PgBouncer's pool; %s; %s", who, cause, suspect.Errors),
-				Advice: pooling.AdviseReconnect(prevention),
+				What:   fmt.Sprintf("statements of %s fail in PgBouncer's pool; %s", who, suspect.Errors),
+				Advice: pooling.AdviseByCause(cause),
 			})
 		}
 	}
 	return notes
 }
 
-// explain returns "" if the statement would have failed in a session of its own too.
-func (e evidence) explain(suspect logfaults.PoolSuspect) (cause, prevention string) {
-	const orDirect = ", or " + pooling.UseDirect
+// confirmCause returns NotByPool if the statement would have failed in a session of its own too.
+func (e evidence) confirmCause(suspect logfaults.PoolSuspect) pgcodes.PoolCause {
 	switch c := suspect.Cause; {
-	case (c == pgcodes.HiddenRelation || c == pgcodes.LeftTempTable) && e.IsTemporary:
-		return "a temporary table stays on the pooled connection that created it",
-			"use ON COMMIT DROP within one transaction" + orDirect
-	case c == pgcodes.HiddenRelation && e.Schema != "":
-		return "the relation exists in the schema " + journal.Clean(e.Schema) + ", but a pooled connection has another " +
-				"search_path, as after a SET, a pg_dump or a pg_restore through the pool",
-			"put search_path into the role's settings, and give dumps and psql " + pooling.UseDirect
-	case c == pgcodes.ForeignRole && e.isPermitted(suspect.Last.Statement):
-		return "the role has the privilege, so a SET ROLE or a SET row_security is in effect on a pooled connection",
-			"use SET LOCAL" + orDirect
-	case c == pgcodes.HeldCursor:
-		return "a cursor WITH HOLD stays on the pooled connection that declared it",
-			"use cursors only within a transaction (in Django, set DISABLE_SERVER_SIDE_CURSORS)" + orDirect
-	case c == pgcodes.UnnamedStatement:
-		return "a driver prepares a statement on one pooled connection and executes it on another",
-			"use the driver's settings for a pool (connect --driver)" + orDirect
+	case c == pgcodes.HiddenRelation && e.IsTemporary:
+		return pgcodes.LeftTempTable
+	case c == pgcodes.HiddenRelation && !e.IsVisible, c == pgcodes.LeftTempTable && !e.IsTemporary,
+		c == pgcodes.ForeignRole && !e.isPermitted(suspect.Last.Statement):
+		return pgcodes.NotByPool
 	}
-	return "", ""
+	return suspect.Cause
 }
 
 func (e evidence) isPermitted(statement string) bool {
