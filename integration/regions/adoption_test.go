@@ -220,7 +220,7 @@ func (a adoption) checkAdoptedData(t *testing.T, before fixturelab.Snapshot) {
 	a.external.AwaitFeed(t, a.members...)
 	awaitOutbox(t, a.external, leader)
 	before.WantUnchanged(t, leader, fixturelab.EmptiedCarts,
-		`\b(pgrun\w*|pgbouncer|rewind_user)\b`, `ALTER ROLE (postgres|replicator) `) // pgrun's own roles
+		`\b(pgrun\w*|pgbouncer|rewind_user|pg_stat_statements)\b`, `ALTER ROLE (postgres|replicator) `) // pgrun's own
 	fixturelab.RunAmcheck(t, a.members...)
 	fixturelab.CheckServed(t, a.members...)
 	fixturelab.WantAnswerOnEach(t, a.members, "alpine", checkWords, "1|1")
