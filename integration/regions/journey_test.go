@@ -122,7 +122,8 @@ func (j *journey) copySource(t *testing.T) {
 }
 
 // ownObjects matches what pgrun creates for itself in an adopted database.
-const ownObjects = `^[-+] cluster: ALTER ROLE (postgres|replicator) |^\+ .*\b(pgbouncer|pgrun\w*|rewind_user)\b`
+const ownObjects = `^[-+] cluster: ALTER ROLE (postgres|replicator) |` +
+	`^\+ .*\b(pgbouncer|pgrun\w*|rewind_user|pg_stat_statements)\b`
 
 func (j *journey) adoptSource(t *testing.T) {
 	old, paris := j.Host("old"), j.Sides["paris"]

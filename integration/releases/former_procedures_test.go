@@ -45,6 +45,9 @@ func upgradeByFormat3(t *testing.T, former harness.FormerRelease) format3Upgrade
 	return k
 }
 
+// addedStatistics matches the extension that site.yml creates since 0.7.0.
+const addedStatistics = `^\+ postgres: .*\b(pgrun_monitor|pg_stat_statements)\b`
+
 // finishUpgrade first runs the current site.yml, which must leave the rollback replica alone.
 func (k format3Upgrade) finishUpgrade(t *testing.T) {
 	upgraded := fixturelab.TakeSnapshot(t, k.Leader(t))
@@ -56,7 +59,7 @@ func (k format3Upgrade) finishUpgrade(t *testing.T) {
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "finish of a former release's upgrade", harness.SwitchoverNorm)
 	k.checkServing(t, 17)
-	upgraded.WantUnchanged(t, k.Leader(t))
+	upgraded.WantUnchanged(t, k.Leader(t), addedStatistics)
 }
 
 // rollBack rolls back without an earlier site.yml of the current pgrun.
@@ -66,7 +69,7 @@ func (k format3Upgrade) rollBack(t *testing.T) {
 	harness.Run(t, append(undo, "--check")...).Want(t, harness.ExitWouldChange).WantOutput(t, "everything written since")
 	harness.Run(t, undo...).Want(t, 0)
 	k.checkServing(t, 15)
-	k.before.WantUnchanged(t, k.Leader(t), fixturelab.EmptiedCarts)
+	k.before.WantUnchanged(t, k.Leader(t), fixturelab.EmptiedCarts, addedStatistics)
 }
 
 func (k format3Upgrade) checkServing(t *testing.T, major int) {
