@@ -31,7 +31,8 @@ func TestAccess(t *testing.T) {
     postgres:
       roles: [{name: people, nologin: true}, {name: reader, password: !file reader}, {name: app, password: !file app}]
       databases: [{name: shop, owner: app}]
-  hosts: {db1: {ansible_host: 10.0.0.11}, db2: {ansible_host: 10.0.0.12}, lb1: {ansible_host: 10.0.0.21}, lb2: {ansible_host: 10.0.0.22}}
+  hosts: {db1: {ansible_host: 10.0.0.11}, db2: {ansible_host: 10.0.0.12},
+    lb1: {ansible_host: 10.0.0.21}, lb2: {ansible_host: 10.0.0.22}}
   children:
     postgres: {hosts: {"db[1:2]": {}}}
 `
@@ -40,7 +41,8 @@ func TestAccess(t *testing.T) {
 		{"    balancers: {hosts: {\"lb[1:2]\": {}}}\n", "10.0.0.21:5000,10.0.0.22:5000", "10.0.0.21:5001,10.0.0.22:5001"},
 	} {
 		dir := t.TempDir()
-		for name, text := range map[string]string{"inventory.yml": start + c.balancers, "reader": "only-reads", "app": "correct-horse"} {
+		for name, text := range map[string]string{"inventory.yml": start + c.balancers,
+			"reader": "only-reads", "app": "correct-horse"} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -68,7 +70,8 @@ func TestAccess(t *testing.T) {
 // An invalid value is reported with its position, however other roles handle it.
 func TestInvalidAddress(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "inventory.yml")
-	text := "all:\n  hosts: {lb1: {ansible_host: 10.0.0.21}}\n  children: {balancers: {hosts: {lb1: {}}, vars: {keepalived: {virtual_ips: [10.0.0.300]}}}}\n"
+	text := "all:\n  hosts: {lb1: {ansible_host: 10.0.0.21}}\n" +
+		"  children: {balancers: {hosts: {lb1: {}}, vars: {keepalived: {virtual_ips: [10.0.0.300]}}}}\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,9 @@ func (o objects) findDatabase(role string) string {
 		isGranted := func(g postgres.Grant) bool { return g.To == groups[i] && g.State != absent }
 		at := slices.IndexFunc(o.Databases, func(d postgres.Database) bool { return d.Owner == groups[i] })
 		if at < 0 {
-			at = slices.IndexFunc(o.Databases, func(d postgres.Database) bool { return slices.ContainsFunc(d.Grants, isGranted) })
+			at = slices.IndexFunc(o.Databases, func(d postgres.Database) bool {
+				return slices.ContainsFunc(d.Grants, isGranted)
+			})
 		}
 		if at >= 0 {
 			return o.Databases[at].Name
@@ -112,7 +114,8 @@ func (c Cluster) ChooseLogin(role, database string) (login runner.Login, notes [
 func (c Cluster) IsRejectedByPooler(r Request) bool {
 	pooler, _ := c.findPooler(r.IsReplica)
 	role := c.readObjects().findRole(r.Role)
-	return pooler != nil && (r.Role == postgres.Superuser || r.Database == "postgres" || role.Superuser || role.Replication)
+	return pooler != nil &&
+		(r.Role == postgres.Superuser || r.Database == "postgres" || role.Superuser || role.Replication)
 }
 
 func (c Cluster) findPasswordNode(role string) (password *yaml.Node) {

@@ -75,5 +75,6 @@ func reconnectBetweenLogins(ctx context.Context, query console) error {
 
 func hasPendingLogin(pools pgclient.Reply) bool {
 	at := slices.IndexFunc(pools.Columns, func(c pgclient.Column) bool { return c.Name == "sv_login" })
-	return at >= 0 && slices.ContainsFunc(pools.Rows, func(row []*string) bool { return row[at] != nil && *row[at] != "0" })
+	return at >= 0 &&
+		slices.ContainsFunc(pools.Rows, func(row []*string) bool { return row[at] != nil && *row[at] != "0" })
 }
