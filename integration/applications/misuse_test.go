@@ -93,5 +93,9 @@ func (s site) checkMisuse(t *testing.T) {
 			repeatFailure(t, func() error { return conn.Exec(t.Context(), statement).Close() })
 		}
 		s.pgrun(t, "status").Want(t, 0)
+		mustExec(t, conn, "CREATE SCHEMA elsewhere CREATE TABLE no_such_table ()")
+		s.pgrun(t, "status").Want(t, 0).WantMentions(t, "outside its search_path")
+		mustExec(t, conn, "ALTER ROLE app SET search_path = elsewhere") // the pool's connections are now outdated
+		s.wantPoolNamed(t, "another search_path")
 	})
 }

@@ -19,16 +19,30 @@ import (
 // evidence is what the server knows about a suspect's sessions, and about the relation that they failed on.
 type evidence struct {
 	Sessions []session // those that are still open
-	// IsVisible is set if the relation is in a schema that the role may use.
-	IsVisible         bool
+	// IsVisible is set if a new session of the role would find the relation.
+	Exists, IsVisible bool
 	IsTemporary       bool
 	MayRead, MayDoAll bool
 }
 
-const readEvidence = `SELECT pg_catalog.json_build_object('sessions', (SELECT pg_catalog.json_agg(a) FROM (
+// readEvidence takes the search_path from the first of: the settings of role and database, the files, the default.
+const readEvidence = `WITH path AS (SELECT coalesce(
+  (SELECT pg_catalog.substr(line, 13) FROM pg_catalog.pg_db_role_setting, pg_catalog.unnest(setconfig) line
+    WHERE pg_catalog.starts_with(line, 'search_path=')
+      AND (setrole OPERATOR(pg_catalog.=) 0 OR pg_catalog.pg_get_userbyid(setrole) OPERATOR(pg_catalog.=) :'role')
+      AND (setdatabase OPERATOR(pg_catalog.=) 0 OR setdatabase OPERATOR(pg_catalog.=) (SELECT oid
+        FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()))
+    ORDER BY setrole DESC, setdatabase DESC LIMIT 1),
+  (SELECT setting FROM pg_catalog.pg_file_settings WHERE name OPERATOR(pg_catalog.=) 'search_path'
+    ORDER BY seqno DESC LIMIT 1), '$user,public') AS setting),
+visible AS (SELECT n.oid FROM path, pg_catalog.regexp_split_to_table(setting, ',') part, pg_catalog.pg_namespace n
+  WHERE nspname OPERATOR(pg_catalog.=) pg_catalog.replace(pg_catalog.btrim(part, ' "'), '$user', :'role')
+    AND pg_catalog.has_schema_privilege(:'role', n.oid, 'USAGE'))
+SELECT pg_catalog.json_build_object('sessions', (SELECT pg_catalog.json_agg(a) FROM (
     SELECT pid, backend_start AS began, client_port AS port
     FROM pg_catalog.unnest(:'pids'::pg_catalog.int4[]) one, pg_catalog.pg_stat_get_activity(one)) a),
-  'isvisible', pg_catalog.bool_or(pg_catalog.has_schema_privilege(:'role', relnamespace, 'USAGE')),
+  'isvisible', pg_catalog.bool_or(relnamespace OPERATOR(pg_catalog.=) ANY (SELECT oid FROM visible)),
+  'exists', pg_catalog.bool_or(true),
   'istemporary', pg_catalog.bool_or(relpersistence OPERATOR(pg_catalog.=) 't'),
   'mayread', pg_catalog.bool_and(pg_catalog.has_table_privilege(:'role', c.oid, 'SELECT')),
   'maydoall', pg_catalog.bool_and(pg_catalog.has_table_privilege(:'role', c.oid, privilege) AND NOT relrowsecurity))
@@ -57,6 +71,11 @@ func (s *Server) ExaminePoolSuspects(ctx context.Context, suspects []logfaults.P
 		}
 		cause := found.confirmCause(suspect)
 		if cause == pgcodes.NotByPool {
+			if suspect.Cause == pgcodes.HiddenRelation && found.Exists {
+				notes = append(notes, runner.Note{Subject: "errors", Text: fmt.Sprintf("%s had %s; the relation is outside "+
+					"its search_path, and a SET does not last in PgBouncer's pool, so set search_path in the role's settings",
+					who, suspect.Errors)})
+			}
 			continue
 		}
 		for _, victim := range found.Sessions {
