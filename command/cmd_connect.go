@@ -95,6 +95,7 @@ func (p *program) runConnect(c *cli.Context) error {
 	}
 	request := access.Request{Login: login, IsReplica: c.Bool("replica"), IsDirect: c.Bool("direct"), ByIP: c.Bool("ip")}
 	if c.Bool("exec") {
+		p.printNotes(notes)
 		return p.execPsql(c, cluster, request)
 	}
 	return p.showAddresses(c, cluster, request, notes)
@@ -108,8 +109,7 @@ func checkConnectFlags(c *cli.Context) error {
 	case !slices.Contains([]string{"text", "json", "string"}, output):
 		return usagef("--output %s: must be text, json or string", output)
 	case c.IsSet("driver") && !isKnown:
-		return usagef("there is no driver %q%s: --driver takes %s", c.String("driver"),
-			config.DidYouMean(c.String("driver"), names), strings.Join(names, ", "))
+		return usagef("there is no driver %q%s", c.String("driver"), config.DidYouMean(c.String("driver"), names))
 	case c.Bool("exec") && slices.ContainsFunc([]string{"driver", "output", "ca-file"}, c.IsSet):
 		return usagef("--exec starts psql and prints no settings: leave out --driver, --output and --ca-file")
 	}
@@ -119,38 +119,45 @@ func checkConnectFlags(c *cli.Context) error {
 func (p *program) showAddresses(c *cli.Context, cluster access.Cluster, request access.Request, notes []string) error {
 	s := connstring.Screen{
 		Cluster: cluster.Cluster, IsReplica: request.IsReplica, Application: cluster.Target(request),
-		Password: cluster.LocatePassword(request.Role), ExecLine: execLine(c),
+		Password: cluster.LocatePassword(request.Role), ExecLine: execLine(c), Notes: notes,
 	}
 	request.IsDirect = true
 	s.Direct = cluster.Target(request)
 	if path := c.String("ca-file"); path != "" && s.Direct.CAFile != "" {
 		s.Application.CAFile, s.Direct.CAFile = path, path
 	}
-	s.Notes = append(notes, listConnectNotes(cluster, request, s.Direct.CAFile)...)
 	if driver, isKnown := connstring.LookupDriver(c.String("driver")); isKnown {
 		if err := s.ChooseDriver(driver); err != nil {
 			return usagef("%v", err)
 		}
 	}
-	text := s.Text()
-	switch c.String("output") {
-	case "json":
-		return s.WriteJSON(p.stdout)
-	case "string":
-		text = s.Settings() + "\n"
+	if c.String("output") == "string" {
+		p.printNotes(s.Notes)
+		_, err := fmt.Fprintln(p.stdout, s.Settings())
+		return err
 	}
-	_, err := fmt.Fprint(p.stdout, text)
+	if others := cluster.DescribeOtherLogins(request.Role); others != "" && !c.IsSet("role") {
+		s.Notes = append(s.Notes, others)
+	}
+	s.Notes = append(s.Notes, listConnectNotes(cluster, request, s.Direct.CAFile)...)
+	if c.String("output") == "json" {
+		return s.WriteJSON(p.stdout)
+	}
+	_, err := fmt.Fprint(p.stdout, s.Text())
 	return err
+}
+
+// printNotes is for output that has no room for them.
+func (p *program) printNotes(notes []string) {
+	for _, note := range notes {
+		fmt.Fprintln(p.stderr, "note:", connstring.ReplaceUnprintable(note))
+	}
 }
 
 func listConnectNotes(cluster access.Cluster, request access.Request, caFile string) (notes []string) {
 	if cluster.IsRejectedByPooler(request) {
 		notes = append(notes, "These strings bypass PgBouncer, which admits no superuser or replication role, and nobody "+
 			"to the database postgres.")
-	}
-	if request.Role == postgres.Superuser {
-		notes = append(notes, "The role postgres can log in over the network only if a rule in postgres.hba names it. "+
-			"On a database host, `sudo -u postgres psql` needs no rule.")
 	}
 	if cluster.Apart {
 		notes = append(notes, "The servers listen only on their own addresses, which are not in cluster.networks. Clients "+

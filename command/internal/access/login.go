@@ -44,22 +44,57 @@ func (o objects) listLogins() (names []string) {
 	return names
 }
 
-// findDatabase returns the database that a role or its nearest group owns or has grants in, else the only one, else "".
-func (o objects) findDatabase(role string) string {
-	for groups, i := []string{role}, 0; i < len(groups); i++ {
-		isGranted := func(g postgres.Grant) bool { return g.To == groups[i] && g.State != absent }
-		at := slices.IndexFunc(o.Databases, func(d postgres.Database) bool { return d.Owner == groups[i] })
-		if at < 0 {
-			at = slices.IndexFunc(o.Databases, func(d postgres.Database) bool {
-				return slices.ContainsFunc(d.Grants, isGranted)
-			})
-		}
-		if at >= 0 {
-			return o.Databases[at].Name
-		}
+// listGroups returns a role and the roles that it is a member of, the nearest first.
+func (o objects) listGroups(role string) []string {
+	groups := []string{role}
+	for i := 0; i < len(groups); i++ {
 		for _, group := range o.findRole(groups[i]).MemberOf {
 			if !slices.Contains(groups, group) {
 				groups = append(groups, group)
+			}
+		}
+	}
+	return groups
+}
+
+// preferRuntimeRole replaces a login that acts as the owner, and so is for migrations, by one with grants to write.
+func (o objects) preferRuntimeRole(role string) string {
+	if o.findRole(role).Settings["role"] == nil {
+		return role
+	}
+	database := o.findDatabase(role)
+	for _, name := range o.listLogins() {
+		letsWrite := func(g postgres.Grant) bool {
+			return g.State != absent && slices.Contains(g.Tables, "insert") && slices.Contains(o.listGroups(name), g.To)
+		}
+		for _, d := range o.Databases {
+			if d.Name == database && slices.ContainsFunc(d.Grants, letsWrite) {
+				return name
+			}
+		}
+	}
+	return role
+}
+
+// DescribeOtherLogins returns "" if the inventory has no other role that can log in.
+func (c Cluster) DescribeOtherLogins(role string) string {
+	const maxShown = 5
+	others := slices.DeleteFunc(c.readObjects().listLogins(), func(name string) bool { return name == role })
+	if len(others) == 0 {
+		return ""
+	}
+	return "--role chooses another login, such as " + strings.Join(others[:min(len(others), maxShown)], ", ") + "."
+}
+
+// findDatabase returns the database that a role or its nearest group owns or has grants in, else the only one, else "".
+func (o objects) findDatabase(role string) string {
+	for _, group := range o.listGroups(role) {
+		if at := slices.IndexFunc(o.Databases, func(d postgres.Database) bool { return d.Owner == group }); at >= 0 {
+			return o.Databases[at].Name
+		}
+		for _, d := range o.Databases {
+			if slices.ContainsFunc(d.Grants, func(g postgres.Grant) bool { return g.To == group && g.State != absent }) {
+				return d.Name
 			}
 		}
 	}
@@ -80,17 +115,23 @@ func (o objects) findOwner() string {
 }
 
 // ChooseLogin fills in the defaults of a role and a database. It also accepts a role that the inventory does not list,
-// such as one created by hand. The notes say what it had to guess.
+// such as one created by hand. The notes say why the login may fail.
 func (c Cluster) ChooseLogin(role, database string) (login runner.Login, notes []string, err error) {
 	o := c.readObjects()
+	if role == "" {
+		first, _ := c.Login("")
+		role = o.preferRuntimeRole(cmp.Or(first.Role, o.findOwner()))
+	}
 	login, _ = c.Login(role)
-	login.Role = cmp.Or(role, login.Role, o.findOwner())
+	login.Role = role
 	switch listed := o.findRole(login.Role); {
 	case login.Role == "":
 		return login, nil, errors.New("postgres.roles has no role that can log in with a password or owns a database: " +
 			"name one with --role")
 	case login.Role == postgres.Superuser:
 		database = cmp.Or(database, "postgres")
+		notes = append(notes, "The role postgres can log in over the network only if a rule in postgres.hba names it. "+
+			"On a database host, `sudo -u postgres psql` needs no rule.")
 	case listed.NoLogin || listed.State == absent:
 		return login, nil, fmt.Errorf("the role %s cannot log in, since postgres.roles has it with nologin or as absent: "+
 			"add a role with a password and `member_of: [%[1]s]`, or name another with --role", role)

@@ -84,6 +84,8 @@ func (t *topology) checkShared(address string) error {
 	case t.shared != "" && address == "":
 		return usagef("--address is missing: the balancers of the topology %s share an address, "+
 			"so give an unused IP address in their network; or give none on cloud hosts, which cannot share one", t.name)
+	case address != "" && !isNone(address) && !strings.ContainsAny(address, ".:"):
+		return usagef("--address: %q is not an IP address: give an unused one of the balancers' network, or none", address)
 	}
 	return nil
 }
