@@ -30,7 +30,7 @@ const readEvidence = `WITH path AS (SELECT coalesce(
   (SELECT pg_catalog.substr(line, 13) FROM pg_catalog.pg_db_role_setting, pg_catalog.unnest(setconfig) line
     WHERE pg_catalog.starts_with(line, 'search_path=')
       AND (setrole OPERATOR(pg_catalog.=) 0 OR pg_catalog.pg_get_userbyid(setrole) OPERATOR(pg_catalog.=) :'role')
-      AND (setdatabase OPERATOR(pg_catalog.=) 0 OR setdatabase OPERATOR(pg_catalog.=) (SELECT oid
+      AND (setdatabase OPERATOR(pg_catalog.=) 0 OR setdatabase OPERATOR(pg_catalog.=) ANY (SELECT oid
         FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()))
     ORDER BY setrole DESC, setdatabase DESC LIMIT 1),
   (SELECT setting FROM pg_catalog.pg_file_settings WHERE name OPERATOR(pg_catalog.=) 'search_path'
