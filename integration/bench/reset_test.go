@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"text/tabwriter"
 	"time"
@@ -31,13 +30,13 @@ func TestBenchServerReset(t *testing.T) {
 	plain, reset := clientPath{host: c.Host("lb1"), port: 6432}, clientPath{host: c.Host("lb2"), port: 6432}
 	client := newPgbenchClient(t, c, direct.host)
 
-	client.run(t, direct, "psql", "-c", "CREATE TABLE t AS SELECT 1 AS n; CREATE VIEW v AS TABLE t")
-	const roundTrip = `pg_dump --clean -f /tmp/dump.sql && echo dumped &&
-psql -p 5000 -q1 -v ON_ERROR_STOP=1 -o /dev/null -f /tmp/dump.sql 2>&1 && echo restored; true`
-	outcome := client.run(t, reset, "sh", "-c", roundTrip)
-	f.addRow("a dump through a pool with server_reset_query_always", strings.Join(strings.Fields(outcome), " "), "")
-	if !strings.HasPrefix(outcome, "dumped") || strings.HasSuffix(outcome, "restored") {
-		t.Errorf("the manual says that pg_dump succeeds, and that its dump cannot be restored: %s", outcome)
+	client.run(t, direct, "psql", "-c", `CREATE TABLE t AS SELECT n, 'a row' AS kind FROM generate_series(1, 100) n;
+CREATE POLICY half ON t USING (n <= 50); ALTER TABLE t ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY`)
+	const dump = `if pg_dump -f /tmp/dump.sql 2>/dev/null; then grep -c 'a row' /tmp/dump.sql; else echo refused; fi`
+	outcome := client.run(t, direct, "sh", "-c", dump) + ", " + client.run(t, reset, "sh", "-c", dump)
+	f.addRow("rows of 100 that a dump has under row security: direct, and with server_reset_query_always", outcome, "")
+	if outcome != "refused, 50" {
+		t.Errorf("the manual says that only the direct dump notices the hidden rows: %s", outcome)
 	}
 
 	client.run(t, direct, "pgbench", "--initialize", "--scale=10", "--quiet")
