@@ -62,6 +62,7 @@ type Request struct {
 	HasRollback   bool
 	Recopies      bool
 	IgnoresSchema bool
+	IgnoresRights bool
 	IgnoresSource bool // the source is not contacted
 }
 

@@ -3,8 +3,6 @@ package importer
 import (
 	"context"
 	"fmt"
-	"maps"
-	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -45,11 +43,6 @@ func (l *link) checkSchema(ctx context.Context) (err error) {
 		return err
 	}
 	return l.compareSchemas(ctx)
-}
-
-// recordFingerprint records that the copy was complete for the schema that checkSchema has seen.
-func (l *link) recordFingerprint(ctx context.Context) error {
-	return l.local.exec(ctx, factSchema.formatStore(facts{"fingerprint": l.fingerprint}))
 }
 
 // runEach runs statements on the receiving side. They run the owners' functions, as the
@@ -104,51 +97,5 @@ func (l *link) refreshViews(ctx context.Context) error {
 	return l.runEach(ctx, "materialized views", views)
 }
 
-const selectHasCron = "SELECT true FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'pg_cron'"
-
-// cronAccess is what a session can see of pg_cron's jobs.
-type cronAccess struct{ Exists, SeesAll bool }
-
-func (s *session) readCronAccess(ctx context.Context) (cronAccess, error) {
-	return queryRow[cronAccess](ctx, s, `SELECT true AS "exists", pg_catalog.has_schema_privilege(relnamespace, 'USAGE')
-    AND pg_catalog.has_table_privilege(oid, 'SELECT') AND NOT pg_catalog.row_security_active(oid) AS seesAll
-FROM pg_catalog.pg_class WHERE relname OPERATOR(pg_catalog.=) 'job'
-    AND relnamespace OPERATOR(pg_catalog.=) pg_catalog.to_regnamespace('cron')
-  AND EXISTS (`+selectHasCron+")")
-}
-
-// carryAccess prepares what takes effect when the new cluster's bar is lifted: who may connect, and the jobs.
-func (l *link) carryAccess(ctx context.Context) error {
-	if l.IsBack {
-		return nil
-	}
-	now, err := l.source.readAccess(ctx)
-	if err != nil {
-		return err
-	}
-	_, lift := now.planBar()
-	maps.DeleteFunc(lift, func(name, _ string) bool { return !strings.HasPrefix(name, grantFact) })
-	if err := l.local.exec(ctx, factBar.formatStore(lift)); err != nil {
-		return err
-	}
-	if cron, err := l.source.readCronAccess(ctx); !cron.SeesAll {
-		return err
-	}
-	jobs, err := l.source.queryValue(ctx, `SELECT coalesce(pg_catalog.json_agg(j), '[]') FROM cron.job j
-  WHERE database OPERATOR(pg_catalog.=) ANY (`+literals(l.Databases)+")")
-	if err != nil {
-		return err
-	}
-	const columns = "jobid, schedule, command, database, username, active, jobname"
-	target := "cron.job (" + columns + ", nodeport)"
-	return l.local.exec(ctx, "DELETE FROM cron.job", factJobs.formatDelete(),
-		"INSERT INTO "+target+" SELECT "+columns+", "+l.Local.Ports[0]+
-			" FROM pg_catalog.json_populate_recordset(NULL::cron.job, "+literal(jobs)+")",
-		"SELECT pg_catalog.setval('cron.jobid_seq', pg_catalog.max(jobid)) FROM cron.job", suspendJobs)
-}
-
-// suspendJobs deactivates pg_cron's jobs, and records how to activate them.
-const suspendJobs = `INSERT INTO pgrun_import.facts SELECT 'jobs', jobid,
-  pg_catalog.format('SELECT cron.alter_job(jobid, active := true) FROM cron.job WHERE jobid = %s', jobid)
-FROM cron.job WHERE active;
-SELECT cron.alter_job(jobid, NULL, NULL, NULL, NULL, false) FROM cron.job WHERE active`
+// completeCopy returns once the tables that are being copied are ready for use.
+func (l *link) completeCopy(ctx context.Context) error { return l.awaitTables(ctx) }

@@ -21,8 +21,14 @@ func (t *task) drain(ctx context.Context) error {
 		return err
 	}
 	t.reply.Barred = time.Now()
-	return t.forAll((*link).barSender, (*link).endSessions, (*link).requireQuiet, (*link).awaitLastRows,
-		(*link).carryAll, (*link).requireUnchanged, (*link).requireQuiet)(ctx)
+	err = t.forAll((*link).barSender, (*link).endSessions, (*link).requireQuiet, (*link).awaitLastRows)(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.copyLastRights(ctx); err != nil {
+		return err
+	}
+	return t.forAll((*link).carryAll, (*link).requireUnchanged, (*link).requireQuiet)(ctx)
 }
 
 func (l *link) barSender(ctx context.Context) error { return l.from.bar(ctx) }
@@ -37,26 +43,6 @@ func (l *link) awaitLastRows(ctx context.Context) error {
 		fmt.Errorf("the last rows have not arrived within %s", drainTimeout))
 	defer stop()
 	return l.awaitMarker(bounded)
-}
-
-// requireUnchanged refuses if the copy was verified for another schema, or before a failover.
-func (l *link) requireUnchanged(ctx context.Context) error {
-	if err := l.to.requireBarred(ctx); err != nil {
-		return err
-	}
-	now, err := l.readFingerprint(ctx)
-	if err != nil {
-		return err
-	}
-	known, err := l.local.readFacts(ctx, factSchema)
-	if err != nil {
-		return err
-	}
-	if known["fingerprint"] != now {
-		l.refuse("the schema of "+l.database+" has changed during this run, or a side has had a failover",
-			"run this again, which names any difference")
-	}
-	return nil
 }
 
 // requireQuiet refuses if something can still commit in a barred database.

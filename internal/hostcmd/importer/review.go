@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pgrun/pgrun/internal/gauge"
 )
@@ -83,20 +82,6 @@ func (l *link) reviewCopy(ctx context.Context) error {
 		l.note(l.database + ": new tables are copied: " + joinNames(fresh))
 	}
 	return nil
-}
-
-// reviewSettings names the defaults of the database that were not copied with it, or have changed since.
-func (l *link) reviewSettings(ctx context.Context) error {
-	from, to, err := readBoth(ctx, l, (*session).readAccess)
-	var names []string
-	for _, setting := range subtract(from.Settings, to.Settings) {
-		if name, _, _ := strings.Cut(setting, "="); name != "application_name" {
-			names = append(names, name) // a value may be a secret
-		}
-	}
-	l.warnNamed(l.to.name+" lacks settings of ALTER DATABASE "+l.database+", which \\drds shows; set them there, or "+
-		"for the application's roles", names)
-	return err
 }
 
 // reviewWriters refuses what would go on writing behind the bar.

@@ -196,3 +196,23 @@ func (l *link) withStandIns(ctx context.Context, admin *session, restore func() 
 	return l.local.exec(ctx, "REASSIGN OWNED BY "+list+" TO "+quote.Identifier(l.Source.User), "DROP OWNED BY "+list,
 		"DROP ROLE "+list)
 }
+
+// roleMap has the source's roles that have another name in the new cluster. No name is quoted.
+type roleMap map[string]string
+
+// readRoleMap gives a vendor's superuser the name of the cluster's own, which an ordinary role must not get.
+func (t *task) readRoleMap(ctx context.Context) (roleMap, error) {
+	source := t.describeSource("")
+	defer source.close(ctx)
+	isSuper, err := source.queryFacts(ctx,
+		"SELECT rolname AS name, rolsuper::pg_catalog.text AS value FROM pg_catalog.pg_roles")
+	names := roleMap{}
+	for name, is := range isSuper {
+		if is == "true" && IsVendorRole(name) {
+			names[name] = "postgres"
+		} else if is == "false" && name == "postgres" {
+			names[name] = "source_postgres"
+		}
+	}
+	return names, err
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/quote"
 )
 
@@ -211,4 +212,28 @@ func (t table) formatEmpty() string {
 		return remove
 	}
 	return "TRUNCATE ONLY " + t.Name
+}
+
+// quotedName matches a quoted identifier, and plainName one that needs its quotes only if it is a keyword.
+var (
+	quotedName = regexp.MustCompile(`(?:"[^"]*")+`)
+	plainName  = regexp.MustCompile(`^"[a-z_][a-z0-9_]*"$`)
+)
+
+// normalizeNames removes the quotes that a server puts around its keywords, since each version has other keywords.
+func normalizeNames(text string) string {
+	return quotedName.ReplaceAllStringFunc(text, func(name string) string {
+		if plainName.MatchString(name) {
+			return name[1 : len(name)-1]
+		}
+		return name
+	})
+}
+
+// quoteRelation makes a qualified name fit for a statement of any version. After the dot, no word is reserved.
+func quoteRelation(name string) string {
+	if strings.HasPrefix(name, `"`) {
+		return name
+	}
+	return `"` + strings.Replace(name, ".", `".`, 1)
 }

@@ -83,7 +83,7 @@ func (t table) formatChecksums() string {
 	}
 	mask := strconv.Itoa(count - 1)
 	return `WITH hashes AS (SELECT ` + formatHash(t.Columns) + ` AS of_row, ` + formatHash(t.Key) + ` AS of_key
-  FROM ONLY ` + t.Name + ` OFFSET 0)
+  FROM ONLY ` + quoteRelation(t.Name) + ` OFFSET 0)
 SELECT coalesce(pg_catalog.json_object_agg(bucket, sums), '{}') FROM (
   SELECT column1 AS bucket, ARRAY[pg_catalog.count(*),
     pg_catalog.sum((column2 OPERATOR(pg_catalog.>>) 32)::pg_catalog.int4)] AS sums
@@ -240,7 +240,7 @@ func (l *link) verifyTables(ctx context.Context) error {
 		if err := l.recopy(ctx, different); err != nil {
 			return err
 		}
-		if err := l.awaitTables(ctx); err != nil {
+		if err := l.completeCopy(ctx); err != nil {
 			return err
 		}
 		again := filter(due, func(t table) bool { return slices.Contains(different, t.Name) })

@@ -46,6 +46,7 @@ type Run struct {
 // The values of -e ignore that this package looks at.
 const (
 	ignoreSchema  = "schema"
+	ignoreRights  = "rights"
 	ignoreRows    = "rows"
 	ignoreSource  = "source"
 	ignorePatroni = "patroni"
@@ -77,7 +78,8 @@ func (i Import) Actions() []runner.Action {
 			{Name: "from", Form: "URI", What: "the source, as postgresql://ROLE@HOST:PORT", Valid: validSource},
 			{Name: "databases", Form: "NAMES", What: "the databases to import, with commas; by default all"},
 			keyless, recopy, ifNew,
-			newChoice("ignore", risks, "passwords", "jobs", "mappings", "publications", "disk", ignorePatroni, ignoreSchema),
+			newChoice("ignore", risks, "passwords", "jobs", "mappings", "publications", "disk", ignorePatroni, ignoreSchema,
+				ignoreRights),
 		}},
 		{Name: importing.Members, Unanimous: true, Do: i.checkReplica},
 		{Name: importing.Begin, Do: i.newAction(unlessCheck(onLeader((*part).beginImport)))},
@@ -85,12 +87,14 @@ func (i Import) Actions() []runner.Action {
 		{Name: importing.Switchable, Unanimous: true, Do: i.newAction(onLeader((*part).checkSwitchover)),
 			Takes: []runner.Variable{
 				newChoice("finish", "true, to end the replication back after the switchover", "true", "false"), keyless, recopy,
-				newChoice("ignore", risks, ignoreSchema, "passwords", "databases", importer.IgnoreRollback, ignoreSource),
+				newChoice("ignore", risks, ignoreSchema, "passwords", "databases", importer.IgnoreRollback, ignoreSource,
+					ignoreRights),
 				runner.Consent(),
 			}},
 		{Name: importing.Switch, Do: i.newAction(unlessCheck(onLeader((*part).switchClients)))},
 		{Name: importing.Undoable, Unanimous: true, Do: i.newAction(onLeader((*part).checkUndo)), Takes: []runner.Variable{
-			keyless, recopy, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource), runner.Consent(),
+			keyless, recopy, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource, ignoreRights),
+			runner.Consent(),
 		}},
 		{Name: importing.Undo, Do: i.newAction(unlessCheck((*part).undoImport))},
 		{Name: importing.Clean, Do: i.newAction(unlessCheck(onLeader((*part).cleanUp)))},

@@ -47,7 +47,7 @@ func (p *part) newRequest(operation importer.Operation, way direction) importer.
 		ID: p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
 		HasRollback: p.plan.HasRollback, Keyless: cmp.Or(p.Given["keyless"], p.plan.Keyless),
 		Recopies: p.Given["recopy"] == "true", IgnoresSchema: p.ignores(ignoreSchema), IgnoresSource: p.ignores(ignoreSource),
-		Bin: member.Server(p.View).Bin, Major: member.Major(p.View),
+		Bin: member.Server(p.View).Bin, Major: member.Major(p.View), IgnoresRights: p.ignores(ignoreRights),
 		Local: importer.Source{Hosts: []string{"/var/run/postgresql"}, Ports: []string{strconv.Itoa(section.Port)},
 			User: postgres.Superuser, SSLMode: "disable"},
 		Members:         importer.Source{User: importer.Forward, SSLMode: "prefer"},
