@@ -33,4 +33,5 @@ FROM former AS fixture
 COPY --from=pgvector /pgvector.deb /var/tmp/
 RUN apt-get install -y --no-install-recommends /var/tmp/pgvector.deb postgresql-17-pgvector \
       postgresql-15-cron postgresql-17-cron postgresql-15-postgis-3 postgresql-17-postgis-3 \
+      postgresql-15-partman postgresql-17-partman \
  && rm /var/tmp/pgvector.deb
