@@ -38,13 +38,31 @@ func SlotName(direction, database string) string {
 
 var (
 	vendorRole = regexp.MustCompile(`^(rds_.*|rds(admin|repladmin|topmgr|proxyadmin|writeforwarduser)|cloudsql.*|` +
-		`alloydb.*|azure_(pg_admin|superuser)|azuresu|_aiven.*|_do(db|admin).*|neon_(superuser|service)|cloud_admin)$`)
-	vendorExtension = regexp.MustCompile(`^(aws_.*|rds_.*|apg_.*|aurora_.*|pg_transport|log_fdw|google_.*|alloydb_.*|` +
+		`alloydb.*|azure_(pg_admin|superuser)|azuresu|_aiven.*|_do(db|admin).*|neon_(superuser|service)|cloud_admin|` +
+		`supabase_admin)$`)
+	// supabaseRole lacks anon, authenticated and service_role. Applications act as those, so they keep their attributes.
+	supabaseRole     = regexp.MustCompile(`^(supabase_.*|authenticator|dashboard_user|cli_login_.*|pgsodium_key.*)$`)
+	vendorAdminGroup = regexp.MustCompile(`^((rds_|cloudsql|alloydb|neon_)superuser|azure_pg_admin)$`)
+	vendorExtension  = regexp.MustCompile(`^(aws_.*|rds_.*|apg_.*|aurora_.*|pg_transport|log_fdw|google_.*|alloydb_.*|` +
 		`azure|azure_.*|pgaadauth|aiven_extras|neon|neon_.*)$`)
 )
 
-// IsVendorRole reports whether a role belongs to a managed service.
+// IsVendorRole reports whether the name alone shows that a role belongs to a managed service. The sessions of such a
+// role write no application's rows.
 func IsVendorRole(name string) bool { return vendorRole.MatchString(name) }
+
+// ListVendorRoles returns a managed service's roles, given all roles of a server. Some names are a vendor's only at
+// that vendor.
+func ListVendorRoles(all []string) []string {
+	isAzure, isSupabase := slices.Contains(all, "azure_pg_admin"), slices.Contains(all, "supabase_admin")
+	return filter(all, func(name string) bool {
+		return IsVendorRole(name) || isAzure && name == "replication" || isSupabase && supabaseRole.MatchString(name)
+	})
+}
+
+// IsVendorAdminGroup reports whether a role is the one that a service gives its customers in place of a superuser.
+// What it owns is the customer's.
+func IsVendorAdminGroup(name string) bool { return vendorAdminGroup.MatchString(name) }
 
 // IsVendorExtension reports whether an extension exists only at a managed service.
 func IsVendorExtension(name string) bool { return vendorExtension.MatchString(name) }
@@ -52,7 +70,7 @@ func IsVendorExtension(name string) bool { return vendorExtension.MatchString(na
 // IsVendorDatabase reports whether a database belongs to a managed service.
 func IsVendorDatabase(name string) bool {
 	return slices.Contains([]string{"rdsadmin", "cloudsqladmin", "alloydbadmin", "alloydbmetadata", "azure_maintenance",
-		"azure_sys", "_aiven", "_dodb"}, name)
+		"azure_sys", "_aiven", "_dodb", "_supabase"}, name)
 }
 
 // isOwnRole reports whether the new cluster has a role for itself, so that the source must not change it.
