@@ -1,12 +1,13 @@
 # Fills a new cluster from any running PostgreSQL.
-# It copies roles, schemas and rows by logical replication, verifies the copy,
-# and keeps following. The source may be a managed service or an older version.
+# It rehearses on a scratch server, copies roles, schemas and rows by logical
+# replication, verifies the copy, and keeps following. The source may be a
+# managed service or an older version.
 # The password of the URI's role comes from postgres.roles. Without variables,
 # it joins a running copy, adds new tables, and verifies again.
 #
 # Interrupts: nothing on the source; the new cluster is closed to clients until import-switchover.yml
 # Deletes: the copy of an import that was rolled back, with consent; with recopy, the copy's tables that differ
-# Example: pgrun import.yml -e from=postgresql://importer@10.0.0.5 --check
+# Example: pgrun import.yml -e from=postgresql://importer@10.0.0.5 -e rehearse=true
 # Example: pgrun import.yml -e from=postgresql://importer@10.0.0.5
 # Manual: docs/import.md
 # Purpose: Upgrade
@@ -14,7 +15,10 @@
 - name: what is in the way
   hosts: postgres
   any_errors_fatal: true
-  roles: [{role: patroni, action: import-check, with: [from, databases, keyless, recopy, ignore]}]
+  roles:
+    - role: patroni
+      action: import-check
+      with: [from, databases, exclude_schemas, exclude_extensions, rehearse, keyless, recopy, ignore]
 - name: every member can follow
   hosts: postgres
   any_errors_fatal: true

@@ -1,17 +1,31 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // carryAll brings what replication does not. It runs before the outage too, so that little is left for it, and nothing
 // fails in it for the first time.
 func (l *link) carryAll(ctx context.Context) error {
+	for _, do := range []step{l.carryTables, l.carryLargeObjects, l.carrySequences} {
+		if err := do(ctx); hasState(err, stateNoPrivilege) {
+			return fmt.Errorf("%w: on the source, grant that privilege to %s, and run this again", err, l.Source.User)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *link) carryTables(ctx context.Context) error {
 	if err := l.to.requireBarred(ctx); err != nil {
 		return err
 	}
@@ -21,25 +35,52 @@ func (l *link) carryAll(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", t.Name, err)
 		}
 	}
-	if err := l.carryLargeObjects(ctx); err != nil {
-		return err
+	return nil
+}
+
+// sequenceInfo is a sequence of a user or of an extension.
+type sequenceInfo struct {
+	Name, Extension string
+	// IsData is set unless it belongs to an extension that does not have it dumped.
+	IsData, IsReadable bool
+}
+
+const selectSequenceInfo = `SELECT c.oid::pg_catalog.regclass AS name, extname AS extension,
+  e.oid IS NULL OR c.oid OPERATOR(pg_catalog.=) ANY (extconfig) AND extname OPERATOR(pg_catalog.<>) 'pg_cron' AS isData,
+  pg_catalog.has_table_privilege(c.oid, 'SELECT') AND pg_catalog.has_schema_privilege(n.oid, 'USAGE') AS isReadable
+FROM ` + relationsWithExtensions + ` AND relkind OPERATOR(pg_catalog.=) 'S'`
+
+// listSequences returns the sequences to copy. Two versions of an extension may disagree on which of its own are data.
+func (l *link) listSequences(ctx context.Context) (names []string, err error) {
+	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) ([]sequenceInfo, error) {
+		return queryRows[sequenceInfo](ctx, s, selectSequenceInfo)
+	})
+	received := map[string]sequenceInfo{}
+	for _, s := range to {
+		received[normalizeNames(s.Name)] = s
 	}
-	return l.carrySequences(ctx)
+	for _, s := range from {
+		switch other, exists := received[normalizeNames(s.Name)]; {
+		case s.Extension != "" && !exists, !s.IsData && !other.IsData, l.Excluded.HasExtension(s.Extension):
+		case s.Extension != "" && (!s.IsReadable || !other.IsReadable):
+			l.warn("the value of " + s.Name + " in " + l.database + " is not copied; for that, run on the source: " +
+				"GRANT SELECT, UPDATE ON " + s.Name + " TO " + quote.Identifier(l.Source.User))
+		default:
+			names = append(names, quoteRelation(s.Name))
+		}
+	}
+	return names, err
 }
 
 // carrySequences sets exact values, since a margin could overflow a column.
 func (l *link) carrySequences(ctx context.Context) error {
-	sequences, err := l.from.queryFacts(ctx, "SELECT c.oid::pg_catalog.regclass AS name, extname AS value FROM "+
-		userRelations+" AND relkind OPERATOR(pg_catalog.=) 'S'")
+	names, err := l.listSequences(ctx)
 	if err != nil {
 		return err
 	}
-	var names, queries, changes []string
-	for name, extension := range sequences {
-		if !IsVendorExtension(extension) {
-			names = append(names, name)
-			queries = append(queries, "SELECT (SELECT pg_catalog.format('%L, %L', last_value, is_called) FROM "+name+")")
-		}
+	var queries, changes []string
+	for _, name := range names {
+		queries = append(queries, "SELECT (SELECT pg_catalog.format('%L, %L', last_value, is_called) FROM "+name+")")
 	}
 	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) ([]string, error) {
 		return s.queryBatches(ctx, queries)
@@ -62,10 +103,11 @@ func (l *link) carrySequences(ctx context.Context) error {
 func (l *link) carryTable(ctx context.Context, sent table) error {
 	received := l.received[sent.Name]
 	// Another version of an extension may have other columns.
-	columns := subtract(sent.Writable, subtract(sent.Writable, received.Writable))
-	rows := map[*session]string{l.from: sent.Name + " " + sent.Condition, l.to: sent.Name + " " + received.Condition}
+	columns := intersect(sent.Writable, received.Writable)
+	conditions := map[*session]string{l.from: sent.Condition, l.to: received.Condition}
 	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) (string, error) {
-		return s.queryValue(ctx, "SELECT pg_catalog.sum("+formatHash(columns)+") FROM ONLY "+rows[s])
+		return s.queryValue(ctx, "SELECT pg_catalog.sum("+formatHash(columns)+") FROM ONLY "+quoteRelation(sent.Name)+" "+
+			conditions[s])
 	})
 	if err != nil {
 		return err
@@ -73,27 +115,38 @@ func (l *link) carryTable(ctx context.Context, sent table) error {
 	if from == to {
 		return nil
 	}
-	if err := l.to.exec(ctx, "BEGIN", received.formatEmpty()); err != nil {
+	steps, err := l.to.planReload(ctx, []string{sent.Name})
+	if err != nil {
 		return err
 	}
-	list := strings.Join(columns, ", ")
+	if err := l.to.exec(ctx, append([]string{"BEGIN", received.formatEmpty()}, steps.DropConstraints...)...); err != nil {
+		return err
+	}
+	if err := l.streamRows(ctx, sent, columns); err != nil {
+		return err
+	}
+	return l.to.exec(ctx, slices.Concat(steps.AddConstraints, steps.Reindex, []string{"COMMIT"})...)
+}
+
+// streamRows adds the rows that meet a table's Condition to the receiving side. Both sessions are connected.
+func (l *link) streamRows(ctx context.Context, t table, columns []string) error {
+	name, list := quoteRelation(t.Name), strings.Join(columns, ", ")
 	encoding := " ENCODING " + literal(l.from.conn.ParameterStatus("server_encoding")) // SQL_ASCII may not be UTF-8
-	target := strings.TrimSuffix(sent.Name+"("+list+")", "()")
+	target := strings.TrimSuffix(name+"("+list+")", "()")
 	reader, writer := io.Pipe()
-	err = runBoth(func() error {
+	var unsent error
+	err := runBoth(func() error {
 		_, err := l.from.conn.CopyTo(ctx, pulseWriter{writer, &l.progress},
-			"COPY (SELECT "+list+" FROM ONLY "+rows[l.from]+") TO STDOUT"+encoding)
+			"COPY (SELECT "+list+" FROM ONLY "+name+" "+t.Condition+") TO STDOUT"+encoding)
 		writer.CloseWithError(err)
-		return l.from.fail(ctx, err)
+		unsent = l.from.fail(ctx, err)
+		return nil
 	}, func() error {
 		_, err := l.to.conn.CopyFrom(ctx, reader, "COPY "+target+" FROM STDIN"+encoding)
 		reader.CloseWithError(err)
 		return l.to.fail(ctx, err)
 	})
-	if err != nil {
-		return err
-	}
-	return l.to.exec(ctx, "COMMIT")
+	return cmp.Or(err, unsent) // the receiver's error quotes the sender's
 }
 
 // pulseWriter shows that a stream moves.

@@ -26,6 +26,7 @@ const (
 
 // The operations of Work.
 const (
+	Rehearse    Operation = "rehearse"    // is a Survey that also tries the import on a scratch server
 	Publish     Operation = "publish"     // creates the publications, which must be older than their slots
 	Copy        Operation = "copy"        // copies what is missing, and verifies it
 	Stage       Operation = "stage"       // prepares the replication back
@@ -49,6 +50,7 @@ type Request struct {
 	Major                           int    // of the new cluster
 	Databases                       []string
 	LeftOut                         []string // the databases that the survey has named as such
+	Excluded                        Exclusions
 	Keyless                         string
 	// HasPassword are the roles whose passwords the inventory sets.
 	HasPassword []string
@@ -80,13 +82,14 @@ type Reply struct {
 	Warnings  []string
 	Notes     []string // lines for the plan or the report
 	// Databases are those that a Survey has chosen.
-	Databases    []Database
-	LeftOut      []string
-	HasPatroni   bool // on the source
-	HasNewTables bool
-	CarriedBytes int64 // what is compared during the outage
-	CopyTime     time.Duration
-	Barred       time.Time
+	Databases     []Database
+	LeftOut       []string
+	FailedObjects []Object // those of a rehearsal that can be left out
+	HasPatroni    bool     // on the source
+	HasNewTables  bool
+	CarriedBytes  int64 // what is compared during the outage
+	CopyTime      time.Duration
+	Barred        time.Time
 }
 
 // The files of Work, in the directory that it is given.
@@ -134,7 +137,7 @@ func Work() helper.Command {
 		if err := json.Unmarshal(text, &t.Request); err != nil {
 			return 1, err
 		}
-		go t.publishProgress(ctx, args[0]+ProgressFile)
+		go t.publishProgress(ctx, args[0]+ProgressFile, t.describeLocal("postgres"), t.describeSource(""))
 		t.run(ctx)
 		text, err = json.Marshal(t.reply)
 		if err != nil {
@@ -165,7 +168,8 @@ func (t *task) findStep() step {
 		return map[Operation]step{Survey: t.survey, Review: t.review}[t.Operation]
 	}
 	return map[Operation]step{
-		Publish: t.forAll((*link).createPublication), Copy: t.copyAll, Stage: t.forAll((*link).stage),
+		Rehearse: t.rehearse,
+		Publish:  t.forAll((*link).createPublication), Copy: t.copyAll, Stage: t.forAll((*link).stage),
 		Drain: t.drain, Reopen: t.forAll((*link).reopen), Open: t.open, Retract: t.retract,
 		Unsubscribe: t.forAll((*link).unsubscribe), Unpublish: t.forAll((*link).unpublish), Remove: t.remove,
 	}[t.Operation]
@@ -211,7 +215,9 @@ func (t *task) forAll(steps ...func(*link, context.Context) error) step {
 func (t *task) refuse(what, cure string) { t.refuseUnless("", what, cure) }
 
 func (t *task) refuseUnless(ignore, what, cure string) {
-	t.reply.Obstacles = append(t.reply.Obstacles, Obstacle{What: what, Cure: cure, Ignore: ignore})
+	if o := (Obstacle{What: what, Cure: cure, Ignore: ignore}); !slices.Contains(t.reply.Obstacles, o) {
+		t.reply.Obstacles = append(t.reply.Obstacles, o)
+	}
 }
 
 // refuseNamed refuses if there are names.
@@ -221,7 +227,11 @@ func (t *task) refuseNamed(ignore, what string, names []string, cure string) {
 	}
 }
 
-func (t *task) warn(what string) { t.reply.Warnings = append(t.reply.Warnings, what) }
+func (t *task) warn(what string) {
+	if !slices.Contains(t.reply.Warnings, what) {
+		t.reply.Warnings = append(t.reply.Warnings, what)
+	}
+}
 
 // warnNamed warns if there are names.
 func (t *task) warnNamed(what string, names []string) {

@@ -3,10 +3,12 @@ package importer
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/quote"
 )
@@ -15,9 +17,9 @@ import (
 type definitions map[string][]string
 
 var (
-	entryHeader = regexp.MustCompile(`^-- Name: (.*); Type: (.*); Schema: (.*); Owner: `)
-	// ignoredLine matches what depends on the neighbouring entries, and what pgrun changes.
-	ignoredLine = regexp.MustCompile(`^(--|\\(un)?restrict |SET default_table|$)| REPLICA IDENTITY (FULL|NOTHING);$`)
+	// ignoredLine matches comments, and what pgrun changes.
+	ignoredLine = regexp.MustCompile(`^(--|$)| REPLICA IDENTITY (FULL|NOTHING|USING INDEX .*);$`)
+	quotedText  = regexp.MustCompile(`'[^']*'|(?:"[^"]*")+`)
 	// From version 16 on, a view on one table does not qualify its columns.
 	qualifier = regexp.MustCompile(`(\b[a-z_]\w*|"[^"]*")\.`)
 )
@@ -25,28 +27,34 @@ var (
 // allBefore17 is how GRANT ALL on a table is dumped from a server that lacks MAINTAIN.
 const allBefore17 = "SELECT,INSERT,REFERENCES,DELETE,TRIGGER,TRUNCATE,UPDATE"
 
-func isGrantToVendor(line string) bool {
-	_, grantee, _ := strings.Cut(line, " TO ")
-	return strings.HasPrefix(line, "GRANT ") && IsVendorRole(strings.TrimSuffix(grantee, ";"))
+// keywords are the words that the new version needs quoted, sorted.
+type keywords []string
+
+func (s *session) readKeywords(ctx context.Context) (keywords, error) {
+	words, err := s.queryList(ctx, "SELECT word FROM pg_catalog.pg_get_keywords() WHERE catcode OPERATOR(pg_catalog.<>) 'U'")
+	slices.Sort(words)
+	return words, err
 }
 
-// parseHeader returns the object whose entry begins with a line, or "" for one of pgrun's.
-func parseHeader(line string) (object string, isHeader bool) {
-	m := entryHeader.FindStringSubmatch(line)
-	if m == nil || strings.HasPrefix(m[1], Forward) {
-		return "", m != nil
-	}
-	return m[2] + " " + strings.TrimPrefix(m[3]+".", "-.") + m[1], true
-}
-
-func parseDefinitions(dump string) definitions {
-	all, object := definitions{}, ""
-	for line := range strings.SplitSeq(strings.ToValidUTF8(dump, "?"), "\n") {
-		if next, isHeader := parseHeader(line); isHeader {
-			object = next
+// unquote removes the needless quotes from a line of a dump, so that a message can show it.
+func (k keywords) unquote(line string) string {
+	return quotedText.ReplaceAllStringFunc(line, func(text string) string {
+		name := text[1 : len(text)-1]
+		if _, isKeyword := slices.BinarySearch(k, name); isKeyword || !plainName.MatchString(text) {
+			return text
 		}
-		if object != "" && !ignoredLine.MatchString(line) && !isGrantToVendor(line) {
-			all[object] = append(all[object], strings.Replace(strings.TrimSpace(line), allBefore17, "ALL", 1))
+		return name
+	})
+}
+
+func (k keywords) listDefinitions(entries dump.Entries) definitions {
+	all := definitions{}
+	for _, e := range entries {
+		object := k.unquote(e.String())
+		for line := range strings.SplitSeq(strings.ToValidUTF8(e.Definition+"\n"+e.SetOwner, "?"), "\n") {
+			if !ignoredLine.MatchString(line) {
+				all[object] = append(all[object], strings.Replace(k.unquote(strings.TrimSpace(line)), allBefore17, "ALL", 1))
+			}
 		}
 	}
 	return all
@@ -86,8 +94,8 @@ func describeDifference(object string, source, local []string) string {
 }
 
 // compareDumps returns the differences by object.
-func compareDumps(sourceDump, localDump string) facts {
-	source, local, found := parseDefinitions(sourceDump), parseDefinitions(localDump), facts{}
+func (k keywords) compareDumps(sourceDump, localDump dump.Entries) facts {
+	source, local, found := k.listDefinitions(sourceDump), k.listDefinitions(localDump), facts{}
 	for _, side := range []definitions{source, local} {
 		for object := range side {
 			if text := describeDifference(object, source[object], local[object]); text != "" {
@@ -98,44 +106,82 @@ func compareDumps(sourceDump, localDump string) facts {
 	return found
 }
 
-// recordBaseline stores how a fresh copy differs from its dump. Those differences come from the versions and from what
-// is left out, not from a change.
-func (l *link) recordBaseline(ctx context.Context, archive string) error {
-	source, err := l.runProgram(ctx, []string{archive}, "pg_restore", "--file=-", firstFile)
+func isAnyEntry(dump.Entry) bool { return true }
+
+// recordBaseline stores how freshly restored entries differ from their dump. Those differences come from the versions,
+// not from a change.
+func (l *link) recordBaseline(ctx context.Context, source dump.Entries, isFresh func(dump.Entry) bool) error {
+	schema, err := l.dumpSchema(ctx, l.local)
 	if err != nil {
 		return err
 	}
-	local, err := l.dumpSchema(ctx, l.local, "plain")
+	words, err := l.local.readKeywords(ctx)
 	if err != nil {
 		return err
 	}
-	return l.local.exec(ctx, factBaseline.formatStore(compareDumps(source, local)),
-		factSchema.formatStore(facts{"import": l.ID}))
+	_, source = splitDeferred(source, schema.Objects)
+	source, _ = source.Partition(isFresh)
+	local, _ := schema.Objects.Partition(isFresh)
+	return l.local.exec(ctx, factBaseline.formatStore(words.compareDumps(source, local)))
+}
+
+// findChanges returns the differences of two dumps that the baseline does not explain, by object.
+func (l *link) findChanges(ctx context.Context, words keywords, source, local dump.Entries) (facts, error) {
+	stored := map[factKind]facts{}
+	for _, kind := range []factKind{factSchema, factBaseline, factDeferred} {
+		var err error
+		if stored[kind], err = l.local.readFacts(ctx, kind); err != nil {
+			return nil, err
+		}
+	}
+	if len(stored[factDeferred]) > 0 {
+		_, source = splitDeferred(source, local)
+	}
+	renamed, err := l.renameRoles(ctx, source)
+	if err != nil {
+		return nil, err
+	}
+	isKnown := func(object, text string) bool {
+		return text == "" || normalizeNames(stored[factBaseline][object]) == normalizeNames(text)
+	}
+	changes := words.compareDumps(renamed, local)
+	maps.DeleteFunc(changes, isKnown)
+	switch stored[factSchema][formatFact] {
+	case formatRepairing:
+		return nil, nil
+	case "":
+		former := words.compareDumps(removeVendorGrants(source), local)
+		maps.DeleteFunc(changes, func(object, _ string) bool { return isKnown(object, former[object]) })
+	}
+	return changes, nil
 }
 
 // compareSchemas refuses each object that has changed on one side only.
 func (l *link) compareSchemas(ctx context.Context) error {
 	l.progress.set(gauge.Reading{What: "comparison of the schemas of " + l.database})
-	sent, received, err := readBoth(ctx, l, func(s *session, ctx context.Context) (string, error) {
-		return l.dumpSchema(ctx, s, "plain")
-	})
+	source, local, err := l.dumpBoth(ctx)
 	if err != nil {
 		return err
 	}
-	source, local := sent, received
+	words, err := l.local.readKeywords(ctx)
+	if err != nil {
+		return err
+	}
+	differences, err := l.findChanges(ctx, words, source, local)
+	if len(differences) == 0 {
+		return err
+	}
+	sent := source
 	if l.name == Backward {
-		source, local = received, sent
+		sent = local
 	}
-	baseline, err := l.local.readFacts(ctx, factBaseline)
-	if err != nil {
-		return err
+	var order, changes []string // in which the statements can be run
+	for _, e := range sent {
+		order = append(order, words.unquote(e.String()))
 	}
-	var changes []string
-	differences := compareDumps(source, local)
-	for line := range strings.SplitSeq(strings.ToValidUTF8(sent+received, "?"), "\n") { // in an order that can be run
-		object, _ := parseHeader(line)
+	for _, object := range append(order, slices.Sorted(maps.Keys(differences))...) {
 		text := differences[object]
-		if delete(differences, object); text == "" || baseline[object] == text {
+		if delete(differences, object); text == "" {
 			continue
 		}
 		if strings.HasPrefix(object, "USER MAPPING") {
@@ -143,7 +189,7 @@ func (l *link) compareSchemas(ctx context.Context) error {
 		}
 		changes = append(changes, fmt.Sprintf("\n  %s: %.400s", object, text))
 	}
-	if len(changes) > 0 && (l.isReadOnly || !l.IgnoresSchema) {
+	if l.isReadOnly || !l.IgnoresSchema {
 		l.refuseUnless("schema", fmt.Sprintf("the schema of %s has changed (objects: %d):%s", l.database, len(changes),
 			strings.Join(changes[:min(len(changes), maxNames)], "")), l.adviseSchemaChange())
 	}
@@ -151,12 +197,13 @@ func (l *link) compareSchemas(ctx context.Context) error {
 }
 
 func (l *link) adviseSchemaChange() string {
+	const onlyDDL = ". Do not repeat a migration's INSERT, UPDATE or DELETE, since those are replicated"
 	if l.name == Backward {
 		return "make the same change on the source, as " + l.Source.User +
-			" after SET default_transaction_read_only = off, and run this again"
+			" after SET default_transaction_read_only = off, and run this again" + onlyDDL
 	}
 	return fmt.Sprintf("make the same change on the new leader, with the same owner: sudo -u postgres psql -p %s -d %s "+
 		"-c 'SET default_transaction_read_only = off; SET client_encoding = UTF8' -c 'STATEMENT'; "+
-		"then run `pgrun import.yml`", l.Local.Ports[0],
+		"then run `pgrun import.yml`"+onlyDDL, l.Local.Ports[0],
 		quote.ShellIfNeeded(l.database))
 }

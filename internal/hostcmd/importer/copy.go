@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -18,11 +19,11 @@ func (t *task) copyAll(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := t.forAll((*link).checkSchema)(ctx); err != nil {
+	if err := t.forAll((*link).checkSchema, (*link).repairFormat6)(ctx); err != nil {
 		return err
 	}
 	began := time.Now()
-	if err := t.forAll((*link).subscribe, (*link).awaitTables)(ctx); err != nil {
+	if err := t.forAll((*link).subscribe, (*link).completeCopy)(ctx); err != nil {
 		return err
 	}
 	t.reply.CopyTime = time.Since(began)
@@ -52,7 +53,7 @@ func (l *link) runEach(ctx context.Context, what string, statements []string) er
 		l.progress.set(gauge.Reading{What: what + " of " + l.database, Unit: "objects", Done: int64(i),
 			Total: int64(len(statements))})
 		err := l.to.exec(ctx, `SET LOCAL search_path TO "$user", public`, "SET LOCAL row_security TO on",
-			"SET LOCAL TimeZone TO DEFAULT", "SET LOCAL synchronous_commit TO off", statement)
+			useDefaults, "SET LOCAL synchronous_commit TO off", statement)
 		if err != nil {
 			return fmt.Errorf("%s: %w", statement, err)
 		}
@@ -80,22 +81,41 @@ const selectViews = `WITH RECURSIVE reads(view, part) AS (
   UNION SELECT view, refobjid FROM reads JOIN pg_catalog.pg_rewrite r ON ev_class OPERATOR(pg_catalog.=) part
     JOIN pg_catalog.pg_depend ON classid OPERATOR(pg_catalog.=) r.tableoid AND objid OPERATOR(pg_catalog.=) r.oid
     AND refclassid OPERATOR(pg_catalog.=) 'pg_class'::pg_catalog.regclass)
-SELECT view::pg_catalog.regclass FROM reads GROUP BY view ORDER BY pg_catalog.count(*), view`
+SELECT view AS oid, view::pg_catalog.regclass AS name FROM reads GROUP BY view ORDER BY pg_catalog.count(*), view`
+
+// materializedView is one of the sending side.
+type materializedView struct{ OID, Name string }
+
+func (v materializedView) formatRefresh() string {
+	return "REFRESH MATERIALIZED VIEW " + quoteRelation(v.Name) + "; ANALYZE " + quoteRelation(v.Name)
+}
+
+// listViews returns the materialized views to refresh. The operator may have left some out.
+func (l *link) listViews(ctx context.Context) ([]materializedView, error) {
+	views, err := queryRows[materializedView](ctx, l.from, selectViews)
+	if err != nil {
+		return nil, err
+	}
+	received, err := l.to.queryList(ctx,
+		"SELECT oid::pg_catalog.regclass FROM pg_catalog.pg_class WHERE relkind OPERATOR(pg_catalog.=) 'm'")
+	received = convertAll(received, normalizeNames)
+	return slices.DeleteFunc(views, func(v materializedView) bool {
+		return !slices.Contains(received, normalizeNames(v.Name))
+	}), err
+}
 
 // refreshViews fills the materialized views. After the first copy, only a handover needs that.
 func (l *link) refreshViews(ctx context.Context) error {
 	if l.IsCopied && !l.IsHandover {
 		return nil
 	}
-	views, err := l.from.queryList(ctx, selectViews)
+	views, err := l.listViews(ctx)
 	if err != nil {
 		return err
 	}
-	for i, name := range views {
-		views[i] = "REFRESH MATERIALIZED VIEW " + name + "; ANALYZE " + name
+	var statements []string
+	for _, v := range views {
+		statements = append(statements, v.formatRefresh())
 	}
-	return l.runEach(ctx, "materialized views", views)
+	return l.runEach(ctx, "materialized views", statements)
 }
-
-// completeCopy returns once the tables that are being copied are ready for use.
-func (l *link) completeCopy(ctx context.Context) error { return l.awaitTables(ctx) }

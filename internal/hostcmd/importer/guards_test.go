@@ -52,11 +52,11 @@ func linkToFake(t *testing.T, isBarred bool, word string) (*link, *atomic.Bool) 
 func TestRowsAreGivenUpOnlyInABarredDatabase(t *testing.T) {
 	for word, do := range map[string]func(*link, context.Context) error{
 		"DROP DATABASE": func(l *link, ctx context.Context) error {
-			return l.replaceDatabase(ctx, l.local, "", contents{})
+			return l.replaceDatabase(ctx, l.local, nil)
 		},
 		"DROP SCHEMA": func(l *link, ctx context.Context) error {
 			l.database = "postgres"
-			return l.replaceDatabase(ctx, l.local, "", contents{})
+			return l.replaceDatabase(ctx, l.local, nil)
 		},
 		"TRUNCATE":          (*link).emptyUnsubscribed,
 		"lo_get":            (*link).carryAll,

@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"slices"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
 
 // link is the replication of one database in one direction.
@@ -16,7 +18,8 @@ type link struct {
 	// replicated and carried are the tables of the sending side, and received those of the other.
 	replicated, carried []table
 	received            tablesByName
-	fingerprint         string // of the schemas in which those were read
+	surveyed            *dump.Schema // of the source, if a survey could read it
+	fingerprint         string       // of the schemas in which those were read
 }
 
 func (t *task) newLink(database string) *link {

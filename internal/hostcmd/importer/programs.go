@@ -8,7 +8,9 @@ import (
 	"os/exec"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // messages keeps the errors that a program prints. Its other output shows that it works.
@@ -18,7 +20,7 @@ type messages struct {
 	problems []string
 }
 
-var problemLine = regexp.MustCompile(`^(pg_\w+: (error|detail|hint): |Command was: |DETAIL: |HINT: )`)
+var problemLine = regexp.MustCompile(`^(\w+: (error|detail|hint): |DETAIL: |HINT: )`)
 
 func (m *messages) Write(p []byte) (int, error) {
 	m.progress.beat()
@@ -30,16 +32,6 @@ func (m *messages) Write(p []byte) (int, error) {
 		}
 	}
 	return len(p), nil
-}
-
-// programError is the failure of pg_dump or pg_restore.
-type programError struct {
-	cause    error
-	problems []string
-}
-
-func (e *programError) Error() string {
-	return strings.Join(append([]string{e.cause.Error()}, e.problems[:min(len(e.problems), 6)]...), ": ")
 }
 
 // createHidden returns a temporary file without a name, so that a killed process leaves nothing.
@@ -55,11 +47,8 @@ func createHidden(content string) (*os.File, error) {
 	return file, err
 }
 
-// The paths under which a program finds the files of runProgram.
-const (
-	firstFile  = "/proc/self/fd/3"
-	secondFile = "/proc/self/fd/4"
-)
+// firstFile is the path under which a program finds the first file of runProgram.
+const firstFile = "/proc/self/fd/3"
 
 // runProgram runs a program of the new version, and returns its output. files are the contents of its input files.
 func (t *task) runProgram(ctx context.Context, files []string, name string, args ...string) (string, error) {
@@ -76,7 +65,7 @@ func (t *task) runProgram(ctx context.Context, files []string, name string, args
 	command.Env, command.Stderr = []string{"LC_ALL=C"}, printed
 	output, err := command.Output()
 	if err != nil {
-		return "", &programError{fmt.Errorf("%s: %w", name, err), printed.problems}
+		return "", fmt.Errorf("%s: %w: %s", name, err, strings.Join(printed.problems[:min(len(printed.problems), 6)], ": "))
 	}
 	return string(output), nil
 }
@@ -88,24 +77,49 @@ func (t *task) runDump(ctx context.Context, s *session, name string, args ...str
 	return t.runProgram(ctx, []string{passfile}, name, args...)
 }
 
-// dumpSchema dumps a database without its rows, and without pgrun's own schemas.
-func (t *task) dumpSchema(ctx context.Context, s *session, format string) (string, error) {
+func (s *session) chooseDumpEncoding(ctx context.Context) (string, error) {
 	encoding, err := s.queryValue(ctx, "SHOW server_encoding")
-	if err != nil {
-		return "", err
-	}
 	if encoding != "SQL_ASCII" { // which cannot be converted
 		encoding = "UTF8"
 	}
-	return t.runDump(ctx, s, "pg_dump", "--schema-only", "--no-subscriptions", "--format="+format, "--encoding="+encoding,
-		"--lock-wait-timeout=60s", "--exclude-schema=pgrun_(import|monitor|drill)|pgbouncer")
+	return encoding, err
 }
 
-// restoreEntries restores some entries of an archive. The commit that follows makes them durable.
-func (t *task) restoreEntries(ctx context.Context, database, archive string, entries []string, args ...string) error {
-	s := t.describeLocal(database)
-	s.options += " -c synchronous_commit=off -c lc_messages=C"
-	args = append(args, "--verbose", "--dbname="+s.formatConninfo(), "--use-list="+secondFile, firstFile)
-	_, err := t.runProgram(ctx, []string{archive, strings.Join(entries, "")}, "pg_restore", args...)
-	return err
+// dumpSchema dumps what is imported of a database, without its rows. All names are quoted, or an older server would
+// print a column named system_user so that the newer one reads a function.
+func (t *task) dumpSchema(ctx context.Context, s *session) (schema dump.Schema, err error) {
+	encoding, err := s.chooseDumpEncoding(ctx)
+	if err != nil {
+		return schema, err
+	}
+	args := []string{"--schema-only", "--no-subscriptions", "--format=custom", "--quote-all-identifiers",
+		"--encoding=" + encoding, "--lock-wait-timeout=60s", "--exclude-schema=pgrun_(import|monitor|drill)|pgbouncer"}
+	for _, name := range t.Excluded.Schemas {
+		args = append(args, "--exclude-schema="+quote.Identifier(name))
+	}
+	archive, err := t.runDump(ctx, s, "pg_dump", args...)
+	if err != nil {
+		return schema, err
+	}
+	list, err := t.runProgram(ctx, []string{archive}, "pg_restore", "--create", "--list", firstFile)
+	if err != nil {
+		return schema, err
+	}
+	script, err := t.runProgram(ctx, []string{archive}, "pg_restore", "--create", "--verbose", "--file=-", firstFile)
+	if err != nil {
+		return schema, err
+	}
+	schema, err = dump.Parse(list, script)
+	schema.Objects = t.Excluded.removeFrom(s.database, schema.Objects)
+	return schema, err
+}
+
+func (l *link) dumpBoth(ctx context.Context) (source, local dump.Entries, err error) {
+	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) (dump.Schema, error) {
+		return l.dumpSchema(ctx, s)
+	})
+	if l.name == Backward {
+		from, to = to, from
+	}
+	return from.Objects, to.Objects, err
 }

@@ -49,14 +49,14 @@ const selectIsBusy = `SELECT EXISTS (SELECT FROM pg_catalog.pg_stat_activity
 // publishProgress writes the gauge to a file whenever it changes. A failure only hides the progress.
 //
 // Bounded: it ends with the operation.
-func (t *task) publishProgress(ctx context.Context, file string) {
+func (t *task) publishProgress(ctx context.Context, file string, local, source *session) {
 	var last gauge.Reading
 	for round := 1; modules.Pause(ctx, time.Second) == nil; round++ {
 		reading := t.progress.read()
 		if reading != last {
 			text, _ := json.Marshal(reading)
 			_ = atomicfile.Publish(file, string(text))
-		} else if round%5 == 0 && (isBusy(ctx, t.describeLocal("postgres")) || isBusy(ctx, t.describeSource(""))) {
+		} else if round%5 == 0 && (isBusy(ctx, local) || isBusy(ctx, source)) {
 			t.progress.beat()
 		}
 		last = reading

@@ -31,7 +31,7 @@ func (l *link) listMembers(ctx context.Context, s *session, oids string) ([]stri
 	names, err := s.queryList(ctx, `SELECT pg_catalog.format('%I.%I', nspname, relname) FROM pg_catalog.pg_class c
   JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) relnamespace
   WHERE c.oid OPERATOR(pg_catalog.=) ANY (`+oids+")")
-	return subtract(names, []string{l.markers()}), err
+	return subtract(convertAll(names, normalizeNames), []string{l.markers()}), err
 }
 
 func (l *link) listPublished(ctx context.Context) ([]string, error) {
@@ -59,7 +59,7 @@ func (l *link) createPublication(ctx context.Context) error {
 
 // alterPublication may wait long for a vacuum or an index build. Its lock holds up no reader or writer.
 func (l *link) alterPublication(ctx context.Context, verb string, tables []string) error {
-	for batch := range slices.Chunk(tables, maxLocks) {
+	for batch := range slices.Chunk(convertAll(tables, quoteRelation), maxLocks) {
 		err := l.from.exec(ctx, "SET LOCAL lock_timeout TO 0",
 			"ALTER PUBLICATION "+l.name+" "+verb+" TABLE ONLY "+strings.Join(batch, ", ONLY "))
 		if err != nil {
@@ -73,7 +73,7 @@ func (l *link) alterPublication(ctx context.Context, verb string, tables []strin
 // publishTables makes the publication have exactly the replicated tables.
 func (l *link) publishTables(ctx context.Context) error {
 	for _, t := range l.replicated {
-		if err := l.from.ensureIdentity(ctx, t); err != nil {
+		if err := l.ensureIdentity(ctx, t); err != nil {
 			return err
 		}
 	}
@@ -207,8 +207,10 @@ func (l *link) emptyUnsubscribed(ctx context.Context) error {
 	if err := l.local.exec(ctx, factVerified.formatStore(unverified)); err != nil {
 		return err
 	}
-	_, err = l.to.queryBatches(ctx, statements)
-	return err
+	if _, err := l.to.queryBatches(ctx, statements); err != nil {
+		return err
+	}
+	return l.prepareReload(ctx, due)
 }
 
 // recopy starts the copy of tables again.
@@ -223,7 +225,7 @@ func (l *link) recopy(ctx context.Context, names []string) error {
 // before the outage.
 func (l *link) stage(ctx context.Context) error {
 	mute := func(ctx context.Context) error { return l.setPublishing(ctx, false) }
-	for _, do := range []step{l.unsubscribe, l.sortTables, l.createPublication, mute, l.publishTables} {
+	for _, do := range []step{l.unsubscribe, l.sortTables, l.readReceived, l.createPublication, mute, l.publishTables} {
 		if err := do(ctx); err != nil {
 			return err
 		}

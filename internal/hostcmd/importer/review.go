@@ -39,11 +39,11 @@ func (t *task) reviewDatabases(ctx context.Context) error {
 		return err
 	}
 	fresh := filter(subtract(all, slices.Concat(t.Databases, t.LeftOut)), func(name string) bool {
-		content, err := t.newLink(name).from.queryList(ctx, selectContent)
+		isUsed, err := t.newLink(name).from.hasUserContent(ctx)
 		if err != nil {
 			return true // unknown is not empty
 		}
-		return len(content) > 0
+		return isUsed
 	})
 	t.refuseNamed("databases", "the import does not have these databases of "+sender.name, fresh,
 		"move them with pg_dump; or, before a switchover, run `pgrun import-undo.yml` and begin again with -e from")
@@ -165,21 +165,19 @@ func (t *task) reviewRollback(ctx context.Context) error {
 	for _, lack := range there.listSubscriberLacks(len(t.links)) {
 		t.refuseUnless(IgnoreRollback, none+"the source "+lack, "set it on the source, which needs a restart")
 	}
+	if err := t.forAll((*link).reviewRollbackRights)(ctx); err != nil {
+		return err
+	}
 	defer back.source.close(ctx)
 	if err := back.source.exec(ctx, "BEGIN READ WRITE"); err != nil {
 		return err
 	}
 	switch err := back.createSubscription(ctx, Backward+"_test", false); {
 	case hasState(err, stateNoPrivilege):
-		t.refuseUnless(IgnoreRollback, none+err.Error(), t.adviseSubscribing())
+		t.refuseSubscribing(findRejection(err).Message)
 	case err != nil:
 		t.refuseUnless(IgnoreRollback, none+err.Error(),
 			"let the source reach the members: add its address to cluster.networks, and run `pgrun site.yml`")
 	}
 	return nil
-}
-
-func (t *task) adviseSubscribing() string {
-	return "let " + t.Source.User + " create subscriptions on the source: " +
-		"grant it pg_create_subscription, or before version 16 the vendor's admin role or SUPERUSER"
 }

@@ -1,29 +1,28 @@
 package importer
 
 import (
+	"slices"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
 
-func TestEntriesOfPgrunAndVendorsAreNotRestored(t *testing.T) {
-	got := sortEntries(`; a comment of pg_restore
-1; 1262 5 DATABASE - app app
-2; 0 0 ACL - DATABASE app app
-3; 3079 6 EXTENSION - aws_s3
-4; 0 0 COMMENT - EXTENSION aws_s3
-5; 3079 7 EXTENSION - vector
-6; 6104 8 PUBLICATION - pgrun_import importer
-7; 6106 9 PUBLICATION TABLE public pgrun_import orders importer
-8; 6104 10 PUBLICATION - cdc app
-9; 0 0 ACL public TABLE orders app
-`)
-	numbers := ""
-	for _, pass := range [][]string{got.database, got.objects, got.privileges} {
-		for _, line := range pass {
-			numbers += line[:1]
-		}
-		numbers += " "
+func TestExcludedEntriesAreNotRestored(t *testing.T) {
+	excluded := Exclusions{Extensions: []string{"pg_partman"}, Objects: []Object{{"app", "VIEW s.slow"}, {"crm", "VIEW s.v"}}}
+	var got []string
+	for _, e := range excluded.removeFrom("app", dump.Entries{
+		{ID: "1", Type: "EXTENSION", Schema: "-", Name: "aws_s3"},
+		{ID: "2", Type: "COMMENT", Schema: "-", Name: `EXTENSION "pg_partman"`},
+		{ID: "3", Type: "EXTENSION", Schema: "-", Name: "vector"},
+		{ID: "4", Type: "PUBLICATION TABLE", Schema: "s", Name: "pgrun_import orders"},
+		{ID: "5", Type: "PUBLICATION", Schema: "-", Name: "cdc"},
+		{ID: "6", Type: "VIEW", Schema: "s", Name: "slow"},
+		{ID: "7", Type: "VIEW", Schema: "s", Name: "slower", Needs: []string{"6"}},
+		{ID: "8", Type: "VIEW", Schema: "s", Name: "v", Needs: []string{"1"}},
+	}) {
+		got = append(got, e.ID)
 	}
-	if numbers != "12 58 9 " {
-		t.Errorf("got %+v", got)
+	if !slices.Equal(got, []string{"3", "5", "8"}) {
+		t.Errorf("restored %q", got)
 	}
 }

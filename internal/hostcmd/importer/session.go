@@ -26,6 +26,7 @@ type session struct {
 	keywords   string // further ones of the connection string
 	isReadOnly bool
 	isSkipped  bool // the operator has given the server up
+	excluded   Exclusions
 	conn       *pgconn.PgConn
 }
 
@@ -51,6 +52,7 @@ func (t *task) describeSource(database string) *session {
 	return &session{
 		name: "the source", server: t.Source, database: cmp.Or(database, t.Source.Database, "postgres"),
 		password: t.SourcePassword, options: remoteOptions, isReadOnly: t.isReadOnly, isSkipped: t.IgnoresSource,
+		excluded: t.Excluded,
 	}
 }
 
@@ -60,7 +62,7 @@ func (t *task) describeLocal(database string) *session {
 		"log_min_error_statement=panic", "log_min_duration_statement=-1", "pg_stat_statements.track_utility=off",
 		"pgaudit.log=none")
 	return &session{name: "the new cluster", server: t.Local, database: database, options: options,
-		isReadOnly: t.isReadOnly}
+		isReadOnly: t.isReadOnly && !slices.Contains(t.Local.Hosts, scratchDir), excluded: t.Excluded}
 }
 
 // keep has a session closed at the end of the task.
@@ -93,9 +95,9 @@ func (s *session) connect(ctx context.Context) error {
 		return fmt.Errorf("cannot log in to %s: %s", s.name, strings.Join(lines[min(1, len(lines)-1):], "; "))
 	}
 	if s.isReadOnly {
-		return s.exec(ctx, pinSettings+"SET default_transaction_read_only TO on")
+		return s.exec(ctx, pinSettings, s.excluded.formatSetting(), "SET default_transaction_read_only TO on")
 	}
-	return s.exec(ctx, pinSettings)
+	return s.exec(ctx, pinSettings, s.excluded.formatSetting())
 }
 
 func (s *session) close(ctx context.Context) {

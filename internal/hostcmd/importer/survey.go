@@ -18,20 +18,21 @@ const oldestSource = 12
 // server is what a server offers to replication. pgrun's own slots and subscriptions do not count as used.
 type server struct {
 	Major                         int
-	Settings                      facts
+	Settings                      facts // without those that the session's role overrides
 	Slots, Senders, Subscriptions int
 	Tablespaces                   []string
 	// Lacks are the predefined roles that the session would need.
 	Lacks      []string
 	HasPatroni bool
-	// CanSubscribe may be false although a vendor allows it.
-	CanSubscribe bool
 }
 
 func (s *session) readServer(ctx context.Context) (server, error) {
 	return queryRow[server](ctx, s, `SELECT pg_catalog.current_setting('server_version_num')::pg_catalog.int4
     OPERATOR(pg_catalog./) 10000 AS major,
-  (SELECT pg_catalog.json_object_agg(name, reset_val) FROM pg_catalog.pg_settings) AS settings,
+  (SELECT pg_catalog.json_object_agg(name, reset_val) FROM pg_catalog.pg_settings
+    WHERE name OPERATOR(pg_catalog.<>) ALL (SELECT pg_catalog.split_part(pg_catalog.unnest(setconfig), '=', 1)
+      FROM pg_catalog.pg_db_role_setting
+      WHERE pg_catalog.pg_get_userbyid(setrole) OPERATOR(pg_catalog.=) session_user)) AS settings,
   (SELECT pg_catalog.count(*) FROM pg_catalog.pg_replication_slots
     WHERE slot_name OPERATOR(pg_catalog.!~) '^pgrun_import') AS slots,
   (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_replication
@@ -41,9 +42,6 @@ func (s *session) readServer(ctx context.Context) (server, error) {
   ARRAY(SELECT spcname FROM pg_catalog.pg_tablespace) AS tablespaces,
   ARRAY(SELECT name FROM pg_catalog.unnest(ARRAY['pg_monitor', 'pg_signal_backend']) name
     WHERE NOT pg_catalog.pg_has_role(name, 'USAGE')) AS lacks,
-  pg_catalog.current_setting('is_superuser')::pg_catalog.bool OR EXISTS (SELECT FROM pg_catalog.pg_roles
-    WHERE rolname OPERATOR(pg_catalog.~) '^pg_create_subscription$|superuser$|_pg_admin$'
-      AND pg_catalog.pg_has_role(oid, 'USAGE')) AS canSubscribe,
   EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE pg_catalog.starts_with(application_name,
     'Patroni')) AS hasPatroni`)
 }
@@ -104,11 +102,10 @@ func (t *task) survey(ctx context.Context) error {
 	if err := t.surveyServers(ctx, there); err != nil {
 		return err
 	}
-	if err := t.reviewRoles(ctx); err != nil {
-		return err
-	}
-	if err := t.refuseUsedCluster(ctx); err != nil {
-		return err
+	for _, do := range []step{t.reviewRoles, t.refuseUsedCluster, t.surveyExclusions} {
+		if err := do(ctx); err != nil {
+			return err
+		}
 	}
 	return t.forAll((*link).surveyObjects, (*link).surveyProperties, (*link).reviewOutage)(ctx)
 }
@@ -132,10 +129,10 @@ func (t *task) chooseDatabases(ctx context.Context, source *session) error {
 	t.links = nil
 	for _, name := range chosen {
 		l := t.newLink(name)
-		switch content, err := l.source.queryList(ctx, selectContent, selectHasCron); {
+		switch isUsed, err := l.source.hasUserContent(ctx); {
 		case err != nil:
 			t.refuse("database "+name+": "+err.Error(), "let "+t.Source.User+" connect, or choose others with -e databases")
-		case name != "postgres" || len(content) > 0:
+		case name != "postgres" || isUsed:
 			t.links = append(t.links, l)
 		}
 	}
@@ -143,6 +140,13 @@ func (t *task) chooseDatabases(ctx context.Context, source *session) error {
 		t.refuse("the source has no database to import", "check the address in -e from")
 	}
 	return nil
+}
+
+// hasUserContent reports whether a database has more than a vendor's superuser has put there.
+func (s *session) hasUserContent(ctx context.Context) (bool, error) {
+	owners, err := s.queryList(ctx, `SELECT DISTINCT CASE WHEN rolsuper THEN rolname END FROM (`+selectOwnedContent+`) c
+  JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) owner`, selectHasCron)
+	return len(filter(owners, IsVendorRole)) < len(owners), err
 }
 
 func (t *task) surveyServers(ctx context.Context, there server) error {
@@ -156,16 +160,12 @@ func (t *task) surveyServers(ctx context.Context, there server) error {
 	workers, _ := strconv.Atoi(here.Settings["max_logical_replication_workers"])
 	copies, _ := strconv.Atoi(here.Settings["max_sync_workers_per_subscription"])
 	streams := max(len(t.links)+1, min(workers, len(t.links)*(1+copies)))
-	t.refuseNamed("", "the source's settings", there.listPublisherLacks(streams),
-		"change them, and restart the source; on RDS, wal_level follows rds.logical_replication")
+	t.surveyRestart(there, streams)
 	t.refuseNamed("", "the new cluster's settings", here.listSubscriberLacks(streams),
 		"change postgres.parameters"+inventory)
 	t.warnNamed("for a way back, change postgres.parameters before the switchover", here.listPublisherLacks(len(t.links)))
 	t.refuseNamed("", user+" could not see or end the application's sessions, without", there.Lacks,
 		"on the source: GRANT "+joinNames(there.Lacks)+" TO "+user)
-	if !there.CanSubscribe {
-		t.warn("for a way back, " + t.adviseSubscribing())
-	}
 	t.tryReplication(ctx)
 	var size int64
 	for _, d := range t.reply.Databases {
@@ -192,12 +192,34 @@ func (t *task) surveyServers(ctx context.Context, there server) error {
 	return nil
 }
 
+// surveyRestart names in one list all settings that need a restart of the source, so that one restart is enough.
+func (t *task) surveyRestart(there server, streams int) {
+	lacks, tables := there.listPublisherLacks(streams), 0
+	isRefused := len(lacks) > 0
+	for _, lack := range there.listSubscriberLacks(len(t.links)) {
+		lacks = append(lacks, lack+" (for a rollback)")
+	}
+	for _, d := range t.reply.Databases {
+		tables = max(tables, d.Tables)
+	}
+	connections, _ := strconv.Atoi(there.Settings["max_connections"])
+	for _, lack := range there.listShortage("max_locks_per_transaction", 1+tables/max(connections, 1)) {
+		lacks = append(lacks, lack+" (for pg_dump, which locks all tables)")
+	}
+	what := "the source needs a restart, with these settings:\n  it " + strings.Join(lacks, "\n  it ")
+	if isRefused {
+		t.refuse(what, "change all of them, and restart the source; on RDS, wal_level follows rds.logical_replication")
+	} else if len(lacks) > 0 {
+		t.warn(strings.Replace(strings.ReplaceAll(what, "\n  ", "; "), ":;", ":", 1))
+	}
+}
+
 // compareSettings lists the source's settings that change results, where they differ.
 func compareSettings(there, here server) (list []string) {
 	for _, name := range []string{"TimeZone", "DateStyle", "IntervalStyle", "default_text_search_config", "lc_monetary",
 		"lc_numeric", "lc_time", "bytea_output", "default_transaction_isolation", "max_prepared_transactions"} {
 		value := there.Settings[name]
-		if strings.TrimPrefix(value, "Etc/") != strings.TrimPrefix(here.Settings[name], "Etc/") {
+		if value != "" && strings.TrimPrefix(value, "Etc/") != strings.TrimPrefix(here.Settings[name], "Etc/") {
 			list = append(list, name+" = "+value)
 		}
 	}
@@ -232,8 +254,11 @@ func (t *task) refuseUsedCluster(ctx context.Context) error {
 			return err
 		}
 		s.close(ctx)
-		if !mayDelete(content, isBarred && slices.Contains(t.Replaces, name)) {
+		// After a rollback, the cluster has been closed since a survey found it empty.
+		if !mayDelete(content, isBarred && len(t.Replaces) > 0) {
 			t.refuseNamed("", name+" is not empty in this cluster", content, "import into a new cluster")
+		} else if isBarred && !slices.ContainsFunc(t.links, func(l *link) bool { return l.database == name }) {
+			t.warn(name + " is the copy of an earlier import, and stays closed to clients: drop it on the new leader")
 		}
 	}
 	return nil

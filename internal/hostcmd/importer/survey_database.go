@@ -7,13 +7,15 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // Database is a database of the source, with what it needs on the new hosts.
 type Database struct {
-	Name  string
-	Bytes int64
+	Name   string
+	Bytes  int64
+	Tables int
 	// Content has the extensions, libraries and dictionaries, as a census does.
 	Content     json.RawMessage
 	Locales     []string // of the C library
@@ -21,30 +23,36 @@ type Database struct {
 	HasCron     bool
 }
 
+// isImported completes a condition on the OID of a schema.
+const isImported = "OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_namespace WHERE " + isUserSchema + ")"
+
 // selectNeeds leaves out the libraries of extensions, which have other names in other versions.
 const selectNeeds = `SELECT datname AS name, pg_catalog.pg_database_size(d.oid) AS bytes,
+  (SELECT pg_catalog.count(*) FROM pg_catalog.pg_class WHERE relkind OPERATOR(pg_catalog.=) ANY ('{r,p}')) AS tables,
     pg_catalog.json_build_object(
     'extensions', ARRAY(SELECT pg_catalog.json_build_object('name', extname) FROM pg_catalog.pg_extension),
     'libraries', ARRAY(SELECT DISTINCT probin FROM pg_catalog.pg_proc p WHERE oid OPERATOR(pg_catalog.>=) 16384
-    AND probin IS NOT NULL
+    AND probin IS NOT NULL AND pronamespace ` + isImported + `
       AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid OPERATOR(pg_catalog.=) p.tableoid
     AND objid OPERATOR(pg_catalog.=) p.oid AND deptype OPERATOR(pg_catalog.=) 'e')),
     'dictionaries', ARRAY(SELECT pg_catalog.json_build_object('name', dictname, 'template', tmplname, 'options',
     dictinitoption)
       FROM pg_catalog.pg_ts_dict w JOIN pg_catalog.pg_ts_template t ON t.oid OPERATOR(pg_catalog.=) dicttemplate
-      WHERE w.oid OPERATOR(pg_catalog.>=) 16384)) AS content,
+      WHERE w.oid OPERATOR(pg_catalog.>=) 16384 AND dictnamespace ` + isImported + `)) AS content,
   ARRAY(SELECT datcollate UNION SELECT datctype UNION SELECT collcollate FROM pg_catalog.pg_collation c
     WHERE collprovider OPERATOR(pg_catalog.=) 'c' AND (oid OPERATOR(pg_catalog.>=) 16384
     AND collnamespace OPERATOR(pg_catalog.<>) 11
       OR oid OPERATOR(pg_catalog.=) ANY (SELECT refobjid FROM pg_catalog.pg_depend
     WHERE refclassid OPERATOR(pg_catalog.=) c.tableoid))) AS locales,
   ARRAY(SELECT spcname FROM pg_catalog.pg_tablespace WHERE oid OPERATOR(pg_catalog.=) dattablespace
-    OR oid OPERATOR(pg_catalog.=) ANY (SELECT reltablespace FROM pg_catalog.pg_class)) AS tablespaces,
+    OR oid OPERATOR(pg_catalog.=) ANY (SELECT reltablespace FROM pg_catalog.pg_class
+      WHERE relnamespace ` + isImported + `)) AS tablespaces,
   (` + selectHasCron + `) AS hasCron
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()`
 
 func (l *link) readNeeds(ctx context.Context) error {
 	d, err := queryRow[Database](ctx, l.source, selectNeeds)
+	d.HasCron = d.HasCron && !l.Excluded.HasExtension("pg_cron")
 	l.reply.Databases = append(l.reply.Databases, d)
 	return err
 }
@@ -54,7 +62,6 @@ type hindrances struct {
 	Owners     []string // whose privileges the session lacks
 	Unreadable []string
 	Mappings   []string
-	Dependents []string // on a vendor's extension
 	Leftovers  []string // the statements that remove another import
 }
 
@@ -73,15 +80,6 @@ SELECT ARRAY(SELECT owner::pg_catalog.regrole FROM (SELECT relowner AS owner FRO
     'USAGE'))) AS unreadable,
   ARRAY(SELECT pg_catalog.concat(usename, ' at ', srvname) FROM pg_catalog.pg_user_mappings
     WHERE umoptions IS NULL AND NOT pg_catalog.current_setting('is_superuser')::pg_catalog.bool) AS mappings,
-  ARRAY(SELECT pg_catalog.pg_describe_object(u.classid, u.objid, u.objsubid) FROM pg_catalog.pg_extension e
-    JOIN pg_catalog.pg_depend m ON m.refobjid OPERATOR(pg_catalog.=) e.oid AND m.deptype OPERATOR(pg_catalog.=) 'e'
-    JOIN pg_catalog.pg_depend u ON u.refclassid OPERATOR(pg_catalog.=) m.classid
-    AND u.refobjid OPERATOR(pg_catalog.=) m.objid AND u.deptype OPERATOR(pg_catalog.=) 'n'
-    WHERE extname OPERATOR(pg_catalog.=) ANY ($vendors) AND coalesce((SELECT ev_class FROM pg_catalog.pg_rewrite
-    WHERE oid OPERATOR(pg_catalog.=) u.objid), u.objid)
-      OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class UNION ALL SELECT oid FROM pg_catalog.pg_proc
-        EXCEPT SELECT objid FROM pg_catalog.pg_depend
-    WHERE deptype OPERATOR(pg_catalog.=) ANY ('{e,i}'))) AS dependents,
   ARRAY(SELECT pg_catalog.format('SELECT pg_drop_replication_slot(%L)', slot_name)
     FROM pg_catalog.pg_replication_slots
       WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database() AND pg_catalog.starts_with(slot_name,
@@ -95,16 +93,14 @@ func (l *link) surveyObjects(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	vendors := filter(extensions, IsVendorExtension)
+	vendors := filter(extensions, l.Excluded.HasExtension)
 	found, err := queryRow[hindrances](ctx, l.source, strings.ReplaceAll(selectHindrances, "$vendors", literals(vendors)))
 	if err != nil {
 		return err
 	}
 	user, of := quote.Identifier(l.Source.User), " of "+l.database
-	l.warnNamed("the vendor's extensions"+of+" are left out", vendors)
-	l.refuseNamed("", "objects"+of+" need a vendor's extension", found.Dependents, "drop or change them on the source")
 	l.refuseNamed("", "extensions"+of+" keep their rows in ways that logical replication does not carry",
-		subtract(extensions, subtract(extensions, []string{"timescaledb", "citus"})),
+		intersect(extensions, []string{"timescaledb", "citus"}),
 		"move that database with the extension's own tools, and choose the others with -e databases")
 	l.refuseNamed("", user+" lacks the privileges of the owners"+of+" and its objects", found.Owners,
 		"on the source: GRANT "+joinNames(found.Owners)+" TO "+user+", which lets it act as they do, also as a "+
@@ -122,7 +118,7 @@ func (l *link) surveyObjects(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if cron.Exists && !cron.SeesAll {
+	if cron.Exists && !cron.SeesAll && !l.Excluded.HasExtension("pg_cron") {
 		l.refuseUnless("jobs", "pg_cron's jobs would be left out, since "+user+" cannot see all of cron.job",
 			"on the source, in "+l.database+": GRANT USAGE ON SCHEMA cron TO "+user+"; ALTER ROLE "+user+" BYPASSRLS")
 	}
@@ -135,20 +131,40 @@ func (l *link) surveyObjects(ctx context.Context) error {
 	l.note(fmt.Sprintf("%s: tables to publish and copy: %d (%s)", l.database, len(l.replicated),
 		gauge.Bytes.Format(sumBytes(l.replicated))))
 	l.warnNamed("tables"+of+" get REPLICA IDENTITY FULL on the source, which locks each for a moment",
-		listNames(filter(l.replicated, func(t table) bool { return !t.hasKey() && t.Identity != identityFull })))
+		listNames(filter(l.replicated, func(t table) bool {
+			return !t.hasKey() && !t.canUseIndex() && t.Identity != identityFull
+		})))
+	l.warnNamed("tables"+of+" get a unique index as their replica identity on the source, which locks each for a "+
+		"moment; do not drop those indexes until the import ends", listNames(filter(l.replicated, table.canUseIndex)))
 	if len(found.Owners)+len(found.Unreadable) > 0 {
 		return nil
 	}
-	if _, err := l.dumpSchema(ctx, l.source, "plain"); err != nil {
-		l.refuse("the schema"+of+" cannot be dumped: "+err.Error(), "mend that on the source")
-	}
-	return nil
+	return l.surveySchema(ctx)
 }
 
-// selectUnpinned finds the functions that run for each applied row, and look names up then.
+func (l *link) surveySchema(ctx context.Context) error {
+	schema, err := l.dumpSchema(ctx, l.source)
+	if err != nil {
+		l.refuse("the schema of "+l.database+" cannot be dumped: "+err.Error(), "repair that on the source")
+		return nil
+	}
+	l.surveyed = &schema
+	triggers, _ := schema.Objects.Partition(func(e dump.Entry) bool { return e.Type == "EVENT TRIGGER" })
+	if len(triggers) > 0 {
+		l.note(l.database + ": these are copied with a superuser as their owner: " + joinNames(listObjects(triggers)))
+	}
+	return l.reviewRollbackRights(ctx)
+}
+
+// selectUnpinned finds the functions that run for each applied row, and look names up then. A rehearsal sees only
+// the branches that its rows take.
 const selectUnpinned = `SELECT p.oid::pg_catalog.regproc FROM pg_catalog.pg_proc p
   JOIN pg_catalog.pg_depend ON refclassid OPERATOR(pg_catalog.=) p.tableoid AND refobjid OPERATOR(pg_catalog.=) p.oid
-WHERE classid OPERATOR(pg_catalog.=) ANY ('{pg_class,pg_constraint}'::pg_catalog.regclass[])
+WHERE (classid OPERATOR(pg_catalog.=) ANY ('{pg_class,pg_constraint}'::pg_catalog.regclass[])
+    OR objid OPERATOR(pg_catalog.=) ANY (SELECT d.oid FROM pg_catalog.pg_attrdef d JOIN pg_catalog.pg_attribute
+      ON attrelid OPERATOR(pg_catalog.=) adrelid AND attnum OPERATOR(pg_catalog.=) adnum
+      WHERE attgenerated OPERATOR(pg_catalog.<>) ''))
+  AND pronamespace ` + isImported + `
   AND p.oid OPERATOR(pg_catalog.>=) 16384 AND prolang OPERATOR(pg_catalog.>) 13 AND proconfig IS NULL
   AND prosrc OPERATOR(pg_catalog.<>) ''`
 
@@ -172,8 +188,9 @@ func (l *link) surveyProperties(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.warnNamed("indexes or constraints of "+l.database+" use functions that a subscription runs with an empty "+
-		"search_path; if one has unqualified names, it needs ALTER FUNCTION ... SET search_path", functions)
+	l.warnNamed("indexes, constraints or generated columns of "+l.database+" use functions that a subscription runs "+
+		"with an empty search_path; if one has unqualified names, it needs ALTER FUNCTION ... SET search_path",
+		functions)
 	if l.database != "postgres" {
 		return nil
 	}

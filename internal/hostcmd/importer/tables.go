@@ -5,14 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/quote"
 )
 
-// table is a table that holds rows. All its names are quoted.
+// table is a table that holds rows. Its names are the same on every version: columns are always quoted, and Name and
+// Types are as normalizeNames returns them.
 type table struct {
-	Name  string
-	Bytes int64
+	Name, OID string
+	Bytes     int64
+	Rows      float64 // an estimate; not positive if there is none
 	// Version changes when its columns do, or when another table takes its name.
 	Version  string
 	Columns  []string // by name, since the two sides may order them differently
@@ -20,6 +21,7 @@ type table struct {
 	Types    string
 	Key      []string // of its replica identity
 	Identity string   // pg_class.relreplident
+	Index    uniqueIndex
 	// Extension owns the table, and Condition selects the rows that are the user's.
 	Extension, Condition string
 	Owner                string // "" if the session has the owner's privileges
@@ -27,42 +29,62 @@ type table struct {
 	IsUnlogged, HasPolicy, HasTriggers, FiresOnReplica bool
 }
 
+// uniqueIndex is the index that is a table's replica identity, or else is best suited for it.
+type uniqueIndex struct {
+	Name     string   // not quoted
+	OIDs     []string // with that of its constraint
+	IsUsable bool     // its columns are NOT NULL, and not generated
+}
+
 type tablesByName map[string]table
 
 const identityFull = "f"
 
-// isUserSchema is a condition on pg_namespace.
-const isUserSchema = `nspname OPERATOR(pg_catalog.!~) '^(pg_|information_schema$|pgrun_(import|monitor|drill)$)'`
-
-// userRelations joins the relations whose data is the user's. pg_cron's have their own rules.
-const userRelations = `pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n
+const relationsWithExtensions = `pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n
     ON n.oid OPERATOR(pg_catalog.=) relnamespace
   LEFT JOIN pg_catalog.pg_depend d ON classid OPERATOR(pg_catalog.=) c.tableoid
     AND objid OPERATOR(pg_catalog.=) c.oid AND deptype OPERATOR(pg_catalog.=) 'e'
   LEFT JOIN pg_catalog.pg_extension e ON e.oid OPERATOR(pg_catalog.=) refobjid
-WHERE ` + isUserSchema + `
+WHERE ` + isUserSchema
+
+// userRelations joins the relations whose data is the user's. pg_cron's have their own rules.
+const userRelations = relationsWithExtensions + `
   AND (e.oid IS NULL OR c.oid OPERATOR(pg_catalog.=) ANY (extconfig) AND extname OPERATOR(pg_catalog.<>) 'pg_cron')`
 
-const selectTables = `SELECT pg_catalog.format('%I.%I', nspname, relname) AS name,
+// isKeyColumn is a condition on pg_attribute and pg_index. It leaves out the columns of INCLUDE.
+const isKeyColumn = "attnum OPERATOR(pg_catalog.=) ANY (indkey[0:indnkeyatts OPERATOR(pg_catalog.-) 1])"
+
+const selectTriggers = `SELECT FROM pg_catalog.pg_trigger WHERE tgrelid OPERATOR(pg_catalog.=) c.oid
+    AND tgname OPERATOR(pg_catalog.<>) 'pgrun_import'`
+
+const selectTables = `SELECT pg_catalog.format('%I.%I', nspname, relname) AS name, c.oid, reltuples AS rows,
+  (SELECT pg_catalog.to_json(best) FROM (SELECT i.relname AS name, ARRAY(SELECT i.oid UNION ALL SELECT oid
+        FROM pg_catalog.pg_constraint WHERE conrelid OPERATOR(pg_catalog.=) c.oid
+        AND conindid OPERATOR(pg_catalog.=) i.oid) AS oids,
+      (SELECT pg_catalog.bool_and(attnotnull AND attgenerated OPERATOR(pg_catalog.=) '') FROM pg_catalog.pg_attribute
+        WHERE attrelid OPERATOR(pg_catalog.=) c.oid AND ` + isKeyColumn + `) AS isUsable
+    FROM pg_catalog.pg_index JOIN pg_catalog.pg_class i ON i.oid OPERATOR(pg_catalog.=) indexrelid
+    WHERE indrelid OPERATOR(pg_catalog.=) c.oid AND indisunique AND indisvalid AND indimmediate AND indpred IS NULL
+      AND indexprs IS NULL
+    ORDER BY indisreplident DESC, indisprimary DESC, isUsable DESC, indnkeyatts, 1 LIMIT 1) best) AS index,
   pg_catalog.pg_table_size(c.oid) AS bytes, pg_catalog.concat(c.oid, ':', a.changes) AS version, a.columns,
     a.writable, a.types,
-  (SELECT pg_catalog.array_agg(pg_catalog.quote_ident(attname) ORDER BY attname) FROM pg_catalog.pg_index
+  (SELECT pg_catalog.array_agg(attname ORDER BY attname) FROM pg_catalog.pg_index
     JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) indrelid
-    AND attnum OPERATOR(pg_catalog.=) ANY (indkey)
+    AND ` + isKeyColumn + `
     WHERE indrelid OPERATOR(pg_catalog.=) c.oid AND indisvalid AND indimmediate
       AND CASE WHEN relreplident OPERATOR(pg_catalog.=) 'i' THEN indisreplident ELSE indisprimary END
     HAVING pg_catalog.bool_and(attgenerated OPERATOR(pg_catalog.=) '')) AS key,
   relreplident AS identity, extname AS extension, condition,
   CASE WHEN NOT pg_catalog.pg_has_role(relowner, 'USAGE') THEN relowner::pg_catalog.regrole END AS owner,
   relpersistence OPERATOR(pg_catalog.=) 'u' AS isUnlogged, pg_catalog.row_security_active(c.oid) AS hasPolicy,
-  relhastriggers OR relhasrules AS hasTriggers,
-  EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid OPERATOR(pg_catalog.=) c.oid
-    AND tgenabled OPERATOR(pg_catalog.=) ANY ('{A,R}')) AS firesOnReplica
+  relhasrules OR EXISTS (` + selectTriggers + `) AS hasTriggers,
+  EXISTS (` + selectTriggers + ` AND tgenabled OPERATOR(pg_catalog.=) ANY ('{A,R}')) AS firesOnReplica
 FROM (SELECT c.*, nspname, extname, extcondition[pg_catalog.array_position(extconfig, c.oid)] AS condition
   FROM ` + userRelations + ` AND relkind OPERATOR(pg_catalog.=) 'r') c,
 LATERAL (SELECT pg_catalog.sum(xmin::pg_catalog.text::pg_catalog.int8) AS changes,
-    pg_catalog.array_agg(pg_catalog.quote_ident(attname) ORDER BY attname) AS columns,
-    pg_catalog.array_agg(pg_catalog.quote_ident(attname)
+    pg_catalog.array_agg(attname ORDER BY attname) AS columns,
+    pg_catalog.array_agg(attname
     ORDER BY attname) FILTER (WHERE attgenerated OPERATOR(pg_catalog.=) '') AS writable,
     pg_catalog.string_agg(pg_catalog.format_type(atttypid, atttypmod), ',' ORDER BY attname) AS types
   FROM pg_catalog.pg_attribute WHERE attrelid OPERATOR(pg_catalog.=) c.oid AND attnum OPERATOR(pg_catalog.>) 0
@@ -71,7 +93,15 @@ ORDER BY nspname, relname`
 
 func (s *session) listTables(ctx context.Context) ([]table, error) {
 	all, err := queryRows[table](ctx, s, selectTables)
-	return filter(all, func(t table) bool { return !IsVendorExtension(t.Extension) }), err
+	for i, t := range all {
+		all[i].Name, all[i].Types = normalizeNames(t.Name), normalizeNames(t.Types)
+		for _, columns := range [][]string{t.Columns, t.Writable, t.Key} {
+			for j, name := range columns {
+				columns[j] = quote.Identifier(name)
+			}
+		}
+	}
+	return filter(all, func(t table) bool { return !s.excluded.HasExtension(t.Extension) }), err
 }
 
 func listNames(tables []table) (names []string) {
@@ -94,6 +124,11 @@ func (t table) hasKey() bool {
 	return len(t.Key) > 0 && t.Identity != "n" && (t.Identity != identityFull || len(t.Writable) == len(t.Columns))
 }
 
+// canUseIndex reports whether a table without a replica identity has a unique index that can become it.
+func (t table) canUseIndex() bool {
+	return !t.hasKey() && t.Index.IsUsable && (t.Identity == "d" || t.Identity == "n")
+}
+
 // transfer is how the rows of a table arrive.
 type transfer int
 
@@ -108,7 +143,7 @@ func chooseTransfer(t table, canCompareRows bool, keyless string) transfer {
 	switch {
 	case t.IsUnlogged || t.Extension != "":
 		return carried
-	case t.hasKey(), canCompareRows && (t.Identity == identityFull || strings.Contains(keyless, "full")):
+	case t.hasKey(), t.canUseIndex(), canCompareRows && (t.Identity == identityFull || strings.Contains(keyless, "full")):
 		return replicated
 	case strings.Contains(keyless, "copy"):
 		return carried
@@ -118,11 +153,11 @@ func chooseTransfer(t table, canCompareRows bool, keyless string) transfer {
 
 // canCompareRows reports whether REPLICA IDENTITY FULL works for a table that has no key.
 func (s *session) canCompareRows(ctx context.Context, t table) (bool, error) {
-	if t.hasKey() || len(t.Columns) == 0 || len(t.Writable) < len(t.Columns) {
+	if t.hasKey() || t.canUseIndex() || len(t.Columns) == 0 || len(t.Writable) < len(t.Columns) {
 		return false, nil
 	}
 
-	err := s.exec(ctx, "SELECT DISTINCT (NULL::"+t.Name+").*")
+	err := s.exec(ctx, "SELECT DISTINCT (NULL::"+quoteRelation(t.Name)+").*")
 	if hasState(err, stateNoOperator) {
 		return false, nil
 	}
@@ -171,15 +206,22 @@ func (l *link) sortTables(ctx context.Context) error {
 	return nil
 }
 
-// matchTables refuses if the receiving side lacks a table or has other columns, which no override accepts.
-func (l *link) matchTables(ctx context.Context) error {
+func (l *link) readReceived(ctx context.Context) error {
 	all, err := l.to.listTables(ctx)
-	if err != nil {
-		return err
-	}
 	l.received = tablesByName{}
 	for _, t := range all {
 		l.received[t.Name] = t
+	}
+	return err
+}
+
+// matchTables refuses if the receiving side lacks a table or has other columns, which no override accepts.
+func (l *link) matchTables(ctx context.Context) error {
+	if err := l.readReceived(ctx); err != nil {
+		return err
+	}
+	if err := l.matchExtensionTables(ctx); err != nil {
+		return err
 	}
 	different := filter(slices.Concat(l.replicated, l.carried), func(t table) bool {
 		other, has := l.received[t.Name]
@@ -190,50 +232,42 @@ func (l *link) matchTables(ctx context.Context) error {
 	return nil
 }
 
-// ensureIdentity gives a table without a key REPLICA IDENTITY FULL, and records how to undo that.
-func (s *session) ensureIdentity(ctx context.Context, t table) error {
+// ensureIdentity gives a table a replica identity if it has none. The receiving side needs the same index to find the
+// rows, so it gets it first.
+func (l *link) ensureIdentity(ctx context.Context, t table) error {
 	if t.hasKey() || t.Identity == identityFull {
 		return nil
 	}
-	alter, former := "ALTER TABLE ONLY "+t.Name+" REPLICA IDENTITY ", "DEFAULT"
+	received := l.received[t.Name]
+	if !t.canUseIndex() || received.Identity == identityFull {
+		return l.from.setIdentity(ctx, t, "FULL")
+	}
+	identity := "USING INDEX " + quote.Identifier(t.Index.Name)
+	if err := l.to.setIdentity(ctx, received, identity); err != nil {
+		return err
+	}
+	return l.from.setIdentity(ctx, t, identity)
+}
+
+// setIdentity also records how to undo the change.
+func (s *session) setIdentity(ctx context.Context, t table, identity string) error {
+	alter, former := "ALTER TABLE ONLY "+quoteRelation(t.Name)+" REPLICA IDENTITY ", "DEFAULT"
 	if t.Identity == "n" {
 		former = "NOTHING"
+	} else if t.Identity == "i" && t.hasKey() {
+		return s.execYielding(ctx, alter+identity) // an interrupted run has recorded it
 	}
-	return s.execYielding(ctx, alter+"FULL", factIdentity.formatStore(facts{t.Name: alter + former}))
+	return s.execYielding(ctx, alter+identity, factIdentity.formatStore(facts{t.Name: alter + former}))
 }
 
 // formatEmpty returns the statements that delete the user's rows of a table, and of no other one.
 func (t table) formatEmpty() string {
-	remove := "DELETE FROM ONLY " + t.Name + " " + t.Condition
+	remove := "DELETE FROM ONLY " + quoteRelation(t.Name) + " " + t.Condition
 	switch {
 	case t.HasTriggers: // also those of foreign keys, which forbid TRUNCATE and could cascade
 		return "SET LOCAL session_replication_role TO replica; " + remove
 	case t.Extension != "":
 		return remove
 	}
-	return "TRUNCATE ONLY " + t.Name
-}
-
-// quotedName matches a quoted identifier, and plainName one that needs its quotes only if it is a keyword.
-var (
-	quotedName = regexp.MustCompile(`(?:"[^"]*")+`)
-	plainName  = regexp.MustCompile(`^"[a-z_][a-z0-9_]*"$`)
-)
-
-// normalizeNames removes the quotes that a server puts around its keywords, since each version has other keywords.
-func normalizeNames(text string) string {
-	return quotedName.ReplaceAllStringFunc(text, func(name string) string {
-		if plainName.MatchString(name) {
-			return name[1 : len(name)-1]
-		}
-		return name
-	})
-}
-
-// quoteRelation makes a qualified name fit for a statement of any version. After the dot, no word is reserved.
-func quoteRelation(name string) string {
-	if strings.HasPrefix(name, `"`) {
-		return name
-	}
-	return `"` + strings.Replace(name, ".", `".`, 1)
+	return "TRUNCATE ONLY " + quoteRelation(t.Name)
 }

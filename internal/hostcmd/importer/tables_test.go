@@ -16,7 +16,9 @@ func TestNoTableIsPublishedWithoutAnIdentity(t *testing.T) {
 		"nothing":   {table{Key: key, Identity: "n"}, true, [4]transfer{refused, replicated, carried, replicated}},
 		"full":      {table{Identity: "f"}, true, [4]transfer{replicated, replicated, replicated, replicated}},
 		"full json": {table{Identity: "f"}, false, [4]transfer{refused, refused, carried, carried}},
-		"unlogged":  {table{Key: key, IsUnlogged: true}, false, [4]transfer{carried, carried, carried, carried}},
+		"unique": {table{Identity: "d", Index: uniqueIndex{IsUsable: true}}, false,
+			[4]transfer{replicated, replicated, replicated, replicated}},
+		"unlogged": {table{Key: key, IsUnlogged: true}, false, [4]transfer{carried, carried, carried, carried}},
 	} {
 		for i, keyless := range []string{"", "full", "copy", "full,copy"} {
 			if got := chooseTransfer(c.table, c.canCompare, keyless); got != c.want[i] {
@@ -28,9 +30,9 @@ func TestNoTableIsPublishedWithoutAnIdentity(t *testing.T) {
 
 func TestEmptyingATableSparesOtherRows(t *testing.T) {
 	for want, emptied := range map[string]table{
-		"TRUNCATE ONLY s.t":              {Name: "s.t"},
-		"DELETE FROM ONLY s.t WHERE own": {Name: "s.t", Extension: "e", Condition: "WHERE own"},
-		"SET LOCAL session_replication_role TO replica; DELETE FROM ONLY s.t ": {Name: "s.t", HasTriggers: true},
+		`TRUNCATE ONLY "s".t`:              {Name: "s.t"},
+		`DELETE FROM ONLY "s".t WHERE own`: {Name: "s.t", Extension: "e", Condition: "WHERE own"},
+		`SET LOCAL session_replication_role TO replica; DELETE FROM ONLY "s".t `: {Name: "s.t", HasTriggers: true},
 	} {
 		if got := emptied.formatEmpty(); got != want {
 			t.Errorf("got %q, want %q", got, want)

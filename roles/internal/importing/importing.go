@@ -84,6 +84,8 @@ type Plan struct {
 	Databases []string        `json:"databases"`
 	LeftOut   []string        `json:"left_out,omitempty"`
 	Keyless   string          `json:"keyless,omitempty"`
+	// Excluded is fixed when the import begins.
+	Excluded importer.Exclusions `json:"excluded,omitzero"`
 	// IsCopied is set once the first copy has been verified.
 	IsCopied bool `json:"is_copied,omitempty"`
 	// HasRollback is set from the moment that the replication back is prepared.

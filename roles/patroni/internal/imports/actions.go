@@ -38,6 +38,7 @@ type Run struct {
 	lacks       error           // what is in the way on this replica
 	surveyed    *importing.Plan // a new import that has passed its checks
 	isReviewed  bool            // the next step has passed its checks on this host
+	warned      []string        // what this run has shown already
 	hasWork     bool
 	hasRollback bool
 	barred      time.Time // when clients lost their server
@@ -72,14 +73,17 @@ func (i Import) Actions() []runner.Action {
 		"full", "copy")
 	recopy := newChoice("recopy", "true, to copy the tables again whose checksums differ", "true", "false")
 	ifNew := runner.OptionalConsent()
-	ifNew.When = "from"
+	ifNew.When, ifNew.Unless = "from", "rehearse"
 	return []runner.Action{
 		{Name: importing.Check, Unanimous: true, Do: i.newAction((*part).checkImport), Takes: []runner.Variable{
 			{Name: "from", Form: "URI", What: "the source, as postgresql://ROLE@HOST:PORT", Valid: validSource},
 			{Name: "databases", Form: "NAMES", What: "the databases to import, with commas; by default all"},
+			{Name: "exclude_schemas", Form: "NAMES", What: "the schemas to leave out, with commas"},
+			{Name: "exclude_extensions", Form: "NAMES", What: "the extensions to leave out, with commas"},
+			newChoice("rehearse", "true, to only try the import on a scratch server", "true"),
 			keyless, recopy, ifNew,
 			newChoice("ignore", risks, "passwords", "jobs", "mappings", "publications", "disk", ignorePatroni, ignoreSchema,
-				ignoreRights),
+				ignoreRights, importer.IgnoreObjects),
 		}},
 		{Name: importing.Members, Unanimous: true, Do: i.checkReplica},
 		{Name: importing.Begin, Do: i.newAction(unlessCheck(onLeader((*part).beginImport)))},

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -26,6 +27,9 @@ func (p *part) checkImport(ctx context.Context) error {
 	}
 	if !p.isLeader {
 		return nil
+	}
+	if isRehearsal(p.Target) {
+		return runner.Refusing("cannot rehearse while an import is open").Next("%s", p.plan.Describe())
 	}
 	if !p.isIn(importing.Following) {
 		return runner.Refusing("%s", p.plan.Describe())
@@ -56,16 +60,23 @@ func (p *part) review(ctx context.Context, request importer.Request) (importer.R
 	return reply, p.announce(reply)
 }
 
-func (p *part) listGivenDatabases() []string {
-	return slices.Sorted(strings.FieldsFuncSeq(p.Given["databases"], func(r rune) bool { return r == ',' }))
+func (p *part) listGiven(variable string) []string {
+	return slices.Sorted(strings.FieldsFuncSeq(p.Given[variable], func(r rune) bool { return r == ',' }))
 }
 
 func (p *part) refuseOtherImport() error {
 	given, _ := importer.ParseSource(p.Given["from"]) // it is valid or missing
-	names, open := p.listGivenDatabases(), p.plan.Source
+	open, excluded := p.plan.Source, p.plan.Excluded
+	agrees := func(variable string, stored []string) bool {
+		return p.Given[variable] == "" || slices.Equal(p.listGiven(variable), slices.Sorted(slices.Values(stored)))
+	}
+	if !agrees("exclude_schemas", excluded.Schemas) || !agrees("exclude_extensions", excluded.Extensions) {
+		return runner.Refusing("the open import leaves out other schemas or extensions").
+			Next("to change them, run `pgrun import-undo.yml`, and begin again with -e from")
+	}
 	isSame := p.Given["from"] == "" || given.User == open.User && slices.Equal(given.Hosts, open.Hosts) &&
 		slices.Equal(given.Ports, open.Ports)
-	if isSame && (len(names) == 0 || slices.Equal(names, slices.Sorted(slices.Values(p.plan.Databases)))) {
+	if isSame && agrees("databases", p.plan.Databases) {
 		return nil
 	}
 	return runner.Refusing("%s already imports %s from %s@%s", p.Cluster, strings.Join(p.plan.Databases, ", "), open.User,
@@ -74,8 +85,9 @@ func (p *part) refuseOtherImport() error {
 
 // draftPlan returns the plan of a new import. After a rollback, the variables default to the earlier ones.
 func (p *part) draftPlan() (*importing.Plan, error) {
-	plan := &importing.Plan{Phase: importing.Following, ID: rand.Text(), Databases: p.listGivenDatabases(),
+	plan := &importing.Plan{Phase: importing.Following, ID: rand.Text(), Databases: p.listGiven("databases"),
 		Keyless: p.Given["keyless"]}
+	plan.Excluded.Schemas, plan.Excluded.Extensions = p.listGiven("exclude_schemas"), p.listGiven("exclude_extensions")
 	plan.Replace(p.plan)
 	if uri := p.Given["from"]; uri != "" {
 		var err error
@@ -90,7 +102,31 @@ func (p *part) draftPlan() (*importing.Plan, error) {
 	if len(plan.Databases) == 0 {
 		plan.Databases = p.plan.Databases
 	}
+	if len(plan.Excluded.Schemas)+len(plan.Excluded.Extensions) == 0 {
+		plan.Excluded.Schemas, plan.Excluded.Extensions = p.plan.Excluded.Schemas, p.plan.Excluded.Extensions
+	}
 	return plan, nil
+}
+
+func isRehearsal(t *runner.Target) bool { return t.Given["rehearse"] != "" }
+
+// runSurvey includes the rehearsal on the leader. Check mode may not start its scratch server.
+func (p *part) runSurvey(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
+	if !p.isLeader || p.Check {
+		reply, err = p.inspect(ctx, request)
+		reply.Notes = append(reply.Notes, "the import is first rehearsed on a scratch server, which finds more than "+
+			"--check does; -e rehearse=true without --check runs only the rehearsal")
+		return reply, err
+	}
+	request.Operation = importer.Rehearse
+	rehearse := func(ctx context.Context, h modules.Host) (err error) {
+		reply, err = p.execute(ctx, h, request)
+		return err
+	}
+	// Gauge: the operation's own.
+	err = p.Ensure(ctx, modules.Always("rehearse the import",
+		modules.Change{Summary: "on a scratch server", Waits: true, Deadline: gauge.Deadline, Apply: rehearse}))
+	return reply, err
 }
 
 // surveySource runs on each member, since any of them may become the subscriber.
@@ -108,7 +144,7 @@ func (p *part) surveySource(ctx context.Context) (err error) {
 	if earlier != nil {
 		request.Replaces = earlier.Databases
 	}
-	reply, err := p.inspect(ctx, request)
+	reply, err := p.runSurvey(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -121,7 +157,8 @@ func (p *part) surveySource(ctx context.Context) (err error) {
 		p.run.lacks = p.judge(reply)
 		return nil
 	}
-	p.plan.LeftOut = reply.LeftOut
+	// The plan is stored only if the operator has accepted each failed object.
+	p.plan.LeftOut, p.plan.Excluded.Objects = reply.LeftOut, reply.FailedObjects
 	for _, d := range reply.Databases {
 		p.plan.Databases = append(p.plan.Databases, d.Name)
 	}
@@ -145,13 +182,17 @@ func (i Import) checkReplica(ctx context.Context, t *runner.Target) error {
 	if i.Run.surveyed == nil {
 		return i.Run.lacks
 	}
+	if isRehearsal(t) && !t.Check {
+		t.EndRun()
+		t.Report("the rehearsal has passed, and has changed neither the source nor the cluster", 0)
+	}
 	return procedure.WouldChange(ctx, t, "the import")
 }
 
 func (p *part) addDeletion(reply *importer.Reply) {
 	const what = "the copy of the earlier import is deleted, with any rows that did not go back"
 	reply.Notes = append(reply.Notes, what)
-	if !p.Check && p.Given["consent"] == "" {
+	if !p.Check && !isRehearsal(p.Target) && p.Given["consent"] == "" {
 		reply.Obstacles = append(reply.Obstacles, importer.Obstacle{What: what, Cure: "add -e consent=" + p.Cluster})
 	}
 }
@@ -193,7 +234,7 @@ func (p *part) findMissingFiles(ctx context.Context, all []importer.Database) (l
 			return nil, err
 		}
 		one.Extensions = slices.DeleteFunc(one.Extensions,
-			func(e census.Extension) bool { return importer.IsVendorExtension(e.Name) })
+			func(e census.Extension) bool { return p.plan.Excluded.HasExtension(e.Name) })
 		needs.Databases = append(needs.Databases, one)
 		for _, locale := range locales.Needed(d.Locales...) {
 			has, err := locales.Has(ctx, p, locale)
@@ -208,7 +249,8 @@ func (p *part) findMissingFiles(ctx context.Context, all []importer.Database) (l
 	}
 	missing, err := needs.MissingFiles(ctx, p, member.Major(p.View))
 	for _, what := range missing {
-		list = append(list, importer.Obstacle{What: what, Cure: "after a change of the inventory, run `pgrun site.yml`"})
+		list = append(list, importer.Obstacle{What: what, Cure: "after a change of the inventory, run `pgrun site.yml`; " +
+			"or leave out what you do not need with -e exclude_extensions and -e exclude_schemas"})
 	}
 	return list, err
 }

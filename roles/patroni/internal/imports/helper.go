@@ -43,7 +43,7 @@ const (
 func (p *part) newRequest(operation importer.Operation, way direction) importer.Request {
 	section := runner.Section[*postgres.Role](p.View)
 	r := importer.Request{
-		Operation: operation, IsBack: way == backward, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut,
+		Operation: operation, IsBack: way == backward, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut, Excluded: p.plan.Excluded,
 		ID: p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
 		HasRollback: p.plan.HasRollback, Keyless: cmp.Or(p.Given["keyless"], p.plan.Keyless),
 		Recopies: p.Given["recopy"] == "true", IgnoresSchema: p.ignores(ignoreSchema), IgnoresSource: p.ignores(ignoreSource),
@@ -93,7 +93,10 @@ func (p *part) inspect(ctx context.Context, request importer.Request) (reply imp
 // judge shows a reply's warnings, and returns all its obstacles as one refusal.
 func (p *part) judge(reply importer.Reply) error {
 	for _, warning := range reply.Warnings {
-		p.Warn("%s", warning)
+		if !slices.Contains(p.run.warned, warning) {
+			p.Warn("%s", warning)
+			p.run.warned = append(p.run.warned, warning)
+		}
 	}
 	var risks override.Risks
 	var open []importer.Obstacle
@@ -172,16 +175,16 @@ func readResult[T importer.Reply | gauge.Reading](ctx context.Context, r modules
 	return value, err
 }
 
-// operate runs an operation within a step.
+// execute runs an operation within a step.
 //
 // Gauge: the operation's own.
-func (p *part) operate(ctx context.Context, h modules.Host, operation importer.Operation, way direction) error {
-	if err := writeRequest(ctx, h, stepDir, p.newRequest(operation, way)); err != nil {
-		return err
+func (p *part) execute(ctx context.Context, h modules.Host, request importer.Request) (importer.Reply, error) {
+	if err := writeRequest(ctx, h, stepDir, request); err != nil {
+		return importer.Reply{}, err
 	}
 	read := func(ctx context.Context) (gauge.Reading, error) {
 		reading, _ := readResult[gauge.Reading](ctx, h, stepDir+importer.ProgressFile) // there may be none yet
-		reading.What = cmp.Or(reading.What, "import: "+string(operation))
+		reading.What = cmp.Or(reading.What, "import: "+string(request.Operation))
 		return reading, nil
 	}
 	err := gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
@@ -190,9 +193,14 @@ func (p *part) operate(ctx context.Context, h modules.Host, operation importer.O
 		return err
 	})
 	if err != nil {
-		return err
+		return importer.Reply{}, err
 	}
-	reply, err := readResult[importer.Reply](ctx, h, stepDir+importer.ReplyFile)
+	return readResult[importer.Reply](ctx, h, stepDir+importer.ReplyFile)
+}
+
+// operate is like execute, and reports the outcome.
+func (p *part) operate(ctx context.Context, h modules.Host, operation importer.Operation, way direction) error {
+	reply, err := p.execute(ctx, h, p.newRequest(operation, way))
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,197 @@
+package importer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
+)
+
+// rehearse is a survey that also imports the schemas and some rows into a scratch server. It only reads the source and
+// the new cluster. It goes on after an obstacle, so that one run names all of them.
+func (t *task) rehearse(ctx context.Context) error {
+	t.isReadOnly = true
+	if err := t.survey(ctx); err != nil {
+		return err
+	}
+	return t.withScratchServer(ctx, func(ctx context.Context) error {
+		if err := t.copyRoles(ctx); err != nil {
+			return err
+		}
+		return t.forAll((*link).rehearseDatabase)(ctx)
+	})
+}
+
+func (l *link) rehearseDatabase(ctx context.Context) error {
+	if l.surveyed == nil {
+		l.warn(l.database + " was not rehearsed, since " + l.Source.User + " cannot read all of it")
+		return nil
+	}
+	l.local = l.keep(l.describeLocal(l.database))
+	l.to = l.local
+	defer l.local.close(ctx)
+	if err := l.createDatabase(ctx, l.surveyed.Database); findRejection(err) != nil {
+		l.refuse("the database "+l.database+" cannot be created: "+describeRejection(findRejection(err)),
+			"provide what it needs on the new hosts, or choose other databases with -e databases")
+		return nil
+	} else if err != nil {
+		return err
+	}
+	r, deferred, err := l.restoreBeforeRows(ctx, l.surveyed.Objects)
+	if err != nil {
+		return err
+	}
+	defer r.reportFailures()
+	restoreDeferred := func(ctx context.Context) error { return r.restoreAll(ctx, deferred) }
+	for _, do := range []step{l.compareExtensions, l.loadSamples, restoreDeferred, r.tryViews, l.carryAccess} {
+		if err := do(ctx); err != nil {
+			return err
+		}
+	}
+	_, err = l.listSequences(ctx)
+	return err
+}
+
+func (l *link) compareExtensions(ctx context.Context) error {
+	there, here, err := readBoth(ctx, l, (*session).readExtensionVersions)
+	var changes []string
+	for name, version := range there {
+		if here[name] != "" && here[name] != version {
+			changes = append(changes, name+" "+version+" to "+here[name])
+		}
+	}
+	l.warnNamed("extensions of "+l.database+" change their versions", changes)
+	return err
+}
+
+// loadSamples leaves out the tables that have been refused already.
+func (l *link) loadSamples(ctx context.Context) error {
+	tables, err := l.source.listTables(ctx)
+	if err != nil {
+		return err
+	}
+	if err := l.readReceived(ctx); err != nil {
+		return err
+	}
+	if err := l.matchExtensionTables(ctx); err != nil {
+		return err
+	}
+	tables = filter(tables, func(t table) bool { return l.received[t.Name].Name != "" && !t.HasPolicy && !t.FiresOnReplica })
+	for i, t := range tables {
+		l.progress.set(gauge.Reading{What: "sample rows of " + l.database, Unit: "tables", Done: int64(i),
+			Total: int64(len(tables))})
+		load, cure := l.loadSample, "change the rows or the table on the source"
+		if t.Extension != "" {
+			load, cure = l.carryTable, adviseOnExtension(t.Extension)
+		}
+		err := load(ctx, t)
+		if rejection := findRejection(err); rejection != nil {
+			l.source.close(ctx) // either may be in a transaction
+			l.local.close(ctx)
+			l.refuse("the rows of "+t.Name+" in "+l.database+" cannot be loaded: "+describeRejection(rejection),
+				adviseOnRejection(rejection, cure))
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// A sample has up to maxSampleRows from the beginning of a table, and as many from all over it. It has fewer if they
+// would exceed maxSampleBytes.
+const (
+	maxSampleRows  = 100
+	maxSampleBytes = 1 << 20
+)
+
+// formatSample returns a query for the addresses of the sample's rows.
+func (t table) formatSample() string {
+	size := float64(max(t.Bytes, 1))
+	count := maxSampleRows
+	if t.Rows > 0 {
+		count = int(min(maxSampleRows, 1+maxSampleBytes*t.Rows/size))
+	}
+	rows, limit := "(SELECT ctid FROM ONLY "+quoteRelation(t.Name), " LIMIT "+strconv.Itoa(count)+")"
+	pages := fmt.Sprintf(" TABLESAMPLE pg_catalog.system (%g)", min(100, 100*maxSampleBytes/size))
+	return "SELECT ARRAY(" + rows + limit + " UNION " + rows + pages + " ORDER BY pg_catalog.random()" + limit + ")"
+}
+
+// loadSample copies some rows as a subscription does, and compares each column as the verification will.
+func (l *link) loadSample(ctx context.Context, t table) error {
+	addresses, err := l.source.queryValue(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ; "+t.formatSample())
+	if err != nil {
+		return err
+	}
+	if addresses == "{}" || len(t.Writable) == 0 {
+		return l.source.exec(ctx, "COMMIT")
+	}
+	t.Condition = "WHERE ctid OPERATOR(pg_catalog.=) ANY (" + literal(addresses) + "::pg_catalog.tid[])"
+	sent, err := l.source.queryList(ctx, t.formatColumnSums()+t.Condition, useDefaults)
+	if err != nil {
+		return err
+	}
+	if err := l.local.exec(ctx, "BEGIN", restoreSettings); err != nil {
+		return err
+	}
+	if err := l.streamRows(ctx, t, t.Writable); err != nil {
+		return err
+	}
+	received, err := l.local.queryList(ctx, "COMMIT", t.formatColumnSums())
+	if err != nil {
+		return err
+	}
+	different := filter(t.Columns, func(name string) bool {
+		at := slices.Index(t.Columns, name)
+		return sent[at] != received[at]
+	})
+	l.refuseColumns(t, different)
+	return l.source.exec(ctx, "COMMIT")
+}
+
+func (t table) formatColumnSums() string {
+	var sums []string
+	for _, column := range t.Columns {
+		sums = append(sums, "pg_catalog.sum("+formatHash([]string{column})+")")
+	}
+	return "SELECT pg_catalog.unnest(ARRAY[" + strings.Join(sums, ", ") + "]) FROM ONLY " + quoteRelation(t.Name) + " "
+}
+
+func (l *link) refuseColumns(t table, different []string) {
+	columns := "columns of " + t.Name + " in " + l.database
+	generated := subtract(different, t.Writable)
+	assignments := strings.Join(generated, " = DEFAULT, ") + " = DEFAULT"
+	l.refuseNamed("", "generated "+columns+" would get other values, since their expressions give other results than "+
+		"when the rows were written", generated,
+		"compute them again on the source: UPDATE "+quoteRelation(t.Name)+" SET "+assignments)
+	l.refuseNamed("", columns+" have other values after they were copied as text", subtract(different, generated),
+		"give the new cluster the source's lc_monetary if the type is money; otherwise change the type on the source")
+}
+
+// tryViews refreshes the materialized views. With only some rows, an error in the data proves nothing, and a view that
+// takes long has passed its planning.
+func (r *restorer) tryViews(ctx context.Context) error {
+	views, err := r.listViews(ctx)
+	if err != nil {
+		return err
+	}
+	var untried []string
+	for _, v := range views {
+		err := r.runEach(ctx, "materialized view "+v.Name, []string{"SET LOCAL statement_timeout TO '10s'; " + v.formatRefresh()})
+		at := slices.IndexFunc(r.all, func(e dump.Entry) bool { return e.OID == v.OID && e.Type == "MATERIALIZED VIEW" })
+		switch rejection := findRejection(err); {
+		case err == nil:
+		case rejection == nil:
+			return err
+		case at < 0, slices.Contains([]string{"21", "22", "23", "55", "57", "P0"}, rejection.Code[:2]):
+			untried = append(untried, v.Name+" ("+describeRejection(rejection)+")")
+		default:
+			r.failures = append(r.failures, restoreFailure{r.all[at], rejection})
+		}
+	}
+	r.warnNamed("materialized views of "+r.database+" could not be tried with a sample of the rows", untried)
+	return nil
+}

@@ -1,0 +1,83 @@
+package importer
+
+import (
+	"context"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/quote"
+)
+
+// selectUnwritable returns the extension, if any, by the privileges that the session lacks to write a relation's data.
+const selectUnwritable = `SELECT pg_catalog.format('%s ON %s', pg_catalog.string_agg(privilege, ', '),
+    oid::pg_catalog.regclass) AS name, extname AS value
+FROM (SELECT c.oid, relkind, extname FROM ` + userRelations + ` AND relkind OPERATOR(pg_catalog.=) ANY ('{r,S}')) c,
+  pg_catalog.unnest(CASE WHEN relkind OPERATOR(pg_catalog.=) 'S' THEN '{UPDATE}' WHEN extname IS NULL
+    THEN '{INSERT,UPDATE,DELETE,TRUNCATE}' ELSE '{INSERT,DELETE}'::pg_catalog.text[] END) privilege
+WHERE NOT pg_catalog.has_table_privilege(oid, privilege) GROUP BY oid, extname`
+
+// tryStatement runs a statement in a transaction that is rolled back, and returns why it was rejected, or "".
+func (s *session) tryStatement(ctx context.Context, statement string) (string, error) {
+	err := s.exec(ctx, "BEGIN READ WRITE", statement, "ROLLBACK")
+	if rejection := findRejection(err); rejection != nil {
+		return rejection.Message, nil
+	}
+	return "", err
+}
+
+// reviewRollbackRights tries on the source what a rollback does there.
+func (l *link) reviewRollbackRights(ctx context.Context) error {
+	user := quote.Identifier(l.Source.User)
+	const options = "(connect = false)"
+	why, err := l.source.tryStatement(ctx, "CREATE SUBSCRIPTION "+Backward+"_test CONNECTION 'password=none' PUBLICATION "+
+		Backward+" WITH "+options)
+	if err != nil {
+		return err
+	}
+	if why != "" {
+		l.refuseSubscribing(why)
+	}
+	why, err = l.source.tryStatement(ctx, "SET LOCAL session_replication_role TO replica")
+	if err != nil {
+		return err
+	}
+	if names := listNames(filter(l.carried, func(t table) bool { return t.HasTriggers })); why != "" && len(names) > 0 {
+		l.warn("if rows change in " + joinNames(names) + " of " + l.database + ", a rollback must disable their " +
+			"triggers; it then needs on the source: GRANT SET ON PARAMETER session_replication_role TO " + user)
+	}
+	lacks, err := l.source.queryFacts(ctx, selectUnwritable)
+	var ofUsers, ofExtensions []string
+	for privileges, extension := range lacks {
+		if grant := "GRANT " + privileges + " TO " + user + ";"; extension == "" {
+			ofUsers = append(ofUsers, grant)
+		} else if !l.Excluded.HasExtension(extension) {
+			ofExtensions = append(ofExtensions, grant)
+		}
+	}
+	if len(ofUsers) > 0 {
+		l.refuseRollback(user+" cannot write all tables and sequences of "+l.database,
+			"on the source: "+joinStatements(ofUsers))
+	}
+	if len(ofExtensions) > 0 {
+		l.warn("if the data of extensions in " + l.database + " changes, a rollback needs on the source: " +
+			joinStatements(ofExtensions))
+	}
+	return err
+}
+
+func joinStatements(statements []string) string {
+	return strings.ReplaceAll(joinNames(statements), ";, ", "; ")
+}
+
+// refuseRollback only warns before the switchover, since the copy does not depend on it.
+func (t *task) refuseRollback(why, cure string) {
+	if t.IsHandover {
+		t.refuseUnless(IgnoreRollback, "there is no way back that keeps the new rows: "+why, cure)
+	} else {
+		t.warn("a rollback would not work yet, since " + why + "; " + cure)
+	}
+}
+
+func (t *task) refuseSubscribing(why string) {
+	t.refuseRollback("the source cannot subscribe ("+why+")", "let "+t.Source.User+" create subscriptions on the "+
+		"source: grant it pg_create_subscription, or before version 16 the vendor's admin role or SUPERUSER")
+}
