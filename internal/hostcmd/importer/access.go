@@ -2,8 +2,7 @@ package importer
 
 import (
 	"context"
-	"maps"
-	"strings"
+	"encoding/json"
 )
 
 const selectHasCron = "SELECT true FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'pg_cron'"
@@ -19,21 +18,64 @@ FROM pg_catalog.pg_class WHERE relname OPERATOR(pg_catalog.=) 'job'
   AND EXISTS (`+selectHasCron+")")
 }
 
-// carryAccess prepares what takes effect when the new cluster's bar is lifted: who may connect, and the jobs.
+// carryAccess copies the roles, and the database's owner, privileges, settings and jobs. The database stays barred.
 func (l *link) carryAccess(ctx context.Context) error {
+	if err := l.copyRights(ctx, []*link{l}); err != nil {
+		return err
+	}
 	if l.IsBack {
 		return nil
 	}
-	now, err := l.source.readAccess(ctx)
+	if err := l.assignPublicSchema(ctx); err != nil {
+		return err
+	}
+	return l.copyJobs(ctx)
+}
+
+// assignPublicSchema gives the source's owner of the database postgres the schema that it has had as pg_database_owner,
+// since that database keeps its owner here. After the schema has been copied, this would count as a change of it.
+func (l *link) assignPublicSchema(ctx context.Context) error {
+	if l.database != "postgres" {
+		return nil
+	}
+	isCopied, err := l.isSchemaCopied(ctx)
 	if err != nil {
 		return err
 	}
-	_, lift := now.planBar()
-	maps.DeleteFunc(lift, func(name, _ string) bool { return !strings.HasPrefix(name, grantFact) })
-	if err := l.local.exec(ctx, factBar.formatStore(lift)); err != nil {
+	if isCopied {
+		return nil
+	}
+	owner, err := l.source.queryValue(ctx, `SELECT pg_catalog.pg_get_userbyid(datdba)
+FROM pg_catalog.pg_database, pg_catalog.pg_namespace WHERE datname OPERATOR(pg_catalog.=) 'postgres'
+  AND nspname OPERATOR(pg_catalog.=) 'public'
+  AND nspowner OPERATOR(pg_catalog.=) pg_catalog.to_regrole('pg_database_owner')`)
+	if owner == "" {
+		return err
+	}
+	names, err := l.readRoleMap(ctx)
+	if err != nil {
+		return err
+	}
+	if owner = names.apply(owner); owner == clusterSuperuser {
+		return nil
+	}
+	return l.local.exec(ctx, unlessGone("ALTER SCHEMA public OWNER TO "+quoteGrantee(owner)))
+}
+
+// copyJobs copies pg_cron's jobs, which become active when the bar is lifted.
+func (l *link) copyJobs(ctx context.Context) error {
+	if has, err := l.local.queryBool(ctx, selectHasCron); !has {
 		return err
 	}
 	if cron, err := l.source.readCronAccess(ctx); !cron.SeesAll {
+		return err
+	}
+	roles, err := l.source.listRoles(ctx)
+	if err != nil {
+		return err
+	}
+	names, err := json.Marshal(l.mapRoles(roles))
+	if err != nil {
 		return err
 	}
 	jobs, err := l.source.queryValue(ctx, `SELECT coalesce(pg_catalog.json_agg(j), '[]') FROM cron.job j
@@ -41,10 +83,11 @@ func (l *link) carryAccess(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const columns = "jobid, schedule, command, database, username, active, jobname"
-	target := "cron.job (" + columns + ", nodeport)"
+	const columns = "jobid, schedule, command, database, active, jobname"
+	target := "cron.job (" + columns + ", nodeport, username)"
 	return l.local.exec(ctx, "DELETE FROM cron.job", factJobs.formatDelete(),
 		"INSERT INTO "+target+" SELECT "+columns+", "+l.Local.Ports[0]+
+			", coalesce(pg_catalog.json_extract_path_text("+literal(string(names))+", username), username)"+
 			" FROM pg_catalog.json_populate_recordset(NULL::cron.job, "+literal(jobs)+")",
 		"SELECT pg_catalog.setval('cron.jobid_seq', pg_catalog.max(jobid)) FROM cron.job", suspendJobs)
 }
@@ -54,25 +97,3 @@ const suspendJobs = `INSERT INTO pgrun_import.facts SELECT 'jobs', jobid,
   pg_catalog.format('SELECT cron.alter_job(jobid, active := true) FROM cron.job WHERE jobid = %s', jobid)
 FROM cron.job WHERE active;
 SELECT cron.alter_job(jobid, NULL, NULL, NULL, NULL, false) FROM cron.job WHERE active`
-
-// reviewSettings names the defaults of the database that were not copied with it, or have changed since.
-func (l *link) reviewSettings(ctx context.Context) error {
-	from, to, err := readBoth(ctx, l, (*session).readAccess)
-	var names []string
-	for _, setting := range subtract(from.Settings, to.Settings) {
-		if name, _, _ := strings.Cut(setting, "="); name != "application_name" {
-			names = append(names, name) // a value may be a secret
-		}
-	}
-	l.warnNamed(l.to.name+" lacks settings of ALTER DATABASE "+l.database+", which \\drds shows; set them there, or "+
-		"for the application's roles", names)
-	return err
-}
-
-// copyLastRights runs during the outage, when both sides are barred.
-func (t *task) copyLastRights(ctx context.Context) error {
-	if t.IsBack {
-		return nil
-	}
-	return t.copyRoles(ctx)
-}

@@ -34,6 +34,11 @@ const isServiceRole = `rolname OPERATOR(pg_catalog.=) ANY
 
 const selectCanSuspendJobs = selectHasCron + " AND pg_catalog.current_setting('is_superuser')::pg_catalog.bool"
 
+// selectIsCronDatabase does not look for the extension, since a copy is barred before its schema is restored.
+const selectIsCronDatabase = `SELECT true FROM pg_catalog.pg_settings WHERE name OPERATOR(pg_catalog.=) 'cron.database_name'
+  AND setting OPERATOR(pg_catalog.=) pg_catalog.current_database()
+  AND pg_catalog.current_setting('is_superuser')::pg_catalog.bool`
+
 func (s *session) readAccess(ctx context.Context) (access, error) {
 	return queryRow[access](ctx, s, `SELECT pg_catalog.quote_ident(datname) AS database,
   ARRAY(SELECT pg_catalog.json_build_object('isGrantable', pg_catalog.bool_or(is_grantable), 'role',
@@ -44,15 +49,19 @@ func (s *session) readAccess(ctx context.Context) (access, error) {
     WHERE rolname OPERATOR(pg_catalog.=) session_user OR `+isServiceRole+`) AS exempt,
   (SELECT setconfig FROM pg_catalog.pg_db_role_setting WHERE setdatabase OPERATOR(pg_catalog.=) d.oid
     AND setrole OPERATOR(pg_catalog.=) 0) AS settings,
-  (datname OPERATOR(pg_catalog.=) 'postgres' OR (`+selectCanSuspendJobs+`))
+  (datname OPERATOR(pg_catalog.=) 'postgres' OR (`+selectIsCronDatabase+`))
     AND pg_catalog.to_regrole('pgrun_probe') IS NOT NULL AS needsWrites
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()`)
 }
 
 func (a access) isBarred() bool { return slices.Contains(a.Settings, "application_name="+BarMark) }
 
-// grantFact begins the name of a fact that lets a role connect again.
-const grantFact = "grant "
+// The names of the facts that lift a bar begin with these.
+const (
+	grantFact   = "grant "   // lets a role connect again
+	exemptFact  = "exempt "  // revokes what the bar has granted
+	settingFact = "setting " // restores a default of the database
+)
 
 // planBar returns the statements that bar a database, and those that lift just that again. Any session can override a
 // read-only default, so that only covers the roles that need no privilege to connect.
@@ -73,7 +82,7 @@ func (a access) planBar() (statements []string, lift facts) {
 		statements = append(statements, "GRANT"+connect+" TO "+name)
 	}
 	for _, name := range subtract(missing, []string{Forward}) { // the source logs in until the import ends
-		lift["exempt "+name] = "REVOKE" + connect + " FROM " + name
+		lift[exemptFact+name] = "REVOKE" + connect + " FROM " + name
 	}
 	if a.isBarred() {
 		return statements, lift
@@ -85,11 +94,11 @@ func (a access) planBar() (statements []string, lift facts) {
 	alter := "ALTER DATABASE " + a.Database
 	for name, value := range settings {
 		statements = append(statements, alter+" SET "+name+" TO "+literal(value))
-		lift["setting "+name] = alter + " RESET " + name
+		lift[settingFact+name] = alter + " RESET " + name
 	}
 	for _, setting := range a.Settings {
 		if name, value, _ := strings.Cut(setting, "="); settings[name] != "" {
-			lift["setting "+name] = alter + " SET " + name + " TO " + literal(value)
+			lift[settingFact+name] = alter + " SET " + name + " TO " + literal(value)
 		}
 	}
 	return statements, lift

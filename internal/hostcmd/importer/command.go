@@ -54,6 +54,7 @@ type Request struct {
 	Keyless                         string
 	// HasPassword are the roles whose passwords the inventory sets.
 	HasPassword []string
+	Inventory   Inventory
 	// Replaces are the databases with the copy of an import that was rolled back.
 	Replaces []string
 

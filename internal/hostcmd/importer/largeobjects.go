@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,10 +10,36 @@ import (
 
 // largeObject is a large object without its content.
 type largeObject struct {
-	OID        string
-	Size       int64
-	Digest     string
-	Statements []string // for its owner, privileges and comment
+	OID     string
+	Size    int64
+	Digest  string
+	Owner   string
+	Comment string
+	HasACL  bool
+	Grants  []largeObjectGrant
+}
+
+type largeObjectGrant struct {
+	Role, Privilege string // the role "" is PUBLIC
+	IsGrantable     bool
+}
+
+// formatAccess returns the statements for the owner, the privileges and the comment.
+func (o largeObject) formatAccess(names roleMap) []string {
+	object, owner := "LARGE OBJECT "+o.OID, quoteGrantee(names.apply(o.Owner))
+	statements := []string{"COMMENT ON " + object + " IS " + literal(o.Comment), "ALTER " + object + " OWNER TO " + owner}
+	if o.HasACL {
+		statements = append(statements, "REVOKE ALL ON "+object+" FROM "+owner)
+	}
+	var grants []string
+	for _, g := range o.Grants {
+		grant := "GRANT " + g.Privilege + " ON " + object + " TO " + quoteGrantee(names.apply(g.Role))
+		if grants = append(grants, grant); g.IsGrantable {
+			grants = append(grants, grant+withGrantOption)
+		}
+	}
+	slices.Sort(grants)
+	return append(statements, slices.Compact(grants)...)
 }
 
 const chunkBytes = 1 << 20
@@ -22,13 +49,11 @@ const selectLargeObjects = `SELECT oid::pg_catalog.text, size,
   (SELECT pg_catalog.sha256(pg_catalog.string_agg(pg_catalog.sha256(pg_catalog.lo_get(oid, start, 1048576)), ''
     ORDER BY start))
     FROM pg_catalog.generate_series(0, size, 1048576) start) AS digest,
-  ARRAY(SELECT pg_catalog.format('ALTER LARGE OBJECT %s OWNER TO %s', oid, lomowner::pg_catalog.regrole)
-    UNION SELECT pg_catalog.format('COMMENT ON LARGE OBJECT %s IS %L', oid, pg_catalog.obj_description(oid,
-    'pg_largeobject'))
-    UNION SELECT pg_catalog.format('GRANT %s ON LARGE OBJECT %s TO %s%s', privilege_type, oid,
-      CASE WHEN grantee OPERATOR(pg_catalog.=) 0 THEN 'PUBLIC' ELSE grantee::pg_catalog.regrole::pg_catalog.text END,
-      CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END) FROM pg_catalog.aclexplode(lomacl)
-    ORDER BY 1) AS statements
+  pg_catalog.pg_get_userbyid(lomowner) AS owner, pg_catalog.obj_description(oid, 'pg_largeobject') AS comment,
+  lomacl IS NOT NULL AS hasACL,
+  ARRAY(SELECT pg_catalog.json_build_object('privilege', privilege_type, 'isGrantable', is_grantable,
+      'role', CASE WHEN grantee OPERATOR(pg_catalog.<>) 0 THEN pg_catalog.pg_get_userbyid(grantee) END)
+    FROM pg_catalog.aclexplode(lomacl)) AS grants
 FROM (SELECT m.*, pg_catalog.lo_lseek64(pg_catalog.lo_open(oid, 262144), 0, 2) AS size
     FROM pg_catalog.pg_largeobject_metadata m
   WHERE oid OPERATOR(pg_catalog.>) '$after' ORDER BY oid LIMIT 200) page`
@@ -59,9 +84,23 @@ func (l *link) carryLargeObjects(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(from)+len(to) == 0 {
+		return nil
+	}
+	roles, err := l.source.listRoles(ctx)
+	if err != nil {
+		return err
+	}
+	names := l.mapRoles(roles)
+	var merged roleMap // the roles of the receiving side that are one role on the other
+	if l.name == Backward {
+		merged, names = names, names.invert()
+		maps.DeleteFunc(merged, func(_, name string) bool { return name != clusterSuperuser })
+	}
 	var stale []string
 	for oid, has := range to {
-		if wanted := from[oid]; wanted.Digest == has.Digest && slices.Equal(wanted.Statements, has.Statements) {
+		wanted := from[oid]
+		if wanted.Digest == has.Digest && slices.Equal(wanted.formatAccess(names), has.formatAccess(merged)) {
 			delete(from, oid)
 		} else {
 			stale = append(stale, "SELECT pg_catalog.lo_unlink("+literal(oid)+")")
@@ -72,14 +111,14 @@ func (l *link) carryLargeObjects(ctx context.Context) error {
 		return err
 	}
 	for _, object := range from {
-		if err := l.copyLargeObject(ctx, object); err != nil {
+		if err := l.copyLargeObject(ctx, object, names); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *link) copyLargeObject(ctx context.Context, object largeObject) error {
+func (l *link) copyLargeObject(ctx context.Context, object largeObject, names roleMap) error {
 	oid := literal(object.OID)
 	if err := l.to.exec(ctx, "BEGIN", "SELECT pg_catalog.lo_create("+oid+")"); err != nil {
 		return err
@@ -99,7 +138,7 @@ func (l *link) copyLargeObject(ctx context.Context, object largeObject) error {
 		l.progress.beat()
 	}
 	var statements []string
-	for _, statement := range object.Statements {
+	for _, statement := range object.formatAccess(names) {
 		statements = append(statements, unlessGone(statement))
 	}
 	return l.to.exec(ctx, append(statements, "COMMIT")...)

@@ -1,0 +1,142 @@
+package importer
+
+import (
+	"context"
+	"maps"
+	"slices"
+)
+
+// reviewRoles names the roles that could not log in, or are not in the new cluster what they are on the source.
+func (t *task) reviewRoles(ctx context.Context) error {
+	return t.compareRights(ctx, nil, func(x *rightsTransfer) error {
+		plan := x.planForward()
+		x.reviewPasswords(plan)
+		x.announceRoles(plan)
+		if !t.IsHandover { // reviewSettings does so, with the databases
+			x.announceDifferences(plan)
+		}
+		return nil
+	})
+}
+
+func (c *rightsComparison) reviewPasswords(plan rightsPlan) {
+	renamed, digests := c.mapRoles(c.source.listRoles()).invert(), plan.sent.digestPasswords()
+	var lockedOut, changed []string
+	for _, name := range listRoleNames(plan.sent.listRoles()) {
+		r := right{Kind: kindPassword, Role: name}
+		switch {
+		case !plan.wanted.has(flagRight(name, "LOGIN")):
+		case c.history.Seen.has(r) && !plan.sent.has(r): // the source has removed it
+		case !isSCRAM(plan.wanted[r]) && renamed[name] != "":
+			c.warn(name + " gets no password; to log in as that role, run `\\password " + name + "` in psql on the new " +
+				"leader after the copy")
+		case !isSCRAM(plan.wanted[r]):
+			lockedOut = append(lockedOut, name)
+		case digests.has(r) && c.history.Seen.has(r) && digests[r] != c.history.Seen[r] && plan.wanted[r] != plan.sent[r]:
+			changed = append(changed, name)
+		}
+	}
+	c.refuseNamed("passwords", "these roles could not log in, since the source gives no SCRAM password for them",
+		lockedOut, "add each to postgres.roles with its password, and run `pgrun site.yml`; or create it with its "+
+			"password on the new leader")
+	c.warnNamed("these roles got new passwords on the source during the import, and keep those of the new cluster; "+
+		"check them in postgres.roles", changed)
+}
+
+func (c *rightsComparison) announceRoles(plan rightsPlan) {
+	roles := c.source.listRoles()
+	names, vendors := c.mapRoles(roles), c.listVendorRoles(listRoleNames(roles))
+	superusers := filter(vendors, func(name string) bool { return names[name] != "" })
+	c.warnNamed("the vendor's superusers are left out, and what they own goes to postgres", superusers)
+	c.warnNamed("the vendor's roles keep their objects, privileges and members, but cannot log in, and have no power "+
+		"that only the service gives them", subtract(vendors, superusers))
+	maps.DeleteFunc(names, func(_, name string) bool { return name == clusterSuperuser })
+	c.warnNamed("roles whose names the new cluster reserves are renamed, so change the clients, function bodies and "+
+		"strings that name them", names.describe())
+	if c.needsAdminOptions() {
+		c.warnNamed("from PostgreSQL 16 on, CREATEROLE needs the ADMIN option on each role that it manages. These roles "+
+			"get it on the application's roles, except on each other and on their own members",
+			subtract(listRoleNames(filter(plan.sent.listRoles(), func(r role) bool {
+				return !r.IsSuperuser && plan.sent.has(flagRight(r.Name, "CREATEROLE"))
+			})), vendors))
+	}
+}
+
+// announceDifferences names what will differ from the source, after the copy or after the next site.yml.
+func (c *rightsComparison) announceDifferences(plan rightsPlan) {
+	c.warnNamed("these rights are not copied, since they concern the new cluster's superuser or its database postgres",
+		plan.leftOut)
+	additions, conflicts := c.compareInventory(plan)
+	c.warnNamed("the source lacks these roles and rights, which the new cluster has from its inventory or for "+
+		"pgrun's services", additions)
+	c.warnNamed("change postgres.roles, postgres.databases or postgres.tablespaces to match the source, or the next "+
+		"`pgrun site.yml` will", conflicts)
+	var strangers []string
+	for _, change := range diffRights(plan.wanted, plan.present) {
+		if owner := roleRight(change.Role); plan.wanted.has(owner) && !plan.sent.has(owner) {
+			strangers = append(strangers, change.right.String())
+		}
+	}
+	c.warnNamed("roles that neither the source nor postgres.roles has lose these rights in the new cluster", strangers)
+}
+
+// reviewSettings puts the rights that a handover copies into its plan. The first link does so for all databases, since
+// they share the roles.
+func (l *link) reviewSettings(ctx context.Context) error {
+	if l.database != l.links[0].database {
+		return nil
+	}
+	return l.compareRights(ctx, l.links, func(x *rightsTransfer) error {
+		if l.IsBack {
+			return x.reviewBackward(ctx)
+		}
+		plan := x.planForward()
+		x.announceDifferences(plan)
+		x.announceChanges(plan)
+		return nil
+	})
+}
+
+func (x *rightsTransfer) announceChanges(plan rightsPlan) {
+	x.warnNamed("roles were renamed on "+x.from.name+"; if the schemas differ in these names, run ALTER ROLE ... RENAME "+
+		"on "+x.to.name+" first", plan.renames.describe())
+	changes := describeRightChanges(diffRights(plan.wanted, plan.present))
+	for _, rename := range plan.renames.describe() {
+		changes = append(changes, "rename role "+rename)
+	}
+	if len(changes) > 0 {
+		x.note("rights are copied to " + x.to.name + ": " + joinNames(changes))
+	}
+}
+
+// reviewBackward tries the changes on the source, in a transaction that ends with the session.
+func (x *rightsTransfer) reviewBackward(ctx context.Context) error {
+	if x.history.Switched == nil {
+		x.warnNamed("the switchover has not recorded the rights, so none are copied back; these differ",
+			x.listUnrecorded())
+		return nil
+	}
+	plan := x.planBackward()
+	x.warnNamed("these have changed in the new cluster, and stay as they are on the source", plan.leftOut)
+	x.announceChanges(plan)
+	if err := x.to.exec(ctx, "BEGIN READ WRITE"); err != nil {
+		return err
+	}
+	x.isDryRun = true
+	_, err := x.applyPlan(ctx, plan, nil)
+	return err
+}
+
+// listUnrecorded lists the differences after a switchover by pgrun 0.6.0, but for the roles that it left out.
+func (c *rightsComparison) listUnrecorded() (list []string) {
+	roles := c.source.listRoles()
+	absent := slices.AppendSeq(c.listVendorRoles(listRoleNames(roles)), maps.Keys(c.mapRoles(roles).invert()))
+	sent, _ := c.translateSource()
+	for _, change := range diffRights(sent, c.local.without(c.isUnmanaged)) {
+		if change.Kind != kindPassword && !c.isReserved(change.Role) && !slices.Contains(absent, change.Role) &&
+			!slices.Contains(absent, change.Group) {
+			list = append(list, change.right.String())
+		}
+	}
+	return list
+}
