@@ -35,7 +35,8 @@ const isServiceRole = `rolname OPERATOR(pg_catalog.=) ANY
 const selectCanSuspendJobs = selectHasCron + " AND pg_catalog.current_setting('is_superuser')::pg_catalog.bool"
 
 // selectIsCronDatabase does not look for the extension, since a copy is barred before its schema is restored.
-const selectIsCronDatabase = `SELECT true FROM pg_catalog.pg_settings WHERE name OPERATOR(pg_catalog.=) 'cron.database_name'
+const selectIsCronDatabase = `SELECT true FROM pg_catalog.pg_settings
+WHERE name OPERATOR(pg_catalog.=) 'cron.database_name'
   AND setting OPERATOR(pg_catalog.=) pg_catalog.current_database()
   AND pg_catalog.current_setting('is_superuser')::pg_catalog.bool`
 

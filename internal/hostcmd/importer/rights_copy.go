@@ -52,7 +52,7 @@ func (t *task) compareRights(ctx context.Context, links []*link, use func(*right
 		return err
 	}
 	x.sourceMajor, x.localMajor = source.major, local.major
-	if err := x.loadHistory(ctx); err != nil {
+	if err := x.loadHistory(ctx, local.session); err != nil {
 		return err
 	}
 	return use(x)

@@ -63,19 +63,21 @@ func (h *rightsHistory) addSeen(sent rights) {
 }
 
 // loadHistory finds no store before the first database has been created.
-func (x *rightsTransfer) loadHistory(ctx context.Context) error {
+func (x *rightsTransfer) loadHistory(ctx context.Context, admin *session) error {
 	if len(x.links) == 0 {
 		return nil
 	}
-	first := x.links[0]
-	if first.local.conn == nil {
-		if exists, err := first.isReachable(ctx, first.local); !exists {
-			return err
-		}
+	// The link's own session may be in the cluster while this task rehearses on a scratch server.
+	store := x.describeLocal(x.links[0].database)
+	exists, err := admin.queryBool(ctx, `SELECT datallowconn AND datconnlimit OPERATOR(pg_catalog.<>) '-2'
+FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) `+literal(store.database))
+	if !exists {
+		return err
 	}
-	stored, err := first.local.readFacts(ctx, factRights)
+	defer store.close(ctx)
+	stored, err := store.readFacts(ctx, factRights)
 	if stored != nil {
-		x.store = first.local
+		x.store = store
 	}
 	if stored[x.ID] == "" {
 		return err
@@ -96,5 +98,6 @@ func (x *rightsTransfer) saveHistory(ctx context.Context, next rightsHistory) er
 	if err != nil {
 		return err
 	}
+	defer x.store.close(ctx)
 	return x.store.exec(ctx, factRights.formatStore(facts{x.ID: base64.StdEncoding.EncodeToString(text)}))
 }

@@ -29,8 +29,8 @@ func memberIn(member, group string) right {
 func passwordOf(name string) right { return right{Kind: kindPassword, Role: name} }
 
 func newRightsComparison(source, local rights) *rightsComparison {
-	return &rightsComparison{task: &task{Request: Request{Source: Source{User: "importer"}}}, source: source, local: local,
-		sourceMajor: 17, localMajor: 17, databases: []string{"d", "postgres"}}
+	return &rightsComparison{task: &task{Request: Request{Source: Source{User: "importer"}}}, source: source,
+		local: local, sourceMajor: 17, localMajor: 17, databases: []string{"d", "postgres"}}
 }
 
 func wantSameItems(t *testing.T, got []string, want ...string) {
@@ -78,7 +78,8 @@ func TestTheSourceChangesNoRoleOfTheCluster(t *testing.T) {
 		settingRight("rdsadmin", "", "TimeZone"): "'UTC'", settingRight("", "other", "TimeZone"): "'UTC'",
 	}, "rdsadmin SUPERUSER", "postgres LOGIN", "rds_x LOGIN REPLICATION", "app"),
 		rolesWith(nil, "postgres SUPERUSER", "replicator LOGIN", "app"))
-	wantPlanned(t, c.planForward(), "CREATE ROLE rds_x", "CREATE ROLE source_postgres", "ALTER ROLE source_postgres LOGIN",
+	wantPlanned(t, c.planForward(), "CREATE ROLE rds_x", "CREATE ROLE source_postgres",
+		"ALTER ROLE source_postgres LOGIN",
 		"add membership of app in source_postgres SET", "add membership of source_postgres in rds_x SET",
 		"ALTER ROLE app SET role TO 'source_postgres'")
 	wantSameItems(t, c.planForward().leftOut, "membership of app in rdsadmin")

@@ -124,33 +124,3 @@ func stripQuotes(text, mark string) string {
 	}
 	return text
 }
-
-// withStandIns runs a restore with temporary roles in place of those that are left out, since the dump names them.
-func (l *link) withStandIns(ctx context.Context, admin *session, restore func() error) error {
-	const mark = "'stands in during a pgrun import'"
-	wanted, err := l.source.listRoles(ctx)
-	if err != nil {
-		return err
-	}
-	existing, err := admin.listRoles(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range subtract(filter(listRoleNames(wanted), IsVendorRole), listRoleNames(existing)) {
-		name = quote.Identifier(name)
-		if err := admin.exec(ctx, "CREATE ROLE "+name, "COMMENT ON ROLE "+name+" IS "+mark); err != nil {
-			return err
-		}
-	}
-	if err := restore(); err != nil {
-		return err
-	}
-	names, err := admin.queryList(ctx, `SELECT oid::pg_catalog.regrole FROM pg_catalog.pg_roles
-  WHERE pg_catalog.shobj_description(oid, 'pg_authid') OPERATOR(pg_catalog.=) `+mark)
-	if len(names) == 0 {
-		return err
-	}
-	list := strings.Join(names, ", ")
-	return l.local.exec(ctx, "REASSIGN OWNED BY "+list+" TO "+quote.Identifier(l.Source.User), "DROP OWNED BY "+list,
-		"DROP ROLE "+list)
-}
