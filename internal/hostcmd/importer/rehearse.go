@@ -148,8 +148,10 @@ func (l *link) loadSample(ctx context.Context, t table) error {
 		at := slices.Index(t.Columns, name)
 		return sent[at] != received[at]
 	})
-	l.refuseColumns(t, different)
-	return l.source.exec(ctx, "COMMIT")
+	if err := l.source.exec(ctx, "COMMIT"); err != nil {
+		return err
+	}
+	return l.refuseColumns(ctx, t, different)
 }
 
 func (t table) formatColumnSums() string {
@@ -160,15 +162,27 @@ func (t table) formatColumnSums() string {
 	return "SELECT pg_catalog.unnest(ARRAY[" + strings.Join(sums, ", ") + "]) FROM ONLY " + quoteRelation(t.Name) + " "
 }
 
-func (l *link) refuseColumns(t table, different []string) {
-	columns := "columns of " + t.Name + " in " + l.database
-	generated := subtract(different, t.Writable)
-	assignments := strings.Join(generated, " = DEFAULT, ") + " = DEFAULT"
-	l.refuseNamed("", "generated "+columns+" would get other values, since their expressions give other results than "+
-		"when the rows were written", generated,
-		"compute them again on the source: UPDATE "+quoteRelation(t.Name)+" SET "+assignments)
+func (l *link) refuseColumns(ctx context.Context, t table, different []string) error {
+	columns, generated := "columns of "+t.Name+" in "+l.database, subtract(different, t.Writable)
 	l.refuseNamed("", columns+" have other values after they were copied as text", subtract(different, generated),
 		"give the new cluster the source's lc_monetary if the type is money; otherwise change the type on the source")
+	if len(generated) == 0 {
+		return nil
+	}
+	cure, err := l.adviseRecomputing(ctx, t)
+	l.refuseNamed("", "generated "+columns+" would get other values, since their expressions give other results than "+
+		"when the rows were written", generated, cure)
+	return err
+}
+
+// adviseRecomputing assigns the columns that the expressions read, since PostgreSQL computes nothing otherwise.
+func (l *link) adviseRecomputing(ctx context.Context, t table) (string, error) {
+	assignments, err := l.from.queryList(ctx, `SELECT pg_catalog.format('%I = %1$I', attname)
+FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_attrdef ON adrelid OPERATOR(pg_catalog.=) attrelid
+WHERE attrelid OPERATOR(pg_catalog.=) `+literal(t.OID)+`
+  AND adbin::pg_catalog.text OPERATOR(pg_catalog.~) pg_catalog.concat(':varattno ', attnum, ' ')`)
+	statement := "UPDATE " + quoteRelation(t.Name) + " SET " + joinNames(assignments)
+	return "compute them again on " + l.from.name + ": " + statement, err
 }
 
 // tryViews refreshes the materialized views. With only some rows, an error in the data proves nothing, and a view that

@@ -32,7 +32,8 @@ const selectScratchModel = `SELECT pg_catalog.pg_encoding_to_char(encoding) AS e
     FROM pg_catalog.pg_file_settings f LEFT JOIN pg_catalog.pg_settings s
       ON pg_catalog.lower(s.name) OPERATOR(pg_catalog.=) pg_catalog.lower(f.name)
     WHERE applied AND (s.name IS NULL OR s.name OPERATOR(pg_catalog.~) ANY ('{_preload_libraries$,_path$,^lc_,Style$,
-      ^TimeZone$,^default_text_search_config$,^max_locks_per_transaction$,^cron.database_name$}'))) AS settings,
+      ^TimeZone$,^default_text_search_config$,^max_locks_per_transaction$,^cron.database_name$,
+      ^maintenance_work_mem$}'))) AS settings,
   ARRAY(SELECT pg_catalog.format('CREATE ROLE %I', rolname) FROM pg_catalog.pg_roles
     WHERE oid OPERATOR(pg_catalog.>=) 16384 AND rolname OPERATOR(pg_catalog.<>) 'postgres') AS createRoles
 FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) 'postgres'`

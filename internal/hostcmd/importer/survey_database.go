@@ -165,6 +165,8 @@ WHERE (classid OPERATOR(pg_catalog.=) ANY ('{pg_class,pg_constraint}'::pg_catalo
       ON attrelid OPERATOR(pg_catalog.=) adrelid AND attnum OPERATOR(pg_catalog.=) adnum
       WHERE attgenerated OPERATOR(pg_catalog.<>) ''))
   AND pronamespace ` + isImported + `
+  AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid OPERATOR(pg_catalog.=) p.tableoid
+    AND objid OPERATOR(pg_catalog.=) p.oid AND deptype OPERATOR(pg_catalog.=) 'e')
   AND p.oid OPERATOR(pg_catalog.>=) 16384 AND prolang OPERATOR(pg_catalog.>) 13 AND proconfig IS NULL
   AND prosrc OPERATOR(pg_catalog.<>) ''`
 
