@@ -1,10 +1,11 @@
 # Lets an imported cluster take over from its source.
 # It bars the application at the source, brings the last rows and the sequences,
 # starts a replication back, and lets clients in. With finish, it later ends that
-# replication. To resume an interrupted run, repeat the command.
+# replication. To resume an interrupted run, repeat the command. If the source
+# is gone for good, ignore=source opens the copy as it is.
 #
 # Interrupts: all sessions on the source, and writes for some seconds
-# Deletes: with finish, the possibility of a rollback; with recopy, the copy's tables that differ
+# Deletes: with finish or ignore=source, the possibility of a rollback; with recopy, the copy's tables that differ
 # Example: pgrun import-switchover.yml --check
 # Example: pgrun import-switchover.yml
 # Example: pgrun import-switchover.yml -e finish=true

@@ -2,6 +2,7 @@
 # After the switchover, the rows that were written meanwhile go back too. It
 # leaves nothing of pgrun on the source. The new cluster keeps its copy, and
 # stays closed to clients. To resume an interrupted run, repeat the command.
+# It first verifies all tables, unless ignore=checksums is given.
 #
 # Interrupts: after the switchover, all sessions, and writes for some seconds
 # Deletes: with ignore=rows, the writes since the switchover; with recopy, the source's tables that differ

@@ -2,6 +2,8 @@ package fault
 
 // The faults of an import by logical replication.
 const (
+	ImportCopyDiffers         Code = "import-copy-differs"
+	ImportCopyStalled         Code = "import-copy-stalled"
 	ImportRollbackFailing     Code = "import-rollback-failing"
 	ImportSlotLost            Code = "import-slot-lost"
 	ImportSlotNearLimit       Code = "import-slot-near-limit"

@@ -24,6 +24,9 @@ const (
 	Review Operation = "review" // finds what is in the way of the next step
 )
 
+// Salvage prepares the copy for clients without the source. Inspect shows its plan, and Work does it.
+const Salvage Operation = "salvage"
+
 // The operations of Work.
 const (
 	Rehearse    Operation = "rehearse"    // is a Survey that also tries the import on a scratch server
@@ -67,6 +70,13 @@ type Request struct {
 	IgnoresSchema bool
 	IgnoresRights bool
 	IgnoresSource bool // the source is not contacted
+
+	IgnoresChecksums bool
+	WasDrained       bool // a switchover has brought the source's last rows
+	HasAllRows       bool // the new cluster was the last side to accept writes
+	// MaxOutage ends a handover that has kept clients out for so long since Barred. 0 is no limit.
+	MaxOutage time.Duration
+	Barred    time.Time
 }
 
 // Obstacle is a reason to refuse.
@@ -91,6 +101,10 @@ type Reply struct {
 	CarriedBytes  int64 // what is compared during the outage
 	CopyTime      time.Duration
 	Barred        time.Time
+
+	IsSourceSilent bool // it has not answered a login
+	// FailingDatabase is the one whose subscription in the new cluster has ended the operation.
+	FailingDatabase string
 }
 
 // The files of Work, in the directory that it is given.
@@ -98,6 +112,7 @@ const (
 	RequestFile  = "/request.json"
 	ReplyFile    = "/reply.json"
 	ProgressFile = "/progress.json" // a gauge.Reading
+	StallFile    = "/stall.json"    // a Stall
 )
 
 // Inspect returns the command `import-inspect`, which changes nothing. It reads a Request, and prints a Reply.
@@ -138,7 +153,7 @@ func Work() helper.Command {
 		if err := json.Unmarshal(text, &t.Request); err != nil {
 			return 1, err
 		}
-		go t.publishProgress(ctx, args[0]+ProgressFile, t.describeLocal("postgres"), t.describeSource(""))
+		go t.publishProgress(ctx, args[0], t.describeLocal("postgres"), t.describeSource(""))
 		t.run(ctx)
 		text, err = json.Marshal(t.reply)
 		if err != nil {
@@ -166,11 +181,11 @@ type step func(context.Context) error
 
 func (t *task) findStep() step {
 	if t.isReadOnly {
-		return map[Operation]step{Survey: t.survey, Review: t.review}[t.Operation]
+		return map[Operation]step{Survey: t.survey, Review: t.review, Salvage: t.salvage}[t.Operation]
 	}
 	return map[Operation]step{
-		Rehearse: t.rehearse,
-		Publish:  t.forAll((*link).createPublication), Copy: t.copyAll, Stage: t.forAll((*link).stage),
+		Publish: t.forAll((*link).createPublication, (*link).awaitTransactions), Copy: t.copyAll,
+		Salvage: t.salvage, Stage: t.forAll((*link).stage), Rehearse: t.rehearse,
 		Drain: t.drain, Reopen: t.forAll((*link).reopen), Open: t.open, Retract: t.retract,
 		Unsubscribe: t.forAll((*link).unsubscribe), Unpublish: t.forAll((*link).unpublish), Remove: t.remove,
 	}[t.Operation]
@@ -192,6 +207,7 @@ func (t *task) run(ctx context.Context) {
 		t.reply.Failure = err.Error()
 	}
 	for _, s := range t.sessions {
+		t.reply.IsSourceSilent = t.reply.IsSourceSilent || s.server.String() == t.Source.String() && isSilence(s.loginError)
 		s.close(ctx)
 	}
 }

@@ -1,13 +1,17 @@
 package importer
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
 )
 
-// drainTimeout is how long clients wait for the last rows, after the lag has just been small.
-const drainTimeout = 30 * time.Second
+// drainStandstill is how long clients wait for a replication that does not move. It outlasts the restart of a worker.
+const drainStandstill = 15 * time.Second
 
 // drain leaves both sides barred and equal. After a failure, the caller reopens the sending side.
 func (t *task) drain(ctx context.Context) error {
@@ -20,9 +24,34 @@ func (t *task) drain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.reply.Barred = time.Now()
-	err = t.forAll((*link).barSender, (*link).endSessions, (*link).requireQuiet, (*link).awaitLastRows)(ctx)
-	if err != nil {
+	t.Barred = time.Now()
+	t.reply.Barred = t.Barred
+	// The limit must not interrupt the bar, which could then commit after the caller has lifted it.
+	if err := t.forAll((*link).barSender)(ctx); err != nil {
+		return err
+	}
+	return t.limitOutage(ctx, t.drainBarred)
+}
+
+// limitOutage ends a step once the outage has lasted as long as the operator allows.
+//
+// Bounded: only by --max-outage.
+func (t *task) limitOutage(ctx context.Context, do step) error {
+	if t.MaxOutage == 0 || t.Barred.IsZero() {
+		return do(ctx)
+	}
+	exceeded := fmt.Errorf("the outage has reached --max-outage (%s): raise it, or run this again when clients write less",
+		t.MaxOutage)
+	bounded, stop := context.WithDeadlineCause(ctx, t.Barred.Add(t.MaxOutage), exceeded)
+	defer stop()
+	if err := do(bounded); err != nil {
+		return cmp.Or(context.Cause(bounded), err)
+	}
+	return nil
+}
+
+func (t *task) drainBarred(ctx context.Context) error {
+	if err := t.forAll((*link).endSessions, (*link).requireQuiet, (*link).awaitLastRows)(ctx); err != nil {
 		return err
 	}
 	if err := t.copyLastRights(ctx); err != nil {
@@ -37,12 +66,20 @@ func (l *link) endSessions(ctx context.Context) error { return l.from.endSession
 
 func (l *link) reopen(ctx context.Context) error { return l.from.admit(ctx) }
 
-// Bounded: see drainTimeout.
+// Gauge: that of followMarker.
 func (l *link) awaitLastRows(ctx context.Context) error {
-	bounded, stop := context.WithTimeoutCause(ctx, drainTimeout,
-		fmt.Errorf("the last rows have not arrived within %s", drainTimeout))
-	defer stop()
-	return l.awaitMarker(bounded)
+	timeout := gauge.Limit(ctx, drainStandstill)
+	stalled := fmt.Errorf("the last rows have not arrived: the subscription has made no progress for %s, since it fails "+
+		"or waits for a lock on %s", timeout, l.to.name)
+	moving, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	timer := time.AfterFunc(timeout, func() { stop(stalled) })
+	defer timer.Stop()
+	err := l.followMarker(moving, func() { timer.Reset(timeout) })
+	if errors.Is(context.Cause(moving), stalled) {
+		return l.blameSubscription(stalled)
+	}
+	return err
 }
 
 // requireQuiet refuses if something can still commit in a barred database.
@@ -111,7 +148,7 @@ func (t *task) open(ctx context.Context) error {
 			return err
 		}
 	}
-	return t.forAll(func(l *link, ctx context.Context) error { return l.to.admit(ctx) })(ctx)
+	return t.admitClients(ctx)
 }
 
 func (l *link) barIfCopied(ctx context.Context) error {
@@ -143,7 +180,8 @@ func (t *task) startRollback(ctx context.Context) error {
 	if is, err := t.areAllBarred(ctx); !is {
 		return err // the switchover can only go on
 	}
-	return t.forAll(func(l *link, ctx context.Context) error { return l.reverse().awaitLastRows(ctx) })(ctx)
+	return t.limitOutage(ctx,
+		t.forAll(func(l *link, ctx context.Context) error { return l.reverse().awaitLastRows(ctx) }))
 }
 
 func (t *task) areAllBarred(ctx context.Context) (bool, error) {

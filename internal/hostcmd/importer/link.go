@@ -76,7 +76,8 @@ type factKind string
 const (
 	factSchema   factKind = "schema"   // which import has copied it, and when it was last equal
 	factBaseline factKind = "baseline" // how the dump of an object differed right after the copy
-	factVerified factKind = "verified" // the version in which a table was equal
+	factVerified factKind = "verified" // the epoch in which a table was equal; "" while it is copied
+	factMismatch factKind = "mismatch" // how a table differs
 	factIdentity factKind = "identity" // the statement that restores a table's replica identity
 	factBar      factKind = "bar"      // the statements that lift the bar
 	factJobs     factKind = "jobs"     // the statements that activate pg_cron's jobs
@@ -113,13 +114,17 @@ func (s *session) readFacts(ctx context.Context, kind factKind) (facts, error) {
 
 // formatStore returns the statements that add or replace facts.
 func (kind factKind) formatStore(f facts) string {
-	names := literals(slices.Sorted(maps.Keys(f)))
-	return kind.formatDelete() + " AND name OPERATOR(pg_catalog.=) ANY (" + names + `);
+	names := slices.Sorted(maps.Keys(f))
+	return kind.formatDeleteNamed(names) + `;
 INSERT INTO pgrun_import.facts
-SELECT ` + literal(string(kind)) + ", pg_catalog.unnest(" + names + "), pg_catalog.unnest(" +
+SELECT ` + literal(string(kind)) + ", pg_catalog.unnest(" + literals(names) + "), pg_catalog.unnest(" +
 		literals(f.listValues()) + ")"
 }
 
 func (kind factKind) formatDelete() string {
 	return "DELETE FROM pgrun_import.facts WHERE kind OPERATOR(pg_catalog.=) " + literal(string(kind))
+}
+
+func (kind factKind) formatDeleteNamed(names []string) string {
+	return kind.formatDelete() + " AND name OPERATOR(pg_catalog.=) ANY (" + literals(names) + ")"
 }

@@ -17,7 +17,29 @@ type Observation struct {
 	Subscriptions      map[string]ObservedSubscription // by database
 	Slots, SourceSlots ObservedSlots
 	SourceError        string
+	Blocker            *Blocker                // on the source
+	Copies             map[string]ObservedCopy // by database
 }
+
+// ObservedCopy is what a database of the new cluster knows about its tables.
+type ObservedCopy struct {
+	Mismatches []Mismatch
+	Copying    []string // the tables whose first copy has begun, without their schemas
+	Lacks      string   // "" for a complete copy
+}
+
+const observeCopy = `SELECT pg_catalog.json_build_object('mismatches', (` + selectMismatches + `),
+'lacks', (` + selectUnfinished + `),
+'copying', ARRAY(SELECT relname FROM pg_catalog.pg_subscription_rel JOIN pg_catalog.pg_class c
+  ON c.oid OPERATOR(pg_catalog.=) srrelid WHERE srsubstate OPERATOR(pg_catalog.=) ANY ('{d,f}')))`
+
+type observedSource struct {
+	Slots   ObservedSlots
+	Blocker *Blocker
+}
+
+const observeSender = "SELECT pg_catalog.json_build_object('slots', " + observedSlots + ", 'blocker', (" +
+	selectBlocker + "))"
 
 // ObservedSubscription is the subscription Forward of one database.
 type ObservedSubscription struct {
@@ -49,6 +71,8 @@ const observeLeader = `WITH own AS (
   SELECT s.* FROM pg_catalog.pg_subscription s WHERE subname OPERATOR(pg_catalog.=) '` + Forward + `')
 SELECT pg_catalog.json_build_object('conninfo', (SELECT pg_catalog.min(subconninfo) FROM own),
 'slots', ` + observedSlots + `,
+'databases', ARRAY(SELECT datname FROM own JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) subdbid
+  UNION SELECT database FROM pg_catalog.pg_replication_slots WHERE slot_name OPERATOR(pg_catalog.~) '^` + Backward + `'),
 'subscriptions', (SELECT pg_catalog.json_object_agg(datname, pg_catalog.json_build_object(
     'oid', s.oid::pg_catalog.text, 'isenabled', subenabled,
     'isreceiving', EXISTS (SELECT FROM pg_catalog.pg_stat_subscription
@@ -64,14 +88,23 @@ const observeTimeout = 2500 * time.Millisecond
 // to the source as the subscriptions do, so that a status needs no secret.
 func Observe() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
-		local, err := observeServer[observedLeader](ctx, "user=postgres dbname=postgres "+formatKeyword("host", args[0])+
-			formatKeyword("port", args[1]), observeLeader)
+		server := "user=postgres " + formatKeyword("host", args[0]) + formatKeyword("port", args[1])
+		local, err := observeServer[observedLeader](ctx, server+"dbname=postgres", observeLeader)
 		if err != nil {
 			return 1, err
 		}
+		local.Copies = map[string]ObservedCopy{}
+		for _, name := range local.Databases {
+			local.Copies[name], err = observeServer[ObservedCopy](ctx, server+formatKeyword("dbname", name), observeCopy)
+			if err != nil {
+				return 1, err
+			}
+		}
 		if local.Conninfo != "" {
-			if local.SourceSlots, err = observeSource(ctx, local.Conninfo); err != nil {
+			if source, err := observeSource(ctx, local.Conninfo); err != nil {
 				local.SourceError = err.Error()
+			} else {
+				local.SourceSlots, local.Blocker = source.Slots, source.Blocker
 			}
 		}
 		return 0, json.NewEncoder(std.Out).Encode(local.Observation)
@@ -81,11 +114,12 @@ func Observe() helper.Command {
 
 type observedLeader struct {
 	Observation
-	Conninfo string
+	Conninfo  string
+	Databases []string
 }
 
 // observeSource queries all hosts at once, so that a dead one does not use up the time of the primary.
-func observeSource(ctx context.Context, conninfo string) (ObservedSlots, error) {
+func observeSource(ctx context.Context, conninfo string) (*observedSource, error) {
 	config, err := parseObservedConninfo(conninfo)
 	if err != nil {
 		return nil, err
@@ -94,21 +128,21 @@ func observeSource(ctx context.Context, conninfo string) (ObservedSlots, error) 
 	for _, h := range append(config.Fallbacks, &pgconn.FallbackConfig{Host: config.Host, Port: config.Port}) {
 		hosts[formatKeyword("host", h.Host)+formatKeyword("port", strconv.Itoa(int(h.Port)))] = true
 	}
-	found, failed := make(chan ObservedSlots, len(hosts)), make(chan error, len(hosts))
+	found, failed := make(chan observedSource, len(hosts)), make(chan error, len(hosts))
 	for host := range hosts {
 		go func() {
-			if slots, err := observeServer[ObservedSlots](ctx, conninfo+" "+host, "SELECT "+observedSlots); err != nil {
+			if seen, err := observeServer[observedSource](ctx, conninfo+" "+host, observeSender); err != nil {
 				failed <- err
 			} else {
-				found <- slots
+				found <- seen
 			}
 		}()
 	}
 	var failures []error
 	for range hosts {
 		select {
-		case slots := <-found:
-			return slots, nil
+		case seen := <-found:
+			return &seen, nil
 		case err := <-failed:
 			failures = append(failures, err)
 		}
@@ -124,12 +158,14 @@ func parseObservedConninfo(conninfo string) (*pgconn.Config, error) {
 	// This also drops the keywords that only libpq knows, such as keepalives_idle.
 	config.RuntimeParams = map[string]string{
 		"application_name": Forward, "search_path": "pg_catalog, pg_temp", "client_encoding": "UTF8",
-		"default_transaction_read_only": "on", "statement_timeout": "3s",
+		"default_transaction_read_only": "on", "statement_timeout": "3s", "standard_conforming_strings": "on",
+		"role": "none", "jit": "off",
 	}
 	return config, nil
 }
 
-func observeServer[T observedLeader | ObservedSlots](ctx context.Context, conninfo, sql string) (value T, err error) {
+func observeServer[T observedLeader | observedSource | ObservedCopy](ctx context.Context, conninfo, sql string,
+) (value T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
 	config, err := parseObservedConninfo(conninfo)

@@ -35,7 +35,7 @@ func startObserved(t *testing.T, reply string) string {
 }
 
 func TestObserveQueriesTheSourceAndKeepsItsPassword(t *testing.T) {
-	dead, alive := startObserved(t, ""), startObserved(t, `{"pgrun_import_shop": {"lag": 7}}`)
+	dead, alive := startObserved(t, ""), startObserved(t, `{"slots": {"pgrun_import_shop": {"lag": 7}}}`)
 	for keywords, want := range map[string]string{
 		"host=127.0.0.1,127.0.0.1 port=" + dead + "," + alive: `"Lag":7`,
 		"host=127.0.0.1 port=" + dead:                         "timeout",

@@ -28,10 +28,20 @@ func (l *link) unsubscribe(ctx context.Context) error {
 	if is, err := l.isSubscribed(ctx); !is {
 		return err
 	}
-	for _, how := range []string{"DISABLE", "SET (slot_name = NONE)"} {
+	changes := []string{"DISABLE", "SET (slot_name = NONE)"}
+	if l.IgnoresSource { // for unfinished tables PostgreSQL connects, and would wait for a silent server without a timeout
+		changes = append(changes, "CONNECTION 'host=/nonexistent'")
+	}
+	for _, how := range changes {
 		if err := l.alterSubscription(ctx, how); err != nil {
 			return err
 		}
+	}
+	if err := l.recordEnd(ctx); err != nil {
+		return err
+	}
+	if err := l.unwatchWrites(ctx, func() bool { return true }); err != nil {
+		return err
 	}
 	return l.to.exec(ctx, "DROP SUBSCRIPTION "+l.name) // which also drops the slots of unfinished tables
 }
@@ -52,12 +62,34 @@ func (l *link) dropSlot(ctx context.Context) error {
 	}
 }
 
+// dropTableSlots drops the slots of unfinished tables that a subscription has left on an unreachable source.
+func (l *link) dropTableSlots(ctx context.Context) error {
+	if l.name == Backward {
+		return nil
+	}
+	admin := l.describeLocal("postgres")
+	defer admin.close(ctx)
+	// Such a slot is named after its subscription, its table and the subscriber's cluster.
+	orphaned, err := admin.queryValue(ctx, `SELECT pg_catalog.format('^pg_(?!(%s)_)\d+_sync_\d+_%s$',
+  (SELECT pg_catalog.string_agg(oid::pg_catalog.text, '|') FROM pg_catalog.pg_subscription), system_identifier)
+FROM pg_catalog.pg_control_system()`)
+	if orphaned == "" {
+		return err
+	}
+	return l.from.exec(ctx, unlessGone(`SELECT pg_catalog.pg_drop_replication_slot(slot_name)
+  FROM pg_catalog.pg_replication_slots WHERE NOT active AND database OPERATOR(pg_catalog.=) pg_catalog.current_database()
+    AND slot_name OPERATOR(pg_catalog.~) `+literal(orphaned)))
+}
+
 // unpublish drops the slot and the publication.
 func (l *link) unpublish(ctx context.Context) error {
 	if is, err := l.isReachable(ctx, l.from); !is {
 		return err
 	}
 	if err := l.dropSlot(ctx); err != nil {
+		return err
+	}
+	if err := l.dropTableSlots(ctx); err != nil {
 		return err
 	}
 	published, err := l.listPublished(ctx)
@@ -91,7 +123,11 @@ func (l *link) removeFrom(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	for _, statement := range identities.listValues() {
+	drops, err := s.listTriggerDrops(ctx)
+	if err != nil {
+		return err
+	}
+	for _, statement := range append(identities.listValues(), drops...) {
 		if err := s.execYielding(ctx, unlessGone(statement)); err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ func (t *task) review(ctx context.Context) error {
 	if !t.IsHandover {
 		return t.forAll((*link).reviewCopy)(ctx)
 	}
-	if err := t.forAll((*link).reviewCopy, (*link).reviewWriters, (*link).reviewOutage,
+	if err := t.forAll((*link).reviewCopy, (*link).reviewProof, (*link).reviewWriters, (*link).reviewOutage,
 		(*link).reviewSettings)(ctx); err != nil {
 		return err
 	}
@@ -65,13 +65,6 @@ func (l *link) reviewCopy(ctx context.Context) error {
 	} else if l.IsHandover {
 		l.note(l.database + ": " + gauge.Bytes.Format(slot.Current-slot.Confirmed) +
 			" of WAL are applied while clients still write")
-	}
-	due, _, err := l.listUnverified(ctx)
-	if err != nil {
-		return err
-	}
-	if len(due) > 0 && l.IsHandover {
-		l.note(l.database + ": these tables are verified first, and a difference ends the run: " + joinNames(listNames(due)))
 	}
 	subscribed, err := l.listSubscribed(ctx)
 	if err != nil {

@@ -27,7 +27,10 @@ type session struct {
 	isReadOnly bool
 	isSkipped  bool // the operator has given the server up
 	excluded   Exclusions
-	conn       *pgconn.PgConn
+	// skipsTriggers keeps event triggers from logging pgrun's DDL in a table, which would then differ from its copy.
+	skipsTriggers bool
+	loginError    error // of the last attempt
+	conn          *pgconn.PgConn
 }
 
 // remoteOptions need no superuser, and every version has them. Without row_security, a policy would hide rows in
@@ -52,7 +55,8 @@ func (t *task) describeSource(database string) *session {
 	return &session{
 		name: "the source", server: t.Source, database: cmp.Or(database, t.Source.Database, "postgres"),
 		password: t.SourcePassword, options: remoteOptions, isReadOnly: t.isReadOnly, isSkipped: t.IgnoresSource,
-		excluded: t.Excluded,
+		excluded:      t.Excluded,
+		skipsTriggers: t.IsBack || t.Operation == Unpublish,
 	}
 }
 
@@ -90,12 +94,16 @@ func (s *session) connect(ctx context.Context) error {
 		return err
 	}
 	settings.Password = s.password
-	if s.conn, err = pgconn.ConnectConfig(ctx, settings); err != nil {
-		lines := slices.Compact(strings.Split(err.Error(), "\n\t"))
+	if s.conn, s.loginError = pgconn.ConnectConfig(ctx, settings); s.loginError != nil {
+		lines := slices.Compact(strings.Split(s.loginError.Error(), "\n\t"))
 		return fmt.Errorf("cannot log in to %s: %s", s.name, strings.Join(lines[min(1, len(lines)-1):], "; "))
 	}
 	if s.isReadOnly {
 		return s.exec(ctx, pinSettings, s.excluded.formatSetting(), "SET default_transaction_read_only TO on")
+	}
+	if s.skipsTriggers {
+		return s.exec(ctx, pinSettings, s.excluded.formatSetting(),
+			"DO 'BEGIN SET session_replication_role TO replica; EXCEPTION WHEN insufficient_privilege THEN NULL; END'")
 	}
 	return s.exec(ctx, pinSettings, s.excluded.formatSetting())
 }

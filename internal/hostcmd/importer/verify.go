@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -70,18 +69,25 @@ func (c *comparison) addRound(from, to buckets, now time.Time) (differs bool) {
 	return differs
 }
 
-func formatHash(columns []string) string {
-	return "pg_catalog.hashtextextended(ROW(" + strings.Join(columns, ", ") + `)::pg_catalog.text COLLATE
-    pg_catalog."C", 0)`
+func formatRow(columns []string) string {
+	return "ROW(" + strings.Join(columns, ", ") + `)::pg_catalog.text COLLATE pg_catalog."C"`
 }
 
-// formatChecksums returns the query for a table's buckets. A large table has more, which saves readings.
-func (t table) formatChecksums() string {
-	count := 1 << 12
+func formatHash(columns []string) string {
+	return "pg_catalog.hashtextextended(" + formatRow(columns) + ", 0)"
+}
+
+// formatMask returns the bits of a hash that choose its bucket. A large table has more, which saves readings.
+func (t table) formatMask() string {
 	if t.Bytes > 64<<20 {
-		count = 1 << 16
+		return strconv.Itoa(1<<16 - 1)
 	}
-	mask := strconv.Itoa(count - 1)
+	return strconv.Itoa(1<<12 - 1)
+}
+
+// formatChecksums returns the query for a table's buckets.
+func (t table) formatChecksums() string {
+	mask := t.formatMask()
 	return `WITH hashes AS (SELECT ` + formatHash(t.Columns) + ` AS of_row, ` + formatHash(t.Key) + ` AS of_key
   FROM ONLY ` + quoteRelation(t.Name) + ` OFFSET 0)
 SELECT coalesce(pg_catalog.json_object_agg(bucket, sums), '{}') FROM (
@@ -94,25 +100,32 @@ SELECT coalesce(pg_catalog.json_object_agg(bucket, sums), '{}') FROM (
 
 const takeSnapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT 1"
 
-// readChecksums reads the tables on both sides, in snapshots that are as close as replication allows.
-func (l *link) readChecksums(ctx context.Context, reader *link, batch []*comparison) (from, to []buckets, err error) {
+// takeSnapshots begins a transaction in both sessions of the reader, as close together as replication allows.
+func (l *link) takeSnapshots(ctx context.Context, reader *link) error {
 	reading := l.progress.read()
 	if err := l.catchUp(ctx); err != nil {
-		return nil, nil, err
+		return err
 	}
 	if err := reader.to.connect(ctx); err != nil {
-		return nil, nil, err
+		return err
 	}
 	if err := reader.from.exec(ctx, takeSnapshot); err != nil {
-		return nil, nil, err
+		return err
 	}
 	if err := l.awaitMarker(ctx); err != nil {
-		return nil, nil, err
+		return err
 	}
 	if err := reader.to.exec(ctx, takeSnapshot); err != nil {
-		return nil, nil, err
+		return err
 	}
 	l.progress.set(reading)
+	return nil
+}
+
+func (l *link) readChecksums(ctx context.Context, reader *link, batch []*comparison) (from, to []buckets, err error) {
+	if err := l.takeSnapshots(ctx, reader); err != nil {
+		return nil, nil, err
+	}
 	return readBoth(ctx, reader, func(s *session, ctx context.Context) ([]buckets, error) {
 		all := make([]buckets, len(batch))
 		for i, c := range batch {
@@ -132,7 +145,7 @@ func (l *link) readChecksums(ctx context.Context, reader *link, batch []*compari
 // compareBatch returns the tables that differ.
 //
 // Gauge: that of compareTables.
-func (l *link) compareBatch(ctx context.Context, reader *link, tables []table) (different []string, err error) {
+func (l *link) compareBatch(ctx context.Context, reader *link, tables []table) (different []Mismatch, err error) {
 	var batch []*comparison
 	for _, t := range tables {
 		batch = append(batch, &comparison{table: t})
@@ -145,7 +158,11 @@ func (l *link) compareBatch(ctx context.Context, reader *link, tables []table) (
 		var open []*comparison
 		for i, c := range batch {
 			if c.addRound(from[i], to[i], time.Now()) {
-				different = append(different, c.table.Name)
+				m, err := l.explainMismatch(ctx, reader, c)
+				if err != nil {
+					return nil, err
+				}
+				different = append(different, m)
 			} else if len(c.open) > 0 {
 				open = append(open, c)
 			}
@@ -163,8 +180,8 @@ func (l *link) compareBatch(ctx context.Context, reader *link, tables []table) (
 // maxBatchBytes keeps a snapshot short, since it holds back vacuum.
 const maxBatchBytes = 256 << 20
 
-// compareTables returns the tables that differ, and records the others as verified in their versions.
-func (l *link) compareTables(ctx context.Context, tables []table, versions facts) (all []string, err error) {
+// compareTables has the outcome of each batch recorded, so that an interrupted run loses little.
+func (l *link) compareTables(ctx context.Context, tables []table, record func([]table, []Mismatch) error) error {
 	reader := l.newLink(l.database)
 	defer reader.from.close(ctx)
 	defer reader.to.close(ctx)
@@ -177,82 +194,13 @@ func (l *link) compareTables(ctx context.Context, tables []table, versions facts
 		l.progress.set(reading)
 		different, err := l.compareBatch(ctx, reader, tables[:size])
 		if err != nil {
-			return nil, err
+			return err
 		}
-		verified := facts{}
-		for _, t := range tables[:size] {
-			verified[t.Name] = versions[t.Name]
-		}
-		for _, name := range different {
-			verified[name] = ""
-		}
-		if err := l.local.exec(ctx, factVerified.formatStore(verified)); err != nil {
-			return nil, err
+		if err := record(tables[:size], different); err != nil {
+			return err
 		}
 		reading.Done += sumBytes(tables[:size])
-		all, tables = append(all, different...), tables[size:]
-	}
-	return all, nil
-}
-
-// selectTimeline changes with a failover, which can lose commits that the other side has seen.
-const selectTimeline = "SELECT pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8)"
-
-// joinSides returns the same text in both directions.
-func (l *link) joinSides(from, to string) string {
-	if l.name == Backward {
-		from, to = to, from
-	}
-	return from + " " + to
-}
-
-// listUnverified returns the tables that have not been equal in their present version; for a repeated import, all.
-func (l *link) listUnverified(ctx context.Context) ([]table, facts, error) {
-	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) (string, error) {
-		return s.queryValue(ctx, selectTimeline)
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	verified, err := l.local.readFacts(ctx, factVerified)
-	if err != nil {
-		return nil, nil, err
-	}
-	versions := facts{}
-	due := filter(l.replicated, func(t table) bool {
-		versions[t.Name] = l.joinSides(from+":"+t.Version, to+":"+l.received[t.Name].Version)
-		return verified[t.Name] != versions[t.Name] || l.IsCopied && !l.IsHandover
-	})
-	return due, versions, nil
-}
-
-func (l *link) verifyTables(ctx context.Context) error {
-	due, versions, err := l.listUnverified(ctx)
-	if err != nil {
-		return err
-	}
-	different, err := l.compareTables(ctx, due, versions)
-	if err != nil {
-		return err
-	}
-	if len(different) > 0 && l.Recopies {
-		l.warnNamed("tables of "+l.database+" differed, and were copied again", different)
-		if err := l.recopy(ctx, different); err != nil {
-			return err
-		}
-		if err := l.completeCopy(ctx); err != nil {
-			return err
-		}
-		again := filter(due, func(t table) bool { return slices.Contains(different, t.Name) })
-		different, err = l.compareTables(ctx, again, versions)
-		if err != nil {
-			return err
-		}
-	}
-	l.refuseNamed("", "tables of "+l.database+" have other rows on "+l.to.name+" than on "+l.from.name, different,
-		"run this again with -e recopy=true, which empties them on "+l.to.name+" and copies them again")
-	if len(different) == 0 && len(due) > 0 {
-		l.note(fmt.Sprintf("%s: tables with equal checksums: %d", l.database, len(due)))
+		tables = tables[size:]
 	}
 	return nil
 }

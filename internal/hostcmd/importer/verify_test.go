@@ -40,3 +40,28 @@ func TestChecksumsTellWritesFromWrongRows(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCopyIsMeasuredByWhatTakesLonger(t *testing.T) {
+	for size, want := range map[int64]string{8000: "1 of 2 tables", 1e9: "1.0 GB of 2.0 GB"} {
+		l := &link{replicated: []table{{Name: "a", Bytes: size}, {Name: "b", Bytes: size}}}
+		if got := l.measureCopy([]pendingTable{{Name: "b"}}).Amount(); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+func TestAProofOfFormat6IsVoid(t *testing.T) {
+	for stored, want := range map[string]int{"00000001:16400:700 00000001:16500:800": 1, Forward + " 1 1 0": 0} {
+		p := startFakePair(t)
+		p.local.answers["'verified') found"] = `{"name": "s.t", "value": "` + stored + `"}`
+		l := (&task{Request: p.request}).newLink("app")
+		l.replicated, l.fingerprint = []table{{Name: "s.t"}}, "1 1"
+		due, _, err := l.listUnverified(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if l.local.close(t.Context()); len(due) != want {
+			t.Errorf("%s: %d tables are due", stored, len(due))
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -62,7 +63,7 @@ func (w *healthWatch) check(ctx context.Context, failure error) (slotState, erro
   WHERE key OPERATOR(pg_catalog.~) '_error_count$' AND subid OPERATOR(pg_catalog.=) `+l.subscription())
 	failure = cmp.Or(failure, err)
 	if !slot.IsActive || w.errorCount != "" && count != w.errorCount {
-		failure = cmp.Or(failure, errors.New("its subscription keeps failing, for a reason in the log of "+l.to.name))
+		failure = cmp.Or(failure, errFailing)
 	}
 	w.errorCount = count
 	if w.failuresInARow++; !slot.IsActive {
@@ -79,7 +80,21 @@ func (w *healthWatch) check(ctx context.Context, failure error) (slotState, erro
 	if !w.hasGivenUp() {
 		return slot, nil
 	}
+	if errors.Is(failure, errFailing) {
+		return slot, l.blameSubscription(failure)
+	}
 	return slot, failure
+}
+
+var errFailing = errors.New("its subscription keeps failing")
+
+// blameSubscription has the caller quote the new cluster's log. That of the source cannot be read.
+func (l *link) blameSubscription(failure error) error {
+	if l.name == Backward {
+		return fmt.Errorf("%w; the log of %s has the table and the error, if there is one", failure, l.to.name)
+	}
+	l.reply.FailingDatabase = l.database
+	return failure
 }
 
 // hasGivenUp is quicker for a table that fails while both servers work.
@@ -138,12 +153,16 @@ func (l *link) awaitTables(ctx context.Context) error {
 	}
 }
 
+// tableCost is about how many bytes are copied in the time that the worker and the slot of one table take.
+const tableCost = 4 << 20
+
+// measureCopy counts bytes or tables, whichever will take longer.
 func (l *link) measureCopy(pending []pendingTable) gauge.Reading {
 	reading := gauge.Reading{What: "copy of " + l.database, Unit: gauge.Bytes, Total: sumBytes(l.replicated),
 		Pulse: int64(len(pending))}
 	copied := map[string]int64{}
 	for _, t := range pending {
-		copied[t.Name] = t.Copied
+		copied[normalizeNames(t.Name)] = t.Copied
 		reading.Pulse += t.Copied
 	}
 	for _, t := range l.replicated {
@@ -152,6 +171,10 @@ func (l *link) measureCopy(pending []pendingTable) gauge.Reading {
 		} else {
 			reading.Done += t.Bytes
 		}
+	}
+	if left, all := int64(len(pending)), int64(len(l.replicated)); left*tableCost > reading.Left() {
+		reading.What = "copy of the tables of " + l.database
+		reading.Unit, reading.Done, reading.Total = "tables", max(0, all-left), all
 	}
 	return reading
 }
@@ -166,7 +189,7 @@ func (l *link) recopyOrphans(ctx context.Context, pending []pendingTable, suspec
 	var found []string
 	for _, t := range pending {
 		if !strings.Contains(slots, t.Slot) && t.Name != l.markers() {
-			found = append(found, t.Name)
+			found = append(found, normalizeNames(t.Name))
 		}
 	}
 	if certain := subtract(found, subtract(found, suspects)); len(certain) > 0 {
@@ -180,9 +203,13 @@ func (l *link) sendMarker(ctx context.Context, token string) error {
 }
 
 // awaitMarker returns once the receiving side has all that the sending side had committed at the call.
+func (l *link) awaitMarker(ctx context.Context) error { return l.followMarker(ctx, func() {}) }
+
+// followMarker is like awaitMarker, and calls onMoved whenever the link has come closer.
 //
-// Gauge: the WAL that the slot has not confirmed.
-func (l *link) awaitMarker(ctx context.Context) error {
+// Gauge: the WAL that the slot has not confirmed; within one transaction, the work of the link's processes.
+func (l *link) followMarker(ctx context.Context, onMoved func()) error {
+	var seen motion
 	token, watch, began := rand.Text(), healthWatch{link: l}, time.Now()
 	failure := l.sendMarker(ctx, token)
 	for checked := began; ; {
@@ -197,6 +224,13 @@ func (l *link) awaitMarker(ctx context.Context) error {
 				return err
 			}
 			l.reportLag(slot)
+			isSlotStill := slot.Confirmed == seen.confirmed
+			if sender, worker := l.readProcesses(ctx); seen.add(slot, sender, worker) {
+				if onMoved(); isSlotStill {
+					l.progress.set(gauge.Reading{What: "replication of a large transaction in " + l.database})
+					l.progress.beat()
+				}
+			}
 			checked, failure = time.Now(), l.sendMarker(ctx, token) // a failover may have lost it
 		}
 		if err := modules.Pause(ctx, min(time.Second, 2*time.Millisecond+time.Since(began)/10)); err != nil {

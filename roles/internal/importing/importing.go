@@ -3,6 +3,7 @@ package importing
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
@@ -92,6 +93,13 @@ type Plan struct {
 	HasRollback bool `json:"has_rollback,omitempty"`
 	// IsClean is set once the replication into this cluster has been removed after the switchover.
 	IsClean bool `json:"is_clean,omitempty"`
+	// IsForced is set once this cluster was chosen without the source's last rows. Nothing may flow back then.
+	IsForced bool `json:"is_forced,omitempty"`
+	// HasLeftovers is set if the source was ignored when its slots were due to be dropped.
+	HasLeftovers bool `json:"has_leftovers,omitempty"`
+	// Nonce differs in each write. The client of etcd takes an equal value for its own, so two runs that make the same
+	// change would both succeed.
+	Nonce string `json:"nonce,omitempty"`
 
 	journal *runner.Journal // as this host has last read or written it
 }
@@ -127,8 +135,27 @@ func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) er
 	if p.journal == nil {
 		p.journal = &runner.Journal{Procedure: Name, Step: Begin, Owner: o.Operator}
 	}
-	p.journal.What = p.Describe()
+	p.journal.What, p.Nonce = p.Describe(), rand.Text()
 	return procedure.Write(ctx, h, o.View, p.journal, p)
+}
+
+// Enter is like Write, with another phase. After a failure, p keeps its phase.
+func (p *Plan) Enter(ctx context.Context, h modules.Host, o *runner.Observer, phase Phase) error {
+	next := *p
+	next.Phase = phase
+	if err := next.Write(ctx, h, o); err != nil {
+		return err
+	}
+	*p = next
+	return nil
+}
+
+// Revision identifies the stored state as this host has last read or written it. It is 0 if there is none.
+func (p *Plan) Revision() int64 {
+	if p == nil || p.journal == nil {
+		return 0
+	}
+	return p.journal.Revision
 }
 
 // Close deletes the procedure state.

@@ -17,7 +17,8 @@ var standalone = codes(fault.Other, fault.UnattendedRunFailed, fault.Certificate
 	fault.VersionsDiffer, fault.LocaleMissing, fault.MaintenanceScheduled, fault.UnknownMember, fault.SlotLost,
 	fault.SlotMissing, fault.StandbySlotLost, fault.PoolerProcessMissing, fault.ImportSlotNearLimit,
 	fault.RestoreTestUnfinished, fault.RestoreLeftover, fault.PasswordExpiring, fault.CollationMismatch,
-	fault.ConfigurationDrift, fault.RecoveryConflicts, fault.ImportRollbackFailing)
+	fault.ConfigurationDrift, fault.RecoveryConflicts, fault.ImportRollbackFailing, fault.ImportCopyDiffers,
+	fault.ImportCopyStalled)
 
 func TestEveryCodeHasItsPlace(t *testing.T) {
 	var placed group

@@ -39,6 +39,7 @@ type Run struct {
 	surveyed    *importing.Plan // a new import that has passed its checks
 	isReviewed  bool            // the next step has passed its checks on this host
 	warned      []string        // what this run has shown already
+	revision    int64           // of the procedure state on which that step was decided
 	hasWork     bool
 	hasRollback bool
 	barred      time.Time // when clients lost their server
@@ -97,7 +98,8 @@ func (i Import) Actions() []runner.Action {
 			}},
 		{Name: importing.Switch, Do: i.newAction(unlessCheck(onLeader((*part).switchClients)))},
 		{Name: importing.Undoable, Unanimous: true, Do: i.newAction(onLeader((*part).checkUndo)), Takes: []runner.Variable{
-			keyless, recopy, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource, ignoreRights),
+			keyless, recopy, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource, ignoreRights,
+				importer.IgnoreChecksums),
 			runner.Consent(),
 		}},
 		{Name: importing.Undo, Do: i.newAction(unlessCheck((*part).undoImport))},
@@ -157,7 +159,9 @@ func (i Import) newAction(do partStep) func(context.Context, *runner.Target) err
 			return err
 		}
 		p.isLeader = leader == t.Host.Name
-		return do(p, ctx)
+		err = do(p, ctx)
+		p.run.revision = p.plan.Revision()
+		return err
 	}
 }
 
@@ -186,11 +190,16 @@ func onLeader(do partStep) partStep {
 	}
 }
 
-// unlessCheck is for the plays after the one that shows the plan.
+// unlessCheck is for the plays after the one that shows the plan. Each reads the procedure state again, and goes on
+// only if that is still the one which the plan was made for.
 func unlessCheck(do partStep) partStep {
 	return func(p *part, ctx context.Context) error {
 		if p.Check {
 			return nil
+		}
+		if p.run.isReviewed && p.plan.Revision() != p.run.revision {
+			return runner.Refusing("another run has changed the import of %s since this run made its plan", p.Cluster).
+				Next("run `pgrun status`, which shows where the import stands").Next("run this again if it is still needed")
 		}
 		return do(p, ctx)
 	}
@@ -205,8 +214,10 @@ func ignoring(value string) override.Option { return override.Option{Variable: "
 
 func (p *part) ignores(value string) bool { return ignoring(value).IsGiven(p.Observer) }
 
-// savePlan stores the plan as a step.
-func (p *part) savePlan(ctx context.Context) error {
-	return p.Ensure(ctx, procedure.Always("procedure state: "+string(p.plan.Phase),
-		func(ctx context.Context, h modules.Host) error { return p.plan.Write(ctx, h, p.Observer) }))
+// savePlan stores the plan as a step. It fails if another run has changed the state.
+func (p *part) savePlan(ctx context.Context) error { return p.enterPhase(ctx, p.plan.Phase) }
+
+func (p *part) enterPhase(ctx context.Context, phase importing.Phase) error {
+	return p.Ensure(ctx, procedure.Always("procedure state: "+string(phase),
+		func(ctx context.Context, h modules.Host) error { return p.plan.Enter(ctx, h, p.Observer, phase) }))
 }

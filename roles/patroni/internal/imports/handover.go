@@ -63,13 +63,15 @@ func (h handover) retractSwitch() error {
 
 // settleOpening goes back if it can, since a crash may have lost drained rows that the source still has.
 func (h handover) settleOpening() error {
+	if err := h.record(importing.Opening); err != nil {
+		return err
+	}
 	err := h.operate(importer.Retract, forward)
 	if err == nil {
 		return h.abortSwitch()
 	}
 	if !runner.IsRefused(err) {
-		return modules.Hint(err, "if the source is gone for good, `pgrun import-switchover.yml -e ignore=source` opens "+
-			"this cluster as it is")
+		return err
 	}
 	if err := h.operate(importer.Open, forward); err != nil {
 		return err
@@ -82,6 +84,21 @@ func (h handover) completeSwitch() error {
 		return err
 	}
 	return h.record(importing.Switched)
+}
+
+// takeOver goes from any phase to Switched, without the source. If it is interrupted, this cluster is still barred, as
+// after a lost switchover.
+func (h handover) takeOver() error {
+	if err := h.record(importing.Switched); err != nil {
+		return err
+	}
+	if err := h.operate(importer.Salvage, forward); err != nil {
+		return err
+	}
+	if err := h.setClosed(false); err != nil {
+		return err
+	}
+	return h.operate(importer.Open, forward)
 }
 
 // switchBack goes from Switched to Undoing, or back to Switched.
@@ -147,10 +164,7 @@ func explainAbort(cause, abort error, side string) error {
 func (p *part) handOver(ctx context.Context, name string, sequence func(handover) error) error {
 	return p.Ensure(ctx, procedure.Always(name, func(ctx context.Context, h modules.Host) error {
 		return sequence(handover{
-			record: func(phase importing.Phase) error {
-				p.plan.Phase = phase
-				return p.plan.Write(ctx, h, p.Observer)
-			},
+			record:    func(phase importing.Phase) error { return p.plan.Enter(ctx, h, p.Observer, phase) },
 			operate:   func(operation importer.Operation, way direction) error { return p.operate(ctx, h, operation, way) },
 			setClosed: func(isClosed bool) error { return setClosed(ctx, h, p.Target, p.imp.Member, isClosed) },
 		})
@@ -159,7 +173,7 @@ func (p *part) handOver(ctx context.Context, name string, sequence func(handover
 
 // settleInterrupted comes before any check that could refuse or take long, since clients are waiting.
 func (p *part) settleInterrupted(ctx context.Context) error {
-	if !p.isIn(importing.Switching, importing.Opening, importing.Returning) {
+	if !p.isIn(importing.Switching, importing.Opening, importing.Returning) || p.ignores(ignoreSource) {
 		return nil
 	}
 	p.Plan(0, "an interrupted run may have barred both sides: one of them is opened first, then the checks follow")

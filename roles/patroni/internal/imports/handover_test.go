@@ -123,3 +123,14 @@ func TestAFailedDrainReopensTheSource(t *testing.T) {
 		t.Errorf("got %+v", w)
 	}
 }
+
+func TestATakeOverLetsClientsInLast(t *testing.T) {
+	for failAt := range 5 {
+		w := &world{t: t, phase: importing.Following, arePortsClosed: true, failAt: failAt,
+			isOpen: map[direction]bool{}, hasAllRows: map[direction]bool{backward: true}}
+		hasFailed := w.newHandover().takeOver() != nil
+		if w.isOpen[backward] == hasFailed || !hasFailed && (w.arePortsClosed || w.phase != importing.Switched) {
+			t.Errorf("failed: %t, with %+v", hasFailed, w)
+		}
+	}
+}

@@ -13,8 +13,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/importing"
 	"github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -45,7 +47,7 @@ func (p *part) newRequest(operation importer.Operation, way direction) importer.
 	r := importer.Request{
 		Operation: operation, IsBack: way == backward, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut, Excluded: p.plan.Excluded,
 		ID: p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
-		HasRollback: p.plan.HasRollback, Keyless: cmp.Or(p.Given["keyless"], p.plan.Keyless),
+		HasRollback: p.plan.HasRollback && !p.plan.IsForced, Keyless: cmp.Or(p.Given["keyless"], p.plan.Keyless),
 		Recopies: p.Given["recopy"] == "true", IgnoresSchema: p.ignores(ignoreSchema), IgnoresSource: p.ignores(ignoreSource),
 		Bin: member.Server(p.View).Bin, Major: member.Major(p.View), IgnoresRights: p.ignores(ignoreRights),
 		Local: importer.Source{Hosts: []string{"/var/run/postgresql"}, Ports: []string{strconv.Itoa(section.Port)},
@@ -53,6 +55,8 @@ func (p *part) newRequest(operation importer.Operation, way direction) importer.
 		Members:         importer.Source{User: importer.Forward, SSLMode: "prefer"},
 		MembersPassword: probe.Password(p.imp.SuperuserPassword, "import "+p.plan.ID).Reveal(),
 	}
+	r.IgnoresChecksums, r.WasDrained = p.ignores(importer.IgnoreChecksums), !p.plan.IsForced
+	r.Inventory = describeInventory(p.View)
 	p.Hide(r.MembersPassword)
 	for peer := range p.Each("postgres") {
 		published, _ := rest.PublishedBy(peer)
@@ -112,6 +116,9 @@ func (p *part) judge(reply importer.Reply) error {
 	if slices.ContainsFunc(open, func(o importer.Obstacle) bool { return o.Ignore == "" }) {
 		err = listObstacles(open)
 	}
+	if reply.Failure != "" && reply.IsSourceSilent && p.plan.Revision() != 0 && !p.isIn(importing.Undone) {
+		return errors.Join(err, modules.Hint(errors.New(reply.Failure), "%s", adviseWithoutSource(p.plan, p.plan.IsCopied)))
+	}
 	if reply.Failure != "" {
 		return errors.Join(err, errors.New(reply.Failure))
 	}
@@ -165,7 +172,8 @@ func writeRequest(ctx context.Context, h modules.Host, dir string, request impor
 	return nil
 }
 
-func readResult[T importer.Reply | gauge.Reading](ctx context.Context, r modules.Reader, file string) (T, error) {
+func readResult[T importer.Reply | importer.Stall | gauge.Reading](ctx context.Context, r modules.Reader, file string,
+) (T, error) {
 	var value T
 	text, err := r.ReadFile(ctx, file, 0)
 	if err != nil {
@@ -179,6 +187,7 @@ func readResult[T importer.Reply | gauge.Reading](ctx context.Context, r modules
 //
 // Gauge: the operation's own.
 func (p *part) execute(ctx context.Context, h modules.Host, request importer.Request) (importer.Reply, error) {
+	request.MaxOutage, request.Barred = maxoutage.Of(ctx), p.run.barred
 	if err := writeRequest(ctx, h, stepDir, request); err != nil {
 		return importer.Reply{}, err
 	}
@@ -208,13 +217,17 @@ func (p *part) operate(ctx context.Context, h modules.Host, operation importer.O
 		p.run.barred = reply.Barred
 	}
 	if operation == importer.Unsubscribe && way == backward && reply.Failure != "" {
-		return modules.Hint(p.conclude(reply), "if the source is gone for good, add -e ignore=source")
+		reply.IsSourceSilent = false // the same command is the way on
+		return modules.Hint(p.conclude(ctx, reply), "if the source is gone for good, add -e ignore=source")
 	}
-	return p.conclude(reply)
+	return p.conclude(ctx, reply)
 }
 
 // conclude is judge for work, whose notes are the report.
-func (p *part) conclude(reply importer.Reply) error {
+func (p *part) conclude(ctx context.Context, reply importer.Reply) error {
+	if reply.FailingDatabase != "" {
+		reply.Failure += explainFailing(ctx, p.Observer, reply.FailingDatabase)
+	}
 	for _, note := range reply.Notes {
 		p.Report(note, 0)
 	}
@@ -284,5 +297,5 @@ func (p *part) runCopy(ctx context.Context, request importer.Request) (reply imp
 	if !request.IsCopied && earlier.ID == request.ID {
 		reply.Warnings = append(earlier.Warnings, reply.Warnings...)
 	}
-	return reply, p.conclude(reply)
+	return reply, p.conclude(ctx, reply)
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/roles/internal/importing"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -24,6 +23,9 @@ func describeLostSwitch(plan *importing.Plan, barred []string) string {
 	})
 	if len(lost) == 0 {
 		return ""
+	}
+	if plan.IsForced {
+		return "the switchover without the source has not opened " + journal.Clean(strings.Join(lost, ", "))
 	}
 	return "a failover has lost the commit that opened " + journal.Clean(strings.Join(lost, ", ")) +
 		", so both sides are barred, and this one may lack the last rows and sequence values"
@@ -53,17 +55,4 @@ func (p *part) checkLostSwitch(ctx context.Context, choice string) (isLost bool,
 	}
 	p.Warn("accepted by -e ignore=%s: %s", choice, what)
 	return true, nil
-}
-
-// settleLostSwitch opens this cluster again, if the operator has chosen it.
-func (p *part) settleLostSwitch(ctx context.Context) error {
-	isLost, err := p.checkLostSwitch(ctx, ignoreSource)
-	if err != nil {
-		return err
-	}
-	if !isLost {
-		return nil
-	}
-	p.Plan(0, "%s is opened as it is", p.Cluster)
-	return p.perform(ctx, "let clients in", importer.Open, forward)
 }

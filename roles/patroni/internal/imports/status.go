@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,17 +12,11 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
-	"github.com/pgrun/pgrun/internal/hostlog"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/record"
-	"github.com/pgrun/pgrun/internal/wal"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/importing"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/observe"
-	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -64,10 +57,16 @@ func (r *statusReport) addImport(ctx context.Context, isPrimary bool, barred []s
 		r.status.AddFindings(newUnfinishedFinding().Cure(what, adviseOnLostSwitch()))
 		return nil
 	}
-	if r.addPhase(); isPrimary && (p.Phase == importing.Following || p.Phase == importing.Switched && p.HasRollback) {
-		return r.addReplication(ctx)
+	var err error
+	known := len(r.status.Findings)
+	if isPrimary && (p.Phase == importing.Following || p.Phase == importing.Switched && p.HasRollback && !p.IsForced) {
+		err = r.addReplication(ctx)
 	}
-	return nil
+	// Only a leader without a fault knows that the switchover is the next step.
+	if p.Phase != importing.Following || isPrimary && len(r.status.Findings) == known {
+		r.addPhase()
+	}
+	return err
 }
 
 func (r *statusReport) addNote(text string, figures gauge.Figures) {
@@ -101,29 +100,26 @@ func (r *statusReport) addPhase() {
 	const outage = " has not finished, so clients may be unable to write on either side"
 	f := newUnfinishedFinding()
 	source, unless := r.plan.Source.String(), advice.Say("unless it is still running, ")
+	orElse := advice.Say("; ").Add(adviseWithoutSource(r.plan, r.plan.IsCopied))
 	switch p := r.plan; {
 	case p.Phase == importing.Switching, p.Phase == importing.Opening:
-		r.status.AddFindings(f.Cure("the switchover from "+source+outage, unless.Run("import-switchover.yml")))
+		r.status.AddFindings(f.Cure("the switchover from "+source+outage, unless.Run("import-switchover.yml").Add(orElse)))
 	case p.Phase == importing.Returning, p.Phase == importing.Undoing:
-		r.status.AddFindings(f.Cure("the rollback to "+source+outage, unless.Run("import-undo.yml")))
+		r.status.AddFindings(f.Cure("the rollback to "+source+outage, unless.Run("import-undo.yml").Add(orElse)))
 	case p.Phase == importing.Switched && !p.IsClean:
 		r.addFault(f.Code, "", "the switchover has left slots on "+source+", which keep its WAL",
-			unless.Run("import-switchover.yml"))
+			unless.Run("import-switchover.yml").Add(orElse))
 	default:
-		r.addNote(p.Describe(), nil)
+		r.status.Notes = slices.Insert(r.status.Notes, 0, runner.Note{Subject: importing.Name, Text: p.Describe()})
 	}
 }
 
 func (r *statusReport) addReplication(ctx context.Context) error {
-	server := member.Server(r.View)
-	argv := program.ArgvNow(ctx, r, importer.Observe(), server.Socket, strconv.Itoa(server.Port))
-	result, err := r.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
-	if err != nil {
-		return fmt.Errorf("cannot read the import's subscriptions and slots: %w", err)
-	}
-	if err := json.Unmarshal(result.Stdout, &r.seen); err != nil {
+	var err error
+	if r.seen, err = observeImport(ctx, r.Observer); err != nil {
 		return err
 	}
+	r.addMismatches()
 	if r.plan.Phase == importing.Switched {
 		r.addBackward()
 		return nil
@@ -138,7 +134,8 @@ func (r *statusReport) addReplication(ctx context.Context) error {
 		_ = json.Unmarshal(text, &reading) // the unit may have written none yet
 		observe.AddProgress(r.status, new(gauge.Meter).Add(reading, time.Now()))
 	}
-	r.addForward(ctx, unit.Running())
+	isStalled := r.addStall(ctx)
+	r.addForward(ctx, unit.Running() || isStalled)
 	return nil
 }
 
@@ -147,7 +144,9 @@ func (r *statusReport) addForward(ctx context.Context, isCopying bool) {
 	if r.seen.SourceError != "" {
 		r.addFault(fault.ImportSourceUnreachable, "", fmt.Sprintf("%s cannot query the source %s, whose slots keep WAL (%s)",
 			r.Host.Name, source, journal.Clean(r.seen.SourceError)),
-			advice.Say("check that it runs, and lets the role "+r.plan.Source.User+" in from all members"))
+			advice.Say("check that it runs, and lets the role "+r.plan.Source.User+" in from all members; ").
+				Add(adviseWithoutSource(r.plan, r.isComplete())))
+		return // the cure of any other fault needs the source
 	}
 	var slots []importer.ObservedSlot
 	for _, database := range r.plan.Databases {
@@ -156,14 +155,14 @@ func (r *statusReport) addForward(ctx context.Context, isCopying bool) {
 		slot, exists := r.seen.SourceSlots[importer.SlotName(importer.Forward, database)]
 		switch {
 		case !sub.IsEnabled && isCopying: // the unit has not come to it
-		case sub.OID != "" && r.seen.SourceError == "" && (!exists || slot.IsLost):
+		case sub.OID != "" && (!exists || slot.IsLost):
 			r.addFault(fault.ImportSlotLost, database, name+" has lost its slot on "+source+", so the copy lacks changes",
 				advice.Run("import-undo.yml").Say(", then ").Run("import.yml").Say(", which begins again"))
 			continue
 		case !sub.IsEnabled:
 			r.addFault(fault.ImportSubscriptionFailing, database, name+" is disabled or missing", advice.Run("import.yml"))
 		default:
-			r.addWorker(ctx, database, name, sub)
+			r.addWorker(ctx, database, name)
 		}
 		if exists {
 			slots = append(slots, addTableSlots(slot, r.seen.SourceSlots, sub))
@@ -189,23 +188,10 @@ func addTableSlots(slot importer.ObservedSlot, all importer.ObservedSlots, sub i
 	return slot
 }
 
-// applyContext matches the subscription and the commit's location in the context of an apply worker's error.
-var applyContext = regexp.MustCompile(`\bpg_(\d+)\b.*\b([0-9A-F]+/[0-9A-F]+)`)
-
 // addWorker also reports a worker that runs: it may take minutes to reach the row that it keeps failing on.
-func (r *statusReport) addWorker(ctx context.Context, database, name string, sub importer.ObservedSubscription) {
-	var isStuck bool
-	logged := member.Logs(r.View).QuoteErrors(ctx, r, func(m hostlog.Message) bool {
-		match := applyContext.FindStringSubmatch(m.Context)
-		if match == nil {
-			return !sub.IsReceiving && m.Severity != "LOG" && strings.HasPrefix(m.Process, "logical replication")
-		}
-		commit, _ := wal.ParseLSN(match[2]) // 0 if it is none
-		isStuck = m.Severity == "ERROR" && match[1] == sub.OID && uint64(commit) >= sub.Applied
-		return isStuck
-	})
-	if isStuck || !sub.IsReceiving {
-		r.addFault(fault.ImportSubscriptionFailing, database, name+" applies no changes ("+logged+")",
+func (r *statusReport) addWorker(ctx context.Context, database, name string) {
+	if what := describeFailing(ctx, r.Observer, r.seen, database); what != "" {
+		r.addFault(fault.ImportSubscriptionFailing, database, name+" "+what,
 			advice.Say("if the source's schema has changed, make the same change on "+r.Host.Name+"; ").Run("import.yml").
 				Say(", which names what differs"))
 	}
@@ -213,7 +199,8 @@ func (r *statusReport) addWorker(ctx context.Context, database, name string, sub
 
 func (r *statusReport) addBackward() {
 	source := r.plan.Source.String()
-	finish := advice.Say("to do without a rollback, ").Run("import-switchover.yml", "-e", "finish=true")
+	finish := advice.Say("to do without a rollback, ").Run("import-switchover.yml", "-e", "finish=true").
+		Say(", with -e ignore=source if the source is gone")
 	var slots []importer.ObservedSlot
 	for _, database := range r.plan.Databases {
 		name := "the replication of the database " + journal.Clean(database) + " back to " + source

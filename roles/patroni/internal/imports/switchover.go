@@ -15,12 +15,20 @@ func (p *part) isFinishing() bool { return p.Given["finish"] == "true" }
 
 // checkSwitchover is the first play of import-switchover.yml.
 func (p *part) checkSwitchover(ctx context.Context) error {
+	isLost, err := p.checkLostSwitch(ctx, ignoreSource)
+	if err != nil {
+		return err
+	}
+	if isLost || p.plan != nil && p.ignores(ignoreSource) && !p.isIn(importing.Switched, importing.Finishing) {
+		return p.openWithoutSource(ctx)
+	}
 	if err := p.settleInterrupted(ctx); err != nil {
 		return err
 	}
-	if err := p.settleLostSwitch(ctx); err != nil {
-		return err
-	}
+	return p.checkSettled(ctx)
+}
+
+func (p *part) checkSettled(ctx context.Context) error {
 	p.run.isReviewed = true
 	switch {
 	case p.plan == nil && p.isFinishing(), p.isIn(importing.Switching, importing.Opening, importing.Returning):
@@ -31,12 +39,20 @@ func (p *part) checkSwitchover(ctx context.Context) error {
 		if !p.isFinishing() {
 			return nil
 		}
-		p.Plan(0, "the replication back to %s ends, so that there is no rollback; the source stays barred", p.plan.Source)
+		p.planFinish()
 		return procedure.WouldChange(ctx, p.Target, "the end of the import")
 	case !p.isIn(importing.Following) || !p.plan.IsCopied || p.isFinishing():
 		return runner.Refusing("%s", p.plan.Describe())
 	}
 	return p.reviewSwitchover(ctx)
+}
+
+func (p *part) planFinish() {
+	if p.plan.IsForced {
+		p.Plan(0, "the import ends; pgrun does not bar %s, so keep clients away from it", p.plan.Source)
+		return
+	}
+	p.Plan(0, "the replication back to %s ends, so that there is no rollback; the source stays barred", p.plan.Source)
 }
 
 func (p *part) reviewSwitchover(ctx context.Context) error {
@@ -94,12 +110,14 @@ func (p *part) stageRollback(ctx context.Context) error {
 }
 
 func (p *part) finishImport(ctx context.Context) error {
+	if err := p.savePlan(ctx); err != nil { // no other run has begun a rollback
+		return err
+	}
 	// This fails while the source cannot be reached, and leaves the rollback possible.
 	if err := p.perform(ctx, "the source stops following", importer.Unsubscribe, backward); err != nil {
 		return err
 	}
-	p.plan.Phase = importing.Finishing
-	if err := p.savePlan(ctx); err != nil {
+	if err := p.enterPhase(ctx, importing.Finishing); err != nil {
 		return err
 	}
 	if err := p.removeAll(ctx); err != nil {

@@ -6,9 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/override"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/importing"
-	"github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -33,19 +31,30 @@ func (p *part) checkUndo(ctx context.Context) error {
 		if err := p.reviewReturn(ctx); err != nil {
 			return err
 		}
-	case !p.isIn(importing.Following, importing.Undoing):
+	case !p.canAbandon():
 		return nil
+	case p.ignores(ignoreSource):
+		p.Plan(0, "%s is not contacted; %s keeps its copy, and is closed to clients", p.plan.Source, p.Cluster)
+		return procedure.WouldChange(ctx, p.Target, "the rollback")
 	}
 	p.Plan(0, "pgrun's slots and objects are dropped on %s; %s keeps its copy, and is closed to clients", p.plan.Source,
 		p.Cluster)
 	return procedure.WouldChange(ctx, p.Target, "the rollback")
 }
 
+// canAbandon reports whether a rollback has work to do, but no rows to bring back.
+func (p *part) canAbandon() bool {
+	if p.ignores(ignoreSource) {
+		return p.isIn(importing.Following, importing.Undoing, importing.Switching)
+	}
+	return p.isIn(importing.Following, importing.Undoing) || p.isIn(importing.Undone) && p.plan.HasLeftovers
+}
+
 func (p *part) reviewReturn(ctx context.Context) error {
 	if _, err := p.checkLostSwitch(ctx, ignoreRows); err != nil {
 		return err
 	}
-	if p.plan.HasRollback && !p.ignores(ignoreRows) {
+	if p.plan.HasRollback && !p.plan.IsForced && !p.ignores(ignoreRows) {
 		_, err := p.reviewHandover(ctx, backward, p.Cluster, p.plan.Source.String())
 		return err
 	}
@@ -62,13 +71,10 @@ func (p *part) reviewReturn(ctx context.Context) error {
 
 // undoImport gives the clients back to the source. A former leader may still run a copy.
 func (p *part) undoImport(ctx context.Context) error {
-	if !p.isIn(importing.Following, importing.Switched, importing.Undoing) {
+	if !p.isIn(importing.Switched) && !p.canAbandon() {
 		return nil
 	}
-	err := p.Ensure(ctx, procedure.Always("no copy runs", func(ctx context.Context, h modules.Host) error {
-		return job.Stop(ctx, h, copyUnit)
-	}))
-	if err != nil {
+	if err := p.stopCopy(ctx); err != nil {
 		return err
 	}
 	switch {
@@ -76,7 +82,11 @@ func (p *part) undoImport(ctx context.Context) error {
 		return nil
 	case !p.run.isReviewed:
 		return errLeaderChanged
-	case !p.isIn(importing.Switched) || p.ignores(ignoreRows):
+	}
+	if err := p.savePlan(ctx); err != nil { // no other run has changed the phase
+		return err
+	}
+	if !p.isIn(importing.Switched) || p.ignores(ignoreRows) {
 		return p.handOver(ctx, "the source accepts writes", handover.abandon)
 	}
 	if err := p.removeForward(ctx); err != nil {
@@ -97,6 +107,10 @@ func (p *part) cleanUp(ctx context.Context) error {
 		p.Report("the clients have moved, with all rows", time.Since(p.run.barred))
 	}
 	switch {
+	case p.isIn(importing.Switched) && p.plan.IsForced:
+		if err := p.removeBoth(ctx); err != nil {
+			return err
+		}
 	case p.isIn(importing.Switched) && !p.plan.IsClean:
 		if err := p.removeForward(ctx); err != nil {
 			return err
@@ -105,8 +119,7 @@ func (p *part) cleanUp(ctx context.Context) error {
 		if err := p.removeAll(ctx); err != nil {
 			return err
 		}
-		p.plan.Phase = importing.Undone
-		if err := p.savePlan(ctx); err != nil {
+		if err := p.enterPhase(ctx, importing.Undone); err != nil {
 			return err
 		}
 	default:
@@ -118,7 +131,7 @@ func (p *part) cleanUp(ctx context.Context) error {
 
 // removeForward ends the replication into this cluster.
 func (p *part) removeForward(ctx context.Context) error {
-	if p.plan.IsClean {
+	if p.plan.IsClean && (!p.plan.HasLeftovers || p.ignores(ignoreSource)) {
 		return nil
 	}
 	if err := p.perform(ctx, "drop the subscriptions", importer.Unsubscribe, forward); err != nil {
@@ -132,7 +145,7 @@ func (p *part) removeForward(ctx context.Context) error {
 	if err := p.perform(ctx, "drop the source's slots and publications", importer.Unpublish, forward); err != nil {
 		return err
 	}
-	p.plan.IsClean = true
+	p.plan.IsClean, p.plan.HasLeftovers = true, p.ignores(ignoreSource)
 	return p.savePlan(ctx)
 }
 
@@ -154,19 +167,29 @@ func (p *part) removeRollback(ctx context.Context) error {
 	return p.savePlan(ctx)
 }
 
+func (p *part) removeBoth(ctx context.Context) error {
+	if err := p.removeForward(ctx); err != nil {
+		return err
+	}
+	return p.removeRollback(ctx)
+}
+
 func (p *part) removeAll(ctx context.Context) error {
 	if p.ignores(ignoreSource) {
-		p.Warn("accepted by -e ignore=source: %s keeps pgrun's slots and objects, if it still exists", p.plan.Source)
+		cure := "`pgrun import-undo.yml` drops them"
+		if p.isIn(importing.Finishing) {
+			cure = "keep clients away from it, and drop its slots pgrun_import_*, which keep WAL"
+		}
+		p.plan.HasLeftovers = true
+		p.Warn("accepted by -e ignore=source: %s keeps pgrun's slots and objects. Should it come back, %s", p.plan.Source,
+			cure)
 	}
 	if p.plan.IsClean { // a failover may have brought them back
 		if err := p.perform(ctx, "drop the subscriptions", importer.Unsubscribe, forward); err != nil {
 			return err
 		}
 	}
-	if err := p.removeForward(ctx); err != nil {
-		return err
-	}
-	if err := p.removeRollback(ctx); err != nil {
+	if err := p.removeBoth(ctx); err != nil {
 		return err
 	}
 	return p.perform(ctx, "drop pgrun's other objects", importer.Remove, forward)

@@ -1,0 +1,204 @@
+package importer
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pgclient/pgtest"
+)
+
+// fakePair is a source and a new cluster with a verified copy of the database app.
+type fakePair struct {
+	mu            sync.Mutex
+	source, local fakeSide
+	events        []string // the statements that decide who accepts writes
+	request       Request
+}
+
+type fakeSide struct {
+	name     string
+	listener net.Listener
+	isBarred bool
+	// answers are by a part of the query. Those of inOutage come first while both sides are barred.
+	answers, inOutage facts
+	arrival           time.Time // of the marker in the outage
+}
+
+const (
+	askedClients = "AS canBeEnded"
+	askedWorker  = "last_msg_receipt_time"
+	askedMarker  = "WHERE token"
+)
+
+func startFakePair(t *testing.T) *fakePair {
+	p := &fakePair{source: fakeSide{name: "source"}, local: fakeSide{name: "local", isBarred: true}}
+	p.request = Request{Source: p.serve(t, &p.source), Local: p.serve(t, &p.local), Databases: []string{"app"},
+		IgnoresRights: true}
+	return p
+}
+
+func (p *fakePair) serve(t *testing.T, side *fakeSide) Source {
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = listener.Close() })
+	side.listener, side.answers = listener, facts{"show transaction_read_only": "off", selectHasSchema: "t",
+		selectFingerprint: "1", selectWriteState: "0", "AS isActive": `{"isUsable": true, "isActive": true, "current": 9}`}
+	go pgtest.Server{Answer: func(_, sql string) pgtest.Reply { return p.answer(side, sql) }}.Serve(listener)
+	server, err := ParseSource("postgresql://postgres@" + listener.Addr().String() + "?sslmode=disable")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return server
+}
+
+func (p *fakePair) answer(side *fakeSide, sql string) pgtest.Reply {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for part, event := range (facts{"SET application_name TO " + literal(BarMark): "bar", " ENABLE": "enable",
+		"publish = ''": "mute", "setval": "setval"}) {
+		if strings.Contains(sql, part) {
+			p.events, side.isBarred = append(p.events, side.name+" "+event), side.isBarred || event == "bar"
+		}
+	}
+	lists := []facts{side.answers, {askedMarker: "t"}}
+	if p.source.isBarred && p.local.isBarred {
+		lists = []facts{side.inOutage, side.answers, {askedMarker: fmt.Sprint(time.Now().After(side.arrival))[:1]}}
+	}
+	if side.isBarred {
+		lists = append(lists, facts{"AS needsWrites": `{"settings": ["application_name=` + BarMark + `"]}`})
+	}
+	for _, list := range lists {
+		for part, answer := range list {
+			if strings.Contains(sql, part) {
+				return pgtest.Value(answer)
+			}
+		}
+	}
+	if strings.HasSuffix(sql, "'schema') found") {
+		direction := map[bool]string{false: Forward, true: Backward}[p.request.IsBack]
+		return slices.Concat(pgtest.Value(`{"name": "fingerprint", "value": "1 1"}`),
+			pgtest.Value(`{"name": "epoch", "value": "`+direction+` 1 1 0"}`))
+	}
+	return pgtest.Done("SELECT 0")
+}
+
+// pairCase is an operation on a fakePair, and its outcome.
+type pairCase struct {
+	arrange func(p *fakePair)
+	problem string // a part of the failure or the refusal; "" for success
+	events  string
+}
+
+func runPairCases(t *testing.T, operation Operation, cases map[string]pairCase) {
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := startFakePair(t)
+			p.request.Operation = operation
+			c.arrange(p)
+			ctx, stop := context.WithTimeout(gauge.Shorten(t.Context(), 4*time.Second), time.Minute)
+			defer stop()
+			work := &task{Request: p.request}
+			work.run(ctx)
+			problem := work.reply.Failure
+			for _, o := range work.reply.Obstacles {
+				problem += o.What
+			}
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			events := strings.Join(p.events, ", ")
+			if !strings.Contains(problem, c.problem) || (problem == "") != (c.problem == "") || events != c.events {
+				t.Errorf("got %q after %q, want %q after %q", problem, events, c.problem, c.events)
+			}
+		})
+	}
+}
+
+func TestDrain(t *testing.T) {
+	const barred = "source bar"
+	slow := func(p *fakePair) {
+		p.local.arrival, p.local.inOutage = time.Now().Add(6*time.Second), facts{askedWorker: `{"pid": 1, "isWorking": true}`}
+	}
+	runPairCases(t, Drain, map[string]pairCase{
+		"forward": {func(*fakePair) {}, "", barred},
+		"backward": {func(p *fakePair) { p.request.IsBack, p.source.isBarred, p.local.isBarred = true, true, false },
+			"", "local bar"},
+		"an open copy":    {func(p *fakePair) { p.local.isBarred = false }, "somebody has opened it", ""},
+		"a write before":  {func(p *fakePair) { p.local.answers[selectWriteState] = "1" }, "somebody has written", ""},
+		"a write during":  {func(p *fakePair) { p.local.inOutage = facts{selectWriteState: "1"} }, "has written", barred},
+		"an open write":   {func(p *fakePair) { p.local.inOutage = facts{"RowExclusiveLock": "77"} }, "IDs: 77", barred},
+		"a schema change": {func(p *fakePair) { p.source.inOutage = facts{selectFingerprint: "2"} }, "schema", barred},
+		"a superuser": {func(p *fakePair) { p.source.answers[askedClients] = `{"role": "dba", "isPrivileged": true}` },
+			"cannot be barred", ""},
+		"prepared":          {func(p *fakePair) { p.source.inOutage = facts{"pg_prepared_xacts": "'x'"} }, "'x'", barred},
+		"slow but moving":   {slow, "", barred},
+		"beyond the outage": {func(p *fakePair) { slow(p); p.request.MaxOutage = time.Second }, "--max-outage", barred},
+		"stalled":           {func(p *fakePair) { p.local.inOutage = facts{askedMarker: "f"} }, "no progress", barred},
+	})
+}
+
+func TestRetract(t *testing.T) {
+	runPairCases(t, Retract, map[string]pairCase{
+		"barred":            {func(*fakePair) {}, "", "local enable"},
+		"with a rollback":   {func(p *fakePair) { p.request.HasRollback = true }, "", "local mute, local enable"},
+		"clients are in":    {func(p *fakePair) { p.request.HasRollback, p.local.isBarred = true, false }, "only go on", ""},
+		"an ignored source": {func(p *fakePair) { p.request.IgnoresSource = true }, "only go on", ""},
+		"a dead source":     {func(p *fakePair) { _ = p.source.listener.Close() }, "cannot log in to the source", ""},
+	})
+}
+
+func TestSalvageMakesNoSecondPrimary(t *testing.T) {
+	with := func(arrange func(p *fakePair)) func(*fakePair) {
+		return func(p *fakePair) {
+			p.request.IgnoresSource, p.local.answers[selectSequences] = true, `{"name": "s", "step": 1, "max": 99}`
+			arrange(p)
+		}
+	}
+	const advanced = "local setval"
+	runPairCases(t, Salvage, map[string]pairCase{
+		"open":   {with(func(*fakePair) {}), "a second primary", ""},
+		"barred": {with(func(p *fakePair) { p.source.isBarred = true }), "", advanced},
+		"barred with a session": {with(func(p *fakePair) { p.source.isBarred, p.source.answers[askedClients] = true, "{}" }),
+			"a second primary", ""},
+		"dead":        {with(func(p *fakePair) { _ = p.source.listener.Close() }), "", advanced},
+		"cannot tell": {with(func(p *fakePair) { p.request.Source.SSLMode = "require" }), "may accept writes", ""},
+		"incomplete": {with(func(p *fakePair) { p.source.isBarred, p.local.answers[selectUnfinished] = true, "rows of t" }),
+			"lacks rows of t", ""},
+		"in use": {with(func(p *fakePair) { p.source.isBarred, p.local.isBarred = true, false }), "", ""},
+	})
+}
+
+func TestMotion(t *testing.T) {
+	for name, c := range map[string]struct {
+		want bool
+		look func(n int) (confirmed int, sender, worker process)
+	}{
+		"confirms": {true, func(n int) (int, process, process) { return n, process{}, process{} }},
+		"receives": {true, func(n int) (int, process, process) {
+			return 1, process{}, process{PID: 1, Received: fmt.Sprint(n)}
+		}},
+		"decodes":         {true, func(int) (int, process, process) { return 1, process{IsWorking: true}, process{PID: 1} }},
+		"is locked":       {false, func(int) (int, process, process) { return 1, process{}, process{PID: 1} }},
+		"keeps failing":   {false, func(n int) (int, process, process) { return 1, process{}, process{n, "", true} }},
+		"past the marker": {false, func(n int) (int, process, process) { return 100 + n, process{}, process{PID: 1} }},
+	} {
+		var seen motion
+		var hasMoved bool
+		for n := range 5 {
+			confirmed, sender, worker := c.look(n)
+			hasMoved = seen.add(slotState{Confirmed: int64(confirmed), Current: 100}, sender, worker)
+		}
+		if hasMoved != c.want {
+			t.Errorf("%s: has moved: %t", name, hasMoved)
+		}
+	}
+}

@@ -1,0 +1,181 @@
+package importer
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/pgrun/pgrun/internal/gauge"
+)
+
+// IgnoreChecksums is the value of -e ignore that lets a rollback do without the verification.
+const IgnoreChecksums = "checksums"
+
+// readEpoch returns what the verification of a table is valid for: the direction, both schemas and timelines, and the
+// writes on the receiving side. Any change voids that of all tables. No value that 0.6.0 stored is an epoch.
+func (l *link) readEpoch(ctx context.Context, fingerprint string) (string, error) {
+	writes, err := l.to.queryValue(ctx, selectWriteState)
+	return l.name + " " + fingerprint + " " + writes, err
+}
+
+// listUnverified returns the tables that have not been equal in the present epoch.
+func (l *link) listUnverified(ctx context.Context) (due []table, epoch string, err error) {
+	epoch, err = l.readEpoch(ctx, l.fingerprint)
+	if err != nil {
+		return nil, "", err
+	}
+	unwatched, err := l.listUnwatched(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	verified, err := l.local.readFacts(ctx, factVerified)
+	return filter(l.replicated, func(t table) bool { return verified[t.Name] != epoch || len(unwatched) > 0 }), epoch, err
+}
+
+// reviewProof says in the plan of a handover which tables it will read.
+func (l *link) reviewProof(ctx context.Context) error {
+	if l.IgnoresChecksums {
+		l.warn("accepted by -e ignore=" + IgnoreChecksums + ": the tables of " + l.database + " are not compared, so a " +
+			"write on " + l.to.name + " would go unnoticed")
+		return nil
+	}
+	due, _, err := l.listUnverified(ctx)
+	if err != nil {
+		return err
+	}
+	work := fmt.Sprintf("%s: %d of %d tables (%s) are verified first, while clients still write", l.database, len(due),
+		len(l.replicated), gauge.Bytes.Format(sumBytes(due)))
+	switch {
+	case len(due) == 0:
+		l.note(l.database + ": all tables are verified, and nothing has voided that since")
+	case l.IsBack:
+		l.note(work + "; -e ignore=" + IgnoreChecksums + " saves that time")
+	default:
+		l.note(work + "; `pgrun import.yml` does that ahead of the switchover")
+	}
+	mismatches, err := l.readMismatches(ctx)
+	l.warnNamed("tables of "+l.database+" have failed their last verification, and end the run if they still differ",
+		listMismatched(mismatches))
+	return err
+}
+
+func listMismatched(all []Mismatch) (names []string) {
+	for _, m := range all {
+		names = append(names, m.Table)
+	}
+	return names
+}
+
+// verifyTables proves that both sides have the same rows, or refuses.
+func (l *link) verifyTables(ctx context.Context) error {
+	if l.IgnoresChecksums {
+		return nil
+	}
+	if err := l.watchWrites(ctx); err != nil {
+		return err
+	}
+	mismatches, err := l.verifyDue(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if names := listMismatched(mismatches); len(names) > 0 && l.Recopies {
+		l.warnNamed("tables of "+l.database+" differed, and were copied again", names)
+		if err := l.recopy(ctx, names); err != nil {
+			return err
+		}
+		if err := l.completeCopy(ctx); err != nil {
+			return err
+		}
+		if mismatches, err = l.verifyDue(ctx, names); err != nil {
+			return err
+		}
+	}
+	l.refuseMismatches(mismatches)
+	return nil
+}
+
+// verifyDue compares the tables that need it. A repeated import compares all.
+func (l *link) verifyDue(ctx context.Context, recopied []string) ([]Mismatch, error) {
+	due, epoch, err := l.listUnverified(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if l.IsCopied && !l.IsHandover && len(recopied) == 0 {
+		due = l.replicated
+	}
+	earlier, err := l.readMismatches(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range earlier {
+		if m.Cure == l.adviseAfterRecopy() {
+			recopied = append(recopied, m.Table)
+		}
+	}
+	err = l.compareTables(ctx, due, func(tables []table, mismatches []Mismatch) error {
+		for i, m := range mismatches {
+			if m.Cure == "" && slices.Contains(recopied, m.Table) {
+				mismatches[i].Cure = l.adviseAfterRecopy()
+			}
+		}
+		return l.recordVerdicts(ctx, epoch, tables, mismatches)
+	})
+	if err != nil {
+		return nil, err
+	}
+	dropped := subtract(listMismatched(earlier), listNames(l.replicated))
+	err = l.local.exec(ctx, factMismatch.formatDeleteNamed(dropped), factSchema.formatStore(facts{"epoch": epoch}))
+	if err != nil {
+		return nil, err
+	}
+	mismatches, err := l.readMismatches(ctx)
+	if len(mismatches) == 0 && len(due) > 0 {
+		l.note(fmt.Sprintf("%s: tables with equal checksums: %d", l.database, len(due)))
+	}
+	return mismatches, err
+}
+
+func (l *link) recordVerdicts(ctx context.Context, epoch string, tables []table, mismatches []Mismatch) error {
+	verified, failed := facts{}, facts{}
+	for _, t := range tables {
+		verified[t.Name] = epoch
+	}
+	for _, m := range mismatches {
+		text, _ := json.Marshal(m) // it has only strings
+		verified[m.Table], failed[m.Table] = "differs", string(text)
+	}
+	return l.local.exec(ctx, factVerified.formatStore(verified),
+		factMismatch.formatDeleteNamed(slices.Collect(maps.Keys(verified))), factMismatch.formatStore(failed))
+}
+
+// requireUnchanged refuses if the copy may have changed since its verification.
+func (l *link) requireUnchanged(ctx context.Context) error {
+	if err := l.to.requireBarred(ctx); err != nil {
+		return err
+	}
+	if err := l.refuseOpenWrites(ctx); err != nil { // first, so that a commit in between is in the epoch
+		return err
+	}
+	fingerprint, err := l.readFingerprint(ctx)
+	if err != nil {
+		return err
+	}
+	epoch, err := l.readEpoch(ctx, fingerprint)
+	if err != nil {
+		return err
+	}
+	known, err := l.local.readFacts(ctx, factSchema)
+	if err != nil {
+		return err
+	}
+	if known["fingerprint"] != fingerprint {
+		l.refuse("the schema of "+l.database+" has changed during this run, or a side has had a failover",
+			"run this again, which names any difference")
+	} else if known["epoch"] != epoch && !l.IgnoresChecksums {
+		l.refuse("somebody has written to "+l.database+" on "+l.to.name+" during this run",
+			"run this again, which verifies all tables")
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package imports
+
+import (
+	"context"
+
+	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/importing"
+	"github.com/pgrun/pgrun/roles/internal/job"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// adviseWithoutSource returns the command that needs no source.
+func adviseWithoutSource(plan *importing.Plan, isComplete bool) advice.Advice {
+	gone := advice.Say("if the source is gone for good, ")
+	switch {
+	case plan.Phase == importing.Switched || plan.Phase == importing.Finishing:
+		return gone.Run("import-switchover.yml", "-e", "finish=true", "-e", "ignore=source")
+	case isComplete:
+		return gone.Run("import-switchover.yml", "-e", "ignore=source").Say(", which opens the copy as it is")
+	}
+	return gone.Run("import-undo.yml", "-e", "ignore=source").Say(", which abandons the incomplete copy")
+}
+
+// openWithoutSource is the switchover with -e ignore=source, from any phase in which this cluster may be barred.
+func (p *part) openWithoutSource(ctx context.Context) error {
+	if !p.plan.IsCopied {
+		return runner.Refusing("the copy from %s is incomplete, so it cannot be opened", p.plan.Source).
+			Next("if the source still works, complete the copy with `pgrun import.yml`").
+			Next("or %s", importer.AdviceToAbandon)
+	}
+	if !p.isIn(importing.Opening, importing.Switched, importing.Returning) {
+		p.plan.IsForced = true
+	}
+	request := p.newRequest(importer.Salvage, forward)
+	request.HasAllRows = p.isIn(importing.Returning)
+	if _, err := p.review(ctx, request); err != nil {
+		return err
+	}
+	p.run.isReviewed = true
+	p.Plan(0, "%s is opened as it is, without %s", p.Cluster, p.plan.Source)
+	if p.isFinishing() {
+		p.planFinish()
+	}
+	if request.HasAllRows {
+		return p.handOver(ctx, "let clients in", handover.abortReturn)
+	}
+	if p.plan.IsForced {
+		p.Warn("take %s out of the clients' connection strings now: should it come back, it may accept writes, and no "+
+			"rows flow in either direction. Then copy from it by hand what this cluster lacks, and run "+
+			"`pgrun import-switchover.yml -e finish=true`, which drops pgrun's slots there", p.plan.Source)
+	} else {
+		p.Warn("should %s come back, it is still barred, and `pgrun import-switchover.yml -e finish=true` drops pgrun's "+
+			"slots there", p.plan.Source)
+	}
+	if err := p.stopCopy(ctx); err != nil {
+		return err
+	}
+	return p.handOver(ctx, "advance the sequences, and let clients in", handover.takeOver)
+}
+
+func (p *part) stopCopy(ctx context.Context) error {
+	return p.Ensure(ctx, procedure.Always("no copy runs", func(ctx context.Context, h modules.Host) error {
+		return job.Stop(ctx, h, copyUnit)
+	}))
+}
