@@ -61,6 +61,11 @@ func formatDeferred(statements ...string) string {
 	return factDeferred.formatStore(work)
 }
 
+// formatStart returns the statements that drop the constraints, and store the rest for completeCopy.
+func (r reloadSteps) formatStart() string {
+	return strings.Join(append(r.DropConstraints, formatDeferred(append(r.AddConstraints, r.Reindex...)...)), ";\n")
+}
+
 // prepareReload makes tables ready for a subscription's copy.
 func (l *link) prepareReload(ctx context.Context, tables []string) error {
 	steps, err := l.to.planReload(ctx, tables)
@@ -70,7 +75,7 @@ func (l *link) prepareReload(ctx context.Context, tables []string) error {
 	if l.name == Backward { // the source can be opened at any time, so it must never lack a constraint
 		steps.DropConstraints, steps.AddConstraints = nil, nil
 	}
-	return l.to.exec(ctx, append(steps.DropConstraints, formatDeferred(append(steps.AddConstraints, steps.Reindex...)...))...)
+	return l.to.exec(ctx, steps.formatStart())
 }
 
 // completeCopy returns once the tables that are being copied have their rows, indexes and constraints.
@@ -93,7 +98,22 @@ func (l *link) completeCopy(ctx context.Context) error {
 	if err := errors.Join(err, l.alterSubscription(context.WithoutCancel(ctx), "ENABLE")); err != nil {
 		return err
 	}
-	return l.checkSchema(ctx)
+	return l.copyNewTables(ctx)
+}
+
+// copyNewTables reads the schema again, to which a migration on both sides may have added tables during the copy.
+func (l *link) copyNewTables(ctx context.Context) error {
+	known := listNames(l.replicated)
+	if err := l.checkSchema(ctx); err != nil {
+		return err
+	}
+	if len(l.reply.Obstacles) > 0 || len(subtract(listNames(l.replicated), known)) == 0 {
+		return nil
+	}
+	if err := l.resubscribe(ctx); err != nil {
+		return err
+	}
+	return l.completeCopy(ctx)
 }
 
 func (l *link) runDeferred(ctx context.Context, work facts) error {
@@ -145,10 +165,17 @@ func (l *link) restoreDeferred(ctx context.Context) error {
 	if err := r.restoreAll(ctx, missing); err != nil {
 		return err
 	}
-	if r.reportFailures(); len(r.failures) > 0 {
-		return errObstructed
+	if len(r.failures) == 0 {
+		return l.recordBaseline(ctx, source, dump.Entry.CanBeDeferred)
 	}
-	return l.recordBaseline(ctx, source, dump.Entry.CanBeDeferred)
+	// An index may belong to a table or a column that the source has got during the copy.
+	if err := l.compareSchemas(ctx); err != nil {
+		return err
+	}
+	if len(l.reply.Obstacles) == 0 {
+		r.reportFailures()
+	}
+	return errObstructed
 }
 
 // maxBuilds limits the memory, of which each build may take maintenance_work_mem. Each also has parallel workers.

@@ -83,8 +83,7 @@ func (l *link) repairFormat6(ctx context.Context) error {
 	if err := l.repairOwners(ctx); err != nil {
 		return err
 	}
-	err = l.local.exec(ctx, append(steps.DropConstraints, formatDeferred(append(steps.AddConstraints, steps.Reindex...)...),
-		factSchema.formatStore(facts{formatFact: formatCurrent}))...)
+	err = l.local.exec(ctx, steps.formatStart(), factSchema.formatStore(facts{formatFact: formatCurrent}))
 	if err != nil {
 		return err
 	}

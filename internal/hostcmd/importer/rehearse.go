@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
@@ -28,17 +30,19 @@ func (t *task) rehearse(ctx context.Context) error {
 
 func (l *link) rehearseDatabase(ctx context.Context) error {
 	if l.surveyed == nil {
-		l.warn(l.database + " was not rehearsed, since " + l.Source.User + " cannot read all of it")
+		l.warn(l.database + " was not rehearsed, since its schema could not be read: the next run may find more")
 		return nil
 	}
 	l.local = l.keep(l.describeLocal(l.database))
 	l.to = l.local
 	defer l.local.close(ctx)
-	if err := l.createDatabase(ctx, l.surveyed.Database); findRejection(err) != nil {
-		l.refuse("the database "+l.database+" cannot be created: "+describeRejection(findRejection(err)),
+	err := l.createDatabase(ctx, l.surveyed.Database)
+	if rejection := findRejection(err); rejection != nil {
+		l.refuse("the database "+l.database+" cannot be created: "+describeRejection(rejection),
 			"provide what it needs on the new hosts, or choose other databases with -e databases")
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	r, deferred, err := l.restoreBeforeRows(ctx, l.surveyed.Objects)
@@ -80,25 +84,48 @@ func (l *link) loadSamples(ctx context.Context) error {
 	if err := l.matchExtensionTables(ctx); err != nil {
 		return err
 	}
-	tables = filter(tables, func(t table) bool { return l.received[t.Name].Name != "" && !t.HasPolicy && !t.FiresOnReplica })
+	tables = filter(tables, func(t table) bool {
+		return l.received[t.Name].Name != "" && !t.HasPolicy && !t.FiresOnReplica
+	})
 	for i, t := range tables {
 		l.progress.set(gauge.Reading{What: "sample rows of " + l.database, Unit: "tables", Done: int64(i),
 			Total: int64(len(tables))})
-		load, cure := l.loadSample, "change the rows or the table on the source"
+		load := l.loadSample
 		if t.Extension != "" {
-			load, cure = l.carryTable, adviseOnExtension(t.Extension)
+			load = l.carryTable
 		}
 		err := load(ctx, t)
 		if rejection := findRejection(err); rejection != nil {
 			l.source.close(ctx) // either may be in a transaction
 			l.local.close(ctx)
-			l.refuse("the rows of "+t.Name+" in "+l.database+" cannot be loaded: "+describeRejection(rejection),
-				adviseOnRejection(rejection, cure))
+			l.refuseRows(t, rejection)
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", t.Name, err)
 		}
 	}
 	return nil
+}
+
+// IgnoreSamples is the value of -e ignore for rows that may load once the other tables are complete.
+const IgnoreSamples = "samples"
+
+// dependsOnData reports whether a statement might have succeeded with other rows in the database.
+func dependsOnData(err *pgconn.PgError) bool {
+	return slices.Contains([]string{"21", "22", "23", "55", "57", "P0"}, err.Code[:2])
+}
+
+func (l *link) refuseRows(t table, err *pgconn.PgError) {
+	what := "the rows of " + t.Name + " in " + l.database + " cannot be loaded: " + describeRejection(err)
+	const cure = "change the rows or the table on the source"
+	switch {
+	case t.Extension != "":
+		l.refuse(what, adviseOnExtension(t.Extension))
+	case dependsOnData(err):
+		l.refuseUnless(IgnoreSamples, what, cure+". A CHECK constraint that reads other tables, or that old rows violate, "+
+			"does not hold up the copy if you drop it and add it again as NOT VALID")
+	default:
+		l.refuse(what, adviseOnRejection(err, cure))
+	}
 }
 
 // A sample has up to maxSampleRows from the beginning of a table, and as many from all over it. It has fewer if they
@@ -194,13 +221,14 @@ func (r *restorer) tryViews(ctx context.Context) error {
 	}
 	var untried []string
 	for _, v := range views {
-		err := r.runEach(ctx, "materialized view "+v.Name, []string{"SET LOCAL statement_timeout TO '10s'; " + v.formatRefresh()})
+		err := r.runEach(ctx, "materialized view "+v.Name,
+			[]string{"SET LOCAL statement_timeout TO '10s'; " + v.formatRefresh()})
 		at := slices.IndexFunc(r.all, func(e dump.Entry) bool { return e.OID == v.OID && e.Type == "MATERIALIZED VIEW" })
 		switch rejection := findRejection(err); {
 		case err == nil:
 		case rejection == nil:
 			return err
-		case at < 0, slices.Contains([]string{"21", "22", "23", "55", "57", "P0"}, rejection.Code[:2]):
+		case at < 0, dependsOnData(rejection):
 			untried = append(untried, v.Name+" ("+describeRejection(rejection)+")")
 		default:
 			r.failures = append(r.failures, restoreFailure{r.all[at], rejection})

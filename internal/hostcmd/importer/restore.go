@@ -192,7 +192,12 @@ func describeRejection(err *pgconn.PgError) string {
 }
 
 func adviseOnRejection(err *pgconn.PgError, otherwise string) string {
-	if findFunctionContext(err) == "" || !isUndefined(err) {
+	switch {
+	case err.Code == "23505":
+		return "remove the duplicates on the source, where the index is damaged; or drop the index there"
+	case strings.Contains(err.Message, "maintenance_work_mem"):
+		return "raise maintenance_work_mem in postgres.parameters, and run `pgrun site.yml`"
+	case findFunctionContext(err) == "" || !isUndefined(err):
 		return otherwise
 	}
 	return "on the source, run ALTER FUNCTION ... SET search_path TO public (or the schemas that it uses) for the " +

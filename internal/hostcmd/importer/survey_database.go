@@ -89,6 +89,7 @@ SELECT ARRAY(SELECT owner::pg_catalog.regrole FROM (SELECT relowner AS owner FRO
 
 // surveyObjects names what the database has that cannot be carried.
 func (l *link) surveyObjects(ctx context.Context) error {
+	l.progress.set(gauge.Reading{What: "check of " + l.database})
 	extensions, err := l.source.queryList(ctx, selectExtensions)
 	if err != nil {
 		return err

@@ -38,7 +38,8 @@ func (e Entry) CanBeDeferred() bool {
 	if e.Type == "COMMENT" {
 		return strings.HasPrefix(e.Name, "INDEX ") || strings.HasPrefix(e.Name, "CONSTRAINT ")
 	}
-	return slices.Contains([]string{"INDEX", "CONSTRAINT", "CHECK CONSTRAINT", "INDEX ATTACH"}, e.Type)
+	return slices.Contains([]string{"INDEX", "CONSTRAINT", "CHECK CONSTRAINT", "INDEX ATTACH"}, e.Type) &&
+		!strings.Contains(e.Definition, `" PRIMARY KEY (`)
 }
 
 // SplitAtRows returns what to restore before the rows, and what after them. identities are the OIDs of the indexes and
@@ -48,7 +49,7 @@ func (all Entries) SplitAtRows(identities []string) (before, after Entries) {
 	early := idSet{}
 	for _, e := range slices.Backward(all) {
 		_, isIdentity := slices.BinarySearch(identities, e.OID)
-		if early[e.ID] || isIdentity || !e.CanBeDeferred() || strings.Contains(e.Definition, `" PRIMARY KEY (`) {
+		if early[e.ID] || isIdentity || !e.CanBeDeferred() {
 			early[e.ID] = true
 			for _, id := range e.Needs {
 				early[id] = true

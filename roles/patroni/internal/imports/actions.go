@@ -84,7 +84,7 @@ func (i Import) Actions() []runner.Action {
 			newChoice("rehearse", "true, to only try the import on a scratch server", "true"),
 			keyless, recopy, ifNew,
 			newChoice("ignore", risks, "passwords", "jobs", "mappings", "publications", "disk", ignorePatroni, ignoreSchema,
-				ignoreRights, importer.IgnoreObjects),
+				ignoreRights, importer.IgnoreObjects, importer.IgnoreSamples),
 		}},
 		{Name: importing.Members, Unanimous: true, Do: i.checkReplica},
 		{Name: importing.Begin, Do: i.newAction(unlessCheck(onLeader((*part).beginImport)))},
