@@ -55,6 +55,7 @@ func (t *task) compareRights(ctx context.Context, links []*link, use func(*right
 	if err := x.loadHistory(ctx, local.session); err != nil {
 		return err
 	}
+	x.assumeHistory()
 	return use(x)
 }
 

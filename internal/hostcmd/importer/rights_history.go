@@ -62,6 +62,16 @@ func (h *rightsHistory) addSeen(sent rights) {
 	h.Seen = seen
 }
 
+// assumeHistory stands in for the history of a copy by pgrun 0.6.0. A membership between two of the source's roles is
+// more likely revoked there than added by the inventory, and site.yml can grant it again.
+func (c *rightsComparison) assumeHistory() {
+	if c.IsCopied && c.history.Seen == nil {
+		c.history.Seen = c.local.without(func(r right) bool {
+			return r.Kind != kindMembership || !c.source.has(roleRight(r.Role)) || !c.source.has(roleRight(r.Group))
+		})
+	}
+}
+
 // loadHistory finds no store before the first database has been created.
 func (x *rightsTransfer) loadHistory(ctx context.Context, admin *session) error {
 	if len(x.links) == 0 {

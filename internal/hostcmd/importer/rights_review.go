@@ -68,7 +68,7 @@ func (c *rightsComparison) announceDifferences(plan rightsPlan) {
 		plan.leftOut)
 	additions, conflicts := c.compareInventory(plan)
 	c.warnNamed("the source lacks these roles and rights, which the new cluster has from its inventory or for "+
-		"pgrun's services", additions)
+		"pgrun's services; remove any that the source has dropped or revoked", additions)
 	c.warnNamed("change postgres.roles, postgres.databases or postgres.tablespaces to match the source, or the next "+
 		"`pgrun site.yml` will", conflicts)
 	var strangers []string

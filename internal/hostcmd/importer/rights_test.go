@@ -102,6 +102,15 @@ func TestRevokedRightsGoAndTheInventorysAdditionsStay(t *testing.T) {
 	wantSameItems(t, conflicts, "add LOGIN of app", "add membership of app in g", "add role gone")
 }
 
+func TestWithoutAHistoryTheSourceDecidesOnItsOwnRoles(t *testing.T) {
+	c := newRightsComparison(rolesWith(nil, "app", "g"),
+		rolesWith(rights{memberIn("app", "g"): "INHERIT SET", memberIn("ops", "g"): "INHERIT SET"}, "app", "g", "ops"))
+	c.Inventory.Roles = []InventoryRole{{Name: "app", MemberOf: []string{"g"}}, {Name: "ops", MemberOf: []string{"g"}}}
+	c.IsCopied = true
+	c.assumeHistory()
+	wantPlanned(t, c.planForward(), "remove membership of app in g")
+}
+
 func TestARenamedRoleKeepsItsPassword(t *testing.T) {
 	c := newRightsComparison(rights{roleRight("new"): "old", passwordOf("new"): hiddenPassword},
 		rolesWith(rights{passwordOf("old"): "SCRAM"}, "old"))
