@@ -127,9 +127,9 @@ func (x *rightsTransfer) applyPlan(ctx context.Context, plan rightsPlan, links [
 	for _, old := range subtract(slices.Collect(maps.Keys(plan.renames)), slices.Collect(maps.Keys(x.renamed))) {
 		plan.wanted = plan.wanted.rename(roleMap{plan.renames[old]: old})
 	}
-	present := plan.present
+	present, isStale := plan.present, len(plan.renames) > 0
 	for pass := 0; ; pass++ {
-		if pass > 0 || len(plan.renames) > 0 {
+		if isStale {
 			all, err := x.to.read(ctx)
 			if err != nil {
 				return nil, err
@@ -137,13 +137,14 @@ func (x *rightsTransfer) applyPlan(ctx context.Context, plan rightsPlan, links [
 			present = all.without(plan.isIgnored)
 		}
 		changes := slices.DeleteFunc(diffRights(plan.wanted, present), x.isSettled)
-		if len(changes) == 0 || pass == maxPasses {
+		if pass > 0 && !isStale || pass == maxPasses {
 			x.refuseRemaining(changes, append(failed, plan.impossible...))
 			return present, nil
 		}
 		if err := x.applyChanges(ctx, changes, links); err != nil {
 			return nil, err
 		}
+		isStale = slices.ContainsFunc(changes, func(c rightChange) bool { return x.outcomes[c.right] == nil })
 	}
 }
 
@@ -263,7 +264,7 @@ func (x *rightsTransfer) refuseRemaining(changes []rightChange, problems []strin
 		o := Obstacle{What: "on " + x.to.name + ", pgrun cannot " + problem, Cure: x.adviseOnRights(),
 			Ignore: "rights"}
 		if x.IgnoresRights && !x.isReadOnly {
-			x.warnOfRights(o.What)
+			x.warnOfRights("accepted by -e ignore=rights: " + o.What)
 		} else if !slices.Contains(x.reply.Obstacles, o) {
 			x.refuseUnless(o.Ignore, o.What, o.Cure)
 		}

@@ -131,7 +131,8 @@ func (all rights) addAdminOptions(isExcluded func(string) bool) {
 func (c *rightsComparison) planForward() rightsPlan {
 	p := rightsPlan{isIgnored: c.isUnmanaged}
 	p.sent, p.leftOut = c.translateSource()
-	p.renames = findRenames(c.history.Seen.without(func(r right) bool { return c.isReserved(r.Role) }), p.sent, c.local)
+	p.renames = findRenames(c.history.Seen, p.sent, c.local)
+	maps.DeleteFunc(p.renames, func(old, name string) bool { return c.isReserved(old) || c.isReserved(name) })
 	p.present = c.local.without(c.isUnmanaged).rename(p.renames)
 	p.wanted = p.sent.without(func(r right) bool { return r.Kind == kindPassword })
 	declared := c.Inventory.listRights()
@@ -164,6 +165,8 @@ func (c *rightsComparison) isLocalAddition(r right, sent, declared rights) bool 
 		return declared.has(r) && r.Kind != kindFlag || c.Inventory.isDefaultLimit(r)
 	case c.history.Seen.has(owner):
 		return false
+	case r.Kind == kindPrivilege && r.Class == classDatabase: // the import has created that ACL
+		return declared.has(r)
 	}
 	return declared.has(owner) || !slices.Contains([]rightKind{kindFlag, kindMembership, kindPrivilege}, r.Kind)
 }
