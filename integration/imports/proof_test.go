@@ -112,8 +112,8 @@ func (m migration) replaceGenerator(t *testing.T) {
 		side.run(t, "CREATE OR REPLACE FUNCTION gross(n integer) RETURNS integer IMMUTABLE RETURN n * 3")
 	}
 	m.source.run(t, "UPDATE prices SET label = 'new'")
-	m.expect(t, harness.ExitRefused, []string{"import.yml", "-e", "recopy=true"}, "differs in gross", "SET c = c")
-	m.awaitFault(t, "differs in gross", "SET c = c")
+	m.expect(t, harness.ExitRefused, []string{"import.yml", "-e", "recopy=true"}, "differs in gross", "SET net = net")
+	m.awaitFault(t, "differs in gross", "SET net = net")
 	m.source.run(t, "UPDATE prices SET net = net")
 	m.expect(t, 0, []string{"import.yml"})
 }
@@ -141,6 +141,7 @@ func (m migration) writeToBarredSource(t *testing.T) {
 
 // cutOffSource has the source's firewall drop or reject its clients, until the returned function is called.
 func (m migration) cutOffSource(t *testing.T, verdict string) (restore func()) {
+	harness.Exec(t, m.source.Host, "apt-get", "install", "-y", "nftables")
 	harness.Exec(t, m.source.Host, "nft", "add table ip gone; "+
 		"add chain ip gone in { type filter hook input priority 0; }; add rule ip gone in tcp dport 5432 "+verdict)
 	m.source.run(t, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'importer'")

@@ -102,7 +102,6 @@ type Reply struct {
 	CopyTime      time.Duration
 	Barred        time.Time
 
-	IsSourceSilent bool // it has not answered a login
 	// FailingDatabase is the one whose subscription in the new cluster has ended the operation.
 	FailingDatabase string
 }
@@ -207,7 +206,6 @@ func (t *task) run(ctx context.Context) {
 		t.reply.Failure = err.Error()
 	}
 	for _, s := range t.sessions {
-		t.reply.IsSourceSilent = t.reply.IsSourceSilent || s.server.String() == t.Source.String() && isSilence(s.loginError)
 		s.close(ctx)
 	}
 }

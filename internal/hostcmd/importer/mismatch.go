@@ -85,16 +85,24 @@ func (l *link) explainMismatch(ctx context.Context, reader *link, c *comparison)
 	}
 	from, to, keys, err := l.readRows(ctx, reader, t, "ARRAY["+strings.Join(hashes, ", ")+"]",
 		formatRow(t.Key)+" OPERATOR(pg_catalog.=) ANY ("+literals(suspects[:min(len(suspects), 100)])+")")
-	return l.describeMismatch(t, from, to, keys), err
+	if err != nil {
+		return Mismatch{}, err
+	}
+	rows, isOnlyGenerated := l.describeRows(t, from, to, keys)
+	if !isOnlyGenerated {
+		return Mismatch{Table: t.Name, Rows: rows}, nil
+	}
+	cure, err := l.adviseRecomputing(ctx, t)
+	return Mismatch{Table: t.Name, Rows: rows, Cure: "a generated column has outdated values, so " + cure}, err
 }
 
-// describeMismatch takes the hashes of the columns, by the key of their row.
-func (l *link) describeMismatch(t table, from, to facts, keys []string) Mismatch {
+// describeRows takes the hashes of the columns, by the key of their row.
+func (l *link) describeRows(t table, from, to facts, keys []string) (text string, isOnlyGenerated bool) {
 	if len(keys) == 0 {
-		return Mismatch{Table: t.Name, Rows: "the rows have changed before they could be named"}
+		return "the rows have changed before they could be named", false
 	}
 	var rows []string
-	isOnlyGenerated := true
+	isOnlyGenerated = true
 	for _, key := range keys[:min(len(keys), maxExamples)] {
 		row := fmt.Sprintf("key (%s)=%.80s ", normalizeNames(strings.Join(t.Key, ", ")), key)
 		switch {
@@ -113,12 +121,7 @@ func (l *link) describeMismatch(t table, from, to facts, keys []string) Mismatch
 		}
 		rows = append(rows, row)
 	}
-	m := Mismatch{Table: t.Name, Rows: strings.Join(rows, "; ")}
-	if isOnlyGenerated {
-		m.Cure = "each side computes a generated column itself, and its function no longer returns the stored values: " +
-			"compute them again on " + l.from.name + " with UPDATE ... SET c = c, where c is a column that it reads"
-	}
-	return m
+	return strings.Join(rows, "; "), isOnlyGenerated
 }
 
 func (l *link) adviseAfterRecopy() string {

@@ -160,7 +160,11 @@ func (p *Plan) Revision() int64 {
 
 // Close deletes the procedure state.
 func (p *Plan) Close(ctx context.Context, h modules.Host, v *runner.View) error {
-	return journal.Close(ctx, h, v, p.journal)
+	if err := journal.Close(ctx, h, v, p.journal); err != nil {
+		return err
+	}
+	p.journal = nil
+	return nil
 }
 
 // Describe says where the import stands, and what comes next.
@@ -175,6 +179,10 @@ func (p *Plan) Describe() string {
 	case Switching, Opening:
 		return "the switchover from " + source + " has not finished: `pgrun import-switchover.yml` continues it"
 	case Switched, Finishing:
+		if p.HasLeftovers {
+			return "the cluster has taken over without " + source +
+				": `pgrun import-switchover.yml -e finish=true -e ignore=source` ends the import"
+		}
 		return "the cluster has taken over from " + source + ": `pgrun import-switchover.yml -e finish=true` ends the import"
 	case Returning, Undoing:
 		return "the rollback to " + source + " has not finished: `pgrun import-undo.yml` continues it"

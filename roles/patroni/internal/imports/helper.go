@@ -16,7 +16,6 @@ import (
 	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/importing"
 	"github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -116,9 +115,6 @@ func (p *part) judge(reply importer.Reply) error {
 	if slices.ContainsFunc(open, func(o importer.Obstacle) bool { return o.Ignore == "" }) {
 		err = listObstacles(open)
 	}
-	if reply.Failure != "" && reply.IsSourceSilent && p.plan.Revision() != 0 && !p.isIn(importing.Undone) {
-		return errors.Join(err, modules.Hint(errors.New(reply.Failure), "%s", adviseWithoutSource(p.plan, p.plan.IsCopied)))
-	}
 	if reply.Failure != "" {
 		return errors.Join(err, errors.New(reply.Failure))
 	}
@@ -217,7 +213,6 @@ func (p *part) operate(ctx context.Context, h modules.Host, operation importer.O
 		p.run.barred = reply.Barred
 	}
 	if operation == importer.Unsubscribe && way == backward && reply.Failure != "" {
-		reply.IsSourceSilent = false // the same command is the way on
 		return modules.Hint(p.conclude(ctx, reply), "if the source is gone for good, add -e ignore=source")
 	}
 	return p.conclude(ctx, reply)

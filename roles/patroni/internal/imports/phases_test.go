@@ -71,3 +71,14 @@ func TestALaterPlayRefusesAnotherStateThanItsPlanSaw(t *testing.T) {
 		}
 	}
 }
+
+func TestAClosedPlanHasTheRevisionOfNone(t *testing.T) {
+	target, h, read := startFollowing(t)
+	plan := read()
+	if err := plan.Close(t.Context(), h, target.View); err != nil {
+		t.Fatal(err)
+	}
+	if plan.Revision() != read().Revision() {
+		t.Errorf("the next play would refuse the revision %d", plan.Revision())
+	}
+}

@@ -160,7 +160,7 @@ func (r *statusReport) addForward(ctx context.Context, isCopying bool) {
 				advice.Run("import-undo.yml").Say(", then ").Run("import.yml").Say(", which begins again"))
 			continue
 		case !sub.IsEnabled:
-			r.addFault(fault.ImportSubscriptionFailing, database, name+" is disabled or missing", advice.Run("import.yml"))
+			r.addFault(fault.ImportSubscriptionFailing, database, name+" is disabled or missing", r.adviseResuming())
 		default:
 			r.addWorker(ctx, database, name)
 		}

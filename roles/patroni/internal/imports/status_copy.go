@@ -40,6 +40,14 @@ func (r *statusReport) isComplete() bool {
 		!slices.ContainsFunc(r.plan.Databases, func(name string) bool { return r.seen.Copies[name].Lacks != "" })
 }
 
+// adviseResuming allows for a lost source, which cannot be queried without a subscription's login.
+func (r *statusReport) adviseResuming() advice.Advice {
+	if len(r.seen.Subscriptions) > 0 {
+		return advice.Run("import.yml")
+	}
+	return advice.Run("import.yml").Say("; ").Add(adviseWithoutSource(r.plan, r.isComplete()))
+}
+
 // maxMismatches is how many tables of a database get a fault of their own.
 const maxMismatches = 5
 
