@@ -1,6 +1,7 @@
 package pgclient
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -24,6 +25,8 @@ type Login struct {
 	Port                     int
 	Database, User, Password string
 	SSLMode                  string // as in libpq, except that allow is treated as prefer
+	ChannelBinding           string // as in libpq; "" is prefer
+	KeepsDateStyle           bool   // the session has the server's DateStyle, not ISO
 	Options                  string // as in PGOPTIONS
 	CA                       []byte // certificates in PEM; nil if there is no such file
 	Dial                     func(ctx context.Context, network, address string) (net.Conn, error)
@@ -144,6 +147,10 @@ func (l *Login) buildConfig() (*pgconn.Config, error) {
 	}
 	config.Host, config.Port, config.Database, config.User = l.Host, uint16(l.Port), l.Database, l.User
 	config.RuntimeParams = map[string]string{"client_encoding": "UTF8", "DateStyle": "ISO"}
+	if l.KeepsDateStyle {
+		delete(config.RuntimeParams, "DateStyle")
+	}
+	config.ChannelBinding = cmp.Or(l.ChannelBinding, config.ChannelBinding)
 	if l.Options != "" {
 		config.RuntimeParams["options"] = l.Options
 	}

@@ -32,7 +32,14 @@ func (t *task) copyAll(ctx context.Context) error {
 }
 
 // checkSchema reads the tables of both sides, and refuses if the schemas differ.
-func (l *link) checkSchema(ctx context.Context) (err error) {
+func (l *link) checkSchema(ctx context.Context) error {
+	lacksOwners, err := l.refuseOwners(ctx)
+	if err != nil {
+		return err
+	}
+	if lacksOwners { // of a new table, on which pg_dump would fail
+		return errObstructed
+	}
 	l.fingerprint, err = l.readFingerprint(ctx)
 	if err != nil {
 		return err

@@ -23,6 +23,8 @@ const (
 	// BarMark is the application_name that ALTER DATABASE gives a barred database, so that a shared catalog shows the
 	// bar. Only a superuser could store a custom setting.
 	BarMark = "barred by pgrun import"
+	// SupabaseAuthOwner owns the tables with an application's users, which its own tables refer to.
+	SupabaseAuthOwner = "supabase_auth_admin"
 )
 
 var notInSlotName = regexp.MustCompile(`[^a-z0-9_]`)
@@ -63,6 +65,15 @@ func ListVendorRoles(all []string) []string {
 // IsVendorAdminGroup reports whether a role is the one that a service gives its customers in place of a superuser.
 // What it owns is the customer's.
 func IsVendorAdminGroup(name string) bool { return vendorAdminGroup.MatchString(name) }
+
+// MapRoleNames returns the new names of those of a source's roles that an import renames.
+func MapRoleNames(all, superusers []string) map[string]string {
+	var roles []role
+	for _, name := range all {
+		roles = append(roles, role{Name: name, IsSuperuser: slices.Contains(superusers, name)})
+	}
+	return (&task{}).mapRoles(roles)
+}
 
 // IsVendorExtension reports whether an extension exists only at a managed service.
 func IsVendorExtension(name string) bool { return vendorExtension.MatchString(name) }

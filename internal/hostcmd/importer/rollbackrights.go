@@ -8,9 +8,11 @@ import (
 )
 
 // selectUnwritable returns the extension, if any, by the privileges that the session lacks to write a relation's data.
+// Supabase's tables of users are copied as those of an extension are.
 const selectUnwritable = `SELECT pg_catalog.format('%s ON %s', pg_catalog.string_agg(privilege, ', '),
     oid::pg_catalog.regclass) AS name, extname AS value
-FROM (SELECT c.oid, relkind, extname FROM ` + userRelations + ` AND relkind OPERATOR(pg_catalog.=) ANY ('{r,S}')) c,
+FROM (SELECT c.oid, relkind, CASE WHEN ` + isOfSupabaseAuth + ` THEN nspname ELSE extname END AS extname
+  FROM ` + userRelations + ` AND relkind OPERATOR(pg_catalog.=) ANY ('{r,S}')) c,
   pg_catalog.unnest(CASE WHEN relkind OPERATOR(pg_catalog.=) 'S' THEN '{UPDATE}' WHEN extname IS NULL
     THEN '{INSERT,UPDATE,DELETE,TRUNCATE}' ELSE '{INSERT,DELETE}'::pg_catalog.text[] END) privilege
 WHERE NOT pg_catalog.has_table_privilege(oid, privilege) GROUP BY oid, extname`
@@ -58,7 +60,7 @@ func (l *link) reviewRollbackRights(ctx context.Context) error {
 			"on the source: "+joinStatements(ofUsers))
 	}
 	if len(ofExtensions) > 0 {
-		l.warn("if the data of extensions in " + l.database + " changes, a rollback needs on the source: " +
+		l.warn("if the data of extensions or of the service in " + l.database + " changes, a rollback needs on the source: " +
 			joinStatements(ofExtensions))
 	}
 	return err

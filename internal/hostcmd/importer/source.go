@@ -20,6 +20,8 @@ type Source struct {
 	Database    string   `json:"database,omitempty"` // for the first connection; "" is postgres
 	SSLMode     string   `json:"sslmode"`
 	SSLRootCert string   `json:"sslrootcert,omitempty"`
+
+	ChannelBinding string `json:"channel_binding,omitempty"`
 }
 
 // String names the server in messages.
@@ -56,17 +58,24 @@ func ParseSource(uri string) (s Source, err error) {
 }
 
 func (s *Source) setOptions(query string) error {
-	const known = "the only options after ? are sslmode and sslrootcert"
 	options, err := url.ParseQuery(query)
 	if err != nil {
-		return errors.New(known)
+		return errors.New("the options after ? cannot be parsed: write NAME=VALUE&NAME=VALUE")
 	}
-	s.SSLMode, s.SSLRootCert = cmp.Or(options.Get("sslmode"), "prefer"), options.Get("sslrootcert")
-	options.Del("sslmode")
-	options.Del("sslrootcert")
+	var security pguri.Security
+	for name, values := range options {
+		if err := security.Set(name, values[len(values)-1]); err != nil { // the last one counts, as in libpq
+			return err
+		}
+	}
+	if err := security.Complete(); err != nil {
+		return err
+	}
+	s.SSLMode, s.SSLRootCert, s.ChannelBinding = security.SSLMode, security.SSLRootCert, security.ChannelBinding
+	if s.SSLRootCert == pguri.SystemCA {
+		s.SSLRootCert = pguri.DebianCAFile
+	}
 	switch modes := []string{"disable", "prefer", "require", "verify-ca", "verify-full"}; {
-	case len(options) > 0:
-		return errors.New(known)
 	case !slices.Contains(modes, s.SSLMode):
 		return fmt.Errorf("sslmode %.20q is not one of %s", s.SSLMode, strings.Join(modes, ", "))
 	case strings.HasPrefix(s.SSLMode, "verify") && s.SSLRootCert == "":
@@ -82,9 +91,21 @@ func (s Source) formatConninfo(database string) string {
 	if s.SSLRootCert != "" {
 		text += formatKeyword("sslrootcert", s.SSLRootCert)
 	}
+	if s.ChannelBinding != "" {
+		text += formatKeyword("channel_binding", s.ChannelBinding)
+	}
 	return text + "connect_timeout=10 target_session_attrs=read-write "
 }
 
 func formatKeyword(name, value string) string {
 	return name + "='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "' "
+}
+
+// ExplainIAM returns an addition to the advice for a failed login, if RDS may have expected an IAM token.
+func ExplainIAM(err error) string {
+	if !strings.Contains(err.Error(), "PAM authentication failed") {
+		return ""
+	}
+	return ". RDS accepts no password from a member of rds_iam, even an indirect one: revoke that membership, and see " +
+		sharedOwnerManual
 }

@@ -15,6 +15,15 @@ func TestParseSource(t *testing.T) {
 		"postgresql://a@one' user='b":                         "invalid host",
 		"postgresql://a@one:99999":                            "the port",
 		"postgresql://a@one?sslmode=verify-full":              "needs sslrootcert",
+
+		"postgres://a@one?channel_binding=require&options=endpoint%3Dx": "sslmode='require' channel_binding='require' c",
+		"postgres://a@one?channel_binding=require&sslmode=disable":      "needs TLS",
+		"postgres://a@one?channel_binding=secret":                       "must be disable",
+		"postgres://a@one?ssl=true&gssencmode=disable":                  "sslmode='require'",
+		"postgres://a@one?gssencmode=require":                           "does not support the option gssencmode",
+		"postgres://a@one?sslrootcert=system":                           "'verify-full' sslrootcert='/etc/ssl/",
+		"postgres://a@one?sslrootcert=system&sslmode=require":           "needs sslmode=verify-full",
+		"postgres://a@one?pgbouncer=true":                               "direct connection",
 	} {
 		source, err := ParseSource(uri)
 		got := source.formatConninfo("o'k")

@@ -77,7 +77,7 @@ func (t *task) survey(ctx context.Context) error {
 	source := t.keep(t.describeSource(""))
 	if err := source.connect(ctx); err != nil {
 		t.refuse(err.Error(), "let every member connect to the source's primary as "+t.Source.User+
-			", with that role's password in the inventory, and not through a pooler")
+			", with that role's password in the inventory, and not through a pooler"+ExplainIAM(err))
 		return errObstructed
 	}
 	there, err := source.readServer(ctx)

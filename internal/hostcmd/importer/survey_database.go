@@ -59,7 +59,6 @@ func (l *link) readNeeds(ctx context.Context) error {
 
 // hindrances are what a database has that an import cannot carry as it is.
 type hindrances struct {
-	Owners     []string // whose privileges the session lacks
 	Unreadable []string
 	Mappings   []string
 	Leftovers  []string // the statements that remove another import
@@ -68,13 +67,8 @@ type hindrances struct {
 const selectHindrances = `WITH relations AS (
   SELECT c.oid, relowner, relnamespace, extname FROM ` + userRelations + `
     AND relkind OPERATOR(pg_catalog.=) ANY ('{r,p,S,m}'))
-SELECT ARRAY(SELECT owner::pg_catalog.regrole FROM (SELECT relowner AS owner FROM relations WHERE extname IS NULL
-    UNION SELECT lomowner FROM pg_catalog.pg_largeobject_metadata
-    UNION SELECT datdba FROM pg_catalog.pg_database
-    WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()) o
-    WHERE NOT pg_catalog.pg_has_role(owner, 'USAGE')) AS owners,
-  ARRAY(SELECT oid::pg_catalog.regclass FROM relations WHERE (extname IS NOT NULL
-    OR pg_catalog.pg_has_role(relowner, 'USAGE'))
+SELECT ARRAY(SELECT oid::pg_catalog.regclass FROM relations WHERE (extname IS NOT NULL
+    OR pg_catalog.pg_has_role(relowner, 'USAGE') OR ` + isOfSupabaseAuth + `)
     AND coalesce(extname, '') OPERATOR(pg_catalog.<>) ALL ($vendors)
     AND NOT (pg_catalog.has_table_privilege(oid, 'SELECT') AND pg_catalog.has_schema_privilege(relnamespace,
     'USAGE'))) AS unreadable,
@@ -103,9 +97,10 @@ func (l *link) surveyObjects(ctx context.Context) error {
 	l.refuseNamed("", "extensions"+of+" keep their rows in ways that logical replication does not carry",
 		intersect(extensions, []string{"timescaledb", "citus"}),
 		"move that database with the extension's own tools, and choose the others with -e databases")
-	l.refuseNamed("", user+" lacks the privileges of the owners"+of+" and its objects", found.Owners,
-		"on the source: GRANT "+joinNames(found.Owners)+" TO "+user+", which lets it act as they do, also as a "+
-			"superuser; or change the owners; or choose other databases with -e databases")
+	lacksOwners, err := l.refuseOwners(ctx)
+	if err != nil {
+		return err
+	}
 	l.refuseNamed("", user+" cannot read these tables and sequences"+of, found.Unreadable,
 		"on the source, grant it SELECT on them and USAGE on their schemas, or pg_read_all_data")
 	l.refuseNamed("mappings", "user mappings"+of+" would lose their options, which "+user+" cannot read", found.Mappings,
@@ -137,7 +132,7 @@ func (l *link) surveyObjects(ctx context.Context) error {
 		})))
 	l.warnNamed("tables"+of+" get a unique index as their replica identity on the source, which locks each for a "+
 		"moment; do not drop those indexes until the import ends", listNames(filter(l.replicated, table.canUseIndex)))
-	if len(found.Owners)+len(found.Unreadable) > 0 {
+	if lacksOwners || len(found.Unreadable) > 0 {
 		return nil
 	}
 	return l.surveySchema(ctx)

@@ -27,6 +27,8 @@ type table struct {
 	Owner                string // "" if the session has the owner's privileges
 
 	IsUnlogged, HasPolicy, HasTriggers, FiresOnReplica bool
+	// IsOfService is set if the application needs its rows, but no customer of the service can publish it.
+	IsOfService bool
 }
 
 // uniqueIndex is the index that is a table's replica identity, or else is best suited for it.
@@ -77,6 +79,7 @@ const selectTables = `SELECT pg_catalog.format('%I.%I', nspname, relname) AS nam
     HAVING pg_catalog.bool_and(attgenerated OPERATOR(pg_catalog.=) '')) AS key,
   relreplident AS identity, extname AS extension, condition,
   CASE WHEN NOT pg_catalog.pg_has_role(relowner, 'USAGE') THEN relowner::pg_catalog.regrole END AS owner,
+  ` + isOfSupabaseAuth + ` AS isOfService,
   relpersistence OPERATOR(pg_catalog.=) 'u' AS isUnlogged, pg_catalog.row_security_active(c.oid) AS hasPolicy,
   relhasrules OR EXISTS (` + selectTriggers + `) AS hasTriggers,
   EXISTS (` + selectTriggers + ` AND tgenabled OPERATOR(pg_catalog.=) ANY ('{A,R}')) AS firesOnReplica
@@ -141,7 +144,7 @@ const (
 // chooseTransfer never publishes a table whose updates would then fail.
 func chooseTransfer(t table, canCompareRows bool, keyless string) transfer {
 	switch {
-	case t.IsUnlogged || t.Extension != "":
+	case t.IsUnlogged || t.Extension != "" || t.IsOfService:
 		return carried
 	case t.hasKey(), t.canUseIndex(), canCompareRows && (t.Identity == identityFull || strings.Contains(keyless, "full")):
 		return replicated
@@ -198,7 +201,7 @@ func (l *link) sortTables(ctx context.Context) error {
 	l.refuseNamed("", tables+broken+", and a column that REPLICA IDENTITY FULL cannot compare", incomparable,
 		"give each table a primary key; or add -e keyless=full,copy, which copies these during the outage")
 	l.refuseNamed("", "row-level security hides rows of "+l.database+" from "+l.Source.User,
-		listNames(filter(all, func(t table) bool { return t.HasPolicy && t.Owner == "" })),
+		listNames(filter(all, func(t table) bool { return t.HasPolicy && (t.Owner == "" || t.IsOfService) })),
 		"on the source: ALTER ROLE "+quote.Identifier(l.Source.User)+" BYPASSRLS")
 	l.refuseNamed("", tables+" have triggers that would fire on both sides (ENABLE ALWAYS or REPLICA)",
 		listNames(filter(all, func(t table) bool { return t.FiresOnReplica })),
