@@ -1,9 +1,8 @@
 package adopt
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"net/netip"
 	"net/url"
@@ -18,7 +17,6 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/pgextension"
-	"github.com/pgrun/pgrun/internal/quote"
 )
 
 const (
@@ -38,14 +36,29 @@ var (
 
 func (s *Source) isImport() bool { return s.whyImport != "" }
 
-// isLeftOut reports whether a role is not the application's. A member of postgres would become a superuser.
-func isLeftOut(name string) bool {
-	return importer.IsVendorRole(name) || name == superuser || slices.Contains(ownRoles(), name) ||
-		strings.HasPrefix(name, "pgrun_")
+func (s *Source) classifyRoles() {
+	var names, superusers []string
+	for _, r := range s.Roles {
+		names = append(names, r.Name)
+		if r.Superuser {
+			superusers = append(superusers, r.Name)
+		}
+	}
+	s.vendorRoles, s.newNames = importer.ListVendorRoles(names), importer.MapRoleNames(names, superusers)
+}
+
+// isOwnRole reports whether the new cluster has a role for itself. A member of postgres would become a superuser.
+func isOwnRole(name string) bool {
+	return name == superuser || slices.Contains(ownRoles(), name) || strings.HasPrefix(name, "pgrun_")
+}
+
+// isReserved reports whether no client can log in to the new cluster under a name.
+func (s *Source) isReserved(name string) bool {
+	return isOwnRole(name) || slices.Contains(s.vendorRoles, name)
 }
 
 func (s *Source) importRole() string {
-	if isLeftOut(s.address.login.User) {
+	if s.isReserved(s.address.login.User) {
 		return newImportRole
 	}
 	return s.address.login.User
@@ -58,22 +71,36 @@ func referToFile(path string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!file", Value: path}
 }
 
-func (s *Source) hasRole(match func(name string) bool) bool {
-	return slices.ContainsFunc(s.Roles, func(r role) bool { return match(r.Name) })
-}
-
 func (s *Source) hasImportRole() bool {
-	return s.hasRole(func(name string) bool { return name == s.importRole() })
+	return slices.ContainsFunc(s.Roles, func(r role) bool { return r.Name == s.importRole() })
 }
 
+// importedName returns the name that the import gives a role.
+func (s *Source) importedName(name string) string { return cmp.Or(s.newNames[name], name) }
+
+// importedGroups returns the role's member_of. The import itself copies the memberships that this key cannot express.
+func (s *Source) importedGroups(r role) (groups []string) {
+	for _, group := range r.MemberOf {
+		if name := s.importedName(group); !r.NoInherit && !isOwnRole(name) {
+			groups = append(groups, name)
+		}
+	}
+	return groups
+}
+
+// importedRoles describes the roles as the import creates them, so that site.yml changes none.
 func (s *Source) importedRoles() (described []role) {
 	for _, r := range s.Roles {
-		if isLeftOut(r.Name) || strings.HasPrefix(r.Name, "pg_") {
+		isForClients := !isOwnRole(r.Name) || r.Name == superuser // unlike the role of the source's pooler
+		r.Name, r.MemberOf = s.importedName(r.Name), s.importedGroups(r)
+		if isOwnRole(r.Name) || strings.HasPrefix(r.Name, "pg_") {
 			continue
 		}
+		if slices.Contains(s.vendorRoles, r.Name) {
+			r.NoLogin, r.Replication, r.Limit = true, false, -1
+		}
 		r.NoLogin, r.Limit = r.NoLogin || r.Limit == 0, max(r.Limit, 0) // 0 means unlimited in the inventory
-		r.MemberOf = slices.DeleteFunc(slices.Clone(r.MemberOf), func(of string) bool { return r.NoInherit || isLeftOut(of) })
-		if r.Name == s.importRole() || !r.NoLogin && (r.MD5 || !s.Superuser) {
+		if r.Name == s.importRole() || isForClients && !r.NoLogin && (r.MD5 || !s.Superuser) {
 			r.Password = referToFile(passwordFile(r.Name))
 		}
 		described = append(described, r)
@@ -88,9 +115,10 @@ func (s *Source) importedRoles() (described []role) {
 func (s *Source) importedSection(members int) section {
 	s.Slots = nil
 	s.extensions = slices.DeleteFunc(s.extensions, importer.IsVendorExtension)
-	s.Tablespaces = slices.DeleteFunc(s.Tablespaces, func(t tablespace) bool { return importer.IsVendorExtension(t.Name) })
+	s.excludeExtensions()
+	s.Tablespaces = slices.DeleteFunc(s.Tablespaces, s.isVendorTablespace)
 	for i, t := range s.Tablespaces {
-		s.Tablespaces[i].Owner = s.importedOwner(t.Owner)
+		s.Tablespaces[i].Owner = s.importedName(t.Owner)
 	}
 	s.adaptSettings()
 	parameters, libraries := s.copiedParameters()
@@ -107,15 +135,16 @@ func (s *Source) importedSection(members int) section {
 		copied, _ := strconv.Atoi(parameters[name]) // 0 if it was not copied
 		parameters[name] = strconv.Itoa(max(copied, minimum))
 	}
+	s.workers, _ = strconv.Atoi(parameters["max_logical_replication_workers"])
 	parameters["wal_level"] = "logical"
 	return section{s.requiredPackages(libraries), parameters, s.hbaRejects(), s.Tablespaces, s.importedRoles(), databases}
 }
 
-func (s *Source) importedOwner(name string) string {
-	if importer.IsVendorRole(name) {
-		return s.importRole()
-	}
-	return name
+// isVendorTablespace recognizes those that RDS and Azure have for temporary files, unless a database is in one.
+func (s *Source) isVendorTablespace(t tablespace) bool {
+	isAzures := t.Name == "temptblspace" && slices.Contains(s.vendorRoles, "azure_pg_admin")
+	return (isAzures || importer.IsVendorExtension(t.Name)) &&
+		!slices.ContainsFunc(s.Databases, func(d database) bool { return d.Tablespace == t.Name })
 }
 
 func isUnknownLibrary(name string) bool {
@@ -169,38 +198,4 @@ func (s *Source) SavePassword(dir string) error {
 		return err
 	}
 	return os.WriteFile(path, []byte(s.password+"\n"), 0o600)
-}
-
-const importSteps = `
-%[1]s will be imported into PostgreSQL %[2]d, by logical replication. It cannot be adopted, since
-%[3]s.
-
-1. On the source, set wal_level = logical, and let the new database hosts connect.
-   %[4]s.
-   No application may use that role. It needs the rights that docs/import.md#steps lists.
-2. pgrun site.yml -i %[5]s
-3. pgrun import.yml -i %[5]s -e %[6]s --check
-   It names all that is in the way, and changes nothing. Then run it without --check.
-4. Give the clients both servers: first those of pgrun connect -i %[5]s, then the source.
-5. pgrun import-switchover.yml -i %[5]s
-`
-
-func (s *Source) tellImport(out io.Writer, path string) {
-	login := "The import logs in as " + joinNames([]string{s.importRole()})
-	if !s.hasImportRole() {
-		login += ": create it there, with the password in secrets/" + newImportRole
-	}
-	fmt.Fprintf(out, importSteps, s.address.source, s.target, s.whyImport, login, path,
-		quote.ShellIfNeeded("from="+s.address.formatImportURI(s.importRole())))
-	var missing []string
-	for _, r := range s.importedRoles() {
-		if r.Password == nil {
-			continue
-		}
-		if _, err := os.Lstat(filepath.Join(filepath.Dir(path), r.Password.Value)); err != nil {
-			missing = append(missing, r.Password.Value)
-		}
-	}
-	s.addWarning(missing, "BEFORE site.yml, WRITE EACH ROLE'S EXISTING PASSWORD into its file, with mode 0600: %s. "+
-		"pgrun cannot copy them from the source, and new ones would lock the applications out")
 }

@@ -19,12 +19,15 @@ func TestImportLeavesTheVendorOut(t *testing.T) {
 		},
 		Roles: []role{
 			{Name: "mover", Limit: -1, MemberOf: []string{"pg_monitor", "postgres", "rds_superuser"}},
-			{Name: "../a", Limit: -1, NoInherit: true, MemberOf: []string{"mover"}}, {Name: "rdsadmin", Limit: -1},
+			{Name: "../a", Limit: -1, NoInherit: true, MemberOf: []string{"mover"}},
+			{Name: "rdsadmin", Superuser: true}, {Name: "postgres", Limit: -1, MemberOf: []string{"rdsadmin"}},
+			{Name: "rds_superuser", Limit: -1, CreateRole: true}, {Name: "replication", Limit: -1},
 		},
 		Databases:   []database{{Name: "shop", Owner: "rds_superuser"}},
 		Tablespaces: []tablespace{{Name: "rds_temp_tablespace"}},
 	}
 	s.address.login.User = "mover"
+	s.classifyRoles()
 	example, err := playbooks.Example("bare-minimum")
 	if err != nil {
 		t.Fatal(err)
@@ -35,10 +38,12 @@ func TestImportLeavesTheVendorOut(t *testing.T) {
 	}
 	for part, isWanted := range map[string]bool{
 		"networks: [10.0.0.0/24, 10.9.0.5/32]": true, "cron.database_name: shop": true, "wal_level: logical": true,
-		"libraries: pg_cron,pg_stat_statements": true, "name: shop, owner: mover": true,
-		"!file secrets/role_mover, member_of: [pg_monitor]}": true, "!file secrets/role_..%2Fa}": true,
+		"libraries: pg_cron,pg_stat_statements": true, "name: shop, owner: rds_superuser": true,
+		"!file secrets/role_mover, member_of: [pg_monitor, source_postgres, rds_superuser]}": true,
+		"{name: rds_superuser, nologin: true, createrole: true}":                             true, "secrets/role_source_postgres}": true,
+		"secrets/role_replication}": true, "!file secrets/role_..%2Fa}": true,
 		`max_logical_replication_workers: "5"`: true, `max_replication_slots: "10"`: true, `max_wal_senders: "10"`: true,
-		" rds": false, "aws": false, "vendor": false,
+		"rdsadmin": false, "rds.force": false, "rds_temp": false, "aws": false, "vendor": false,
 	} {
 		if strings.Contains(string(text), part) != isWanted {
 			t.Errorf("%q: want %v in\n%s", part, isWanted, text)
@@ -59,6 +64,30 @@ func TestSettingsFollowVersion19(t *testing.T) {
 		got, _ := s.copiedParameters()
 		if got["max_locks_per_transaction"] != c.want || got["escape_string_warning"] != c.wantEscape {
 			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
+func TestOnlySchemasWithoutTheUsersTablesAreExcluded(t *testing.T) {
+	s := Source{vendorRoles: []string{"supabase_admin", "supabase_auth_admin", "azure_pg_admin"},
+		schemaOwners: []schemaOwner{{"realtime", "supabase_admin"}, {"public", "supabase_admin"}, {"mixed", "app"},
+			{"mixed", "supabase_admin"}, {"auth", "supabase_auth_admin"}, {"shop", "azure_pg_admin"}}}
+	if got := strings.Join(s.listExcludedSchemas(), ","); got != "realtime" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestImportURIKeepsWhatWasDemanded(t *testing.T) {
+	t.Setenv("HOME", t.TempDir())
+	for given, want := range map[string]string{
+		"options=endpoint%3Dx":                   "",
+		"channel_binding=require":                "?sslmode=require&channel_binding=require",
+		"sslrootcert=system":                     "?sslmode=verify-full&sslrootcert=system",
+		"sslmode=require&sslrootcert=source.sql": "?sslmode=require&sslrootcert=CA_FILE_ON_THE_MEMBERS",
+	} {
+		address, err := Parse("postgres://db/shop?" + given)
+		if got := address.formatImportURI("a"); got != "postgresql://a@db:5432/shop"+want {
+			t.Errorf("%s: got %s, %v", given, got, err)
 		}
 	}
 }

@@ -191,14 +191,12 @@ func (s *Source) Tell(out, warnings io.Writer, path, cluster string) {
 		return host != "localhost" && !address.IsLoopback()
 	}), "the new hosts cannot reach the source at %s: set a reachable address in cluster.standby_of, or in "+
 		"import.yml's -e from")
-	if !s.isImport() && s.address.login.SSLMode == "verify-ca" {
-		s.addWarning([]string{"verify-ca"}, "cluster.standby_of does not support %s, so the standby does not verify the "+
-			"source: use sslmode=verify-full in the standby_of URI, and set cluster.standby_ca_certificate")
-	}
 	if s.isImport() {
 		s.tellImport(out, path)
 	} else {
 		fmt.Fprintf(out, nextSteps, s.address.source, path, cluster)
+		s.addWarning(s.address.listStandbyLacks(), "cluster.standby_of does not support %s. The standby verifies the "+
+			"source only with sslmode=verify-full in the standby_of URI, and cluster.standby_ca_certificate")
 		s.warnOfData()
 	}
 	for _, warning := range s.warnings {

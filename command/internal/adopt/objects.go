@@ -41,6 +41,7 @@ type database struct {
 	Tablespace                      string `yaml:",omitempty"`
 	CType, Provider, ProviderLocale string `yaml:"-"`
 	Closed, Template                bool   `yaml:"-"`
+	hasTables                       bool   // other than a service's
 }
 
 type tablespace struct{ Name, Location, Owner string }
@@ -57,7 +58,8 @@ func ownRoles() []string {
 // loginRoles returns the roles that applications can log in as.
 func (s *Source) loginRoles() []role {
 	return slices.DeleteFunc(slices.Clone(s.Roles), func(r role) bool {
-		return r.NoLogin || isLeftOut(r.Name) && s.isImport() || r.Name == superuser || slices.Contains(ownRoles(), r.Name)
+		return r.NoLogin || s.isReserved(r.Name) && s.isImport() ||
+			r.Name == superuser || slices.Contains(ownRoles(), r.Name)
 	})
 }
 
@@ -122,7 +124,7 @@ func (s *Source) copiedDatabases() (described []database) {
 			continue
 		}
 		if s.isImport() {
-			d.Owner = s.importedOwner(d.Owner)
+			d.Owner = s.importedName(d.Owner)
 		}
 		if d.Name == "postgres" && d.Owner != superuser {
 			d.Owner = "" // the inventory allows no other owner; omitting it keeps the current one

@@ -1,12 +1,15 @@
 package adopt
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/pgclient"
 	"github.com/pgrun/pgrun/internal/pgextension"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -16,6 +19,38 @@ type setting struct {
 	Value, Running       string
 	Set                  bool // set in a file or on the command line
 	isForeign            bool // unknown to the new cluster
+	// HiddenBy is "role" or "database" if a setting of that hides the server's value. Value is then the default.
+	HiddenBy string
+}
+
+func (s setting) isHiddenByDatabase() bool { return s.HiddenBy == "database" }
+
+// revealSettings reads the server's values in other databases, where the first one has values of its own.
+func (s *Source) revealSettings(ctx context.Context, login pgclient.Login, sql string) {
+	for _, d := range s.Databases {
+		if d.Closed || importer.IsVendorDatabase(d.Name) || !slices.ContainsFunc(s.Settings, setting.isHiddenByDatabase) {
+			continue
+		}
+		var other struct{ Settings []setting }
+		login.Database = d.Name
+		if err := queryJSON(ctx, login, sql, &other); err != nil {
+			continue // the warning names what stays hidden
+		}
+		for _, one := range other.Settings {
+			i := slices.IndexFunc(s.Settings, func(known setting) bool { return known.Name == one.Name })
+			if i >= 0 && s.Settings[i].isHiddenByDatabase() {
+				s.Settings[i] = one
+			}
+		}
+	}
+	var hidden []string
+	for _, one := range s.Settings {
+		if one.HiddenBy != "" && one.shouldCopy() {
+			hidden = append(hidden, one.Name)
+		}
+	}
+	s.addWarning(hidden, "the role or its database hides the server's value of these settings from init, which "+
+		"assumes that the server does not set them: %s. If it does, put its values into postgres.parameters")
 }
 
 var (

@@ -53,6 +53,13 @@ const readDatabase = `SELECT pg_catalog.json_build_object(
   FROM pg_catalog.pg_class WHERE relpersistence OPERATOR(pg_catalog.=) 'u' AND relkind OPERATOR(pg_catalog.=) 'r'
     AND (pg_catalog.pg_is_in_recovery() OR pg_catalog.pg_relation_size(oid) OPERATOR(pg_catalog.>) 0)),
 'Extensions', ARRAY(SELECT extname FROM pg_catalog.pg_extension),
+'Tables', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_class WHERE relkind OPERATOR(pg_catalog.=) ANY ('{r,p}')),
+'Owners', (SELECT pg_catalog.json_agg(o) FROM (
+  SELECT DISTINCT nspname AS schema, pg_catalog.pg_get_userbyid(relowner) AS owner
+  FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) relnamespace
+  WHERE relkind OPERATOR(pg_catalog.=) ANY ('{r,p}') AND nspname OPERATOR(pg_catalog.!~) '^(pg_|information_schema$)'
+    AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid OPERATOR(pg_catalog.=) c.tableoid
+      AND objid OPERATOR(pg_catalog.=) c.oid AND deptype OPERATOR(pg_catalog.=) 'e')) o),
 'Locales', ARRAY(SELECT DISTINCT collcollate FROM pg_catalog.pg_collation c JOIN pg_catalog.pg_depend
   ON refobjid OPERATOR(pg_catalog.=) c.oid
     AND refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_collation'::pg_catalog.regclass
@@ -70,6 +77,8 @@ type Source struct {
 	Slots         []slot
 	Subscriptions []string // enabled ones only
 	Build         string   // output of version()
+	UsedSlots     int
+	UsedSenders   int
 
 	address    Address
 	extensions []string // from all databases
@@ -82,6 +91,13 @@ type Source struct {
 	addresses    []netip.Addr // of the hosts in the URI
 	password     string
 	cronDatabase string
+	maxTables    int // in one database
+	workers      int // the new cluster's max_logical_replication_workers
+
+	vendorRoles        []string
+	newNames           map[string]string // of the roles that an import renames
+	schemaOwners       []schemaOwner     // from all databases that are imported
+	excludedExtensions []string
 }
 
 // Read reads the source server's catalogs from the first host that responds. That host may be a replica, which has the
@@ -137,36 +153,57 @@ func (s *Source) readAll(ctx context.Context, login pgclient.Login) error {
 	if err := queryJSON(ctx, login, sql, s); err != nil {
 		return fmt.Errorf("%w:\n%s", ErrUnread, s.address.explainError(login, err))
 	}
-	if !s.Superuser && s.hasRole(importer.IsVendorRole) {
+	s.revealSettings(ctx, login, sql)
+	s.classifyRoles()
+	if !s.Superuser && len(s.vendorRoles) > 0 {
 		s.whyImport = "it is a managed service, which allows neither a superuser nor a physical standby"
 	}
 	s.Databases = slices.DeleteFunc(s.Databases, func(d database) bool {
 		return s.isImport() && (d.Template || importer.IsVendorDatabase(d.Name))
 	})
-	for _, d := range s.Databases {
+	return s.readDatabases(ctx, login)
+}
+
+func (s *Source) readDatabases(ctx context.Context, login pgclient.Login) error {
+	for i, d := range s.Databases {
 		if d.Closed {
 			continue
 		}
-		var has struct{ Extensions, Locales, Unlogged []string }
+		var has struct {
+			Extensions, Locales, Unlogged []string
+			Owners                        []schemaOwner
+			Tables                        int
+		}
 		login.Database = d.Name
 		if err := queryJSON(ctx, login, readDatabase, &has); err != nil {
 			return fmt.Errorf("%w:\n%s", ErrUnread, s.address.explainError(login, err))
 		}
 		s.extensions, s.locales = append(s.extensions, has.Extensions...), append(s.locales, has.Locales...)
-		s.unlogged = append(s.unlogged, has.Unlogged...)
+		s.unlogged, s.maxTables = append(s.unlogged, has.Unlogged...), max(s.maxTables, has.Tables)
 		if slices.Contains(has.Extensions, "pg_cron") {
 			s.cronDatabase = d.Name
+		}
+		s.Databases[i].hasTables = slices.ContainsFunc(has.Owners, func(o schemaOwner) bool { return !s.isServiceOwned(o) })
+		if s.Databases[i].hasTables || d.Name != "postgres" {
+			s.schemaOwners = append(s.schemaOwners, has.Owners...)
 		}
 	}
 	return nil
 }
+
+// beginReading overrides the role's own settings. Options of the connection would hide the server's values.
+const beginReading = `BEGIN READ ONLY; SET LOCAL statement_timeout TO 0; SET LOCAL lock_timeout TO 0;
+SET LOCAL search_path TO pg_catalog, pg_temp; SET LOCAL ROLE NONE;
+SELECT pg_catalog.set_config('transaction_timeout', '0', true)
+  WHERE pg_catalog.current_setting('transaction_timeout', true) IS NOT NULL;
+`
 
 // queryJSON runs a query that returns JSON, in a read-only transaction.
 func queryJSON[T any](ctx context.Context, login pgclient.Login, sql string, into *T) error {
 	ctx, stop := context.WithTimeout(ctx, sessionTimeout)
 	defer stop()
 	err := login.Session(ctx, func(c *pgclient.Conn) error {
-		reply, err := c.Query(ctx, "BEGIN READ ONLY; SET LOCAL search_path = pg_catalog, pg_temp;\n"+sql)
+		reply, err := c.Query(ctx, beginReading+sql)
 		if err != nil {
 			return err
 		}
@@ -192,8 +229,11 @@ func (a Address) explainError(l pgclient.Login, err error) string {
 		next = "set `ssl = on` on the source, or use sslmode=prefer in the URI"
 	case errors.Is(err, pgclient.ErrNoCA):
 		next = "put the source's CA certificate in " + a.caPath + ", or name its file with sslrootcert"
+	case strings.Contains(err.Error(), "channel binding"):
+		next = "the source must use TLS and scram-sha-256 for channel_binding=require; or use sslmode=verify-full instead"
 	}
-	return fmt.Sprintf("  %s, port %d, database %q: %v\n  next: %s", l.Host, l.Port, l.Database, err, next)
+	return fmt.Sprintf("  %s, port %d, database %q: %v\n  next: %s", l.Host, l.Port, l.Database, err,
+		next+importer.ExplainIAM(err))
 }
 
 // addWarning records a warning about the given names. It does nothing if the list is empty.

@@ -1,18 +1,28 @@
 -- The categories of settings are translated.
 SELECT pg_catalog.set_config('lc_messages', 'C', true) WHERE pg_catalog.current_setting('is_superuser')::pg_catalog.bool;
+WITH overrides AS MATERIALIZED (
+  SELECT setdatabase, pg_catalog.lower(pg_catalog.split_part(line, '=', 1)) AS key
+  FROM pg_catalog.pg_db_role_setting LEFT JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) setdatabase,
+    pg_catalog.unnest(setconfig) line
+  WHERE (datname IS NULL OR datname OPERATOR(pg_catalog.=) pg_catalog.current_database())
+    AND (setrole OPERATOR(pg_catalog.=) 0 OR pg_catalog.pg_get_userbyid(setrole) OPERATOR(pg_catalog.=) session_user))
 SELECT pg_catalog.json_build_object(
 'Settings', (SELECT pg_catalog.json_agg(s ORDER BY name) FROM (
   SELECT pg_catalog.lower(coalesce(r.name, f.name)) AS name, r.category, r.vartype AS type,
-    f.name IS NOT NULL OR hidden OR r.source OPERATOR(pg_catalog.=) ANY ('{command line,configuration file}') AS set,
-    -- A file tells what the settings of this session hide.
-    CASE WHEN hidden THEN r.reset_val ELSE coalesce(f.setting, pg_catalog.current_setting(r.name)) END AS value,
-    r.setting AS running
+    f.name IS NOT NULL OR pinned OR r.source OPERATOR(pg_catalog.=) ANY ('{command line,configuration file}') AS set,
+    CASE WHEN pinned AND (f.name IS NULL OR r.name OPERATOR(pg_catalog.=) 'search_path')
+        THEN pg_catalog.concat(r.reset_val, r.unit)
+      WHEN f.name IS NOT NULL THEN f.setting
+      WHEN scope IS NOT NULL THEN r.boot_val ELSE pg_catalog.current_setting(r.name) END AS value,
+    CASE WHEN f.name IS NULL THEN scope END AS hiddenby, r.setting AS running
   FROM pg_catalog.pg_settings r FULL JOIN (SELECT * FROM pg_catalog.pg_file_settings WHERE applied) f
     ON pg_catalog.lower(r.name) OPERATOR(pg_catalog.=) pg_catalog.lower(f.name),
-    -- This session pins search_path. What it began with is the server's, unless a role or a database has set it.
-    LATERAL (SELECT r.name OPERATOR(pg_catalog.=) 'search_path' AND r.reset_val OPERATOR(pg_catalog.<>) r.boot_val
-      AND NOT EXISTS (SELECT FROM pg_catalog.pg_db_role_setting, pg_catalog.unnest(setconfig) line
-        WHERE line OPERATOR(pg_catalog.=) pg_catalog.concat('search_path=', r.reset_val)) AS hidden) h) s),
+    -- ALTER ROLE and ALTER DATABASE hide the server's value. The column source does not show that for what we have set.
+    LATERAL (SELECT pg_catalog.max(CASE WHEN setdatabase OPERATOR(pg_catalog.=) 0 THEN 'role' ELSE 'database' END) scope
+      FROM overrides WHERE key OPERATOR(pg_catalog.=) pg_catalog.lower(r.name)) o,
+    -- Otherwise, what this session has set began with the server's value.
+    LATERAL (SELECT scope IS NULL AND r.source OPERATOR(pg_catalog.=) 'session'
+      AND r.reset_val OPERATOR(pg_catalog.<>) r.boot_val AS pinned) p) s),
 'Roles', (SELECT pg_catalog.json_agg(r ORDER BY name) FROM (
   SELECT rolname AS name, NOT rolcanlogin AS nologin, rolsuper AS superuser, rolcreatedb AS createdb,
     rolcreaterole AS createrole, rolreplication AS replication, rolbypassrls AS bypassrls, rolconnlimit AS limit,
@@ -51,4 +61,6 @@ SELECT pg_catalog.json_build_object(
   SELECT slot_name AS name, database, plugin FROM pg_catalog.pg_replication_slots
   WHERE plugin IS NOT NULL AND NOT temporary AND slot_name OPERATOR(pg_catalog.!~) '^pg_[0-9]+_sync_') s),
 'Subscriptions', ARRAY(SELECT subname FROM pg_catalog.pg_subscription WHERE subenabled),
+'UsedSlots', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_replication_slots),
+'UsedSenders', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_replication),
 'Build', pg_catalog.version());

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/pgclient"
+	"github.com/pgrun/pgrun/internal/pguri"
 	"github.com/pgrun/pgrun/roles/cluster"
 )
 
@@ -24,6 +24,8 @@ type Address struct {
 	source cluster.Source
 	login  pgclient.Login // without the host
 	caPath string         // value of sslrootcert
+
+	hasSystemCA bool
 }
 
 // uriForm captures the user, the password, the hosts, the database and the options.
@@ -37,7 +39,7 @@ func Parse(uri string) (Address, error) {
 		return Address{}, errors.New("expected postgresql://USER:PASSWORD@HOST:PORT/DATABASE; in a password, " +
 			"encode @ as %40, / as %2F and ? as %3F, or set PGPASSWORD")
 	}
-	given, err := optionsOf(parts)
+	given, security, err := optionsOf(parts)
 	if err != nil {
 		return Address{}, err
 	}
@@ -48,37 +50,52 @@ func Parse(uri string) (Address, error) {
 	a.login = pgclient.Login{
 		Port: a.source.Port, Password: given["password"], Dial: (&net.Dialer{Timeout: sessionTimeout / 3}).DialContext,
 		User: cmp.Or(given["user"], superuser), Database: cmp.Or(given["dbname"], "postgres"),
-		SSLMode: cmp.Or(given["sslmode"], "prefer"),
+		SSLMode: security.SSLMode, ChannelBinding: security.ChannelBinding, KeepsDateStyle: true,
 	}
 	if !slices.Contains(strings.Fields("disable allow prefer require verify-ca verify-full"), a.login.SSLMode) {
 		return Address{}, errors.New("sslmode must be disable, allow, prefer, require, verify-ca or verify-full")
 	}
-	a.caPath, err = filepath.Abs(cmp.Or(given["sslrootcert"], inHome(".postgresql/root.crt")))
+	if a.hasSystemCA = security.SSLRootCert == pguri.SystemCA; a.hasSystemCA {
+		security.SSLRootCert = cmp.Or(os.Getenv("SSL_CERT_FILE"), findSystemCA())
+	}
+	a.caPath, err = filepath.Abs(cmp.Or(security.SSLRootCert, inHome(".postgresql/root.crt")))
 	a.login.CA, _ = os.ReadFile(a.caPath) // only some modes need it
 	return a, err
 }
 
-// optionsOf returns the libpq options by name. The URI takes precedence over the environment.
-func optionsOf(parts []string) (map[string]string, error) {
+// findSystemCA returns the controller's file of public CAs.
+func findSystemCA() string {
+	for _, path := range []string{"/etc/ssl/cert.pem", "/etc/pki/tls/certs/ca-bundle.crt"} {
+		if _, err := os.Stat(path); err == nil {
+			return path
+		}
+	}
+	return pguri.DebianCAFile
+}
+
+// optionsOf returns user, password and dbname by name, and the other options. The URI takes precedence over the
+// environment.
+func optionsOf(parts []string) (map[string]string, pguri.Security, error) {
 	given := map[string]string{
 		"user": os.Getenv("PGUSER"), "password": os.Getenv("PGPASSWORD"), "dbname": os.Getenv("PGDATABASE"),
-		"sslmode": os.Getenv("PGSSLMODE"), "sslrootcert": os.Getenv("PGSSLROOTCERT"),
-		"connect_timeout": "", "target_session_attrs": "", "application_name": "", // accepted but ignored
 	}
+	security := pguri.Security{SSLMode: os.Getenv("PGSSLMODE"), SSLRootCert: os.Getenv("PGSSLROOTCERT"),
+		ChannelBinding: os.Getenv("PGCHANNELBINDING")}
 	options := []string{"user=" + parts[1], "password=" + parts[2], "dbname=" + parts[4]}
 	for _, option := range append(options, strings.FieldsFunc(parts[5], func(r rune) bool { return r == '&' })...) {
 		name, escaped, _ := strings.Cut(option, "=")
-		if _, known := given[name]; !known {
-			return nil, errors.New("the URI has an unknown option after \"?\": init accepts sslmode, sslrootcert, user, " +
-				"password and dbname")
-		}
 		value, err := url.PathUnescape(escaped)
 		if err != nil {
-			return nil, fmt.Errorf("%s has a %% without two hexadecimal digits: encode a literal %% as %%25", name)
+			return nil, security, errors.New("the URI has a % without two hexadecimal digits: encode a literal % as %25")
 		}
-		given[name] = cmp.Or(value, given[name])
+		if _, isLogin := given[name]; isLogin {
+			given[name] = cmp.Or(value, given[name])
+		} else if err := security.Set(name, value); err != nil {
+			return nil, security, err
+		}
 	}
-	return given, nil
+	err := security.Complete()
+	return given, security, err
 }
 
 func inHome(name string) string {
@@ -116,13 +133,30 @@ func (a Address) joinHosts() string {
 // formatImportURI returns the value of import.yml's variable "from".
 func (a Address) formatImportURI(user string) string {
 	uri := "postgresql://" + url.User(user).String() + "@" + a.joinHosts() + "/" + url.PathEscape(a.login.Database)
-	switch mode := a.login.SSLMode; mode {
-	case "verify-ca", "verify-full":
-		return uri + "?sslmode=" + mode + "&sslrootcert=CA_FILE_ON_THE_MEMBERS"
-	case "require", "disable":
-		return uri + "?sslmode=" + mode
+	var options []string
+	switch mode := a.login.SSLMode; {
+	case a.hasSystemCA:
+		options = []string{"sslmode=" + mode, "sslrootcert=" + pguri.SystemCA}
+	case strings.HasPrefix(mode, "verify"), mode == "require" && a.login.CA != nil:
+		options = []string{"sslmode=" + mode, "sslrootcert=CA_FILE_ON_THE_MEMBERS"}
+	case mode == "require", mode == "disable":
+		options = []string{"sslmode=" + mode}
 	}
-	return uri
+	if a.login.ChannelBinding != "" {
+		options = append(options, "channel_binding="+a.login.ChannelBinding)
+	}
+	return strings.TrimSuffix(uri+"?"+strings.Join(options, "&"), "?")
+}
+
+// listStandbyLacks returns the checks of the server that the URI demands, and that standby_of cannot.
+func (a Address) listStandbyLacks() (lacks []string) {
+	if a.login.SSLMode == "verify-ca" || a.login.SSLMode == "require" && a.login.CA != nil {
+		lacks = append(lacks, "verify-ca")
+	}
+	if a.login.ChannelBinding == "require" {
+		lacks = append(lacks, "channel_binding")
+	}
+	return lacks
 }
 
 // clusterKeys returns the YAML lines, for the inventory's "cluster" section, that say how to reach the source server.
