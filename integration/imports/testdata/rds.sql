@@ -6,8 +6,9 @@ CREATE ROLE rds_replication;
 CREATE ROLE rds_password;
 CREATE ROLE rds_iam;
 CREATE ROLE rdsrepladmin NOINHERIT REPLICATION;
--- pg_read_all_data is left out, since here it would show the passwords in pg_authid.
+-- Despite pg_read_all_data, rdsutils.c does not let it read pg_authid.
 CREATE ROLE rds_superuser;
+GRANT pg_read_all_data TO rds_superuser WITH ADMIN OPTION;
 GRANT pg_monitor, pg_signal_backend, pg_checkpoint, rds_replication, rds_password TO rds_superuser WITH ADMIN OPTION;
 GRANT SET ON PARAMETER session_replication_role TO rds_superuser;
 

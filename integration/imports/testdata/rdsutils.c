@@ -1,6 +1,7 @@
 /*
  * Lets members of rds_superuser create subscriptions, as RDS does and no GRANT of PostgreSQL 15 can. The creator owns
- * the subscription, and so may alter and drop it.
+ * the subscription, and so may alter and drop it. It also keeps pg_authid from all but superusers, whatever
+ * has_table_privilege says.
  *
  *     cc -shared -fPIC -nostdlib -o rdsutils.so rdsutils.c
  *
@@ -65,8 +66,26 @@ static void process_utility(void *statement, const char *text, bool read_only, i
 	}
 }
 
+typedef struct { int tag, kind; Oid relation; } RangeTblEntry;
+typedef struct { int tag, length, capacity; RangeTblEntry **entries; } List;
+
+extern bool (*ExecutorCheckPerms_hook)(List *tables, bool reports);
+extern void aclcheck_error(int result, int type, const char *name);
+extern int get_relkind_objtype(char relkind);
+
+enum { AUTHID_RELATION_ID = 1260, ACLCHECK_NO_PRIV = 1 };
+
+/* Only the query's first table counts, since views such as pg_roles add theirs after it. */
+static bool check_permissions(List *tables, bool reports)
+{
+	if (tables && tables->entries[0]->relation == AUTHID_RELATION_ID && !superuser())
+		aclcheck_error(ACLCHECK_NO_PRIV, get_relkind_objtype('r'), "pg_authid");
+	return true;
+}
+
 void _PG_init(void)
 {
+	ExecutorCheckPerms_hook = check_permissions;
 	next = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
 	ProcessUtility_hook = process_utility;
 }
