@@ -51,7 +51,8 @@ func (l *link) rehearseDatabase(ctx context.Context) error {
 	}
 	defer r.reportFailures()
 	restoreDeferred := func(ctx context.Context) error { return r.restoreAll(ctx, deferred) }
-	for _, do := range []step{l.compareExtensions, l.loadSamples, restoreDeferred, r.tryViews, l.carryAccess} {
+	for _, do := range []step{l.compareExtensions, l.loadSamples, restoreDeferred, l.tryFunctions, r.tryViews,
+		l.carryAccess} {
 		if err := do(ctx); err != nil {
 			return err
 		}
@@ -87,6 +88,10 @@ func (l *link) loadSamples(ctx context.Context) error {
 	tables = filter(tables, func(t table) bool {
 		return l.received[t.Name].Name != "" && !t.HasPolicy && !t.FiresOnReplica
 	})
+	l.warnNamed("tables of "+l.database+" get their inherited columns first, as with any dump, which changes SELECT * "+
+		"and an INSERT without column names", listNames(filter(tables, func(t table) bool {
+		return t.Extension == "" && t.Order != l.received[t.Name].Order
+	})))
 	for i, t := range tables {
 		l.progress.set(gauge.Reading{What: "sample rows of " + l.database, Unit: "tables", Done: int64(i),
 			Total: int64(len(tables))})
@@ -210,6 +215,40 @@ WHERE attrelid OPERATOR(pg_catalog.=) `+literal(t.OID)+`
   AND adbin::pg_catalog.text OPERATOR(pg_catalog.~) pg_catalog.concat(':varattno ', attnum, ' ')`)
 	statement := "UPDATE " + quoteRelation(t.Name) + " SET " + joinNames(assignments)
 	return "compute them again on " + l.from.name + ": " + statement, err
+}
+
+// selectFunctionCalls returns the statements that call each function of selectUnpinned with NULL arguments.
+const selectFunctionCalls = `SELECT pg_catalog.format('ALTER FUNCTION %s CALLED ON NULL INPUT; SELECT %s.%I(%s)',
+  oid::pg_catalog.regprocedure, pronamespace::pg_catalog.regnamespace, proname,
+  (SELECT pg_catalog.string_agg(pg_catalog.format('NULL::%s', type::pg_catalog.regtype), ', ')
+    FROM pg_catalog.unnest(proargtypes) type))
+FROM pg_catalog.pg_proc WHERE oid OPERATOR(pg_catalog.=) ANY (` + selectUnpinned + ")"
+
+// tryFunctions calls what a subscription runs for each row, since an empty table has no sample that would.
+func (l *link) tryFunctions(ctx context.Context) error {
+	calls, err := l.local.queryList(ctx, selectFunctionCalls)
+	if err != nil {
+		return err
+	}
+	for _, call := range calls {
+		err := l.local.exec(ctx, "BEGIN", restoreSettings, "SET LOCAL statement_timeout TO '5s'", call, "ROLLBACK")
+		l.progress.beat()
+		rejection := findRejection(err)
+		if rejection == nil {
+			if err != nil {
+				return err
+			}
+			continue
+		}
+		why := describeRejection(rejection)
+		isReported := slices.ContainsFunc(l.reply.Obstacles, func(o Obstacle) bool {
+			return strings.Contains(o.What, " "+l.database+" ") && strings.HasSuffix(o.What, why)
+		})
+		if cure := adviseOnRejection(rejection, ""); isUndefined(rejection) && cure != "" && !isReported {
+			l.refuseUnless(IgnoreSamples, "new rows of "+l.database+" would stop the replication: "+why, cure)
+		}
+	}
+	return nil
 }
 
 // tryViews refreshes the materialized views. With only some rows, an error in the data proves nothing, and a view that

@@ -164,7 +164,8 @@ func (c *rightsComparison) compareInventory(plan rightsPlan) (additions, conflic
 		}
 	}
 	for r := range extra {
-		if r.Kind != kindFlag && (declared.has(r) || c.isReserved(r.Role) && r.Role != clusterSuperuser) {
+		if r.Kind != kindFlag && (declared.has(r) || c.isReserved(r.Role) && r.Role != clusterSuperuser &&
+			r.Kind != kindRole) {
 			additions = append(additions, r.String())
 		}
 	}

@@ -76,6 +76,7 @@ func (l *link) createDatabase(ctx context.Context, entries dump.Entries) error {
 		return err
 	}
 	err := l.local.exec(ctx, createSchema, factBaseline.formatDelete(), factDeferred.formatDelete(),
+		factSchema.formatDelete(), factMismatch.formatDelete(), // the database postgres keeps those of an earlier import
 		"SELECT pg_catalog.pg_import_system_collations('pg_catalog')")
 	if err != nil {
 		return err

@@ -154,7 +154,7 @@ func (l *link) surveySchema(ctx context.Context) error {
 
 // selectUnpinned finds the functions that run for each applied row, and look names up then. A rehearsal sees only
 // the branches that its rows take.
-const selectUnpinned = `SELECT p.oid::pg_catalog.regproc FROM pg_catalog.pg_proc p
+const selectUnpinned = `SELECT p.oid::pg_catalog.regprocedure FROM pg_catalog.pg_proc p
   JOIN pg_catalog.pg_depend ON refclassid OPERATOR(pg_catalog.=) p.tableoid AND refobjid OPERATOR(pg_catalog.=) p.oid
 WHERE (classid OPERATOR(pg_catalog.=) ANY ('{pg_class,pg_constraint}'::pg_catalog.regclass[])
     OR objid OPERATOR(pg_catalog.=) ANY (SELECT d.oid FROM pg_catalog.pg_attrdef d JOIN pg_catalog.pg_attribute
@@ -199,7 +199,7 @@ func (l *link) surveyProperties(ctx context.Context) error {
 	})
 	if there != here {
 		l.warn("the database postgres keeps the new cluster's encoding, locale and owner (" + here + "), not " +
-			there + "; a former owner needs GRANT CREATE")
+			there)
 	}
 	return err
 }

@@ -13,15 +13,14 @@ import (
 type table struct {
 	Name, OID string
 	Bytes     int64
-	Rows      float64 // an estimate; not positive if there is none
-	// Version changes when its columns do, or when another table takes its name.
-	Version  string
-	Columns  []string // by name, since the two sides may order them differently
-	Writable []string // those that are not generated
-	Types    string
-	Key      []string // of its replica identity
-	Identity string   // pg_class.relreplident
-	Index    uniqueIndex
+	Rows      float64  // an estimate; not positive if there is none
+	Columns   []string // by name, since the two sides may order them differently
+	Writable  []string // those that are not generated
+	Order     string   // of the columns, as SELECT * returns them
+	Types     string
+	Key       []string // of its replica identity
+	Identity  string   // pg_class.relreplident
+	Index     uniqueIndex
 	// Extension owns the table, and Condition selects the rows that are the user's.
 	Extension, Condition string
 	Owner                string // "" if the session has the owner's privileges
@@ -69,8 +68,8 @@ const selectTables = `SELECT pg_catalog.format('%I.%I', nspname, relname) AS nam
     WHERE indrelid OPERATOR(pg_catalog.=) c.oid AND indisunique AND indisvalid AND indimmediate AND indpred IS NULL
       AND indexprs IS NULL
     ORDER BY indisreplident DESC, indisprimary DESC, isUsable DESC, indnkeyatts, 1 LIMIT 1) best) AS index,
-  pg_catalog.pg_table_size(c.oid) AS bytes, pg_catalog.concat(c.oid, ':', a.changes) AS version, a.columns,
-    a.writable, a.types,
+  pg_catalog.pg_table_size(c.oid) AS bytes, a.columns,
+    a.writable, a.types, a.order,
   (SELECT pg_catalog.array_agg(attname ORDER BY attname) FROM pg_catalog.pg_index
     JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) indrelid
     AND ` + isKeyColumn + `
@@ -85,10 +84,10 @@ const selectTables = `SELECT pg_catalog.format('%I.%I', nspname, relname) AS nam
   EXISTS (` + selectTriggers + ` AND tgenabled OPERATOR(pg_catalog.=) ANY ('{A,R}')) AS firesOnReplica
 FROM (SELECT c.*, nspname, extname, extcondition[pg_catalog.array_position(extconfig, c.oid)] AS condition
   FROM ` + userRelations + ` AND relkind OPERATOR(pg_catalog.=) 'r') c,
-LATERAL (SELECT pg_catalog.sum(xmin::pg_catalog.text::pg_catalog.int8) AS changes,
-    pg_catalog.array_agg(attname ORDER BY attname) AS columns,
+LATERAL (SELECT pg_catalog.array_agg(attname ORDER BY attname) AS columns,
     pg_catalog.array_agg(attname
     ORDER BY attname) FILTER (WHERE attgenerated OPERATOR(pg_catalog.=) '') AS writable,
+    pg_catalog.string_agg(attname, ',' ORDER BY attnum) AS order,
     pg_catalog.string_agg(pg_catalog.format_type(atttypid, atttypmod), ',' ORDER BY attname) AS types
   FROM pg_catalog.pg_attribute WHERE attrelid OPERATOR(pg_catalog.=) c.oid AND attnum OPERATOR(pg_catalog.>) 0
     AND NOT attisdropped) a
