@@ -7,7 +7,8 @@ import (
 )
 
 // selectFingerprint changes with the schema, and is quick enough for the outage. Temporary objects, pgrun's own,
-// TRUNCATE and VACUUM do not change it, nor does carryTable, which creates NOT VALID constraints again.
+// TRUNCATE and VACUUM do not change it, nor does carryTable, which creates NOT VALID constraints again. Those count by name,
+// since PostgreSQL may print their expressions differently afterwards.
 const selectFingerprint = `WITH spaces AS (SELECT oid, xmin FROM pg_catalog.pg_namespace WHERE ` + isUserSchema + `
     AND nspname OPERATOR(pg_catalog.<>) 'pgbouncer'),
 classes AS (SELECT c.oid, pg_catalog.concat(c.oid, relname, relnamespace, relowner, relacl, relpersistence,
@@ -32,8 +33,7 @@ changes AS (SELECT xmin FROM parts WHERE parent OPERATOR(pg_catalog.=) ANY (SELE
   UNION ALL SELECT xmin FROM pg_catalog.pg_ts_dict
   UNION ALL SELECT xmin FROM pg_catalog.pg_extension UNION ALL SELECT xmin FROM pg_catalog.pg_default_acl)
 SELECT pg_catalog.concat_ws(':', (SELECT pg_catalog.sum(pg_catalog.hashtext(text)) FROM classes),
-  (SELECT pg_catalog.sum(pg_catalog.hashtext(pg_catalog.concat(conrelid, contypid, conname,
-      pg_catalog.pg_get_constraintdef(k.oid))))
+  (SELECT pg_catalog.sum(pg_catalog.hashtext(pg_catalog.concat(conrelid, contypid, conname)))
     FROM pg_catalog.pg_constraint k JOIN spaces s ON s.oid OPERATOR(pg_catalog.=) connamespace WHERE NOT convalidated),
   (SELECT pg_catalog.sum(xmin::pg_catalog.text::pg_catalog.int8) FROM changes))`
 
