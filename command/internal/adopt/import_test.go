@@ -40,8 +40,10 @@ func TestImportLeavesTheVendorOut(t *testing.T) {
 		"networks: [10.0.0.0/24, 10.9.0.5/32]": true, "cron.database_name: shop": true, "wal_level: logical": true,
 		"libraries: pg_cron,pg_stat_statements": true, "name: shop, owner: rds_superuser": true,
 		"!file secrets/role_mover, member_of: [pg_monitor, source_postgres, rds_superuser]}": true,
-		"{name: rds_superuser, nologin: true, createrole: true}":                             true, "secrets/role_source_postgres}": true,
-		"secrets/role_replication}": true, "!file secrets/role_..%2Fa}": true,
+		"{name: rds_superuser, nologin: true, createrole: true}":                             true,
+
+		"secrets/role_source_postgres}": true,
+		"secrets/role_replication}":     true, "!file secrets/role_..%2Fa}": true,
 		`max_logical_replication_workers: "5"`: true, `max_replication_slots: "10"`: true, `max_wal_senders: "10"`: true,
 		"rdsadmin": false, "rds.force": false, "rds_temp": false, "aws": false, "vendor": false,
 	} {
