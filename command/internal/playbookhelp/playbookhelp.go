@@ -92,6 +92,9 @@ func (h Help) Body() string {
 	if len(h.Variables) > 0 {
 		list := "Variables\n"
 		for _, v := range h.Variables {
+			if len(formatTerm(v)) > maxTerm { // the explanation can be wrapped
+				v.What, v.Form = v.What+": "+strings.ReplaceAll(v.Form, "|", ", "), ""
+			}
 			list += formatEntry(formatTerm(v), explainVariable(v))
 		}
 		parts = append(parts, list)
@@ -132,6 +135,9 @@ func ListBuiltIns() string {
 	}
 	return text.String()
 }
+
+// maxTerm fits a line of 80 columns.
+const maxTerm = 78
 
 func formatTerm(v runner.Variable) string { return "-e " + v.Name + "=" + cmp.Or(v.Form, "VALUE") }
 
