@@ -52,6 +52,7 @@ func TestImportOutage(t *testing.T) {
 }
 
 // TestImportCopySpeed compares the first copy with a subscription made by hand, between the same two servers.
+// Each table has four indexes, and both times end when all of them can be used.
 func TestImportCopySpeed(t *testing.T) {
 	var ours, baseline []time.Duration
 	harness.Repeat(t, func(t *testing.T) {
@@ -65,11 +66,14 @@ func measureCopies(t *testing.T) (copied, bare time.Duration) {
 	m := startMigration(t, "import-speed", "former", "db1", "db2", "db3")
 	m.buildSmall(t)
 	m.createTables(t, 8, 500_000)
-	m.source.run(t, `SELECT format('CREATE INDEX ON bulk.t%s (filler)', n) FROM generate_series(1, 8) n \gexec`)
+	m.source.run(t, `SELECT format('CREATE INDEX ON bulk.t%s (%s)', n, key)
+FROM generate_series(1, 8) n, unnest(ARRAY['filler', 'hashint4(id)', '(id % 1000), id']) key \gexec`)
 	const showWorkers = "SHOW max_sync_workers_per_subscription"
 	workers, bare := harness.SQL(t, m.Leader(t), showWorkers), m.timeBareSubscription(t)
 	done := m.run(t, "import.yml", m.from(), keyless, "--output=json").Want(t, 0)
 	m.leader(t).wantAnswer(t, showWorkers, workers)
+	m.leader(t).wantAnswer(t,
+		"SELECT count(*) FROM pg_index WHERE indisvalid AND indrelid::regclass::text ~ '^bulk'", "32")
 	copied = findDuration(t, done, "copy_ms")
 	t.Logf("measured: first copy %.1f s, bare subscription %.1f s (%.2f times), %s workers; the whole run %.1f s",
 		copied.Seconds(), bare.Seconds(), copied.Seconds()/bare.Seconds(), workers, done.Took.Seconds())

@@ -4,8 +4,6 @@ package imports
 
 import (
 	"fmt"
-	"net/url"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -21,9 +19,10 @@ func TestImport(t *testing.T) {
 	t.Parallel()
 	m := startMigration(t, "import", "fixture", "db1", "db2", "lb1")
 	runSteps(t,
-		step{"source", m.loadFixture}, step{"cluster", m.buildFromSource}, step{"obstacles", m.refuseObstacles},
-		step{"abandoned", m.undoBeforeSwitchover}, step{"copy", m.copyUnderWrites}, step{"closed", m.checkFollowing},
-		step{"tampered", m.tamperWithCopy}, step{"schema", m.changeSchema},
+		step{"source", m.loadFixture}, step{"cluster", m.buildFromSource}, step{"keywords", m.loadKeywords},
+		step{"restart", m.restartSourceOnce}, step{"obstacles", m.refuseObstacles},
+		step{"rehearsal", m.rehearse}, step{"abandoned", m.undoBeforeSwitchover}, step{"copy", m.copyUnderWrites},
+		step{"closed", m.checkFollowing}, step{"tampered", m.tamperWithCopy}, step{"schema", m.changeSchema},
 		step{"switchover", m.switchOver}, step{"open", m.checkSwitched}, step{"rollback", m.rollBack},
 	)
 }
@@ -31,10 +30,15 @@ func TestImport(t *testing.T) {
 func (m migration) loadFixture(t *testing.T) {
 	fixturelab.PrepareHosts(t, m.source.Host)
 	m.startSource(t, "shared_preload_libraries = 'rdsutils, pg_cron'", "cron.database_name = app",
-		"cron.use_background_workers = on")
+		"cron.use_background_workers = on", sourceTimeZone, "max_wal_senders = 2", "max_logical_replication_workers = 1")
 	m.source.run(t, fixture.Core)
 	m.source.run(t, fixture.Extensions)
-	m.source.load(t, "fixture", "small", "clients", "pitfalls")
+	m.source.load(t, "fixture", "small", "clients", "pitfalls", "rights", "vectors")
+}
+
+func (m migration) loadKeywords(t *testing.T) {
+	words := m.leader(t).run(t, "SELECT array_agg(word) FROM pg_get_keywords()")
+	m.source.run(t, `\set keywords '`+words+"'\n"+readScript(t, "keywords"))
 }
 
 // buildFromSource adds a balancer and a pooler to the inventory of init --from.
@@ -43,22 +47,20 @@ func (m migration) buildFromSource(t *testing.T) {
 	for _, h := range m.Hosts[:3] {
 		hosts = append(hosts, h.Name+"="+h.Address.String())
 	}
-	path := filepath.Join(m.Dir, "imported.yml")
-	uri := url.URL{Scheme: "postgresql", User: url.UserPassword("importer", importerPassword), Host: m.routes().source}
-	harness.Run(t, "init", path, "--from", uri.String(), "--postgres-version", m.Postgres(), "--name", "shop",
-		"--topology", "bare-minimum", "--hosts", strings.Join(hosts, ",")).Want(t, 0).
-		WantMentions(t, "pgrun import.yml", "secrets/role_app", "secrets/role_legacy")
-	m.writeSecret(t, "role_app", appPassword)
-	for _, role := range []string{"analyst", "auditor", "cdc", "legacy"} {
-		m.writeSecret(t, "role_"+role, role+"-password")
+	text, done := m.initFrom(t, harness.Binary(t), strings.Join(hosts, ","))
+	done.WantMentions(t, "pgrun import.yml", "secrets/role_app", "secrets/role_legacy",
+		"idle_in_transaction_session_timeout", "timezone")
+	if strings.Contains(text, "61s") || strings.Contains(text, "Tokyo") {
+		t.Errorf("the inventory has the settings of the import's role:\n%s", text)
 	}
-	text := strings.Replace(string(harness.ReadFile(t, path)), "    patroni:\n",
+	text = strings.Replace(text, "    patroni:\n",
 		`    haproxy: {statistics_password: !file secrets/statistics}
     pgbouncer: {password: !file secrets/pooler}
     patroni:
       rto: fast
 `, 1) + "    balancers: {hosts: {lb1: {}}}\n    poolers: {hosts: {lb1: {}}}\n"
 	harness.Must(t, m.Describe(t.Context(), harness.Binary(t), text))
+	m.setHiddenSettings(t)
 	m.Site(t).Want(t, 0)
 }
 
@@ -73,7 +75,7 @@ ALTER ROLE importer NOBYPASSRLS`)
 	before := m.source.dump(t)
 	refused := wantExit(t, m.run(t, "import.yml", m.from(), "--check"), harness.ExitRefused)
 	t.Log(refused.Stdout + refused.Stderr)
-	for _, name := range strings.Fields(`public.visits odd.events odd.anonymous odd.deferred keyless=
+	for _, name := range strings.Fields(`public.visits odd.events odd.deferred keyless=
 forgotten unreadable cron.job forced_policy always_fires replica_fires timescaledb homemade elsewhere fi_FI
 shop.stop`) {
 		if !strings.Contains(refused.Output(), name) {
@@ -90,18 +92,22 @@ shop.stop`) {
 	fixturelab.PlaceDictionary(t, m.Databases()...)
 	m.run(t, "import.yml", m.from(), "-e", "keyless=full").Want(t, harness.ExitRefused).WantMentions(t, "odd.events")
 	plan := m.run(t, "import.yml", m.from(), keyless, "--check").Want(t, harness.ExitWouldChange).
-		WantMentions(t, "swedish", "aws_commons", "rds_superuser", "rdsadmin")
+		WantMentions(t, "swedish", "aws_commons", "rds_superuser", "rdsadmin", "odd.anonymous", "public.tokens")
 	t.Log(plan.Stdout + plan.Stderr)
 	m.source.wantNoLeftovers(t)
 }
 
+// undoBeforeSwitchover leaves the copies of two imports, which must not be in the way of a third.
 func (m migration) undoBeforeSwitchover(t *testing.T) {
 	before := m.source.dump(t)
-	m.run(t, "import.yml", m.from(), keyless).Want(t, 0)
+	m.run(t, "import.yml", m.choices()...).Want(t, 0)
+	m.source.wantAnswer(t, selectTokensIdentity, "i")
+	m.run(t, "import-undo.yml", consent).Want(t, 0)
+	m.run(t, "import.yml", m.from(), "-e", "databases=swedish", consent).Want(t, 0)
 	m.run(t, "import-undo.yml", consent).Want(t, 0)
 	wantEqual(t, before, m.source.dump(t))
 	m.source.wantNoLeftovers(t)
-	wantExit(t, m.run(t, "import.yml", m.from(), keyless), harness.ExitRefused).WantMentions(t, "consent=shop")
+	wantExit(t, m.run(t, "import.yml", m.choices()...), harness.ExitRefused).WantMentions(t, "consent=shop")
 }
 
 const changePitfalls = `UPDATE odd.events SET body = json_build_array(random()); UPDATE odd.anonymous SET id = id + 2;
@@ -109,11 +115,14 @@ UPDATE odd.deferred SET id = 3 - id; UPDATE odd.codes SET code = code || 'x';
 UPDATE odd."Price ""list"" o'mine" SET net = net + 1; INSERT INTO odd.birds SELECT max(id) + 1 FROM odd.birds;
 DELETE FROM shop.carts WHERE customer = (SELECT min(customer) FROM shop.carts);
 SELECT nextval('odd.nearly_full'), nextval('odd.countdown'); INSERT INTO odd.tenants VALUES (random());
-INSERT INTO shop.invoices (day, customer, amount) VALUES ('2024-05-05', 1, 1);`
+INSERT INTO shop.invoices (day, customer, amount) VALUES ('2024-05-05', 1, 1);
+UPDATE "system_user".keywords SET "json" = random(); UPDATE "system_user"."json_object" SET kind = 'b';
+INSERT INTO "system_user"."json" DEFAULT VALUES; INSERT INTO "system_user"."merge_action" DEFAULT VALUES;
+INSERT INTO odd.places VALUES (random());`
 
 func (m migration) copyUnderWrites(t *testing.T) {
 	w := startWorkload(t, m.routes())
-	done := m.run(t, "import.yml", m.from(), keyless, consent).Want(t, 0)
+	done := m.run(t, "import.yml", m.choices(consent)...).Want(t, 0)
 	t.Log(done.Stdout + done.Stderr)
 	m.routes().write(t, changePitfalls)
 	m.wantNoChange(t, "import.yml")
@@ -159,12 +168,14 @@ func (m migration) checkFollowing(t *testing.T) {
 
 func (m migration) tamperWithCopy(t *testing.T) {
 	leader := m.leader(t)
-	leader.run(t, "UPDATE shop.customers SET name = 'tampered' WHERE id = 7; DELETE FROM shop.articles WHERE id = 7")
-	if m.run(t, "import.yml").WantMentions(t, "shop.customers", "shop.articles", "-e recopy=true").Code == 0 {
+	leader.run(t, `UPDATE shop.customers SET name = 'tampered' WHERE id = 7; DELETE FROM shop.articles WHERE id = 7;
+DELETE FROM odd.offers; DELETE FROM public.documents WHERE id = 7`)
+	failed := m.run(t, "import.yml").WantMentions(t, "shop.customers", "shop.articles", "odd.offers", "-e recopy=true")
+	if failed.Code == 0 {
 		t.Error("the run has not failed")
 	}
 	m.run(t, "import.yml", "-e", "recopy=true").Want(t, 0)
-	query := selectDigests("shop.customers", "shop.articles", "shop.invoices")
+	query := selectDigests("shop.customers", "shop.articles", "shop.invoices", "odd.offers", "public.documents")
 	leader.wantAnswer(t, query, m.source.run(t, query))
 }
 
@@ -195,31 +206,38 @@ func (m migration) switchOver(t *testing.T) {
 	plan := wantExit(t, m.run(t, "import-switchover.yml", "--check"), harness.ExitWouldChange).WantMentions(t, "debezium")
 	t.Log(plan.Stdout + plan.Stderr)
 	m.run(t, "import-switchover.yml").Want(t, harness.ExitBadInput).WantMentions(t, "consent=")
-	w := startWorkload(t, m.routes())
-	m.routes().write(t, changePitfalls+changeUnreplicated)
-	done := m.run(t, "import-switchover.yml", consent).Want(t, 0)
-	t.Log(done.Stdout + done.Stderr)
-	w.finish(t, "the switchover", maxOutage, atSource, atCluster)
-	w.wantRows(t, m.leader(t), m.source)
+	m.source.load(t, "access_changes")
+	m.routes().write(t, changePitfalls+refreshViews)
+	m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source).want(t, goodRecall,
+		`app: CREATE TABLE public.forbidden \(\): error P0001`, `app: UPDATE odd.offers .*: error 23514`,
+		`report: SELECT .* system_user.keywords .*: \(1,`, `operator: CREATE TABLE odd.created \(\): 0`,
+		`auditor: login to app: error 42501`, `analyst: login to app: .*work_mem=16384`)
+	m.changeAccessInInventory(t)
 }
+
+// refreshViews gives the sending side the rows that a switchover must compute on the other.
+const refreshViews = `REFRESH MATERIALIZED VIEW shop.sales; REFRESH MATERIALIZED VIEW odd.zoo;
+REFRESH MATERIALIZED VIEW odd.census;`
 
 // selectAccess shows what a bar changes.
 const selectAccess = `SELECT datname, has_database_privilege('app', oid, 'CONNECT'),
   has_database_privilege('public', oid, 'CONNECT'), datacl::text ~ 'importer' IS TRUE,
-  (SELECT setconfig FROM pg_db_role_setting WHERE setdatabase = oid AND setrole = 0)
+  (SELECT string_agg(c, ' ' ORDER BY c) FROM pg_db_role_setting, unnest(setconfig) c
+    WHERE setdatabase = oid AND setrole = 0)
 FROM pg_database WHERE datname IN ('app', 'swedish') ORDER BY 1`
 
 // checkWritable checks what a dump does not show on the side that has been opened.
 func checkWritable(t *testing.T, s server) {
 	t.Helper()
-	s.wantAnswer(t, selectAccess, "app|t|t|f|{default_statistics_target=150}\nswedish|t|f|f|")
+	s.wantAnswer(t, selectAccess, `app|t|f|f|default_statistics_target=150 search_path="$user", public, topology
+swedish|t|f|f|`)
 	s.wantAnswer(t, "SELECT count(*) FROM cron.job WHERE active", "2")
 	s.wantAnswer(t, "SELECT count(*) - (TABLE odd.census) FROM odd.animals", "0")
 }
 
 func (m migration) checkSwitched(t *testing.T) {
 	leader := m.leader(t)
-	wantCopied(t, m.source, leader, ofWorkload)
+	wantCopied(t, m.source, leader, ofWorkload, ofExtensions)
 	checkWritable(t, leader)
 	leader.wantAnswer(t, "SELECT has_database_privilege('pgrun_import', 'swedish', 'CONNECT')", "t")
 	leader.wantAnswer(t, selectDigests("live.outbox"), m.source.run(t, selectDigests("live.outbox")))
@@ -238,14 +256,9 @@ func (m migration) checkSwitched(t *testing.T) {
 }
 
 func (m migration) rollBack(t *testing.T) {
-	w := startWorkload(t, m.routes())
-	m.routes().write(t, changePitfalls+changeUnreplicated+"SELECT lo_unlink(oid) FROM pg_largeobject_metadata "+
-		"WHERE oid = 4712")
-	done := m.run(t, "import-undo.yml", consent).Want(t, 0)
-	t.Log(done.Stdout + done.Stderr)
-	w.finish(t, "the rollback", maxOutage, atCluster, atSource)
-	w.wantRows(t, m.source)
-	wantCopied(t, m.source, m.leader(t), ofWorkload, ofStaleCopy, `COPY cron\.job `)
+	m.routes().write(t, changePitfalls+refreshViews+"SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE oid = 4712")
+	m.moveClients(t, "import-undo.yml", m.leader(t), m.source)
+	wantCopied(t, m.source, m.leader(t), ofWorkload, ofExtensions, ofStaleCopy, `COPY cron\.job `)
 	checkWritable(t, m.source)
 	m.source.wantNoLeftovers(t)
 	m.checkClosed(t)

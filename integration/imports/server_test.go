@@ -82,7 +82,8 @@ UNION ALL SELECT 'subscription ' || subname FROM pg_subscription WHERE subname ~
 UNION ALL SELECT 'publication ' || pubname FROM pg_publication WHERE pubname ~ '^pgrun'
 UNION ALL SELECT 'schema ' || nspname FROM pg_namespace WHERE nspname ~ '^pgrun_import'
 UNION ALL SELECT 'role ' || rolname FROM pg_roles WHERE rolname ~ '^pgrun_import'
-UNION ALL SELECT 'identity ' || relname FROM pg_class WHERE relreplident = 'f'`, "")
+UNION ALL SELECT 'identity ' || relname FROM pg_class WHERE relreplident = 'f'
+  OR relname = 'tokens' AND relreplident <> 'd'`, "")
 }
 
 // dump returns the statements of the newer version's pg_dumpall, so that both sides are comparable.
@@ -107,30 +108,41 @@ func wantEqual(t *testing.T, want, got []string, announced ...string) {
 
 // What differs between the source and its copy, as patterns for wantEqual.
 const (
-	ofVendor = `^- .*\b(rds\w+|aws_commons)\b`
+	ofVendor = `^- .*\baws_commons\b|^. cluster: ALTER ROLE rdsrepladmin `
 	ofImport = `\bpgrun_import`
 	ofPgrun  = `^\+ .*\b(pgrun\w*|pgbouncer|replicator|rewind_user|pg_stat_statements)\b|` +
-		`^. cluster: (ALTER ROLE postgres |GRANT \w+ TO postgres\b)`
+		`^. cluster: ALTER ROLE postgres `
+	// From version 16 on, CREATEROLE needs these grants.
+	ofCreateRole = `^\+ cluster: GRANT \w+ TO source_postgres WITH ADMIN OPTION, INHERIT FALSE, SET FALSE;|` +
+		`^. cluster: GRANT app TO source_postgres\b`
 	ofBar = `: (REVOKE|GRANT) .* ON DATABASE |ALTER DATABASE \w+ SET (default_transaction_read_only|application_name)|` +
 		`set_config\('search_path', '', false\)` // the dump reconnects to a database that has settings
 )
 
 var (
 	passwordHash = regexp.MustCompile(`PASSWORD '[^']+'`)
-	vendorOwner  = regexp.MustCompile(`OWNER TO rds\w+`)
-	grantor      = regexp.MustCompile(` GRANTED BY \w+`)
+	masterUser   = regexp.MustCompile(`\b(ROLE|GRANT|TO|FROM) postgres\b`)
+	quotedWord   = regexp.MustCompile(`"([a-z_]+)"`)
+	grantor      = regexp.MustCompile(` GRANTED BY \w+|, INHERIT TRUE`)
 )
 
-// wantCopied compares the dumps of both sides. The salts of passwords differ, and so do grantors.
+// wantCopied compares the dumps of both sides. The salts of passwords differ, and so do grantors and keywords.
 func wantCopied(t *testing.T, source, leader server, announced ...string) {
 	t.Helper()
 	normalize := func(s server) (lines []string) {
 		for _, line := range s.dump(t) {
 			line = grantor.ReplaceAllString(passwordHash.ReplaceAllString(line, "PASSWORD"), "")
 			line = strings.Replace(line, "pg_cron WITH SCHEMA public", "pg_cron WITH SCHEMA pg_catalog", 1) // from 1.5 on
-			lines = append(lines, vendorOwner.ReplaceAllString(line, "OWNER TO importer"))
+			if s == source {
+				line = strings.ReplaceAll(masterUser.ReplaceAllString(line, "$1 "+renamedMaster), "rdsadmin", "postgres")
+			}
+			if strings.Contains(line, "ALTER ROLE "+renamedMaster) { // only an inventory can give it a password
+				line = strings.Replace(line, " PASSWORD", "", 1)
+			}
+			lines = append(lines, quotedWord.ReplaceAllString(line, "$1"))
 		}
 		return lines
 	}
-	wantEqual(t, normalize(source), normalize(leader), append(announced, ofVendor, ofImport, ofPgrun, ofBar)...)
+	wantEqual(t, normalize(source), normalize(leader),
+		append(announced, ofVendor, ofImport, ofPgrun, ofCreateRole, ofBar)...)
 }

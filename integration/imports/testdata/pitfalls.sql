@@ -56,6 +56,11 @@ INSERT INTO odd.tenants VALUES ('app'), ('another');
 ALTER TABLE odd.tenants ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own ON odd.tenants USING (name = current_user);
 
+-- A row is older than the constraint that it violates.
+CREATE TABLE odd.offers (id integer PRIMARY KEY, price integer);
+INSERT INTO odd.offers VALUES (1, -1), (2, 1);
+ALTER TABLE odd.offers ADD CHECK (price > 0) NOT VALID;
+
 GRANT USAGE, CREATE ON SCHEMA odd TO rds_superuser;
 GRANT SELECT ON odd.codes TO rds_superuser, rds_iam;
 ALTER DEFAULT PRIVILEGES IN SCHEMA odd GRANT SELECT ON TABLES TO rds_iam;
@@ -63,5 +68,12 @@ SET ROLE rds_superuser;
 CREATE TABLE odd.vendor_owned (id integer PRIMARY KEY);
 INSERT INTO odd.vendor_owned VALUES (1);
 RESET ROLE;
+-- All of this role's privileges come through the vendor's group.
+CREATE ROLE operator IN ROLE rds_superuser;
+
+-- Only a superuser can own an event trigger.
+CREATE FUNCTION odd.forbid() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF to_regclass('public.forbidden') IS NOT NULL THEN RAISE 'that name is forbidden'; END IF; END $$;
+CREATE EVENT TRIGGER forbid ON ddl_command_end EXECUTE FUNCTION odd.forbid();
 
 SELECT pg_create_logical_replication_slot('debezium', 'pgoutput');
