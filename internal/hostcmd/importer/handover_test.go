@@ -173,6 +173,8 @@ func TestSalvageMakesNoSecondPrimary(t *testing.T) {
 		"cannot tell": {with(func(p *fakePair) { p.request.Source.SSLMode = "require" }), "may accept writes", ""},
 		"incomplete": {with(func(p *fakePair) { p.source.isBarred, p.local.answers[selectUnfinished] = true, "rows of t" }),
 			"lacks rows of t", ""},
+		"still sending": {with(func(p *fakePair) { _, p.local.answers[askedWorker] = p.source.listener.Close(), "t" }),
+			"has sent changes", ""},
 		"in use": {with(func(p *fakePair) { p.source.isBarred, p.local.isBarred = true, false }), "", ""},
 	})
 }

@@ -56,6 +56,11 @@ func (l *link) dropSlot(ctx context.Context) error {
 		if !hasState(err, stateInUse) || time.Now().After(end) {
 			return err
 		}
+		if l.IgnoresSource { // its subscription could not be dropped, and its connection may linger
+			if err := l.from.exec(ctx, "SELECT pg_catalog.pg_terminate_backend(active_pid)"+slot); err != nil {
+				return err
+			}
+		}
 		if err := modules.Pause(ctx, 200*time.Millisecond); err != nil {
 			return err
 		}

@@ -18,8 +18,14 @@ import (
 // salvage prepares the copy for clients without the source, and notes what it may lack. As an inspection, it only
 // refuses and notes.
 func (t *task) salvage(ctx context.Context) error {
-	for i := range t.Source.Hosts {
-		t.refuseOpenSource(ctx, t.Source.Hosts[i], t.Source.Ports[i])
+	isSilent := true
+	for i, host := range t.Source.Hosts {
+		isSilent = !t.refuseOpenSource(ctx, host, t.Source.Ports[i]) && isSilent
+	}
+	if isSilent {
+		if err := t.refuseSendingSource(ctx); err != nil {
+			return err
+		}
 	}
 	if len(t.reply.Obstacles) > 0 {
 		return errObstructed
@@ -46,7 +52,7 @@ func isSilence(err error) bool {
 // refuseOpenSource refuses unless a host of the source is silent or barred. A replica counts, since it can be promoted.
 //
 // Bounded: it reads only catalogs.
-func (t *task) refuseOpenSource(ctx context.Context, host, port string) {
+func (t *task) refuseOpenSource(ctx context.Context, host, port string) (responds bool) {
 	const cure = "run this again without -e ignore=source; or, if the source is of no use any more, shut it down first"
 	for _, database := range t.Databases {
 		s := t.describeSource(database)
@@ -59,11 +65,11 @@ func (t *task) refuseOpenSource(ctx context.Context, host, port string) {
 		switch {
 		case isSilence(s.loginError):
 			t.note("the source does not respond on " + host + ". If clients can still reach it, there are two primaries")
-			return
+			return false
 		case hasState(s.loginError, "3D000"): // the database was dropped
 		case err != nil:
 			t.refuse(fmt.Sprintf("the source responds on %s, and may accept writes (%v)", host, err), cure)
-			return
+			return true
 		case !isClosed:
 			t.refuse("the source responds on "+host+", and "+database+" is open to clients there, so this cluster would be "+
 				"a second primary", cure)
@@ -71,6 +77,19 @@ func (t *task) refuseOpenSource(ctx context.Context, host, port string) {
 			t.note(database + ": the source responds on " + host + ", and is barred; nothing more is copied from it")
 		}
 	}
+	return true
+}
+
+// refuseSendingSource finds a source that only new connections miss, as after a failure of DNS.
+func (t *task) refuseSendingSource(ctx context.Context) error {
+	isSending, err := t.keep(t.describeLocal("postgres")).queryBool(ctx, `SELECT true FROM pg_catalog.pg_stat_subscription
+  WHERE subname OPERATOR(pg_catalog.=) 'pgrun_import' AND received_lsn IS NOT NULL
+    AND pg_catalog.now() OPERATOR(pg_catalog.-) last_msg_receipt_time OPERATOR(pg_catalog.<) '5 s' LIMIT 1`)
+	if isSending {
+		t.refuse("the source accepts no new connection, but has sent changes in the last 5 s, so it may accept writes",
+			"make sure that it is shut down, and run this again")
+	}
+	return err
 }
 
 func (s *session) isClosedToClients(ctx context.Context) (bool, error) {

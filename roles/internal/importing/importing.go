@@ -179,7 +179,7 @@ func (p *Plan) Describe() string {
 	case Switching, Opening:
 		return "the switchover from " + source + " has not finished: `pgrun import-switchover.yml` continues it"
 	case Switched, Finishing:
-		if p.HasLeftovers {
+		if p.IsForced || p.HasLeftovers {
 			return "the cluster has taken over without " + source +
 				": `pgrun import-switchover.yml -e finish=true -e ignore=source` ends the import"
 		}

@@ -45,6 +45,8 @@ func (p *part) openWithoutSource(ctx context.Context) error {
 		p.planFinish()
 	}
 	if request.HasAllRows {
+		p.Warn("the rollback is given up, and %s lacks no row; should %s come back, it is still barred", p.Cluster,
+			p.plan.Source)
 		return p.handOver(ctx, "let clients in", handover.abortReturn)
 	}
 	if p.plan.IsForced {
