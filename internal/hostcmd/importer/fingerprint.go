@@ -7,8 +7,8 @@ import (
 )
 
 // selectFingerprint changes with the schema, and is quick enough for the outage. Temporary objects, pgrun's own,
-// TRUNCATE and VACUUM do not change it, nor does carryTable, which creates NOT VALID constraints again. Those count by name,
-// since PostgreSQL may print their expressions differently afterwards.
+// TRUNCATE and VACUUM do not change it, nor does carryTable, which re-creates NOT VALID constraints. Those count by
+// name, since PostgreSQL may print their expressions differently afterwards.
 const selectFingerprint = `WITH spaces AS (SELECT oid, xmin FROM pg_catalog.pg_namespace WHERE ` + isUserSchema + `
     AND nspname OPERATOR(pg_catalog.<>) 'pgbouncer'),
 classes AS (SELECT c.oid, pg_catalog.concat(c.oid, relname, relnamespace, relowner, relacl, relpersistence,

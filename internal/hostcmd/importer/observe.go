@@ -71,8 +71,10 @@ const observeLeader = `WITH own AS (
   SELECT s.* FROM pg_catalog.pg_subscription s WHERE subname OPERATOR(pg_catalog.=) '` + Forward + `')
 SELECT pg_catalog.json_build_object('conninfo', (SELECT pg_catalog.min(subconninfo) FROM own),
 'slots', ` + observedSlots + `,
-'databases', ARRAY(SELECT datname FROM own JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) subdbid
-  UNION SELECT database FROM pg_catalog.pg_replication_slots WHERE slot_name OPERATOR(pg_catalog.~) '^` + Backward + `'),
+'databases', ARRAY(SELECT datname FROM own JOIN pg_catalog.pg_database d
+    ON d.oid OPERATOR(pg_catalog.=) subdbid
+  UNION SELECT database FROM pg_catalog.pg_replication_slots
+    WHERE slot_name OPERATOR(pg_catalog.~) '^` + Backward + `'),
 'subscriptions', (SELECT pg_catalog.json_object_agg(datname, pg_catalog.json_build_object(
     'oid', s.oid::pg_catalog.text, 'isenabled', subenabled,
     'isreceiving', EXISTS (SELECT FROM pg_catalog.pg_stat_subscription

@@ -82,7 +82,8 @@ FROM pg_catalog.pg_control_system()`)
 		return err
 	}
 	return l.from.exec(ctx, unlessGone(`SELECT pg_catalog.pg_drop_replication_slot(slot_name)
-  FROM pg_catalog.pg_replication_slots WHERE NOT active AND database OPERATOR(pg_catalog.=) pg_catalog.current_database()
+  FROM pg_catalog.pg_replication_slots WHERE NOT active
+    AND database OPERATOR(pg_catalog.=) pg_catalog.current_database()
     AND slot_name OPERATOR(pg_catalog.~) `+literal(orphaned)))
 }
 

@@ -69,8 +69,8 @@ func (s sequence) formatUsed() string {
 // sequenceMargin is how many values are skipped, for the rows that the source had and the copy lacks.
 const sequenceMargin = 1_000_000
 
-// advance returns the new last value, which keeps the sequence's remainder by its step. The margin takes at most a tenth
-// of the values that are left. Without a column to go by, it is at least as many values as were ever used.
+// advance returns the new last value, which keeps the sequence's remainder by its step. The margin takes at most a
+// tenth of the values that are left. Without a column to go by, it is at least as many as were ever used.
 func (s sequence) advance(last, used int64) (next int64, hasFullMargin bool) {
 	low, high := s.Min, s.Max
 	for _, c := range s.Columns {

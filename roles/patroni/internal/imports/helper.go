@@ -44,8 +44,9 @@ const (
 func (p *part) newRequest(operation importer.Operation, way direction) importer.Request {
 	section := runner.Section[*postgres.Role](p.View)
 	r := importer.Request{
-		Operation: operation, IsBack: way == backward, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut, Excluded: p.plan.Excluded,
-		ID: p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
+		Operation: operation, IsBack: way == backward, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut,
+		Excluded: p.plan.Excluded,
+		ID:       p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
 		HasRollback: p.plan.HasRollback && !p.plan.IsForced, Keyless: cmp.Or(p.Given["keyless"], p.plan.Keyless),
 		Recopies: p.Given["recopy"] == "true", IgnoresSchema: p.ignores(ignoreSchema), IgnoresSource: p.ignores(ignoreSource),
 		Bin: member.Server(p.View).Bin, Major: member.Major(p.View), IgnoresRights: p.ignores(ignoreRights),
