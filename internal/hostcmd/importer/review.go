@@ -155,7 +155,7 @@ func (t *task) reviewRollback(ctx context.Context) error {
 		t.refuseUnless(IgnoreRollback, none+"the new cluster "+lack,
 			"set it in postgres.parameters, and run `pgrun site.yml`")
 	}
-	for _, lack := range there.listSubscriberLacks(len(t.links)) {
+	for _, lack := range t.listRollbackLacks(there) {
 		t.refuseUnless(IgnoreRollback, none+"the source "+lack, "set it on the source, which needs a restart")
 	}
 	if err := t.forAll((*link).reviewRollbackRights)(ctx); err != nil {

@@ -17,10 +17,11 @@ const oldestSource = 12
 
 // server is what a server offers to replication. pgrun's own slots and subscriptions do not count as used.
 type server struct {
-	Major                         int
-	Settings                      facts // without those that the session's role overrides
-	Slots, Senders, Subscriptions int
-	Tablespaces                   []string
+	Major          int
+	Settings       facts // without those that the session's role overrides
+	Slots, Senders int
+	Subscriptions  []string // the database of each enabled one
+	Tablespaces    []string
 	// Lacks are the predefined roles that the session would need.
 	Lacks      []string
 	HasPatroni bool
@@ -37,8 +38,9 @@ func (s *session) readServer(ctx context.Context) (server, error) {
     WHERE slot_name OPERATOR(pg_catalog.!~) '^pgrun_import') AS slots,
   (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_replication
     WHERE application_name OPERATOR(pg_catalog.!~) '^pgrun_import') AS senders,
-  (SELECT pg_catalog.count(subname) FROM pg_catalog.pg_subscription WHERE subenabled
-    AND subname OPERATOR(pg_catalog.!~) '^pgrun_import') AS subscriptions,
+  ARRAY(SELECT datname FROM pg_catalog.pg_subscription
+    JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) subdbid
+    WHERE subenabled AND subname OPERATOR(pg_catalog.!~) '^pgrun_import') AS subscriptions,
   ARRAY(SELECT spcname FROM pg_catalog.pg_tablespace) AS tablespaces,
   ARRAY(SELECT name FROM pg_catalog.unnest(ARRAY['pg_monitor', 'pg_signal_backend']) name
     WHERE NOT pg_catalog.pg_has_role(name, 'USAGE')) AS lacks,
@@ -66,9 +68,17 @@ func (s server) listSubscriberLacks(streams int) []string {
 	if s.Major >= 18 {
 		origins = "max_active_replication_origins"
 	}
-	streams += s.Subscriptions
+	streams += len(s.Subscriptions)
 	return slices.Concat(s.listShortage("max_logical_replication_workers", streams), s.listShortage(origins, streams),
 		s.listShortage("max_worker_processes", streams+2))
+}
+
+// listRollbackLacks does not count the subscriptions of the imported databases, which a switchover needs disabled.
+func (t *task) listRollbackLacks(source server) []string {
+	for _, l := range t.links {
+		source.Subscriptions = subtract(source.Subscriptions, []string{l.database})
+	}
+	return source.listSubscriberLacks(len(t.links))
 }
 
 // survey chooses the databases, and names all that is in the way of their import. A replica only learns what its host
@@ -196,7 +206,7 @@ func (t *task) surveyServers(ctx context.Context, there server) error {
 func (t *task) surveyRestart(there server, streams int) {
 	lacks, tables := there.listPublisherLacks(streams), 0
 	isRefused := len(lacks) > 0
-	for _, lack := range there.listSubscriberLacks(len(t.links)) {
+	for _, lack := range t.listRollbackLacks(there) {
 		lacks = append(lacks, lack+" (for a rollback)")
 	}
 	for _, d := range t.reply.Databases {
