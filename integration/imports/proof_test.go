@@ -169,10 +169,29 @@ func (m migration) abandonIncomplete(t *testing.T) {
 	m.source.run(t, "ROLLBACK PREPARED 'left'")
 	m.expect(t, 0, []string{"import-undo.yml", consent})
 	m.source.wantNoLeftovers(t)
-	m.expect(t, 0, []string{"import.yml", consent})
+}
+
+// copyUnattended lets the first copy end after its controller has gone.
+func (m migration) copyUnattended(t *testing.T) {
+	awaitUnit := func(want string) {
+		harness.Eventually(t, 3*time.Minute, func(context.Context) error {
+			state := harness.Exec(t, m.Databases()[0], "systemctl", "show", "--value", "-pActiveState", "pgrun-import")
+			if strings.TrimSpace(state) != want {
+				return fmt.Errorf("the unit is %s", state)
+			}
+			return nil
+		})
+	}
+	run := harness.Start(t.Context(), t, m.args("import.yml", consent)...)
+	awaitUnit("activating")
+	harness.Must(t, run.Cmd.Process.Kill())
+	run.Wait(t)
+	awaitUnit("inactive")
+	m.expect(t, 0, []string{"status"}, "joins or continues")
 }
 
 func (m migration) openWithoutSource(t *testing.T) {
+	m.copyUnattended(t)
 	open := []string{"import-switchover.yml", withoutSource, consent}
 	m.expect(t, harness.ExitRefused, open, "a second primary")
 	m.source.run(t, "INSERT INTO counted SELECT FROM generate_series(1, 500); SELECT setval('invoices', 900)")

@@ -160,6 +160,7 @@ func TestSalvageMakesNoSecondPrimary(t *testing.T) {
 	with := func(arrange func(p *fakePair)) func(*fakePair) {
 		return func(p *fakePair) {
 			p.request.IgnoresSource, p.local.answers[selectSequences] = true, `{"name": "s", "step": 1, "max": 99}`
+			p.local.answers["datconnlimit"] = "t"
 			arrange(p)
 		}
 	}
@@ -173,6 +174,8 @@ func TestSalvageMakesNoSecondPrimary(t *testing.T) {
 		"cannot tell": {with(func(p *fakePair) { p.request.Source.SSLMode = "require" }), "may accept writes", ""},
 		"incomplete": {with(func(p *fakePair) { p.source.isBarred, p.local.answers[selectUnfinished] = true, "rows of t" }),
 			"lacks rows of t", ""},
+		"of another import": {with(func(p *fakePair) { p.source.isBarred, p.request.ID = true, "later" }),
+			"lacks its schema", ""},
 		"still sending": {with(func(p *fakePair) { _, p.local.answers[askedWorker] = p.source.listener.Close(), "t" }),
 			"has sent changes", ""},
 		"in use": {with(func(p *fakePair) { p.source.isBarred, p.local.isBarred = true, false }), "", ""},

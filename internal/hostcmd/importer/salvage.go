@@ -33,7 +33,13 @@ func (t *task) salvage(ctx context.Context) error {
 	if t.HasAllRows {
 		return nil
 	}
-	return t.forAll((*link).requireComplete, (*link).salvageCopy)(ctx)
+	if err := t.forAll((*link).requireComplete)(ctx); err != nil {
+		return err
+	}
+	if len(t.reply.Obstacles) > 0 {
+		return errObstructed
+	}
+	return t.forAll((*link).salvageCopy)(ctx)
 }
 
 // isSilence reports whether a failed login has got no answer from a server.
@@ -110,23 +116,37 @@ emptied AS (SELECT pg_catalog.to_regclass(name) AS id FROM pgrun_import.facts
   UNION SELECT srrelid FROM states EXCEPT SELECT srrelid FROM states WHERE srsubstate OPERATOR(pg_catalog.=) 'r'),
 lacks AS (SELECT pg_catalog.concat('rows of ', id) AS what FROM emptied WHERE id IS NOT NULL
   UNION SELECT 'indexes or constraints' FROM pgrun_import.facts WHERE kind OPERATOR(pg_catalog.=) 'deferred'
+  UNION SELECT 'all rows' WHERE NOT EXISTS (SELECT FROM states) AND NOT EXISTS (SELECT FROM pgrun_import.facts
+    WHERE kind OPERATOR(pg_catalog.=) 'schema' AND name OPERATOR(pg_catalog.=) 'fingerprint')
   ORDER BY 1 LIMIT 10)
 SELECT coalesce((SELECT value FROM pgrun_import.facts WHERE kind OPERATOR(pg_catalog.=) 'schema'
     AND name OPERATOR(pg_catalog.=) 'unfinished' AND NOT EXISTS (SELECT FROM states)),
   (SELECT pg_catalog.string_agg(what, ', ') FROM lacks))`
 
-// AdviceToAbandon is the way out for an incomplete copy whose source is gone.
-const AdviceToAbandon = "abandon it with `pgrun import-undo.yml -e ignore=source`; until the next import, postgres " +
+// adviceToAbandon is the way out for an incomplete copy whose source is gone.
+const adviceToAbandon = "abandon it with `pgrun import-undo.yml -e ignore=source`; until the next import, postgres " +
 	"can still dump what has arrived"
 
+// findLacks asks the database, since the procedure state does not know of a copy that has ended without a controller.
+func (l *link) findLacks(ctx context.Context) (string, error) {
+	isCopied, err := l.isSchemaCopied(ctx)
+	if err != nil {
+		return "", err
+	}
+	if !isCopied {
+		return "its schema", nil
+	}
+	return l.local.queryValue(ctx, selectUnfinished)
+}
+
 func (l *link) requireComplete(ctx context.Context) error {
-	lacks, err := l.local.queryValue(ctx, selectUnfinished)
+	lacks, err := l.findLacks(ctx)
 	switch what := "the copy of " + l.database + " is incomplete, and lacks " + lacks; {
 	case lacks == "":
 	case l.WasDrained: // the source is barred, so there is nothing to go back to
 		l.warn(what)
 	default:
-		l.refuse(what, AdviceToAbandon)
+		l.refuse(what, adviceToAbandon)
 	}
 	return err
 }
@@ -169,6 +189,10 @@ func (l *link) noteLacks(ctx context.Context) error {
 	known, err := l.local.readFacts(ctx, factSchema)
 	if err != nil {
 		return err
+	}
+	if known["fingerprint"] == "" {
+		l.note(l.database + ": the first run has not ended, so the rows may be unverified, and all large objects, " +
+			"statistics and values of sequences may be missing")
 	}
 	lastRun := strings.TrimSuffix("the last run of the import ("+known["copied"]+")", " ()")
 	if applied := l.findLastApplied(ctx, known); applied != "" {

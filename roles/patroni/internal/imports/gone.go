@@ -9,7 +9,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/importing"
 	"github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // adviseWithoutSource returns the command that needs no source.
@@ -26,11 +25,6 @@ func adviseWithoutSource(plan *importing.Plan, isComplete bool) advice.Advice {
 
 // openWithoutSource is the switchover with -e ignore=source, from any phase in which this cluster may be barred.
 func (p *part) openWithoutSource(ctx context.Context) error {
-	if !p.plan.IsCopied {
-		return runner.Refusing("the copy from %s is incomplete, so it cannot be opened", p.plan.Source).
-			Next("if the source still works, complete the copy with `pgrun import.yml`").
-			Next("or %s", importer.AdviceToAbandon)
-	}
 	if !p.isIn(importing.Opening, importing.Switched, importing.Returning) {
 		p.plan.IsForced = true
 	}
@@ -59,6 +53,12 @@ func (p *part) openWithoutSource(ctx context.Context) error {
 	}
 	if err := p.stopCopy(ctx); err != nil {
 		return err
+	}
+	if !p.plan.IsCopied && !p.Check { // no run has joined the copy since it ended
+		if err := p.imp.OwnObjects(ctx, p.Target); err != nil {
+			return err
+		}
+		p.plan.IsCopied = true
 	}
 	return p.handOver(ctx, "advance the sequences, and let clients in", handover.takeOver)
 }

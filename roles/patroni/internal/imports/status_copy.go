@@ -36,8 +36,10 @@ func observeImport(ctx context.Context, o *runner.Observer) (seen importer.Obser
 }
 
 func (r *statusReport) isComplete() bool {
-	return r.plan.IsCopied &&
-		!slices.ContainsFunc(r.plan.Databases, func(name string) bool { return r.seen.Copies[name].Lacks != "" })
+	return !slices.ContainsFunc(r.plan.Databases, func(name string) bool {
+		seen, isKnown := r.seen.Copies[name]
+		return seen.Lacks != "" || !r.plan.IsCopied && (!isKnown || r.seen.Subscriptions[name].OID == "")
+	})
 }
 
 // adviseResuming allows for a lost source, which cannot be queried without a subscription's login.
