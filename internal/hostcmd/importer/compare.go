@@ -31,7 +31,8 @@ const allBefore17 = "SELECT,INSERT,REFERENCES,DELETE,TRIGGER,TRUNCATE,UPDATE"
 type keywords []string
 
 func (s *session) readKeywords(ctx context.Context) (keywords, error) {
-	words, err := s.queryList(ctx, "SELECT word FROM pg_catalog.pg_get_keywords() WHERE catcode OPERATOR(pg_catalog.<>) 'U'")
+	words, err := s.queryList(ctx,
+		"SELECT word FROM pg_catalog.pg_get_keywords() WHERE catcode OPERATOR(pg_catalog.<>) 'U'")
 	slices.Sort(words)
 	return words, err
 }

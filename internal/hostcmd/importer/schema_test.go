@@ -8,7 +8,8 @@ import (
 )
 
 func TestExcludedEntriesAreNotRestored(t *testing.T) {
-	excluded := Exclusions{Extensions: []string{"pg_partman"}, Objects: []Object{{"app", "VIEW s.slow"}, {"crm", "VIEW s.v"}}}
+	excluded := Exclusions{Extensions: []string{"pg_partman"},
+		Objects: []Object{{"app", "VIEW s.slow"}, {"crm", "VIEW s.v"}}}
 	var got []string
 	for _, e := range excluded.removeFrom("app", dump.Entries{
 		{ID: "1", Type: "EXTENSION", Schema: "-", Name: "aws_s3"},

@@ -91,9 +91,10 @@ func (t *task) startScratch(ctx context.Context) (stop func(), err error) {
 		return nil, err
 	}
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
-	exited := make(chan error, 1)
+	exited := make(chan struct{})
 	go func() {
-		exited <- server.Wait()
+		_ = server.Wait() // its log says why it did not start
+		close(exited)
 		cancel()
 	}()
 	stop = func() {
