@@ -205,7 +205,7 @@ func (m migration) openWithoutSource(t *testing.T) {
 	m.expect(t, 0, open, append(lacks, "counted_small_seq")...)
 	client := m.routes()
 	client.psqlHost, client.clients = m.source.Host, client.members
-	client.write(t, "INSERT INTO counted DEFAULT VALUES")
+	client.write(t, "INSERT INTO counted DEFAULT VALUES; INSERT INTO marked DEFAULT VALUES")
 	m.leader(t).wantAnswer(t, "SELECT counted, nextval('invoices') FROM counted ORDER BY id DESC LIMIT 1",
 		"(1000501,32526,1000501,-2001001,1000501,550)|1000002")
 	m.expect(t, 0, []string{"status"})

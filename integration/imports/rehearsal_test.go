@@ -33,15 +33,17 @@ func (m migration) choices(more ...string) []string {
 func (m migration) rehearse(t *testing.T) {
 	const only = "--extra-vars=rehearse=true"
 	leader := m.leader(t)
-	m.source.load(t, "unrestorable")
+	m.source.load(t, "unrestorable", "builtins")
 	source, cluster := m.source.dump(t), leader.dump(t)
 	refused := m.run(t, "import.yml", m.from(), keyless, only).Want(t, harness.ExitRefused).WantMentions(t,
 		"pg_partman", "exclude_extensions", "slow_queries", "odd.places", "odd.stock_size", "SET search_path",
-		"odd.bills", "taxed", "SET net = net", "topology_id_seq")
+		"odd.bills", "taxed", "SET net = net", "topology_id_seq", "function odd.fold_case",
+		"function odd.audit_ddl", "cast (integer AS boolean)")
 	t.Log(refused.Stdout + refused.Stderr)
 	wantEqual(t, source, m.source.dump(t))
 
 	m.source.run(t, `DROP VIEW odd.slow_queries; UPDATE odd.bills SET net = net;
+ALTER FUNCTION odd.fold_case SET search_path = public; ALTER FUNCTION odd.audit_ddl SET search_path = public;
 ALTER FUNCTION odd.strip_accents SET search_path = public; ALTER FUNCTION odd.count_stock SET search_path = public`)
 	passed := m.run(t, "import.yml", m.choices(only)...).Want(t, 0)
 	t.Log(passed.Stdout + passed.Stderr)

@@ -20,3 +20,5 @@ CREATE TABLE public.counted (id integer GENERATED ALWAYS AS IDENTITY PRIMARY KEY
     unowned integer DEFAULT nextval('public.unowned'), descending bigint DEFAULT nextval('public.descending'),
     ticket public.ticket, digits numeric(3) DEFAULT nextval('public.digits'));
 ALTER SEQUENCE public.counted_small_seq RESTART 32000;
+CREATE TABLE public.marked (id serial PRIMARY KEY);
+INSERT INTO public.marked VALUES (DEFAULT), (2147483647);

@@ -34,3 +34,12 @@ CREATE TABLE odd.bills (id integer PRIMARY KEY, net integer,
     taxed integer GENERATED ALWAYS AS (odd.add_tax(net)) STORED);
 INSERT INTO odd.bills VALUES (1, 100);
 CREATE OR REPLACE FUNCTION odd.add_tax(net integer) RETURNS integer IMMUTABLE RETURN net + 19;
+
+-- No sample row runs this function.
+CREATE FUNCTION odd.fold_case(text) RETURNS text LANGUAGE plpgsql IMMUTABLE STRICT AS 'BEGIN RETURN unaccent($1); END';
+CREATE TABLE odd.nicknames (name text PRIMARY KEY CHECK (odd.fold_case(name) <> ''));
+
+-- The import's own statements fire this trigger on the source.
+CREATE FUNCTION odd.audit_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM FROM stock; END';
+RESET ROLE;
+CREATE EVENT TRIGGER audit ON ddl_command_end WHEN TAG IN ('CREATE PUBLICATION') EXECUTE FUNCTION odd.audit_ddl();

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -15,7 +16,7 @@ func (t *task) copyAll(ctx context.Context) error {
 		if err := t.copyRoles(ctx); err != nil {
 			return err
 		}
-		if err := t.forAll((*link).copySchema)(ctx); err != nil {
+		if err := t.forAll((*link).copySchema, (*link).copyBuiltIns)(ctx); err != nil {
 			return err
 		}
 	}
@@ -62,7 +63,7 @@ func (l *link) runEach(ctx context.Context, what string, statements []string) er
 		err := l.to.exec(ctx, `SET LOCAL search_path TO "$user", public`, "SET LOCAL row_security TO on",
 			useDefaults, "SET LOCAL synchronous_commit TO off", statement)
 		if err != nil {
-			return fmt.Errorf("%s: %w", statement, err)
+			return fmt.Errorf("%s: %w", statement[strings.LastIndexByte(statement, '\n')+1:], err)
 		}
 	}
 	return nil
@@ -93,8 +94,23 @@ SELECT view AS oid, view::pg_catalog.regclass AS name FROM reads GROUP BY view O
 // materializedView is one of the sending side.
 type materializedView struct{ OID, Name string }
 
+// useOwnerSettings takes those that decide a query's result from the view's database and owner. The most specific
+// setting comes last.
+const useOwnerSettings = `SELECT pg_catalog.set_config(name, pg_catalog.substring(c, '=(.*)'), true)
+FROM pg_catalog.pg_class v, pg_catalog.pg_db_role_setting, pg_catalog.unnest(setconfig) c,
+  pg_catalog.split_part(c, '=', 1) name
+WHERE v.oid OPERATOR(pg_catalog.=) $view::pg_catalog.regclass
+  AND setrole OPERATOR(pg_catalog.=) ANY (ARRAY[0, relowner])
+  AND setdatabase OPERATOR(pg_catalog.=) ANY (ARRAY[0, ` + thisDatabase + `])
+  AND (name OPERATOR(pg_catalog.~*) '^(timezone|.*style|search_path|default_text_search_config|lc_(mon|num|time).*)$'
+    OR pg_catalog.strpos(name, '.') OPERATOR(pg_catalog.>) 0 AND name OPERATOR(pg_catalog.<>) ALL
+      (SELECT s.name FROM pg_catalog.pg_settings s WHERE context OPERATOR(pg_catalog.<>) 'user'))
+ORDER BY setrole, setdatabase;
+`
+
 func (v materializedView) formatRefresh() string {
-	return "REFRESH MATERIALIZED VIEW " + quoteRelation(v.Name) + "; ANALYZE " + quoteRelation(v.Name)
+	return strings.Replace(useOwnerSettings, "$view", literal(v.Name), 1) +
+		"REFRESH MATERIALIZED VIEW " + quoteRelation(v.Name) + "; ANALYZE " + quoteRelation(v.Name)
 }
 
 // listViews returns the materialized views to refresh. The operator may have left some out.

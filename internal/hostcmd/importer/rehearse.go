@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
 
-// rehearse is a survey that also imports the schemas and some rows into a scratch server. It only reads the source and
-// the new cluster. It goes on after an obstacle, so that one run names all of them.
+// rehearse is a survey that also imports the schemas and some rows into a scratch server. It changes neither the
+// source nor the new cluster. It goes on after an obstacle, so that one run names all of them.
 func (t *task) rehearse(ctx context.Context) error {
 	t.isReadOnly = true
 	if err := t.survey(ctx); err != nil {
@@ -51,14 +51,31 @@ func (l *link) rehearseDatabase(ctx context.Context) error {
 	}
 	defer r.reportFailures()
 	restoreDeferred := func(ctx context.Context) error { return r.restoreAll(ctx, deferred) }
-	for _, do := range []step{l.compareExtensions, l.loadSamples, restoreDeferred, l.tryFunctions, r.tryViews,
-		l.carryAccess} {
+	for _, do := range []step{l.compareExtensions, l.copyBuiltIns, l.loadSamples, restoreDeferred, l.tryFunctions,
+		r.tryViews, l.tryPublishing, l.carryAccess} {
 		if err := do(ctx); err != nil {
 			return err
 		}
 	}
 	_, err = l.listSequences(ctx)
 	return err
+}
+
+// tryPublishing runs the import's first statements on the source, where they fire its event triggers.
+func (l *link) tryPublishing(ctx context.Context) error {
+	if has, err := l.source.queryBool(ctx, selectHasSchema); has { // the survey has refused that
+		return err
+	}
+	err := l.source.exec(ctx, "BEGIN READ WRITE", createSchema, "CREATE PUBLICATION "+l.name+" FOR TABLE "+l.markers(),
+		"ROLLBACK")
+	rejection := findRejection(err)
+	if rejection == nil {
+		return err
+	}
+	l.refuse("the source rejects the import's schema or publication in "+l.database+": "+describeRejection(rejection),
+		adviseOnRejection(rejection, "on the source, grant "+l.Source.User+" what it lacks; or, if the function belongs "+
+			"to an event trigger, run ALTER EVENT TRIGGER ... DISABLE until the import ends"))
+	return nil
 }
 
 func (l *link) compareExtensions(ctx context.Context) error {

@@ -201,5 +201,5 @@ func adviseOnRejection(err *pgconn.PgError, otherwise string) string {
 		return otherwise
 	}
 	return "on the source, run ALTER FUNCTION ... SET search_path TO public (or the schemas that it uses) for the " +
-		"named function, since replication, index builds and refreshes run it without a search_path"
+		"named function, since pgrun and the replication run it without a search_path"
 }

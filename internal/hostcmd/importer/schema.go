@@ -115,7 +115,24 @@ func (l *link) restoreBeforeRows(ctx context.Context, entries dump.Entries) (*re
 		return nil, nil, err
 	}
 	before, after := entries.SplitAtRows(identities)
-	return r, after, r.restoreAll(ctx, before)
+	return r, after, r.restoreWithBuiltIns(ctx, before)
+}
+
+// restoreWithBuiltIns changes the built-in objects right after the extensions, since a table may depend on that.
+func (r *restorer) restoreWithBuiltIns(ctx context.Context, entries dump.Entries) error {
+	end := 0
+	for i, e := range entries {
+		if e.Type == "EXTENSION" {
+			end = i + 1
+		}
+	}
+	if err := r.restoreAll(ctx, entries[:end]); err != nil {
+		return err
+	}
+	if _, err := r.applyBuiltIns(ctx); err != nil {
+		return err
+	}
+	return r.restoreAll(ctx, entries[end:])
 }
 
 // mayDelete reports whether a database of the new cluster can have nothing that a client has written.

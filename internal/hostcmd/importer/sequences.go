@@ -58,8 +58,13 @@ func (s sequence) formatUsed() string {
 	last := fmt.Sprintf("coalesce((SELECT last_value FROM %s), %d)", s.Name, s.Start)
 	values := []string{last}
 	for _, c := range s.Columns {
+		// A row at the very end is a sentinel. Had the sequence come so far, the rows before it would show that.
+		low, high := s.Min, min(s.Max, c.Max)-1
+		if s.Step < 0 {
+			low, high = max(s.Min, -c.Max-1)+1, s.Max
+		}
 		values = append(values, fmt.Sprintf("(SELECT %s(%s)::pg_catalog.int8 FROM %s WHERE %[2]s OPERATOR(pg_catalog.>=) "+
-			"%[4]d AND %[2]s OPERATOR(pg_catalog.<=) %[5]d)", furthest, c.Name, c.Table, s.Min, s.Max))
+			"%[4]d AND %[2]s OPERATOR(pg_catalog.<=) %[5]d)", furthest, c.Name, c.Table, low, high))
 	}
 	aggregate := furthest + "(v)"
 	return "SELECT " + last + " AS last, " + aggregate + " AS used FROM pg_catalog.unnest(ARRAY[" +
@@ -133,5 +138,6 @@ func (l *link) noteSequences(all []sequence) {
 			guessed = append(guessed, s.Name)
 		}
 	}
-	l.noteNamed("check these sequences, since no column shows how far the source had come", guessed)
+	l.noteNamed("check these sequences, since no column shows how far the source had come, or how large a "+
+		"value may be; correct them with setval", guessed)
 }

@@ -60,18 +60,31 @@ func (l *link) readNeeds(ctx context.Context) error {
 // hindrances are what a database has that an import cannot carry as it is.
 type hindrances struct {
 	Unreadable []string
-	Mappings   []string
-	Leftovers  []string // the statements that remove another import
+	Invalid    []string // indexes
+	// Zoned are the indexes on a user's function, if a role has its own time zone.
+	Zoned     []string
+	Mappings  []string
+	Leftovers []string // the statements that remove another import
 }
 
 const selectHindrances = `WITH relations AS (
-  SELECT c.oid, relowner, relnamespace, extname FROM ` + userRelations + `
+  SELECT c.oid, relkind, relowner, relnamespace, extname FROM ` + userRelations + `
     AND relkind OPERATOR(pg_catalog.=) ANY ('{r,p,S,m}'))
 SELECT ARRAY(SELECT oid::pg_catalog.regclass FROM relations WHERE (extname IS NOT NULL
     OR pg_catalog.pg_has_role(relowner, 'USAGE') OR ` + isOfSupabaseAuth + `)
     AND coalesce(extname, '') OPERATOR(pg_catalog.<>) ALL ($vendors)
     AND NOT (pg_catalog.has_table_privilege(oid, 'SELECT') AND pg_catalog.has_schema_privilege(relnamespace,
     'USAGE'))) AS unreadable,
+  ARRAY(SELECT indexrelid::pg_catalog.regclass FROM pg_catalog.pg_index JOIN relations r
+    ON r.oid OPERATOR(pg_catalog.=) indrelid WHERE NOT indisvalid AND relkind OPERATOR(pg_catalog.<>) 'p') AS invalid,
+  ARRAY(SELECT indexrelid::pg_catalog.regclass FROM pg_catalog.pg_index
+    JOIN relations r ON r.oid OPERATOR(pg_catalog.=) indrelid
+    JOIN pg_catalog.pg_depend ON objid OPERATOR(pg_catalog.=) indexrelid
+    JOIN pg_catalog.pg_proc p ON p.oid OPERATOR(pg_catalog.=) refobjid AND prolang OPERATOR(pg_catalog.>) 13
+    WHERE 'timestamptz'::pg_catalog.regtype OPERATOR(pg_catalog.=) ANY
+        (pg_catalog.array_append(proargtypes::pg_catalog.oid[], prorettype))
+      AND EXISTS (SELECT FROM pg_catalog.pg_db_role_setting WHERE setrole OPERATOR(pg_catalog.<>) 0
+        AND setconfig::pg_catalog.text OPERATOR(pg_catalog.~*) 'timezone=')) AS zoned,
   ARRAY(SELECT pg_catalog.concat(usename, ' at ', srvname) FROM pg_catalog.pg_user_mappings
     WHERE umoptions IS NULL AND NOT pg_catalog.current_setting('is_superuser')::pg_catalog.bool) AS mappings,
   ARRAY(SELECT pg_catalog.format('SELECT pg_drop_replication_slot(%L)', slot_name)
@@ -105,6 +118,7 @@ func (l *link) surveyObjects(ctx context.Context) error {
 		"on the source, grant it SELECT on them and USAGE on their schemas, or pg_read_all_data")
 	l.refuseNamed("mappings", "user mappings"+of+" would lose their options, which "+user+" cannot read", found.Mappings,
 		"import as a superuser; or set them in the new cluster after the switchover, with ALTER USER MAPPING")
+	l.warnOfIndexes(found)
 	if len(found.Leftovers) > 0 {
 		l.refuse("another import uses "+l.database+" on the source", "end it with import-undo.yml on its cluster; if "+
 			"that is gone, lift any bar (docs/import.md#the-switchover), drop any subscription "+Backward+
@@ -136,6 +150,12 @@ func (l *link) surveyObjects(ctx context.Context) error {
 		return nil
 	}
 	return l.surveySchema(ctx)
+}
+
+func (l *link) warnOfIndexes(found hindrances) {
+	l.warnNamed("invalid indexes of "+l.database+" are left out", found.Invalid)
+	l.warnNamed("a role has its own time zone, but replication fills indexes in that of "+l.database+"; if the function "+
+		"of one of these depends on it, first run ALTER FUNCTION ... SET timezone on the source", found.Zoned)
 }
 
 func (l *link) surveySchema(ctx context.Context) error {
