@@ -85,6 +85,9 @@ const (
 	Lifecycle
 	// Destroys is for a step that removes the cluster. No procedure blocks its run, and no diagnosis follows it.
 	Destroys
+	// RemovesLost is for a step with OnSurvivors that takes the unreachable hosts out of the cluster. Otherwise the
+	// diagnosis after the run still counts them as members.
+	RemovesLost
 )
 
 // Conductor is a role that declares procedures. The procedures must not depend on the role's section.

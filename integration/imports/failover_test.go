@@ -5,6 +5,7 @@ package imports
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,9 +51,25 @@ func (m migration) failOver(t *testing.T) {
 	m.AwaitMembers(t, 2*time.Minute)
 }
 
+// importWithoutReplica checks that a dead host is not taken for one that has left the inventory.
+func (m migration) importWithoutReplica(t *testing.T) {
+	replica := m.Databases()[0]
+	if replica == m.Leader(t) {
+		replica = m.Databases()[1]
+	}
+	harness.Must(t, replica.Kill(t.Context()))
+	done := m.run(t, "import.yml", "-e", "recopy=true").Want(t, 0)
+	if t.Log(done.Stdout); strings.Contains(done.Output(), "the inventory does not have") {
+		t.Error("the diagnosis blames the inventory")
+	}
+	harness.Must(t, m.Start(t.Context(), replica))
+	m.AwaitMembers(t, 2*time.Minute)
+}
+
 // killLeaderInHandover leaves the source barred. The next switchover must open it first.
 func (m migration) killLeaderInHandover(t *testing.T) {
 	m.run(t, "import.yml", m.from(), keyless).Want(t, 0)
+	m.importWithoutReplica(t)
 	if m.switchWith(t, func() { m.failOver(t) }).Code == 0 {
 		t.Error("the run that lost its leader has not failed")
 	}

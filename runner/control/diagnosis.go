@@ -112,9 +112,9 @@ func (p *Plan) isMemberOf(host string, clusters []string) bool {
 	return m != nil && !m.isolated && slices.Contains(clusters, m.cluster) && p.isInKnownGroup(host)
 }
 
-// isStartedLater reports whether start.yml goes on without a host, which remains a member.
+// isStartedLater reports whether the run goes on without a host, which remains a member.
 func (r *run) isStartedLater(host string) bool {
-	return r.canSkipHost(host) && r.plan.hasScope(runner.Lifecycle)
+	return r.canSkipHost(host) && r.plan.hasScope(runner.OnSurvivors) && !r.plan.hasScope(runner.RemovesLost)
 }
 
 // isGivenUp reports whether the run removes a host, or fails over away from it.

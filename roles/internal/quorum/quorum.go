@@ -36,7 +36,7 @@ const (
 func Procedure() runner.Procedure {
 	return runner.Procedure{
 		Name: "recover-quorum", Playbook: "recover-quorum.yml",
-		Scope: runner.AllHosts | runner.OneCluster | runner.OnSurvivors,
+		Scope: runner.AllHosts | runner.OneCluster | runner.OnSurvivors | runner.RemovesLost,
 		Steps: []runner.Step{
 			{Role: "etcd", Action: Check}, {Role: "patroni", Action: Check}, {Role: "patroni", Action: Plan},
 			{Role: "etcd", Action: Force}, {Role: "etcd", Action: SetAside}, {Role: "patroni", Action: Start},
