@@ -197,6 +197,7 @@ func (t *task) run(ctx context.Context) {
 		t.reply.Failure = "unknown operation " + string(t.Operation)
 		return
 	}
+	t.preferPrimary(ctx)
 	for _, name := range t.Databases {
 		t.links = append(t.links, t.newLink(name))
 	}

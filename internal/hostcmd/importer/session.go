@@ -60,6 +60,36 @@ func (t *task) describeSource(database string) *session {
 	}
 }
 
+// preferPrimary puts the source's primary first among its hosts. Otherwise each session would wait for a dead host,
+// also during the outage.
+func (t *task) preferPrimary(ctx context.Context) {
+	hosts, ports := slices.Clone(t.Source.Hosts), slices.Clone(t.Source.Ports)
+	if len(hosts) < 2 {
+		return
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	found := make(chan int, len(hosts))
+	for i := range hosts {
+		s := t.describeSource("")
+		s.server.Hosts, s.server.Ports = []string{hosts[i]}, []string{ports[i]}
+		go func() {
+			if err := s.connect(ctx); err != nil {
+				i = -1 // if all fail, the first session reports why
+			}
+			s.close(ctx)
+			found <- i
+		}()
+	}
+	for range hosts {
+		if i := <-found; i >= 0 {
+			hosts[0], hosts[i], ports[0], ports[i] = hosts[i], hosts[0], ports[i], ports[0]
+			t.Source.Hosts, t.Source.Ports = hosts, ports
+			return
+		}
+	}
+}
+
 func (t *task) describeLocal(database string) *session {
 	// No trigger may fire on the copy, and no log may get a password.
 	options := modules.SuperuserSessionOptions(t.Major, "session_replication_role=replica", "log_statement=none",

@@ -46,3 +46,13 @@ func TestEachDatabaseHasItsOwnSlot(t *testing.T) {
 		seen[name] = true
 	}
 }
+
+func TestSessionsDoNotWaitForADeadHost(t *testing.T) {
+	dead, alive := startObserved(t, ""), startObserved(t, "off")
+	work := &task{Request: Request{Source: Source{Hosts: []string{"127.0.0.1", "127.0.0.1"}, Ports: []string{dead, alive},
+		User: "u", SSLMode: "disable"}}}
+	work.preferPrimary(t.Context())
+	if got := strings.Join(work.Source.Ports, ","); got != alive+","+dead {
+		t.Errorf("got %s, want %s first", got, alive)
+	}
+}
