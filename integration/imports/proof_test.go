@@ -161,6 +161,7 @@ func (m migration) abandonIncomplete(t *testing.T) {
 	run.Wait(t)
 	restore := m.cutOffSource(t, "drop")
 	m.awaitFault(t, "abandons the incomplete copy")
+	m.expect(t, 2, []string{"import-switchover.yml", consent}, "ignore=source")
 	open := []string{"import-switchover.yml", withoutSource, consent}
 	m.expect(t, harness.ExitRefused, open, "lacks rows of public.later", "import-undo.yml")
 	m.expect(t, 0, []string{"import-undo.yml", withoutSource, consent}, "Should it come back")
@@ -198,7 +199,7 @@ func (m migration) openWithoutSource(t *testing.T) {
 	m.leader(t).awaitAnswer(t, "SELECT count(*) FROM counted", "500")
 	restore := m.cutOffSource(t, "reject with tcp reset")
 	m.awaitFault(t, "opens the copy as it is")
-	m.expect(t, 2, []string{"import-switchover.yml", consent}, "ignore=source")
+	m.expect(t, 2, []string{"import.yml"}, "import-switchover.yml -e ignore=source")
 	lacks := []string{"its last applied change", "public.sessions", "public.totals", "large objects", "public.invoices",
 		"should it come back"}
 	m.expect(t, harness.ExitWouldChange, append(open, "--check"), lacks...)
