@@ -203,9 +203,11 @@ DROP SUBSCRIPTION upstream; DROP DATABASE latecomer`)
 const ofWorkload = `setval\('public\.orders_id_seq'`
 
 func (m migration) switchOver(t *testing.T) {
-	plan := wantExit(t, m.run(t, "import-switchover.yml", "--check"), harness.ExitWouldChange).WantMentions(t, "debezium")
+	plan := wantExit(t, m.run(t, "import-switchover.yml", "--check"), harness.ExitWouldChange).WantMentions(t, "debezium",
+		"until you revoke pg_read_all_data: importer, operator, rds_superuser, source_postgres")
 	t.Log(plan.Stdout + plan.Stderr)
 	m.run(t, "import-switchover.yml").Want(t, harness.ExitBadInput).WantMentions(t, "consent=")
+	m.source.run(t, "REVOKE pg_read_all_data FROM rds_superuser")
 	m.source.load(t, "access_changes")
 	m.routes().write(t, changePitfalls+refreshViews)
 	m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source).want(t, goodRecall,

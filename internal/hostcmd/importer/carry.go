@@ -42,11 +42,12 @@ func (l *link) carryTables(ctx context.Context) error {
 type sequenceInfo struct {
 	Name, Extension string
 	// IsData is set unless it belongs to an extension that does not have it dumped.
-	IsData, IsReadable bool
+	IsData, IsReadable, IsWritable bool
 }
 
 const selectSequenceInfo = `SELECT c.oid::pg_catalog.regclass AS name, extname AS extension,
   e.oid IS NULL OR c.oid OPERATOR(pg_catalog.=) ANY (extconfig) AND extname OPERATOR(pg_catalog.<>) 'pg_cron' AS isData,
+  pg_catalog.has_table_privilege(c.oid, 'UPDATE') AS isWritable,
   pg_catalog.has_table_privilege(c.oid, 'SELECT') AND pg_catalog.has_schema_privilege(n.oid, 'USAGE') AS isReadable
 FROM ` + relationsWithExtensions + ` AND relkind OPERATOR(pg_catalog.=) 'S'`
 
@@ -65,6 +66,10 @@ func (l *link) listSequences(ctx context.Context) (names []string, err error) {
 		case s.Extension != "" && (!s.IsReadable || !other.IsReadable):
 			l.warn("the value of " + s.Name + " in " + l.database + " is not copied; for that, run on the source: " +
 				"GRANT SELECT, UPDATE ON " + s.Name + " TO " + quote.Identifier(l.Source.User))
+		case !s.IsData && !s.IsWritable: // reviewRollbackRights sees only what the source's version dumps
+			l.warn("if " + s.Name + " in " + l.database + " is used, a rollback needs on the source: GRANT UPDATE ON " +
+				s.Name + " TO " + quote.Identifier(l.Source.User))
+			fallthrough
 		default:
 			names = append(names, quoteRelation(s.Name))
 		}

@@ -15,8 +15,21 @@ func (t *task) reviewRoles(ctx context.Context) error {
 		if !t.IsHandover { // reviewSettings does so, with the databases
 			x.announceDifferences(plan)
 		}
-		return nil
+		return x.announcePasswordReaders(ctx)
 	})
+}
+
+// announcePasswordReaders names the roles that only a service's own code keeps from reading pg_authid. PostgreSQL has
+// no way to take that from a member of pg_read_all_data.
+func (x *rightsTransfer) announcePasswordReaders(ctx context.Context) error {
+	if x.from.showsPasswords || len(x.listVendorRoles(listRoleNames(x.source.listRoles()))) == 0 {
+		return nil
+	}
+	readers, err := x.from.queryList(ctx, `SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper
+  AND rolname OPERATOR(pg_catalog.!~) '^pg_' AND pg_catalog.has_table_privilege(oid, 'pg_catalog.pg_authid', 'SELECT')`)
+	x.warnNamed("these roles can read the password hashes in the new cluster's pg_authid, even if the service forbids "+
+		"that, until you revoke pg_read_all_data", convertAll(readers, x.mapRoles(x.source.listRoles()).apply))
+	return err
 }
 
 func (c *rightsComparison) reviewPasswords(plan rightsPlan) {
