@@ -215,6 +215,7 @@ func (m migration) switchOver(t *testing.T) {
 		`report: SELECT .* system_user.keywords .*: \(1,`, `operator: CREATE TABLE odd.created \(\): 0`,
 		`auditor: login to app: error 42501`, `analyst: login to app: .*work_mem=16384`)
 	m.changeAccessInInventory(t)
+	m.RewriteInventory(t, "pg_read_all_data, pg_signal_backend", "pg_signal_backend")
 }
 
 // refreshViews gives the sending side the rows that a switchover must compute on the other.
