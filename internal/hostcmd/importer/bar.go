@@ -245,6 +245,6 @@ func (s *session) endSessions(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		logins = subtract(logins, subtract(logins, still))
+		logins = intersect(logins, still)
 	}
 }

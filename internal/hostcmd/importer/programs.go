@@ -70,11 +70,11 @@ func (t *task) runProgram(ctx context.Context, files []string, name string, args
 	return string(output), nil
 }
 
-// runDump runs pg_dump or pg_dumpall on a session's database.
-func (t *task) runDump(ctx context.Context, s *session, name string, args ...string) (string, error) {
+// runDump runs pg_dump on a session's database.
+func (t *task) runDump(ctx context.Context, s *session, args ...string) (string, error) {
 	passfile := "*:*:*:*:" + strings.NewReplacer(`\`, `\\`, `:`, `\:`).Replace(s.password) + "\n"
 	args = append(args, "--verbose", "--no-password", "--dbname="+s.formatConninfo()+keepalives+"passfile="+firstFile)
-	return t.runProgram(ctx, []string{passfile}, name, args...)
+	return t.runProgram(ctx, []string{passfile}, "pg_dump", args...)
 }
 
 func (s *session) chooseDumpEncoding(ctx context.Context) (string, error) {
@@ -97,7 +97,7 @@ func (t *task) dumpSchema(ctx context.Context, s *session) (schema dump.Schema, 
 	for _, name := range t.Excluded.Schemas {
 		args = append(args, "--exclude-schema="+quote.Identifier(name))
 	}
-	archive, err := t.runDump(ctx, s, "pg_dump", args...)
+	archive, err := t.runDump(ctx, s, args...)
 	if err != nil {
 		return schema, err
 	}

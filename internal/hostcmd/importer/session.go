@@ -176,7 +176,6 @@ const (
 	stateNoOperator    = "42883"
 	stateNoPrivilege   = "42501"
 	stateUnknownObject = "42704"
-	stateInvalidValue  = "22023"
 )
 
 // queryList runs statements in one transaction, and returns the first column of all their rows. NULL is "".

@@ -130,7 +130,7 @@ func (t *task) chooseDatabases(ctx context.Context, source *session) error {
 	}
 	unknown := subtract(t.Databases, all)
 	t.refuseNamed("", "the source lacks these databases", unknown, "choose -e databases from "+joinNames(all))
-	chosen := subtract(all, subtract(all, t.Databases))
+	chosen := intersect(all, t.Databases)
 	if len(t.Databases) == 0 {
 		chosen = subtract(all, filter(all, IsVendorDatabase))
 	}

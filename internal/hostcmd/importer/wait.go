@@ -192,7 +192,7 @@ func (l *link) recopyOrphans(ctx context.Context, pending []pendingTable, suspec
 			found = append(found, normalizeNames(t.Name))
 		}
 	}
-	if certain := subtract(found, subtract(found, suspects)); len(certain) > 0 {
+	if certain := intersect(found, suspects); len(certain) > 0 {
 		return nil, l.recopy(ctx, certain)
 	}
 	return found, nil
