@@ -52,7 +52,6 @@ func (m migration) awaitFault(t *testing.T, text string, more ...string) {
 	var r harness.Result
 	harness.Eventually(t, 2*time.Minute, func(context.Context) error {
 		if r = m.run(t, "status"); !strings.Contains(r.Output(), text) {
-			time.Sleep(3 * time.Second)
 			return fmt.Errorf("status lacks %q:\n%s", text, r.Stdout+r.Stderr)
 		}
 		return nil
