@@ -165,7 +165,6 @@ linters:
             - github.com/pgrun/pgrun/internal/history$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/maxoutage$
             - github.com/pgrun/pgrun/internal/groups$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
@@ -219,7 +218,6 @@ linters:
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/pgextension$
-            - github.com/pgrun/pgrun/internal/maxoutage$
             - github.com/pgrun/pgrun/internal/groups$
             - github.com/pgrun/pgrun/internal/versions$
             - github.com/pgrun/pgrun/internal/override$
@@ -253,7 +251,6 @@ linters:
             - github.com/pgrun/pgrun/internal/parallelism$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/maxoutage$
             - github.com/pgrun/pgrun/internal/override$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/hostcmd

@@ -21,7 +21,6 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -199,6 +198,9 @@ func (p *program) loadRunOptions(c *cli.Context, name string, more ...string) (c
 	if c.Bool("verbose") {
 		o.Verbosity = 1
 	}
+	if c.IsSet("max-outage") {
+		o.MaxOutage = runner.LimitOutage(c.Duration("max-outage"))
+	}
 	applyTaskSettings(c, &o)
 	inv.WarnUnread(problems)
 	checkTrust(c, name, inv.Files, problems)
@@ -220,9 +222,6 @@ func (p *program) executePlan(ctx context.Context, o control.Options, plan *cont
 		defer runtime.GOMAXPROCS(before)
 	}
 	summary := control.Summary{Kinds: map[string]bool{}}
-	if limit != nil {
-		ctx = maxoutage.With(ctx, *limit)
-	}
 	if limit == nil || p.checkOutage(ctx, plan, &summary, *limit, control.Operator{Report: shown.Event, Stop: stop}) {
 		summary = control.Run(ctx, plan, control.Operator{Report: shown.Event, Stop: stop})
 	}

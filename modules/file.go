@@ -25,12 +25,17 @@ type File struct {
 	ValidateUser string   // see Content.ValidateUser
 	Absent       bool     // the file must not exist
 	Once         bool     // write only if the path does not exist; never modify an existing file
+	IsMarker     bool     // the file is pgrun's own bookkeeping, so its changes are shown only with -v
 }
 
 func (m File) String() string { return "file " + m.Path }
 
 // Check compares content, owner, group and mode.
 func (m File) Check(ctx context.Context, r Reader) (*Change, error) {
+	return Label{IsInternal: m.IsMarker}.applyTo(m.findChange(ctx, r))
+}
+
+func (m File) findChange(ctx context.Context, r Reader) (*Change, error) {
 	stat, err := r.Lstat(ctx, m.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if m.Absent {

@@ -20,7 +20,9 @@ type Module interface {
 type Change struct {
 	// Summary is the reason for the change: "content differs", "not installed". This package never rewords its summaries,
 	// because they appear in the golden files of third-party roles.
-	Summary       string
+	Summary string
+	// Label is what the operator reads. Without one, the screen shows the step's name and Summary.
+	Label         Label
 	Before, After []byte
 	Deadline      time.Duration // of Apply; 0 is 5 minutes
 	// Waits marks a step that only waits for an external condition. It changes nothing, is not run in check mode, and
@@ -104,12 +106,16 @@ func Status(ctx context.Context, format string, args ...any) {
 type Func struct {
 	Name string
 	Find func(ctx context.Context, r Reader) (*Change, error)
+	// Label, if set, replaces the label of the change that Find returns.
+	Label Label
 }
 
 func (m Func) String() string { return m.Name }
 
 // Check calls Find.
-func (m Func) Check(ctx context.Context, r Reader) (*Change, error) { return m.Find(ctx, r) }
+func (m Func) Check(ctx context.Context, r Reader) (*Change, error) {
+	return m.Label.applyTo(m.Find(ctx, r))
+}
 
 // Always returns a step that makes its change every time it runs.
 func Always(name string, change Change) Func {

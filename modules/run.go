@@ -16,6 +16,7 @@ type Run struct {
 	Name    string // "" is the command itself
 	Command Command
 	Needed  func(ctx context.Context, r Reader) (why string, err error)
+	Label   Label // what the command does
 }
 
 func (m Run) String() string { return cmp.Or(m.Name, "run "+strings.Join(m.Command.Argv, " ")) }
@@ -32,6 +33,7 @@ func (m Run) Check(ctx context.Context, r Reader) (*Change, error) {
 	deadline := cmp.Or(m.Command.Deadline, DefaultDeadline)
 	return &Change{
 		Summary:  why,
+		Label:    m.Label,
 		Deadline: deadline + 10*time.Second, // let the command time out first: its error message is better
 		Apply: func(ctx context.Context, h Host) error {
 			_, err := h.Exec(ctx, m.Command)

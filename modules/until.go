@@ -12,7 +12,10 @@ import (
 // Until polls for a condition. Met returns "" if the condition holds, and otherwise describes what is still missing.
 // Polling continues after an error from Met, unless the error was created by Hopeless or runner.Refuse.
 type Until struct {
-	Name     string
+	Name string
+	// For completes "waiting for", as in "the replica's copy to end". Without it, the screen says "waiting until" and the
+	// Name, which then has to be a clause.
+	For      string
 	Met      func(ctx context.Context, r Reader) (missing string, err error)
 	Deadline time.Duration // required; Target.Ensure sets it to the target's timeout
 	Every    time.Duration // 0 is 500 ms, growing to 2 s
@@ -41,6 +44,7 @@ func (m Until) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	return &Change{
 		Summary:  missing,
+		Label:    m.describeWait(),
 		Deadline: m.Deadline + 10*time.Second, // let the wait time out first, so that it reports what was missing
 		Waits:    true,
 		Unmet:    !m.Optional,
@@ -52,6 +56,13 @@ func (m Until) Check(ctx context.Context, r Reader) (*Change, error) {
 			return err
 		},
 	}, nil
+}
+
+func (m Until) describeWait() Label {
+	if m.For != "" {
+		return VerbWait.Of("for " + m.For)
+	}
+	return VerbWait.Of("until " + m.Name)
 }
 
 // Wait blocks until m's condition holds. It is for use inside a Change's Apply function.

@@ -1,5 +1,7 @@
 package runner
 
+import "github.com/pgrun/pgrun/modules"
+
 // State is the outcome of a step.
 type State string
 
@@ -26,6 +28,7 @@ const (
 	EventRecord  = "record"  // carries a Record; it is never printed
 	EventCluster = "cluster" // starts a cluster's status; ok is true if it is healthy (controller)
 	EventHost    = "host"    // a host connected, became unreachable or left the run
+	EventChange  = "change"  // a key of the inventory has changed since the last revision, or has a cost (controller)
 	EventRecap   = "recap"   // the last event
 
 	// These events are logged when an EC2 instance finishes an attempt to configure itself. They carry ok, or the reason
@@ -53,6 +56,12 @@ type Event struct {
 	Output  string   `json:"output,omitempty"` // a task's output: a debug message, or the result of exec
 	MS      int64    `json:"ms,omitempty"`
 	Cause   bool     `json:"cause,omitempty"` // this fault may be the cause of others
+	// Label says what a step does.
+	Label modules.Label `json:"label,omitzero"`
+	// Change is set in a change event.
+	Change KeyChange `json:"change,omitzero"`
+	// Endless is set in a plan event if clients cannot write until an operator acts.
+	Endless bool `json:"endless,omitempty"`
 	// Effect is set for a fault that follows from the last fault before it that is no effect.
 	Effect bool `json:"effect,omitempty"`
 	// Impact is set in a cluster event.
@@ -72,6 +81,8 @@ type Event struct {
 	Of       int  `json:"of,omitempty"`
 	On       int  `json:"on,omitempty"`
 	OneByOne bool `json:"one_by_one,omitempty"`
+	// Title is the heading of a play, which says what is being done.
+	Title string `json:"title,omitempty"`
 
 	// Only a recap has these fields, except that a cluster event also has OK.
 	OK    *bool             `json:"ok,omitempty"`

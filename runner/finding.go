@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -31,7 +32,12 @@ type Finding struct {
 	// Text says what is wrong, and what to do.
 	Text string `json:"-"`
 	// What is Text without the advice, or "". It is shown for an effect, whose advice would mislead. See Advise.
-	What  string    `json:"what,omitempty"`
+	What string `json:"what,omitempty"`
+	// Detail is what follows the headline: whole sentences with figures, a quoted log line. See Explain.
+	Detail string `json:"detail,omitempty"`
+	// Harm is what a client or a restore meets, in a few words and without the cause: `role "app" cannot log in`. The
+	// impact quotes it.
+	Harm  string    `json:"harm,omitempty"`
 	Layer Layer     `json:"layer,omitempty"`
 	Kind  FaultKind `json:"kind,omitempty"`
 	// Broken is set if the fault breaks a promise of the inventory: one primary, replication, archiving, or that a client
@@ -115,13 +121,13 @@ func (f Finding) identify() identity {
 
 // With returns the finding with another text.
 func (f Finding) With(text string) Finding {
-	f.Text, f.What, f.Advice = text, "", nil
+	f.Text, f.What, f.Detail, f.Advice = text, "", "", nil
 	return f
 }
 
 // Advise returns the finding with a text that says what is wrong, and then what to do.
 func (f Finding) Advise(what, advice string) Finding {
-	f.Text, f.What, f.Advice = what+": "+advice, what, nil
+	f.Text, f.What, f.Detail, f.Advice = what+": "+advice, what, "", nil
 	return f
 }
 
@@ -129,6 +135,16 @@ func (f Finding) Advise(what, advice string) Finding {
 func (f Finding) Cure(what string, a advice.Advice) Finding {
 	f = f.Advise(what, a.String())
 	f.Advice = a
+	return f
+}
+
+// Explain returns the finding with a detail. Call it last: Text then has the headline, the detail and the advice.
+func (f Finding) Explain(format string, args ...any) Finding {
+	f.What = cmp.Or(f.What, f.Text)
+	f.Detail = fmt.Sprintf(format, args...)
+	if f.Detail != "" {
+		f.Text = f.What + ": " + strings.TrimSuffix(f.Detail, ".") + strings.TrimPrefix(f.Text, f.What)
+	}
 	return f
 }
 

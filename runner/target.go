@@ -42,6 +42,9 @@ type Observer struct {
 	WithoutOwner bool
 	// Completes is true if ActionComplete is still to come on this host.
 	Completes bool
+	// MaxOutage is the limit of --max-outage. The engine holds every Plan against it. An action that predicts an outage
+	// only in the real run checks the limit itself, before the outage begins.
+	MaxOutage OutageLimit
 	// NoRestart is true if the run has --no-restart.
 	NoRestart bool
 	// Unattended is true if an EC2 instance is configuring itself. In that case no operator has confirmed that an
@@ -182,7 +185,7 @@ func (t *Target) Foresee(f modules.Foreseen) { t.engine.Foresee(f) }
 func (t *Target) Again() { t.engine.Again() }
 
 // Plan announces that a real run would interrupt a service on this host. It does nothing outside check mode. outage is
-// the expected write downtime, or 0 for none.
+// the expected write downtime, 0 for none, or EndlessOutage.
 func (t *Target) Plan(outage time.Duration, format string, args ...any) {
 	if t.Check {
 		t.engine.Plan(fmt.Sprintf(format, args...), outage)

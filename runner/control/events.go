@@ -17,7 +17,7 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 	e.Host, e.Play = host, play
 	e.OK, e.Check, e.Hosts, e.Failure = nil, nil, nil, sanitizeFailure(e.Failure)
 	e.Number, e.Of, e.On, e.OneByOne = 0, 0, 0, false
-	e.Effect, e.Impact = false, runner.Impact{}
+	e.Effect, e.Impact, e.Change, e.Title = false, runner.Impact{}, runner.KeyChange{}, ""
 	if e.Event != runner.EventRecord {
 		e.Record = runner.Record{}
 	}

@@ -40,6 +40,8 @@ type Options struct {
 	As             string   // with Local: the name of this host; "": found by address or name
 	Patience       time.Duration
 	NoRestart      bool // postpone restarts that are due
+	// MaxOutage refuses a run that would keep clients from writing for longer.
+	MaxOutage runner.OutageLimit
 
 	// Settings for tasks: -b, --become-user, -D and -v.
 	Become     bool

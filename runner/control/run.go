@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
-	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
@@ -327,7 +326,7 @@ func (r *run) startWorker(
 	if isLocal && !here && r.plan.tasked[setup.Host] {
 		setup.LoginEnv = os.Environ()
 	}
-	setup.MaxOutage = maxoutage.Of(ctx)
+	setup.OutageLimit = r.options.MaxOutage
 	l := newLink(setup.Host, stream, may, r.taskResponders, r.forwardEvent)
 	if here {
 		r.mu.Lock()

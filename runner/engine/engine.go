@@ -97,6 +97,8 @@ func (e *Engine) Tell(event runner.Event) {
 	event.Output = keepHead(e.Masked(event.Output), wire.MaxOutput)
 	event.Diff = keepHead(event.Diff, wire.MaxDiff)
 	event.Step = keepHead(e.Masked(event.Step), wire.MaxStep)
+	event.Label.Object = keepHead(e.Masked(event.Label.Object), wire.MaxStep)
+	event.Label.Reason = keepHead(e.Masked(event.Label.Reason), wire.MaxWhy)
 	event.Finding = e.maskFinding(event.Finding)
 	event.Record = record.MapStrings(event.Record, e.Masked)
 	e.Send(event)
@@ -104,6 +106,7 @@ func (e *Engine) Tell(event runner.Event) {
 
 func (e *Engine) maskFinding(f runner.Finding) runner.Finding {
 	f.What, f.Query = keepHead(e.Masked(f.What), wire.MaxWhy), keepHead(e.Masked(f.Query), wire.MaxWhy)
+	f.Detail, f.Harm = keepHead(e.Masked(f.Detail), wire.MaxWhy), keepHead(e.Masked(f.Harm), wire.MaxStep)
 	f.Object = keepHead(e.Masked(f.Object), wire.MaxStep)
 	f.Advice = f.Advice.MapStrings(e.Masked)
 	if text := f.Advice.String(); e.Masked(text) != text { // a secret with a space may span two arguments

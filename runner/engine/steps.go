@@ -73,6 +73,10 @@ func (s *steps) Fetch(ctx context.Context, host string, number int) ([]byte, err
 }
 
 func (s *steps) Plan(what string, outage time.Duration) {
+	if outage == runner.EndlessOutage {
+		s.sendEvent(runner.Event{Event: runner.EventPlan, Why: what, Endless: true})
+		return
+	}
 	s.sendEvent(runner.Event{Event: runner.EventPlan, Why: what, MS: outage.Milliseconds()})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -21,6 +22,9 @@ func Clean(e runner.Event) runner.Event {
 	e.Finding.Hosts, e.Finding.Link.To = cleanAll(e.Finding.Hosts), cleanLine(e.Finding.Link.To)
 	e.Finding.Code, e.Finding.Object = fault.Code(cleanLine(string(e.Finding.Code))), cleanLine(e.Finding.Object)
 	e.Finding.Query, e.Finding.Advice = cleanText(e.Finding.Query), e.Finding.Advice.MapStrings(cleanText)
+	e.Finding.Detail, e.Finding.Harm = cleanText(e.Finding.Detail), cleanLine(e.Finding.Harm)
+	e.Label.Verb, e.Title = modules.Verb(cleanLine(string(e.Label.Verb))), cleanLine(e.Title)
+	e.Label.Object, e.Label.Reason = cleanLine(e.Label.Object), cleanText(e.Label.Reason)
 	if e.Failure != nil {
 		f := *e.Failure
 		f.Kind, f.Error, f.Output, f.Hint = cleanLine(f.Kind), cleanText(f.Error), cleanText(f.Output), cleanText(f.Hint)

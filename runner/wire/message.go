@@ -73,7 +73,9 @@ type Setup struct {
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
 	LeftOut  []string          `json:"left_out,omitempty"` // hosts of the cluster that --limit excludes
 
-	// MaxOutage is --max-outage, or 0.
+	// OutageLimit is --max-outage.
+	OutageLimit runner.OutageLimit `json:"outage_limit,omitzero"`
+	// Deprecated: Use OutageLimit.
 	MaxOutage time.Duration `json:"max_outage,omitempty"`
 	// Standstill is set by tests: see gauge.Shorten.
 	Standstill time.Duration `json:"standstill,omitempty"`

@@ -15,7 +15,6 @@ import (
 	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -99,7 +98,7 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 	case s.setup == nil:
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("received work before the setup"))}})
 	default:
-		ctx = walindex.WithRun(maxoutage.With(ctx, s.setup.MaxOutage), &s.listed)
+		ctx = walindex.WithRun(ctx, &s.listed)
 		s.handleWork(gauge.OnMoved(gauge.Shorten(ctx, s.setup.Standstill), s.box.progress.renew), r)
 	}
 }
@@ -234,7 +233,7 @@ func (s *session) newObserver(name string) *runner.Observer {
 		LeftOut: slices.Concat(s.setup.LeftOut, s.failed), Failed: s.failed, Tagged: s.setup.Tagged, Local: s.setup.Wait,
 		WithoutOwner: s.setup.WithoutOwner, Completes: s.setup.Completes, NoRestart: s.setup.NoRestart,
 		Unattended: s.setup.Unattended, Operator: s.setup.User, PartnerSide: s.partner, LeftMeanwhile: s.leftMeanwhile,
-		Evacuations: s.listEvacuations,
+		Evacuations: s.listEvacuations, MaxOutage: s.setup.OutageLimit,
 		Footprints: func(ctx context.Context) ([]runner.Footprint, error) {
 			return s.worker.Registry.Footprints(ctx, s.roles, s.newObserver)
 		},

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
-	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/importing"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
@@ -196,7 +195,7 @@ func (p *part) reviewHandover(ctx context.Context, way direction, from, to strin
 		return reply, err
 	}
 	outage := baseOutage + time.Duration(reply.CarriedBytes/carriedBytesPerSecond)*time.Second
-	if limit := maxoutage.Of(ctx); limit > 0 && outage > limit {
+	if limit := p.MaxOutage.Max; limit > 0 && outage > limit {
 		return reply, runner.Refusing("clients would not write for about %s, and the limit is %s", outage, limit).
 			Next("raise the limit")
 	}

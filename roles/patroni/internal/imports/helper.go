@@ -13,7 +13,6 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
-	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/job"
@@ -184,7 +183,7 @@ func readResult[T importer.Reply | importer.Stall | gauge.Reading](ctx context.C
 //
 // Gauge: the operation's own.
 func (p *part) execute(ctx context.Context, h modules.Host, request importer.Request) (importer.Reply, error) {
-	request.MaxOutage, request.Barred = maxoutage.Of(ctx), p.run.barred
+	request.MaxOutage, request.Barred = p.MaxOutage.Max, p.run.barred
 	if err := writeRequest(ctx, h, stepDir, request); err != nil {
 		return importer.Reply{}, err
 	}

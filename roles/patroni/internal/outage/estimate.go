@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/internal/handover"
@@ -89,7 +88,7 @@ func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string
 
 // refuseLongOutage checks --max-outage again, now that the work is measured.
 func (out *Outage) refuseLongOutage(ctx context.Context, t *runner.Target, kind string) error {
-	limit := maxoutage.Of(ctx)
+	limit := t.MaxOutage.Max
 	if t.Check || limit == 0 {
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/maxoutage"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/internal/handover"
@@ -108,7 +107,7 @@ func (j *job) planStop(ctx context.Context, writing time.Duration, backlogs []ha
 		return err
 	}
 	expected := usualOutage + max(writing+outlooks[0].Rest-usualWork, 0).Round(time.Second)
-	if limit := maxoutage.Of(ctx); !j.Check && limit > 0 && expected > limit {
+	if limit := j.MaxOutage.Max; !j.Check && limit > 0 && expected > limit {
 		return runner.Refusing("the switchover would keep clients from writing for about %s, but --max-outage allows %s",
 			expected, limit).Because("a checkpoint takes %s", gauge.FormatDuration(writing)).
 			Next("raise --max-outage, or run this again when clients write less")
