@@ -201,6 +201,7 @@ func (m PackageLists) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	return &Change{
 		Summary:  fmt.Sprintf("missing, or older than %s", age),
+		Label:    Verb("fetch").Of("package lists"),
 		Deadline: updateDeadline + lockWait + time.Minute,
 		Waits:    true,
 		Apply:    AptSession{}.Update,

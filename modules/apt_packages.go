@@ -107,6 +107,7 @@ func (m Packages) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	change := &Change{
 		Summary:  strings.Join(plan.listReasons(), ", "),
+		Label:    m.labelPlan(plan),
 		Before:   asLines(plan.collectField(func(l packageDiff) string { return l.before })),
 		After:    asLines(plan.collectField(func(l packageDiff) string { return l.after })),
 		Deadline: packagesDeadline + m.lockWait(),
@@ -117,6 +118,28 @@ func (m Packages) Check(ctx context.Context, r Reader) (*Change, error) {
 		change.Foresees, err = plan.predictStatus(ctx, r)
 	}
 	return change, err
+}
+
+// labelPlan names the packages that change, and leaves out those that are already as wanted.
+func (m Packages) labelPlan(plan *packagePlan) Label {
+	names := plan.collectField(func(l packageDiff) string {
+		if _, version, _ := strings.Cut(l.after, " "); l.before != "" {
+			return l.before + " -> " + version
+		}
+		return l.after
+	})
+	switch list := strings.Join(names, ", "); {
+	case list == "" && len(plan.hold) > 0:
+		return Verb("put").Of(strings.Join(plan.hold, ", ") + " on hold")
+	case list == "":
+		return VerbRemove.Of("file " + policyPath).Because("an interrupted run left it behind")
+	case m.Fetch:
+		return Verb("download").Of(list)
+	case slices.ContainsFunc(plan.diffs, packageDiff.isNew):
+		return VerbInstall.Of(list)
+	default:
+		return Verb("upgrade").Of(list)
+	}
 }
 
 func (m Packages) lockWait() time.Duration { return cmp.Or(max(m.LockWait, 0), lockWait) }

@@ -62,8 +62,12 @@ func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 	if len(reasons) == 0 {
 		return nil, nil
 	}
+	label := VerbUpdate.Of(m.String())
+	if len(fetched) == 0 && len(before) == 0 {
+		label.Verb = "add"
+	}
 	return &Change{
-		Summary: strings.Join(reasons, ", "), Before: before, After: after,
+		Summary: strings.Join(reasons, ", "), Label: label, Before: before, After: after,
 		Deadline: 2*updateDeadline + lockWait + time.Minute,
 		Apply:    m.applyChanges,
 	}, nil

@@ -33,7 +33,11 @@ func (m BlockInFile) String() string { return cmp.Or(m.Name, "block in "+m.Path)
 // Check compares the block as well as the file's owner, group and mode.
 func (m BlockInFile) Check(ctx context.Context, r Reader) (*Change, error) {
 	file := File{Path: m.Path, Attributes: m.Attributes, Validate: m.Validate, ValidateUser: m.ValidateUser}
-	return file.editLines(ctx, r, "the block differs", m.placeBlock)
+	label := Verb("write").Of(m.String())
+	if m.Absent {
+		label.Verb = VerbRemove
+	}
+	return file.editLines(ctx, r, "the block differs", label, m.placeBlock)
 }
 
 // placeBlock replaces the existing block, or inserts a new one.

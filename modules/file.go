@@ -25,7 +25,7 @@ type File struct {
 	ValidateUser string   // see Content.ValidateUser
 	Absent       bool     // the file must not exist
 	Once         bool     // write only if the path does not exist; never modify an existing file
-	IsMarker     bool     // the file is pgrun's own bookkeeping, so its changes are shown only with -v
+	IsMarker     bool     // bookkeeping, like any file in /run/pgrun: changes are shown only with -v
 }
 
 func (m File) String() string { return "file " + m.Path }
@@ -41,7 +41,10 @@ func (m File) findChange(ctx context.Context, r Reader) (*Change, error) {
 		if m.Absent {
 			return nil, nil
 		}
-		return &Change{Summary: "absent", After: []byte(m.Content), Foresees: writeEffect(m.toContent()), Apply: m.write}, nil
+		return &Change{
+			Summary: "absent", Label: labelPath(VerbCreate, "file", m.Path),
+			After: []byte(m.Content), Foresees: writeEffect(m.toContent()), Apply: m.write,
+		}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -78,6 +81,7 @@ func (m File) compareExisting(ctx context.Context, r Reader, stat *Stat) (*Chang
 func (m File) rewriteChange(why string, drift []string, before []byte) *Change {
 	return &Change{
 		Summary: strings.Join(append([]string{why}, drift...), ", "),
+		Label:   labelPath(VerbUpdate, "file", m.Path).Because(describeDrift(drift)),
 		Before:  before, After: []byte(m.Content), Foresees: writeEffect(m.toContent()), Apply: m.write,
 	}
 }
@@ -101,6 +105,7 @@ func (m File) removalChange(ctx context.Context, r Reader, stat *Stat) (*Change,
 	}
 	change := &Change{
 		Summary:  "present",
+		Label:    labelPath(VerbRemove, "file", m.Path),
 		Foresees: Foreseen{Gone: []string{m.Path}},
 		Apply:    func(ctx context.Context, h Host) error { return h.Remove(ctx, m.Path) },
 	}
@@ -168,8 +173,13 @@ func (a Attributes) Change(path string, stat *Stat) *Change {
 	if len(drift) == 0 {
 		return nil
 	}
+	kind := "file"
+	if stat.Mode.IsDir() {
+		kind = "directory"
+	}
 	return &Change{
 		Summary: strings.Join(drift, ", "),
+		Label:   labelPath(VerbUpdate, kind, path).Because(describeDrift(drift)),
 		Apply:   func(ctx context.Context, h Host) error { return h.SetAttributes(ctx, path, a) },
 	}
 }
@@ -187,7 +197,7 @@ func (m Directory) String() string { return "directory " + m.Path }
 func (m Directory) Check(ctx context.Context, r Reader) (*Change, error) {
 	stat, err := r.Lstat(ctx, m.Path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &Change{Summary: "absent", Apply: m.create}, nil
+		return &Change{Summary: "absent", Label: labelPath(VerbCreate, "directory", m.Path), Apply: m.create}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -255,7 +265,9 @@ func (m Symlink) Check(ctx context.Context, r Reader) (*Change, error) {
 	stat, err := r.Lstat(ctx, m.Path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return &Change{Summary: "absent", After: []byte(m.Target + "\n"), Apply: apply}, nil
+		return &Change{
+			Summary: "absent", Label: labelPath(VerbCreate, "link", m.Path), After: []byte(m.Target + "\n"), Apply: apply,
+		}, nil
 	case err != nil:
 		return nil, err
 	case stat.Mode&fs.ModeSymlink == 0:
@@ -265,6 +277,7 @@ func (m Symlink) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	return &Change{
 		Summary: "leads elsewhere",
+		Label:   labelPath(VerbUpdate, "link", m.Path).Because("target " + stat.Target + " -> " + m.Target),
 		Before:  []byte(stat.Target + "\n"), After: []byte(m.Target + "\n"), Apply: apply,
 	}, nil
 }

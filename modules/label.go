@@ -1,9 +1,14 @@
 package modules
 
-import "cmp"
+import (
+	"cmp"
+	"strings"
 
-// Verb says what a change does. It is an English infinitive, such as "create" or "roll back". The output puts it into
-// the past tense once the change is made.
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+)
+
+// Verb says what a change does. It is an English infinitive, such as "create", "roll back" or "stop and disable". The
+// output puts it into the past tense once the change is made.
 type Verb string
 
 // The most common verbs. A step that does something else names its own, as in Verb("promote").
@@ -59,4 +64,26 @@ func (l Label) applyTo(change *Change, err error) (*Change, error) {
 	}
 	change.Label.IsInternal = change.Label.IsInternal || l.IsInternal
 	return change, err
+}
+
+// labelPath returns the label of a change to a file, directory or link. Whatever pgrun keeps in /run is internal.
+func labelPath(verb Verb, kind, path string) Label {
+	label := verb.Of(kind + " " + path)
+	label.IsInternal = strings.HasPrefix(path+"/", "/run/pgrun/") || strings.HasPrefix(path, "/run/pgrun-")
+	return label
+}
+
+var driftSummary = regexp.MustCompile(`^(\S+) is (.*), not (.*)$`)
+
+// describeDrift turns summaries such as "mode is 0644, not 0600" into a reason that is still true after the change:
+// "mode 0644 -> 0600".
+func describeDrift(summaries []string) string {
+	reasons := make([]string, len(summaries))
+	for i, summary := range summaries {
+		reasons[i] = driftSummary.ReplaceAllString(summary, "$1 $2 -> $3")
+		if groups, found := strings.CutPrefix(summary, "not in "); found {
+			reasons[i] = "joins " + groups
+		}
+	}
+	return strings.Join(reasons, ", ")
 }

@@ -36,9 +36,9 @@ func (m LineInFile) String() string {
 func (m LineInFile) Check(ctx context.Context, r Reader) (*Change, error) {
 	file := File{Path: m.Path, Attributes: m.Attributes, Validate: m.Validate, ValidateUser: m.ValidateUser}
 	if m.Absent {
-		return file.editLines(ctx, r, "the line is there", m.removeLines)
+		return file.editLines(ctx, r, "the line is there", VerbRemove.Of(m.String()), m.removeLines)
 	}
-	return file.editLines(ctx, r, "the line is missing or differs", m.placeLine)
+	return file.editLines(ctx, r, "the line is missing or differs", Verb("set").Of(m.String()), m.placeLine)
 }
 
 func (m LineInFile) removeLines(lines []string) ([]string, error) {
@@ -80,7 +80,7 @@ func (m LineInFile) placeLine(lines []string) ([]string, error) {
 // editLines returns the change that rewrites the file's lines by passing them through a callback. A missing file counts
 // as empty.
 func (m File) editLines(
-	ctx context.Context, r Reader, why string, edited func(lines []string) ([]string, error),
+	ctx context.Context, r Reader, why string, label Label, edited func(lines []string) ([]string, error),
 ) (*Change, error) {
 	stat, err := Lookup(ctx, r, m.Path)
 	if err != nil {
@@ -112,7 +112,7 @@ func (m File) editLines(
 		return m.Change(m.Path, stat), nil
 	}
 	m.Content = joinLines(after)
-	return m.rewriteChange(why, drift, before), nil
+	return label.applyTo(m.rewriteChange(why, drift, before), nil)
 }
 
 func splitLines(text string) []string {

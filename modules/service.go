@@ -39,6 +39,7 @@ func (m Service) String() string { return "service " + m.Name }
 // unitJob is one systemd job of a service's change.
 type unitJob struct {
 	verb, why string
+	stale     []string // the changed files that a reload or restart is for
 }
 
 // Check compares the unit's state with the wanted state. It also uses digests to detect files that have changed since
@@ -71,10 +72,39 @@ func (m Service) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	return &Change{
 		Summary:  strings.Join(slices.Compact(reasons), ", "),
+		Label:    m.labelJobs(jobs),
 		Deadline: m.jobTimeout() + 30*time.Second, // let the job time out first: its error message is better
 		Brings:   slices.ContainsFunc(jobs, func(s unitJob) bool { return strings.HasPrefix(s.verb, "start") }),
 		Apply:    func(ctx context.Context, h Host) error { return m.runJobs(ctx, h, jobs) },
 	}, nil
+}
+
+// labelJobs says what the jobs do to the unit. A daemon-reload is named only if it is the only job.
+func (m Service) labelJobs(jobs []unitJob) Label {
+	var verbs []string
+	for _, job := range jobs {
+		if job.verb != "daemon-reload" {
+			verbs = append(verbs, strings.TrimSuffix(job.verb, "-no-block"))
+		}
+	}
+	if len(verbs) == 0 {
+		return VerbReload.Of("the unit files of " + UnitName(m.Name))
+	}
+	return Verb(strings.Join(verbs, " and ")).Of(UnitName(m.Name)).Because(describeStale(jobs[len(jobs)-1].stale))
+}
+
+func describeStale(paths []string) string {
+	names := make([]string, len(paths))
+	for i, name := range paths {
+		names[i] = path.Base(name)
+	}
+	switch len(names) {
+	case 0:
+		return ""
+	case 1:
+		return names[0] + " has changed"
+	}
+	return strings.Join(names, ", ") + " have changed"
 }
 
 // checkUnitName rejects names that systemd would misinterpret.
@@ -98,12 +128,12 @@ func (m Service) planJobs(ctx context.Context, r Reader, unit *Unit) ([]unitJob,
 	jobs := append(loadJobs(unit), m.bootJobs(unit)...)
 	if m.Stopped {
 		if unit.Running() {
-			jobs = append(jobs, unitJob{"stop", "it runs"})
+			jobs = append(jobs, unitJob{verb: "stop", why: "it runs"})
 		}
 		return jobs, nil
 	}
 	if !m.isUp(unit) {
-		return append(jobs, unitJob{m.noBlock("start"), "it is " + unit.ActiveState}), nil
+		return append(jobs, unitJob{verb: m.noBlock("start"), why: "it is " + unit.ActiveState}), nil
 	}
 	changed, err := m.staleFileJobs(ctx, r, unit)
 	return append(jobs, changed...), err
@@ -112,10 +142,10 @@ func (m Service) planJobs(ctx context.Context, r Reader, unit *Unit) ([]unitJob,
 func maskJobs(unit *Unit) []unitJob {
 	var jobs []unitJob
 	if unit.Running() {
-		jobs = append(jobs, unitJob{"stop", "it runs"})
+		jobs = append(jobs, unitJob{verb: "stop", why: "it runs"})
 	}
 	if unit.UnitFileState != "masked" && unit.LoadState != "masked" {
-		jobs = append(jobs, unitJob{"mask", "not masked"})
+		jobs = append(jobs, unitJob{verb: "mask", why: "not masked"})
 	}
 	return jobs
 }
@@ -124,13 +154,13 @@ func maskJobs(unit *Unit) []unitJob {
 func loadJobs(unit *Unit) []unitJob {
 	var jobs []unitJob
 	if unit.LoadState == "masked" || unit.UnitFileState == "masked" {
-		jobs = append(jobs, unitJob{"unmask", "masked"})
+		jobs = append(jobs, unitJob{verb: "unmask", why: "masked"})
 	}
 	if unit.LoadState == "not-found" {
-		return append(jobs, unitJob{"daemon-reload", "not known to systemd"})
+		return append(jobs, unitJob{verb: "daemon-reload", why: "not known to systemd"})
 	}
 	if unit.NeedsReload {
-		jobs = append(jobs, unitJob{"daemon-reload", "its unit files changed"})
+		jobs = append(jobs, unitJob{verb: "daemon-reload", why: "its unit files changed"})
 	}
 	return jobs
 }
@@ -141,9 +171,9 @@ func (m Service) bootJobs(unit *Unit) []unitJob {
 	// always gets a job, because systemd does not report whether it is enabled.
 	switch state := unit.UnitFileState; {
 	case m.Disabled && (state == "enabled" || state == "enabled-runtime" || state == "masked"):
-		return []unitJob{{"disable", "it starts at boot"}}
+		return []unitJob{{verb: "disable", why: "it starts at boot"}}
 	case !m.Disabled && (state == "disabled" || state == "enabled-runtime" || state == "masked" || state == ""):
-		return []unitJob{{"enable", "it does not start at boot"}}
+		return []unitJob{{verb: "enable", why: "it does not start at boot"}}
 	}
 	return nil
 }
@@ -154,9 +184,11 @@ func (m Service) staleFileJobs(ctx context.Context, r Reader, unit *Unit) ([]uni
 	case err != nil:
 		return nil, err
 	case len(restart) > 0 && m.RestartAtOnce:
-		return []unitJob{{m.noBlock("restart"), "started before " + strings.Join(restart, ", ")}}, nil
+		return []unitJob{{
+			verb: m.noBlock("restart"), why: "started before " + strings.Join(restart, ", "), stale: restart,
+		}}, nil
 	case len(reload) > 0:
-		return []unitJob{{"reload", "loaded before " + strings.Join(reload, ", ")}}, nil
+		return []unitJob{{verb: "reload", why: "loaded before " + strings.Join(reload, ", "), stale: reload}}, nil
 	}
 	return nil, nil
 }
@@ -273,12 +305,13 @@ func (m Restart) Check(ctx context.Context, r Reader) (*Change, error) {
 		return nil, err
 	}
 	why := cmp.Or(m.Why, "asked for")
-	jobs := []unitJob{{m.noBlock("restart"), why}}
+	jobs := []unitJob{{verb: m.noBlock("restart"), why: why}}
 	if unit.NeedsReload || unit.LoadState == "not-found" {
-		jobs = append([]unitJob{{"daemon-reload", ""}}, jobs...)
+		jobs = append([]unitJob{{verb: "daemon-reload"}}, jobs...)
 	}
 	return &Change{
 		Summary:  why,
+		Label:    VerbRestart.Of(UnitName(m.Name)).Because(m.Why),
 		Deadline: m.jobTimeout() + 30*time.Second,
 		Apply:    func(ctx context.Context, h Host) error { return m.runJobs(ctx, h, jobs) },
 	}, nil

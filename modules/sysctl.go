@@ -45,17 +45,19 @@ func (m Sysctl) Check(ctx context.Context, r Reader) (*Change, error) {
 		return nil, nil
 	}
 	if change == nil {
-		change = &Change{}
+		change = new(Change)
 	}
+	label := change.Label
 	var reasons []string
 	if change.Summary != "" {
 		reasons = append(reasons, change.Summary)
 	}
 	if len(drift) > 0 {
 		reasons = append(reasons, "not live: "+joinKeys(drift))
+		label = Verb("set").Of("sysctl " + joinKeys(drift))
 	}
 	return &Change{
-		Summary: strings.Join(reasons, "; "), Before: change.Before, After: change.After,
+		Summary: strings.Join(reasons, "; "), Label: label, Before: change.Before, After: change.After,
 		Apply: func(ctx context.Context, h Host) error { return m.applyValues(ctx, h, change.Apply) },
 	}, nil
 }

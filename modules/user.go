@@ -40,18 +40,19 @@ func (m User) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	i := slices.IndexFunc(accounts, func(a Account) bool { return a.Name == m.Name })
 	if i < 0 {
-		return accountChange("absent", m.useraddArgv(groups), m.Name), nil
+		return accountChange("absent", VerbCreate.Of(m.String()), m.useraddArgv(groups), m.Name), nil
 	}
 	reasons, argv := m.planUsermod(accounts[i], groups)
 	if len(reasons) == 0 {
 		return nil, nil
 	}
-	return accountChange(strings.Join(reasons, ", "), argv, m.Name), nil
+	label := VerbUpdate.Of(m.String()).Because(describeDrift(reasons))
+	return accountChange(strings.Join(reasons, ", "), label, argv, m.Name), nil
 }
 
 // accountChange returns a change that runs useradd or a similar command for a user or group.
-func accountChange(why string, argv []string, name string) *Change {
-	return &Change{Summary: why, Apply: func(ctx context.Context, h Host) error {
+func accountChange(why string, label Label, argv []string, name string) *Change {
+	return &Change{Summary: why, Label: label, Apply: func(ctx context.Context, h Host) error {
 		_, err := h.Exec(ctx, Command{Argv: append(argv, "--", name)})
 		return err
 	}}
@@ -173,7 +174,7 @@ func (m Group) Check(ctx context.Context, r Reader) (*Change, error) {
 	if m.System {
 		argv = append(argv, "--system")
 	}
-	return accountChange("absent", argv, m.Name), nil
+	return accountChange("absent", VerbCreate.Of(m.String()), argv, m.Name), nil
 }
 
 // Account is a line of /etc/passwd.

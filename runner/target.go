@@ -146,6 +146,16 @@ func (t *Target) withRunDefaults(ctx context.Context, m modules.Module) modules.
 // Skip reports that a step was skipped, and why.
 func (t *Target) Skip(ctx context.Context, step, why string) { t.engine.Skip(ctx, step, why) }
 
+// SkipQuietly reports a step that every run skips on this host, such as one that only the leader takes. It is shown
+// only with -v.
+func (t *Target) SkipQuietly(ctx context.Context, step, why string) {
+	if engine, can := t.engine.(interface{ SkipQuietly(step, why string) }); can {
+		engine.SkipQuietly(step, why)
+		return
+	}
+	t.Skip(ctx, step, why)
+}
+
 // Hide keeps derived secrets (a SCRAM verifier) out of diffs, logs and errors.
 // Values of config.Secret in the host's sections are hidden already.
 func (t *Target) Hide(values ...string) { t.engine.Hide(values...) }

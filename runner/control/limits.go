@@ -166,10 +166,13 @@ func truncateReply(r *wire.Reply) int {
 	if e := r.Event; e != nil {
 		for _, name := range []*string{
 			&e.Host, &e.Cluster, &e.Play, &e.Role, &e.Action, &e.Step, &e.Finding.Object, &e.Finding.Link.To,
+			&e.Title, (*string)(&e.Label.Verb), &e.Label.Object, &e.Finding.Harm,
 		} {
 			limit(name, wire.MaxStep)
 		}
 		limit(&e.Why, wire.MaxWhy)
+		limit(&e.Label.Reason, wire.MaxWhy)
+		limit(&e.Finding.Detail, wire.MaxWhy)
 		limit(&e.Finding.What, wire.MaxWhy)
 		limit(&e.Finding.Query, wire.MaxWhy)
 		e.Finding.Advice = e.Finding.Advice.Truncate(wire.MaxWhy+len(wire.CutMark), wire.CutMark)

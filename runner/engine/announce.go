@@ -59,6 +59,19 @@ func (r *announcer) tick() {
 	r.timer.Reset(announceAfter)
 }
 
+// attachTo returns a context whose statuses and gauges are announced.
+func (r *announcer) attachTo(ctx context.Context) context.Context {
+	return gauge.WithDisplay(modules.WithStatus(ctx, r.setStatus), r.setProgress)
+}
+
+// setLabel records what the step does, which is known only after its check.
+func (r *announcer) setLabel(label modules.Label) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.dirty = r.dirty || label != r.step.Label
+	r.step.Label = label
+}
+
 // setStatus records the step's current status.
 func (r *announcer) setStatus(status string) {
 	r.mu.Lock()
@@ -95,7 +108,7 @@ func (e *Engine) Announce(role, step string) (status func(string), end func()) {
 // AnnounceStep is like Announce, for the statuses and gauges that are reported through the returned context.
 func (e *Engine) AnnounceStep(ctx context.Context, role, action, step string) (_ context.Context, end func()) {
 	r := e.startAnnouncer(role, action, step)
-	return gauge.WithDisplay(modules.WithStatus(ctx, r.setStatus), r.setProgress), r.stop
+	return r.attachTo(ctx), r.stop
 }
 
 // ShowGauges returns a context that shows the gauges which a role reports between its steps.

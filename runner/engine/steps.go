@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,10 @@ func (s *steps) Hide(values ...string) { s.Mask.Add(values...) }
 
 func (s *steps) Skip(_ context.Context, step, why string) {
 	s.reportResult(step, runner.Event{State: runner.Skipped, Why: why}, time.Now())
+}
+
+func (s *steps) SkipQuietly(step, why string) {
+	s.reportResult(step, runner.Event{State: runner.Skipped, Why: why, Label: modules.Label{IsInternal: true}}, time.Now())
 }
 
 func (s *steps) Foresee(f modules.Foreseen) {
@@ -95,12 +100,12 @@ func (s *steps) Measured(done string, figures map[string]int64) {
 // Ensure checks a module and applies its change.
 func (s *steps) Ensure(ctx context.Context, m modules.Module) error {
 	began, step := time.Now(), m.String()
-	running, end := s.AnnounceStep(ctx, s.role, s.action, step)
-	defer end()
-	result, err := s.checkAndApply(running, m)
-	end()
+	running := s.startAnnouncer(s.role, s.action, step)
+	defer running.stop()
+	result, err := s.checkAndApply(running.attachTo(ctx), m, running)
+	running.stop()
 	if err != nil {
-		return s.reportFailure(ctx, step, err, began)
+		return s.reportFailure(ctx, step, result.Label, err, began)
 	}
 	s.reportResult(step, result, began)
 	return nil
@@ -108,7 +113,7 @@ func (s *steps) Ensure(ctx context.Context, m modules.Module) error {
 
 // checkAndApply runs a module and returns the step's result. Stopping the run cancels a step that only waits. A step
 // that is making a change continues until it ends or times out.
-func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Event, error) {
+func (s *steps) checkAndApply(ctx context.Context, m modules.Module, running *announcer) (runner.Event, error) {
 	var change *modules.Change
 	err := s.Look(ctx, "checking the current state", func(ctx context.Context) (err error) {
 		change, err = m.Check(ctx, s.Reader())
@@ -121,9 +126,10 @@ func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Eve
 	case change == nil:
 		return runner.Event{State: runner.Unchanged}, nil
 	case check && change.Waits:
-		return s.wouldWait(change), nil
+		return s.wouldWait(change, labelChange(m, change)), nil
 	}
-	result := runner.Event{State: runner.Changed, Why: change.Summary, Diff: s.maskedDiff(change)}
+	label := labelChange(m, change)
+	result := runner.Event{State: runner.Changed, Why: change.Summary, Label: label, Diff: s.maskedDiff(change)}
 	switch {
 	case check:
 		s.pending.add(s.role, change)
@@ -132,12 +138,13 @@ func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Eve
 	case ctx.Err() != nil:
 		return result, context.Cause(ctx)
 	case change.Waits:
-		result = runner.Event{State: runner.Unchanged, Why: change.Summary}
+		result = runner.Event{State: runner.Unchanged, Why: change.Summary, Label: label}
 	case s.Confirm != nil:
 		if err := s.Confirm(ctx); err != nil {
 			return result, err
 		}
 	}
+	running.setLabel(label)
 	err = s.applyChange(ctx, change)
 	if left := (*modules.LeftError)(nil); errors.As(err, &left) {
 		return runner.Event{State: runner.Skipped, Why: left.Why}, nil
@@ -145,9 +152,22 @@ func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Eve
 	return result, err
 }
 
+// labelChange returns the label of a module's change, with the defaults filled in.
+func labelChange(m modules.Module, change *modules.Change) modules.Label {
+	label := change.Label
+	switch {
+	case label.Verb != "":
+		label.Object = cmp.Or(label.Object, m.String())
+	case change.Waits:
+		// The name may be a noun or a clause, and the quotes make a noun of both.
+		label.Verb, label.Object = modules.VerbWait, `for "`+m.String()+`"`
+	}
+	return label
+}
+
 // wouldWait returns the check-mode result of a step that waits for a condition.
-func (s *steps) wouldWait(change *modules.Change) runner.Event {
-	result := runner.Event{State: runner.Skipped, Why: "would wait: " + change.Summary}
+func (s *steps) wouldWait(change *modules.Change, label modules.Label) runner.Event {
+	result := runner.Event{State: runner.Skipped, Why: "would wait: " + change.Summary, Label: label}
 	switch {
 	case s.pending.mayExplainFailure(s.role):
 		s.pending.add(s.role, change)
@@ -183,12 +203,12 @@ func (s *steps) applyChange(ctx context.Context, change *modules.Change) error {
 	return err
 }
 
-func (s *steps) reportFailure(ctx context.Context, step string, err error, began time.Time) error {
+func (s *steps) reportFailure(ctx context.Context, step string, label modules.Label, err error, began time.Time) error {
 	if cause := context.Cause(ctx); cause != nil && (errors.Is(err, context.Canceled) || errors.Is(err, cause)) {
 		return cause // the step was canceled; it did not fail
 	}
 	failure := s.Failure(err)
-	s.reportResult(step, runner.Event{State: runner.Failed, Failure: failure}, began)
+	s.reportResult(step, runner.Event{State: runner.Failed, Label: label, Failure: failure}, began)
 	return &stepError{err: err, failure: failure}
 }
 
