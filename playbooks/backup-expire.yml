@@ -9,7 +9,7 @@
 # Manual: docs/backups.md#delete-backups
 # Purpose: Back up and restore
 
-- name: check that the backups can go
+- name: check that the backups can go # title: check that the backups can be deleted
   hosts: all
   roles: [{role: pgbackrest, action: expirable, with: [set, keep_full, repository]}]
 - name: delete backups

@@ -9,6 +9,6 @@
 # Manual: docs/backups.md#restore-tests
 # Purpose: Back up and restore
 
-- name: restore test of the newest backup
+- name: restore test of the newest backup # title: test a restore of the newest backup
   hosts: all
   roles: [{role: pgbackrest, action: try}]

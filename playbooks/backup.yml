@@ -8,6 +8,6 @@
 # Manual: docs/backups.md#schedule
 # Purpose: Back up and restore
 
-- name: backup
+- name: backup # title: take a backup
   hosts: all
   roles: [{role: pgbackrest, action: backup, with: [type]}]

@@ -11,6 +11,6 @@
 # Manual: docs/bundles.md
 # Purpose: Build and change
 
-- name: bundle
+- name: bundle # title: download the packages into the bundle
   hosts: all
   roles: [{role: apt_repo, action: download-bundle}]

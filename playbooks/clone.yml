@@ -19,7 +19,7 @@
 # Manual: docs/clones.md
 # Purpose: Back up and restore
 
-- name: the cluster is empty or a clone
+- name: the cluster is empty or a clone # title: check that the cluster is empty or a clone
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-check, with: [time, latest, xid, lsn, name, set, timeline, ignore, consent]}]
@@ -34,17 +34,17 @@
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-prepare}]
 
-- name: every member can serve the copy
+- name: every member can serve the copy # title: check that every member can serve the copy
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-inspect}]
 
-- name: open the procedure
+- name: open the procedure # title: record that the procedure has begun
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-begin}]
 
-- name: members stop
+- name: members stop # title: stop the members
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-halt}]
@@ -54,17 +54,17 @@
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-replace}]
 
-- name: the clone's repositories accept it
+- name: the clone's repositories accept it # title: prepare the clone's backup repositories
   hosts: all
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: clone-stanza}]
 
-- name: the others follow
+- name: the others follow # title: rebuild the replicas
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-follow}]
 
-- name: all members have the copy
+- name: all members have the copy # title: check that all members have the copy
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-finish}]
@@ -74,22 +74,22 @@
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-clean}]
 
-- name: locales of the copied databases
+- name: locales of the copied databases # title: install the locales of the copied databases
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: locales}]
 
-- name: the clone's roles and passwords
+- name: the clone's roles and passwords # title: apply the clone's roles and passwords
   hosts: postgres
   any_errors_fatal: true
   roles: [patroni, {role: patroni, action: complete}] # which also wakes the archiver
 
-- name: a backup of the clone
+- name: a backup of the clone # title: back up the clone
   hosts: all
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: archive}]
 
-- name: close the procedure
+- name: close the procedure # title: record that the procedure is complete
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: clone-close}]

@@ -41,7 +41,7 @@
   hosts: all
   any_errors_fatal: true
   roles: [{role: cluster, action: destroy-services}]
-- name: backups
+- name: backups # title: keep or delete the backups
   hosts: all
   serial: 1 # several hosts reach the same bucket or directory
   any_errors_fatal: true

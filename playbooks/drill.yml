@@ -14,12 +14,12 @@
   any_errors_fatal: true
   roles: [{action: healthy}]
 
-- name: a table to write to
+- name: a table to write to # title: create a table for test writes
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: open-drill}]
 
-- name: drill
+- name: drill # title: run the drill
   hosts: postgres
   roles: [{role: patroni, action: drill}]
 

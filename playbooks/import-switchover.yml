@@ -12,11 +12,11 @@
 # Manual: docs/import.md#the-switchover
 # Purpose: Upgrade
 
-- name: what is in the way
+- name: what is in the way # title: check that the cluster can take over
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: import-switchable, with: [finish, keyless, recopy, ignore]}]
-- name: the cluster takes over
+- name: the cluster takes over # title: switch over to the cluster
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: import-switch}]

@@ -11,11 +11,11 @@
 # Manual: docs/import.md#rollback
 # Purpose: Upgrade
 
-- name: what is in the way
+- name: what is in the way # title: check that the source can take over
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: import-undoable, with: [keyless, recopy, ignore]}]
-- name: the source takes over
+- name: the source takes over # title: switch back to the source
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: import-undo}]

@@ -12,18 +12,18 @@
 # Manual: docs/import.md
 # Purpose: Upgrade
 
-- name: what is in the way
+- name: what is in the way # title: check that the source can be imported
   hosts: postgres
   any_errors_fatal: true
   roles:
     - role: patroni
       action: import-check
       with: [from, databases, exclude_schemas, exclude_extensions, rehearse, keyless, recopy, ignore]
-- name: every member can follow
+- name: every member can follow # title: check that every member can follow the source
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: import-members}]
-- name: open the procedure
+- name: open the procedure # title: record that the procedure has begun
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: import-begin}]

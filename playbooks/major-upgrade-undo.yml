@@ -16,11 +16,11 @@
     - {role: patroni, action: major-return}
     - {role: patroni, action: major-rejoin}
     - {role: patroni, action: major-returned}
-- name: what would be lost
+- name: what would be lost # title: check what would be lost
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: major-undoable}]
-- name: the new version stops
+- name: the new version stops # title: stop the new version
   hosts: postgres
   any_errors_fatal: true
   roles:
@@ -32,7 +32,7 @@
   roles:
     - {role: pgbackrest, action: major-repoint}
     - {role: patroni, action: major-revive}
-- name: the others clone it
+- name: the others clone it # title: rebuild the replicas
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: major-recopy}]
@@ -40,7 +40,7 @@
   hosts: all
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: major-stanza}]
-- name: close the procedure
+- name: close the procedure # title: record that the procedure is complete
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: major-close}]

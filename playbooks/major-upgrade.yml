@@ -19,24 +19,24 @@
     - {role: patroni, action: major-return}
     - {role: patroni, action: major-rejoin}
     - {role: patroni, action: major-returned}
-- name: bundle
+- name: bundle # title: read the bundle's index
   hosts: all
   roles: [{action: read-bundle}]
-- name: psql of the new version
+- name: psql of the new version # title: install psql of the new version
   hosts: all
   roles: [{action: major-client}]
-- name: rehearsal
+- name: rehearsal # title: rehearse the upgrade
   hosts: postgres
   roles: [{role: patroni, action: major-rehearse, with: [rehearse, finish]}]
-- name: the upgrade begins
+- name: the upgrade begins # title: begin the upgrade
   hosts: postgres
   roles:
     - {role: patroni, action: major-begin}
     - {role: patroni, action: major-detach}
-- name: members stop at one checkpoint
+- name: members stop at one checkpoint # title: stop the members at one checkpoint
   hosts: postgres
   roles: [{role: patroni, action: major-stop}]
-- name: pg_upgrade
+- name: pg_upgrade # title: run pg_upgrade
   hosts: postgres
   roles:
     - {role: patroni, action: major-convert}
@@ -52,7 +52,7 @@
     - {role: patroni, action: major-return}
     - {role: patroni, action: major-rejoin}
     - {role: patroni, action: major-returned}
-- name: replicas follow
+- name: replicas follow # title: start the replicas on the new version
   hosts: postgres
   roles: [{role: patroni, action: major-follow}]
 # This runs even if a replica has failed.
@@ -64,15 +64,15 @@
   any_errors_fatal: true
   roles: [{role: patroni, action: major-serve}]
 # Only the procedure state shows that the stanza belongs to this cluster, so it is kept if a backup host has failed.
-- name: all repositories have the new version
+- name: all repositories have the new version # title: upgrade the remaining backup repositories
   hosts: all
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: major-stanza}]
-- name: extensions and statistics
+- name: extensions and statistics # title: update extensions and statistics
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: major-analyze}]
-- name: the old data is removed
+- name: the old data is removed # title: remove the old data
   hosts: postgres
   any_errors_fatal: true
   roles:
@@ -81,6 +81,6 @@
     - {role: patroni, action: major-close}
 # Settings, slots, monitoring and the first full backup.
 - import_playbook: site.yml
-- name: warnings of an interrupted run
+- name: warnings of an interrupted run # title: repeat the warnings of an interrupted run
   hosts: postgres
   roles: [{role: patroni, action: major-advise}]

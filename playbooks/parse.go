@@ -124,6 +124,10 @@ func (l *loader) applyKeys(play *Play, known []pair) (roles *yaml.Node) {
 		switch p.name {
 		case "name":
 			play.Name, _ = l.readString(p.value, "name", "a string")
+			if play.BuiltIn {
+				_, title, _ := strings.Cut(p.value.LineComment, "# title: ")
+				play.Title = cmp.Or(title, play.Name)
+			}
 		case "hosts":
 			play.Hosts, play.HostsPos = l.readPattern(p.value), l.files.Pos(p.value)
 		case "serial":

@@ -7,6 +7,6 @@
 # Manual: docs/maintenance.md#pause-patroni
 # Purpose: Maintain
 
-- name: pause
+- name: pause # title: pause automatic failover
   hosts: postgres
   roles: [{role: patroni, action: pause}]

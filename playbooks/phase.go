@@ -63,6 +63,9 @@ func (c Catalog) expandPhase(play Play) []Play {
 		next := play
 		next.Name, next.Hosts, next.Roles = play.Name+", "+role.hostsLabel(), role.narrowPattern(play.Hosts),
 			[]RoleEntry{entry}
+		if play.Title != "" && role.Group != "" {
+			next.Title += " (" + role.Group + ")"
+		}
 		if !slices.Contains(phase.Tags, tagAlways) {
 			next.Tags = append(slices.Clone(play.Tags), role.implicitTags()[0])
 		}

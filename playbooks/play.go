@@ -41,6 +41,9 @@ type Play struct {
 	HostsPos       config.Pos // position of the pattern
 	SerialPos      config.Pos
 	BuiltIn        bool // the play is from a built-in playbook
+	// Title says what a built-in play does. It is the comment "# title: ..." after the name, or else the name.
+	// Ansible's plays have no key for it.
+	Title string
 	// Tasks holds the tasks, handlers and role directories, or is nil if there are none. Package control reads it.
 	Tasks *taskload.Play
 }

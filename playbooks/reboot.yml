@@ -11,22 +11,22 @@
 # Manual: docs/system-upgrade.md#a-reboot
 # Purpose: Maintain
 
-- name: an unfinished run
+- name: an unfinished run # title: finish an interrupted run
   hosts: all
   tags: [always]
   any_errors_fatal: true
   roles: [{role: os, action: rebooted}]
 
-- name: gates
+- name: gates # title: check the cluster's health
   hosts: all
   tags: [always]
   any_errors_fatal: true
   roles: [{action: healthy}]
 
-- name: reboot
+- name: reboot # title: reboot one host at a time
   hosts: all
   roles: [{role: os, action: reboot, with: [outage]}]
 
-- name: close
+- name: close # title: finish the reboots
   hosts: all
   roles: [{role: os, action: close-reboots}]

@@ -15,26 +15,26 @@
   hosts: all
   any_errors_fatal: true
   roles: [{action: quorum-check}]
-- name: what may be lost
+- name: what may be lost # title: check what may be lost
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: quorum-plan}]
-- name: etcd has a quorum
+- name: etcd has a quorum # title: restore etcd's quorum
   hosts: etcd
   any_errors_fatal: true
   roles:
     - {role: etcd, action: quorum-force}
     - {role: etcd, action: quorum-set-aside}
-- name: a survivor is the leader
+- name: a survivor is the leader # title: make a surviving member the leader
   hosts: postgres
   any_errors_fatal: true
   roles:
     - {role: patroni, action: quorum-start}
     - {role: patroni, action: quorum-promote}
     - {role: patroni, action: quorum-serve}
-- name: the other survivors rejoin etcd
+- name: the other survivors rejoin etcd # title: add the other surviving members to etcd
   hosts: etcd
   roles: [{role: etcd, action: quorum-rejoin}]
-- name: members that are left to site.yml
+- name: members that are left to site.yml # title: list the members that are left to site.yml
   hosts: all
   roles: [{action: quorum-close}]

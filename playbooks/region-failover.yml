@@ -14,13 +14,13 @@
 - name: check that the source accepts no writes
   hosts: postgres
   roles: [{role: patroni, action: region-lost}]
-- name: fencing
+- name: fencing # title: fence the source
   hosts: postgres
   roles: [{role: patroni, action: region-fence}]
-- name: etcd has a quorum
+- name: etcd has a quorum # title: restore etcd's quorum
   hosts: etcd
   roles: [{role: etcd, action: region-refound}]
-- name: promotion
+- name: promotion # title: promote the standby cluster
   hosts: postgres
   roles:
     - {role: patroni, action: region-force}
@@ -28,7 +28,7 @@
 - name: route clients to the new primary
   hosts: balancers
   roles: [{role: haproxy, action: region-route}]
-- name: roles and slots
+- name: roles and slots # title: apply roles and replication slots
   hosts: postgres
   roles: [{role: patroni, action: region-settle}]
 - name: resume backups

@@ -14,7 +14,7 @@
   any_errors_fatal: true
   roles:
     - {role: patroni, action: region-rejoinable, with: [ignore]}
-- name: the data is set aside
+- name: the data is set aside # title: set the data aside
   hosts: postgres
   any_errors_fatal: true
   roles:

@@ -14,22 +14,22 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: region-switchable, with: [checkpoint, ignore]}]
-- name: the switchover begins
+- name: the switchover begins # title: begin the switchover
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: region-prepare}]
-- name: the source stops
+- name: the source stops # title: stop the source
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: region-demote}]
-- name: the standby is promoted
+- name: the standby is promoted # title: promote the standby cluster
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: region-promote}]
 - name: route clients to the new primary
   hosts: balancers
   roles: [{role: haproxy, action: region-route}]
-- name: the former source follows
+- name: the former source follows # title: make the former source a standby
   hosts: postgres
   any_errors_fatal: true
   roles:

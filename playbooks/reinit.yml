@@ -9,11 +9,11 @@
 # Manual: docs/hosts.md#reinitialize-a-replica
 # Purpose: Recover, and change region
 
-- name: reinit
+- name: reinit # title: rebuild the replica
   hosts: postgres
   roles: [{role: patroni, action: reinit}]
 
 # A replica that fell too far behind has lost its slot too. The leader also predicts the copy here.
-- name: invalidated slots
+- name: invalidated slots # title: replace invalidated replication slots
   hosts: postgres
   roles: [{role: patroni, action: slots}]

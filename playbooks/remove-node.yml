@@ -13,12 +13,12 @@
 # Manual: docs/hosts.md#remove-a-host
 # Purpose: Build and change
 
-- name: check that it can leave etcd
+- name: check that it can leave etcd # title: check that the host can leave etcd
   hosts: etcd
   tags: [etcd]
   roles: [{role: etcd, action: removable}]
 
-- name: check that it can leave Patroni
+- name: check that it can leave Patroni # title: check that the host can leave Patroni
   hosts: postgres
   tags: [patroni]
   roles: [{role: patroni, action: removable}]
@@ -28,27 +28,27 @@
   tags: [patroni]
   roles: [{role: patroni, action: yield}]
 
-- name: its Patroni and PostgreSQL
+- name: its Patroni and PostgreSQL # title: stop the host's Patroni and PostgreSQL
   hosts: postgres
   tags: [patroni]
   roles: [{role: patroni, action: leave}]
 
-- name: remove its member key
+- name: remove its member key # title: remove the host's member key
   hosts: postgres
   tags: [patroni]
   roles: [{role: patroni, action: forget}]
 
-- name: its membership of etcd
+- name: its membership of etcd # title: remove the host from etcd's members
   hosts: etcd
   tags: [etcd]
   roles: [{role: etcd, action: remove}]
 
-- name: its etcd
+- name: its etcd # title: stop the host's etcd
   hosts: etcd
   tags: [etcd]
   roles: [{role: etcd, action: leave}]
 
-- name: remove its access to etcd
+- name: remove its access to etcd # title: remove the host's access to etcd
   hosts: all # a balancer has one too
   tags: [pki]
   roles: [{role: pki, action: leave}]

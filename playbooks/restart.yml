@@ -9,6 +9,6 @@
 # Manual: docs/maintenance.md#restarts
 # Purpose: Maintain
 
-- name: restarts
+- name: restarts # title: restart services
   hosts: all
   roles: [{action: restart, with: [force, since]}]

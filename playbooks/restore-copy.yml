@@ -11,9 +11,9 @@
 # Manual: docs/restores.md#get-back-a-dropped-table
 # Purpose: Back up and restore
 
-- name: the archive has all WAL
+- name: the archive has all WAL # title: check that the archive has all WAL
   hosts: postgres
   roles: [{role: pgbackrest, action: copyable}]
-- name: a copy beside the cluster
+- name: a copy beside the cluster # title: restore or remove a copy beside the cluster
   hosts: all
   roles: [{role: pgbackrest, action: copy, with: [time, latest, xid, lsn, name, set, timeline, end]}]

@@ -11,15 +11,15 @@
 # Manual: docs/restores.md#an-interrupted-restore
 # Purpose: Back up and restore
 
-- name: the former data is in its place
+- name: the former data is in its place # title: put the old data back
   hosts: postgres # runs even if a host is unreachable, to explain what to do
   roles: [{role: pgbackrest, action: undo, with: [without]}]
-- name: the first member starts
+- name: the first member starts # title: start the first member
   hosts: postgres
   roles: [{role: pgbackrest, action: lead-again}]
-- name: the other members start
+- name: the other members start # title: start the other members
   hosts: postgres
   roles: [{role: pgbackrest, action: rejoin}]
-- name: the restored data is deleted
+- name: the restored data is deleted # title: delete the restored data
   hosts: postgres
   roles: [{role: pgbackrest, action: forget-restore}]

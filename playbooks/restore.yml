@@ -22,7 +22,7 @@
 # Manual: docs/restores.md#point-in-time-recovery
 # Purpose: Back up and restore
 
-- name: members that are down archive what they have
+- name: members that are down archive what they have # title: archive the WAL of members that are down
   hosts: postgres
   roles: [{role: pgbackrest, action: archive-stopped}]
 - name: check that the cluster can be restored
@@ -36,14 +36,14 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: check-restored}]
-- name: members stop
+- name: members stop # title: stop the members
   hosts: postgres
   roles: [{role: pgbackrest, action: halt}]
-- name: the recovery ends
+- name: the recovery ends # title: end the recovery
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: end-recovery}]
-- name: every member can serve the restored data
+- name: every member can serve the restored data # title: check that every member can serve the restored data
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: check-restored}]
@@ -51,23 +51,23 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: restore}]
-- name: the others follow
+- name: the others follow # title: rebuild the replicas
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: follow}]
-- name: all members have the restored data
+- name: all members have the restored data # title: finish the restore on all members
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: finish}]
-- name: locales of the restored databases
+- name: locales of the restored databases # title: install the locales of the restored databases
   hosts: postgres
   roles: [{role: patroni, action: locales}]
 - name: resume archiving
   hosts: all
   roles: [{role: pgbackrest, action: archive}]
-- name: a backup of the restored data
+- name: a backup of the restored data # title: back up the restored data
   hosts: all
   roles: [{role: pgbackrest, action: begin-backup}] # a large backup continues after the run
-- name: close the procedure
+- name: close the procedure # title: record that the procedure is complete
   hosts: postgres
   roles: [{role: pgbackrest, action: complete}]

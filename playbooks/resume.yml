@@ -8,6 +8,6 @@
 # Manual: docs/maintenance.md#pause-patroni
 # Purpose: Maintain
 
-- name: resume
+- name: resume # title: resume automatic failover
   hosts: postgres
   roles: [{role: patroni, action: resume, with: [force]}]

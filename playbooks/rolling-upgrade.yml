@@ -10,26 +10,26 @@
 # Manual: docs/maintenance.md#upgrade
 # Purpose: Upgrade
 
-- name: bundle
+- name: bundle # title: read the bundle's index
   hosts: all
   any_errors_fatal: true
   roles: [{action: read-bundle}]
 
-- name: gates
+- name: gates # title: check that the upgrade can begin
   hosts: all
   any_errors_fatal: true
   roles: [{action: ready}]
 
-- name: download
+- name: download # title: download packages
   hosts: all
   any_errors_fatal: true
   roles: [{action: download}]
 
-- name: upgrade
+- name: upgrade # title: upgrade one host at a time
   hosts: all
   roles: [{action: upgrade}]
 
-- name: close
+- name: close # title: finish the upgrade
   hosts: all
   any_errors_fatal: true
   roles: [{action: close}]

@@ -21,51 +21,51 @@
   any_errors_fatal: true
   roles: [{role: patroni, action: healthy}]
 
-- name: monitor hosts of other clusters trust the new CA
+- name: monitor hosts of other clusters trust the new CA # title: add the new CA to other clusters' monitor hosts
   hosts: all
   tags: [watchers]
   any_errors_fatal: true
   roles: [{role: pgmonitor, action: introduce}]
 
-- name: all hosts trust the new CA
+- name: all hosts trust the new CA # title: add the new CA to all hosts
   hosts: all
   any_errors_fatal: true
   roles: [{role: pki, action: introduce}]
 
-- name: the services load the new CA
+- name: the services load the new CA # title: reload the services with the new CA
   hosts: all
   any_errors_fatal: true
   roles: [{action: reload}]
 
-- name: etcd loads the new CA
+- name: etcd loads the new CA # title: make etcd load the new CA
   hosts: etcd
   roles: [{role: etcd, action: reread}]
 
-- name: the new CA signs all certificates
+- name: the new CA signs all certificates # title: sign all certificates with the new CA
   hosts: all
   any_errors_fatal: true
   roles: [{role: pki, action: sign}]
 
-- name: the services load the new certificates
+- name: the services load the new certificates # title: reload the services with the new certificates
   hosts: all
   any_errors_fatal: true
   roles: [{action: reload}]
 
-- name: all hosts remove the old CA
+- name: all hosts remove the old CA # title: remove the old CA from all hosts
   hosts: all
   any_errors_fatal: true
   roles: [{role: pki, action: forget}]
 
-- name: the services drop the old CA
+- name: the services drop the old CA # title: reload the services without the old CA
   hosts: all
   any_errors_fatal: true
   roles: [{action: reload}]
 
-- name: etcd drops the old CA
+- name: etcd drops the old CA # title: make etcd drop the old CA
   hosts: etcd
   roles: [{role: etcd, action: reread}]
 
-- name: monitor hosts of other clusters remove the old CA
+- name: monitor hosts of other clusters remove the old CA # title: remove the old CA from other clusters' monitor hosts
   hosts: all
   tags: [watchers]
   roles: [{role: pgmonitor, action: forget}]

@@ -18,48 +18,48 @@
 # the inventory, hosts that would become different members, and settings that PostgreSQL
 # could not run with. Only a new host gets its package source here, so that the versions
 # on offer can be compared with those of its peers.
-- name: checks
+- name: checks # title: check the hosts
   hosts: all
   tags: [always]
   roles: [{action: check, with: [versions_of]}]
 
 # A locale is installed on all running members before the leader uses it.
-- name: locales
+- name: locales # title: install locales
   hosts: all
   tags: [postgres, patroni]
   roles: [{action: locales}]
 
-- name: apply
+- name: apply # title: configure the hosts
   hosts: all
   roles: [{action: apply}]
 
-- name: members to replace
+- name: members to replace # title: add or replace members
   hosts: all
   roles: [{action: replace}]
 
 # Runs after all members have applied their part.
-- name: what runs
+- name: what runs # title: verify the running services
   hosts: all
   roles: [{action: verify}]
 
 # An empty cluster whose repository has the backups of another one stays closed, and the run
 # ends here: restore.yml comes next.
-- name: applications may log in
+- name: applications may log in # title: let applications log in
   hosts: all
   roles: [{action: admit}]
 
-- name: restarts that are due
+- name: restarts that are due # title: restart services that need it
   hosts: all
   roles: [{action: restart}]
 
 # Extensions whose library was not loaded, and logical slots before wal_level was logical.
-- name: what waited for the restarts
+- name: what waited for the restarts # title: apply what needed the restarts
   hosts: all
   roles: [{action: complete}]
 
 # A pooler's server connections keep the settings that they started with. The tags match
 # the roles that change settings.
-- name: settings reach pooled clients
+- name: settings reach pooled clients # title: apply settings to pooled connections
   hosts: all
   tags: [postgres, patroni]
   roles: [{action: reconnect}]
@@ -71,17 +71,17 @@
 
 # The repositories are created once a leader is running, and the first backup is taken
 # after all restarts.
-- name: backups
+- name: backups # title: set up backups
   hosts: all
   roles: [{action: archive}]
 
 # By now the services no longer use their old ports.
-- name: ports that are no longer needed
+- name: ports that are no longer needed # title: close ports that are no longer needed
   hosts: all
   roles: [{action: tighten}]
 
 # Skipped with --check and --local, and where a host has failed.
-- name: a client can write
+- name: a client can write # title: check that a client can write
   hosts: all
   tags: [prove]
   roles: [{action: prove}]

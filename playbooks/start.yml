@@ -29,6 +29,6 @@
 - name: start timers and monitoring
   hosts: all
   roles: [{role: cluster, action: start-close}]
-- name: a client can write
+- name: a client can write # title: check that a client can write
   hosts: postgres
   roles: [{role: patroni, action: prove}]

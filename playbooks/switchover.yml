@@ -11,10 +11,10 @@
 # Purpose: Maintain
 
 # This play brings the balancers into the run, whose poolers hold the clients.
-- name: clients that still wait
+- name: clients that still wait # title: release clients that still wait
   hosts: all
   roles: [{action: release}]
 
-- name: switchover
+- name: switchover # title: switch over to another member
   hosts: postgres
   roles: [{role: patroni, action: switchover, with: [to, force]}]

@@ -11,28 +11,28 @@
 # Manual: docs/system-upgrade.md
 # Purpose: Upgrade
 
-- name: an unfinished run
+- name: an unfinished run # title: finish an interrupted run
   hosts: all
   tags: [always]
   any_errors_fatal: true
   roles: [{role: os, action: rebooted}]
 
-- name: gates
+- name: gates # title: check the cluster's health
   hosts: all
   tags: [always]
   any_errors_fatal: true
   roles: [{action: healthy}]
 
-- name: download
+- name: download # title: download packages
   hosts: all
   tags: [download]
   any_errors_fatal: true
   roles: [{role: preflight, action: ready}, {role: os, action: download-updates}]
 
-- name: update
+- name: update # title: update one host at a time
   hosts: all
   roles: [{role: os, action: update, with: [outage]}]
 
-- name: close
+- name: close # title: finish the reboots
   hosts: all
   roles: [{role: os, action: close-reboots}]

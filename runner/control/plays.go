@@ -20,7 +20,7 @@ func (r *run) runPlay(ctx context.Context, planned PlannedPlay, begins runner.Ev
 	if len(parts) == 0 {
 		return
 	}
-	begins.On = len(r.activeLinks(planned.Hosts))
+	begins.Title, begins.On = planned.Play.Title, len(r.activeLinks(planned.Hosts))
 	begins.OneByOne = slices.ContainsFunc(parts, func(p playPart) bool { return p.oneByOne })
 	r.emitEvent(begins)
 	batches := r.splitBatches(planned, parts)
