@@ -274,6 +274,7 @@ func (r *run) awaitBoot(
 ) (*link, error) {
 	host := progress.Host
 	progress.Event, progress.Step = runner.EventStart, "the host is back"
+	progress.Label = modules.VerbWait.Of("for the host to boot")
 	ctx, cancel := context.WithTimeout(r.connecting, timeout)
 	defer cancel()
 	began, state, reported := time.Now(), "it is shutting down", ""

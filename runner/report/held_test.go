@@ -95,7 +95,7 @@ func TestAFailureIsShownAtOnce(t *testing.T) {
 func TestRollingStepsAreNotMerged(t *testing.T) {
 	l := newLog(Options{})
 	l.Event(runner.Event{Event: runner.EventPlay, Play: "restarts", Number: 1, Of: 1, On: 2, OneByOne: true})
-	want := "\nPLAY restarts  (1 of 1)\n"
+	want := "\nPLAY 1: restarts\n"
 	for _, host := range []string{"db1", "db2"} {
 		l.changed("restart", host)
 		want += "  changed    " + host + "  etcd: restart (absent)\n"

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -37,7 +38,7 @@ type hostActivity struct {
 }
 
 // update records what a host is doing.
-func (l *liveState) update(e runner.Event, now time.Time) {
+func (l *liveState) update(e runner.Event, now time.Time, outcome tense) {
 	switch {
 	case e.Event == runner.EventPlay, e.Event == runner.EventRecap:
 		*l = liveState{play: e}
@@ -47,6 +48,9 @@ func (l *liveState) update(e runner.Event, now time.Time) {
 	case e.State == runner.Failed:
 		l.endStep(e.Host, "", gone)
 	case e.Event == runner.EventStep:
+		if e = withVerb(e, outcome); e.Label.IsInternal {
+			e.Step = ""
+		}
 		l.endStep(e.Host, stepTitle(e), atWork)
 		l.at[e.Host].steps++
 	case e.Event == runner.EventHost:
@@ -59,7 +63,7 @@ func (l *liveState) update(e runner.Event, now time.Time) {
 // startStep is called when a slow step is announced, and again when its status changes.
 func (l *liveState) startStep(e runner.Event, now time.Time) {
 	d := l.activityOf(e.Host)
-	if what := stepTitle(e); d.what != what || d.since.IsZero() {
+	if what := stepTitle(withVerb(e, progressive)); d.what != what || d.since.IsZero() {
 		d.what, d.since, d.lastLogged = what, now.Add(-time.Duration(e.MS)*time.Millisecond), time.Time{}
 	}
 	d.why, d.figures, d.phase = cleanLine(e.Why), e.Figures, atWork
@@ -100,14 +104,18 @@ func (l *liveState) minSteps() int {
 	return fewest
 }
 
-// formatProgress returns the run's progress: "play 3 of 12 (apply, etcd): 1 of 3 hosts done".
+// formatProgress returns the run's progress: "stop the replicas: 1 of 3 hosts done; 9 plays left". It leaves out the
+// play's number, which differs from that of the heading.
 func (l *liveState) formatProgress() string {
 	if l.play.Number == 0 {
 		return ""
 	}
-	text := fmt.Sprintf("play %d of %d (%s)", l.play.Number, l.play.Of, l.play.Play)
+	text := cmp.Or(l.play.Title, l.play.Play)
 	if hosts := l.formatHostCounts(); hosts != "" {
 		text += ": " + hosts
+	}
+	if left := l.play.Of - l.play.Number; left > 0 {
+		text += "; " + Count(left, "play") + " left"
 	}
 	return text
 }

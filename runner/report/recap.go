@@ -48,7 +48,7 @@ func (v *view) formatRecap(e runner.Event) string {
 	for _, r := range rows {
 		text += v.recapRow(padRight(r.name, column), r.counts)
 	}
-	return text + "\n" + v.closingLine(e, check) + "\n"
+	return text + v.formatHiddenChanges() + "\n" + v.closingLine(e, check) + "\n"
 }
 
 func recapRows(hosts map[string]runner.Counts) []recapRow {

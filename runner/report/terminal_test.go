@@ -74,7 +74,7 @@ func TestTerminalShowsProgress(t *testing.T) {
 	term.Event(failed)
 	c.advance(4 * time.Second)
 	want := []string{
-		"  play 3 of 12 (apply, etcd): 1 of 5 hosts done, 1 failed                 4.0 s",
+		"  apply, etcd: 1 of 5 hosts done, 1 failed; 9 plays left                  4.0 s",
 		"  db1 db2  etcd: packages (40 % downloaded)                               5.0 s",
 	}
 	if got := term.bottomLines(80, 24); !slices.Equal(got, want) {

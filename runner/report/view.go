@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -10,7 +11,7 @@ import (
 
 // Options are the options of Plain and Terminal.
 type Options struct {
-	Verbose bool // show unchanged and skipped steps too
+	Verbose bool // show unchanged, skipped and internal steps too
 	Check   bool // the run is in check mode
 	Diff    bool // show the changes in files
 	Color   bool
@@ -26,17 +27,21 @@ type Options struct {
 // goroutines at once; Plain and Terminal have a lock.
 type view struct {
 	Options
-	live     liveState
-	merger   lineMerger
-	began    time.Time // of the run
-	head     string    // the heading of the play, until it is shown
-	since    time.Time // when the play began
-	steps    map[runner.State]int
-	hosts    map[string]bool // with an unchanged or skipped step in this play
-	indent   int             // width of the column of hosts
-	failures failureTracker
-	changes  bool           // a step of the run has changed something, or would
-	skipped  []runner.Event // steps of this play that --check skipped before the first change
+	live       liveState
+	merger     lineMerger
+	began      time.Time // of the run
+	head       string    // the title of the play, until it is shown
+	isNumbered bool      // the heading has a number
+	since      time.Time // when the play began
+	steps      map[runner.State]int
+	hosts      map[string]bool // with an unchanged or skipped step in this play
+	indent     int             // width of the column of hosts
+	failures   failureTracker
+	changes    bool           // a step of the run has changed something, or would
+	skipped    []runner.Event // steps of this play that --check skipped before the first change
+
+	headings      int // how many have been shown
+	hiddenChanges int // counted by the recap, but shown only with -v
 
 	// These are shown before the recap.
 	reports  remarks
@@ -60,7 +65,10 @@ func newView(o Options) *view {
 // handleEvent returns the lines to show immediately for an event. Most events have none.
 func (v *view) handleEvent(e runner.Event) string {
 	v.alignFor(e)
-	v.live.update(e, v.Now())
+	v.live.update(e, v.Now(), v.outcomeTense())
+	if play := v.live.play; e.Play == play.Play {
+		e.Play = cmp.Or(play.Title, play.Play) // a failure names its play as the heading does
+	}
 	if v.foldEffect(e) {
 		return ""
 	}
@@ -99,10 +107,16 @@ func (v *view) handleEvent(e runner.Event) string {
 }
 
 func (v *view) formatStep(e runner.Event) string {
-	text, output := stepTitle(e)+inParens(e.Why), v.formatOutput(e.Output)
+	if v.isHidden(e) {
+		if e.State == runner.Changed {
+			v.hiddenChanges++
+		}
+		return ""
+	}
+	text, output := v.describeStep(e), v.formatOutput(e.Output)
 	switch e.State {
 	case runner.Failed:
-		return v.formatFailure(e)
+		return v.formatFailure(withVerb(e, infinitive))
 	case runner.Changed:
 		word := "changed"
 		if v.Check {
@@ -117,7 +131,7 @@ func (v *view) formatStep(e runner.Event) string {
 			return v.queueLine(e, lineContent{state: "unchanged", color: green, text: text, below: output})
 		}
 		if v.Verbose {
-			return v.queueLine(e, lineContent{state: "unchanged", color: green, text: stepTitle(e)})
+			return v.queueLine(e, lineContent{state: "unchanged", color: green, text: stepTitle(withVerb(e, pastTense))})
 		}
 	}
 	return ""
@@ -126,7 +140,7 @@ func (v *view) formatStep(e runner.Event) string {
 // formatSkipped returns the output for a skipped step, or "" if there is nothing to show yet.
 func (v *view) formatSkipped(e runner.Event) string {
 	if v.Verbose || v.Check && v.changes || e.Output != "" {
-		return v.queueLine(e, lineContent{state: "skipped", color: cyan, text: stepTitle(e) + inParens(e.Why),
+		return v.queueLine(e, lineContent{state: "skipped", color: cyan, text: v.describeStep(e),
 			below: v.formatOutput(e.Output)})
 	}
 	// --check skips the steps whose result it cannot predict. Hold them back until another step reports a change.
@@ -180,18 +194,22 @@ func (v *view) formatRemark(e runner.Event, word string, c color) string {
 func (v *view) beginPlay(e runner.Event) {
 	v.since = v.Now()
 	v.steps, v.hosts, v.skipped = map[runner.State]int{}, map[string]bool{}, nil
-	title := v.colorize(bold, "PLAY "+e.Play)
-	if e.Number > 0 {
-		title += "  " + v.colorize(dim, fmt.Sprintf("(%d of %d)", e.Number, e.Of))
-	}
-	v.head = "\n" + title + "\n"
+	v.head, v.isNumbered = " "+e.Play, e.Number > 0
 }
 
 // takeHeading returns the play's heading on the first call and "" afterwards, so a play without lines has no heading.
+// Only the headings that are shown are counted, so their total is not known in advance.
 func (v *view) takeHeading() string {
 	head := v.head
+	if head == "" {
+		return ""
+	}
 	v.head = ""
-	return head
+	if v.isNumbered {
+		v.headings++
+		head = fmt.Sprintf(" %d:%s", v.headings, head)
+	}
+	return "\n" + v.colorize(bold, "PLAY"+head) + "\n"
 }
 
 // countStep counts a step for endPlay.
