@@ -108,6 +108,9 @@ func TestStopAndStart(t *testing.T) {
 		c.run(t, 4, line)
 	}
 	c.run(t, 7, "stop.yml --check").WantMentions(t, "patroni.service", "pgrun-converge.timer")
+	for _, line := range []string{"stop.yml", destroyOrders} {
+		c.runUnchanged(t, 6, line+" --max-outage 24h").WantMentions(t, "--max-outage allows")
+	}
 	wantAsBefore()
 
 	c.run(t, 0, "stop.yml").WantOutput(t, "all WAL before that is archived")

@@ -148,6 +148,7 @@ SELECT pg_create_logical_replication_slot('cdc', 'pgoutput');`)
 	u.AppSQL(t, leader, `DROP EXTENSION adminpack; DROP TABLE procs; SELECT pg_drop_replication_slot('cdc');
 ALTER SYSTEM RESET vacuum_defer_cleanup_age;`)
 	harness.Run(t, rehearse...).Want(t, 0).WantOutput(t, "passed, and predicts")
+	u.Run(t, "--max-outage", "1s").Want(t, harness.ExitRefused).WantMentions(t, "--max-outage allows 1s")
 	checkServing(t, u, u.From, "1000")
 	w.Finish(t, "rehearsals", 10*time.Second)
 	if w.Ledger.Errors > 0 {

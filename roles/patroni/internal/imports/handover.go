@@ -195,12 +195,18 @@ func (p *part) reviewHandover(ctx context.Context, way direction, from, to strin
 		return reply, err
 	}
 	outage := baseOutage + time.Duration(reply.CarriedBytes/carriedBytesPerSecond)*time.Second
-	if limit := p.MaxOutage.Max; limit > 0 && outage > limit {
-		return reply, runner.Refusing("clients would not write for about %s, and the limit is %s", outage, limit).
-			Next("raise the limit")
+	return reply, p.planOutage(outage, "%s is closed to clients, its sessions end, and %s takes over with all rows",
+		from, to)
+}
+
+// planOutage announces an outage. A real run checks --max-outage again, since the dry run does not get this far after
+// an interrupted handover.
+func (p *part) planOutage(outage time.Duration, format string, args ...any) error {
+	p.Plan(outage, format, args...)
+	if refusal := p.MaxOutage.RefuseExcess("the switchover", outage); refusal != nil && !p.Check {
+		return refusal
 	}
-	p.Plan(outage, "%s is barred, its sessions end, and %s takes over with all rows", from, to)
-	return reply, nil
+	return nil
 }
 
 // prepareHandover brings the receiving side up to date while clients still write.

@@ -51,7 +51,8 @@ func (p *part) canAbandon() bool {
 }
 
 func (p *part) reviewReturn(ctx context.Context) error {
-	if _, err := p.checkLostSwitch(ctx, ignoreRows); err != nil {
+	isLost, err := p.checkLostSwitch(ctx, ignoreRows)
+	if err != nil {
 		return err
 	}
 	if p.plan.HasRollback && !p.plan.IsForced && !p.ignores(ignoreRows) {
@@ -65,8 +66,11 @@ func (p *part) reviewReturn(ctx context.Context) error {
 	if err := risks.Settle(p.Target); err != nil {
 		return err
 	}
-	p.Plan(baseOutage, "%s is barred, and %s is opened as it is", p.Cluster, p.plan.Source)
-	return nil
+	outage := baseOutage
+	if isLost { // clients cannot write on either side
+		outage = 0
+	}
+	return p.planOutage(outage, "%s is closed to clients, and %s is opened as it is", p.Cluster, p.plan.Source)
 }
 
 // undoImport gives the clients back to the source. A former leader may still run a copy.

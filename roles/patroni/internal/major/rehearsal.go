@@ -111,6 +111,9 @@ func announceResume(ctx context.Context, t *runner.Target, plan *upgrading.Plan)
 	switch {
 	case plan.Returns():
 		t.Plan(0, "rolls back to PostgreSQL %d because the upgrade was interrupted, then starts over", plan.From)
+		if procedure.IsJournalWriter(t) {
+			t.Plan(assumeOutage(t), "all members stop again for pg_upgrade, after a new rehearsal")
+		}
 	case plan.To != member.Major(t.View):
 		return runner.Refusing("cluster.postgres_version is %d, but the upgrade to %d is not finished", member.Major(t.View),
 			plan.To).Next("set postgres_version: %d, and complete the upgrade with -e finish=true", plan.To).
@@ -177,7 +180,30 @@ func (j *job) rehearseMember(ctx context.Context) error {
 	j.upgrade.Run.rehearsed = s
 	j.Measured(fmt.Sprintf("the rehearsal of PostgreSQL %d to %d passed, and predicts a write outage of %s", j.plan.From,
 		j.plan.To, j.upgrade.Run.predicted), map[string]int64{"predicted_ms": j.upgrade.Run.predicted.Milliseconds()})
-	return nil
+	return j.refuseLongOutage()
+}
+
+// refuseLongOutage holds the rehearsal's prediction against --max-outage. A rehearsal alone has no outage, so it warns.
+func (j *job) refuseLongOutage() error {
+	refusal := j.MaxOutage.RefuseExcess("the upgrade", j.upgrade.Run.predicted)
+	if refusal == nil {
+		return nil
+	}
+	if isRehearsal(j.Target) {
+		j.Warn("%v", refusal.What)
+		return nil
+	}
+	j.EndRun()
+	return refusal.Because("that is the rehearsal's prediction, and no client has been stopped")
+}
+
+// assumeOutage returns the outage for a dry run, which cannot rehearse. A fast machine needs less than usualOutage, so
+// any limit but 0 is left to refuseLongOutage.
+func assumeOutage(t *runner.Target) time.Duration {
+	if t.MaxOutage.Max > 0 {
+		return min(usualOutage, t.MaxOutage.Max)
+	}
+	return usualOutage
 }
 
 func wouldChange(ctx context.Context, t *runner.Target) error {
@@ -198,15 +224,19 @@ func (j *job) refuseProblems(found problems) error {
 
 func (j *job) announcePlan() {
 	switch {
+	case isRehearsal(j.Target):
+		j.Plan(0, "installs PostgreSQL %d, and rehearses the upgrade while clients still write", j.plan.To)
 	case j.isLeader():
-		j.Plan(minOutage, "install PostgreSQL %d, rehearse, stop all members, and run pg_upgrade --link; "+
-			"-e rehearse=true predicts how much longer clients cannot write", j.plan.To)
+		j.Plan(assumeOutage(j.Target), "installs PostgreSQL %d, rehearses, stops all members, and runs pg_upgrade --link",
+			j.plan.To)
+		j.Plan(0, "the outage grows with the number of tables; the rehearsal (-e rehearse=true) predicts it, and "+
+			"--max-outage applies to that prediction")
 	case j.isRollbackReplica():
 		j.Plan(0, "stays stopped on PostgreSQL %d as the rollback replica, until -e finish=true", j.plan.From)
 	case rest.Delay(j.Host) > 0:
 		j.Plan(0, "is reinitialized, because it is a delayed replica")
 	default:
-		j.Plan(0, "install PostgreSQL %d, and link its files as the leader does", j.plan.To)
+		j.Plan(0, "installs PostgreSQL %d, and links its files as the leader does", j.plan.To)
 	}
 }
 

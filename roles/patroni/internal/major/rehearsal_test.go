@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/runner"
 )
 
 func TestARehearsalChangesNoData(t *testing.T) {
@@ -127,4 +128,32 @@ func TestThePlanNamesWhatChanges(t *testing.T) {
 		}
 	}
 	w.runUpgrade().expectSuccess().expectOutput("db1 warns: these logical slots lose their position")
+}
+
+func TestThePredictionIsHeldAgainstTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const excess = "for about 42s, but --max-outage allows 20s"
+		w, limit := newWorld(t, 3), runner.LimitOutage(20*time.Second)
+		w.relayDelay = 20 * time.Second
+		w.runPlaybook("major-upgrade.yml", &run{limit: limit, given: map[string]string{"rehearse": "true"}}).
+			expectSuccess().expectOutput(excess)
+		w.runPlaybook("major-upgrade.yml", &run{limit: limit}).expectOutput("db1 fails at major-rehearse", excess)
+		w.expectRolledBack()
+		w.relayDelay = 0
+		w.runPlaybook("major-upgrade.yml", &run{limit: limit}).expectSuccess().expectOutput("upgraded PostgreSQL")
+	})
+}
+
+func TestADryRunLeavesTheLimitToThePrediction(t *testing.T) {
+	for _, c := range []struct {
+		limit     time.Duration
+		rehearse  string
+		isRefused bool
+	}{{limit: 5 * time.Second}, {limit: 0, isRefused: true}, {limit: 0, rehearse: "true"}} {
+		r := &run{check: true, limit: runner.LimitOutage(c.limit), given: map[string]string{"rehearse": c.rehearse}}
+		newWorld(t, 3).runPlaybook("major-upgrade.yml", r).expectSuccess()
+		if (r.outage > c.limit) != c.isRefused {
+			t.Errorf("%+v: the plan has an outage of %s", c, r.outage)
+		}
+	}
 }

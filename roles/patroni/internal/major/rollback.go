@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -167,8 +168,24 @@ func (j *job) announceUndo(ctx context.Context) error {
 			return runner.Refusing("%s has changed since the upgrade stopped it", j.Host.Name).Because("%v", err)
 		}
 	}
-	j.Plan(minOutage, "becomes the leader on PostgreSQL %d: %s", j.plan.From, j.describeLoss())
+	outage := j.predictUndoOutage(ctx)
+	j.Plan(outage, "becomes the leader on PostgreSQL %d: %s", j.plan.From, j.describeLoss())
+	if outage == runner.EndlessOutage {
+		j.Plan(0, "commits wait until a replica has copied all data (synchronous_mode_strict)")
+	}
 	return nil
+}
+
+// predictUndoOutage returns 0 if the new version has no primary that the rollback would stop.
+func (j *job) predictUndoOutage(ctx context.Context) time.Duration {
+	primary := patronikit.FindLeader(j.upgrade.Kit(j.Target).TakeSnapshot(ctx, j), patronikit.IsPrimary)
+	switch {
+	case j.plan.Phase != upgrading.Upgraded && (primary == "" || primary == j.plan.Kept):
+		return 0
+	case j.upgrade.Strict > 0:
+		return runner.EndlessOutage
+	}
+	return usualOutage
 }
 
 func (j *job) describeLoss() string {

@@ -3,9 +3,11 @@ package major_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/runner"
 )
 
 const (
@@ -120,4 +122,15 @@ func TestWithoutTheRollbackReplicaTheNewVersionContinues(t *testing.T) {
 	w.setVersion(17, "")
 	w.runUpgrade().expectSuccess()
 	w.expectFinished()
+}
+
+func TestARollbackInStrictModeWaitsForANewReplica(t *testing.T) {
+	w := newUpgraded(t)
+	w.setVersion(15, "")
+	for strict, want := range []time.Duration{12 * time.Second, runner.EndlessOutage} {
+		w.section.Strict = strict
+		if r := w.runPlaybook("major-upgrade-undo.yml", &run{check: true}).expectSuccess(); r.outage != want {
+			t.Errorf("with %d required replicas, the outage is %s, want %s", strict, r.outage, want)
+		}
+	}
 }

@@ -20,7 +20,9 @@ type run struct {
 	world   *world
 	given   map[string]string
 	check   bool
-	stopAt  int // the controller is killed before this action, counted from 1
+	limit   runner.OutageLimit
+	outage  time.Duration // the longest one in the plan
+	stopAt  int           // the controller is killed before this action, counted from 1
 	actions int
 	ended   bool
 	failed  []string
@@ -41,7 +43,10 @@ func (r relay) Warn(text string) { fmt.Fprintf(&r.run.output, "%s warns: %s\n", 
 func (r relay) Report(text string, _ time.Duration) {
 	fmt.Fprintf(&r.run.output, "%s: %s\n", r.host, text)
 }
-func (r relay) Plan(text string, _ time.Duration)        { r.Report(text, 0) }
+func (r relay) Plan(text string, outage time.Duration) {
+	r.run.outage = max(r.run.outage, outage)
+	r.Report(text, 0)
+}
 func (r relay) Measured(text string, _ map[string]int64) { r.Report(text, 0) }
 
 func (r relay) EndRun()              { r.run.ended = true }
@@ -101,7 +106,7 @@ func (r *run) runAction(action string) {
 			r.targets[m.name] = runner.NewTarget(target.Observer, relay{steps, r, m.name}, r.check, c.Patience)
 		}
 		target, actions := r.targets[m.name], r.newUpgrade(m).Actions()
-		target.Given, target.Failed = r.given, failed
+		target.Given, target.Failed, target.MaxOutage = r.given, failed, r.limit
 		do := actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == action })].Do
 		if err := do(r.world.t.Context(), target); err != nil {
 			r.failed = append(r.failed, m.name)

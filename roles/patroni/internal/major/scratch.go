@@ -19,8 +19,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// minOutage is the time needed to stop the members, run pg_upgrade on an empty cluster, and start them.
-const minOutage = 12 * time.Second
+// usualOutage is the time needed to stop the members, run pg_upgrade on an empty cluster, and start them.
+const usualOutage = 12 * time.Second
 
 // predictRestart estimates the part of the outage that the rehearsal cannot measure: restarting Patroni and PostgreSQL,
 // and the load balancers' health checks. That part depends mostly on CPU speed, so the duration of initdb serves as a

@@ -121,6 +121,9 @@ func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
 	if !isLeader {
 		return nil, r.refuseProblems(problems)
 	}
+	if r.rebuilds {
+		j.Plan(runner.EndlessOutage, "blocks clients until the indexes are rebuilt, which takes an unknown time")
+	}
 	problems = append(problems, r.blockers...)
 	unproven := j.refuseUnproven(ctx)
 	if !j.Check || unproven != nil { // otherwise the plan lists the losses

@@ -107,10 +107,9 @@ func (j *job) planStop(ctx context.Context, writing time.Duration, backlogs []ha
 		return err
 	}
 	expected := usualOutage + max(writing+outlooks[0].Rest-usualWork, 0).Round(time.Second)
-	if limit := j.MaxOutage.Max; !j.Check && limit > 0 && expected > limit {
-		return runner.Refusing("the switchover would keep clients from writing for about %s, but --max-outage allows %s",
-			expected, limit).Because("a checkpoint takes %s", gauge.FormatDuration(writing)).
-			Next("raise --max-outage, or run this again when clients write less")
+	if refusal := j.MaxOutage.RefuseExcess("the switchover", expected); refusal != nil && !j.Check {
+		return refusal.Because("a checkpoint takes %s", gauge.FormatDuration(writing)).
+			Next("or run this again when clients write less")
 	}
 	for _, outlook := range outlooks {
 		if !outlook.IsSmall {

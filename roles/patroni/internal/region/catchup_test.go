@@ -73,3 +73,15 @@ func TestStatusSaysWhetherAStandbyCatchesUp(t *testing.T) {
 		})
 	}
 }
+
+func TestASwitchoverIsHeldAgainstTheLimit(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		for _, limit := range []time.Duration{0, 9 * time.Second} {
+			w.limit = runner.LimitOutage(limit)
+			w.runPlaybook(switchover, "to=milan").wantRefused("--max-outage allows " + limit.String())
+			w.wantSettled(w.paris)
+		}
+		w.limit = runner.LimitOutage(10 * time.Second)
+		w.runPlaybook(switchover, "to=milan").wantSuccess()
+	})
+}

@@ -32,6 +32,8 @@ import (
 // world is paris (db1, db2) and its standby cluster milan (db4, db5), with Patroni and PostgreSQL in memory.
 // The first member of each cluster is its leader, and runs its etcd.
 type world struct {
+	limit runner.OutageLimit
+
 	t            *testing.T
 	mu           sync.Mutex
 	paris, milan *side
@@ -298,6 +300,7 @@ func (w *world) runActions(actions, args []string) outcome {
 		if c := w.newInventory(m.side); m.isReached {
 			c.Given = given
 			target, steps := c.Target(w.t, m.name, "patroni", m.Host, isCheck)
+			target.MaxOutage = w.limit
 			hosts = append(hosts, &worker{m, c.Role(w.t, m.name, "patroni"), target, steps})
 		}
 	}

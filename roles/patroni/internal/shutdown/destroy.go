@@ -83,6 +83,7 @@ func checkDestroy(ctx context.Context, t *runner.Target) error {
 	if procedure.IsJournalWriter(t) {
 		announceImport(ctx, t)
 	}
+	planEndlessOutage(ctx, t, "is the leader; all sessions end, and nobody can connect again")
 	var risks override.Risks
 	clients, err := listClients(ctx, t)
 	risks.Add(t.Observer, override.Force(), lifecycle.DescribeClients(t.View, clients, err))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/internal/shutdown"
+	"github.com/pgrun/pgrun/runner"
 )
 
 const force = "force=true"
@@ -246,6 +247,41 @@ func TestStopAndDestroyNameWhatStaysOnTheSourceOfAnImport(t *testing.T) {
 				w.mustRun(check)
 				w.wantParts(w.output, want)
 			}
+		})
+	}
+}
+
+// outageRecorder keeps the longest outage of a plan.
+type outageRecorder struct {
+	runner.Engine
+	longest time.Duration
+}
+
+func (r *outageRecorder) Plan(_ string, outage time.Duration) { r.longest = max(r.longest, outage) }
+
+func (w *world) wantOutage(action string, want time.Duration) {
+	w.t.Helper()
+	c := w.describeRun(nil)
+	target, steps := c.Target(w.t, "db1", "patroni", w.db1.Host, true)
+	plan := &outageRecorder{Engine: steps}
+	target = runner.NewTarget(target.Observer, plan, true, c.Patience)
+	if err := c.Action(w.t, "db1", "patroni", action).Do(w.t.Context(), target); err != nil {
+		w.t.Fatal(err)
+	}
+	if plan.longest != want {
+		w.t.Errorf("%s plans an outage of %s, want %s", action, plan.longest, want)
+	}
+}
+
+func TestTheOutageIsEndlessWhileThePrimaryRuns(t *testing.T) {
+	for _, action := range []string{"stop-check", "destroy-check"} {
+		inWorld(t, func(_ *testing.T, w *world) {
+			w.wantOutage(action, runner.EndlessOutage)
+			w.mustRun("cluster:stop-begin patroni:stop-pause")
+			w.db1.hasPatroni, w.db2.hasPatroni = false, false
+			w.wantOutage(action, runner.EndlessOutage)
+			w.mustRun(stop)
+			w.wantOutage(action, 0)
 		})
 	}
 }

@@ -74,6 +74,29 @@ func announceImport(ctx context.Context, t *runner.Target) {
 	}
 }
 
+// planEndlessOutage announces the outage on the member that serves clients, if there is one.
+func planEndlessOutage(ctx context.Context, t *runner.Target, what string) {
+	if t.Check && mayBeLeader(ctx, t) {
+		t.Plan(runner.EndlessOutage, "%s", what)
+	}
+}
+
+// mayBeLeader looks at the server itself, since a primary accepts writes without its Patroni too. In doubt it is true.
+func mayBeLeader(ctx context.Context, t *runner.Target) bool {
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
+	if err != nil {
+		return true
+	}
+	if port, err := patronikit.ListensOn(ctx, t, i.Data); port == "" {
+		return err != nil
+	}
+	if follows, _ := isInRecovery(ctx, t, i); !follows {
+		return true
+	}
+	isStandbyLeader, _ := member.HoldsLock(ctx, t.Observer) // without Patroni there is none
+	return isStandbyLeader
+}
+
 // runningLeader returns the member that holds the leader lock and runs, or "".
 func runningLeader(snapshot rest.Snapshot) string {
 	return patronikit.FindLeader(snapshot, patronikit.HoldsLock)

@@ -18,6 +18,7 @@ func (s steps) checkStop(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	planEndlessOutage(ctx, t, "is the leader, and stops first; all sessions end, and nobody can connect until start.yml")
 	snapshot := s.reachedKit(t).TakeSnapshot(ctx, t)
 	leader, isResumed := runningLeader(snapshot), record.Phase != ""
 	switch {
@@ -36,7 +37,6 @@ func (s steps) checkStop(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	announceImport(ctx, t)
-	t.Plan(0, "is the leader, and stops first; all sessions end, and nobody can connect until start.yml")
 	if !snapshot.Nodes[leader].TakesWrites() || t.Host.Archive() == nil {
 		return nil
 	}
