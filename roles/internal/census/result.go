@@ -56,7 +56,8 @@ func (r *Result) Save(ctx context.Context, t *runner.Target, procedure string) e
 	apply := func(ctx context.Context, h modules.Host) error {
 		return saveJSON(ctx, h, ResultFile(t.View, procedure), r)
 	}
-	return t.Ensure(ctx, modules.Always("result of the census", modules.Change{Summary: "saved", Apply: apply}))
+	return t.Ensure(ctx, modules.Always("result of the census", modules.Change{Summary: "saved", Apply: apply,
+		Label: modules.Verb("save").Of("the result of the catalog comparison").Internal()}))
 }
 
 // LoadResult returns the result of the procedure that this host has stored, or nil if there is none.

@@ -110,7 +110,8 @@ func stopSteps(name, table, why string) []modules.Module {
 	return []modules.Module{
 		modules.Service{Name: name + ".timer", Stopped: true, Disabled: true},
 		modules.Func{Name: "stop the last run of " + name, Find: stop},
-		modules.Always("open all client ports", modules.Change{Summary: why, Apply: open}),
+		modules.Always("open all client ports", modules.Change{Summary: why, Apply: open,
+			Label: modules.Verb("open").Of("all client ports").Because(why)}),
 	}
 }
 
@@ -123,7 +124,8 @@ func stopService(ctx context.Context, r modules.Reader, name string) (*modules.C
 		return nil, nil
 	}
 	stop := func(ctx context.Context, h modules.Host) error { return h.Job(ctx, name+".service", "stop") }
-	return &modules.Change{Summary: "it could close the ports again", Apply: stop}, nil
+	return &modules.Change{Summary: "it could close the ports again", Apply: stop,
+		Label: modules.VerbStop.Of(name + ".service")}, nil
 }
 
 // Update opens or closes the client ports now, without waiting for the systemd timer. It returns the closed ports.

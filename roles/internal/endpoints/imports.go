@@ -125,7 +125,8 @@ func routeImport(
 	}
 	command := program.Line(hostcmd.UpdateImportPorts(), importSettingsPath)
 	steps = append(steps,
-		modules.Always("client ports follow the import", modules.Change{Waits: true, Apply: updateImportPorts}),
+		modules.Always("client ports follow the import", modules.Change{Waits: true, Apply: updateImportPorts,
+			Label: modules.VerbWait.Of("for the client ports to match the import's state")}),
 		modules.File{Path: unitDir + rulesUnit, Content: rulesText(command), Attributes: modules.Root(0o644)},
 		modules.Service{Name: rulesUnit})
 	return t.Ensure(ctx, append(steps, timerSteps(importUnit, command)...)...)

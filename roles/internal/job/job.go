@@ -99,7 +99,8 @@ func (j *Job) Start(ctx context.Context, h modules.Host) error {
 // Gauge: the job's.
 func (j *Job) Follow(ctx context.Context, t *runner.Target) error {
 	err := t.Ensure(ctx, modules.Always(j.Name,
-		modules.Change{Summary: j.What + " runs in " + j.Unit, Waits: true, Deadline: gauge.Deadline, Apply: j.Await}))
+		modules.Change{Summary: j.What + " runs in " + j.Unit, Waits: true, Deadline: gauge.Deadline, Apply: j.Await,
+			Label: modules.VerbWait.Of("for " + j.What + " to finish")}))
 	if ctx.Err() == nil || j.Advice == "" {
 		return err
 	}

@@ -52,7 +52,8 @@ func Delete(step string, paths ...string) modules.Module {
 			}
 			return nil
 		}
-		return &modules.Change{Summary: "as listed", Deadline: gauge.Deadline, Apply: apply}, nil
+		return &modules.Change{Summary: "as listed", Deadline: gauge.Deadline, Apply: apply,
+			Label: modules.Verb("delete").Of(strings.TrimPrefix(step, "delete "))}, nil
 	}}
 }
 

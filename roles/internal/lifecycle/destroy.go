@@ -119,7 +119,8 @@ func beginDestroy(ctx context.Context, t *runner.Target) error {
 	lines := slices.Concat(formatList("removes the services", all.Units), formatList("deletes the data", all.Data),
 		formatList("deletes the files", all.Files), notes)
 	for _, line := range lines { // as steps, because only check mode shows a plan, and only its first lines
-		listed := modules.Change{Summary: line, Apply: func(context.Context, modules.Host) error { return nil }}
+		listed := modules.Change{Summary: line, Label: modules.Verb("plan").Of("the removal").Because(line),
+			Apply: func(context.Context, modules.Host) error { return nil }}
 		if err := t.Ensure(ctx, modules.Always("list", listed)); err != nil {
 			return err
 		}
@@ -178,7 +179,8 @@ func deleteFootprints(ctx context.Context, t *runner.Target, record Record) erro
 		return h.Job(ctx, "", "daemon-reload")
 	}
 	return t.Ensure(ctx, append(steps, Delete("delete configuration, keys and state", all.Files...),
-		modules.Always("reload systemd", modules.Change{Summary: "its unit files changed", Apply: reload}))...)
+		modules.Always("reload systemd", modules.Change{Summary: "its unit files changed", Apply: reload,
+			Label: modules.VerbReload.Of("systemd")}))...)
 }
 
 // finishDestroy has a play of its own, so that no host can be built anew while another still has data.

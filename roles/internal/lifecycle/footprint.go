@@ -178,7 +178,9 @@ func startUnit(name string, noBlock bool) modules.Module {
 		if unit.Running() && !disabled {
 			return nil, nil
 		}
-		return &modules.Change{Summary: "it was stopped", Apply: func(ctx context.Context, h modules.Host) error {
+		label := modules.VerbStart.Of(name)
+		return &modules.Change{Summary: "it was " +
+			"stopped", Label: label, Apply: func(ctx context.Context, h modules.Host) error {
 			if disabled {
 				if err := h.Job(ctx, name, "enable"); err != nil {
 					return err

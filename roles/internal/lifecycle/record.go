@@ -70,12 +70,13 @@ func (r Record) Save(ctx context.Context, t *runner.Target) error {
 	if dir == nil {
 		steps = append(steps, modules.Directory{Path: StateDir, Attributes: modules.Root(0o755)})
 	}
-	file := modules.File{Path: recordPath(t.Cluster), Content: string(text) + "\n", Attributes: modules.Root(0o644)}
+	file := modules.File{Path: recordPath(t.Cluster), Content: string(text) + "\n", Attributes: modules.Root(0o644),
+		IsMarker: true}
 	return t.Ensure(ctx, append(steps, modules.Func{Name: "record: " + string(r.Phase), Find: file.Check})...)
 }
 
 func removeRecord(ctx context.Context, t *runner.Target) error {
-	return t.Ensure(ctx, modules.File{Path: recordPath(t.Cluster), Absent: true})
+	return t.Ensure(ctx, modules.File{Path: recordPath(t.Cluster), Absent: true, IsMarker: true})
 }
 
 // enter begins a phase, unless an interrupted run has begun it.

@@ -25,7 +25,8 @@ func MakeInert(t *runner.Target, data string) modules.Module {
 		if version, err := modules.Lookup(ctx, r, data+"/PG_VERSION"); version == nil {
 			return nil, err // no server starts there
 		}
-		return &modules.Change{Summary: "a server on it runs no subscription and no job", Apply: apply}, nil
+		return &modules.Change{Summary: "a server on it runs no subscription and no job", Apply: apply,
+			Label: modules.Verb("disable").Of("jobs and subscriptions in the old data")}, nil
 	}
 	return modules.Func{Name: "the former data is inert", Find: find}
 }

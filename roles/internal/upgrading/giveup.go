@@ -41,5 +41,6 @@ func (p *Plan) GiveUp(ctx context.Context, t *runner.Target, why string) error {
 		}
 		return err
 	}
-	return t.Ensure(ctx, modules.Always("abort the upgrade", modules.Change{Apply: apply}))
+	return t.Ensure(ctx, modules.Always("abort the upgrade", modules.Change{Apply: apply, Label: modules.Verb("abort").
+		Of("the upgrade")}))
 }

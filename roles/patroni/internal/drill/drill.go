@@ -69,6 +69,7 @@ func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 	}
 	return t.Ensure(ctx, modules.Always("table pgrun_drill.written",
 		modules.Change{Summary: "for the rows that the drill writes and counts",
+			Label: modules.VerbCreate.Of("table pgrun_drill.written"),
 			Apply: func(ctx context.Context, h modules.Host) error {
 				_, err := h.Exec(ctx, member.Server(t.View).Script(ctx, h, "postgres", probe.MakeRows, nil).Command())
 				return err
@@ -157,10 +158,12 @@ func (d Drill) runDrill(ctx context.Context, t *runner.Target) error {
 	*d.Result = Result{}
 	began, lost := time.Now(), 0
 	if err := t.Ensure(ctx, watch.During(modules.Always("kill "+describeTarget(what, t.View), modules.Change{
+		Label:   modules.Verb("kill").Of(describeTarget(what, t.View)),
 		Summary: "while this host writes through " + endpoint.Name, Deadline: d.downtimeOf(what) + member.Settle +
 			time.Minute,
 		Apply: func(ctx context.Context, h modules.Host) error { return d.killAndWait(ctx, h, t, watch) },
 	})), modules.Always("count the rows", modules.Change{Waits: true, Summary: "and drop their table",
+		Label: modules.VerbWait.Of("for the count of the drill's rows"),
 		Apply: func(ctx context.Context, h modules.Host) (err error) {
 			lost, err = watch.Lost(ctx, h)
 			return err
@@ -262,13 +265,15 @@ func (d Drill) killMember(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return t.Ensure(ctx, modules.Always("turn the watchdog off",
-		modules.Change{Summary: "Patroni no longer sends keepalives", Apply: func(ctx context.Context, h modules.Host) error {
-			// "V" is the magic close character, which disarms the watchdog.
-			if _, err := h.Exec(ctx, modules.Command{Argv: []string{"tee", d.Watchdog.Device}, Stdin: []byte("V")}); err != nil {
-				return fmt.Errorf("the host may restart within %d s: %w", d.Timing.TTL, err)
-			}
-			return nil
-		}}))
+		modules.Change{Summary: "Patroni no longer sends keepalives",
+			Label: modules.Verb("disable").Of("the watchdog"), Apply: func(ctx context.Context, h modules.Host) error {
+				// "V" is the magic close character, which disarms the watchdog.
+				if _, err := h.Exec(ctx, modules.Command{Argv: []string{"tee", d.Watchdog.Device},
+					Stdin: []byte("V")}); err != nil {
+					return fmt.Errorf("the host may restart within %d s: %w", d.Timing.TTL, err)
+				}
+				return nil
+			}}))
 }
 
 // How long clients may be unable to write when something other than the leader is lost.

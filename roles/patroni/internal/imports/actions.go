@@ -218,6 +218,6 @@ func (p *part) ignores(value string) bool { return ignoring(value).IsGiven(p.Obs
 func (p *part) savePlan(ctx context.Context) error { return p.enterPhase(ctx, p.plan.Phase) }
 
 func (p *part) enterPhase(ctx context.Context, phase importing.Phase) error {
-	return p.Ensure(ctx, procedure.Always("procedure state: "+string(phase),
+	return p.Ensure(ctx, procedure.SaveState("procedure state: "+string(phase),
 		func(ctx context.Context, h modules.Host) error { return p.plan.Enter(ctx, h, p.Observer, phase) }))
 }

@@ -125,7 +125,8 @@ func (p *part) runSurvey(ctx context.Context, request importer.Request) (reply i
 	}
 	// Gauge: the operation's own.
 	err = p.Ensure(ctx, modules.Always("rehearse the import",
-		modules.Change{Summary: "on a scratch server", Waits: true, Deadline: gauge.Deadline, Apply: rehearse}))
+		modules.Change{Summary: "on a scratch server", Waits: true, Deadline: gauge.Deadline, Apply: rehearse,
+			Label: modules.VerbWait.Of("for the import's rehearsal on a scratch server")}))
 	return reply, err
 }
 
@@ -270,7 +271,7 @@ func (p *part) beginImport(ctx context.Context) error {
 	if err := p.savePlan(ctx); err != nil {
 		return err
 	}
-	return p.Ensure(ctx, procedure.Always("close the cluster to clients", func(ctx context.Context, h modules.Host) error {
+	return p.Ensure(ctx, procedure.Do("close the cluster to clients", func(ctx context.Context, h modules.Host) error {
 		return setClosed(ctx, h, p.Target, p.imp.Member, true)
 	}))
 }
@@ -287,7 +288,8 @@ func (p *part) copySource(ctx context.Context) error {
 		_, err := p.runCopy(ctx, p.newRequest(importer.Copy, forward))
 		return err
 	}
-	if err := p.perform(ctx, "publications on the source", importer.Publish, forward); err != nil {
+	if err := p.performAs(ctx, "publications on the source", modules.VerbCreate.Of("the publications on the source"),
+		importer.Publish, forward); err != nil {
 		return err
 	}
 	if err := keepSourceSlots(ctx, p.Target, p.plan); err != nil {

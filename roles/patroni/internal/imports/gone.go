@@ -41,7 +41,7 @@ func (p *part) openWithoutSource(ctx context.Context) error {
 	if request.HasAllRows {
 		p.Warn("the rollback is given up, and %s lacks no row; should %s come back, it is still barred", p.Cluster,
 			p.plan.Source)
-		return p.handOver(ctx, "let clients in", handover.abortReturn)
+		return p.handOver(ctx, "let clients in", modules.Verb("open").Of("the cluster to clients"), handover.abortReturn)
 	}
 	if p.plan.IsForced {
 		p.Warn("take %s out of the clients' connection strings now: should it come back, it may accept writes, and no "+
@@ -60,11 +60,13 @@ func (p *part) openWithoutSource(ctx context.Context) error {
 		}
 		p.plan.IsCopied = true
 	}
-	return p.handOver(ctx, "advance the sequences, and let clients in", handover.takeOver)
+	return p.handOver(ctx, "advance the sequences, and let clients in",
+		modules.Verb("open").Of("the cluster to clients, with advanced sequences"), handover.takeOver)
 }
 
 func (p *part) stopCopy(ctx context.Context) error {
-	return p.Ensure(ctx, procedure.Always("no copy runs", func(ctx context.Context, h modules.Host) error {
+	label := modules.VerbStop.Of("any running copy")
+	return p.Ensure(ctx, procedure.Step("no copy runs", label, func(ctx context.Context, h modules.Host) error {
 		return job.Stop(ctx, h, copyUnit)
 	}))
 }

@@ -160,8 +160,8 @@ func explainAbort(cause, abort error, side string) error {
 }
 
 // handOver runs a sequence as one step, which the host finishes without the controller.
-func (p *part) handOver(ctx context.Context, name string, sequence func(handover) error) error {
-	return p.Ensure(ctx, procedure.Always(name, func(ctx context.Context, h modules.Host) error {
+func (p *part) handOver(ctx context.Context, name string, label modules.Label, sequence func(handover) error) error {
+	return p.Ensure(ctx, procedure.Step(name, label, func(ctx context.Context, h modules.Host) error {
 		return sequence(handover{
 			record:    func(phase importing.Phase) error { return p.plan.Enter(ctx, h, p.Observer, phase) },
 			operate:   func(operation importer.Operation, way direction) error { return p.operate(ctx, h, operation, way) },
@@ -176,7 +176,8 @@ func (p *part) settleInterrupted(ctx context.Context) error {
 		return nil
 	}
 	p.Plan(0, "an interrupted run may have barred both sides: one of them is opened first, then the checks follow")
-	return p.handOver(ctx, "end the outage of an interrupted run",
+	return p.handOver(ctx, "end the outage of an interrupted run", modules.Verb("end").
+		Of("the outage of an interrupted run"),
 		func(h handover) error { return h.settle(p.plan.Phase) })
 }
 

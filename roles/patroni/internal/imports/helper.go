@@ -229,14 +229,20 @@ func (p *part) conclude(ctx context.Context, reply importer.Reply) error {
 	return p.judge(reply)
 }
 
-// perform runs an operation as a step.
-func (p *part) perform(ctx context.Context, name string, operation importer.Operation, way direction) error {
+// perform runs an operation as a step whose name is its label.
+func (p *part) perform(ctx context.Context, imperative string, operation importer.Operation, way direction) error {
+	return p.performAs(ctx, imperative, procedure.ParseLabel(imperative), operation, way)
+}
+
+func (p *part) performAs(
+	ctx context.Context, name string, label modules.Label, operation importer.Operation, way direction,
+) error {
 	isOnSource := operation == importer.Unsubscribe && way == backward || operation == importer.Unpublish && way == forward
 	if isOnSource && p.ignores(ignoreSource) {
 		p.Skip(ctx, name, "the source is ignored")
 		return nil
 	}
-	return p.Ensure(ctx, procedure.Always(name, func(ctx context.Context, h modules.Host) error {
+	return p.Ensure(ctx, procedure.Step(name, label, func(ctx context.Context, h modules.Host) error {
 		return p.operate(ctx, h, operation, way)
 	}))
 }
@@ -273,7 +279,7 @@ func (p *part) runCopy(ctx context.Context, request importer.Request) (reply imp
 	}
 	// An earlier job's warnings would be lost, since its work is not repeated.
 	earlier, _ := readResult[importer.Reply](ctx, p, copyDir+importer.ReplyFile)
-	start := modules.Change{Summary: "rows are missing", Waits: !p.run.hasWork,
+	start := modules.Change{Summary: "rows are missing", Waits: !p.run.hasWork, Label: modules.VerbStart.Of("the copy"),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			if err := writeRequest(ctx, h, copyDir, request); err != nil {
 				return err
@@ -281,7 +287,7 @@ func (p *part) runCopy(ctx context.Context, request importer.Request) (reply imp
 			return copying.Start(ctx, h)
 		}}
 	if start.Waits {
-		start.Summary = "it only verifies"
+		start.Summary, start.Label = "it only verifies", modules.VerbWait.Of("for the verification to start")
 	}
 	if err := p.Ensure(ctx, modules.Always("start the copy", start)); err != nil {
 		return reply, err

@@ -67,7 +67,8 @@ func changeSourceSlots(ctx context.Context, t *runner.Target, p *importing.Plan,
 		return err
 	}
 	// Bounded: the source's own steps time out, and say why.
-	wait := modules.Change{Summary: "its members update their slots", Waits: true, Deadline: time.Hour, Apply: send}
+	wait := modules.Change{Summary: "its members update their slots", Waits: true, Deadline: time.Hour, Apply: send,
+		Label: modules.VerbWait.Of("for the source's members to update their slots")}
 	if err := t.Ensure(ctx, modules.Always("the source's Patroni", wait)); err != nil {
 		return err
 	}
@@ -87,6 +88,7 @@ func reportSourceSlots(ctx context.Context, t *runner.Target, answers []consult.
 			failures = append(failures, a.Host+" is not the primary")
 		case state == runner.Changed:
 			return t.Ensure(ctx, modules.Always(permanentSlotsStep, modules.Change{
+				Label:   modules.VerbUpdate.Of(permanentSlotsStep + " on " + a.Host),
 				Summary: "on " + a.Host, Apply: func(context.Context, modules.Host) error { return nil },
 			}))
 		default:
@@ -214,7 +216,8 @@ SELECT pg_catalog.pg_create_logical_replication_slot(:'slot', 'pgoutput');`
 		}
 		return nil
 	}
-	return modules.Always("slot "+slot, modules.Change{Summary: "missing", Deadline: timeout, Apply: apply})
+	return modules.Always("slot "+slot, modules.Change{Summary: "missing", Deadline: timeout, Apply: apply,
+		Label: modules.VerbCreate.Of("slot " + slot)})
 }
 
 func (k slotKeeper) release(ctx context.Context) error {
@@ -281,7 +284,8 @@ func (k slotKeeper) awaitReplicas(ctx context.Context, isKept bool) modules.Modu
 		})
 	}
 	return modules.Always(name,
-		modules.Change{Summary: "asked", Waits: true, Deadline: timeout + time.Minute, Apply: wait})
+		modules.Change{Summary: "asked", Waits: true, Deadline: timeout + time.Minute, Apply: wait,
+			Label: modules.VerbWait.Of("until " + name)})
 }
 
 func isStreamingTo(s rest.Snapshot, p runner.Peer) bool {
@@ -324,7 +328,8 @@ func (k slotKeeper) dropTableSyncs(ctx context.Context) error {
 			return err
 		}
 		if k.slots.HasTableSync(slot) {
-			steps = append(steps, modules.Always("slot "+slot.Name, modules.Change{Summary: "left over", Apply: apply}))
+			steps = append(steps, modules.Always("slot "+slot.Name, modules.Change{Summary: "left over", Apply: apply,
+				Label: modules.VerbDrop.Of("leftover slot " + slot.Name)}))
 		}
 	}
 	return k.t.Ensure(ctx, steps...)

@@ -40,7 +40,7 @@ func (p *part) checkSettled(ctx context.Context) error {
 			return nil
 		}
 		p.planFinish()
-		return procedure.WouldChange(ctx, p.Target, "the end of the import")
+		return procedure.WouldDo(ctx, p.Target, "the end of the import", modules.Verb("finish").Of("the import"))
 	case !p.isIn(importing.Following) || !p.plan.IsCopied || p.isFinishing():
 		return runner.Refusing("%s", p.plan.Describe())
 	}
@@ -86,7 +86,8 @@ func (p *part) switchClients(ctx context.Context) error {
 	if err := p.stageRollback(ctx); err != nil {
 		return err
 	}
-	err := p.handOver(ctx, "bar the source, and let clients in", handover.switchOver)
+	err := p.handOver(ctx, "bar the source, and let clients in",
+		modules.Verb("switch").Of("clients from the source to "+p.Cluster), handover.switchOver)
 	if p.plan.HasRollback && p.isIn(importing.Following) {
 		p.Warn("the slots of the replication back stay in %s for the next switchover; `pgrun import.yml` drops them",
 			p.Cluster)
@@ -103,7 +104,8 @@ func (p *part) stageRollback(ctx context.Context) error {
 	if err := p.savePlan(ctx); err != nil {
 		return err
 	}
-	if err := p.perform(ctx, "prepare the replication back", importer.Stage, backward); err != nil {
+	label := modules.Verb("prepare").Of("reverse replication")
+	if err := p.performAs(ctx, "prepare the replication back", label, importer.Stage, backward); err != nil {
 		return err
 	}
 	return keepOwnSlots(ctx, p.Target, p.imp.Work, p.plan)
@@ -114,7 +116,8 @@ func (p *part) finishImport(ctx context.Context) error {
 		return err
 	}
 	// This fails while the source cannot be reached, and leaves the rollback possible.
-	if err := p.perform(ctx, "the source stops following", importer.Unsubscribe, backward); err != nil {
+	label := modules.VerbStop.Of("reverse replication")
+	if err := p.performAs(ctx, "the source stops following", label, importer.Unsubscribe, backward); err != nil {
 		return err
 	}
 	if err := p.enterPhase(ctx, importing.Finishing); err != nil {
@@ -123,7 +126,7 @@ func (p *part) finishImport(ctx context.Context) error {
 	if err := p.removeAll(ctx); err != nil {
 		return err
 	}
-	return p.Ensure(ctx, procedure.Always("procedure state: closed", func(ctx context.Context, h modules.Host) error {
+	return p.Ensure(ctx, procedure.SaveState("procedure state: closed", func(ctx context.Context, h modules.Host) error {
 		if err := forgetClosed(ctx, h, p.Target, p.imp.Member); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/override"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/importing"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/runner"
@@ -91,7 +92,8 @@ func (p *part) undoImport(ctx context.Context) error {
 		return err
 	}
 	if !p.isIn(importing.Switched) || p.ignores(ignoreRows) {
-		return p.handOver(ctx, "the source accepts writes", handover.abandon)
+		return p.handOver(ctx, "the source accepts writes", modules.Verb("open").
+			Of("the source to clients"), handover.abandon)
 	}
 	if err := p.removeForward(ctx); err != nil {
 		return err
@@ -99,7 +101,8 @@ func (p *part) undoImport(ctx context.Context) error {
 	if err := p.prepareHandover(ctx, backward); err != nil {
 		return err
 	}
-	return p.handOver(ctx, "bar the new cluster, and open the source", handover.switchBack)
+	return p.handOver(ctx, "bar the new cluster, and open the source",
+		modules.Verb("switch").Of("clients back to the source"), handover.switchBack)
 }
 
 // cleanUp runs once clients write again.

@@ -25,7 +25,7 @@ type WarnFunc func(format string, args ...any)
 // Gauge: the indexes that are checked. Each takes a second at most.
 func Step(server postgres.Server, warn WarnFunc) modules.Module {
 	return modules.Always("check the indexes", modules.Change{
-		Waits: true, Deadline: gauge.Deadline,
+		Waits: true, Deadline: gauge.Deadline, Label: modules.VerbWait.Of("for amcheck to check the indexes"),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			databases, err := batch.ListDatabases(ctx, h, server)
 			if err != nil {

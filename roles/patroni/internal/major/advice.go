@@ -53,5 +53,5 @@ func (u Upgrade) repeatAdvice(ctx context.Context, t *runner.Target) error {
 		return slices.Contains(u.Run.advice, text)
 	})
 	saved.Show(t)
-	return t.Ensure(ctx, modules.File{Path: census.ResultFile(t.View, upgrading.Name), Absent: true})
+	return t.Ensure(ctx, modules.File{Path: census.ResultFile(t.View, upgrading.Name), Absent: true, IsMarker: true})
 }

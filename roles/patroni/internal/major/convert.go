@@ -82,7 +82,7 @@ func (j *job) prepareLeader(ctx context.Context) error {
 	if err := j.saveAdvice(ctx); err != nil {
 		return err
 	}
-	return j.Ensure(ctx, procedure.Always("run initdb for the new version", initdb), j.kitFor(j.old).SetPause(true),
+	return j.Ensure(ctx, procedure.Do("run initdb for the new version", initdb), j.kitFor(j.old).SetPause(true),
 		j.kitFor(j.old).UntilPaused(), procedure.Checkpoint(j.old.Server()))
 }
 
@@ -91,7 +91,7 @@ func (j *job) detachReplica(ctx context.Context) error {
 	if j.isLeader() {
 		return nil
 	}
-	return j.Ensure(ctx, procedure.Always("back up the configuration", j.backUpConfig),
+	return j.Ensure(ctx, procedure.Do("back up the configuration", j.backUpConfig),
 		procedure.Checkpoint(j.old.Server()),
 		patronikit.StopPatroni(j.old))
 }
@@ -101,8 +101,8 @@ func (j *job) stopLeader(ctx context.Context) error {
 	if !j.isLeader() {
 		return nil
 	}
-	return j.Ensure(ctx, procedure.Always("pause PgBouncer", j.pausePoolers),
-		procedure.Always("stop Patroni and PostgreSQL", func(ctx context.Context, h modules.Host) error {
+	return j.Ensure(ctx, procedure.Do("pause PgBouncer", j.pausePoolers),
+		procedure.Do("stop Patroni and PostgreSQL", func(ctx context.Context, h modules.Host) error {
 			if err := patronikit.StopBoth(ctx, h, j.old); err != nil {
 				return err
 			}
@@ -150,7 +150,8 @@ func (j *job) convertData(ctx context.Context) error {
 	if !j.isLeader() {
 		return j.stopReplica(ctx)
 	}
-	return j.applyChange(ctx, "pg_upgrade --link", j.convertLeader)
+	return j.Ensure(ctx, procedure.Step("pg_upgrade --link", modules.Verb("run").
+		Of("pg_upgrade --link"), j.convertLeader))
 }
 
 // convertLeader upgrades the leader's data. Call it within a single modules.Change: a host completes a Change even if

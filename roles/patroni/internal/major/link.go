@@ -111,8 +111,8 @@ func (j *job) stopReplica(ctx context.Context) error {
 		return fmt.Errorf("the leader has recorded no shutdown checkpoint: %w", err)
 	}
 	return j.Ensure(ctx, j.untilReplayed(checkpoint),
-		procedure.Always("census", j.saveReplicaCensus),
-		procedure.Always("stop PostgreSQL", func(ctx context.Context, h modules.Host) error {
+		procedure.Step("census", modules.Verb("save").Of("a catalog snapshot"), j.saveReplicaCensus),
+		procedure.Do("stop PostgreSQL", func(ctx context.Context, h modules.Host) error {
 			if err := patronikit.ShutDown(ctx, h, j.old); err != nil {
 				return err
 			}

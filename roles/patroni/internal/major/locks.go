@@ -49,10 +49,12 @@ func (j *job) raiseMaxLocks(ctx context.Context) error {
 		if raised == nil {
 			return nil, err
 		}
-		return &modules.Change{Summary: strconv.Itoa(wanted), Apply: func(ctx context.Context, h modules.Host) error {
-			_, err := api.Of(j.View, h.Send).Put(ctx, key, raised, 0)
-			return err
-		}}, nil
+		label := modules.Verb("raise").Of(fmt.Sprintf("%s to %d", maxLocks, wanted))
+		return &modules.Change{Summary: strconv.Itoa(wanted), Label: label,
+			Apply: func(ctx context.Context, h modules.Host) error {
+				_, err := api.Of(j.View, h.Send).Put(ctx, key, raised, 0)
+				return err
+			}}, nil
 	}
 	return j.Ensure(ctx, modules.Func{Name: maxLocks + " in etcd", Find: find})
 }

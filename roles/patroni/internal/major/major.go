@@ -131,13 +131,15 @@ func (j *job) rollBackOnError(ctx context.Context, do step) error {
 }
 
 // applyChange makes a change that is safe to repeat.
-func (j *job) applyChange(ctx context.Context, name string, apply func(context.Context, modules.Host) error) error {
-	return j.Ensure(ctx, procedure.Always(name, apply))
+func (j *job) applyChange(ctx context.Context, imperative string,
+	apply func(context.Context, modules.Host) error,
+) error {
+	return j.Ensure(ctx, procedure.Do(imperative, apply))
 }
 
 // enterPhase returns the step that records a phase in the procedure state.
 func (j *job) enterPhase(phase upgrading.Phase) modules.Module {
-	return procedure.Always("procedure state: "+string(phase), func(ctx context.Context, h modules.Host) error {
+	return procedure.SaveState("procedure state: "+string(phase), func(ctx context.Context, h modules.Host) error {
 		j.plan.Phase = phase
 		return j.plan.Write(ctx, h, j.Observer)
 	})

@@ -56,7 +56,8 @@ func (j *job) ensureSystemID(system string) modules.Module {
 		if string(kv.Value) == system {
 			return nil, nil
 		}
-		return &modules.Change{Summary: system, Apply: j.resetDCS(system)}, nil
+		return &modules.Change{Summary: system, Apply: j.resetDCS(system),
+			Label: modules.Verb("set").Of("the system identifier in etcd to " + system)}, nil
 	}
 	return modules.Func{Name: "the system identifier in etcd", Find: find}
 }
@@ -122,7 +123,7 @@ func (j *job) handOverStrict(ctx context.Context, i postgres.Installation) error
 	chosen := j.kitFor(i).UntilCluster("Patroni has chosen the synchronous replicas", set)
 	chosen.Every, chosen.Deadline = procedure.FastPoll, j.Patience
 	return j.Ensure(ctx, chosen,
-		procedure.Always("switch to Patroni's synchronous_standby_names", func(ctx context.Context, h modules.Host) error {
+		procedure.Do("switch to Patroni's synchronous_standby_names", func(ctx context.Context, h modules.Host) error {
 			if err := setStrict(ctx, h, i.Data, false); err != nil {
 				return err
 			}
@@ -147,7 +148,8 @@ func (j *job) resumePoolers() modules.Module {
 			if run.resumePoolers == nil {
 				return nil, nil
 			}
-			return &modules.Change{Waits: true, Apply: func(ctx context.Context, _ modules.Host) error {
+			label := modules.VerbWait.Of("for PgBouncer to resume")
+			return &modules.Change{Waits: true, Label: label, Apply: func(ctx context.Context, _ modules.Host) error {
 				if err := run.resumePoolers(ctx); err != nil {
 					j.Warn("clients of PgBouncer may have waited longer than needed: %v", err)
 				}

@@ -207,7 +207,7 @@ func assumeOutage(t *runner.Target) time.Duration {
 }
 
 func wouldChange(ctx context.Context, t *runner.Target) error {
-	return procedure.WouldChange(ctx, t, "the major version")
+	return procedure.WouldDo(ctx, t, "the major version", modules.Verb("change").Of("the major version"))
 }
 
 func (j *job) refuseProblems(found problems) error {
@@ -355,7 +355,8 @@ func (j *job) tryNewVersion(ctx context.Context, s *source, hasSpace bool, found
 		return nil
 	}
 	return j.Ensure(ctx, modules.Always("pg_upgrade --check, and the schema in a scratch server", modules.Change{
-		Summary: "tested", Deadline: gauge.Deadline,
+		Summary: "tested", Deadline: gauge.Deadline, Label: modules.Verb("rehearse").
+				Of("pg_upgrade on a copy of the schema"),
 		Apply: func(ctx context.Context, h modules.Host) error { return j.tryScratch(ctx, h, s, found) },
 	}))
 }

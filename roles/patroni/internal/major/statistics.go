@@ -41,7 +41,7 @@ func (j *job) analyzeDatabases(ctx context.Context) error {
 		return nil
 	}
 	gather := func(ctx context.Context, h modules.Host) error { return j.gatherStatistics(ctx, h, databases) }
-	err = j.Ensure(ctx, procedure.Always("update extensions", update), procedure.Always("gather statistics", gather),
+	err = j.Ensure(ctx, procedure.Do("update extensions", update), procedure.Always("gather statistics", gather),
 		indexcheck.Step(j.new.Server(), j.advise))
 	if err != nil {
 		return err
@@ -49,10 +49,11 @@ func (j *job) analyzeDatabases(ctx context.Context) error {
 	if err := j.saveAdvice(ctx); err != nil {
 		return err
 	}
-	return j.applyChange(ctx, "procedure state: analyzed", func(ctx context.Context, h modules.Host) error {
-		j.plan.Analyzed = true
-		return j.plan.Write(ctx, h, j.Observer)
-	})
+	return j.Ensure(ctx, procedure.SaveState("procedure state: analyzed",
+		func(ctx context.Context, h modules.Host) error {
+			j.plan.Analyzed = true
+			return j.plan.Write(ctx, h, j.Observer)
+		}))
 }
 
 func (j *job) updateExtensions(ctx context.Context, h modules.Host, d batch.Database) {

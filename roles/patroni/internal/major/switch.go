@@ -46,7 +46,7 @@ func (j *job) startNewLeader(ctx context.Context) error {
 	if j.upgrade.Strict > 0 { // the outage lasts until the replicas follow
 		return j.Ensure(ctx, j.resumePoolers())
 	}
-	return j.Ensure(ctx, j.resumePoolers(), procedure.Always("measure the write outage", j.measureOutage))
+	return j.Ensure(ctx, j.resumePoolers(), procedure.Do("measure the write outage", j.measureOutage))
 }
 
 func (j *job) commitUpgrade(ctx context.Context) error {
@@ -154,7 +154,7 @@ func (j *job) startNewReplica(ctx context.Context) error {
 // reinitialized, the old data is deleted, because the clone needs the space and pg_basebackup requires empty tablespace
 // directories.
 func (j *job) retireOldData(ctx context.Context) error {
-	retire := procedure.Always("disable the old data directory", func(ctx context.Context, h modules.Host) error {
+	retire := procedure.Do("disable the old data directory", func(ctx context.Context, h modules.Host) error {
 		return j.renameOldFile(ctx, h, controlFile, retiredControlFile)
 	})
 	if linked, _ := postgres.HoldsData(ctx, j, j.new.Data); linked {
@@ -209,7 +209,8 @@ func (j *job) closeProcedure(ctx context.Context) error {
 	if !procedure.IsJournalWriter(j.Target) {
 		return nil
 	}
-	return j.applyChange(ctx, "procedure state: closed", func(ctx context.Context, h modules.Host) error {
-		return j.plan.Close(ctx, h, j.View)
-	})
+	return j.Ensure(ctx, procedure.SaveState("procedure state: closed",
+		func(ctx context.Context, h modules.Host) error {
+			return j.plan.Close(ctx, h, j.View)
+		}))
 }

@@ -116,7 +116,8 @@ func (g Region) inspectSource(ctx context.Context, t *runner.Target, name string
 		return do(&adoption{Target: t, host: h}, ctx)
 	}
 	return t.Ensure(ctx, modules.Always(name,
-		modules.Change{Summary: "query the source", Waits: true, Deadline: gauge.Deadline, Apply: apply}))
+		modules.Change{Summary: "query the source", Waits: true, Deadline: gauge.Deadline, Apply: apply,
+			Label: modules.VerbWait.Of("for the inspection of " + partnerName(t.View))}))
 }
 
 // takeCensus lists the source's objects and settings. It skips the contents of databases that the replication role

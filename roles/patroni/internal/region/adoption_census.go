@@ -68,7 +68,8 @@ func (g Region) recordSource(ctx context.Context, t *runner.Target, renew bool) 
 			return nil, nil
 		}
 		save := func(ctx context.Context, h modules.Host) error { return taken.Save(ctx, h, file) }
-		return &modules.Change{Summary: "the source's slots, unlogged tables and settings", Apply: save}, nil
+		return &modules.Change{Summary: "the source's slots, unlogged tables and settings", Apply: save,
+			Label: modules.Verb("save").Of("a catalog snapshot of the source").Internal()}, nil
 	}
 	return t.Ensure(ctx, modules.Func{Name: "file " + file, Find: find})
 }

@@ -62,7 +62,7 @@ func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if !adopting {
-		return t.Ensure(ctx, modules.File{Path: sourceCensusFile(t.View), Absent: true})
+		return t.Ensure(ctx, modules.File{Path: sourceCensusFile(t.View), Absent: true, IsMarker: true})
 	}
 	if err := g.recordSource(ctx, t, false); err != nil {
 		return err

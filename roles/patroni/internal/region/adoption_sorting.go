@@ -160,7 +160,8 @@ func (j *job) reindexDatabase(database string) modules.Module {
 			return nil, nil
 		}
 		summary := fmt.Sprintf("%d indexes depend on %s", s.Indexes, census.List(s.Stale))
-		return &modules.Change{Summary: summary, Deadline: gauge.Deadline, Apply: apply}, nil
+		return &modules.Change{Summary: summary, Deadline: gauge.Deadline, Apply: apply,
+			Label: modules.Verb("reindex").Of("the indexes on text of database " + database).Because(summary)}, nil
 	}
 	return modules.Func{Name: "indexes on text of the database " + database, Find: find}
 }

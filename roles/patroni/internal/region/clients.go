@@ -34,7 +34,7 @@ func (j *job) blockClients(ctx context.Context) error {
 	if !j.mustBlockClients() {
 		return nil
 	}
-	return j.Ensure(ctx, procedure.Always("block clients", func(ctx context.Context, h modules.Host) error {
+	return j.Ensure(ctx, procedure.Do("block clients", func(ctx context.Context, h modules.Host) error {
 		err := suspendRules(ctx, h, j.View)
 		if mayReindex(j.View) {
 			return err // a write to a wrongly sorted index is worse than a longer outage
@@ -83,7 +83,7 @@ func unblockClients(ctx context.Context, t *runner.Target) error {
 	if !strings.Contains(string(text), suspendedPrefix) {
 		return nil
 	}
-	return t.Ensure(ctx, procedure.Always("unblock clients", func(ctx context.Context, h modules.Host) error {
+	return t.Ensure(ctx, procedure.Do("unblock clients", func(ctx context.Context, h modules.Host) error {
 		return loadRules(ctx, h, t.View, strings.ReplaceAll(string(text), suspendedPrefix, ""), "")
 	}))
 }

@@ -141,7 +141,8 @@ func (g Region) fenceSource(ctx context.Context, t *runner.Target) error {
 	if fenced || rest.Standby(ctx, t, t.View) {
 		return nil
 	}
-	return t.Ensure(ctx, procedure.Always("fencing", func(ctx context.Context, h modules.Host) error {
+	label := modules.Verb("fence").Of("this member")
+	return t.Ensure(ctx, procedure.Step("fencing", label, func(ctx context.Context, h modules.Host) error {
 		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, hostcmd.Fence(), fencingPath, "now"),
 			Deadline: 2 * member.Settle})
 		return err
@@ -201,7 +202,7 @@ func (j *job) forcePromotion(ctx context.Context) error {
 			}
 			return j.commitPromotion(ctx, h, max(others.Epoch()+1, j.side.Own.Epoch+1, time.Now().Unix()))
 		}
-		if err := j.Ensure(ctx, procedure.Always("promotion", promote)); err != nil {
+		if err := j.Ensure(ctx, procedure.Step("promotion", modules.Verb("promote").Of(j.Cluster), promote)); err != nil {
 			return err
 		}
 	}
@@ -256,6 +257,7 @@ func (g Region) finishFailover(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return t.Ensure(ctx, modules.Always("a client can write", modules.Change{Waits: true, Deadline: member.Settle,
+		Label: modules.VerbWait.Of("until a client can write"),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			if err := g.probeWrite(ctx, h, t); err != nil {
 				t.Warn("%s has taken over, but %v", t.Cluster, err)

@@ -109,7 +109,7 @@ func (g Region) reportOutcome(ctx context.Context, t *runner.Target) error {
 		outcome.failure = nil
 	}
 	if result != nil {
-		err = t.Ensure(ctx, modules.File{Path: census.ResultFile(t.View, promotionResult), Absent: true})
+		err = t.Ensure(ctx, modules.File{Path: census.ResultFile(t.View, promotionResult), Absent: true, IsMarker: true})
 	}
 	if outcome.failure == nil {
 		return err

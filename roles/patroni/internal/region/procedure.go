@@ -187,7 +187,7 @@ func (j *job) isJournalWriter() bool { return procedure.IsJournalWriter(j.Target
 func (j *job) holdsLock(ctx context.Context) (bool, error) { return member.HoldsLock(ctx, j.Observer) }
 
 func (j *job) beginProcedure(name, step, what string) modules.Module {
-	return procedure.Always("procedure state: "+name, func(ctx context.Context, h modules.Host) error {
+	return procedure.SaveState("procedure state: "+name, func(ctx context.Context, h modules.Host) error {
 		return j.openJournal(ctx, h, name, step, what)
 	})
 }
@@ -256,7 +256,7 @@ func (j *job) closeProcedure(ctx context.Context) error {
 	if j.open == nil || !j.isJournalWriter() || j.side.Own.Stopped != "" {
 		return nil
 	}
-	err := j.Ensure(ctx, procedure.Always("procedure state: closed", func(ctx context.Context, h modules.Host) error {
+	err := j.Ensure(ctx, procedure.SaveState("procedure state: closed", func(ctx context.Context, h modules.Host) error {
 		return journal.Close(ctx, h, j.View, j.open)
 	}))
 	if err != nil {

@@ -50,8 +50,9 @@ func (j *job) promoteStandby(ctx context.Context) error {
 		return j.recordFailure(ctx, h, failure)
 	}
 	if j.needsSwitch() {
-		if err := j.Ensure(ctx, procedure.Always("promotion, after the last WAL of "+partnerName(j.View),
-			decide)); err != nil {
+		// The step also succeeds if it declines the promotion.
+		name := "promotion, after the last WAL of " + partnerName(j.View)
+		if err := j.Ensure(ctx, procedure.Step(name, modules.Verb("decide").Of("on the "+name), decide)); err != nil {
 			return err
 		}
 		if j.plan.Failure != "" {
@@ -113,7 +114,8 @@ func (j *job) awaitLastWAL(ctx context.Context, h modules.Host) (source rest.Reg
 		}
 		return "", nil
 	}
-	err = modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + partnerName(j.View), Met: met, Every: fastPoll,
+	lastWAL := "the last WAL of " + partnerName(j.View)
+	err = modules.Wait(ctx, h, modules.Until{Name: lastWAL, For: lastWAL, Met: met, Every: fastPoll,
 		Deadline: replayTimeout, Failed: j.kit().ReportServer().AsFailed()})
 	return source, err
 }
@@ -137,7 +139,7 @@ func (j *job) untilWritable() modules.Until {
 
 // measureOutage reports the time from the source's shutdown until a write has succeeded through every load balancer.
 func (j *job) measureOutage(source rest.Region) modules.Module {
-	return procedure.Always("measure the write outage", func(ctx context.Context, h modules.Host) error {
+	return procedure.Do("measure the write outage", func(ctx context.Context, h modules.Host) error {
 		done := fmt.Sprintf("switched over from %s to %s, with all WAL", partnerName(j.View), j.Cluster)
 		if source.StoppedMS == 0 { // the operator or an earlier run stopped the source
 			j.Report(done, 0)

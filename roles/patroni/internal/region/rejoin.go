@@ -152,7 +152,7 @@ SELECT pg_catalog.pg_drop_replication_slot(:'slot');
 SELECT pg_catalog.pg_create_physical_replication_slot(:'slot', true);
 `
 	name := "recreate the slot for " + partnerName(j.View)
-	return j.Ensure(ctx, procedure.Always(name, func(ctx context.Context, h modules.Host) error {
+	return j.Ensure(ctx, procedure.Do(name, func(ctx context.Context, h modules.Host) error {
 		slot := map[string]string{"slot": Slot(j.Partner().Name)}
 		_, err := h.Exec(ctx, member.Server(j.View).Script(ctx, h, "postgres", drop, slot).Command())
 		return err
@@ -193,12 +193,12 @@ func (j *job) setAside(ctx context.Context) error {
 		return asPostgres(ctx, h, "mv", "--no-target-directory", "--", i.Data, i.Data+suffix)
 	}
 	if names, _ := j.ReadDir(ctx, i.Data); len(names) > 0 {
-		err := j.Ensure(ctx, procedure.MakeInert(j.Target, i.Data), procedure.Always("set the data aside", move))
+		err := j.Ensure(ctx, procedure.MakeInert(j.Target, i.Data), procedure.Do("set the data aside", move))
 		if err != nil {
 			return err
 		}
 	}
-	return j.Ensure(ctx, modules.File{Path: markPath, Absent: true})
+	return j.Ensure(ctx, modules.File{Path: markPath, Absent: true, IsMarker: true})
 }
 
 // moveLinked renames the target of a symlink in the data directory. It runs as root only if the inventory lists that
@@ -232,7 +232,7 @@ func (j *job) reseedDCS(ctx context.Context) error {
 		return nil
 	}
 	const name = "register a new standby cluster in etcd"
-	return j.Ensure(ctx, procedure.Always(name, func(ctx context.Context, h modules.Host) error {
+	return j.Ensure(ctx, procedure.Do(name, func(ctx context.Context, h modules.Host) error {
 		if err := j.region.writeSeedConfig(ctx, h, j.Observer, 0); err != nil {
 			return err
 		}

@@ -122,7 +122,8 @@ func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 			formatLSN(replay.Replayed),
 			j.Cluster), nil
 	}
-	err := modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + partnerName(j.View), Met: met,
+	lastWAL := "the last WAL of " + partnerName(j.View)
+	err := modules.Wait(ctx, h, modules.Until{Name: lastWAL, For: lastWAL, Met: met,
 		Every:    3 * fastPoll,
 		Deadline: replayTimeout, Failed: j.kit().ReportServer().AsFailed()})
 	if err != nil {

@@ -116,7 +116,8 @@ func (g Region) seedWithoutData(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	return t.Ensure(ctx, procedure.Always("the cluster starts as a standby of "+partnerName(t.View),
+	return t.Ensure(ctx, procedure.Step("the cluster starts as a standby of "+partnerName(t.View),
+		modules.Verb("configure").Of("the cluster as a standby of "+partnerName(t.View)),
 		func(ctx context.Context, h modules.Host) error { return g.writeSeedConfig(ctx, h, t.Observer, limit) }))
 }
 

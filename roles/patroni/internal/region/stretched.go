@@ -127,7 +127,8 @@ func (g Region) tryFailover(ctx context.Context, h modules.Host, t *runner.Targe
 //
 // Bounded: it ends when the member has the leader key, which it takes before it replays the rest.
 func promotionStep(timeout time.Duration, try func(context.Context, modules.Host) (string, error)) modules.Module {
-	return procedure.Always("promotion", func(ctx context.Context, h modules.Host) error {
+	label := modules.Verb("promote").Of("this member")
+	return procedure.Step("promotion", label, func(ctx context.Context, h modules.Host) error {
 		return modules.Wait(ctx, h, modules.Until{Name: "Patroni promotes it", Deadline: timeout,
 			Met: func(ctx context.Context, _ modules.Reader) (string, error) { return try(ctx, h) }})
 	})

@@ -176,6 +176,7 @@ func (g Region) planRecovery(ctx context.Context, t *runner.Target) error {
 	}
 	t.Plan(0, "%s", text)
 	return t.Ensure(ctx, modules.Always("plan", modules.Change{Summary: text,
+		Label: modules.Verb("plan").Of("this member's recovery").Because(text),
 		Apply: func(context.Context, modules.Host) error { return nil }}))
 }
 
@@ -217,7 +218,7 @@ func (g Region) startSurvivor(ctx context.Context, t *runner.Target) error {
 	}
 	var steps []modules.Module
 	if side.Pause { // a paused Patroni does not start PostgreSQL
-		steps = append(steps, procedure.Always("resume Patroni", func(ctx context.Context, h modules.Host) error {
+		steps = append(steps, procedure.Do("resume Patroni", func(ctx context.Context, h modules.Host) error {
 			return modules.Wait(ctx, h, modules.Until{Name: "Patroni is resumed", Deadline: t.Patience,
 				Met: func(ctx context.Context, _ modules.Reader) (string, error) {
 					return "", g.API(t.Host).SetPause(ctx, h, false) // other members send the same patch

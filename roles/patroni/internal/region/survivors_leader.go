@@ -67,7 +67,8 @@ func (g Region) relaxStrictMode(ctx context.Context, t *runner.Target) error {
 	var steps []modules.Module
 	if isStrict {
 		t.Warn("%s is turned off until the next site.yml, because no replica is left to confirm commits", key)
-		steps = append(steps, procedure.Always(key+": false", func(ctx context.Context, h modules.Host) error {
+		label := modules.Verb("disable").Of(key)
+		steps = append(steps, procedure.Step(key+": false", label, func(ctx context.Context, h modules.Host) error {
 			return g.API(t.Host).PatchConfig(ctx, h, settings.Map{key: false})
 		}))
 	}
@@ -103,7 +104,8 @@ func (g Region) clearStandbyNames(t *runner.Target) modules.Module {
 		if why == "" {
 			return nil, err
 		}
-		return &modules.Change{Summary: key + " is turned off and on again", Apply: toggle}, nil
+		return &modules.Change{Summary: key + " is turned off and on again", Apply: toggle,
+			Label: modules.Verb("clear").Of("synchronous_standby_names")}, nil
 	}
 	return modules.Func{Name: "synchronous_standby_names", Find: find}
 }

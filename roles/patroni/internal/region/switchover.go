@@ -204,7 +204,8 @@ func (j *job) demoteSource(ctx context.Context) error {
 	if j.isTakingOver() {
 		return j.blockClients(ctx)
 	}
-	return j.Ensure(ctx, procedure.Always("stop PostgreSQL, and make the cluster a standby",
+	return j.Ensure(ctx, procedure.Step("stop PostgreSQL, and make the cluster a standby",
+		modules.Verb("run").Of("the demotion of "+j.Cluster+" to a standby cluster"),
 		func(ctx context.Context, h modules.Host) error {
 			if err := j.recheckReplay(ctx, h); err != nil {
 				return j.recordFailure(ctx, h, err)
@@ -233,7 +234,7 @@ func (j *job) disconnectClients(ctx context.Context) error {
 		return nil
 	}
 	const name = "disconnect PgBouncer's clients"
-	return j.Ensure(ctx, procedure.Always(name, func(ctx context.Context, _ modules.Host) error {
+	return j.Ensure(ctx, procedure.Do(name, func(ctx context.Context, _ modules.Host) error {
 		if err := j.region.Run.releasePoolers(ctx); err != nil {
 			j.Warn("clients of PgBouncer in %s may wait, instead of connecting to %s: %v", j.Cluster, partnerName(j.View), err)
 		}
@@ -268,7 +269,8 @@ func (j *job) stopPrimary(ctx context.Context, h modules.Host) (checkpoint strin
 		}
 		return "it is " + control.State, nil
 	}
-	err = modules.Wait(ctx, h, modules.Until{Name: "the shutdown checkpoint", Met: written, Every: fastPoll,
+	err = modules.Wait(ctx, h, modules.Until{Name: "the shutdown checkpoint", For: "the shutdown checkpoint",
+		Met: written, Every: fastPoll,
 		Deadline: patronikit.Timeout, Failed: j.kit().ReportServer().AsFailed()})
 	return checkpoint, err
 }
@@ -304,6 +306,7 @@ func (j *job) resumeSource(ctx context.Context) error {
 	}
 	if j.side.Own.Stopped != "" {
 		if err := j.Ensure(ctx, modules.Until{Name: partnerName(j.View) + " has decided", Met: decided,
+			For:   partnerName(j.View) + " to be promoted or to decline",
 			Every: fastPoll}); err != nil {
 			return err
 		}

@@ -51,6 +51,7 @@ func testArchive(ctx context.Context, t *runner.Target, i postgres.Installation)
 	}
 	var failure error
 	if err := t.Ensure(ctx, tolerate(modules.Always("test the archive", modules.Change{
+		Label:   modules.VerbWait.Of("for a WAL segment to reach the archive"),
 		Summary: "a WAL segment", Waits: true, Deadline: gauge.Deadline, Apply: apply,
 	}), &failure)); err != nil {
 		return nil, err
@@ -91,7 +92,8 @@ func awaitQueue(ctx context.Context, h modules.Host, t *runner.Target, i postgre
 		}
 		return left[0] + " is not archived yet", err
 	}
-	return modules.Wait(ctx, h, modules.Until{Name: "the archiver", Met: met, Deadline: t.Patience, Every: time.Second,
+	return modules.Wait(ctx, h, modules.Until{Name: "the archiver", For: "the archiver", Met: met, Deadline: t.Patience,
+		Every:  time.Second,
 		Failed: patronikit.For(t).On(i).ReportServer().AsFailed()})
 }
 
@@ -115,7 +117,8 @@ func verifyShutdown(ctx context.Context, t *runner.Target, i postgres.Installati
 		return archiveRest(ctx, h, i, t.Host.Archive())
 	}
 	if err := t.Ensure(ctx, tolerate(modules.Always("check the shutdown",
-		modules.Change{Summary: "tested", Waits: true, Deadline: gauge.Deadline, Apply: apply}), &failure)); err != nil {
+		modules.Change{Summary: "tested", Waits: true, Deadline: gauge.Deadline, Apply: apply,
+			Label: modules.VerbWait.Of("for the check of the shutdown and the last WAL")}), &failure)); err != nil {
 		return err
 	}
 	const restart = "run `pgrun start.yml`, repair what it reports, and stop again"

@@ -128,7 +128,9 @@ func announceLoss(ctx context.Context, t *runner.Target, loss string) error {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Always("accept the loss of commits",
-		modules.Change{Summary: loss, Apply: func(context.Context, modules.Host) error { return nil }}))
+		modules.Change{Summary: loss,
+			Label: modules.Verb("accept").Of("the loss of commits").
+				Because(loss), Apply: func(context.Context, modules.Host) error { return nil }}))
 }
 
 // findUnarchivedWAL returns a risk if this member has the only copy of the last commits.

@@ -202,5 +202,6 @@ func (s steps) electLeader(ctx context.Context, t *runner.Target) error {
 		})
 	}
 	return t.Ensure(ctx, modules.Until{Name: "all members respond", Met: met, Optional: true, Deadline: time.Minute},
-		modules.Always("resume Patroni", modules.Change{Summary: "it chooses the leader", Apply: resume}))
+		modules.Always("resume Patroni", modules.Change{Summary: "it chooses the leader", Apply: resume,
+			Label: modules.Verb("resume").Of("Patroni, which chooses the leader")}))
 }
