@@ -1,0 +1,184 @@
+package advice
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Step is one thing to do: a sentence, and the command that it leads up to, if any.
+type Step struct{ Sentence, Command string }
+
+// ListSteps lays advice out so that each command can stand alone on a line. Semicolons separate the things to do.
+func (a Advice) ListSteps() (steps []Step) {
+	for _, clause := range a.splitClauses() {
+		steps = append(steps, clause.listSteps()...)
+	}
+	return steps
+}
+
+// clause has one more string of words than commands: before, between and after them.
+type clause struct {
+	words    []string
+	commands []Part
+}
+
+// clauseScanner is the state of splitClauses.
+type clauseScanner struct {
+	clauses []clause
+	open    clause
+	words   strings.Builder
+	depth   int // of parentheses
+}
+
+func (a Advice) splitClauses() []clause {
+	var s clauseScanner
+	for _, p := range a {
+		if p.CommandLine() == "" {
+			s.scanWords(p.String())
+		} else {
+			s.addCommand(p, p.String())
+		}
+	}
+	s.endClause()
+	return s.clauses
+}
+
+// token matches a quotation, which is never split, a separator, or else one character.
+var token = regexp.MustCompile("(?s)`[^`]+`|\"[^\"`]*\"|; |.")
+
+// verbatim matches the start of SQL or of lines to copy, in which a semicolon separates nothing.
+var verbatim = regexp.MustCompile(`\n|: [A-Z]{3,} `)
+
+func (s *clauseScanner) scanWords(text string) {
+	for _, t := range token.FindAllString(text, -1) {
+		switch {
+		case t == "; " && s.depth == 0 && !verbatim.MatchString(s.words.String()):
+			s.endClause()
+			continue
+		case len(t) > 1 && t[0] == '`' && isCommand(s.words.String(), t[1:]):
+			s.addCommand(Part{Shell: strings.Trim(t, "`")}, t)
+			continue
+		case t == "(":
+			s.depth++
+		case t == ")":
+			s.depth = max(0, s.depth-1)
+		}
+		s.words.WriteString(t)
+	}
+}
+
+// isCommand tells a command without a host from a key or a value, which also stand in backticks.
+func isCommand(before, quoted string) bool {
+	return strings.HasSuffix(before, run) || strings.HasSuffix(before, "Run ") || strings.HasSuffix(before, ": ") ||
+		strings.HasPrefix(quoted, "sudo ") || strings.HasPrefix(quoted, "pgrun ")
+}
+
+// addCommand leaves a command in its sentence if it is only an aside, in parentheses.
+func (s *clauseScanner) addCommand(p Part, inline string) {
+	if s.depth > 0 {
+		s.words.WriteString(inline)
+		return
+	}
+	s.open.words, s.open.commands = append(s.open.words, s.words.String()), append(s.open.commands, p)
+	s.words.Reset()
+}
+
+func (s *clauseScanner) endClause() {
+	s.open.words = append(s.open.words, s.words.String())
+	s.clauses, s.open, s.depth = append(s.clauses, s.open), clause{}, 0
+	s.words.Reset()
+}
+
+func (c clause) listSteps() (steps []Step) {
+	before := c.words[0]
+	for i, command := range c.commands {
+		remark, rest := cutRemark(c.words[i+1], i+1 < len(c.commands))
+		steps = append(steps, Step{introduce(before, command.Host, remark), command.CommandLine()})
+		if before = strings.TrimLeft(rest, ",.: "); strings.HasPrefix(before, "and ") {
+			before = "then " + strings.TrimPrefix(strings.TrimPrefix(before, "and "), "then ")
+		}
+	}
+	switch before = strings.TrimSpace(before); {
+	case strings.Contains(before, ": "), strings.Contains(before, "\n"): // a period would be copied with the value
+		steps = append(steps, Step{Sentence: capitalize(before)})
+	case before != "":
+		steps = append(steps, Step{Sentence: FormatSentence(before)})
+	}
+	return steps
+}
+
+var (
+	nextStep    = regexp.MustCompile(`^,? (and|or) |^: |(,|,? and) then |\.( |$)`)
+	conjunction = regexp.MustCompile(`,? (and|or) |, `)
+)
+
+// cutRemark splits the words after a command into those about that command, and those of the next thing to do.
+func cutRemark(words string, hasNextCommand bool) (remark, rest string) {
+	end := len(words)
+	if found := nextStep.FindStringIndex(words); found != nil {
+		end = found[0]
+	} else if hasNextCommand {
+		end = 0
+		for _, found := range conjunction.FindAllStringIndex(words, -1) {
+			end = found[0]
+		}
+	}
+	return words[:end], words[end:]
+}
+
+// introduce returns the sentence above a command. A remark moves there too: it may be a warning.
+func introduce(before, host, remark string) string {
+	lead, hasColon := strings.CutSuffix(strings.TrimSpace(before), ":")
+	isPlace := slices.Contains([]string{"each", "every", "all", "the", "that"}, host) ||
+		strings.HasPrefix(remark, " on ") || remark == " there" || strings.HasPrefix(remark, " (")
+	switch {
+	case remark != "" && !isPlace && hasColon:
+		lead += " with this command"
+	case remark != "" && !isPlace, host != "" && strings.HasSuffix(lead, " with"):
+		lead += " this command"
+	case slices.Contains([]string{"", "or", "then"}, lead):
+		lead += " run"
+	}
+	if host != "" {
+		lead += " on " + host
+	}
+	return capitalize(strings.TrimSpace(lead+remark)) + ":"
+}
+
+var (
+	// firstWord does not match a name such as db1 or work_mem, nor a program before its flag.
+	firstWord = regexp.MustCompile(`^[a-z]+([,:]?\s[^-]|$)`)
+	lowerName = regexp.MustCompile(`^(pg[a-z]*|[a-z]*ctl|etcd|systemd|journald|keepalived|postgres|psql|sudo|sshd?|apt)\b`)
+	// openEnd matches an end that needs no period, or that would be copied with it: a flag, a variable or a path.
+	openEnd = regexp.MustCompile(`([.?!:]|[=/]\S*[^\s)"]| --?\w[\w-]*| -\w \S+)$`)
+)
+
+func capitalize(text string) string {
+	if !firstWord.MatchString(text) || lowerName.MatchString(text) {
+		return text
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+// FormatSentence gives a clause a capital and a period, except where that would change a name.
+func FormatSentence(text string) string {
+	if text = capitalize(text); text == "" || openEnd.MatchString(text) {
+		return text
+	}
+	return text + "."
+}
+
+// Cut splits a message of the form "what is wrong: run `COMMAND`". A message of another form has no advice.
+func Cut(message string) (what string, cure Advice) {
+	before, _, hasCommand := strings.Cut(message, run+"`")
+	end := strings.LastIndex(before, ": ")
+	if end < 0 {
+		end = strings.Index(before, "; ")
+	}
+	if !hasCommand || end <= 0 || strings.Count(before[:end], "(") != strings.Count(before[:end], ")") ||
+		strings.Count(before[:end], "`")%2+strings.Count(before[:end], `"`)%2 > 0 {
+		return message, nil
+	}
+	return message[:end], Parse(message[end+len(": "):])
+}
