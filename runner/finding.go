@@ -31,7 +31,7 @@ type Finding struct {
 	Query string `json:"query,omitempty"`
 	// Text says what is wrong, and what to do.
 	Text string `json:"-"`
-	// What is Text without the advice, or "". It is shown for an effect, whose advice would mislead. See Advise.
+	// What is the headline: Text without the detail and the advice, or "". See Advise.
 	What string `json:"what,omitempty"`
 	// Detail is what follows the headline: whole sentences with figures, a quoted log line. See Explain.
 	Detail string `json:"detail,omitempty"`
@@ -143,9 +143,64 @@ func (f Finding) Explain(format string, args ...any) Finding {
 	f.What = cmp.Or(f.What, f.Text)
 	f.Detail = fmt.Sprintf(format, args...)
 	if f.Detail != "" {
-		f.Text = f.What + ": " + strings.TrimSuffix(f.Detail, ".") + strings.TrimPrefix(f.Text, f.What)
+		f.Text = f.Describe() + strings.TrimPrefix(f.Text, f.What)
 	}
 	return f
+}
+
+// Describe returns the headline and the detail in one string, without the advice.
+func (f Finding) Describe() string {
+	if f.What == "" || f.Detail == "" {
+		return cmp.Or(f.What, f.Text)
+	}
+	return f.What + ": " + strings.TrimSuffix(f.Detail, ".")
+}
+
+// Split returns the finding with all of Text in What, Detail and Advice, however the finding was made.
+func (f Finding) Split() Finding {
+	head := f.Text
+	switch rest, isAdvised := strings.CutPrefix(f.Text, f.Describe()+": "); {
+	case len(f.Advice) == 0 && isAdvised && cmp.Or(f.Code, fault.Other) == fault.Other: // see Advise
+		head, f.Advice = f.Describe(), advice.Parse(rest)
+	case len(f.Advice) == 0:
+	case f.Advice.String() == f.Text: // a plain string, whose commands the output has completed
+		head, f.Advice = advice.Cut(f.Text)
+	case strings.HasSuffix(f.Text, f.Advice.String()):
+		head = strings.TrimRight(strings.TrimSuffix(f.Text, f.Advice.String()), ": ")
+	}
+	switch before, after, found := strings.Cut(head, f.What); {
+	case f.What == "":
+		f.What = head
+	case !found:
+		f.Detail = head
+	case head != f.Describe(): // an error was wrapped, or a log is quoted
+		f.What, f.Detail = before+f.What, strings.TrimLeft(after, ":;,. ")
+	}
+	if first, rest, isLong := strings.Cut(f.What, "\n"); isLong {
+		f.What, f.Detail = first, strings.TrimSpace(rest+"\n"+f.Detail)
+	}
+	return f
+}
+
+// Refuse returns the finding as the refusal of a gate.
+func (f Finding) Refuse() *Refusal {
+	f = f.Split()
+	refusal := Refusing("%s", f.What).Because("%s", f.Detail)
+	if len(f.Advice) == 0 {
+		return refusal
+	}
+	return refusal.Next("%s", f.Advice)
+}
+
+// toError returns the finding as the error of a step, with the detail on a line of its own. The message keeps the
+// advice, since a caller may replace the hint.
+func (f Finding) toError() error {
+	f = f.Split()
+	text := strings.TrimSpace(f.What + "\n" + strings.TrimSuffix(f.Detail, "."))
+	if len(f.Advice) == 0 {
+		return errors.New(text)
+	}
+	return modules.Hint(fmt.Errorf("%s: %s", text, f.Advice), "%s", f.Advice)
 }
 
 // Each returns a copy of the finding for each text.
@@ -215,19 +270,35 @@ func AllFindings(s Status, err error) []Finding {
 	return append(all, last.splitAdvice(err))
 }
 
-// splitAdvice sets an error's hint, or the steps with which a refusal ends, apart from the finding's text.
+// splitAdvice sets an error's hint, or the reason and the steps with which a refusal ends, apart from the headline.
 func (f Finding) splitAdvice(err error) Finding {
-	if hint, ok := errors.AsType[*modules.HintError](err); ok {
-		if len(f.Advice) > 0 {
-			return f.Cure(f.Text, f.Advice)
-		}
-		return f.Cure(f.Text, advice.Parse(hint.Hint))
-	}
+	what, detail := f.Text, ""
+	var steps []string
 	if refusal, ok := errors.AsType[*Refusal](err); ok {
-		steps := strings.Join(refusal.Steps, "; ")
-		if what, found := strings.CutSuffix(f.Text, ": "+steps); found {
-			return f.Cure(what, advice.Parse(steps))
+		if before, found := strings.CutSuffix(what, refusal.Error()); found {
+			what, detail, steps = before+refusal.What.Error(), refusal.Why, refusal.Steps
 		}
+	}
+	if f.What != "" && what == f.Describe() {
+		what, detail = f.What, f.Detail
+	} else if !strings.Contains(what, strings.TrimSuffix(f.Detail, ".")) {
+		detail = cmp.Or(detail, f.Detail)
+	}
+	cure := advice.Parse(strings.Join(steps, "; "))
+	if hint, ok := errors.AsType[*modules.HintError](err); ok {
+		if len(cure) > 0 {
+			cure = cure.Say("; ")
+		}
+		if len(f.Advice) == 0 {
+			f.Advice = advice.Parse(hint.Hint)
+		}
+		what, cure = strings.TrimSuffix(what, ": "+hint.Hint), cure.Add(f.Advice)
+	}
+	switch {
+	case len(cure) > 0:
+		return f.Cure(what, cure).Explain("%s", detail)
+	case detail != "":
+		return f.With(what).Explain("%s", detail)
 	}
 	return f
 }
@@ -265,7 +336,7 @@ func (o *Observer) EndOnCause(
 			if !known {
 				since = began
 			} else if time.Since(since) >= confirmAfter {
-				return modules.Hopeless(errors.New(f.Text))
+				return modules.Hopeless(f.toError())
 			}
 			seen[f.identify()] = since
 		}

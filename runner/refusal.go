@@ -57,7 +57,7 @@ func (r *Refusal) Next(format string, args ...any) *Refusal {
 
 // Error joins all parts into one line: "what: why: step; step".
 func (r *Refusal) Error() string {
-	parts := []string{r.What.Error(), r.Why, strings.Join(r.Steps, "; ")}
+	parts := []string{r.What.Error(), strings.TrimSuffix(r.Why, "."), strings.Join(r.Steps, "; ")}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
 }
 

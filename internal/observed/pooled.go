@@ -25,5 +25,6 @@ type SessionState struct {
 	IsOnSocket    bool
 	Start         time.Time // of the holder's connection
 	What          string
+	Detail, Harm  string
 	Advice        advice.Advice
 }

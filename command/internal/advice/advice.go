@@ -85,20 +85,20 @@ func (r Renderer) renderFault(e runner.Event) runner.Event {
 func splitFault(e runner.Event) (what string, cure advice.Advice) {
 	f := e.Finding
 	switch {
-	case e.Why == f.What: // an effect
+	case f.What != "" && e.Why == f.Describe(): // an effect
 		return e.Why, nil
 	case len(f.Advice) > 0:
 		// What may lack a quoted log. Why lacks the advice if it was cut.
 		if head, isWhole := strings.CutSuffix(e.Why, f.Advice.String()); isWhole {
 			return head, f.Advice
 		}
-		return f.What + ": ", f.Advice
+		return f.Describe() + ": ", f.Advice
 	case f.What == "" && !slices.Contains([]fault.Code{"", fault.Other, fault.CheckFailed, fault.StateUnknown}, f.Code):
 		return e.Why, nil // a built-in role that has no advice
 	}
 	// Roles of other programs have only strings.
 	if f.What != "" {
-		what = f.What + ": "
+		what = f.Describe() + ": "
 	}
 	if text, found := strings.CutPrefix(e.Why, what); found {
 		return what, advice.Parse(text)
@@ -109,7 +109,10 @@ func splitFault(e runner.Event) (what string, cure advice.Advice) {
 func (r Renderer) renderFailure(f runner.Failure, e runner.Event) *runner.Failure {
 	f.Next = slices.Clone(f.Next)
 	if len(f.Next) == 0 || f.Next[0] == f.Hint {
-		f.Hint = r.deferRepeat(advice.Parse(f.Hint), e).String()
+		what, hasHint := strings.CutSuffix(f.Error, ": "+f.Hint)
+		if f.Hint = r.deferRepeat(advice.Parse(f.Hint), e).String(); hasHint && len(f.Next) == 0 {
+			f.Error = what + ": " + f.Hint
+		}
 	}
 	for i, step := range f.Next {
 		if i == 0 { // the others come after another step

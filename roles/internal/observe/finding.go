@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -24,6 +25,7 @@ func Hint(class runner.Finding, err error, cure advice.Advice) error {
 func FromError(class runner.Finding, err error) runner.Finding {
 	own := runner.AllFindings(runner.Status{}, class.Wrap(err))[0]
 	class.Code, class.Text, class.What, class.Advice = own.Code, own.Text, own.What, own.Advice
+	class.Detail, class.Harm = own.Detail, cmp.Or(own.Harm, class.Harm)
 	return class
 }
 
