@@ -322,8 +322,8 @@ func reportDrift(ctx context.Context, site *control.Plan, emit func(runner.Event
 	for _, host := range site.Hosts {
 		if n := summary.Hosts[host].Changed; n > 0 {
 			f := runner.Finding{Code: fault.ConfigurationDrift}.Cure(
-				fmt.Sprintf("steps of %s that would change something here: %d", sitePlaybook, n),
-				advice.Advice{}.Command(sitePlaybook, "--check", "--diff").Say(" shows them"))
+				fmt.Sprintf("%s of %s would change this host", report.Count(n, "step"), sitePlaybook),
+				advice.Say("to see the changes, ").Run(sitePlaybook, "--check", "--diff"))
 			emit(runner.Event{Event: runner.EventStatus, Host: host, State: runner.Failed, Why: f.Text, Finding: f})
 		}
 	}

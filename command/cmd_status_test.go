@@ -33,8 +33,8 @@ func TestStatusReportsDrift(t *testing.T) {
 		want string
 	}{
 		{"--output=text", 0, "c0: healthy"},
-		{"--drift", 6, "steps of site.yml that would change something here: 1: " +
-			"`pgrun site.yml --check --diff -i inventory.yml`"},
+		{"--drift", 6, "1 step of site.yml would change this host  [configuration-drift]\n    To see the changes, run:\n" +
+			"      pgrun site.yml --check --diff -i inventory.yml\n"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "pgrun-settled", "status", "-i", "inventory.yml", x.flag)
 		cmd.Dir = h.dir

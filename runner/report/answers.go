@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -142,7 +143,7 @@ func (a *answers) Close() error {
 	for _, c := range a.groupAnswers() {
 		block := a.view.colorize(c.color, allNames(c.hosts)+" | "+c.word) + "\n"
 		block += c.text + strings.Join(slices.Compact(c.errors), "")
-		blocks = append(blocks, block+a.view.withLabel("what to do: ", bold, c.hint, ""))
+		blocks = append(blocks, block+a.view.formatAdvice(advice.Parse(c.hint).ListSteps(), ""))
 	}
 	clear(a.last)
 	if _, err := io.WriteString(a.w, strings.Join(blocks, "\n")); err != nil {

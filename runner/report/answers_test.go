@@ -56,7 +56,7 @@ no such file
 a1, a2 | unreachable
 a1:22: no answer
 a2:22: no answer
-what to do: is it up?
+Is it up?
 `
 	if out.String() != want || remarks.String() != "warning: mind this\n" {
 		t.Errorf("got\n%s\nand %q", &out, &remarks)

@@ -17,6 +17,9 @@ func Clean(e runner.Event) runner.Event {
 	e.Host, e.Play, e.Role, e.Action, e.Step = cleanLine(e.Host), cleanLine(e.Play), cleanLine(e.Role),
 		cleanLine(e.Action), cleanLine(e.Step)
 	e.State = runner.State(cleanLine(string(e.State)))
+	if head, found := strings.CutSuffix(e.Why, e.Finding.Advice.String()); found { // cleaning may change the quoting
+		e.Why = head + e.Finding.Advice.MapStrings(cleanText).String()
+	}
 	e.Why, e.Diff, e.Output = cleanText(e.Why), cleanText(e.Diff), cleanText(e.Output)
 	e.Record, e.Finding.What = record.MapStrings(e.Record, cleanText), cleanText(e.Finding.What)
 	e.Finding.Hosts, e.Finding.Link.To = cleanAll(e.Finding.Hosts), cleanLine(e.Finding.Link.To)

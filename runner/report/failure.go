@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -20,7 +19,8 @@ import (
 //	           exit code:  1
 //	           output:
 //	             Job for etcd.service failed.
-//	           what to do: journalctl -u etcd.service
+//	           To see why, run on db2:
+//	             journalctl -u etcd.service
 func (v *view) formatFailure(e runner.Event) string {
 	f := e.Failure
 	if f == nil {
@@ -35,14 +35,15 @@ func (v *view) formatFailure(e runner.Event) string {
 	if brief := v.failures.shortForm(e); brief != "" {
 		return v.queueLine(e, lineContent{state: word, color: c, text: strings.TrimLeft(what+brief, ", "), below: output})
 	}
-	text, wrong := v.flushLines()+v.takeHeading(), cmp.Or(f.What, f.Error)
+	text := v.flushLines() + v.takeHeading()
+	wrong, detail, steps := splitFailure(f)
 	if what == "" {
 		text += v.formatRow(word, c, e.Host, wrong, formatElapsed(e.MS))
 	} else {
 		text += v.formatRow(word, c, e.Host, what, formatElapsed(e.MS)) + v.indentText(wrong, belowStep)
 	}
-	return text + v.withLabel("why:        ", plain, f.Why, belowStep) + output +
-		v.withLabel("play:       ", plain, e.Play, belowStep) + v.formatCommand(f) + v.formatAdvice(f)
+	return text + v.formatDetail(detail, belowStep) + output +
+		v.withLabel("play:       ", plain, e.Play, belowStep) + v.formatCommand(f) + v.formatAdvice(steps, belowStep)
 }
 
 // formatCommand describes the failed command, if there is one.
@@ -53,19 +54,6 @@ func (v *view) formatCommand(f *runner.Failure) string {
 	}
 	if out := modules.LastLines(f.Output, 20); !strings.Contains(f.Error, strings.TrimSpace(out)) {
 		text += belowStep + "output:\n" + v.indentText(out, belowStep+"| ")
-	}
-	return text
-}
-
-// formatAdvice returns the "what to do" lines. Multiple steps are numbered.
-func (v *view) formatAdvice(f *runner.Failure) string {
-	label, text := "what to do: ", ""
-	if len(f.Next) < 2 {
-		return v.withLabel(label, bold, cmp.Or(strings.Join(f.Next, ""), f.Hint), belowStep)
-	}
-	for i, step := range f.Next {
-		text += v.withLabel(fmt.Sprintf("%s%d. ", label, i+1), bold, step, belowStep)
-		label = strings.Repeat(" ", len(label))
 	}
 	return text
 }

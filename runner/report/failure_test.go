@@ -63,7 +63,7 @@ func TestManyFailures(t *testing.T) {
 	got := renderEvents(t, Options{}, append(events, runner.Event{Event: runner.EventRecap, OK: &no, Check: &no,
 		Hosts: hosts}))
 	want := `  unreachable  db10  dial db10: i/o timeout
-             what to do: is it up?
+             Is it up?
   unreachable  db[11:312]  (see --log-file or --output json for details)
 
 RECAP
@@ -89,19 +89,19 @@ func TestARefusalIsShownInParts(t *testing.T) {
 	two := []string{"bring it back", "or remove\nit\x07"}
 	want := `  refused    db1  etcd: check
              db4 is a member
-             why:        it counts
-                         for the quorum
+             It counts
+             for the quorum.
              play:       etcd
-             what to do: 1. bring it back
-                         2. or remove
-                            it
+             Bring it back.
+             Or remove
+             it
   refused    db2 db3  etcd: check, for the same reason as db1
   refused    db5      etcd: check
              db4 is a member
-             why:        it counts
-                         for the quorum
+             It counts
+             for the quorum.
              play:       etcd
-             what to do: bring it back
+             Bring it back.
 `
 	got := renderEvents(t, Options{}, []runner.Event{
 		refused("db1", two...), refused("db2", two...), refused("db3", two...), refused("db5", two[0]),

@@ -62,6 +62,8 @@ type stampedEvent struct {
 	// Only a fault has these fields.
 	Code     fault.Code       `json:"code,omitempty"`
 	Object   string           `json:"object,omitempty"`
+	Headline string           `json:"headline,omitempty"`
+	Detail   string           `json:"detail,omitempty"`
 	Commands []advisedCommand `json:"commands,omitempty"`
 	Query    string           `json:"query,omitempty"`
 }
@@ -76,8 +78,12 @@ type advisedCommand struct {
 // exportEvent replaces an event's finding, whose format is internal, by the fields that scripts may rely on.
 func exportEvent(e runner.Event) stampedEvent {
 	f := e.Finding
-	e.Finding = runner.Finding{}
 	exported := stampedEvent{Event: e, Code: f.Code, Object: f.Object, Query: f.Query}
+	exported.Finding = runner.Finding{}
+	if f.Code != "" {
+		parts := splitFault(e)
+		exported.Headline, exported.Detail = parts.What, parts.Detail
+	}
 	for _, part := range f.Advice {
 		if line := part.CommandLine(); line != "" {
 			exported.Commands = append(exported.Commands, advisedCommand{line, part.Args, part.Host})

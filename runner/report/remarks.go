@@ -40,7 +40,10 @@ func (r *remarks) add(e runner.Event) {
 type remark struct {
 	hosts []string
 	text  string
+	event runner.Event // the first with that text
 }
+
+func (r remark) isFault() bool { return r.event.Step == runner.StepDiagnosis }
 
 // mergeLines converts the remarks to lines, merging identical warnings. If there are too many lines, it also merges
 // other remarks that are identical and adjacent.
@@ -58,7 +61,7 @@ func (r *remarks) mergeLines(text func(runner.Event) string) []remark {
 			continue
 		}
 		known[content] = len(list)
-		list = append(list, remark{hosts: []string{e.Host}, text: content})
+		list = append(list, remark{hosts: []string{e.Host}, text: content, event: e})
 	}
 	if len(list) <= maxRemarks {
 		return list
@@ -86,12 +89,21 @@ func (v *view) formatSection(c color, title string, r remarks, text func(runner.
 	more += r.more
 	column := 0
 	for _, l := range list {
-		column = max(column, min(displayWidth(formatHosts(l.hosts)), 34))
+		if !l.isFault() {
+			column = max(column, min(displayWidth(formatHosts(l.hosts)), 34))
+		}
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s\n", v.colorize(c, title))
-	for _, l := range list {
-		b.WriteString(v.remarkLine(plain, formatHosts(l.hosts), l.text, column))
+	for i, l := range list {
+		if i > 0 && (l.isFault() || list[i-1].isFault()) {
+			b.WriteString("\n")
+		}
+		if l.isFault() {
+			b.WriteString(v.formatFault(c, formatHosts(l.hosts), l.event))
+		} else {
+			b.WriteString(v.remarkLine(formatHosts(l.hosts), l.text, column))
+		}
 	}
 	if more > 0 {
 		fmt.Fprintf(&b, "  and %d more\n", more)
@@ -99,13 +111,13 @@ func (v *view) formatSection(c color, title string, r remarks, text func(runner.
 	return b.String()
 }
 
-func (v *view) remarkLine(c color, hosts, text string, column int) string {
+func (v *view) remarkLine(hosts, text string, column int) string {
 	if hosts == "" {
 		return v.indentText(text, "  ")
 	}
 	under := 2 + max(column, displayWidth(hosts)) + 2
 	lines := wrapText(text, v.columnsLeft(under))
-	return "  " + v.colorize(c, padRight(hosts, column)+"  ") + strings.Join(lines, "\n"+strings.Repeat(" ", under)) + "\n"
+	return "  " + padRight(hosts, column) + "  " + strings.Join(lines, "\n"+strings.Repeat(" ", under)) + "\n"
 }
 
 // reportSection returns what was done on each host, in the order of the run, and the
@@ -132,6 +144,9 @@ func (v *view) reportSection() string {
 func (v *view) planSection() string {
 	return v.formatSection(plain, "PLAN: what would interrupt a service, in this order", v.plans,
 		func(e runner.Event) string {
+			if e.Endless {
+				return e.Why + " (no writes for an unlimited time)"
+			}
 			if e.MS == 0 {
 				return e.Why
 			}

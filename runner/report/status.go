@@ -129,11 +129,24 @@ func (s *statusView) formatCluster(name string) string {
 			roles = append(roles, fact.Role)
 		}
 	}
-	slices.SortStableFunc(roles, func(a, b string) int { return slices.Index(s.view.Last, a) - slices.Index(s.view.Last, b) })
+	slices.SortStableFunc(roles, func(a, b string) int { return s.rankTable(a) - s.rankTable(b) })
 	for _, role := range roles {
 		text += "\n" + s.formatTable(role, func(e runner.Event) bool { return in(e) && e.Role == role })
 	}
 	return text + s.formatStatements(name) + s.formatNotes(name)
+}
+
+// rankTable puts the table of the databases first.
+func (s *statusView) rankTable(role string) int {
+	if role == "patroni" {
+		return -1
+	}
+	return slices.Index(s.view.Last, role) + 1
+}
+
+// nameColumn returns the heading for a fact, whose name is in the JSON output and cannot change.
+func nameColumn(fact string) string {
+	return cmp.Or(map[string]string{"first to end": "first to expire", "last trial": "last restore test"}[fact], fact)
 }
 
 // formatTable returns a table with a row for each host and a column for each fact.
@@ -145,10 +158,10 @@ func (s *statusView) formatTable(role string, in func(runner.Event) bool) string
 			if !in(e) || e.Host != row[0] {
 				continue
 			}
-			at := slices.Index(rows[0], e.Step)
+			at := slices.Index(rows[0], nameColumn(e.Step))
 			if at < 0 {
 				at = len(rows[0])
-				rows[0] = append(rows[0], e.Step)
+				rows[0] = append(rows[0], nameColumn(e.Step))
 			}
 			row = append(row, make([]string, max(0, at+1-len(row)))...)
 			row[at] = e.Why
@@ -311,7 +324,7 @@ func StatusData(hosts []string, clusterOf func(host string) string, use func(Clu
 			Facts:   s.inOrder(slices.DeleteFunc(slices.Clone(s.facts), isOther)), Notes: s.notesOf(cluster),
 		}
 		for i, e := range status.Faults {
-			status.Faults[i].Why = faultText(e)
+			status.Faults[i].Why, status.Faults[i].Finding = faultText(e), splitFault(e)
 		}
 		if len(status.Faults) > 0 {
 			status.State = s.faultyState(cluster)

@@ -64,30 +64,48 @@ func (s *statusView) formatImpact(impact runner.Impact, healthy bool) string {
 
 // formatFaults returns each cause, and below it its effects or their number.
 func (s *statusView) formatFaults(faults []diagnosis.Fault) string {
-	for _, f := range faults {
-		s.view.widenHostColumn(formatHosts(f.Hosts()))
-	}
 	var out strings.Builder
-	for _, f := range faults {
-		out.WriteString(s.view.remarkLine(red, formatHosts(f.Hosts()), describeFault(f.Cause), s.view.indent))
+	for i, f := range faults {
+		if i > 0 {
+			out.WriteString("\n")
+		}
+		out.WriteString(s.view.formatFault(red, formatHosts(f.Hosts()), f.Cause))
 		for _, e := range f.ListVariants() {
-			out.WriteString(s.view.remarkLine(plain, " ", "likewise on "+e.Host+": "+e.Why, s.view.indent))
+			out.WriteString(s.view.formatVariant(e, f.Cause))
 		}
-		effects := mergeEqual(f.Effects)
-		if len(effects) > 0 && !s.view.Verbose {
-			effects = []remark{{text: describeFolded(len(effects))}}
-		}
-		for _, e := range effects {
-			if len(e.hosts) > 0 {
-				e.text = "effect on " + formatHosts(e.hosts) + ": " + e.text
-			}
-			out.WriteString(s.view.remarkLine(plain, " ", e.text, s.view.indent))
-		}
+		out.WriteString(s.view.formatEffects(mergeEqual(f.Effects)))
 	}
 	if slices.ContainsFunc(faults, func(f diagnosis.Fault) bool { return hasCode(f.Cause) }) {
 		out.WriteString(s.view.formatCodeLegend())
 	}
 	return out.String()
+}
+
+// formatVariant returns what differs in another host's report of a fault.
+func (v *view) formatVariant(e, cause runner.Event) string {
+	own, first := splitFault(e), splitFault(cause)
+	if own.Advice.String() == first.Advice.String() {
+		own.Advice = nil
+	}
+	if own.Detail == first.Detail {
+		own.Detail = ""
+	}
+	return v.indentText("Likewise on "+e.Host+": "+own.What, belowFault) + v.formatDetail(own.Detail, belowFault+"  ") +
+		v.formatAdvice(own.Advice.ListSteps(), belowFault+"  ")
+}
+
+func (v *view) formatEffects(effects []remark) string {
+	if len(effects) > 0 && !v.Verbose {
+		return belowFault + v.colorize(dim, describeFolded(len(effects))) + "\n"
+	}
+	var text strings.Builder
+	for _, effect := range effects {
+		f := splitFault(effect.event)
+		line := "Effect on " + formatHosts(effect.hosts) + ": " + f.What + formatCodeAndQuery(effect.event)
+		text.WriteString(v.indentText(line, belowFault) + v.formatDetail(f.Detail, belowFault+"  ") +
+			v.formatAdvice(f.Advice.ListSteps(), belowFault+"  "))
+	}
+	return text.String()
 }
 
 func describeFolded(n int) string {
@@ -104,7 +122,7 @@ func mergeEqual(events []runner.Event) []remark {
 		text := describeFault(e)
 		i := slices.IndexFunc(list, func(r remark) bool { return r.text == text })
 		if i < 0 {
-			i, list = len(list), append(list, remark{text: text})
+			i, list = len(list), append(list, remark{text: text, event: e})
 		}
 		if !slices.Contains(list[i].hosts, e.Host) {
 			list[i].hosts = append(list[i].hosts, e.Host)

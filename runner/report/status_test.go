@@ -43,9 +43,11 @@ func TestStatus(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `orders: unhealthy
-  db3      no route to host [ssh-failed]
-  db1 db2  patroni: db3 does not answer
-  db1      etcd: db3 is not healthy
+  db3: no route to host  [ssh-failed]
+
+  db1 db2: patroni: db3 does not answer
+
+  db1: etcd: db3 is not healthy
   (docs/troubleshooting.md has a section for each [code])
 
   patroni  role     version  lag
@@ -73,7 +75,7 @@ func TestStatusBeginsWithTheCause(t *testing.T) {
 	r := Status(&out, Options{}, nil, []string{"db1", "db2"}, func(string) string { return "orders" })
 	r.Event(fault)
 	r.Event(cause)
-	const want = "orders: unhealthy\n  db2  preflight: / is full\n  db1  patroni: db2 does not stream\n"
+	const want = "orders: unhealthy\n  db2: preflight: / is full\n\n  db1: patroni: db2 does not stream\n"
 	if err := r.Close(); err != nil || out.String() != want {
 		t.Errorf("%v\ngot\n%s\nwant\n%s", err, out.String(), want)
 	}
@@ -89,7 +91,8 @@ func TestStatusInLines(t *testing.T) {
 	}
 	const both = `{"event":"cluster","cluster":"orders","ok":false}
 {"event":"status","host":"db2","state":"failed","why":"no route to host: is it up?",` +
-		`"cluster":"orders","code":"ssh-failed"}
+		`"cluster":"orders","code":"ssh-failed",` +
+		`"headline":"no route to host"}
 {"event":"status","host":"db1","role":"etcd","step":"role","why":"leader","cluster":"orders"}
 {"event":"cluster","cluster":"stock","ok":true}
 `
@@ -175,13 +178,17 @@ func TestStatusShowsTheImpactAndFoldsEffects(t *testing.T) {
   can fail over  no: no replica can take over
   can restore    no: the inventory has no backups
 
-  db2  db2 is down: neither SSH (timeout) nor db1 can reach it: start that host, or repair its network; or, if it is ` +
-		"lost for good, run `pgrun remove-node.yml -e host=db2` [host-down]\n"
+  db2 is down  [host-down]
+    Neither SSH (timeout) nor db1 can reach it.
+    Start that host, or repair its network.
+    Or, if it is lost for good, run:
+      pgrun remove-node.yml -e host=db2
+`
 	const legend = "  (docs/troubleshooting.md has a section for each [code])\n"
-	if want := head + "       (1 effect; -v shows it)\n" + legend; short.String() != want {
+	if want := head + "    (1 effect; -v shows it)\n" + legend; short.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &short, want)
 	}
-	if want := head + "       effect on db1: patroni: db2 is silent\n" + legend; verbose.String() != want {
+	if want := head + "    Effect on db1: patroni: db2 is silent\n" + legend; verbose.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &verbose, want)
 	}
 	got := strings.Split(strings.TrimSpace(lines.String()), "\n")
@@ -203,7 +210,7 @@ func TestARunFoldsEffectsToo(t *testing.T) {
 			r.Event(e)
 		}
 		r.Event(runner.Event{Event: runner.EventRecap})
-		if text := out.String(); !strings.Contains(text, "db1 db2  the cause") ||
+		if text := out.String(); !strings.Contains(text, "db1 db2: the cause") ||
 			strings.Contains(text, "a consequence") != verbose || strings.Contains(text, "(1 effect;") == verbose {
 			t.Errorf("verbose %v: got\n%s", verbose, text)
 		}

@@ -45,14 +45,13 @@ type Fault struct {
 // Finding returns that of the first report.
 func (f Fault) Finding() runner.Finding { return f.reports[0].Finding }
 
-// SplitAdvice returns the text with the advised commands set apart. What is wrong may quote users, so it stays text.
-func (f Fault) SplitAdvice() []Span {
-	cure := f.Finding().Advice.String()
-	what, hasAdvice := strings.CutSuffix(f.Text, cure)
-	if !hasAdvice {
-		return []Span{{Text: what}}
+// FormatHeadline returns the hosts and what is wrong. It names no host twice.
+func (f Fault) FormatHeadline() string {
+	hosts, what := strings.Join(f.Hosts, ", "), cmp.Or(f.Finding().What, f.Text)
+	if strings.HasPrefix(what, hosts+" ") {
+		return what
 	}
-	return append([]Span{{Text: what}}, splitCode(cure)...)
+	return hosts + ": " + what
 }
 
 // ListFaults returns each cause once.

@@ -212,8 +212,8 @@ func TestEffectsAreFolded(t *testing.T) {
 	}
 	page := render(t, c)
 	for _, want := range []string{
-		`<dt>Can write<dd><b class="bad">no</b>: there is no leader`, "<li><b>db1, db2</b> · is full\n<details>",
-		"<summary>1 effect</summary><ul><li><b>lb1, lb2</b> · has no server</ul>", "<br>cause: INFO: demoting",
+		`<dt>Can write<dd><b class="bad">no</b>: there is no leader`, "<li><b>db1, db2: is full</b>\n<details>",
+		"<summary>1 effect</summary><ul><li><b>lb1, lb2: has no server</b></ul>", "<br>cause: INFO: demoting",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
@@ -223,8 +223,8 @@ func TestEffectsAreFolded(t *testing.T) {
 
 func TestCommitsWaitAsTheLeaderSays(t *testing.T) {
 	for setting, want := range map[string]string{
-		`"db2"`: "commits wait for it", "ANY 1 (db2,db3)": "commits wait (quorum of 1)", "ANY 1 (db2)": "commits wait for it",
-		"db22": "commits do not wait", "": "commits do not wait",
+		`"db2"`: "synchronous", "ANY 1 (db2,db3)": "synchronous (quorum of 1)", "ANY 1 (db2)": "synchronous",
+		"db22": "asynchronous", "": "asynchronous",
 	} {
 		c := newCluster("shop")
 		c.Details["db1"] = []details.Detail{{Kind: details.Synchronous, Text: setting}}
@@ -255,7 +255,8 @@ func TestOnlyAdviceIsShownAsACommand(t *testing.T) {
 	if err := (Page{Time: time.Unix(now, 0), Clusters: []*Cluster{c}}).Write(&page); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"`b` hangs: run <code>pgrun site.yml</code>", ".md#stuck", "Query: `a` &lt;img"} {
+	for _, want := range []string{"`b` hangs</b>",
+		`<div class="command"><code>pgrun site.yml</code></div>`, ".md#stuck", "Query: `a` &lt;img"} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q", want)
 		}

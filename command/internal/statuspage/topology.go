@@ -189,20 +189,20 @@ func (c *Cluster) describeReplica(n *node, p runner.Peer) {
 	n.kind, n.edge = "replica", "async"
 	n.addLine(fact(details.FactState)+", lag ", fact(details.FactLag))
 	n.addLine("delayed by ", fact(details.FactDelay))
-	isWaitedFor, how := c.findMember(p.Name).Synchronous, "commits wait for it"
+	isWaitedFor, how := c.findMember(p.Name).Synchronous, "synchronous"
 	// The leader's setting is ahead of what Patroni has recorded in etcd.
 	for _, d := range c.listDetails(cmp.Or(c.listLeaders()...), details.Synchronous) {
 		isWaitedFor = slices.ContainsFunc(hostWord.FindAllString(d.Text, -1), func(name string) bool {
 			return strings.EqualFold(name, p.Name)
 		})
 		if found := quorumSetting.FindStringSubmatch(d.Text); found != nil {
-			how = "commits wait (quorum of " + found[1] + ")"
+			how = "synchronous (quorum of " + found[1] + ")"
 		}
 	}
 	if isWaitedFor {
 		n.edge = "sync"
 	} else {
-		how = "commits do not wait"
+		how = "asynchronous"
 	}
 	if len(c.listLeaders())+len(c.Skipped) > 0 { // without a leader there are no commits
 		n.addLine("", how)
@@ -257,7 +257,7 @@ func (c *Cluster) describePartner() []node {
 		n.faults = []string{other.State}
 	}
 	if lag := other.listValues("patroni", details.FactBehind); len(lag) > 0 && n.tier == tierReplica {
-		n.kind, n.parents, n.lines = "standby cluster", c.listLeaders(), []string{"lag " + lag[0], "commits do not wait"}
+		n.kind, n.parents, n.lines = "standby cluster", c.listLeaders(), []string{"lag " + lag[0], "asynchronous"}
 	}
 	return []node{n}
 }

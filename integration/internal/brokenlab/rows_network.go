@@ -11,7 +11,7 @@ const lostHostAdvice = "remove-node|recover-quorum|start (the|that) host"
 var networkRows = []Row{
 	{
 		name: "packet_loss", source: "https://github.com/patroni/patroni/issues/2364",
-		code: "packet-loss", facts: []string{"LEADER answers only at times", "packet loss"},
+		code: "packet-loss", facts: []string{"LEADER responds only intermittently", "packet loss"},
 		impact: impact{
 			writes: states{"partly", "unknown"}, failover: states{"yes", "no", "unknown"}, restore: states{"yes", "partly"},
 		},

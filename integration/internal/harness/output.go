@@ -8,14 +8,23 @@ import (
 	"testing"
 )
 
-// Output returns the run's stdout and stderr as a single line.
-func (r Result) Output() string { return strings.Join(strings.Fields(r.Stdout+r.Stderr), " ") }
+// Output returns the run's stdout and stderr as a single line. An advised command, which has a line of its own on the
+// screen, reads as in JSON: "run `COMMAND` on HOST".
+func (r Result) Output() string {
+	return strings.Join(strings.Fields(inlineCommands(r.Stdout+r.Stderr)), " ")
+}
+
+// Mentions reports whether the output contains a text, however the screen has laid its sentences out.
+func (r Result) Mentions(text string) bool {
+	out := r.Stdout + r.Stderr
+	return strings.Contains(out, text) || hasWords(out, text) || hasWords(r.Output(), text)
+}
 
 // WantMentions checks that the output contains each string, regardless of line wrapping.
 func (r Result) WantMentions(t *testing.T, texts ...string) Result {
 	t.Helper()
 	for _, text := range texts {
-		if !strings.Contains(r.Output(), text) {
+		if !r.Mentions(text) {
 			t.Errorf("the output lacks %q:\n%s", text, Tail(r.Stdout+r.Stderr, 4000))
 		}
 	}
@@ -24,7 +33,7 @@ func (r Result) WantMentions(t *testing.T, texts ...string) Result {
 
 func (r Result) WantOutput(t *testing.T, text string) Result {
 	t.Helper()
-	if out := r.Stdout + r.Stderr; !strings.Contains(out, text) || strings.Contains(out, "panic:") ||
+	if out := r.Stdout + r.Stderr; !r.Mentions(text) || strings.Contains(out, "panic:") ||
 		strings.Contains(out, "goroutine ") {
 		t.Errorf("the output has a panic or lacks %q:\n%s", text, Tail(out, 3000))
 	}

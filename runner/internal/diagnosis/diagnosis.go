@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
@@ -86,6 +87,9 @@ func toStatusEvent(e runner.Event) runner.Event {
 	}
 	if f.Text, f.What = e.Failure.Error, e.Failure.Error; e.Failure.Hint != "" {
 		f = f.Cure(e.Failure.Error, advice.Parse(e.Failure.Hint))
+	}
+	if r := e.Failure; r.What != "" && len(r.Next) > 0 {
+		f = f.Cure(r.What, advice.Parse(strings.Join(r.Next, "; "))).Explain("%s", r.Why)
 	}
 	status := NewEvent(e.Host, f)
 	status.Role = e.Role

@@ -135,7 +135,8 @@ func isRepeat(first, e runner.Event) bool {
 }
 
 func (f *Fault) addEffect(e runner.Event) {
-	e.Why, e.Finding.Advice = cmp.Or(e.Finding.What, e.Why), nil
+	e.Finding.Text = e.Why
+	e.Why, e.Finding.Advice = e.Finding.Describe(), nil
 	f.Effects = append(f.Effects, e)
 }
 
@@ -196,10 +197,10 @@ func adviseRemoval(faults []Fault, impact runner.Impact) {
 }
 
 func (f *Fault) addAdvice(more advice.Advice) {
-	setCure(&f.Cause, f.Cause.Finding.What, f.Cause.Finding.Advice.Add(more))
+	setCure(&f.Cause, f.Cause.Finding.What, f.Cause.Finding.Detail, f.Cause.Finding.Advice.Add(more))
 }
 
-func setCure(e *runner.Event, what string, cure advice.Advice) {
-	e.Finding = e.Finding.Cure(what, cure)
+func setCure(e *runner.Event, what, detail string, cure advice.Advice) {
+	e.Finding = e.Finding.Cure(what, cure).Explain("%s", detail)
 	e.Why = e.Finding.Text
 }

@@ -91,7 +91,7 @@ func TestOneCauseIsOneFault(t *testing.T) {
 		"a dead leader": {
 			events: append(missMember("db1", "db2", "db3"), failLogin("db1"), breakLink("db2", "db1", 0),
 				breakLink("lb1", "db1", 0), breakLink("db3", "db1", 2379), noWriter, alert),
-			causes: []string{"db1 is down: neither SSH (timeout) nor db2, lb1 can reach it"},
+			causes: []string{"db1 is down: Neither SSH (timeout) nor db2, lb1 can reach it"},
 		},
 		"a frozen host, which accepts connections": {
 			events: append(missMember("db1", "db2"), failLogin("db1"), noWriter),
@@ -114,7 +114,7 @@ func TestOneCauseIsOneFault(t *testing.T) {
 			events: slices.Concat(missMember("db1", "db2", "db3"), missMember("db2", "db1"), list(noWriter,
 				breakLink("db1", "db2", 2379), breakLink("db1", "db3", 2380), breakLink("db2", "db1", 8008),
 				loseQuorum("db1", runner.FaultSymptom, "db2", "db3"), newFault("db1", "pgbackrest", "error", runner.Finding{}))),
-			causes: []string{"db1 is cut off from db2, db3: these hosts are up, but cannot connect on ports 2379, 2380, 8008"},
+			causes: []string{"db1 is cut off from db2, db3: These hosts are up, but cannot connect on ports 2379, 2380, 8008"},
 		},
 		"a site that is cut off": {
 			events: list(breakLink("db2", "db1", 1), breakLink("db3", "db1", 1), breakLink("lb1", "db3", 1),

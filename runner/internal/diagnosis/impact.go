@@ -59,7 +59,7 @@ func (v views) assessWrites() runner.Verdict {
 	leader, found := v.findLeader()
 	switch {
 	case !found && isLossy(v.faults, v.bestView().Leader):
-		return unknown("the leader %s answers only at times, and still holds its lock", v.bestView().Leader)
+		return unknown("the leader %s responds only intermittently, and still holds its lock", v.bestView().Leader)
 	case !found:
 		return cmp.Or(v.explainBlindness(), v.explainNoLeader())
 	case leader.StandbyLeader:
@@ -74,7 +74,7 @@ func (v views) assessWrites() runner.Verdict {
 	if verdict.State != runner.VerdictYes {
 		return verdict
 	}
-	return newVerdict(runner.VerdictPartly, "the leader %s answers only at times", leader.Name)
+	return newVerdict(runner.VerdictPartly, "the leader %s responds only intermittently", leader.Name)
 }
 
 func (v views) explainNoLeader() runner.Verdict {
@@ -165,7 +165,7 @@ func (v views) assessPath(
 func (v views) explainSilentBalancer(host string, ability runner.Ability) runner.Verdict {
 	for _, e := range v.faults {
 		if e.Host == host && e.Role == roleHAProxy && e.Finding.Hinders&ability != 0 {
-			return runner.Verdict{State: runner.VerdictPartly, Why: summarize(e)}
+			return runner.Verdict{State: runner.VerdictPartly, Why: describeHarm(e, ability)}
 		}
 	}
 	return no("HAProxy is not serving on %s", host)
@@ -192,7 +192,7 @@ func (v views) listEntries() ([]string, runner.Verdict) {
 func (v views) unlessHindered(verdict runner.Verdict, ability runner.Ability, hosts []string) runner.Verdict {
 	for _, e := range v.faults {
 		if e.Finding.Hinders&ability != 0 && (e.Finding.Code.IsReplicated() || slices.Contains(hosts, subjectOf(e))) {
-			return runner.Verdict{State: runner.VerdictPartly, Why: summarize(e)}
+			return runner.Verdict{State: runner.VerdictPartly, Why: describeHarm(e, ability)}
 		}
 	}
 	return verdict
@@ -251,7 +251,7 @@ func (v views) listCandidates(view observed.Cluster, leader string) (names []str
 func (v views) whyDamaged(host string) string {
 	for _, e := range v.faults {
 		if e.Host == host && codes(fault.DataCorrupted, fault.ChecksumFailures).has(e) {
-			return summarize(e)
+			return host + " would take over with damaged data"
 		}
 	}
 	return ""

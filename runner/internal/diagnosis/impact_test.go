@@ -92,7 +92,7 @@ func (s *scene) diagnose() ([]Fault, runner.Impact) {
 }
 
 func block(host string, f runner.Finding) func(*scene) {
-	f.What = "blocked"
+	f.What, f.Harm = "the cause", "blocked"
 	return func(s *scene) { s.faults = list(newFault(host, "role", "blocked: advice", f)) }
 }
 
@@ -156,9 +156,9 @@ func TestImpact(t *testing.T) {
 			block("db1", runner.Finding{Code: fault.PasswordExpired, Hinders: runner.Writes | runner.Reads}),
 			"partly partly yes yes", "blocked",
 		},
-		"a long reason": {func(s *scene) {
-			s.faults = list(newFault("db1", "preflight", strings.Repeat("full ", 50), runner.Finding{Hinders: runner.Writes}))
-		}, "partly yes yes yes", "full full ...;"},
+		"no harm is given": {func(s *scene) {
+			s.faults = list(newFault("db1", "preflight", "full", runner.Finding{Hinders: runner.Writes}))
+		}, "partly yes yes yes", "some clients cannot write on db1;"},
 		"a full replica": {
 			block("db2", runner.Finding{Stops: runner.Writes | runner.Reads}), "yes yes yes yes", "on db3, through lb1",
 		},
@@ -203,14 +203,16 @@ func TestASilentBalancerAtItsLimitServesSomeClients(t *testing.T) {
 	s.faults = list(newFault("lb1", roleHAProxy, "full", runner.Finding{
 		Code: fault.BalancerClientLimit, Hinders: runner.Writes | runner.Reads,
 	}))
-	if got := s.assess(); got.Writes.State != runner.VerdictPartly || got.Reads.Why != "lb1: full" {
+	if got := s.assess(); got.Writes.State != runner.VerdictPartly || got.Reads.Why != "some clients cannot connect on lb1" {
 		t.Errorf("%+v", got)
 	}
 }
 
 func TestADamagedMemberIsNotOfferedForAFailover(t *testing.T) {
 	for _, code := range []fault.Code{fault.DataCorrupted, fault.ChecksumFailures} {
-		for host, want := range map[string]runner.Verdict{"db1": yes("to db2"), "db2": no("db2: blocked")} {
+		for host, want := range map[string]runner.Verdict{
+			"db1": yes("to db2"), "db2": no("db2 would take over with damaged data"),
+		} {
 			s := newScene()
 			block(host, runner.Finding{Code: code})(s)
 			if got := s.assess().Failover; got != want {
@@ -231,12 +233,11 @@ func TestImpactOfAClosedCluster(t *testing.T) {
 	}
 }
 
-func TestTheImpactQuotesTheServersError(t *testing.T) {
-	const what = "logins of the role app in the database shop are refused by PostgreSQL on db1; at least 14 errors in " +
-		`65 s, the last 1 s ago from 10.0.0.9 (28P01 password authentication failed; User "app" has an expired password.)`
+func TestImpactDoesNotRepeatCause(t *testing.T) {
 	s := newScene()
-	s.faults = list(newFault("db1", rolePatroni, what+": advice", runner.Finding{What: what, Hinders: runner.Writes}))
-	if got := s.assess().Writes.Why; got != "db1: "+what {
+	s.faults = list(newFault("db2", rolePatroni, "db2 is catching up (299 MB behind)",
+		runner.Finding{Code: fault.ReplicaCatchingUp, Stops: runner.Failover}))
+	if got := s.assess().Failover; got != no("db2 is too far behind to take over") {
 		t.Error(got)
 	}
 }

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -35,8 +34,9 @@ func foldLosses(ordered []runner.Event) (faults []Fault, rest []runner.Event) {
 		cause := NewEvent(host, runner.Finding{
 			Code: fault.PacketLoss, Object: host, Layer: runner.LayerNetwork, Kind: runner.FaultCause,
 			Hosts: append([]string{host}, peers...),
-		}.Cure(fmt.Sprintf("%s answers only at times: there is packet loss between it and %s", host, describePeers(peers)),
-			advice.Say("repair its network; see ").CommandOn(host, "ip -s link").Say(" for errors and drops")))
+		}.Cure(host+" responds only intermittently",
+			advice.Say("repair its network; look for errors and drops with ").CommandOn(host, "ip -s link")).
+			Explain("There is packet loss between %s and %s.", host, describePeers(peers)))
 		cause.Cluster = effects[0].Cluster
 		faults = append(faults, newLinkFault(cause, effects))
 	}

@@ -17,8 +17,9 @@ func losePackets(from, to string) runner.Event {
 }
 
 func TestPacketLossIsOneFaultWhicheverProbesFail(t *testing.T) {
-	const want = "db1 answers only at times: there is packet loss between it and several other hosts: repair its " +
-		"network; see `ip -s link` on db1 for errors and drops; or, since it is the leader, run `pgrun switchover.yml`"
+	const want = "db1 responds only intermittently: There is packet loss between db1 and several other hosts: " +
+		"repair its network; look for errors and drops with `ip -s link` on db1; or, since it is the leader, " +
+		"run `pgrun switchover.yml`"
 	byChance := append(missMember("db1", "db2"), breakLink("db3", "db1", 0), breakLink("db1", "lb1", 5000),
 		loseQuorum("db1", runner.FaultSymptom, "db2", "db3"), missMember("db3", "db1")[1], noWriter, failLogin("db1"))
 	for subset := range 1 << len(byChance) {

@@ -35,12 +35,13 @@ func confirmDeadHosts(faults []runner.Event) {
 		switch slices.Sort(witnesses); {
 		case len(witnesses) > 0:
 			host.Finding.Code = fault.HostDown
-			setCure(host, fmt.Sprintf("%s is down: neither SSH (%s) nor %s can reach it", host.Host, host.Finding.What,
+			setCure(host, host.Host+" is down", fmt.Sprintf("Neither SSH (%s) nor %s can reach it.", host.Finding.What,
 				joinHosts(slices.Compact(witnesses))), advice.Say("start that host, or repair its network"))
 		case isMissed:
 			host.Finding.Code = fault.HostHung
-			setCure(host, fmt.Sprintf("%s may hang: the other hosts miss its services, and pgrun cannot log in (%s)",
-				host.Host, host.Why), advice.Say("if it hangs, restart that host"))
+			setCure(host, host.Host+" may hang",
+				fmt.Sprintf("Its services do not respond to the other hosts, and pgrun cannot log in (%s).", host.Why),
+				advice.Say("if it hangs, restart that host"))
 		default:
 			continue
 		}
@@ -150,13 +151,13 @@ func describeSplit(group []runner.Event) Fault {
 	if len(few) > 1 {
 		verb = "are"
 	}
-	what := fmt.Sprintf("%s %s cut off from %s: these hosts are up, but cannot connect on %s", joinHosts(few), verb,
-		joinHosts(many), listPorts(group))
+	what := fmt.Sprintf("%s %s cut off from %s", joinHosts(few), verb, joinHosts(many))
 	cause := NewEvent(few[0], runner.Finding{
 		Code: fault.NetworkPartition, Object: strings.Join(few, ", "),
 		Layer: runner.LayerNetwork, Kind: runner.FaultCause, Hosts: slices.Concat(few, many),
-	}.Cure(what, advice.Say("repair the network, or open the firewalls on them and between them; see ").
-		CommandOn(few[0], "sudo nft list ruleset")))
+	}.Cure(what, advice.Say("repair the network, or open the firewalls on them and between them; list the rules with ").
+		CommandOn(few[0], "sudo nft list ruleset")).
+		Explain("These hosts are up, but cannot connect on %s.", listPorts(group)))
 	cause.Cluster = first.Cluster
 	f := newLinkFault(cause, group)
 	if len(few) < len(many) {

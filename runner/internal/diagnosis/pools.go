@@ -29,13 +29,13 @@ func FindPoolFaults(records []runner.Event, clusterOf func(host string) string) 
 			continue
 		}
 		f := runner.Finding{
-			Code: state.Code, Object: state.Object, Query: state.Query,
+			Code: state.Code, Object: state.Object, Query: state.Query, Harm: state.Harm,
 			Layer: runner.LayerClients, Kind: runner.FaultCause, Hinders: runner.Writes,
 		}
 		if !state.IsOnLeader {
 			f.Hinders = runner.Reads
 		}
-		found := NewEvent(e.Host, f.Cure(state.What, state.Advice))
+		found := NewEvent(e.Host, f.Cure(state.What, state.Advice).Explain("%s", state.Detail))
 		found.Role = e.Role
 		faults = append(faults, found)
 	}

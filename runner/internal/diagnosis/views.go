@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/pgrun/pgrun/internal/observed"
 	"github.com/pgrun/pgrun/internal/record"
@@ -119,11 +118,11 @@ func (v views) findLeader() (observed.Member, bool) {
 	return observed.Member{}, false
 }
 
-// whyStopped returns what keeps a host from giving an ability, or "".
+// whyStopped returns the harm if a fault keeps a host from giving an ability, or "".
 func (v views) whyStopped(host string, ability runner.Ability) string {
 	for _, e := range v.faults {
 		if e.Finding.Stops&ability != 0 && subjectOf(e) == host {
-			return summarize(e)
+			return describeHarm(e, ability)
 		}
 	}
 	return ""
@@ -135,20 +134,4 @@ func subjectOf(e runner.Event) string {
 		return e.Finding.Hosts[0]
 	}
 	return e.Host
-}
-
-// summarize names a fault in a few words.
-func summarize(e runner.Event) string {
-	what, maxLength := cmp.Or(e.Finding.What, e.Why), 160
-	if e.Finding.What != "" { // it has no advice, and may end with the server's error
-		maxLength *= 2
-	}
-	if len(what) > maxLength {
-		what, _, _ = strings.Cut(what[:maxLength], "`") // half of a command may do something else
-		if end := strings.LastIndexByte(what, ' '); end > 0 {
-			what = what[:end]
-		}
-		what = strings.ToValidUTF8(what, "") + " ..."
-	}
-	return subjectOf(e) + ": " + what
 }
