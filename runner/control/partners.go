@@ -264,7 +264,7 @@ func (r *run) splitBrainRefusal(cluster string) *runner.Refusal {
 	case newer.Primary == "":
 		return runner.Refusing("%s (%s) accepts writes, but %s has taken over from it by a failover, and is down",
 			older.Name, older.Primary, newer.Name).Because("%s lacks the commits since that failover", older.Name).
-			Next("bring %s back, which fences %s: `pgrun start.yml %s`, or site.yml if stop.yml did not stop it",
+			Next("bring %s back, which fences %s: `pgrun start.yml %s`; or, if stop.yml did not stop it, use site.yml",
 				newer.Name, older.Name, r.plan.limitFlag(newer.Name)).Next(rejoin, older.Name)
 	case !isSuperseded:
 		return refusal.Next("choose the cluster that stays primary, and fence the other: `pgrun region-failover.yml -e "+

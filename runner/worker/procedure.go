@@ -99,7 +99,7 @@ func (s *session) refuseIfParked(p runner.Procedure, j *runner.Journal, steps []
 		return nil
 	}
 	return runner.Refusing("this run needs all hosts, but %s keeps %s out of service", p.Name,
-		strings.Join(j.Parked, ", ")).Next("finish that procedure first: %s", j.What)
+		strings.Join(j.Parked, ", ")).Because("%s", j.What).Next("finish that procedure first")
 }
 
 // checkRunAllowed refuses a run that the procedure in progress does not allow.

@@ -129,12 +129,13 @@ func keepKinds(findings []runner.Finding, kinds ...runner.FaultKind) []runner.Fi
 
 func (r *watchedReader) describeUnread(err error) runner.Finding {
 	f := runner.Finding{Code: fault.StateUnknown, Kind: runner.FaultUnknown}
-	what := "its state is unknown, since pgrun could not read it (" + err.Error() + ")"
+	const what = "the service's state is unknown"
+	f = f.With(what)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !errors.As(err, new(*net.OpError)):
-		return f.Cure(what, advice.Run("site.yml").Say(", which writes that file"))
+		f = f.Cure(what, advice.Say("to write that file, ").Run("site.yml"))
 	case !r.isRoot:
-		return f.Cure(what, advice.Say("pgrun needs root on this host, so start it as root or as a user who may use sudo"))
+		f = f.Cure(what, advice.Say("pgrun needs root on this host, so start it as root or as a user who may use sudo"))
 	}
-	return f.With(what)
+	return f.Explain("pgrun could not read it (%v).", err)
 }

@@ -34,14 +34,14 @@ var errorRows = []Row{
 	},
 	{
 		name: "stale_password_at_pooler",
-		code: "logins-refused", facts: []string{"lb1", `role app\b`, "authentication failed"}, onlyWarns: true,
+		code: "logins-refused", facts: []string{"lb1", `role "app"`, "authentication failed"}, onlyWarns: true,
 		impact:    impact{writes: states{"partly"}},
 		inject:    func(s *scene) { s.retryStalePassword(s.endpoint) },
 		actAdvice: "or stop it", act: (*scene).endSessions,
 	},
 	{
 		name: "stale_password_at_server",
-		code: "logins-refused", facts: []string{"LEADER", `role app\b`, "28P01"}, onlyWarns: true,
+		code: "logins-refused", facts: []string{"LEADER", `role "app"`, "28P01"}, onlyWarns: true,
 		impact:    impact{writes: states{"partly"}},
 		inject:    func(s *scene) { s.retryStalePassword(s.writesPort) },
 		actAdvice: "or stop it", act: (*scene).endSessions,

@@ -74,7 +74,8 @@ func (r *Report) addCrashes(from source, crashes history.Crashes, now time.Time)
 		Hinders: from.abilities, Query: clean(cmp.Or(last.Message.Statement, running)),
 	}
 	why, cure := explainCrash(from, last, f.Query != "")
-	r.Findings = append(r.Findings, f.Cure(what+why+quoted, cure))
+	f.Harm = "sessions on " + from.host.Name + " keep being disconnected"
+	r.Findings = append(r.Findings, f.Cure(from.title+" keeps crashing", cure).Explain("%s%s%s.", what, why, quoted))
 }
 
 const lessMemory = "lower work_mem, maintenance_work_mem or max_connections in postgres.parameters, " +

@@ -27,12 +27,12 @@ func (s *series) describeVictim() string {
 	}
 	who := "some clients"
 	if s.last.User != "" && s.last.User != "[unknown]" {
-		who = "the role " + clean(s.last.User)
+		who = `role "` + clean(s.last.User) + `"`
 	} else if s.Fault == fault.BackgroundErrors || s.Fault == fault.DataCorrupted {
 		who = "the " + cmp.Or(clean(s.last.Process), "server")
 	}
 	if s.last.Database != "" && s.last.Database != "[unknown]" {
-		who += " in the database " + clean(s.last.Database)
+		who += ` in database "` + clean(s.last.Database) + `"`
 	}
 	return who
 }
@@ -65,34 +65,34 @@ func (s *series) toFinding(from source, now time.Time) runner.Finding {
 		Code: s.Fault, Object: clean(s.last.User), Layer: runner.LayerClients, Hinders: from.abilities,
 		Query: clean(s.last.Statement),
 	}
-	format, cure := "statements of %s fail at %s", adviseByState(from, s.last)
+	who := s.describeVictim()
+	what, cure := "statements of "+who+" fail", adviseByState(from, s.last)
+	f.Harm = "some statements fail on " + from.host.Name
 	switch s.Fault {
 	case fault.LoginsRefused:
-		format, cure = "logins of %s are refused by %s", adviseLogin(from, s.last)
+		what, cure, f.Harm = "logins of "+who+" are refused", adviseLogin(from, s.last), ""
 	case fault.InsufficientResources:
 		if pgcodes.IsFailedStart(s.last) {
-			format, cure, f.Object, f.Kind = "%s fail at %s", adviseFailedStart(from, s.last), newConnections, runner.FaultCause
+			what, cure, f.Object, f.Kind = who+" fail", adviseFailedStart(from, s.last), newConnections, runner.FaultCause
+			f.Harm = "only connected clients are served on " + from.host.Name
 		}
 	case fault.PoolerErrors:
-		format = "connections of %s fail at %s"
+		what, f.Harm = "connections of "+who+" fail", ""
 	case fault.PoolSessionState:
-		format, f.Object, f.Hinders = "notifications for %s are lost in the pool of %s", f.Object+"/LISTEN", 0
+		what, f.Object, f.Hinders = "notifications for "+who+" are lost in the pool", f.Object+"/LISTEN", 0
 		cure = pooling.AdviseReconnect("give the client that runs LISTEN " + pooling.UseDirect)
 	case fault.ReadOnlySessions:
-		format, cure, f.Hinders = "sessions of %s are read-only at %s, the primary", s.adviseReadOnly(from), runner.Writes
+		what, cure, f.Hinders = "sessions of "+who+" are read-only on the primary", s.adviseReadOnly(from), runner.Writes
 	case fault.BackgroundErrors:
-		format, f.Layer, f.Hinders = "%s keeps failing at %s", runner.LayerOther, 0
+		what, f.Layer, f.Hinders = who+" keeps failing", runner.LayerOther, 0
 	case fault.DataCorrupted:
-		format, cure = "%s has met damaged data at %s", s.adviseRepair(from)
+		what, cure = cmp.Or(s.relation, "data")+" is damaged", s.adviseRepair(from)
 		if f.Object, f.Kind = from.host.Name, runner.FaultCause; now.Sub(s.end()) > maxSilence {
 			f.Hinders = 0
 		}
+		return f.Cure(what, cure).Explain("For %s, %s logged %s.", who, from, s.describeErrors(now))
 	}
-	what := fmt.Sprintf(format, s.describeVictim(), from)
-	if s.relation != "" {
-		what += ", in the " + s.relation
-	}
-	return f.Cure(what+"; "+s.describeErrors(now), cure)
+	return f.Cure(what, cure).Explain("%s logged %s.", from, s.describeErrors(now))
 }
 
 func isPreparedStatementError(m hostlog.Message) bool {
@@ -107,11 +107,11 @@ func adviseByState(from source, m hostlog.Message) advice.Advice {
 	more := journal.More(from.host.Name, from.unit)
 	switch m.State {
 	case "2200H":
-		return advice.Say("raise the limit with ALTER SEQUENCE; if it is that of the type, first change the column to " +
-			"bigint, which rewrites the table")
+		return advice.Say("raise the limit with ALTER SEQUENCE; if the type allows no more, first change the column " +
+			"to bigint, which rewrites the table")
 	case "40001", "40P01":
-		return advice.Say("WAL replay cancels them; in postgres.parameters, raise max_standby_streaming_delay, which " +
-			"lets replicas lag, or turn hot_standby_feedback on")
+		return advice.Say("WAL replay cancels the statements; in postgres.parameters, raise " +
+			"max_standby_streaming_delay, which lets replicas lag, or turn hot_standby_feedback on")
 	case "26000", "42P05":
 		return advice.Say("a pool in transaction mode does not keep what PREPARE has made; let the driver prepare " +
 			"statements, or set pgbouncer.pool_mode to session")
@@ -136,8 +136,8 @@ func adviseFailedStart(from source, m hostlog.Message) advice.Advice {
 	host := from.host.Name
 	switch {
 	case pgcodes.IsSegmentLost(m): // restart.yml would have to log in
-		cure := advice.Say("something has deleted its files in /dev/shm, as logind does unless RemoveIPC is off; only a "+
-			"restart brings them back, so ").RunOn(host, "sudo systemctl restart patroni")
+		cure := advice.Say("something has deleted PostgreSQL's files in /dev/shm, as logind does unless RemoveIPC is "+
+			"off; to create them again, ").RunOn(host, "sudo systemctl restart patroni")
 		if from.abilities&runner.Writes != 0 {
 			cure = cure.Say(", which may cause a failover")
 		}
@@ -161,8 +161,8 @@ func adviseLogin(from source, m hostlog.Message) advice.Advice {
 	}
 	switch {
 	case m.State == "28P01", mentions("SASL auth", "password auth"):
-		return advice.Say("give the client the role's password, or stop it; if the password was changed outside the " +
-			"inventory, ").Run("site.yml")
+		return advice.Say("give the client the role's password, or stop the client; if the password was changed " +
+			"outside the inventory, ").Run("site.yml")
 	case lacksRule(m):
 		return advice.Say("if the client is wanted, let it use TLS, or add a rule to postgres.hba and ").Run("site.yml")
 	case m.State == "53300", mentions("connections exceeded"):

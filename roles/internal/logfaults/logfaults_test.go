@@ -75,7 +75,7 @@ func TestServer(t *testing.T) {
 		for name, c := range map[string]struct{ log, code, words string }{
 			"the application's":     {repeat(unique, 99, 0, 1), "", "23505 (100)"},
 			"a few wrong passwords": {strings.Repeat(repeat(password, 280, 0, 20), 2), "", "28P01 (30)"},
-			"refused":               {repeat(password, 60, 5, 5), "logins-refused", "role app in the database shop"},
+			"refused":               {repeat(password, 60, 5, 5), "logins-refused", `role "app" in database "shop"`},
 			"no longer refused":     {repeat(password, 90, 25, 5), "", "had 14 errors in 65 s, the last 25 s ago"},
 			"a reload":              {repeat(password, 60, 5, 5) + once(postmaster+`"SIGHUP empfangen"`, 1), "", "had 12"},
 			"pgrun's own":           {repeat(edit(password, "app", "pgrun_probe"), 60, 0, 5), "", "[]"},
@@ -85,7 +85,7 @@ func TestServer(t *testing.T) {
 			"its session has ended": {repeat(edit(readOnly, ":7", ":8"), 6, 1, 1), "", "had 6 errors"},
 			"before a promotion":    {repeat(readOnly, 30, 1, 1) + once(postmaster+`"Datenbanksystem ist bereit"`, 1), "", ""},
 			"damage":                {once(damaged, 3000), "data-corrupted", "switchover.yml"},
-			"which table":           {once(damaged, 1), "data-corrupted", "in the table public.orders;"},
+			"which table":           {once(damaged, 1), "data-corrupted", "table public.orders is damaged"},
 			"an index":              {once(edit(damaged, "shop", "crm"), 1), "data-corrupted", "then rebuild the index"},
 			"old damage":            {once(damaged, 4000), "", "[]"},
 			"a dropped table":       {once(edit(damaged, "5/9", "5/8"), 1), "", ""},
@@ -124,7 +124,7 @@ func TestSessionsThatCannotStart(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			_, o := newServer(repeat(fields, 12, 8, 2) + repeat(strings.Replace(fields, "app", "pgbouncer", 1), 6, 2, 2))
 			r := ReadServer(t.Context(), o, true, nameFile)
-			check(t, cure, r, "insufficient-resources", "new connections fail at PostgreSQL on db1; 6 errors")
+			check(t, cure, r, "insufficient-resources", "new connections fail: PostgreSQL on db1 logged 6 errors")
 			check(t, cure, r, "insufficient-resources", cure)
 		})
 	}
@@ -159,7 +159,7 @@ func TestPooler(t *testing.T) {
 		goesOn      bool
 		code, words string
 	}{
-		{"SASL authentication failed", true, "logins-refused", "role a@b in the database shop are refused by PgBouncer"},
+		{"SASL authentication failed", true, "logins-refused", `role "a@b" in database "shop" are refused: PgBouncer`},
 		{"SASL authentication failed", false, "", "from [fd00::9]"},
 		{noServer, true, "pooler-errors", "knows no cure"},
 		{noServer, false, "", "had 31 errors"}, // a failover has just ended
@@ -199,7 +199,7 @@ func TestClientsOfABarredDatabaseAreANote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		denied := strings.Replace(password, "28P01", "42501", 1)
 		for _, c := range []struct{ fields, barred, code, words string }{
-			{denied, "shop", "", "has barred"}, {readOnly, "shop", "", "has barred"},
+			{denied, "shop", "", "blocks connections"}, {readOnly, "shop", "", "blocks connections"},
 			{denied, "crm", "logins-refused", "42501"}, {password, "shop", "logins-refused", "28P01"},
 		} {
 			_, o := newServer(repeat(c.fields, 60, 5, 5))

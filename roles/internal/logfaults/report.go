@@ -36,7 +36,7 @@ func (r *Report) ExcuseBarred(databases []string) {
 		isMeant := slices.Contains(databases, m.Database) &&
 			(f.Code == fault.LoginsRefused && m.State == "42501" || f.Code == fault.ReadOnlySessions || m.State == "57P01")
 		if isMeant {
-			r.addNote("since an import has barred the database, " + f.What)
+			r.addNote("since an import blocks connections to the database, " + f.Describe())
 		}
 		return isMeant
 	})
@@ -67,7 +67,8 @@ func (s source) String() string { return s.title + " on " + s.host.Name }
 
 func (r *Report) addUnread(from source, err error) {
 	f := runner.Finding{Code: fault.StateUnknown, Object: from.title + "'s log", Kind: runner.FaultUnknown}
-	r.Findings = append(r.Findings, f.With(fmt.Sprintf("the errors of %s are unknown: %v", from, err)))
+	r.Findings = append(r.Findings, f.With(fmt.Sprintf("the errors of %s are unknown", from)).
+		Explain("Its log could not be read (%v).", err))
 }
 
 // maxPerCode keeps a fault that hits a thousand roles from filling the screen.
@@ -90,7 +91,7 @@ func (r *Report) addSeries(from source, list []*series, now time.Time) {
 			}
 		case notes < maxPerCode:
 			notes++
-			r.addNote(fmt.Sprintf("at %s, %s had %s", from, s.describeVictim(), s.describeErrors(now)))
+			r.addNote(fmt.Sprintf("in %s, %s had %s", from, s.describeVictim(), s.describeErrors(now)))
 		}
 	}
 }

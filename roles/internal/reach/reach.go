@@ -71,24 +71,25 @@ func (t Target) probe(ctx context.Context, o *runner.Observer) runner.Finding {
 		Layer: runner.LayerNetwork, Kind: runner.FaultNoConnection, Hosts: []string{t.Peer.Name},
 		Link: runner.Link{To: t.Peer.Name, Port: t.Port.Number},
 	}
-	var why string
+	var why, condition string
 	switch {
 	case t.Listens:
-		why, f.Certain, f.Link.IsBlocked = "the host is up, so a firewall blocks the port; open the port", true, true
+		why, f.Certain, f.Link.IsBlocked = "The host is up, so a firewall blocks the port.", true, true
 	case !refused && t.isHostUp(ctx, o): // the kernel also drops connections once a frozen service's backlog is full
-		why = "the host is up, so the service hangs or a firewall blocks the port; if the service responds on its own " +
-			"host, open the port"
+		why = "The host is up, so the service hangs or a firewall blocks the port."
+		condition = "if the service responds on its own host, "
 		f.Certain, f.Link.IsBlocked = true, true
 	case refused:
-		why, f.Settles = "the connection is refused; if the service runs, open the port", 15*time.Second
+		why, condition, f.Settles = "The connection is refused.", "if the service runs, ", 15*time.Second
 		f.Link.IsBlocked = true
 	default:
 		return f.Cure(fmt.Sprintf("%s does not respond on port %d (%s)", t.Peer.Name, t.Port.Number, t.Port.What),
 			advice.Say("start that host; if it is up, check the network and its firewall"))
 	}
 	what := fmt.Sprintf("%s cannot connect to port %d of %s (%s)", o.Host.Name, t.Port.Number, t.Peer.Name, t.Port.What)
-	return f.Cure(what, advice.Say(why+" in the firewalls of both hosts and between them, then ").Run("site.yml").
-		Say("; see ").CommandOn(t.Peer.Name, "sudo nft list ruleset"))
+	cure := advice.Say(condition+"open the port in the firewalls of both hosts and between them, then ").Run("site.yml").
+		Say("; list the rules with ").CommandOn(t.Peer.Name, "sudo nft list ruleset")
+	return f.Cure(what, cure).Explain("%s", why)
 }
 
 // isHostUp reports whether the target's host responds on the port of another service.

@@ -100,8 +100,8 @@ func (p Proxy) newFinding() runner.Finding {
 func (p Proxy) findCauses(ctx context.Context, o *runner.Observer, pid int) []runner.Finding {
 	f := p.newFinding()
 	if strings.Contains(readProc(ctx, o, pid, "stat"), ") T ") {
-		return []runner.Finding{f.Cure(fmt.Sprintf("%s hangs, since a signal has stopped its process %d", p.Title, pid),
-			advice.RunOn(o.Host.Name, "sudo systemctl kill --signal=CONT "+p.Unit))}
+		cure := advice.Say("to resume the process, ").RunOn(o.Host.Name, "sudo systemctl kill --signal=CONT "+p.Unit)
+		return []runner.Finding{f.Cure(p.Title+" hangs", cure).Explain("A signal has stopped its process %d.", pid)}
 	}
 	var soft, hard int
 	_, limits, _ := strings.Cut(readProc(ctx, o, pid, "limits"), "Max open files")
@@ -118,8 +118,9 @@ func (p Proxy) findCauses(ctx context.Context, o *runner.Observer, pid int) []ru
 	}
 	// Connected clients go on, and their number is the application's.
 	f.Code, f.Broken, f.Stops, f.Hinders = fault.OpenFileLimit, false, 0, p.Serves
-	what := fmt.Sprintf("%s is at its limit of %d open files, so new clients wait", p.Title, soft)
-	return []runner.Finding{f.Cure(what, cure)}
+	what := fmt.Sprintf("%s is at its limit of %d open files", p.Title, soft)
+	f.Harm = "new clients wait on " + o.Host.Name
+	return []runner.Finding{f.Cure(what, cure).Explain("New clients wait until others disconnect.")}
 }
 
 // countFilesBelow leaves out descriptors from before a limit was lowered: it applies to their numbers.
@@ -136,10 +137,10 @@ func countFilesBelow(ctx context.Context, r modules.Reader, pid, limit int) (cou
 func (p Proxy) describeHang(ctx context.Context, o *runner.Observer, pid int, waited time.Duration) runner.Finding {
 	what := fmt.Sprintf("%s runs, but has not answered a new connection in %.0f s", p.Title, waited.Seconds())
 	// A restart would wait 90 s for a process that handles no signals.
-	f := p.newFinding().Cure(what+"; "+journal.Quote(ctx, o, p.Unit, time.Now().Add(-time.Minute)),
+	f := p.newFinding().Cure(what,
 		advice.Say("if this lasts, ").RunOn(o.Host.Name, "sudo systemctl kill --signal=KILL "+p.Unit).
-			Say(", which ends its clients' connections; systemd starts it again"))
-	f.What = what
+			Say(", which ends its clients' connections; systemd then starts "+p.Title+" again")).
+		Explain("%s", journal.Quote(ctx, o, p.Unit, time.Now().Add(-time.Minute)))
 	if p.ExplainSilence == nil {
 		return f
 	}
