@@ -70,7 +70,8 @@ func (r *Role) awaitBackup(ctx context.Context, t *runner.Target) error {
 		gauge.Report(ctx, reading)
 		return "a reboot would interrupt the backup", nil
 	}
-	return t.Ensure(ctx, modules.Until{Name: "no backup runs", Met: met, Deadline: gauge.Standstill})
+	return t.Ensure(ctx, modules.Until{Name: "no backup runs", For: "the running backup to finish", Met: met,
+		Deadline: gauge.Standstill})
 }
 
 func (r *Role) refuseRebootDuringBackup(ctx context.Context, t *runner.Target) error {

@@ -152,12 +152,26 @@ func (r *Role) stanzaStep(t *runner.Target, p repository, created *bool) modules
 		if err := r.refuseVanished(ctx, reader, t.View, p); err != nil {
 			return nil, err
 		}
-		return &modules.Change{Summary: "has no stanza for this cluster yet", Deadline: t.Patience + 2*time.Minute,
+		return &modules.Change{
+			Label:   modules.VerbCreate.Of("stanza " + t.Cluster + " in " + p.String()),
+			Summary: "has no stanza for this cluster yet", Deadline: t.Patience + 2*time.Minute,
 			Apply: func(ctx context.Context, h modules.Host) error {
 				*created = true
 				return runWhenReady(ctx, h, t, 2*time.Minute, "stanza-create")
-			}}, nil
+			},
+		}, nil
 	}}
+}
+
+// newStanzaUpgrade returns the change that makes the repositories accept the leader's data.
+func newStanzaUpgrade(t *runner.Target, summary, reason string) *modules.Change {
+	return &modules.Change{
+		Label:   modules.Verb("upgrade").Of("stanza " + t.Cluster).Because(reason),
+		Summary: summary, Deadline: t.Patience + 2*time.Minute,
+		Apply: func(ctx context.Context, h modules.Host) error {
+			return runWhenReady(ctx, h, t, 2*time.Minute, "stanza-upgrade")
+		},
+	}
 }
 
 // runWhenReady runs a pgBackRest command that needs the leader, and retries until the cluster has a leader. With
@@ -276,7 +290,10 @@ func archiveCheckStep(t *runner.Target, created bool, tested *string) modules.Mo
 			}
 			return nil
 		}
-		return &modules.Change{Summary: "tested", Waits: true, Deadline: t.Patience + 2*pushDeadline, Apply: apply}, nil
+		return &modules.Change{
+			Label:   modules.VerbWait.Of("for WAL to arrive in the repositories"),
+			Summary: "tested", Waits: true, Deadline: t.Patience + 2*pushDeadline, Apply: apply,
+		}, nil
 	}}
 }
 

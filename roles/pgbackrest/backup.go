@@ -86,8 +86,10 @@ func followBriefly(ctx context.Context, t *runner.Target, j *job.Job) (isLeft bo
 		}
 		return err
 	}
-	err := t.Ensure(ctx, modules.Always(j.Name,
-		modules.Change{Summary: "it is still running", Waits: true, Deadline: gauge.Deadline, Apply: await}))
+	err := t.Ensure(ctx, modules.Always(j.Name, modules.Change{
+		Label:   modules.VerbWait.Of("for " + j.What + " to finish"),
+		Summary: "it is still running", Waits: true, Deadline: gauge.Deadline, Apply: await,
+	}))
 	return isLeft, err
 }
 
@@ -97,11 +99,11 @@ func startJob(ctx context.Context, t *runner.Target, name string, j *job.Job) er
 	if err != nil {
 		return err
 	}
-	summary := "started"
+	summary, label := "started", modules.VerbStart.Of(name)
 	if isRunning {
-		summary = "joined the one that is running"
+		summary, label = "joined the one that is running", modules.Verb("join").Of("the running "+name)
 	}
-	return t.Ensure(ctx, modules.Always(name, modules.Change{Summary: summary, Apply: j.Start}))
+	return t.Ensure(ctx, modules.Always(name, modules.Change{Label: label, Summary: summary, Apply: j.Start}))
 }
 
 func adviseOnJob(v *runner.View, unit string) string {

@@ -3,7 +3,6 @@ package pgbackrest
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
@@ -33,10 +32,7 @@ func (r *Role) adoptClone(ctx context.Context, t *runner.Target) error {
 		}) {
 			return nil, nil
 		}
-		apply := func(ctx context.Context, h modules.Host) error {
-			return runWhenReady(ctx, h, t, 2*time.Minute, "stanza-upgrade")
-		}
-		return &modules.Change{Summary: "stanza-upgrade", Deadline: t.Patience + 2*time.Minute, Apply: apply}, nil
+		return newStanzaUpgrade(t, "stanza-upgrade", "the clone has a new system identifier"), nil
 	}
 	return t.Ensure(ctx, modules.Func{Name: "the stanza matches the clone", Find: find})
 }

@@ -95,8 +95,11 @@ func (r *Role) startCopy(ctx context.Context, t *runner.Target) error {
 	steps := append(r.programFiles(t.View, t.Facts, queue), // the scripts of an older pgrun cannot make copies
 		modules.File{Path: unitDir + layoutOf(t.View).copyUnit(), Content: r.copyService(t.View, c),
 			Attributes: modules.Root(0o644)},
-		modules.Always("copy of the cluster",
-			modules.Change{Summary: c.Moment + ", from " + repo.Size(c.From.Info.Size) + " of " + c.From.Label, Apply: start}))
+		modules.Always("copy of the cluster", modules.Change{
+			Label: modules.VerbStart.Of("a copy of the cluster from " + c.From.Label + " (" + repo.Size(c.From.Info.Size) +
+				") up to " + c.Moment),
+			Summary: c.Moment + ", from " + repo.Size(c.From.Info.Size) + " of " + c.From.Label, Apply: start,
+		}))
 	if err := t.Ensure(ctx, steps...); err != nil {
 		return err
 	}
@@ -255,7 +258,10 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 		if dir == nil && file == nil {
 			return nil, nil
 		}
-		return &modules.Change{Summary: "it is deleted", Deadline: gauge.Deadline, Apply: remove}, nil
+		return &modules.Change{
+			Label:   modules.Verb("delete").Of("the copy in " + c.Folder),
+			Summary: "it is deleted", Deadline: gauge.Deadline, Apply: remove,
+		}, nil
 	}
 	return t.Ensure(ctx, modules.Func{Name: "copy in " + c.Folder, Find: find})
 }

@@ -118,8 +118,10 @@ func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began ti
 		t.Report("the backups are kept in "+aside+", and no longer expire; keep pgbackrest.cipher_pass to read them", 0)
 		return nil
 	}
-	return t.Ensure(ctx, modules.Always("set the backups aside",
-		modules.Change{Summary: "in " + aside, Deadline: gauge.Deadline, Apply: move}))
+	return t.Ensure(ctx, modules.Always("set the backups aside", modules.Change{
+		Label:   modules.Verb("move").Of("the backups to " + aside),
+		Summary: "in " + aside, Deadline: gauge.Deadline, Apply: move,
+	}))
 }
 
 // vacateSharedRepo handles a bucket or a shared directory. Any cluster of the same name can write to those, so the
@@ -145,7 +147,7 @@ func (r *Role) vacateSharedRepo(ctx context.Context, t *runner.Target, p reposit
 		return vacateDirectory(ctx, t, place, began)
 	}
 	return t.Ensure(ctx, modules.Always("delete the backups in "+place, modules.Change{
-		Summary: "as listed", Deadline: gauge.Deadline,
+		Label: modules.Verb("delete").Of("the backups in " + place), Summary: "as listed", Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
 			return deleteStanza(ctx, h, repo.Of(t.View), p.number)
 		},

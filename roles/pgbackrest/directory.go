@@ -128,7 +128,7 @@ func (p repository) markerPath() string { return p.dir + "/repository-" + p.stab
 
 // markerFile records that the repository has been initialized.
 func (p repository) markerFile(place string) modules.Module {
-	return modules.File{Path: p.markerPath(), Content: place + "\n", Attributes: modules.Root(0o644)}
+	return modules.File{Path: p.markerPath(), IsMarker: true, Content: place + "\n", Attributes: modules.Root(0o644)}
 }
 
 // isInitialized reports whether the repository was initialized at this location.

@@ -69,6 +69,7 @@ func (r *Role) expireBackups(ctx context.Context, t *runner.Target) error {
 		renew.Env = append(renew.Env, "SERVICE_RESULT=exit-code")
 	}
 	return t.Ensure(ctx, modules.Always("metrics of the backups", modules.Change{
+		Label:   modules.VerbWait.Of("for the metrics of the backups").Internal(),
 		Summary: "renewed", Waits: true, // no change of the cluster
 		Apply: func(ctx context.Context, h modules.Host) error {
 			_, err := h.Exec(ctx, renew)

@@ -3,7 +3,6 @@ package pgbackrest
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
@@ -58,10 +57,7 @@ func (r *Role) upgradeStanza(ctx context.Context, t *runner.Target) error {
 		for _, p := range r.backupTargets(t.View) {
 			// Any other system identifier belongs to another cluster, which the archive action refuses.
 			if has.Current(p.number) == plan.Left() {
-				apply := func(ctx context.Context, h modules.Host) error {
-					return runWhenReady(ctx, h, t, 2*time.Minute, "stanza-upgrade")
-				}
-				return &modules.Change{Summary: "stanza-upgrade", Deadline: t.Patience + 2*time.Minute, Apply: apply}, nil
+				return newStanzaUpgrade(t, "stanza-upgrade", "the major version has changed"), nil
 			}
 		}
 		return nil, nil

@@ -67,7 +67,10 @@ func backupMetricsStep(v *runner.View) modules.Module {
 		}
 		return "there are none yet", nil
 	}
-	return modules.Run{Name: "metrics of the backups", Command: command, Needed: needed}
+	return modules.Run{
+		Label: modules.VerbCreate.Of("the metrics of the backups"),
+		Name:  "metrics of the backups", Command: command, Needed: needed,
+	}
 }
 
 const droppedUnit = "pgrun-dropped-wal"

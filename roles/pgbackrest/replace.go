@@ -57,8 +57,10 @@ func (r *Role) ensureRestorable(ctx context.Context, t *runner.Target, digest st
 			Path: layoutOf(t.View).checkedDigestPath(), Data: []byte(digest), Attributes: modules.Root(0o600),
 		})
 	}
-	return t.Ensure(ctx, modules.Always("a restore reaches the present",
-		modules.Change{Summary: "tested", Waits: true, Apply: record}))
+	return t.Ensure(ctx, modules.Always("a restore reaches the present", modules.Change{
+		Label:   modules.VerbWait.Of("for the check that a restore reaches the present"),
+		Summary: "tested", Waits: true, Apply: record,
+	}))
 }
 
 // mayLackWAL reports whether one of this host's repositories has a gap, or ends before the leader's WAL. A host that
@@ -93,6 +95,7 @@ func (r *Role) mayLackWAL(ctx context.Context, t *runner.Target) bool {
 func retestArchive(ctx context.Context, t *runner.Target) (string, error) {
 	var failure error
 	err := t.Ensure(ctx, modules.Always("the archive reaches the leader's WAL", modules.Change{
+		Label:   modules.VerbWait.Of("for the leader's WAL to reach the archive"),
 		Summary: "tested", Waits: true, Deadline: t.Patience + pushDeadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
 			// The timeout is short, since the diagnosis of a broken archiver waits for this.

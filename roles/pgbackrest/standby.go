@@ -111,7 +111,8 @@ func mayBeStandby(ctx context.Context, t *runner.Target) (is bool, err error) {
 		}
 		return "there is no leader yet", nil
 	}
-	if err := t.Ensure(ctx, modules.Until{Name: "the cluster is a primary or a standby", Met: known}); err != nil {
+	if err := t.Ensure(ctx, modules.Until{Name: "the cluster is a primary or a standby", For: "the cluster's leader",
+		Met: known}); err != nil {
 		return false, err
 	}
 	if is {
@@ -150,11 +151,8 @@ func standbyStanzaUpgrade(t *runner.Target, has repo.Stanza, p repository, membe
 	}
 	for _, n := range members.Nodes {
 		if n.TakesWrites() && n.System != has.Current(p.number) && n.ServerVersion/10000 > has.Major(last) {
-			apply := func(ctx context.Context, h modules.Host) error {
-				return runWhenReady(ctx, h, t, 2*time.Minute, "stanza-upgrade")
-			}
-			return &modules.Change{Summary: fmt.Sprintf("is still for PostgreSQL %d", has.Major(last)), Apply: apply,
-				Deadline: t.Patience + 2*time.Minute}
+			summary := fmt.Sprintf("is still for PostgreSQL %d", has.Major(last))
+			return newStanzaUpgrade(t, summary, "the stanza "+summary)
 		}
 	}
 	return nil

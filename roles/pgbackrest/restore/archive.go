@@ -129,8 +129,11 @@ func (j *job) archiveLastWAL() modules.Module {
 }
 
 func archiveChange(segments []string, apply func(context.Context, modules.Host) error) *modules.Change {
-	return &modules.Change{Summary: fmt.Sprintf("archived (segments: %d)", len(segments)), Deadline: gauge.Deadline,
-		Apply: apply}
+	return &modules.Change{
+		Label:   modules.Verb("archive").Of(fmt.Sprintf("the last WAL of this host (segments: %d)", len(segments))),
+		Summary: fmt.Sprintf("archived (segments: %d)", len(segments)), Deadline: gauge.Deadline,
+		Apply: apply,
+	}
 }
 
 func (j *job) warnUnarchived(err error) {

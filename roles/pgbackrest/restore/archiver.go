@@ -63,8 +63,10 @@ func (j *job) archiveCurrentWAL(ctx context.Context) error {
 			j.Host.Name)
 		return ctx.Err()
 	}
-	return j.Ensure(ctx, modules.Always("WAL up to now is archived",
-		modules.Change{Waits: true, Summary: "before the restore", Deadline: gauge.Deadline, Apply: j.flushArchive}))
+	return j.Ensure(ctx, modules.Always("WAL up to now is archived", modules.Change{
+		Label: modules.VerbWait.Of("for the current WAL to be archived"),
+		Waits: true, Summary: "before the restore", Deadline: gauge.Deadline, Apply: j.flushArchive,
+	}))
 }
 
 func (j *job) flushArchive(ctx context.Context, h modules.Host) error {

@@ -137,9 +137,12 @@ func (c *cloneJob) openProcedure(ctx context.Context) error {
 	if err := runInOrder(ctx, c.refuseOverwrite, c.refuseForeignBackups); err != nil {
 		return err
 	}
-	return c.Ensure(ctx, procedure.Always("procedure state", func(ctx context.Context, h modules.Host) error {
-		return state.Open(ctx, h, c.Observer)
-	}))
+	open := func(ctx context.Context, h modules.Host) error { return state.Open(ctx, h, c.Observer) }
+	return c.Ensure(ctx, newStateStep(modules.VerbCreate, open))
+}
+
+func newStateStep(verb modules.Verb, apply func(context.Context, modules.Host) error) modules.Module {
+	return procedure.Step("procedure state", verb.Of("the clone's state in etcd").Internal(), apply)
 }
 
 func (c *cloneJob) haltMember(ctx context.Context) error {
@@ -150,7 +153,8 @@ func (c *cloneJob) haltMember(ctx context.Context) error {
 		return err
 	}
 	// The copy may reuse names of WAL files, which pgBackRest would report as archived.
-	spool := procedure.Always("pgBackRest's spool is emptied", func(ctx context.Context, h modules.Host) error {
+	label := modules.Verb("clear").Of("pgBackRest's spool directory")
+	spool := procedure.Step("pgBackRest's spool is emptied", label, func(ctx context.Context, h modules.Host) error {
 		return removeAll(ctx, h, "/var/spool/pgbackrest/archive/"+c.Cluster)
 	})
 	return c.Ensure(ctx, append(c.stopSteps(), spool)...)
@@ -160,7 +164,8 @@ func (c *cloneJob) startLeader(ctx context.Context) error {
 	if c.state.Followed || c.state.Host != c.Host.Name {
 		return nil
 	}
-	reset := procedure.Always("state of the old data in etcd", func(ctx context.Context, h modules.Host) error {
+	label := modules.VerbRemove.Of("Patroni's state of the old data from etcd")
+	reset := procedure.Step("state of the old data in etcd", label, func(ctx context.Context, h modules.Host) error {
 		if err := c.resetPatroniKeys(ctx, h); err != nil {
 			return err
 		}
@@ -207,7 +212,7 @@ func (c *cloneJob) recordFollowed(ctx context.Context) error {
 		return nil
 	}
 	write := func(ctx context.Context, h modules.Host) error { return c.state.Write(ctx, h, c.View, cloning.Finish) }
-	return c.Ensure(ctx, c.waitForClonedLeader(), procedure.Always("procedure state", write))
+	return c.Ensure(ctx, c.waitForClonedLeader(), newStateStep(modules.VerbUpdate, write))
 }
 
 // deleteReplaced deletes the data that this procedure has moved aside. Otherwise every refresh would add to the disk.
@@ -217,7 +222,8 @@ func (c *cloneJob) deleteReplaced(ctx context.Context) error {
 	}
 	c.locations = nil // other files that were in a tablespace's way are not the cluster's
 	former := c.plan.Former(c.server.Data)
-	remove := procedure.Always("the old data is deleted", func(ctx context.Context, h modules.Host) error {
+	label := modules.Verb("delete").Of("the old data in " + former)
+	remove := procedure.Step("the old data is deleted", label, func(ctx context.Context, h modules.Host) error {
 		if err := refuseServing(ctx, h, former); err != nil {
 			return err
 		}
@@ -240,7 +246,7 @@ func (c *cloneJob) closeProcedure(ctx context.Context) error {
 	for _, warning := range c.state.Warnings {
 		c.Warn("%s", warning)
 	}
-	return c.Ensure(ctx, procedure.Always("procedure state", func(ctx context.Context, h modules.Host) error {
+	return c.Ensure(ctx, newStateStep(modules.VerbRemove, func(ctx context.Context, h modules.Host) error {
 		if err := api.Of(c.View, h.Send).Delete(ctx, inspectionKey(c.View)); err != nil {
 			return err
 		}

@@ -38,7 +38,7 @@ func (c *cloneJob) prepareClone(ctx context.Context) error {
 	if Leader(ctx, c, c.View) != c.Host.Name {
 		return c.Ensure(ctx, c.removeMarkers()...)
 	}
-	if err := c.Ensure(ctx, c.stopUnitsStep(), modules.File{Path: c.markerPath(clonedMarker), Absent: true}); err != nil {
+	if err := c.Ensure(ctx, c.stopUnitsStep(), removeMarker(c.markerPath(clonedMarker))); err != nil {
 		return err
 	}
 	var mark string
@@ -49,9 +49,11 @@ func (c *cloneJob) prepareClone(ctx context.Context) error {
 	p := &cloneCopy{c, cloning.State{Host: c.Host.Name, From: c.source, Target: c.target.text, Began: time.Now()}}
 	err := runInOrder(ctx, c.chooseSourceBackup, p.recoverCopy, p.generateLocales, func(ctx context.Context) error {
 		return c.Ensure(ctx,
-			procedure.Always("subscriptions, jobs and passwords are turned off", p.detachFromSource),
-			procedure.Always("new system identifier", p.renewIdentifier),
-			procedure.Always("census of the copy", p.completeCopy))
+			procedure.Step("subscriptions, jobs and passwords are turned off",
+				modules.Verb("disable").Of("subscriptions, jobs and passwords in the copy"), p.detachFromSource),
+			procedure.Step("new system identifier", modules.Verb("assign").Of("a new system identifier to the copy"),
+				p.renewIdentifier),
+			procedure.Step("census of the copy", modules.Verb("inspect").Of("the databases of the copy"), p.completeCopy))
 	})
 	if err != nil {
 		_ = c.Ensure(context.WithoutCancel(ctx), c.stopUnitsStep()) // or the next run stops them
@@ -82,8 +84,7 @@ func (p *cloneCopy) resumeClone(ctx context.Context) error {
 			return err
 		}
 	}
-	return p.Ensure(ctx, append(p.removeMarkers(),
-		modules.File{Path: p.markerPath(sourceMarker), Content: source, Attributes: modules.Root(0o600)})...)
+	return p.Ensure(ctx, append(p.removeMarkers(), p.setMarker(sourceMarker, source))...)
 }
 
 // findResumable returns the backup of a complete copy of that source, or nil. A copy that has left recovery does not
@@ -110,7 +111,8 @@ func (p *cloneCopy) recoverCopy(ctx context.Context) error {
 	if err := runInOrder(ctx, p.resumeClone, p.copyBackup); err != nil {
 		return err
 	}
-	if err := p.Ensure(ctx, procedure.Always("the clone's configuration", p.configureRecovery)); err != nil {
+	label := modules.Verb("replace").Of("the source's configuration in the copy")
+	if err := p.Ensure(ctx, procedure.Step("the clone's configuration", label, p.configureRecovery)); err != nil {
 		return err
 	}
 	if p.target.kind != "default" {
@@ -118,8 +120,11 @@ func (p *cloneCopy) recoverCopy(ctx context.Context) error {
 			return err
 		}
 	}
-	return p.Ensure(ctx, procedure.Always("server on the copy", p.promoteCopy), modules.Always("end of the recovery",
-		modules.Change{Summary: p.target.text, Waits: true, Deadline: gauge.Deadline, Apply: p.awaitCopy}))
+	start := procedure.Step("server on the copy", modules.VerbStart.Of("PostgreSQL on the copy"), p.promoteCopy)
+	return p.Ensure(ctx, start, modules.Always("end of the recovery", modules.Change{
+		Label:   modules.VerbWait.Of("for the recovery to reach " + p.target.text),
+		Summary: p.target.text, Waits: true, Deadline: gauge.Deadline, Apply: p.awaitCopy,
+	}))
 }
 
 const autoConf = "/postgresql.auto.conf"
@@ -269,7 +274,8 @@ func (p *cloneCopy) generateLocales(ctx context.Context) error {
 		if err := (locales.Wanted{Used: p.result.Locales}).Ensure(ctx, p.Target); err != nil {
 			return err
 		}
-		if err := p.Ensure(ctx, procedure.Always("the copy restarts with its locales", p.startCopy)); err != nil {
+		label := modules.VerbRestart.Of("PostgreSQL on the copy").Because("new locales were generated")
+		if err := p.Ensure(ctx, procedure.Step("the copy restarts with its locales", label, p.startCopy)); err != nil {
 			return err
 		}
 	}

@@ -163,9 +163,12 @@ func (j *job) publishWALEnd() modules.Module {
 		}
 		return end.Write(ctx, h, j.View)
 	}
-	return modules.Always("end of this host's WAL",
-		modules.Change{Summary: "recorded in etcd: the member with the newest data becomes the leader",
-			Deadline: gauge.Deadline, Apply: apply})
+	return modules.Always("end of this host's WAL", modules.Change{
+		Label: modules.Verb("record").Of("the end of this host's WAL in etcd").
+			Because("the member with the newest data becomes the leader"),
+		Summary:  "recorded in etcd: the member with the newest data becomes the leader",
+		Deadline: gauge.Deadline, Apply: apply,
+	})
 }
 
 var recordAt = regexp.MustCompile(`lsn: ([0-9A-F]+/[0-9A-F]+)`)

@@ -166,8 +166,7 @@ func (j *job) retireOldData() modules.Module {
 		if err != nil || present == nil && (kept == nil || j.Given["keep"] != "leader") {
 			return nil, err
 		}
-		change := &modules.Change{Summary: "moved to " + former, Deadline: gauge.Deadline, Apply: func(ctx context.Context,
-			h modules.Host) error {
+		apply := func(ctx context.Context, h modules.Host) error {
 			if kept == nil {
 				if err := j.moveAside(ctx, h); err != nil {
 					return err
@@ -177,8 +176,13 @@ func (j *job) retireOldData() modules.Module {
 				return nil
 			}
 			return j.deleteOldData(ctx, h)
-		}}
+		}
+		change := &modules.Change{
+			Label:   modules.Verb("move").Of("the old data to " + former),
+			Summary: "moved to " + former, Deadline: gauge.Deadline, Apply: apply,
+		}
 		if j.Given["keep"] == "leader" {
+			change.Label = modules.Verb("delete").Of("the old data").Because(j.plan.Host + " keeps its old data")
 			change.Summary = "deleted: " + j.plan.Host + " keeps its own"
 		}
 		return change, nil
@@ -216,7 +220,10 @@ func (j *job) recordFinished(ctx context.Context) error {
 		j.plan.Followed = true
 		return j.plan.Write(ctx, h, t.View)
 	}
-	followed := modules.Always("plan in etcd", modules.Change{Summary: "all members have the restored data", Apply: apply})
+	followed := modules.Always("plan in etcd", modules.Change{
+		Label:   modules.VerbUpdate.Of(stateInEtcd).Because("all members have the restored data").Internal(),
+		Summary: "all members have the restored data", Apply: apply,
+	})
 	if err := t.Ensure(ctx, append(j.removeMarkers(), followed)...); err != nil {
 		return err
 	}
@@ -274,11 +281,13 @@ func (j *job) removeMarkers() []modules.Module {
 		"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker, clonedMarker, sourceMarker, promotingMarker,
 		caughtUpMarker, extentMarker, "copied" + pendingSuffix, "replayed" + pendingSuffix, caughtUpMarker + pendingSuffix,
 	} {
-		marks = append(marks, modules.File{Path: j.markerPath(stage), Absent: true})
+		marks = append(marks, removeMarker(j.markerPath(stage)))
 	}
-	return append(marks,
-		modules.File{Path: j.currentCensusPath(), Absent: true}, modules.File{Path: j.restoredCensusPath(), Absent: true})
+	return append(marks, removeMarker(j.currentCensusPath()), removeMarker(j.restoredCensusPath()))
 }
+
+// stateInEtcd is what labels call the restoring.Plan.
+const stateInEtcd = "the restore's state in etcd"
 
 func deletePlan(t *runner.Target) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
@@ -293,5 +302,7 @@ func deletePlan(t *runner.Target) modules.Module {
 		}
 		return h.Remove(ctx, census.ResultFile(t.View, restoreResult))
 	}
-	return modules.Always("plan in etcd", modules.Change{Summary: "done", Apply: apply})
+	return modules.Always("plan in etcd", modules.Change{
+		Label: modules.VerbRemove.Of(stateInEtcd).Internal(), Summary: "done", Apply: apply,
+	})
 }

@@ -105,7 +105,9 @@ func (j *job) updateGuide(ctx context.Context, summary string, edit func(*guide)
 		_, err = api.Of(j.View, h.Send).Put(ctx, guideKey(j.View), text, 0)
 		return err
 	}
-	return j.Ensure(ctx, modules.Always(guideStep, modules.Change{Summary: summary, Apply: apply}))
+	return j.Ensure(ctx, modules.Always(guideStep, modules.Change{
+		Label: modules.VerbUpdate.Of(guideStep).Because(summary).Internal(), Summary: summary, Apply: apply,
+	}))
 }
 
 // resetGuide removes what an earlier run has published, before any host of this run reads it.
@@ -117,8 +119,11 @@ func (j *job) resetGuide(ctx context.Context) error {
 	if len(keys) == 0 {
 		return err
 	}
-	return j.Ensure(ctx, modules.Always(guideStep, modules.Change{Summary: "that of an earlier run is removed",
-		Apply: func(ctx context.Context, h modules.Host) error { return deleteGuide(ctx, h, j.View) }}))
+	return j.Ensure(ctx, modules.Always(guideStep, modules.Change{
+		Label:   modules.VerbRemove.Of(guideStep).Because("it is from an earlier run").Internal(),
+		Summary: "that of an earlier run is removed",
+		Apply:   func(ctx context.Context, h modules.Host) error { return deleteGuide(ctx, h, j.View) },
+	}))
 }
 
 func deleteGuide(ctx context.Context, h modules.Host, v *runner.View) error {
@@ -237,7 +242,8 @@ func (j *job) awaitReadyReplica(ctx context.Context) error {
 
 // awaitAnswers waits until one replica is ready, or all are unable.
 func (j *job) awaitAnswers(ctx context.Context) (hasReady bool, _ error) {
-	err := j.awaitPeers(ctx, "a replica has its copy", func(ctx context.Context) (bool, error) {
+	err := j.awaitPeers(ctx, "a replica has its copy", "a replica to finish its copy", func(ctx context.Context) (bool,
+		error) {
 		answers, err := api.Of(j.View, j.Get).List(ctx, []byte(readinessPrefix(j.View)))
 		hasReady = slices.ContainsFunc(answers, func(kv api.KeyValue) bool { return readiness(kv.Value) == ready })
 		return hasReady || len(answers) >= len(j.Group("postgres"))-1, err
@@ -248,8 +254,9 @@ func (j *job) awaitAnswers(ctx context.Context) (hasReady bool, _ error) {
 // awaitPeers waits for what another host of this run writes to etcd.
 //
 // Gauge: that host's own. Its failure ends the run, or is the answer.
-func (j *job) awaitPeers(ctx context.Context, name string, isMet func(context.Context) (bool, error)) error {
-	return j.Ensure(ctx, modules.Always(name, modules.Change{Waits: true, Deadline: gauge.Deadline,
+func (j *job) awaitPeers(ctx context.Context, name, awaited string, isMet func(context.Context) (bool, error)) error {
+	return j.Ensure(ctx, modules.Always(name, modules.Change{
+		Label: modules.VerbWait.Of("for " + awaited), Waits: true, Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, _ modules.Host) error {
 			hidden := gauge.WithDisplay(ctx, func(gauge.Progress) {})
 			return pollEtcd(ctx, func(ctx context.Context) (bool, error) {
@@ -259,7 +266,8 @@ func (j *job) awaitPeers(ctx context.Context, name string, isMet func(context.Co
 				}
 				return isMet, err
 			})
-		}}))
+		},
+	}))
 }
 
 // pollEtcd outlasts an etcd that fails for a while.

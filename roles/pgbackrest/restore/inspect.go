@@ -179,8 +179,10 @@ func (j *job) previewStep() modules.Module {
 		// timeline's number by then.
 		return h.Remove(ctx, j.markerPath("copied"))
 	}
-	return j.unlessMarked("promoted", "census of the restored data",
-		modules.Change{Summary: "while the cluster is still up", Deadline: gauge.Deadline, Apply: apply})
+	return j.unlessMarked("promoted", "census of the restored data", modules.Change{
+		Label:   modules.Verb("inspect").Of("the restored data while the cluster is still up"),
+		Summary: "while the cluster is still up", Deadline: gauge.Deadline, Apply: apply,
+	})
 }
 
 const readPauseState = `SELECT pg_catalog.to_json(CASE WHEN pg_catalog.pg_is_in_recovery()

@@ -45,7 +45,10 @@ func (j *job) saveCurrentCensus() modules.Module {
 			}
 			return j.publishInspection(ctx, h, present, nil)
 		}
-		return &modules.Change{Summary: "saved", Apply: apply}, nil
+		return &modules.Change{
+			Label:   modules.Verb("save").Of("a catalog snapshot of the current data").Internal(),
+			Summary: "saved", Apply: apply,
+		}, nil
 	}
 	return modules.Func{Name: "census of the current data", Find: find}
 }
@@ -175,7 +178,7 @@ func (j *job) reportOutcome(ctx context.Context) error {
 		return err
 	}
 	// From here on, a run that resumes this one repeats the result.
-	return j.Ensure(ctx, modules.File{Path: j.restoredCensusPath(), Absent: true})
+	return j.Ensure(ctx, removeMarker(j.restoredCensusPath()))
 }
 
 // repeatOutcome shows what reportOutcome found in a run that did not finish.

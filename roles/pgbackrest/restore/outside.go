@@ -178,7 +178,7 @@ func (j *job) clearExternalDirs() modules.Module {
 		if len(dirs) == 0 {
 			return nil, nil
 		}
-		return &modules.Change{Summary: "moved aside", Apply: func(ctx context.Context, h modules.Host) error {
+		apply := func(ctx context.Context, h modules.Host) error {
 			if err := j.moveExternalAside(ctx, h); err != nil {
 				return err
 			}
@@ -191,7 +191,9 @@ func (j *job) clearExternalDirs() modules.Module {
 				}
 			}
 			return nil
-		}}, nil
+		}
+		label := modules.Verb("move").Of("the old WAL and tablespace directories aside")
+		return &modules.Change{Label: label, Summary: "moved aside", Apply: apply}, nil
 	}
 	return modules.Func{Name: "old WAL and tablespaces", Find: find}
 }

@@ -103,11 +103,14 @@ func (j *job) createPlan() modules.Module {
 		}
 		plan := restoring.Plan{Host: j.Host.Name, Target: j.target.text, Began: time.Now(),
 			To: j.target.identicalUntil(j.from), Led: Leader(ctx, r, j.View) == j.Host.Name}
-		return &modules.Change{Summary: "restore to " + plan.Target + ": " + j.describeLoss(plan.Began),
+		return &modules.Change{
+			Label:   modules.VerbStart.Of("the restore to " + plan.Target).Because(j.describeLoss(plan.Began)),
+			Summary: "restore to " + plan.Target + ": " + j.describeLoss(plan.Began),
 			Apply: func(ctx context.Context, h modules.Host) error {
 				j.plan = &plan
 				return plan.Begin(ctx, h, j.Observer)
-			}}, nil
+			},
+		}, nil
 	}}
 }
 
@@ -123,6 +126,14 @@ func (j *job) unlessMarked(stage, name string, change modules.Change) modules.Mo
 		}
 		return &change, nil
 	}}
+}
+
+func (j *job) setMarker(stage, text string) modules.Module {
+	return modules.File{Path: j.markerPath(stage), Content: text, Attributes: modules.Root(0o600), IsMarker: true}
+}
+
+func removeMarker(path string) modules.Module {
+	return modules.File{Path: path, Absent: true, IsMarker: true}
 }
 
 func (j *job) writeMarker(ctx context.Context, h modules.Host, stage, text string) error {
@@ -145,6 +156,8 @@ func (j *job) newCopy() *stage {
 
 func (j *job) describeCopy(s *stage) modules.Change {
 	return modules.Change{
+		Label: modules.VerbStart.Of(fmt.Sprintf("copying the backup %s (%s) to %s", j.from.Label,
+			repo.Size(j.from.Info.Size), j.restoredDir())),
 		Summary: repo.Size(j.from.Info.Size) + " of " + j.from.Label, Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, h modules.Host) error { return j.launchCopy(ctx, h, s) },
 	}

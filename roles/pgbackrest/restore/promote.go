@@ -37,10 +37,14 @@ func (j *job) promoteRestored(ctx context.Context) error {
 		return err
 	}
 	return j.Ensure(ctx,
-		j.unlessMarked("promoted", "server on the restored data",
-			modules.Change{Summary: "it runs in " + recoveryUnit, Deadline: gauge.Deadline, Apply: j.launchPromotion}),
-		j.unlessMarked("promoted", "the last WAL is replayed",
-			modules.Change{Summary: "up to " + j.target.text, Waits: true, Deadline: gauge.Deadline, Apply: await}),
+		j.unlessMarked("promoted", "server on the restored data", modules.Change{
+			Label:   modules.VerbStart.Of("PostgreSQL on the restored data, in " + recoveryUnit),
+			Summary: "it runs in " + recoveryUnit, Deadline: gauge.Deadline, Apply: j.launchPromotion,
+		}),
+		j.unlessMarked("promoted", "the last WAL is replayed", modules.Change{
+			Label:   modules.VerbWait.Of("for the recovery to reach " + j.target.text),
+			Summary: "up to " + j.target.text, Waits: true, Deadline: gauge.Deadline, Apply: await,
+		}),
 		j.endOfRecovery(func(ctx context.Context, h modules.Host) error { return j.completeRecovery(ctx, h, data) }))
 }
 
@@ -75,8 +79,10 @@ func (j *job) launchPromotion(ctx context.Context, h modules.Host) error {
 
 // endOfRecovery returns the step that starts a new timeline. It runs only once.
 func (j *job) endOfRecovery(apply func(context.Context, modules.Host) error) modules.Module {
-	return j.unlessMarked("promoted", "end of the recovery",
-		modules.Change{Summary: "a new timeline begins", Deadline: gauge.Deadline, Apply: apply})
+	return j.unlessMarked("promoted", "end of the recovery", modules.Change{
+		Label:   modules.Verb("finish").Of("the recovery").Because("a new timeline begins"),
+		Summary: "a new timeline begins", Deadline: gauge.Deadline, Apply: apply,
+	})
 }
 
 // startPromotion starts the server that begins a new timeline in a data directory, with additional settings.
@@ -234,7 +240,9 @@ func (j *job) resetPatroniState(replaced bool) modules.Module {
 		j.plan.Replaced = replaced
 		return j.plan.Write(ctx, h, j.View)
 	}
-	return modules.Always("Patroni's state of the old data in etcd", modules.Change{Summary: "removed", Apply: apply})
+	return modules.Always("Patroni's state of the old data in etcd", modules.Change{
+		Label: modules.VerbRemove.Of("Patroni's state of the old data from etcd"), Summary: "removed", Apply: apply,
+	})
 }
 
 func (j *job) resetPatroniKeys(ctx context.Context, h modules.Host) error {

@@ -102,7 +102,10 @@ func (j *job) swapStep() modules.Module {
 		if restored == nil {
 			return nil, j.refuseMissing(ctx, r)
 		}
-		return &modules.Change{Summary: "the old data moves to " + j.plan.Former(j.server.Data),
+		return &modules.Change{
+			Label: modules.Verb("move").Of("the restored data to " + j.server.Data + ", and the old data to " +
+				j.plan.Former(j.server.Data)),
+			Summary: "the old data moves to " + j.plan.Former(j.server.Data),
 			Apply: func(ctx context.Context, h modules.Host) error {
 				for _, step := range []func(context.Context, modules.Host) error{j.moveAside, j.moveExternalAside,
 					j.activateExternalDirs} {
@@ -111,7 +114,8 @@ func (j *job) swapStep() modules.Module {
 					}
 				}
 				return moveDir(ctx, h, j.restoredDir(), j.server.Data)
-			}}, nil
+			},
+		}, nil
 	}}
 }
 

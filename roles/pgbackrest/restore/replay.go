@@ -108,6 +108,7 @@ func (j *job) replayToLeader(ctx context.Context, written wal.LSN) error {
 		return j.launchReplay(ctx, h, s, written, "", stopAtOptions(written.String()))
 	}
 	if err := j.Ensure(ctx, modules.Always("WAL of the restored data", modules.Change{
+		Label:   modules.VerbStart.Of("replaying WAL up to the leader's position, " + written.String()),
 		Summary: "up to " + written.String() + ", where the leader is now", Deadline: gauge.Deadline, Apply: apply,
 	})); err != nil {
 		return err
@@ -141,6 +142,7 @@ func (j *job) replayToTarget(ctx context.Context) error {
 	var steps []modules.Module
 	if j.target.kind == "time" {
 		steps = append(steps, modules.Always("position of the target in the WAL", modules.Change{
+			Label:   modules.VerbWait.Of("for the search for " + j.target.text + " in the WAL"),
 			Summary: j.target.text, Waits: true, Deadline: gauge.Deadline,
 			Apply: func(ctx context.Context, h modules.Host) (err error) {
 				stop, err = j.findStop(ctx, h)
@@ -154,8 +156,10 @@ func (j *job) replayToTarget(ctx context.Context) error {
 		}
 		return j.launchReplay(ctx, h, s, j.findReplayEnd(ctx, h), "", nil)
 	}
-	isRunning, err := j.beginStage(ctx, s, append(steps, modules.Always("WAL of the restored data",
-		modules.Change{Summary: "up to " + j.target.text, Deadline: gauge.Deadline, Apply: apply}))...)
+	isRunning, err := j.beginStage(ctx, s, append(steps, modules.Always("WAL of the restored data", modules.Change{
+		Label:   modules.VerbStart.Of("replaying WAL up to " + j.target.text),
+		Summary: "up to " + j.target.text, Deadline: gauge.Deadline, Apply: apply,
+	}))...)
 	if err != nil {
 		return err
 	}

@@ -77,8 +77,9 @@ func (c *replicaCopy) prepare(ctx context.Context) error {
 	if c.whyNoCopy() != "" {
 		return runInOrder(ctx, c.discard, c.answerUnable)
 	}
+	const awaited = "the restoring host to choose a backup"
 	began := time.Now()
-	if err := c.awaitPeers(ctx, "the backup is chosen", func(ctx context.Context) (bool, error) {
+	if err := c.awaitPeers(ctx, "the backup is chosen", awaited, func(ctx context.Context) (bool, error) {
 		err := c.loadGuide(ctx)
 		return c.guide.Phase >= preparing || time.Since(began) > guideTimeout, err
 	}); err != nil {
@@ -142,8 +143,7 @@ func (c *replicaCopy) claim(ctx context.Context) error {
 			return err
 		}
 	}
-	return c.Ensure(ctx, append(c.removeMarkers(), program.Install(),
-		modules.File{Path: c.markerPath(replicaMarker), Content: wanted, Attributes: modules.Root(0o600)})...)
+	return c.Ensure(ctx, append(c.removeMarkers(), program.Install(), c.setMarker(replicaMarker, wanted))...)
 }
 
 // keepUp does what the guide allows, until the restoring host has reached a phase.
@@ -181,7 +181,7 @@ func (c *replicaCopy) awaitGuide(ctx context.Context) error {
 			return err
 		}
 	}
-	return c.awaitPeers(ctx, "the restoring host goes on", func(ctx context.Context) (bool, error) {
+	return c.awaitPeers(ctx, "the restoring host goes on", "the restoring host", func(ctx context.Context) (bool, error) {
 		err := c.loadGuide(ctx)
 		return c.guide.Stop != stop || c.guide.Phase >= prepared, err
 	})
@@ -190,11 +190,14 @@ func (c *replicaCopy) awaitGuide(ctx context.Context) error {
 func (c *replicaCopy) answerUnable(ctx context.Context) error { return c.answer(ctx, unable) }
 
 func (c *replicaCopy) answer(ctx context.Context, answer readiness) error {
-	return c.Ensure(ctx, modules.Always(guideStep, modules.Change{Summary: "this host is " + string(answer),
+	return c.Ensure(ctx, modules.Always(guideStep, modules.Change{
+		Label:   modules.VerbUpdate.Of(guideStep).Because("this host is " + string(answer)).Internal(),
+		Summary: "this host is " + string(answer),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			_, err := api.Of(c.View, h.Send).Put(ctx, []byte(readinessPrefix(c.View)+c.Host.Name), []byte(answer), 0)
 			return err
-		}}))
+		},
+	}))
 }
 
 // asReplica gives a stage its own names, and drops the advice for the restoring host.
@@ -264,9 +267,11 @@ func (c *replicaCopy) startNext(ctx context.Context, mayCopy bool) (*stage, erro
 
 func (c *replicaCopy) startReplay(ctx context.Context, s *stage, summary string, end wal.LSN, options []string) error {
 	return c.attempt(ctx, modules.Always("WAL of the replica's copy", modules.Change{
+		Label:   modules.VerbStart.Of("replaying WAL on the replica's copy, " + summary),
 		Summary: summary, Deadline: gauge.Deadline, Apply: func(ctx context.Context, h modules.Host) error {
 			return c.launchReplay(ctx, h, s, end, end.String(), options)
-		}}))
+		},
+	}))
 }
 
 // awaitStage leaves the stage running when the restoring host reaches a phase. With 0, it waits for the end.
@@ -294,8 +299,10 @@ func (c *replicaCopy) awaitStage(ctx context.Context, s *stage, until phase) err
 		}
 		return err
 	}
-	return c.attempt(ctx, modules.Always(s.Name,
-		modules.Change{Summary: "it runs in " + s.Unit, Waits: true, Deadline: gauge.Deadline, Apply: apply}))
+	return c.attempt(ctx, modules.Always(s.Name, modules.Change{
+		Label:   modules.VerbWait.Of("for " + s.What + " to finish"),
+		Summary: "it runs in " + s.Unit, Waits: true, Deadline: gauge.Deadline, Apply: apply,
+	}))
 }
 
 // crossFork completes the copy, and brings it onto the restored leader's timeline.
@@ -328,7 +335,8 @@ func (c *replicaCopy) crossFork(ctx context.Context) error {
 			return err
 		}
 	}
-	return c.attempt(ctx, procedure.Always("the replica's copy is on the leader's timeline", c.verify))
+	return c.attempt(ctx, procedure.Step("the replica's copy is on the leader's timeline",
+		modules.Verb("verify").Of("that the replica's copy is on the leader's timeline"), c.verify))
 }
 
 // awaitForkArchived keeps PostgreSQL from reading the old timeline's segment in place of the new one.

@@ -73,8 +73,11 @@ func (j *job) skipTimelines(on int) modules.Module {
 		}
 		return nil
 	}
-	return modules.Always("timelines of "+j.plan.Host,
-		modules.Change{Summary: summary, Deadline: gauge.Deadline, Apply: apply})
+	return modules.Always("timelines of "+j.plan.Host, modules.Change{
+		Label: modules.Verb("reserve").Of(fmt.Sprintf("timelines %d to %d", on+1, on+skippedTimelines)).
+			Because(j.plan.Host + " may have used them"),
+		Summary: summary, Deadline: gauge.Deadline, Apply: apply,
+	})
 }
 
 // lastTimeline returns the timeline of the minimum recovery location. A primary has no such location, so its

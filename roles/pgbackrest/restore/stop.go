@@ -111,7 +111,10 @@ func Halt(ctx context.Context, t *runner.Target) error {
 		apply := func(ctx context.Context, h modules.Host) error {
 			return plan.Write(ctx, h, t.View)
 		}
-		steps = append(steps, modules.Always("plan in etcd", modules.Change{Summary: "this host stops next", Apply: apply}))
+		steps = append(steps, modules.Always("plan in etcd", modules.Change{
+			Label:   modules.VerbUpdate.Of(stateInEtcd).Because("this host stops next").Internal(),
+			Summary: "this host stops next", Apply: apply,
+		}))
 	}
 	// the restored data must contain all of the current data
 	if plan != nil && plan.Host == t.Host.Name && plan.To.IsZero() {

@@ -117,10 +117,7 @@ func (j *job) awaitOtherCluster(ctx context.Context) error {
 	if err := j.Ensure(ctx, other.Stopped(j.Target)); err != nil {
 		return adviseAbandoning(err)
 	}
-	return j.Ensure(ctx, modules.File{
-		Path: j.markerPath(ownerStoppedMarker), Content: other.Archived.UTC().Format(time.RFC3339),
-		Attributes: modules.Root(0o600),
-	})
+	return j.Ensure(ctx, j.setMarker(ownerStoppedMarker, other.Archived.UTC().Format(time.RFC3339)))
 }
 
 // checkRevived checks again that the cluster which the backup came from is not running on other hosts. The first check

@@ -153,9 +153,10 @@ func (j *job) rollbackSteps(ctx context.Context) ([]modules.Module, error) {
 	if err != nil || kept == nil {
 		return nil, err
 	}
-	return append(j.stopSteps(), modules.Always("old data",
-		modules.Change{Summary: "back to " + j.server.Data, Deadline: gauge.Deadline, Apply: func(ctx context.Context,
-			h modules.Host) error {
+	return append(j.stopSteps(), modules.Always("old data", modules.Change{
+		Label:   modules.Verb("move").Of("the old data back to " + j.server.Data),
+		Summary: "back to " + j.server.Data, Deadline: gauge.Deadline,
+		Apply: func(ctx context.Context, h modules.Host) error {
 			present, err := modules.Lookup(ctx, h, j.server.Data)
 			if err != nil {
 				return err
@@ -173,7 +174,8 @@ func (j *job) rollbackSteps(ctx context.Context) ([]modules.Module, error) {
 				return err
 			}
 			return moveDir(ctx, h, former, j.server.Data)
-		}})), nil
+		},
+	})), nil
 }
 
 // Rejoin starts the other members on their old data.
@@ -203,10 +205,13 @@ func Forget(ctx context.Context, t *runner.Target) error {
 	if err := j.awaitElection(ctx); err != nil {
 		return err
 	}
-	never := modules.Always("restores in etcd", modules.Change{Summary: "this restore is removed",
+	never := modules.Always("restores in etcd", modules.Change{
+		Label:   modules.VerbRemove.Of("this restore from the list of restores in etcd").Internal(),
+		Summary: "this restore is removed",
 		Apply: func(ctx context.Context, h modules.Host) error {
 			return plan.Remember(ctx, h, t.View, nil)
-		}})
+		},
+	})
 	return t.Ensure(ctx, slices.Concat([]modules.Module{j.discardStep(), never}, j.removeMarkers(),
 		[]modules.Module{deletePlan(t)})...)
 }
@@ -222,7 +227,10 @@ func (j *job) discardStep() modules.Module {
 		if !there {
 			return nil, nil
 		}
-		return &modules.Change{Summary: "deleted", Deadline: gauge.Deadline, Apply: j.removeRestored}, nil
+		return &modules.Change{
+			Label:   modules.Verb("delete").Of("the restored data in " + j.restoredDir()),
+			Summary: "deleted", Deadline: gauge.Deadline, Apply: j.removeRestored,
+		}, nil
 	}}
 }
 

@@ -262,7 +262,10 @@ func (j *job) stopUnitsStep() modules.Module {
 		if unit == nil {
 			return nil, err
 		}
-		return &modules.Change{Summary: unit.Name + " stops", Deadline: gauge.Deadline, Apply: j.stopUnits}, nil
+		return &modules.Change{
+			Label:   modules.VerbStop.Of(unit.Name),
+			Summary: unit.Name + " stops", Deadline: gauge.Deadline, Apply: j.stopUnits,
+		}, nil
 	}
 	return modules.Func{Name: "work on the restored data", Find: find}
 }
@@ -283,7 +286,7 @@ func (j *job) stopRecoveryUnit(ctx context.Context, h modules.Host, data string)
 
 // discardCopy makes the next copy start from the backup again.
 func (j *job) discardCopy(ctx context.Context) error {
-	return j.Ensure(ctx, j.stopUnitsStep(), modules.File{Path: j.markerPath("copied"), Absent: true})
+	return j.Ensure(ctx, j.stopUnitsStep(), removeMarker(j.markerPath("copied")))
 }
 
 // mayBePromoted reports whether the restored data has, or is about to get, a timeline of its own.

@@ -204,6 +204,7 @@ func (p plan) apply(ctx context.Context, t *runner.Target, r request) error {
 	p.warnOfLosses(t)
 	labels := describeLabels(p.deleted)
 	if err := t.Ensure(ctx, modules.Always("delete backups in "+p.Title, modules.Change{
+		Label:   modules.Verb("delete").Of("the backups " + labels + " in " + p.Title),
 		Summary: labels, Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
 			if err := p.deleteBackups(ctx, h, r); err != nil {
