@@ -86,7 +86,8 @@ func (r *Role) refuseRebootDuringBackup(ctx context.Context, t *runner.Target) e
 		return nil
 	}
 	return runner.Refusing("a backup of %s is running, and a reboot would interrupt it", t.Cluster).
-		Next("run the same command again when `pgrun status` shows the new backup")
+		Next("run the same command again when the backup has finished").
+		Next("to see its progress, run `pgrun status`")
 }
 
 // historyAction reports the backups and restore tests that have failed.

@@ -131,8 +131,8 @@ func refuseForeignConfig(ctx context.Context, o *runner.Observer) error {
 	configPath := layoutOf(o.View).Config()
 	text, err := o.ReadFile(ctx, configPath, modules.MaxFile)
 	if err == nil && !strings.HasPrefix(string(text), fileHeader) {
-		return runner.Refuse("%s on %s was not written by pgrun and would be overwritten: move it away if it is no longer "+
-			"needed, and run again", configPath, o.Host.Name)
+		return runner.Refusing("%s on %s was not written by pgrun and would be overwritten", configPath, o.Host.Name).
+			Next("move the file away if it is no longer needed, and run this again")
 	}
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -146,8 +146,9 @@ func refuseForeignConfig(ctx context.Context, o *runner.Observer) error {
 	if err != nil || pristine {
 		return err
 	}
-	return runner.Refuse("%s on %s has local changes, but pgBackRest would no longer read it: move it away if it is no "+
-		"longer needed, and run again", packaged, o.Host.Name)
+	return runner.Refusing("%s on %s has local changes", packaged, o.Host.Name).
+		Because("pgBackRest would no longer read this file").
+		Next("move the file away if it is no longer needed, and run this again")
 }
 
 // blocksSince is the first pgBackRest without a known fault in block incremental backups, which came with 2.46. All

@@ -140,7 +140,7 @@ func (r *Role) stanzaStep(t *runner.Target, p repository, created *bool) modules
 		if !state.Empty() {
 			if has.Current(p.number) == "" {
 				return nil, modules.Hint(fmt.Errorf("%s: %s", p, state.Status.Message),
-					"see `pgbackrest info --stanza=%s` as postgres on %s", t.Cluster, t.Host.Name)
+					"to see more, run `sudo -u postgres pgbackrest info --stanza=%s` on %s", t.Cluster, t.Host.Name)
 			}
 			members := status.Members(ctx, reader, t.View)
 			if change := standbyStanzaUpgrade(t, has, p, members); change != nil {
@@ -286,7 +286,7 @@ func archiveCheckStep(t *runner.Target, created bool, tested *string) modules.Mo
 		*tested = now
 		apply := func(ctx context.Context, h modules.Host) error {
 			if err := checkArchive(ctx, h, t, created); err != nil {
-				return modules.Hint(err, "`pgrun status` quotes the error of the leader's archive_command")
+				return modules.Hint(err, "to see the error of the leader's archive_command, run `pgrun status`")
 			}
 			return nil
 		}

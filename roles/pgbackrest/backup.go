@@ -107,7 +107,8 @@ func startJob(ctx context.Context, t *runner.Target, name string, j *job.Job) er
 }
 
 func adviseOnJob(v *runner.View, unit string) string {
-	return fmt.Sprintf("the same command follows it again, and `sudo systemctl stop %s` on %s stops it", unit, v.Host.Name)
+	return fmt.Sprintf("the same command follows it again; to stop it, run `sudo systemctl stop %s` on %s", unit,
+		v.Host.Name)
 }
 
 // reportBackup reports the newest backup.
@@ -118,8 +119,8 @@ func reportBackup(ctx context.Context, t *runner.Target) error {
 		t.Report(fmt.Sprintf("%s backup %s of %s", last.Type, last.Label, repo.Size(last.Info.Size)), 0)
 	}
 	if last.Error {
-		what, advice := status.DescribeDamage(ctx, t.Observer, has, last)
-		t.Warn("the backup %s: %s", what, advice)
+		damage := status.DescribeDamage(ctx, t.Observer, has, last)
+		t.Warn("the backup has damaged pages with wrong checksums%s; %s", damage.Where, damage.Repair)
 	}
 	return err
 }
@@ -167,7 +168,7 @@ func backupError(ctx context.Context, r modules.Reader, t *runner.Target, kind s
 		advice = fmt.Sprintf("%v: make it available again", lost)
 	}
 	if kind == "full" {
-		advice += ". Then `pgrun backup.yml -e type=full` resumes this backup; one of another type discards its files"
+		advice += "; then, to resume this backup (another type would discard its files), run `pgrun backup.yml -e type=full`"
 	}
 	return modules.Hint(failed, "%s", advice)
 }

@@ -75,8 +75,8 @@ func (r *Role) startCopy(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if members := t.Group("postgres"); len(t.Unreached(members)) == len(members) {
-		t.Warn("no database host is reachable: the latest writes may not be in the archive. Also, if the cluster was " +
-			"restored after your target time, the copy may follow the wrong timeline (choose one with -e timeline=N)")
+		t.Warn("no database host is reachable, so the latest writes may not be in the archive. If the cluster was " +
+			"restored after your target time, the copy may follow the wrong timeline. To choose a timeline, add -e timeline=N")
 	}
 	if c.Damage != "" {
 		t.Warn("%s", c.Damage)
@@ -115,7 +115,7 @@ func (r *Role) joinCopy(ctx context.Context, t *runner.Target, there *status.Cop
 	if !there.IsOf(c.Moment, t.Given["set"], t.Given["timeline"]) {
 		return runner.Refusing("%s", there).Next("%s", status.AdviseEndCopy())
 	}
-	t.Warn("%s, so no new one is made", there)
+	t.Warn("%s, so no new copy is made", there)
 	c.From.Label = there.FindOption("set")
 	return r.followCopy(ctx, t, newCopyJob(t.View, c), c)
 }
@@ -149,7 +149,7 @@ func newCopyJob(v *runner.View, c restore.Copy) *job.Job {
 	}
 	return &job.Job{
 		Unit: unit, Name: "the copy is ready", What: "the copy", IsServer: true, Gauge: status.GaugeOf(unit),
-		Advice: "the same command follows it again, and " + status.AdviseEndCopy().String(), Outcome: outcome,
+		Advice: "the same command follows it again; " + status.AdviseEndCopy().String(), Outcome: outcome,
 	}
 }
 
@@ -201,7 +201,7 @@ func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy)
 	for _, line := range r.tableRestoreCommands(t, major, restore.Leader(ctx, pki.FolderOf(t.View).Reader(t), t.View)) {
 		t.Report(line, 0)
 	}
-	t.Report("then: "+status.AdviseEndCopy().String(), 0)
+	t.Report("finally, "+status.AdviseEndCopy().String(), 0)
 	return nil
 }
 

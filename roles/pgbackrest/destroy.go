@@ -50,7 +50,7 @@ func refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return runner.Refusing("%s keeps the backups of other database hosts (%s)", t.Host.Name, strings.Join(served, ", ")).
-		Next("take it out of this inventory, and run this again")
+		Next("remove %s from this inventory, and run this again", t.Host.Name)
 }
 
 // describeBackups returns what destroy.yml does with the repositories that this host is responsible for.
@@ -129,7 +129,7 @@ func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began ti
 func (r *Role) vacateSharedRepo(ctx context.Context, t *runner.Target, p repository, began time.Time) error {
 	place, deletes := r.repoLocation(p), lifecycle.DeletesBackups(t.Observer)
 	if p.s3 && !deletes {
-		t.Warn("the backups stay in %s: a new cluster named %s either restores them, or needs another "+
+		t.Warn("the backups stay in %s. A new cluster named %s either restores them, or needs another "+
 			"pgbackrest.s3.folder", place, t.Cluster)
 		return nil
 	}
@@ -160,7 +160,7 @@ func leaveSharedRepo(t *runner.Target, place string, why error) error {
 		return nil
 	}
 	if lifecycle.DeletesBackups(t.Observer) {
-		return runner.Refusing("the backups in %s are not deleted: %w", place, why).
+		return runner.Refusing("the backups in %s are not deleted", place).Because("%v", why).
 			Next("to leave them there, run `pgrun destroy.yml -e consent=%s`", t.Cluster)
 	}
 	t.Warn("the backups in %s stay where they are: %v", place, why)

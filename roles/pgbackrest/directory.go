@@ -41,10 +41,10 @@ func (r *Role) refuseForeignDir(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if owner != "" {
-		return runner.Refusing("pgbackrest: %s on %s belongs to %s and is not empty, so pgrun does not change its owner",
-			r.Folder, t.Host.Name, owner).
-			Next("choose another directory").
-			Next("or, if it holds a pgBackRest repository, run `chown -R %s:%[1]s %s`", l.User(), r.Folder)
+		return runner.Refusing("%s on %s belongs to %s and is not empty", r.Folder, t.Host.Name, owner).
+			Because("pgrun does not change the owner of another user's files").
+			Next("choose another directory in pgbackrest.folder").
+			Next("or, if it holds a pgBackRest repository, run `chown -R %s:%[1]s %s` on %s", l.User(), r.Folder, t.Host.Name)
 	}
 	return nil
 }
@@ -58,14 +58,15 @@ func (r *Role) refuseWritableParents(ctx context.Context, t *runner.Target) erro
 			return err
 		}
 		if there != nil && there.Target != "" {
-			return runner.Refusing("pgbackrest: %s is a link to %s, which another cluster may be able to replace",
-				dir, there.Target).Next("set pgbackrest.folder to the real path")
+			return runner.Refusing("%s is a link to %s", dir, there.Target).
+				Because("another cluster may be able to replace the link, and with it the repository").
+				Next("set pgbackrest.folder to the real path")
 		}
 		if there != nil && (there.Owner != "root" || there.Mode&0o022 != 0) {
-			return runner.Refusing("pgbackrest: users other than root can write to %s, and could replace the repository %s",
-				dir, r.Folder).
+			return runner.Refusing("users other than root can write to %s", dir).
+				Because("they could replace the repository %s", r.Folder).
 				Next("choose another pgbackrest.folder").
-				Next("or, if no other repository is there, run `chown root %s && chmod go-w %[1]s`", dir)
+				Next("or, if no other repository is there, run `chown root %s && chmod go-w %[1]s` on %s", dir, t.Host.Name)
 		}
 	}
 	return nil
@@ -108,7 +109,7 @@ func (r *Role) refuseUnmounted(ctx context.Context, t *runner.Target) error {
 	if err != nil || why == "" {
 		return err
 	}
-	return runner.Refuse("the repository cannot be used: %s", why)
+	return runner.Refusing("the repository cannot be used").Because("%s", why)
 }
 
 // repoLocation returns the repository's directory or S3 URL.
@@ -147,14 +148,15 @@ func (r *Role) refuseVanished(ctx context.Context, reader modules.Reader, v *run
 	if created, err := p.isInitialized(ctx, reader, place); err != nil || !created {
 		return err
 	}
-	const startOver = "the backups are gone for good, run `sudo rm %s` on %s, then run `pgrun site.yml`"
+	const startOver = "the backups are gone for good, run `sudo rm %s` on %s; then run `pgrun site.yml`"
 	config, _ := reader.ReadFile(ctx, layoutOf(v).Config(), modules.MaxFile)
 	owner, others := stanzaOf(string(config)), listOtherClusters(ctx, reader, v, place)
 	switch {
 	// The marker does not name its cluster. Removing it would only hide a wrong name.
 	case owner != "" && owner != v.Cluster && (p.s3 || slices.Contains(others, owner)):
 		return runner.Refusing("%s has backups of the cluster %s, and none of %s", p, owner, v.Cluster).
-			Next("set cluster.name to %s for its hosts; with several inventories, the last one's name counts", owner).
+			Because("with several inventories, the cluster.name of the last inventory counts").
+			Next("set cluster.name to %s for that cluster's hosts", owner).
 			Next("or, if %s is a new cluster, give it a repository of its own", v.Cluster)
 	case len(others) > 0:
 		return runner.Refusing("%s has backups of the cluster %s, and none of %s", p, strings.Join(others, " and of "),
@@ -164,7 +166,7 @@ func (r *Role) refuseVanished(ctx context.Context, reader modules.Reader, v *run
 	}
 	return runner.Refusing("%s was initialized earlier, but %s is empty", p, place).
 		Next("check that its disk is mounted").
-		Next("if it is, and "+startOver, p.markerPath(), v.Host.Name)
+		Next("if the disk is mounted, and "+startOver, p.markerPath(), v.Host.Name)
 }
 
 // listOtherClusters returns the other clusters that have backups in a repository's directory.

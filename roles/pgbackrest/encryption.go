@@ -28,8 +28,8 @@ func (r *Role) refuseUnverifiedPassword(ctx context.Context, t *runner.Target) e
 	if created, err := own.isInitialized(ctx, t, r.repoLocation(own)); err != nil || created {
 		return err
 	}
-	return runner.Refusing("%s is new, but %s, so pgrun cannot verify that pgbackrest.cipher_pass "+
-		"matches the other repositories", own, t.ExplainLeftOut(missing...)).
+	return runner.Refusing("pgrun cannot verify that pgbackrest.cipher_pass matches the other repositories").
+		Because("%s is new, but %s", own, t.ExplainLeftOut(missing...)).
 		Next("run again when all backup hosts can be reached, without --limit").
 		Next("or take a backup host that is lost out of the inventory")
 }
@@ -118,8 +118,8 @@ func (r *Role) refuseIfReadable(ctx context.Context, t *runner.Target, configura
 		case err == nil:
 			return passwordChangeError(t, p, "")
 		default: // this may be the last copy of the password
-			return runner.Refusing("pgbackrest.cipher_pass or pgbackrest.encrypt has changed, but pgrun cannot check whether "+
-				"%s would still be readable, because it does not respond (%w)", p, err).
+			return runner.Refusing("pgbackrest.cipher_pass or pgbackrest.encrypt has changed").
+				Because("pgrun cannot check whether %s would still be readable, because it does not respond (%v)", p, err).
 				Next("run again when the repository responds").
 				Next("or restore the previous values, which are in %s on %s", layoutOf(t.View).Config(), t.Host.Name).
 				Next("or, if the previous values are wrong or the backups are no longer needed, move that file away, and run again")

@@ -107,7 +107,7 @@ func retestArchive(ctx context.Context, t *runner.Target) (string, error) {
 		return "", err
 	}
 	if failure != nil {
-		t.Warn("the archive is behind the leader, so pgrun cannot tell whether it lacks WAL (%v): run site.yml again "+
+		t.Warn("the archive is behind the leader, so pgrun cannot tell whether it lacks WAL (%v). Run site.yml again "+
 			"when `pgrun status` shows that no WAL is waiting", failure)
 		return "", nil
 	}
@@ -146,7 +146,7 @@ func (r *Role) findNeededBackup(ctx context.Context, o *runner.Observer, has rep
 		switch {
 		case isRefused:
 			kind, why = "incr", fmt.Sprintf("no moment before the next backup can be restored from %s, since %v. This run "+
-				"takes one; %s. Do so for each later timeline too", p, lostHistory.What, lostHistory.Steps[1])
+				"takes a backup. Repeat the following for each missing history file: %s", p, lostHistory.What, lostHistory.Steps[1])
 		case err != nil:
 			return "", "", fmt.Errorf("the WAL in %s cannot be listed: %w", p, err)
 		case reach.Until.IsZero():
@@ -320,7 +320,8 @@ func describeLostMoments(has repo.Stanza, old archive.Repository, gone []archive
 // describeLoss says what a former host takes with it, and how to get that into the new repository.
 func (next successor) describeLoss(t *runner.Target, old archive.Repository, moments string) string {
 	const manual = "docs/backups.md#replace-the-backup-host"
-	loss := fmt.Sprintf("%s can no longer be restored: their backups stay on the former backup host %s", moments, old.Name)
+	loss := fmt.Sprintf("%s can no longer be restored, because their backups stay on the former backup host %s", moments,
+		old.Name)
 	lack, own := next.Name+" has no copy", ""
 	if next.hasBackups {
 		lack = fmt.Sprintf("the repository on %s ends with the WAL segment %s", next.Name, next.segment)
@@ -332,7 +333,7 @@ func (next successor) describeLoss(t *runner.Target, old archive.Repository, mom
 	case next.folder == "":
 		return fmt.Sprintf("%s. Unless you have copied its repository to %s, see %s", loss, next.Name, manual)
 	case old.Guest || next.Guest(): // their files have other owners
-		return fmt.Sprintf("%s, and %s. To copy the repository, see %s", loss, lack, manual)
+		return fmt.Sprintf("%s. Also, %s. To copy the repository, see %s", loss, lack, manual)
 	}
 	transfer := fmt.Sprintf("ssh %s sudo tar -C %s -c %s | ssh %s sudo tar -C %[2]s -x", old.Host, path.Dir(next.folder),
 		path.Base(next.folder), next.Address)
@@ -340,17 +341,18 @@ func (next successor) describeLoss(t *runner.Target, old archive.Repository, mom
 		"exit; done'", next.Address, next.folder, t.Cluster)
 	switch {
 	case t.Check && next.hasBackups:
-		return fmt.Sprintf("%s, and %s. Unless %s is lost, you can keep them, in place of the backups that %s has now: "+
-			"stop the service and timers of %[3]s, and before site.yml run `%[5]s` and `%s` (%s)",
-			loss, lack, old.Name, next.Name, setAside, transfer, manual)
+		return fmt.Sprintf("%s. Also, %s. Unless %s is lost, you can keep its backups in place of the backups that %s has "+
+			"now (%s). Before site.yml, stop the service and timers of %[3]s, and run `%[6]s`; then run `%s`",
+			loss, lack, old.Name, next.Name, manual, setAside, transfer)
 	case t.Check:
-		return fmt.Sprintf("%s, and %s. Unless %s is lost, stop its service and timers, and before site.yml "+
-			"run `ssh %s 'id postgres || sudo useradd --system --user-group --home-dir /var/lib/postgresql --shell "+
-			"/bin/bash postgres'` and `%s` (%s)", loss, lack, old.Name, next.Address, transfer, manual)
+		return fmt.Sprintf("%s. Also, %s. Unless %s is lost, you can keep its backups (%s). Before site.yml, stop its "+
+			"service and timers, and run `ssh %s 'id postgres || sudo useradd --system --user-group --home-dir "+
+			"/var/lib/postgresql --shell /bin/bash postgres'`; then run `%s`", loss, lack, old.Name, manual, next.Address,
+			transfer)
 	}
-	return fmt.Sprintf("%s, and %s. Unless %s is lost, you can get them back, in place of %sthe moments from "+
-		"this run until the copy: when no backup is running, run `%s`, `%s` and `pgrun backup.yml` (%s)",
-		loss, lack, old.Name, own, setAside, transfer, manual)
+	return fmt.Sprintf("%s. Also, %s. Unless %s is lost, you can get its backups back, in place of %sthe moments from "+
+		"this run until the copy (%s). When no backup is running, run `%s`; then run `%s`; then run `pgrun backup.yml`", loss,
+		lack, old.Name, own, manual, setAside, transfer)
 }
 
 // hasTakenOver reports whether a host of the inventory now has the service of a former backup host.
@@ -366,9 +368,9 @@ func adviseOnFormerHost(cluster string, old archive.Repository) string {
 	if old.Guest {
 		suffix = "-" + cluster
 	} else if old.Port != strconv.Itoa(defaultPort) { // 0.4.0 did not record guests
-		unless = ". If it was a guest, those are its owner's units: see \"Remove a guest\" in docs/shared-backup-host.md"
+		unless = " If it was a guest, the units below are its owner's: see \"Remove a guest\" in docs/shared-backup-host.md."
 	}
-	return fmt.Sprintf("the former backup host %s gets no more WAL, but its service and timers go on: unless it is lost, "+
-		"run `sudo systemctl disable --now pgbackrest%s $(ls /etc/systemd/system | "+
-		"grep -xE 'pgrun-(backup-[a-z]+|missing-wal)%[2]s.timer')` on %s%s", old.Name, suffix, old.Host, unless)
+	return fmt.Sprintf("the former backup host %s gets no more WAL, but its service and timers still run.%s Unless the "+
+		"host is lost, run `sudo systemctl disable --now pgbackrest%s $(ls /etc/systemd/system | "+
+		"grep -xE 'pgrun-(backup-[a-z]+|missing-wal)%[3]s.timer')` on %s", old.Name, unless, suffix, old.Host)
 }

@@ -116,7 +116,8 @@ func (r *Role) newRestoreTestJob(v *runner.View) *job.Job {
 	name := layoutOf(v).restoreTestName()
 	outcome := func(ctx context.Context, reader modules.Reader, end job.End) error {
 		if why := status.ExplainUnfinished(ctx, reader, r.reportPath()); why != "" {
-			return modules.Hint(errors.New(why), "the same command starts it again; %s", journal.More(v.Host.Name, name))
+			return modules.Hint(fmt.Errorf("the restore test did not finish, which says nothing about the backup: %s", why),
+				"the same command starts it again; %s", journal.More(v.Host.Name, name))
 		}
 		if end.Unit.ActiveState != "failed" {
 			return nil

@@ -200,7 +200,7 @@ func (s *S3) checkInstalledVersion(ctx context.Context, o *runner.Observer) erro
 	if err != nil {
 		return err
 	}
-	return s.refuseVersion(o, version, "upgrade pgBackRest before you add this bucket: "+
+	return s.refuseVersion(o, version, "before you add this bucket, "+
 		"set apt_repo to a source that has a newer version, such as pgdg, and run `"+versions.UpgradeCommand(Name)+"`")
 }
 
@@ -238,7 +238,7 @@ func (s *S3) refuseVersion(o *runner.Observer, version, advice string) error {
 	if !apt.Older(version, "2.58") {
 		return nil
 	}
-	return runner.Refusing("pgbackrest.s3.bucket %q has a dot, which needs pgBackRest 2.58 or later, but the version "+
-		"for %s is %s",
-		s.Bucket, o.Host.Name, apt.Upstream(version)).Next("use a bucket without a dot").Next("or %s", advice)
+	return runner.Refusing("pgbackrest.s3.bucket %q has a dot, which needs pgBackRest 2.58 or later", s.Bucket).
+		Because("the version for %s is %s", o.Host.Name, apt.Upstream(version)).
+		Next("use a bucket without a dot").Next("or %s", advice)
 }

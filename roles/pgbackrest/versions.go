@@ -41,13 +41,13 @@ func refuseOtherVersion(ctx context.Context, t *runner.Target) error {
 		return next.RefuseSource(differing[i], why)
 	}
 	refusal := runner.Refusing("%s", next.Describe(differing[0])).Because(why).
-		Next("run `%s%s`, which upgrades only pgBackRest and restarts no database", versions.UpgradeCommand(Name),
+		Next("to upgrade only pgBackRest, which restarts no database, run `%s%s`", versions.UpgradeCommand(Name),
 			excludeSilent(next.Peers.Own())).
 		Next("then run site.yml again")
 	if next.HasBundle {
 		return refusal
 	}
-	return refusal.Next("or, to upgrade nothing: %s", newhost.AdviseOnArchive(t.Observer))
+	return refusal.Next("or, to upgrade nothing, %s", newhost.AdviseOnArchive(t.Observer))
 }
 
 // excludeSilent returns the --limit without which unreachable hosts would end an upgrade.
@@ -77,14 +77,14 @@ func (r *Role) withUpgradeChecks(ready actionFunc) actionFunc {
 		has, unhealthy := repo.Read(ctx, t, repo.Of(t.View))
 		if unhealthy == nil && has.Status.Lock.Backup.Held {
 			return runner.Refusing("a backup of %s is running, and the upgrade would interrupt it", t.Cluster).
-				Next("run again when `pgrun status` shows the new backup")
+				Next("run this again when the backup has finished").Next("to see its progress, run `pgrun status`")
 		}
 		unhealthy = cmp.Or(ready(ctx, t), unhealthy)
 		if unhealthy == nil || !needsAlignment(ctx, t.Observer) {
 			return unhealthy
 		}
-		t.Warn("the backups of %s are unhealthy, but its hosts need the same pgBackRest first: after this upgrade, "+
-			"run site.yml and `pgrun status`", t.Cluster)
+		t.Warn("the backups of %s are unhealthy, but its hosts need the same pgBackRest first. After this upgrade, "+
+			"run `pgrun site.yml`", t.Cluster)
 		return nil
 	}
 }

@@ -210,8 +210,8 @@ func (a *archive) findPath(ctx context.Context, from Backup, timeline int) error
 		return err
 	}
 	if _, last, isOnPath := a.FindSpan(begun); !isOnPath || a.SegmentNumber(from.Archive.Start) > last {
-		return runner.Refusing("the backup %s does not lead to timeline %d, which branched off before that backup",
-			from.Label, timeline).
+		return runner.Refusing("the backup %s does not lead to timeline %d", from.Label, timeline).
+			Because("that timeline branched off before the backup").
 			Next("to stay on the backup's own timeline, add -e timeline=%d", begun).
 			Next("or, to start from an older backup, add -e set=LABEL (%s)", Lists)
 	}
@@ -255,11 +255,11 @@ func (a *archive) newestTimeline(timeline int) (int, error) {
 	lost, found := wal.HistoryName(timeline+1), wal.TimelineOf(a.names[later])
 	return 0, runner.Refusing("the archive lacks %s, but has files of timeline %d", lost, found).
 		Because("a restore could not get past timeline %d, and would reuse the next timeline number", timeline).
-		Next("if the cluster works, run `pgrun backup.yml`: the moments after that backup can be restored").
+		Next("to make the moments from now on restorable, if the cluster works, run `pgrun backup.yml`").
 		Next("for earlier moments, if a database host has the missing file in pg_wal, run there "+
 			"as postgres: `pgbackrest --stanza=%s archive-push --no-archive-async DATA/pg_wal/%s`", a.client.Stanza, lost).
-		Next("or, if a former backup host has those timelines, copy its repository: see "+
+		Next("or, if a former backup host has those timelines, copy its repository as described in "+
 			"docs/backups.md#replace-the-backup-host").
-		Next("or, if no host has that file, give up the writes on all timelines after %d: move their files and "+
+		Next("or, if no host has that file, give up the writes on all timelines after %d by moving their files and "+
 			"directories (such as %08X*) out of archive/%s/* in the repository", timeline, found, a.client.Stanza)
 }

@@ -160,7 +160,7 @@ func refusePassword(output string) error {
 	output, _, _ = strings.Cut(output, " at line 1: ") // the rest is encrypted data
 	return runner.Refusing("the repository cannot be read with pgbackrest.cipher_pass").
 		Because("pgBackRest reported: %s", output).
-		Next("set that option to the password that the repository was created with")
+		Next("set pgbackrest.cipher_pass to the password that the repository was created with")
 }
 
 // Readable refuses if any repository is unreachable or unreadable, because that repository may hold the only copy of
@@ -170,8 +170,9 @@ func (s Stanza) Readable() error {
 	if err == nil || runner.IsRefused(err) {
 		return err
 	}
-	return runner.Refusing("%w. This repository may have the only copy of some WAL, so make it available again", err).
-		Next("if the repository is lost for good: run restore-undo.yml (only if a restore has begun), remove the " +
+	return runner.Refusing("a repository that may have the only copy of some WAL is not available").Because("%v", err).
+		Next("make the repository available again, and run this again").
+		Next("or, if the repository is lost for good, run restore-undo.yml (only if a restore has begun), remove the " +
 			"repository from the inventory, run site.yml, and then run restore.yml again")
 }
 
@@ -210,16 +211,18 @@ func Failure(log string) error {
 	}
 	output := all[len(all)-1][2]
 	if all[len(all)-1][1] == "" {
-		return modules.Hint(errors.New(output), "repair what holds it up; `pgrun status` shows faults of the cluster")
+		return modules.Hint(errors.New(output),
+			"repair what stalls the backup; to see the cluster's faults, run `pgrun status`")
 	}
 	code, err := strconv.Atoi(all[len(all)-1][1])
 	if err != nil {
 		return err
 	}
 	if code == codeWrite || strings.Contains(output, "No space left on device") {
-		return modules.Hint(errors.New(output), "check with `df -h` whether the disk of the repository is full. If it is, "+
-			"make it bigger. Or delete old backups: `pgrun backup-expire.yml --check -e keep_full=1` shows what that "+
-			"frees. A lower pgbackrest.keep_days or keep_full makes backups expire earlier, starting with the next backup")
+		return modules.Hint(errors.New(output), "to check whether the disk of the repository is full, run `df -h`; "+
+			"if the disk is full, make it bigger; "+
+			"or, to see what deleting old backups would free, run `pgrun backup-expire.yml --check -e keep_full=1`; "+
+			"or lower pgbackrest.keep_days or keep_full, so that backups expire earlier, starting with the next backup")
 	}
 	if known := explainCode(code, output); known != nil {
 		return known

@@ -95,8 +95,8 @@ func queryInfo(ctx context.Context, r Querier, c Client, timeout time.Duration, 
 	// labels are untrusted: other users can write to the repository, and root writes labels into files
 	for _, b := range s.Backups {
 		if !IsLabel(b.Label) {
-			return Stanza{}, fmt.Errorf("%.80q is not a valid backup label: somebody has changed backup.info in the "+
-				"repository, so find out who, and restore a trusted copy of that file", b.Label)
+			return Stanza{}, modules.Hint(fmt.Errorf("%.80q is not a valid backup label", b.Label),
+				"find out who has changed backup.info in the repository, and restore a trusted copy of that file")
 		}
 	}
 	return s, nil
@@ -193,8 +193,9 @@ func Tablespaces(ctx context.Context, r modules.Reader, c Client, of Backup) ([]
 		// paths are untrusted: other users can write to the repository, and root creates these directories
 		for i, s := range b.Tablespaces {
 			if b.Tablespaces[i].Location = path.Clean(s.Location); !path.IsAbs(s.Location) {
-				return nil, fmt.Errorf("the backup %s has a tablespace in %q, which is not an absolute path: use `pgbackrest "+
-					"restore` by hand, with --tablespace-map", b.Label, s.Location)
+				return nil, modules.Hint(
+					fmt.Errorf("the backup %s has a tablespace in %q, which is not an absolute path", b.Label, s.Location),
+					"use `pgbackrest restore` by hand, with --tablespace-map")
 			}
 		}
 		return b.Tablespaces, nil

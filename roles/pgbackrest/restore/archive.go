@@ -120,9 +120,9 @@ func (j *job) archiveLastWAL() modules.Module {
 				j.warnUnarchived(err)
 				return nil
 			}
-			return modules.Hint(runner.Refuse("the repository does not accept the last WAL of %s, and without it the newest "+
-				"transactions would be lost: %w", j.Host.Name, err),
-				"run this again when the repository responds, or roll back to the old data with restore-undo.yml")
+			return runner.Refusing("the repository does not accept the last WAL of %s", j.Host.Name).
+				Because("without that WAL, the newest transactions would be lost. The error was: %v", err).
+				Next("run this again when the repository responds").Next("or, " + rollbackAdvice)
 		}), nil
 	}
 	return modules.Func{Name: "last WAL of the old data", Find: find}
@@ -181,9 +181,9 @@ func (j *job) refuseKilled(ctx context.Context, r modules.Reader) error {
 	if control.State != controldata.InProduction && control.State != controldata.ShuttingDown {
 		return nil
 	}
-	return modules.Hint(runner.Refuse("PostgreSQL on %s was killed during shutdown, and its newest WAL is not "+
-		"archived: the newest transactions would be lost", j.Host.Name),
-		"roll back to the old data with restore-undo.yml, which runs crash recovery; then run this again")
+	return runner.Refusing("PostgreSQL on %s was killed during shutdown", j.Host.Name).
+		Because("its newest WAL is not archived, so the newest transactions would be lost. A rollback recovers them").
+		Next(rollbackAdvice).Next("then run this again")
 }
 
 // pendingSegments returns the segments that the server has not archived, oldest first.
@@ -340,10 +340,9 @@ func (j *job) refuseTruncated() modules.Module {
 		if end.SegmentNumber(former.SegmentBytes) >= last.SegmentNumber(former.SegmentBytes) {
 			return nil, nil
 		}
-		return nil, modules.Hint(runner.Refuse("the restored data ends at %s, but %s has written up to %s: the WAL in "+
-			"between is not in the archive, and the newest transactions would be lost", end, j.Host.Name, last),
-			"roll back to the old data with restore-undo.yml. When the cluster is running, take a backup (backup.yml) and "+
-				"run this again")
+		return nil, runner.Refusing("the restored data ends at %s, but %s has written up to %s", end, j.Host.Name, last).
+			Because("the WAL in between is not in the archive, and the newest transactions would be lost").
+			Next(rollbackAdvice).Next("when the cluster is running, run `pgrun backup.yml`").Next("then run this again")
 	}
 	return modules.Func{Name: "end of the restored data", Find: find}
 }

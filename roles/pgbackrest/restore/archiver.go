@@ -59,7 +59,7 @@ func (j *job) archiveCurrentWAL(ctx context.Context) error {
 	inRecovery := true // also after an error
 	_ = j.server.Query(ctx, j, "postgres", readInRecovery, nil, &inRecovery)
 	if inRecovery {
-		j.Warn("PostgreSQL on %s is not the primary, or does not respond: the latest writes may not be in the archive",
+		j.Warn("PostgreSQL on %s is not the primary, or does not respond, so the latest writes may not be in the archive",
 			j.Host.Name)
 		return ctx.Err()
 	}
@@ -158,6 +158,6 @@ func (j *job) awaitArchiver(ctx context.Context) error {
 	wait := modules.Until{
 		Name: "the archiver has caught up", Deadline: gauge.Standstill, Met: met, Failed: j.explainArchiver,
 	}
-	return modules.Hint(j.Ensure(ctx, wait), "the restored data is ready, and the cluster has not been touched: repair "+
+	return modules.Hint(j.Ensure(ctx, wait), "the restored data is ready, and the cluster has not been touched; repair "+
 		"the archiver or stop the clients that write most, and run this again")
 }

@@ -33,23 +33,24 @@ func (t target) findBackup(has repo.Stanza) (repo.Backup, error) {
 			return b, nil
 		}
 	}
-	return repo.Backup{}, runner.Refusing("the oldest backup ended at %s, so no backup can be recovered to %s",
-		has.Backups[0].End().UTC().Format(time.RFC3339), t.text).
-		Because("the repositories in the inventory have no older backup").
-		Next("if the backup host has been replaced since, the former one may still have older backups: to copy them, " +
-			"see docs/backups.md#replace-the-backup-host")
+	return repo.Backup{}, runner.Refusing("no backup can be recovered to %s", t.text).
+		Because("the oldest backup ended at %s, and the repositories in the inventory have no older backup",
+			has.Backups[0].End().UTC().Format(time.RFC3339)).
+		Next("if the backup host has been replaced since, copy the older backups from the former host as described in " +
+			"docs/backups.md#replace-the-backup-host")
 }
 
 // namedBackup returns the backup that the operator has chosen.
 func (t target) namedBackup(has repo.Stanza) (repo.Backup, error) {
 	i := slices.IndexFunc(has.Backups, func(b repo.Backup) bool { return b.Label == t.set })
 	if i < 0 {
-		return repo.Backup{}, runner.Refuse("there is no backup %s: %s", t.set, repo.Lists)
+		return repo.Backup{}, runner.Refusing("there is no backup %s", t.set).
+			Next("to list the backups, run `sudo -u postgres pgbackrest info --stanza=%s` on a database host", has.Name)
 	}
 	if t.kind != "immediate" && !t.descendsFrom(has.Backups[i]) {
-		return repo.Backup{}, runner.Refusing("after the backup %s, the cluster was restored to an earlier point, so this "+
-			"backup does not lead to %s", t.set, t.text).
-			Next("omit `-e set`, or omit the target to restore to the end of that backup")
+		return repo.Backup{}, runner.Refusing("the backup %s does not lead to %s", t.set, t.text).
+			Because("after that backup, the cluster was restored to an earlier point").
+			Next("omit -e set=LABEL").Next("or, to restore to the end of that backup, omit the target")
 	}
 	if !t.isAfterBackup(has.Backups[i]) {
 		return repo.Backup{}, runner.Refusing("the backup %s ended after the target", t.set).
@@ -130,9 +131,9 @@ func (t target) canSubstitute(has repo.Stanza, b, damaged repo.Backup) bool {
 // damageWarning returns a warning about page checksum errors for a restore from this backup, or "".
 func (t target) damageWarning(has repo.Stanza, from repo.Backup) string {
 	if from.Error {
-		return fmt.Sprintf("the backup %[1]s has page checksum errors, so the restored data may have damaged pages: check "+
-			"it with pg_amcheck. `sudo -u postgres pgbackrest info --stanza=%[2]s --set=%[1]s` on a database host lists the "+
-			"damaged files. To start from another backup, add -e set=LABEL", from.Label, has.Name)
+		return fmt.Sprintf("the backup %[1]s has page checksum errors, so the restored data may have damaged pages. Check "+
+			"the data with pg_amcheck. To start from another backup, add -e set=LABEL. To list the damaged files, run `sudo "+
+			"-u postgres pgbackrest info --stanza=%[2]s --set=%[1]s` on a database host", from.Label, has.Name)
 	}
 	newest, err := t.findBackup(has)
 	if err != nil {
@@ -221,17 +222,17 @@ func (t target) refuseGap(
 	if t.kind == "time" {
 		if until.IsZero() {
 			return runner.Refusing("the archive lacks the segment %s, the first that the backup %s needs", gap, from.Label).
-				Next("start from another backup: add -e set=LABEL (%s)", repo.Lists)
+				Next("to start from another backup, add -e set=LABEL (%s)", repo.Lists)
 		}
-		return runner.Refusing("the archive lacks the segment %s, so the backup %s can be restored only to a time before %s",
-			gap, from.Label, until.UTC().Format(time.RFC3339)).
+		return runner.Refusing("the archive lacks the segment %s", gap).
+			Because("the backup %s can be restored only to a time before %s", from.Label, until.UTC().Format(time.RFC3339)).
 			Next("name an earlier time, or a time after the end of a later backup")
 	}
 	return runner.Refusing("the archive lacks the segment %s, but has later ones", gap).
 		Because("the restored data would end at the gap, and all later writes would be lost").
 		Next("if the cluster works, run backup.yml and then run this again").
-		Next("if a member is down, it may have that WAL: start it, so that it archives the WAL").
-		Next("to restore only up to the gap, use -e latest=incomplete in place of latest=true")
+		Next("or, if a member is down, start that member, so that it archives any WAL that it still has").
+		Next("or, to restore only up to the gap, use -e latest=incomplete in place of latest=true")
 }
 
 // warnOfGap says what -e latest=incomplete loses.
@@ -241,9 +242,9 @@ func (j *job) warnOfGap(ctx context.Context) {
 	}
 	switch gap, until, err := j.target.findGap(ctx, j, j.repoClient(), j.stanza, j.from); {
 	case err != nil:
-		j.Warn("accepted by -e latest=incomplete: the restored data may end early: %v", err)
+		j.Warn("accepted by -e latest=incomplete: the restored data may end early (%v)", err)
 	case gap != "":
-		j.Warn("accepted by -e latest=incomplete: the archive lacks the segment %s: all that was written after about %s "+
+		j.Warn("accepted by -e latest=incomplete: the archive lacks the segment %s, so all that was written after about %s "+
 			"is lost", gap, cmp.Or(until, j.from.End()).UTC().Format(time.RFC3339))
 	}
 }

@@ -105,7 +105,7 @@ func loadClone(ctx context.Context, t *runner.Target) (c *cloneJob, err error) {
 		c.state, c.plan.Began, c.plan.Host = state, state.Began, state.Host
 	case !state.Followed:
 		return nil, runner.Refusing("a clone of %s (%s) has not finished", state.From, state.Target).
-			Next("finish it first, with the command that `pgrun status` shows")
+			Next("finish that clone first").Next("to see the command that finishes it, run `pgrun status`")
 	}
 	return c, nil
 }

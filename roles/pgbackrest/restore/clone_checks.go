@@ -30,13 +30,13 @@ func (c *cloneJob) checkCluster(ctx context.Context) error {
 		return err
 	}
 	if own.Scope != c.Cluster || own.PostgreSQL.DataDir != c.server.Data {
-		return runner.Refusing("%s runs the cluster %s in %s, which is not what the inventory describes", c.Host.Name,
-			own.Scope, own.PostgreSQL.DataDir).Next("correct the inventory")
+		return runner.Refusing("%s does not run the cluster that the inventory describes", c.Host.Name).
+			Because("%s runs the cluster %s in %s", c.Host.Name, own.Scope, own.PostgreSQL.DataDir).Next("correct the inventory")
 	}
 	switch Leader(ctx, c, c.View) {
 	case "":
 		return runner.Refusing("%s has no leader", c.Cluster).Because("pgrun cannot check that it is empty or a clone").
-			Next("start the cluster: see `pgrun status`")
+			Next("start the cluster").Next("to see why it has no leader, run `pgrun status`")
 	case c.Host.Name:
 		return runInOrder(ctx, c.refuseOverwrite, c.refuseForeignBackups)
 	}
@@ -56,7 +56,7 @@ func (c *cloneJob) checkResumable(ctx context.Context) error {
 	leader := Leader(ctx, c, c.View)
 	if c.plan.Orphaned(c.View) && (!c.state.Replaced || leader == "") {
 		return runner.Refusing("%s has the copy, but is no longer in the inventory", c.state.Host).
-			Next("put it back, and run this again").Next("or destroy %s and build it again", c.Cluster)
+			Next("add the host to the inventory again, and run this again").Next("or destroy %s and build it again", c.Cluster)
 	}
 	c.Warn("this run finishes the clone that was copied at %s, and reads no newer data",
 		c.state.Began.UTC().Format(time.RFC3339))
@@ -138,7 +138,7 @@ func (c *cloneJob) refuseContent(ctx context.Context) error {
 		}
 		if object != "" {
 			return runner.Refusing("%s is neither empty nor a clone, so its data is not replaced", c.Cluster).
-				Because("its database %s has %s", d.Name, object).
+				Because("its database %q has %s", d.Name, object).
 				Next("check the direction: -e from names the source, and -l selects the hosts of the clone").
 				Next("or, if nobody needs the data of %s, drop it yourself and run this again", c.Cluster)
 		}
@@ -224,8 +224,9 @@ func (c *cloneJob) chooseSourceBackup(ctx context.Context) error {
 		return err
 	}
 	if major := has.Major(c.from); major != c.server.Major {
-		return runner.Refusing("the backup %s of %s is from PostgreSQL %d, but %s has %d", c.from.Label, c.source, major,
-			c.Cluster, c.server.Major).Next("choose a target after a backup of the same major version")
+		return runner.Refusing("the backup of %s is from another major version", c.source).
+			Because("%s is from PostgreSQL %d, but %s has %d", c.from.Label, major, c.Cluster, c.server.Major).
+			Next("choose a target after a backup of the same major version")
 	}
 	c.stanza, c.archives = has, has.Having(c.from)
 	if err := c.refuseLostHistory(ctx); err != nil {
@@ -263,8 +264,9 @@ func (c *cloneJob) refuseSmallDisks(ctx context.Context) error {
 		}
 	}
 	if need := c.from.Info.Size + c.from.Info.Size/10 + 1<<30; free < need {
-		return runner.Refusing("the copy of %s needs %s next to the current data, but only %s are free in %s on %s",
-			c.source, repo.Size(need), repo.Size(free), strings.Join(dirs, " and "), c.Host.Name).
+		return runner.Refusing("%s has too little disk space for the copy of %s", c.Host.Name, c.source).
+			Because("the copy needs %s next to the current data, but only %s are free in %s", repo.Size(need), repo.Size(free),
+				strings.Join(dirs, " and ")).
 			Next("make room, or attach a bigger disk")
 	}
 	return nil
@@ -276,7 +278,7 @@ func (c *cloneJob) checkCopy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const cure = "correct that, with site.yml if the inventory changes, and run this again: the cluster is untouched"
+	const cure = "correct the fault, with site.yml if the inventory changes, and run this again (the cluster is untouched)"
 	var risks override.Risks
 	for _, need := range missing {
 		risks.Add(c.Observer, ignoreOption(dataFaults), c.missingFileRisk(need).Next(cure))

@@ -143,7 +143,7 @@ func (p *cloneCopy) noteForeignServers(ctx context.Context, h modules.Host) erro
 	for _, d := range slices.DeleteFunc(databases, func(d listedDatabase) bool { return !d.Open }) {
 		var servers []foreignServer
 		if err := server.Query(ctx, h, d.Name, readForeignServers, nil, &servers); err != nil {
-			warn("cannot list the foreign servers that the database %s of %s can write to: see `\\des` there: %v",
+			warn("cannot list the foreign servers that the database %s of %s can write to (%v). In psql, \\des lists them",
 				d.Name, p.Cluster, err)
 		}
 		var names, cutoffs []string

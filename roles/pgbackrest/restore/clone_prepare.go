@@ -249,7 +249,7 @@ func (p *cloneCopy) awaitCopy(ctx context.Context, h modules.Host) error {
 }
 
 func explainCopyServer(ctx context.Context, h modules.Host, err error) error {
-	return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), "the cluster has not been touched: run this again")
+	return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), "the cluster has not been touched; run this again")
 }
 
 // missingLocale matches the error of a database that does not open.

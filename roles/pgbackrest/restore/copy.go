@@ -77,8 +77,8 @@ func (j *job) refuseAmbiguousPath(ctx context.Context) error {
 	if j.target.timeline != "" {
 		advice = " -e timeline=" + j.target.timeline + advice
 	}
-	return runner.Refusing("the cluster has since been restored to an earlier point, and the backup host cannot "+
-		"determine the backup and timeline for %s", j.target.text).Next("run this again with%s added", advice)
+	return runner.Refusing("the backup host cannot determine the backup and timeline for %s", j.target.text).
+		Because("the cluster has since been restored to an earlier point").Next("run this again with%s added", advice)
 }
 
 // DescribeCopy returns what the variables alone say about a copy.
@@ -119,6 +119,7 @@ func (c Copy) RefuseFull(ctx context.Context, r modules.Reader, dir string) erro
 	if err != nil || free >= need {
 		return err
 	}
-	return runner.Refusing("the copy and the next backup need %s, but only %s are free in %s",
-		repo.Size(need), repo.Size(free), dir).Next("make room, or attach a bigger disk")
+	return runner.Refusing("the backup host has too little disk space for the copy").
+		Because("the copy and the next backup need %s, but only %s are free in %s", repo.Size(need), repo.Size(free), dir).
+		Next("make room, or attach a bigger disk")
 }

@@ -46,8 +46,8 @@ func (j *job) checkExternalDirs(ctx context.Context) error {
 	}
 	for _, s := range spaces {
 		if _, err := j.Lstat(ctx, s.Location); errors.Is(err, fs.ErrNotExist) && j.source == "" {
-			j.Warn("the backup has a tablespace in %[1]s, but %[2]s has no such directory and needs it to run as a replica: "+
-				"run `install -d -o postgres -g postgres -m 0700 %[1]s` there", s.Location, j.Host.Name)
+			j.Warn("the backup has a tablespace in %[1]s, but %[2]s has no such directory and needs it to run as a replica. "+
+				"To create the directory, run `install -d -o postgres -g postgres -m 0700 %[1]s` on %[2]s", s.Location, j.Host.Name)
 		}
 		dirs = append(dirs, s.Location)
 	}
@@ -57,8 +57,8 @@ func (j *job) checkExternalDirs(ctx context.Context) error {
 			return err
 		}
 		if why != "" {
-			return runner.Refusing("%s on %s cannot be restored (%s)", dir, j.Host.Name, why).
-				Next("correct that, or use `pgbackrest restore` by hand, with --tablespace-map")
+			return runner.Refusing("%s on %s cannot be restored", dir, j.Host.Name).Because("%s", why).
+				Next("correct the directory, and run this again").Next("or use `pgbackrest restore` by hand, with --tablespace-map")
 		}
 	}
 	return nil
@@ -93,8 +93,8 @@ func (j *job) refuseDeletion(ctx context.Context) error {
 	if j.Given["keep"] != "leader" || j.plan != nil || Leader(ctx, j, j.View) != "" {
 		return nil
 	}
-	return runner.Refusing("there is no leader, so any replica may have the newest data, and -e keep=leader would " +
-		"delete that data").
+	return runner.Refusing("-e keep=leader cannot be used while there is no leader").
+		Because("any replica may have the newest data, and -e keep=leader would delete that data").
 		Next("omit -e keep=leader, and make room or attach bigger disks")
 }
 
@@ -103,20 +103,21 @@ func (j *job) refuseFull(ctx context.Context) error {
 	if j.plan != nil {
 		return nil // an earlier run has already put its copy on the disk
 	}
-	full := j.checkRoom(ctx)
-	if !runner.IsRefused(full) {
-		return full
+	err := j.checkRoom(ctx)
+	full, isFull := errors.AsType[*runner.Refusal](err)
+	if !isFull {
+		return err
 	}
 	const advice = "make room, or attach a bigger disk"
 	switch host, err := j.restoringHost(ctx); {
 	case err != nil:
 		return err
 	case host == j.Host.Name:
-		return runner.Refuse("%v: %s", full, advice)
+		return full.Next(advice)
 	case j.Given["keep"] == "leader":
 		return nil
 	}
-	return runner.Refuse("%v: %s; or delete the replicas' old data: -e keep=leader", full, advice)
+	return full.Next(advice).Next("or, to delete the replicas' old data, add -e keep=leader")
 }
 
 // checkRoom returns a refusal without advice for the first disk that is too small.
@@ -135,8 +136,9 @@ func (j *job) checkRoom(ctx context.Context) error {
 			return err
 		}
 		if need := d.bytes + d.bytes/10 + 1<<30; free < need {
-			return runner.Refuse("%s on %s needs %s for the restored data next to the old data, but only %s are free",
-				d.dir, j.Host.Name, repo.Size(need), repo.Size(free))
+			return runner.Refusing("%s has too little disk space for the restore", j.Host.Name).
+				Because("%s on %s needs %s for the restored data next to the old data, but only %s are free", d.dir, j.Host.Name,
+					repo.Size(need), repo.Size(free))
 		}
 	}
 	return nil
@@ -149,7 +151,7 @@ func isDiskFull(err error) bool {
 
 func (j *job) explainFullDisk(err error) error {
 	return modules.Hint(fmt.Errorf("a disk of %s is full: %w", j.Host.Name, err), "make room now, since the running "+
-		"server may need it too. Then run this again: it keeps what it has in %s", j.restoredDir())
+		"server may need it too; then run this again, which keeps the files in %s", j.restoredDir())
 }
 
 // diskUsage is how much a restore writes to one file system, identified by a directory on it.
@@ -287,12 +289,13 @@ func leftoversOf(ctx context.Context, o *runner.Observer, data string) (faults [
 		f := runner.Finding{Code: fault.RestoreLeftover, Object: dir}
 		switch {
 		case former && err == nil && time.Since(at) > maxOldDataAge:
-			faults = append(faults, f.Cure(dir+" has the data from before the restore of "+at.Format(time.DateOnly),
-				advice.Say("delete it when it is no longer needed")))
+			faults = append(faults, f.Cure("the old data from before a restore still takes up disk space",
+				advice.Say("delete the directory when it is no longer needed")).
+				Explain("The directory %s has the data from before the restore of %s.", dir, at.Format(time.DateOnly)))
 		// If etcd is unreachable, a restore may still need this directory.
 		case dir == data+".restored" && restoring.Look(ctx, o.Get, o.View) == nil:
 			faults = append(faults, f.Cure(dir+" is left over from an abandoned restore",
-				advice.Advice{}.Command("restore-undo.yml").Say(" deletes it")))
+				advice.Say("to delete the directory, ").Run("restore-undo.yml")))
 		}
 	}
 	return faults, nil

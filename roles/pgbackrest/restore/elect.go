@@ -121,7 +121,7 @@ func (j *job) awaitElection(ctx context.Context) error {
 			Next("bring it back, or, if it is lost for good, remove it from the inventory").
 			Next("then run restore-undo.yml again")
 	case !j.plan.Orphaned(j.View):
-		j.Warn("all members are running, but none is the leader: see `pgrun status`")
+		j.Warn("all members are running, but none is the leader. To see why, run `pgrun status`")
 		return nil
 	}
 	return j.Ensure(ctx, j.resetPatroniState(false), j.waitForLeader())
@@ -157,9 +157,10 @@ func (j *job) publishWALEnd() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		end, err := j.readWALEnd(ctx, h)
 		if err != nil {
-			return modules.Hint(runner.Refuse("%s may have the newest data, but the end of its WAL cannot be read: %w",
-				j.Host.Name, err), "run this again. If the host's data is damaged, move %s away first: "+
-				"the host then gets the data of the next leader", j.server.Data)
+			return runner.Refusing("%s may have the newest data, but the end of its WAL cannot be read", j.Host.Name).
+				Because("%v", err).Next("run this again").
+				Next("or, if the host's data is damaged, move %s away first, so that the host gets the data of the next leader",
+					j.server.Data)
 		}
 		return end.Write(ctx, h, j.View)
 	}

@@ -62,7 +62,7 @@ func (c *replicaCopy) replaceReplicaData(ctx context.Context) error {
 		return err
 	}
 	if whyNot != "" {
-		c.Report("is created anew by Patroni ("+whyNot+")", 0)
+		c.Report("is reinitialized by Patroni ("+whyNot+")", 0)
 		// The replay may have created a tablespace in a directory that the old data does not use.
 		if c.locations, err = c.externalDirs(ctx, c, c.restoredDir()); err != nil {
 			return err
@@ -231,7 +231,7 @@ func (j *job) recordFinished(ctx context.Context) error {
 		return nil
 	}
 	t.Report("the cluster has the data of "+j.plan.Target, 0)
-	t.Report("its roles and passwords are those of that time: run `pgrun site.yml` to apply the inventory's again", 0)
+	t.Report("its roles and passwords are those of that time; to apply the inventory's again, run `pgrun site.yml`", 0)
 	hosts := "the database hosts"
 	if j.Given["keep"] == "leader" {
 		hosts = j.plan.Host
@@ -249,11 +249,12 @@ func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	earlier := fmt.Sprintf("the run that restored the cluster on %s (%s) did not finish",
 		j.plan.Began.UTC().Format(time.DateOnly), j.plan.Target)
 	if Leader(ctx, j, j.View) == "" {
-		return true, runner.Refuse("%s, and the cluster has no leader now. To restore it again, run restore-undo.yml and "+
-			"then run this again. At this stage restore-undo.yml changes no data", earlier)
+		return true, runner.Refusing("an earlier restore did not finish, and the cluster has no leader now").
+			Because("%s. At this stage restore-undo.yml changes no data", earlier).
+			Next("to restore the cluster again, first run `pgrun restore-undo.yml`").Next("then run this again")
 	}
 	if j.plan.Keeper(j.View) == j.Host.Name {
-		j.Warn("%s: this run only takes the missing backup. To restore the data again, run restore-undo.yml and then run "+
+		j.Warn("%s, so this run only takes the missing backup. To restore the data again, run restore-undo.yml and then run "+
 			"this again. At this stage restore-undo.yml changes no data", earlier)
 	}
 	return true, j.repeatOutcome(ctx)

@@ -66,7 +66,7 @@ func (j *job) fetchFromArchive(ctx context.Context, h modules.Host, name, to str
 func (j *job) waitHistoryArchived() modules.Until {
 	// A member that started sooner would treat a skipped timeline as the newest and stay on it forever. An unreadable
 	// archive cannot mislead a member, so -e without=archive skips the wait in that case.
-	return j.waitOrWarn("the archive has the new timeline", "the archive does not have the new timeline yet: if a "+
+	return j.waitOrWarn("the archive has the new timeline", "the archive does not have the new timeline yet. If a "+
 		"member stays in the state \"starting\", restart Patroni there",
 		func(ctx context.Context, r modules.Reader) bool {
 			pending, err := j.pendingSegments(ctx, r)
@@ -88,8 +88,8 @@ func (j *job) waitHistoryArchived() modules.Until {
 
 // waitServerUp waits until the local server is up.
 func (j *job) waitServerUp() modules.Until {
-	return j.waitOrWarn("PostgreSQL is running", "PostgreSQL is not running here yet: see `pgrun status`. If it does "+
-		"not start, `pgrun reinit.yml -e host="+j.Host.Name+"` reinitializes it from the leader",
+	return j.waitOrWarn("PostgreSQL is running", "PostgreSQL is not running here yet. To see why, run `pgrun status`; "+
+		"to reinitialize it from the leader if it does not start, run `pgrun reinit.yml -e host="+j.Host.Name+"`",
 		func(ctx context.Context, r modules.Reader) bool {
 			n, err := rest.Of(j.Host).Node(ctx, r)
 			return err == nil && n.Up()

@@ -137,7 +137,7 @@ func (j *job) findHalfDropped(ctx context.Context, h modules.Host, restored *cen
 	if err != nil {
 		return nil, err
 	}
-	const advice = "was being dropped at the target: restore to a point before the DROP command started"
+	const advice = "was being dropped at the target. Restore to a point before the DROP command started"
 	for _, name := range restored.InvalidDatabases() {
 		if present == nil || !slices.Contains(present.InvalidDatabases(), name) {
 			faults = append(faults, fmt.Sprintf("the database %s is invalid, since it %s", name, advice))
@@ -239,7 +239,7 @@ func CheckRestored(ctx context.Context, t *runner.Target) error {
 }
 
 // olderVersionAdvice is for an extension whose library has its version in its name, on hosts newer than the backup.
-const olderVersionAdvice = "if only an older version of a package has the library, install that: PGDG keeps it at " +
+const olderVersionAdvice = "if only an older version of a package has the library, install that version from " +
 	"https://apt-archive.postgresql.org (docs/maintenance.md#older-versions)"
 
 // refuseRisks runs all checks that stand between the restored data and service, before it offers an override.
@@ -285,11 +285,11 @@ func (j *job) findFaults(ctx context.Context) (missing, faults []string, err err
 }
 
 func (j *job) missingFileRisk(need string) *runner.Refusal {
-	return runner.Refusing("the restored data would not work on %s: %s", j.Host.Name, need).
-		Because("whatever uses that file fails there")
+	return runner.Refusing("the restored data would not work on %s", j.Host.Name).
+		Because("%s. Whatever uses that file would fail there", need)
 }
 
 func faultRisk(fault string) *runner.Refusal {
-	return runner.Refusing("the restored data has a fault: %s", fault).
-		Because("if it replaces the current data, clients lose what this names")
+	return runner.Refusing("the restored data has a fault").
+		Because("%s. If the restored data replaced the current data, clients would lose these objects", fault)
 }

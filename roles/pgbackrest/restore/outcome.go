@@ -170,8 +170,8 @@ func (j *job) reportOutcome(ctx context.Context) error {
 		failure = notInWAL().Verify(restored, serving)
 	}
 	if failure != nil { // clients are already connected and may have caused a difference, so it is only a warning
-		result.Warn("could not verify that the live data matches the restored data; check whether a client has changed "+
-			"it: %v", failure)
+		result.Warn("could not verify that the live data matches the restored data (%v). Check whether a client has "+
+			"changed the data", failure)
 	}
 	result.Show(j.Target)
 	if err := result.Save(ctx, j.Target, restoreResult); err != nil {

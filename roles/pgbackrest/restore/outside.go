@@ -243,8 +243,7 @@ func (j *job) activateExternalDirs(ctx context.Context, h modules.Host) error {
 	for _, link := range links {
 		dir := livePath(link.Target)
 		if has, err := hasEntries(ctx, h, dir); err != nil || !has {
-			return cmp.Or(err, runner.Refuse("the restored data is no longer in %s: run restore-undo.yml, "+
-				"and then run this again", dir+restoredSuffix))
+			return cmp.Or(err, refuseLostCopy(dir+restoredSuffix))
 		}
 		if err := retargetLink(ctx, h, link, dir); err != nil {
 			return err

@@ -207,10 +207,10 @@ func (j *job) explainCopy(err error) error {
 		return j.explainFullDisk(err)
 	}
 	if j.source != "" {
-		return modules.Hint(repo.Explain(err), "the cluster has not been touched; run this again: the copy resumes")
+		return modules.Hint(repo.Explain(err), "the cluster has not been touched; to resume the copy, run this again")
 	}
-	return modules.Hint(repo.Explain(err), "if the repository failed, run this again when it is back: the copy "+
-		"resumes. The cluster has not been touched; restore-undo.yml abandons the restore")
+	return modules.Hint(repo.Explain(err), "the cluster has not been touched; if the repository failed, run this again "+
+		"when it is back, which resumes the copy; "+abandonAdvice)
 }
 
 // resetCopy stops and removes what an earlier run has left, except for the files that pgBackRest can reuse.

@@ -32,7 +32,7 @@ func (j *job) promoteRestored(ctx context.Context) error {
 	await := func(ctx context.Context, h modules.Host) error {
 		err := modules.Wait(ctx, h, j.waitRecoveryEnd(data))
 		if errors.Is(ctx.Err(), context.Canceled) {
-			j.Warn("the replay of WAL goes on, and the members stay stopped: %s", joinAdvice)
+			j.Warn("the replay of WAL goes on, and the members stay stopped; %s", joinAdvice)
 		}
 		return err
 	}
@@ -88,7 +88,7 @@ func (j *job) endOfRecovery(apply func(context.Context, modules.Host) error) mod
 // startPromotion starts the server that begins a new timeline in a data directory, with additional settings.
 func (j *job) startPromotion(ctx context.Context, h modules.Host, data string, more inert.Settings) error {
 	err := j.startIsolated(ctx, h, data, j.promotionSettings().With(more))
-	return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), "restore-undo.yml rolls back to the old data")
+	return modules.Hint(journal.WithQuote(ctx, h, recoveryUnit, err), rollbackAdvice)
 }
 
 // completeRecovery prepares that server's data for Patroni, and stops it.

@@ -86,8 +86,8 @@ func Replace(ctx context.Context, t *runner.Target) error {
 		patronikit.For(t).UntilLeader("the restored server is the leader", patronikit.AcceptsWrites))
 	back := "" // a rollback needs another member
 	if len(t.Group("postgres")) > 1 {
-		back = ". If the restored data can never start, stop Patroni there, remove the host from the inventory, and run " +
-			"restore-undo.yml"
+		back = "; or, if the restored data can never start, stop Patroni there, remove the host from the inventory, and " +
+			"run `pgrun restore-undo.yml`"
 	}
 	return modules.Hint(memberwatch.Member{View: t.View}.WithQuote(ctx, t, err), "run this again%s", back)
 }
@@ -126,8 +126,11 @@ func (j *job) refuseMissing(ctx context.Context, r modules.Reader) error {
 	if err != nil || former != nil {
 		return err
 	}
-	return runner.Refusing("the restored data is no longer in %s", j.restoredDir()).
-		Next("run restore-undo.yml, and then run this again")
+	return refuseLostCopy(j.restoredDir())
+}
+
+func refuseLostCopy(dir string) error {
+	return runner.Refusing("the restored data is no longer in %s", dir).Next(rollbackAdvice).Next("then run this again")
 }
 
 // dataDirAttributes returns the owner and mode of a data directory.

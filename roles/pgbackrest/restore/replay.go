@@ -76,9 +76,9 @@ func (j *job) catchUp(ctx context.Context) error {
 			lost++
 		}
 		if lost == maxLostRounds {
-			return runner.Refusing("the restored data does not catch up: it replays %s while the leader writes %s",
-				gauge.Bytes.FormatRate(replayed/seconds), gauge.Bytes.FormatRate(added/seconds)).
-				Because("the remaining %s would be replayed while no client can write", repo.Size(int64(added))).
+			return runner.Refusing("the restored data does not catch up with the leader").
+				Because("it replays %s while the leader writes %s. The remaining %s would be replayed while no client can write",
+					gauge.Bytes.FormatRate(replayed/seconds), gauge.Bytes.FormatRate(added/seconds), repo.Size(int64(added))).
 				Next("stop the clients that write most, and run this again")
 		}
 		from, to = to, max(now, j.checkpointLeader(ctx))
@@ -246,14 +246,15 @@ func (j *job) explainReplay(err error) error {
 	if isDiskFull(err) {
 		return j.explainFullDisk(err)
 	}
-	unreached := j.target.unreachedAdvice("Abandon the restore with restore-undo.yml; then run restore.yml")
+	unreached := j.target.unreachedAdvice("Abandon the restore with restore-undo.yml, and then run restore.yml")
 	if j.source != "" {
 		unreached = j.target.unreachedAdvice("Run clone.yml")
 	}
 	if Unreached(err) {
 		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text), "the cluster has not been touched, and %s", unreached)
 	}
-	return modules.Hint(err, "the cluster has not been touched. If WAL could not be restored, the repository failed: run this again. If the target was not reached, %s", unreached)
+	return modules.Hint(err, "the cluster has not been touched; if WAL could not be restored because the repository "+
+		"failed, run this again; if the target was not reached, %s", unreached)
 }
 
 // Unreached reports whether PostgreSQL exited because the archive does not contain the target.

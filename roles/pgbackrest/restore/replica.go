@@ -95,7 +95,7 @@ func (c *replicaCopy) prepare(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return failure
 	}
-	c.Warn("the copy of this replica is put off until the restored leader serves, or the next run: %v", failure)
+	c.Warn("the copy of this replica is postponed until the restored leader serves, or the next run: %v", failure)
 	if isDiskFull(failure) { // its server needs the room, for as long as the restoring host works
 		return runInOrder(ctx, c.discard, c.answerUnable)
 	}

@@ -78,7 +78,7 @@ func loadJob(ctx context.Context, t *runner.Target) (*job, error) {
 		j.plan = nil
 	default:
 		return nil, runner.Refusing("a restore to another target has not finished").
-			Next("run restore.yml for %s first, or roll back with restore-undo.yml", j.plan.Target)
+			Next("run restore.yml for %s first", j.plan.Target).Next("or, " + rollbackAdvice)
 	}
 	return j, nil
 }
@@ -123,8 +123,8 @@ func (j *job) refuseOrphaned(ctx context.Context) error {
 	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && Leader(ctx, j, j.View) != "" {
 		return nil
 	}
-	return j.adviseUndo(ctx, "%s, which restored the data, is no longer in the inventory: roll back to the other "+
-		"members' old data with restore-undo.yml, and then run this again", j.plan.Host)
+	return j.addUndoLoss(ctx, runner.Refusing("%s, which restored the data, is no longer in the inventory", j.plan.Host).
+		Next("to roll back to the other members' old data, run `pgrun restore-undo.yml`").Next("then run this again"))
 }
 
 // refuseGapOnce leaves the listing of the archive to the host that restores.
@@ -186,8 +186,9 @@ func (j *job) refuseOtherMajor(has repo.Stanza) error {
 	if major == 0 || major == j.server.Major {
 		return nil
 	}
-	return runner.Refusing("%w: %s is from PostgreSQL %d, but the cluster has %d", errOtherMajor, from.Label, major,
-		j.server.Major).Next("to recover tables from that backup, run restore-copy.yml with the same target").
+	return runner.Refusing("%w", errOtherMajor).
+		Because("%s is from PostgreSQL %d, but the cluster has %d", from.Label, major, j.server.Major).
+		Next("to recover tables from that backup, run restore-copy.yml with the same target").
 		Next("or see \"Backups from before\" in docs/major-upgrade.md")
 }
 

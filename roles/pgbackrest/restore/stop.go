@@ -64,12 +64,14 @@ func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.
 	case leader == plan.Host, leader == "" && (!plan.Led || plan.Halted):
 		return nil
 	case leader == "":
-		return runner.Refusing("%s, which runs the restore, is no longer the leader, and no other member has taken over yet",
-			plan.Host).Next("check `pgrun status` in a minute").Next("if there is a leader by then, run restore.yml again").
-			Next("if there is none, run restore-undo.yml, which starts all members")
+		return runner.Refusing("%s, which runs the restore, is no longer the leader", plan.Host).
+			Because("no other member has taken over yet").
+			Next("wait a minute, and run `pgrun status`").Next("if there is a leader by then, run restore.yml again").
+			Next("or, to start all members if there is no leader, run `pgrun restore-undo.yml`")
 	}
 	return runner.Refusing("%s has taken over as the leader since the restore began", leader).
-		Next("to continue with the copy on %s, run `pgrun switchover.yml -e to=%[1]s` and then restore.yml again", plan.Host).
+		Next("to continue with the copy on %s, run `pgrun switchover.yml -e to=%[1]s`", plan.Host).
+		Next("then run restore.yml again").
 		Next("or, if %s can no longer be the leader, run restore-undo.yml and then restore.yml again, which copies the "+
 			"backup to %s", plan.Host, leader)
 }
@@ -181,8 +183,8 @@ func refusePaused(ctx context.Context, o *runner.Observer) error {
 		return err
 	}
 	if isOn(settings, "pause") {
-		return runner.Refusing("Patroni is paused, and would leave PostgreSQL running when it stops").
-			Next("find out who paused it and why, run resume.yml, and then run this again")
+		return runner.Refusing("Patroni is paused").Because("a paused Patroni would leave PostgreSQL running when it stops").
+			Next("find out who paused Patroni and why, and run `pgrun resume.yml`").Next("then run this again")
 	}
 	return nil
 }
@@ -248,16 +250,16 @@ func (j *job) stopSteps() []modules.Module {
 			return "", err
 		}
 		shutdown.Report(ctx, r)
-		return stillRunningMessage(server.Data), nil
+		return newRunningRefusal(server.Data).Error(), nil
 	}
 	return []modules.Module{patronikit.StopPatroni(server), modules.Until{
 		Name: "PostgreSQL has stopped", Deadline: patronikit.Timeout, Met: met,
 	}}
 }
 
-func stillRunningMessage(data string) string {
-	return fmt.Sprintf("PostgreSQL is still running on the data in %s: stop it as postgres with `pg_ctl stop "+
-		"--mode=fast --pgdata=%[1]s`, and run the same command again", data)
+func newRunningRefusal(data string) *runner.Refusal {
+	return runner.Refusing("PostgreSQL is still running on the data in %s", data).
+		Next("stop it as postgres with `pg_ctl stop --mode=fast --pgdata=%s`", data).Next("then run the same command again")
 }
 
 // refuseServing refuses to move the data of a running server, which would keep writing to it.
@@ -266,5 +268,5 @@ func refuseServing(ctx context.Context, r modules.Reader, data string) error {
 	if err != nil || !running {
 		return err
 	}
-	return runner.Refuse("%s", stillRunningMessage(data))
+	return newRunningRefusal(data)
 }

@@ -161,8 +161,11 @@ func (j *job) addFormerHosts(risks *override.Risks, risk *runner.Refusal) {
 	}
 }
 
-const abandonAdvice = "to abandon the restore, for example to choose another target, run `pgrun restore-undo.yml`"
+const (
+	abandonAdvice  = "to abandon the restore, for example to choose another target, run `pgrun restore-undo.yml`"
+	rollbackAdvice = "to roll back to the old data, run `pgrun restore-undo.yml`"
+)
 
 func adviseAbandoning(err error) error {
-	return modules.Hint(err, "nothing has been written to the repository; restore-undo.yml abandons this restore")
+	return modules.Hint(err, "nothing has been written to the repository; "+abandonAdvice)
 }

@@ -207,7 +207,7 @@ func (t target) unreachedAdvice(again string) string {
 		return "the archive has nothing that was committed after that time, or lacks WAL before it. " + again + " with -e latest=true, which restores everything that was archived; " +
 			"or, if WAL is missing, with -e latest=incomplete -e set=LABEL, which restores from that backup up to the gap"
 	case t.kind == "default":
-		return "WAL is missing in the archive: run backup.yml and then run this again, so that the restore starts from " +
+		return "WAL is missing in the archive; run backup.yml and then run this again, so that the restore starts from " +
 			"the new backup"
 	case t.kind == "lsn":
 		return "the archive does not reach that position. " + again + " with -e latest=true, which restores everything that was archived"
@@ -246,8 +246,9 @@ func (t target) withTimeline(past []restoring.Past) (target, error) {
 		return t, nil
 	case t.kind != "time":
 		last := lacking[len(lacking)-1]
-		return t, runner.Refusing("the cluster was restored at %s, and %s may refer to different points before and after "+
-			"that restore", last.At.UTC().Format(time.RFC3339), t.text).
+		return t, runner.Refusing("%s is ambiguous", t.text).
+			Because("the cluster was restored at %s, and the target may refer to different points before and after that restore",
+				last.At.UTC().Format(time.RFC3339)).
 			Next("add -e timeline=%d for the timeline before that restore, or -e timeline=latest", last.Timeline)
 	}
 	if slices.ContainsFunc(lacking, func(p restoring.Past) bool { return t.at.After(p.To) && t.at.Before(p.At) }) {
@@ -308,7 +309,8 @@ func (j *job) refuseFutureLSN(ctx context.Context) error {
 		repo.Position(j.target.value) <= repo.Position(j.leaderLSN) {
 		return nil
 	}
-	return runner.Refuse("%s is in the future: the leader has written WAL only up to %s", j.target.text, j.leaderLSN)
+	return runner.Refusing("%s is in the future", j.target.text).
+		Because("the leader has written WAL only up to %s", j.leaderLSN)
 }
 
 // currentLSN returns the local server's WAL position, or "" if it is not the primary or does not respond.
@@ -330,9 +332,10 @@ func (j *job) currentLSN(ctx context.Context) string {
 func (j *job) describeRisk() string {
 	switch kind := j.target.kind; {
 	case (kind == "xid" || kind == "name") && j.target.set == "":
-		return "; the restore fails if the target is older than this backup; in that case, name an older one (-e set=LABEL)"
+		return ". The restore fails if the target is older than this backup. In that case, name an older backup (-e " +
+			"set=LABEL)"
 	case (kind == "time" || kind == "lsn") && j.leaderLSN == "":
-		return "; the restore fails if the archive does not reach that target; in that case, -e latest=true restores all " +
+		return ". The restore fails if the archive does not reach that target. In that case, -e latest=true restores all " +
 			"that was archived"
 	}
 	return ""

@@ -99,9 +99,10 @@ func (j *job) startFirst(ctx context.Context) error {
 // checkUndoable refuses a rollback that would lose data.
 func (j *job) checkUndoable(ctx context.Context) error {
 	if j.plan.Replaced && (!j.plan.Orphaned(j.View) || Leader(ctx, j, j.View) != "") {
-		return j.adviseUndo(ctx, "the restored data is already in place: run restore.yml again, which finishes the "+
-			"restore. If there is no leader and %s is lost for good, remove it from the inventory, and run restore-undo.yml "+
-			"again", j.plan.Host)
+		return j.addUndoLoss(ctx, runner.Refusing("the restored data is already in place").
+			Next("to finish the restore, run restore.yml again").
+			Next("or, if there is no leader and %s is lost for good, remove it from the inventory, and run "+
+				"restore-undo.yml again", j.plan.Host))
 	}
 	if err := j.refuseMissingMembers(ctx); err != nil {
 		return err
@@ -140,8 +141,8 @@ func (j *job) refuseWithoutArchive(err error) error {
 		return nil
 	}
 	var risks override.Risks
-	risks.Add(j.Observer, withoutArchive(), runner.Refusing("the archive cannot be read: %w", err).
-		Because("it may have the newest transactions, which the old data would then lack for good").
+	risks.Add(j.Observer, withoutArchive(), runner.Refusing("the archive cannot be read").
+		Because("it may have the newest transactions, which the old data would then lack for good. The error was: %v", err).
 		Next("run this again when the repository responds"))
 	return risks.Settle(j.Target)
 }
@@ -277,16 +278,16 @@ func (j *job) warnOfLosses(ctx context.Context) error {
 	return err
 }
 
-// adviseUndo returns a refusal that recommends restore-undo.yml and states what that would lose.
-func (j *job) adviseUndo(ctx context.Context, format string, args ...any) error {
+// addUndoLoss adds what a rollback would lose to a refusal that recommends restore-undo.yml.
+func (j *job) addUndoLoss(ctx context.Context, refusal *runner.Refusal) error {
 	lost, err := j.describeUndoLoss(ctx)
 	if err != nil {
 		return err
 	}
 	if lost != "" {
-		lost = ". Rolling back loses " + lost
+		return refusal.Because("rolling back loses %s", lost)
 	}
-	return runner.Refuse("%s%s", fmt.Sprintf(format, args...), lost)
+	return refusal
 }
 
 // describeUndoLoss describes the writes that a rollback of the restore would lose. It returns "" if the restored data

@@ -29,7 +29,8 @@ const (
 	recoveryUnit = "pgrun-restore"
 
 	pendingSuffix = "-pending" // of a marker while its unit runs
-	joinAdvice    = "run the same command again to follow it, or `pgrun restore-undo.yml` to stop it and delete its data"
+	joinAdvice    = "run the same command again to follow it; or, to stop it and delete its data, run `pgrun " +
+		"restore-undo.yml`"
 )
 
 // stage is the copy or a replay.

@@ -1,6 +1,7 @@
 package expire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,8 +56,8 @@ func (h Host) Check(ctx context.Context, t *runner.Target) error {
 	if t.Host.In("postgres") {
 		// The run was admitted without this if etcd has no quorum. If etcd is down, a full disk may be the cause.
 		if open, _ := journal.Glance(ctx, api.Of(t.View, t.Get), t.View); open != nil && !importing.IsOpen(open) {
-			return runner.Refusing("%s, which may need the backups", open.What).
-				Next("finish that first, or roll it back: `pgrun status` says how")
+			return runner.Refusing("%s", open.What).Because("that procedure may need the backups").
+				Next("finish the procedure first, or roll it back").Next("to see how, run `pgrun status`")
 		}
 	}
 	_, err := h.makePlans(ctx, t)
@@ -131,8 +132,8 @@ func isResponsible(ctx context.Context, o *runner.Observer) (bool, error) {
 	leader, _ := status.Leader(status.Members(ctx, o, o.View))
 	absent := o.Unreached(o.Group("postgres"))
 	if slices.Contains(absent, leader) {
-		return false, runner.Refusing("the leader takes the backups and must delete them, but %s", o.ExplainLeftOut(leader)).
-			Next("run again when it can be reached")
+		return false, runner.Refusing("the leader takes the backups and must delete them").
+			Because("%s", o.ExplainLeftOut(leader)).Next("run this again when %s can be reached", leader)
 	}
 	for _, name := range runner.Names(o.Group("postgres")) {
 		if name == leader || leader == "" && !slices.Contains(absent, name) {
@@ -149,8 +150,8 @@ func readRepositories(ctx context.Context, o *runner.Observer, chosen []Reposito
 	}
 	for _, p := range chosen {
 		if err := has.Of(p.Number).Err(); err != nil {
-			return has, runner.Refusing("%s: %w", p.Title, err).
-				Next("make it available again").Next("or choose another repository with -e repository=NAME")
+			return has, runner.Refusing("%s is not available", p.Title).Because("%v", err).
+				Next("make the repository available again").Next("or choose another repository with -e repository=NAME")
 		}
 	}
 	return has, nil
@@ -169,10 +170,10 @@ func refuseRequest(has repo.Stanza, chosen []Repository) error {
 			}
 			sets = append(sets, fmt.Sprintf("%s (%s; dependent backups: %d)", full.Label, repo.Size(size), len(set)-1))
 		}
-		lists = append(lists, fmt.Sprintf("%s has %d: %s", p.Title, len(sets), strings.Join(sets, ", ")))
+		lists = append(lists, fmt.Sprintf("%s has these full backups: %s", p.Title, cmp.Or(strings.Join(sets, ", "), "none")))
 	}
 	return runner.Refusing("backup-expire.yml needs either -e set=LABEL or -e keep_full=COUNT").
-		Because("of full backups, %s", strings.Join(lists, "; ")).
+		Because("%s", strings.Join(lists, "; ")).
 		Next("to see what it costs to keep only the newest, run `pgrun backup-expire.yml --check -e keep_full=1`")
 }
 
@@ -186,7 +187,7 @@ func (h Host) refuseBusy(ctx context.Context, o *runner.Observer, has repo.Stanz
 		if unit.Running() {
 			return runner.Refusing("%s is running on %s, and may need the backups", name, o.Host.Name).
 				Next("run this again when it has ended").
-				Next("or run `sudo systemctl stop %s` on %s first", name, o.Host.Name)
+				Next("or, to stop it, run `sudo systemctl stop %s` on %s", name, o.Host.Name)
 		}
 	}
 	if has.Status.Lock.Backup.Held {
@@ -263,7 +264,8 @@ func (p plan) verify(ctx context.Context, o *runner.Observer) error {
 	listed := listLabels(listBackups(has, p.Number))
 	for _, b := range p.deleted {
 		if _, hasFiles := dirs[b.Label]; hasFiles || slices.Contains(listed, b.Label) {
-			return modules.Hint(fmt.Errorf("%s still has the backup %s", p.Title, b.Label), "%s", repo.Lists)
+			return modules.Hint(fmt.Errorf("%s still has the backup %s", p.Title, b.Label),
+				"to list the backups, run `sudo -u postgres pgbackrest info --stanza=%s` on a database host", p.client.Stanza)
 		}
 	}
 	left, err := readRestorable(ctx, o, has, p.Number)

@@ -31,7 +31,8 @@ func newPlan(ctx context.Context, o *runner.Observer, has repo.Stanza, of Reposi
 	if len(p.deleted) == 0 {
 		return p, nil
 	}
-	const backUpFirst = "run `pgrun backup.yml -e type=full` first; if the disk has no room for that, make it bigger"
+	const backUpFirst = "make sure that the disk has room for a new full backup, and first run `pgrun backup.yml -e " +
+		"type=full`"
 	if label := p.findLastFull(); label != "" {
 		return p, runner.Refusing("%s is the last full backup in %s", label, of.Title).
 			Because("without it, the cluster could not be restored from there").Next(backUpFirst)
@@ -44,9 +45,9 @@ func newPlan(ctx context.Context, o *runner.Observer, has repo.Stanza, of Reposi
 		return p, err
 	}
 	if findEnd(p.after) < findEnd(p.before) {
-		return p, runner.Refusing("without %s, %s could no longer be restored to its newest moment, %s",
-			describeLabels(p.deleted), of.Title, formatTime(findEnd(p.before))).
-			Because("the other backups lack files or WAL, or are of an abandoned timeline or of former data").
+		return p, runner.Refusing("%s could no longer be restored to its newest moment", of.Title).
+			Because("a restore to %s needs %s. The other backups lack files or WAL, or belong to an abandoned timeline or to "+
+				"former data", formatTime(findEnd(p.before)), describeLabels(p.deleted)).
 			Next(backUpFirst)
 	}
 	return p, nil
@@ -123,7 +124,7 @@ func (p plan) warnOfLosses(t *runner.Target) {
 	}
 	isSound := func(b repo.Backup) bool { return !b.Error }
 	if slices.ContainsFunc(p.deleted, isSound) && !slices.ContainsFunc(p.kept, isSound) {
-		t.Warn("all backups that stay in %s have page checksum errors, unlike those that go", p.Title)
+		t.Warn("all backups that stay in %s have page checksum errors, unlike the backups that are deleted", p.Title)
 	}
 }
 

@@ -42,9 +42,9 @@ func (s *Sections) RefuseUnknown(ctx context.Context, t *runner.Target, text str
 	if len(faults) == 0 {
 		return nil
 	}
-	return runner.Refusing("pgBackRest %s on %s does not accept %s", apt.Upstream(version), t.Host.Name,
-		strings.Join(faults, "; ")).
-		Next("correct the inventory: `sudo pgbackrest help COMMAND` on %s lists the options of a command", t.Host.Name)
+	return runner.Refusing("pgBackRest %s on %s does not accept pgbackrest.options", apt.Upstream(version), t.Host.Name).
+		Because("%s", strings.Join(faults, "; ")).Next("correct the inventory").
+		Next("to list the options of a command, use `sudo pgbackrest help COMMAND` on %s", t.Host.Name)
 }
 
 // listCommands returns the commands that the options may reach. Each checks only the values of its own options.

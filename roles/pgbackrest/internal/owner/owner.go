@@ -146,12 +146,13 @@ func (c *Cluster) listHosts(found []probeResult, state probeResult) string {
 }
 
 func takeoverRefusal(v *runner.View, sign string) *runner.Refusal {
-	return runner.Refusing("the repository belongs to a cluster %s that runs on other hosts: %s", v.Cluster, sign).
-		Because("the inventory's hosts would take over the repository, and a later restore of the running cluster would " +
-			"get the wrong data").
+	return runner.Refusing("the repository belongs to a cluster %s that runs on other hosts", v.Cluster).
+		Because("%s. The inventory's hosts would take over the repository, and a later restore of the running cluster "+
+			"would get the wrong data", sign).
 		Next("to create a second cluster, give it a name and a repository of its own, and fill it with clone.yml").
-		Next("or, if these hosts replace the old ones, switch the old ones off, or run `systemctl disable --now patroni " +
-			"pgbackrest` on each; then run this again")
+		Next("or, if these hosts replace the old hosts, switch each old host off, or on each run `systemctl disable --now " +
+			"patroni pgbackrest`").
+		Next("then run this again")
 }
 
 // probeResult is the state of a host, as found by a probe.

@@ -45,8 +45,8 @@ func RefuseOtherCluster(v *runner.View, members rest.Snapshot, repository fmt.St
 	}
 	for _, n := range members.Nodes {
 		if n.System != "" && archived != "" && n.System != archived {
-			return runner.Refusing("%s has backups of another cluster under the name %s (its system identifier is %s, but "+
-				"this cluster's is %s)", repository, v.Cluster, archived, n.System).
+			return runner.Refusing("%s has backups of another cluster under the name %s", repository, v.Cluster).
+				Because("its system identifier is %s, but this cluster's is %s", archived, n.System).
 				Next("to restore those backups to this cluster, run `pgrun restore.yml -e latest=true`").
 				Next("or, if they are no longer needed, move the directories archive/%s and backup/%[1]s out of the repository",
 					v.Cluster)
@@ -70,20 +70,22 @@ func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status ru
 		if other := RefuseOtherCluster(o.View, members, p, info.Current(p.Number)); other != nil {
 			status.AddFindings(observe.FromError(runner.Finding{
 				Code: fault.ForeignRepository, Object: p.Name,
-				Layer: runner.LayerMachine, Kind: runner.FaultCause, Stops: runner.Restore,
+				Layer: runner.LayerMachine, Kind: runner.FaultCause, Stops: runner.Restore, Harm: harmNoArchiving,
 			}, other))
 			return status, nil
 		}
 	}
 	if leader, on := Leader(members); on > 0 && newestTimeline(info) > on {
 		f := runner.Finding{Code: fault.ArchiveTimelineAhead, Layer: runner.LayerArchive, Hinders: runner.Restore}
+		f.Harm = "a restore would follow another server's timeline"
 		newest := newestTimeline(info)
 		status.AddFindings(f.Cure(
 			fmt.Sprintf("the archive has timeline %d, but the leader %s is on timeline %d", newest, leader, on),
-			advice.Say("another server was promoted. A member that starts follows the newest timeline and fails, so do not "+
-				"restart any member yet. To fix this, ").RunOn(leader, "sudo patronictl -c /etc/patroni/config.yml switchover").
-				Say(fmt.Sprintf(", which starts a newer timeline. If no replica is left to take over, move the timeline aside: "+
-					"%08X* in pg_wal on the database hosts, and in archive/%s of the repository", newest, o.Cluster))))
+			advice.Say("do not restart any member yet; to start a newer timeline, ").
+				RunOn(leader, "sudo patronictl -c /etc/patroni/config.yml switchover").
+				Say(fmt.Sprintf("; or, if no replica is left to take over, move the files %08X* out of pg_wal on the database "+
+					"hosts, and out of archive/%s in the repository", newest, o.Cluster))).
+			Explain("Another server was promoted. A member that starts follows the newest timeline and fails."))
 	}
 	return status, nil
 }
@@ -139,13 +141,14 @@ func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.T
 		switch {
 		case unread != nil && len(h.Filled) > 0:
 		case unread != nil:
-			faults = append(faults, f.With(fmt.Sprintf("WAL was dropped at %s, and pgrun cannot check whether %s has a "+
-				"later backup: %v", formatMinute(at), p, unread)))
+			faults = append(faults, f.With("WAL was dropped at "+formatMinute(at)).
+				Explain("It is unknown whether %s has a later backup (%v).", p, unread))
 		case !there || last.End().Before(at):
 			f.Kind, f.Stops = runner.FaultCause, runner.Restore // of the gap that checkReach reports
-			faults = append(faults, f.Cure(fmt.Sprintf("WAL was dropped at %s, and there is no later backup in %s, so a "+
-				"restore from it cannot reach every point in time after that", formatMinute(at), p),
-				advice.Say("check that the repository is reachable and its disk has room, and ").Run("backup.yml")))
+			f.Harm = "a restore may not get past " + formatMinute(at)
+			faults = append(faults, f.Cure("WAL was dropped at "+formatMinute(at),
+				advice.Say("check that the repository is reachable and its disk has room, and ").Run("backup.yml")).
+				Explain("There is no later backup in %s, so a restore from it cannot reach every point in time after that.", p))
 		}
 	}
 	return faults
@@ -175,20 +178,21 @@ func (h Host) findStopFiles(ctx context.Context, o *runner.Observer) (status run
 		start := fmt.Sprintf("sudo -u %s pgbackrest --config=%s%s start", h.User, repo.Of(o.View).Config(), stop.option)
 		f := runner.Finding{Code: fault.BackupStopFile, Object: path, Layer: runner.LayerArchive, Kind: runner.FaultCause}
 		if o.Host.In(runner.Backups) || rest.Of(o.Host).TakesWrites(ctx, o) {
-			f.Broken, f.Stops = true, runner.Restore
+			f.Broken, f.Stops, f.Harm = true, runner.Restore, harmNoArchiving
 		}
-		status.AddFindings(f.Cure(
-			fmt.Sprintf("somebody stopped pgBackRest on %s (stop file %s), so it archives no WAL and takes no backup",
-				o.Host.Name, path),
-			advice.Say("when the work is done, ").RunOn(o.Host.Name, start).Say(", then ").Run("site.yml")))
+		status.AddFindings(f.Cure("somebody stopped pgBackRest on "+o.Host.Name,
+			advice.Say("when the work is done, ").RunOn(o.Host.Name, start).Say("; then ").Run("site.yml")).
+			Explain("While the stop file %s exists, pgBackRest archives no WAL and takes no backup.", path))
 	}
 	return status, nil
 }
 
+const harmNoArchiving = "new WAL is not archived"
+
 // unusableRepository classifies a fault that keeps WAL from reaching a repository.
 func unusableRepository(code fault.Code, p Repository) runner.Finding {
 	return runner.Finding{
-		Code: code, Object: p.Name,
+		Code: code, Object: p.Name, Harm: "nothing can be restored from " + p.Title,
 		Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Stops: runner.Restore, Settles: 15 * time.Second,
 	}
 }
@@ -205,7 +209,7 @@ func (h Host) findFilesOfRoot(ctx context.Context, o *runner.Observer) (status r
 			// It is not Broken: the archiver shows whether this file matters.
 			f := runner.Finding{Code: fault.RepositoryOwner, Object: dir, Layer: runner.LayerArchive, Kind: runner.FaultCause}
 			status.AddFindings(f.Cure(dir+"/"+name+" belongs to root, so pgBackRest cannot use it",
-				advice.RunOn(o.Host.Name, "sudo chown -R "+h.User+": "+dir).Say(", then ").Run("site.yml")))
+				advice.RunOn(o.Host.Name, "sudo chown -R "+h.User+": "+dir).Say("; then ").Run("site.yml")))
 			break
 		}
 	}

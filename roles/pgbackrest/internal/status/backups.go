@@ -109,12 +109,13 @@ func (h Host) checkRestoreTest(ctx context.Context, o *runner.Observer) (status 
 		dir, _ := modules.Lookup(ctx, o, h.TestDir)
 		if dir != nil && !last.Running() && time.Since(dir.ModTime) > time.Minute {
 			status.AddFindings(f.Cure("an interrupted restore test has left its data in "+h.TestDir,
-				advice.Run("backup-verify.yml").Say(", which deletes it")))
+				advice.Say("to delete the data and repeat the test, ").Run("backup-verify.yml")))
 		}
 		return status, nil
 	}
 	if why := ExplainUnfinished(ctx, o, h.Report); why != "" {
-		status.AddFindings(f.Cure(why, advice.Run("backup-verify.yml")))
+		status.AddFindings(f.Cure("the last restore test did not finish", advice.Run("backup-verify.yml")).
+			Explain("This says nothing about the backup. The cause: %s.", why))
 		return status, nil
 	}
 	f.Code, f.Layer = fault.RestoreTestFailed, runner.LayerArchive
@@ -122,11 +123,11 @@ func (h Host) checkRestoreTest(ctx context.Context, o *runner.Observer) (status 
 		status.AddFindings(observe.FromError(f, rejected))
 		return status, nil
 	}
-	f.Hinders = runner.Restore
-	status.AddFindings(f.Cure(
-		"the last restore test failed, so the backup may be unusable; "+journal.Quote(ctx, o, h.Trial, last.Started),
-		advice.Run("backup.yml", "-e", "type=full").Say(", then ").Run("backup-verify.yml").
-			Say("; ").Add(journal.More(o.Host.Name, h.Trial))))
+	f.Hinders, f.Harm = runner.Restore, "the newest backup may be unusable"
+	status.AddFindings(f.Cure("the last restore test failed",
+		advice.Run("backup.yml", "-e", "type=full").Say("; then ").Run("backup-verify.yml").
+			Say("; ").Add(journal.More(o.Host.Name, h.Trial))).
+		Explain("The backup may be unusable. The unit %s.", journal.Quote(ctx, o, h.Trial, last.Started)))
 	return status, nil
 }
 
@@ -167,13 +168,15 @@ func (h Host) Well(ctx context.Context, o *runner.Observer) error {
 		case !there:
 			return p.noBackupError(ctx, o, info.Of(p.Number))
 		case late > 0 && time.Since(last.End()) > late && !info.Status.Lock.Backup.Held:
-			what := fmt.Sprintf("the newest backup in %s is from %s, and %s", p, formatMinute(last.End()),
-				describeAttempts(ctx, o, last.End()))
-			return observe.AsError(backupFault(o.View, fault.BackupOverdue, p.Name).Cure(what, advice.Run("backup.yml")))
+			what := fmt.Sprintf("the newest backup in %s is from %s", p, formatMinute(last.End()))
+			return observe.AsError(backupFault(o.View, fault.BackupOverdue, p.Name).Cure(what, advice.Run("backup.yml")).
+				Explain("The schedule calls for a newer backup. %s.", describeAttempts(ctx, o, last.End())))
 		case last.Error:
-			what, cure := DescribeDamage(ctx, o, info, last)
+			damage := DescribeDamage(ctx, o, info, last)
 			f := runner.Finding{Code: fault.BackupDamaged, Object: p.Name, Layer: runner.LayerArchive, Hinders: runner.Restore}
-			return observe.AsError(f.Cure(fmt.Sprintf("the newest backup in %s %s", p, what), cure))
+			f.Harm = "restored data may have damaged pages"
+			return observe.AsError(f.Cure(fmt.Sprintf("the newest backup in %s has damaged pages", p), damage.Repair).
+				Explain("The backup found pages with wrong checksums%s.", damage.Where))
 		}
 	}
 	return nil
@@ -182,9 +185,9 @@ func (h Host) Well(ctx context.Context, o *runner.Observer) error {
 // describeAttempts returns what this host's backups have complained about since a time.
 func describeAttempts(ctx context.Context, o *runner.Observer, since time.Time) string {
 	if messages := journal.Errors(journal.Read(ctx, o, backupUnits(o.View), since)); len(messages) > 0 {
-		return "pgBackRest has logged since: " + strings.Join(messages, "; ")
+		return "Since then, pgBackRest has logged: " + strings.Join(messages, "; ")
 	}
-	return "no later one has logged an error"
+	return "No later backup has logged an error"
 }
 
 // noBackupError explains why a repository has no backup.
@@ -195,7 +198,7 @@ func (p Repository) noBackupError(ctx context.Context, o *runner.Observer, state
 		}
 	}
 	return observe.AsError(backupFault(o.View, fault.BackupMissing, p.Name).Cure(p.Title+" has no backup yet",
-		advice.Run("site.yml").Say(", or ").Command("backup.yml")))
+		advice.Run("site.yml").Say("; or ").Run("backup.yml")))
 }
 
 // checkSchedule reports stopped timers, failed backups and removed backups on the host that takes the backups. The age
@@ -222,7 +225,7 @@ func (h Host) stoppedTimers(ctx context.Context, o *runner.Observer) (faults []r
 		}
 		if unit.ActiveState != "active" {
 			f := runner.Finding{Code: fault.BackupTimerStopped, Object: name, Layer: runner.LayerArchive}
-			faults = append(faults, f.Cure(name+" is stopped", advice.Run("site.yml").Say(", which starts it")))
+			faults = append(faults, f.Cure(name+" is stopped", advice.Say("to start the timer, ").Run("site.yml")))
 		}
 	}
 	return faults, nil
@@ -254,14 +257,14 @@ func (h Host) failedBackups(ctx context.Context, o *runner.Observer) (faults []r
 
 // explainFailure quotes why the unit's backup failed.
 func (u Unit) explainFailure(ctx context.Context, o *runner.Observer, began time.Time) runner.Finding {
-	what := fmt.Sprintf("the %s backup started at %s failed; %s", u.Kind, formatMinute(began),
-		journal.Quote(ctx, o, u.Name, began))
-	cure := advice.Run("backup.yml").Say(" to try again; ").Add(journal.More(o.Host.Name, u.Name))
+	what := fmt.Sprintf("the %s backup started at %s failed", u.Kind, formatMinute(began))
+	cure := advice.Say("to try again, ").Run("backup.yml").Say("; ").Add(journal.More(o.Host.Name, u.Name))
 	cause := repo.Failure(strings.Join(journal.Read(ctx, o, u.Name, began), "\n"))
 	if known, ok := errors.AsType[*modules.HintError](cause); ok {
-		cure = advice.Say(known.Hint + ". Then ").Add(cure)
+		cure = advice.Say(known.Hint + "; then, ").Add(cure)
 	}
-	return backupFault(o.View, fault.BackupFailed, u.Kind).Cure(what, cure)
+	return backupFault(o.View, fault.BackupFailed, u.Kind).Cure(what, cure).
+		Explain("The unit %s.", journal.Quote(ctx, o, u.Name, began))
 }
 
 // removedBackups reports repositories that list their newest backup but no longer have its files. Unreadable
@@ -282,8 +285,8 @@ func (h Host) removedBackups(ctx context.Context, o *runner.Observer) (faults []
 		}
 		if label != "" {
 			faults = append(faults, runner.Finding{Code: fault.BackupMissing, Object: p.Name, Layer: runner.LayerArchive}.Cure(
-				fmt.Sprintf("the files of the backup %s are gone from %s, so the newest backup cannot be restored", label, p),
-				advice.Run("backup.yml", "-e", "type=full")))
+				fmt.Sprintf("the files of the backup %s are gone from %s", label, p),
+				advice.Run("backup.yml", "-e", "type=full")).Explain("The newest backup cannot be restored."))
 		}
 	}
 	return faults, nil

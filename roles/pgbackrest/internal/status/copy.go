@@ -20,7 +20,7 @@ const maxCopyAge = 24 * time.Hour
 
 // AdviseEndCopy tells the operator how to remove a copy.
 func AdviseEndCopy() advice.Advice {
-	return advice.Advice{}.Command("restore-copy.yml", "-e", "end=true").Say(" stops it and deletes it")
+	return advice.Say("to stop and delete the copy, ").Run("restore-copy.yml", "-e", "end=true")
 }
 
 // Copy locates the point-in-time copy that restore-copy.yml makes on a backup host.
@@ -95,12 +95,15 @@ func (c Copy) readStatus(ctx context.Context, o *runner.Observer) (status runner
 		return status, err
 	}
 	status.Add("copy", there.moment)
+	const detail = "The copy (%s) has existed since %s."
 	f := runner.Finding{Code: fault.RestoreLeftover, Object: c.Folder}
 	switch {
 	case !there.running:
-		status.AddFindings(f.Cure(there.String()+", and is not running", AdviseEndCopy()))
+		status.AddFindings(f.Cure("a copy of the cluster is not running", AdviseEndCopy()).
+			Explain(detail, there.moment, formatMinute(there.since)))
 	case time.Since(there.since) > maxCopyAge && !there.IsUnfinished:
-		status.AddFindings(f.Cure(there.String(), advice.Say("when it is no longer needed, ").Add(AdviseEndCopy())))
+		status.AddFindings(f.Cure("a copy of the cluster has been running for more than a day", AdviseEndCopy()).
+			Explain(detail+" It may no longer be needed.", there.moment, formatMinute(there.since)))
 	}
 	return status, nil
 }

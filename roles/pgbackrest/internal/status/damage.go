@@ -21,36 +21,40 @@ var damagedPage = regexp.MustCompile(
 // maxNamedFiles is how many damaged files a message names.
 const maxNamedFiles = 3
 
-// DescribeDamage says on which server a backup has met pages with wrong checksums, and how to repair that.
-func DescribeDamage(ctx context.Context, o *runner.Observer, info repo.Stanza, b repo.Backup,
-) (what string, cure advice.Advice) {
+// Damage describes the pages with wrong checksums in a backup.
+type Damage struct {
+	Where  string // " in FILES on HOST", as far as that is known
+	Repair advice.Advice
+}
+
+// DescribeDamage says on which server a backup has found pages with wrong checksums, and how to repair that.
+func DescribeDamage(ctx context.Context, o *runner.Observer, info repo.Stanza, b repo.Backup) Damage {
 	// Only a full backup forgets the damage: any other refers to the old copy of a file that has not changed.
 	backup := advice.Run("backup.yml", "-e", "type=full")
 	host, files := findDamage(ctx, o, info, b)
 	if host == "" {
 		files, _ = repo.DamagedFiles(ctx, o, repo.Of(o.View), b) // the damage is reported without them
 	}
-	what = "has damaged pages with wrong checksums"
+	var where string
 	if len(files) > maxNamedFiles {
 		files = append(files[:maxNamedFiles], fmt.Sprintf("%d more", len(files)-maxNamedFiles))
 	}
 	if len(files) > 0 {
-		what += " in " + journal.Clean(strings.Join(files, ", "))
+		where = " in " + journal.Clean(strings.Join(files, ", "))
 	}
 	if host == "" {
-		return what, backup.Say(", which names the server if the damage is still there")
+		return Damage{where, advice.Say("to find the server with the damage, ").Add(backup)}
 	}
-	what += " on " + host
-	repair := advice.Run("reinit.yml", "-e", "host="+host).Say(", then ").Add(backup)
+	where += " on " + host
+	repair := advice.Run("reinit.yml", "-e", "host="+host).Say("; then ").Add(backup)
 	switch leader, _ := Leader(Members(ctx, o, o.View)); {
 	case o.Size("postgres") == 1:
-		return what,
-			advice.Say("no other member has a copy; restore.yml can start from an older backup (-e set=LABEL); then ").
-				Add(backup)
+		repair = advice.Say("use restore.yml with an older backup (-e set=LABEL), since no other member has a copy; then ").
+			Add(backup)
 	case leader == host:
-		return what, advice.Run("switchover.yml").Say(", then ").Add(repair)
+		repair = advice.Run("switchover.yml").Say("; then ").Add(repair)
 	}
-	return what, repair
+	return Damage{where, repair}
 }
 
 // findDamage returns the server and the files of the last damage that the backups of this host have logged since b's

@@ -74,6 +74,5 @@ func ExplainUnfinished(ctx context.Context, r modules.Reader, report string) str
 	if err != nil {
 		return ""
 	}
-	return "the last restore test did not finish, which says nothing about the backup: " +
-		cmp.Or(journal.Clean(string(text)), "it was stopped or killed")
+	return cmp.Or(journal.Clean(string(text)), "it was stopped or killed")
 }

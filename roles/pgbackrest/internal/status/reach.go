@@ -53,8 +53,9 @@ func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.
 	last, _ := info.Last(p.Number)
 	archive := observed.Archive{Repository: p.Name, Until: reach.Until, BackupEnd: last.End()}
 	f := runner.Finding{Code: fault.ArchiveGap, Object: p.Name, Layer: runner.LayerArchive, Stops: runner.Restore}
+	f.Harm = "a restore from " + p.Title + " cannot reach the present"
 	cure := advice.Run("backup.yml")
-	alternative := advice.Say(", or ").Run("site.yml").Say(", which also takes a backup after a gap")
+	alternative := advice.Say("; or, since site.yml also takes a backup after a gap, ").Run("site.yml")
 	if info.Status.Lock.Backup.Held {
 		cure, alternative = advice.Say("wait for the backup that is running"), nil
 	}
@@ -68,12 +69,11 @@ func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.
 		status.AddFindings(observe.FromError(f, fmt.Errorf("%s: %w", p, err)))
 	case err != nil:
 		archive.Why, f.Code = "the archive cannot be listed", fault.RepositoryUnreadable
-		status.AddFindings(f.With(fmt.Sprintf("the WAL in %s cannot be listed: %v", p, err)))
+		status.AddFindings(f.With(fmt.Sprintf("the WAL in %s cannot be listed", p)).Explain("The error was: %v.", err))
 	case reach.Missing != "":
 		archive.Why = "the WAL segment " + reach.Missing + " is missing"
-		f = f.Cure(p.describeGap(reach), cure.Add(alternative))
-		f.What = p.Title + " lacks the WAL segment " + reach.Missing
-		status.AddFindings(f)
+		status.AddFindings(f.Cure(p.Title+" lacks the WAL segment "+reach.Missing, cure.Add(alternative)).
+			Explain("%s", describeGap(reach)))
 	case !reach.Until.IsZero():
 		archive.Current = true
 	default:
@@ -88,12 +88,11 @@ func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.
 // historyDelay is how long a history file may arrive after the first segment of its timeline.
 const historyDelay = 10 * time.Second
 
-func (p Repository) describeGap(reach repo.Reach) string {
+func describeGap(reach repo.Reach) string {
 	if reach.Until.IsZero() {
-		return fmt.Sprintf("%s lacks the WAL segment %s, so none of its backups can be restored", p, reach.Missing)
+		return "None of its backups can be restored."
 	}
-	return fmt.Sprintf("%s lacks the WAL segment %s, so a restore from it reaches no moment after %s", p, reach.Missing,
-		formatMinute(reach.Until))
+	return "A restore from it reaches no moment after " + formatMinute(reach.Until) + "."
 }
 
 // lacksOnlyNewBackup reports whether nothing else explains a repository without a backup that can be restored. The

@@ -141,6 +141,7 @@ func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 			for i, f := range status.Findings { // a backup host's server receives the WAL
 				if f.Kind == runner.FaultDown && o.Host.In(runner.Backups) {
 					status.Findings[i].Broken, status.Findings[i].Stops = true, runner.Restore
+					status.Findings[i].Harm = harmNoArchiving
 				}
 			}
 			return status, err
