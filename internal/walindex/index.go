@@ -126,10 +126,7 @@ func (s Store) computeChecksum(body []byte) []byte {
 // Run holds what one run has listed on a host, so that its checks share their listings. The zero value is empty.
 type Run struct{ indexes sync.Map }
 
-type (
-	runKey  struct{}
-	scanKey struct{}
-)
+type runKey struct{}
 
 // WithRun returns a context whose listings are kept in the run.
 func WithRun(ctx context.Context, r *Run) context.Context { return context.WithValue(ctx, runKey{}, r) }
@@ -146,9 +143,3 @@ func OfRun(ctx context.Context, archive string) *Index {
 	}
 	return x
 }
-
-// TrustScan returns a context for a report, which may rely on the scan's index. What restores or deletes must not.
-func TrustScan(ctx context.Context) context.Context { return context.WithValue(ctx, scanKey{}, true) }
-
-// IsScanTrusted reports whether the context is from TrustScan.
-func IsScanTrusted(ctx context.Context) bool { return ctx.Value(scanKey{}) != nil }

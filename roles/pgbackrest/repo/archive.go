@@ -105,7 +105,7 @@ func (a *archive) readNames(ctx context.Context, repository int, path string) (n
 // It returns nil if repo-ls is needed, which also explains any error.
 func (a *archive) readLocalNames(ctx context.Context, repository int, path string) []string {
 	r, canRead := a.Querier.(modules.Reader)
-	if !canRead || !walindex.IsScanTrusted(ctx) {
+	if !canRead || !a.client.trustsScan {
 		return nil
 	}
 	config, _ := r.ReadFile(ctx, a.client.Config(), 0)

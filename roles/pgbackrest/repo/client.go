@@ -33,6 +33,15 @@ type Client struct {
 	Suffix string // see runner.View.Suffix
 	// ConfigFile replaces the host's configuration, to read another cluster's repositories.
 	ConfigFile string
+
+	trustsScan bool
+}
+
+// ForReport returns a client that may rely on what the hourly scan has found complete, which can be a day old. A client
+// that restores or deletes must list the archive itself, as every other client does.
+func (c Client) ForReport() Client {
+	c.trustsScan = true
+	return c
 }
 
 // Of returns the pgBackRest client for this host.

@@ -138,8 +138,8 @@ func TestReportReadsALocalArchiveItself(t *testing.T) {
 	a.Put("/repo/archive/orders/17-1/00000002.history", "")
 	for config, want := range map[string]string{"": "00000002.history", "repo1-host=backup1": a.dirs[0]} {
 		a.Put(c.Config(), "repo1-path=/repo\n"+config)
-		opened := a.info.openRepository(a, c, 1)
-		if names, err := opened.readDir(walindex.TrustScan(t.Context()), ""); !slices.Contains(names, want) {
+		opened := a.info.openRepository(a, c.ForReport(), 1)
+		if names, err := opened.readDir(t.Context(), ""); !slices.Contains(names, want) {
 			t.Errorf("with %q: %s, %v", config, names, err)
 		}
 	}

@@ -20,7 +20,7 @@ type Reach struct {
 // ReadReach returns how far a restore gets. Unlike ReadPeriods, it lists the WAL only from the newest backup on, as
 // long as that backup can be restored, and relies on what this host's hourly scan has found complete.
 func (s Stanza) ReadReach(ctx context.Context, r modules.Reader, c Client, number int) (Reach, error) {
-	ctx = walindex.TrustScan(ctx)
+	c = c.ForReport()
 	periods, err := s.readLastPeriods(ctx, r, c, number)
 	if err != nil {
 		return Reach{}, err
@@ -77,10 +77,10 @@ func (s Stanza) readLastPeriods(ctx context.Context, r modules.Reader, c Client,
 // newestDirs is how many directories a report lists, whatever the scan has found.
 const newestDirs = 4
 
-// chooseLister returns a lister for directories of one repository, with the scan's index if the context allows it.
+// chooseLister returns a lister for directories of one repository, with the scan's index if the client trusts it.
 func (s Stanza) chooseLister(ctx context.Context, r modules.Reader, a archive, number int, dirs []string,
 ) walindex.Lister {
-	if !walindex.IsScanTrusted(ctx) {
+	if !a.client.trustsScan {
 		return a.newLister(ctx)
 	}
 	l := a.newLister(walindex.Afresh(ctx))

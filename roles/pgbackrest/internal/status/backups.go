@@ -16,7 +16,6 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
-	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/observe"
@@ -294,13 +293,13 @@ func (h Host) removedBackups(ctx context.Context, o *runner.Observer) (faults []
 
 // skipLostHistory returns the first backup, from an index on, that no missing history file keeps from being restored.
 func skipLostHistory(ctx context.Context, o *runner.Observer, info repo.Stanza, from int) repo.Backup {
-	ctx, cancel := context.WithTimeout(walindex.TrustScan(ctx), reachTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	timelineOf := func(b repo.Backup) string { return b.Archive.Start[:min(8, len(b.Archive.Start))] }
 	firsts := slices.CompactFunc(slices.Clone(info.Backups[from:]), func(a, b repo.Backup) bool {
 		return timelineOf(a) == timelineOf(b)
 	})
-	for len(firsts) > 1 && runner.IsRefused(info.RefuseLostHistory(ctx, o, repo.Of(o.View), firsts[0], 0)) {
+	for len(firsts) > 1 && runner.IsRefused(info.RefuseLostHistory(ctx, o, repo.Of(o.View).ForReport(), firsts[0], 0)) {
 		firsts = firsts[1:]
 	}
 	return firsts[0]

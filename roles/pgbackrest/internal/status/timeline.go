@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/details"
-	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -28,7 +27,7 @@ func (h Host) Describe(ctx context.Context, o *runner.Observer) runner.Status {
 	}
 	info, unread := repo.Read(ctx, o, repo.Of(o.View))
 	for _, p := range h.Filled {
-		periods, err := info.ReadPeriods(walindex.TrustScan(ctx), o, repo.Of(o.View), p.Number)
+		periods, err := info.ReadPeriods(ctx, o, repo.Of(o.View).ForReport(), p.Number)
 		list = append(list, p.listDetails(info, periods, cmp.Or(unread, info.Of(p.Number).Err(), err))...)
 	}
 	return details.Report(list...)
