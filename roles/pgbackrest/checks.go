@@ -105,22 +105,44 @@ func refuseShared(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	_, known, err := runner.Section[*pki.Role](t.View).Replaced(ctx, t.View, t)
-	ownerName := stanzaOf(string(text))
-	switch {
+	switch name := stanzaOf(string(text)); {
 	case err != nil:
 		return err
-	case ownerName != t.Cluster:
-		ownerName = "the cluster " + ownerName
+	case name != t.Cluster:
+		return adviseOnOccupiedHost(t.View, runner.Refusing("%s has the backups of the cluster %s", t.Host.Name, name).
+			Because("this run would stop that cluster's archiving"))
 	case known:
 		return nil
-	default:
-		ownerName = "another cluster named " + ownerName + ", with a different CA (pki)"
 	}
-	return runner.Refusing("%s has the backups of %s, and this run would stop that cluster's archiving", t.Host.Name,
-		ownerName).
-		Next("use another host, or set cluster.guest_of to share this host").
-		Next("or, if that cluster no longer archives to this host, move %s on %s away and run again", layoutOf(t.View).Dir(),
+	return refuseOtherCA(ctx, t)
+}
+
+// refuseOtherCA refuses a backup host that has this cluster's name, but does not trust the inventory's CA. Only the
+// database hosts that it serves tell an outdated inventory from a second cluster.
+func refuseOtherCA(ctx context.Context, t *runner.Target) error {
+	others, err := listOtherMembers(ctx, t)
+	if err != nil {
+		return err
+	}
+	if len(others) > 0 {
+		return adviseOnOccupiedHost(t.View,
+			runner.Refusing("%s has the backups of another cluster named %s", t.Host.Name, t.Cluster).
+				Because("that cluster has another CA and other database hosts (%s). This run would stop its archiving",
+					strings.Join(others, ", ")))
+	}
+	trusted := pki.FolderOf(t.View).Authority()
+	return runner.Refusing("%s trusts another CA than the one in pki.ca_certificate", t.Host.Name).
+		Because("the host's CA is in %s. The inventory may be from before a rotation of the CA, or have a new CA", trusted).
+		Next("use the current inventory and its secrets").
+		Next("or, to change the CA, set pki.ca_certificate back to the host's CA, and use rotate-ca.yml").
+		Next("or, only if all database hosts were reinstalled and the CA's key is lost, rename %s on %s", trusted,
 			t.Host.Name)
+}
+
+func adviseOnOccupiedHost(v *runner.View, refusal *runner.Refusal) error {
+	return refusal.Next("use another host, or set cluster.guest_of to share this host").
+		Next("or, if that cluster no longer archives to this host, rename %s on %s and run this again. Keep that "+
+			"directory, since it has the password of the backups", layoutOf(v).Dir(), v.Host.Name)
 }
 
 // refuseUnknownGuests refuses to run if this backup host also serves a second cluster that is missing from the

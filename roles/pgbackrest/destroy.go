@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
@@ -37,16 +35,8 @@ func (r *Role) destroyBackupsAction() runner.Action {
 // refuseOtherMembers refuses a backup host that serves none of the inventory's database hosts. After a disaster
 // recovery, the old hosts' inventory still names it.
 func refuseOtherMembers(ctx context.Context, t *runner.Target) error {
-	text, err := t.ReadFile(ctx, layoutOf(t.View).Config(), modules.MaxFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	var served []string
-	for _, found := range servedHost.FindAllStringSubmatch(string(text), -1) {
-		served = append(served, found[1])
-	}
-	isServed := func(p runner.Peer) bool { return slices.Contains(served, p.Address.String()) }
-	if len(served) == 0 || t.Host.In("postgres") || slices.ContainsFunc(t.Group("postgres"), isServed) {
+	served, err := listOtherMembers(ctx, t)
+	if len(served) == 0 {
 		return err
 	}
 	return runner.Refusing("%s keeps the backups of other database hosts (%s)", t.Host.Name, strings.Join(served, ", ")).

@@ -65,3 +65,20 @@ func hasArchivedData(ctx context.Context, t *runner.Target) bool {
 	}
 	return false
 }
+
+// listOtherMembers returns the addresses of the database hosts that this backup host serves, or nil if the inventory
+// has one of them.
+func listOtherMembers(ctx context.Context, t *runner.Target) (served []string, _ error) {
+	text, err := t.ReadFile(ctx, layoutOf(t.View).Config(), modules.MaxFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, found := range servedHost.FindAllStringSubmatch(string(text), -1) {
+		served = append(served, found[1])
+	}
+	isServed := func(p runner.Peer) bool { return slices.Contains(served, p.Address.String()) }
+	if t.Host.In("postgres") || slices.ContainsFunc(t.Group("postgres"), isServed) {
+		return nil, err
+	}
+	return served, err
+}
