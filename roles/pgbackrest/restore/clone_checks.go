@@ -179,6 +179,9 @@ func (c *cloneJob) refuseForeignBackups(ctx context.Context) error {
 // checkSource refuses a backup that this member could not take, and ends a run in check mode.
 func (c *cloneJob) checkSource(ctx context.Context) error {
 	if c.state != nil {
+		if c.Check && !c.state.Replaced && Leader(ctx, c, c.View) != "" { // the old data is still in service
+			c.planOutage(ctx)
+		}
 		return procedure.WouldChange(ctx, c.Target, "the rest of the clone")
 	}
 	version, err := apt.InstalledVersion(ctx, c, "pgbackrest")
@@ -191,6 +194,7 @@ func (c *cloneJob) checkSource(ctx context.Context) error {
 		}
 		if c.Check {
 			c.Skip(ctx, "the backups of "+c.source, "unknown until pgBackRest is installed")
+			c.planOutage(ctx)
 			return procedure.WouldChange(ctx, c.Target, "clone of "+c.source)
 		}
 	}
@@ -204,11 +208,17 @@ func (c *cloneJob) checkSource(ctx context.Context) error {
 			c.Cluster, c.source, c.target.text, c.from.Label, repo.Size(c.from.Info.Size))
 		c.Plan(0, "the backup and the WAL pass through the controller, so pgrun must keep running; after an "+
 			"interruption, the same command continues the copy or the replay")
+	}
+	c.planOutage(ctx)
+	return procedure.WouldChange(ctx, c.Target, "clone of "+c.source)
+}
+
+func (c *cloneJob) planOutage(ctx context.Context) {
+	if procedure.IsJournalWriter(c.Target) {
 		outage, parts := c.estimateOutage(ctx)
 		c.Plan(outage, "all members of %s stop, the copy replaces their data, and the old data is deleted%s",
 			c.Cluster, parts)
 	}
-	return procedure.WouldChange(ctx, c.Target, "clone of "+c.source)
 }
 
 func (c *cloneJob) chooseSourceBackup(ctx context.Context) error {

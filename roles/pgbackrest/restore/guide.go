@@ -168,8 +168,7 @@ func (j *job) publishTimeStop(ctx context.Context) error {
 func (j *job) publishPrepared(ctx context.Context) error {
 	return j.updateGuide(ctx, "the restored data is ready", func(g *guide) {
 		if g.Phase = prepared; g.Stop == 0 && j.target.kind == "default" {
-			newest := wal.SegmentOf(j.stanza.NewestSegmentOf(j.stanza.Current(j.from.Database.Repository)))
-			g.Stop = max(newest.Start(j.stanza.GuessSegmentSize(j.from)), wal.LSN(repo.Position(j.from.LSN.Stop)))
+			g.Stop = j.findArchiveEnd()
 		}
 	})
 }

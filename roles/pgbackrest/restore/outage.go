@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patronikit"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/runner"
 )
 
 const (
@@ -35,6 +37,9 @@ func (j *job) estimateOutage(ctx context.Context) (outage time.Duration, parts s
 	case !j.mayLackReplicaCopies():
 		outage += replay // a replica repeats it when the leader has started
 		parts += "; commits wait until a replica has started on its copy (patroni.synchronous_mode_strict)"
+	case j.from.Label == "": // a clone that has not read its source
+		outage = runner.EndlessOutage
+		parts += "; commits wait until a replica has copied data of unknown size (patroni.synchronous_mode_strict)"
 	default:
 		copying := j.estimateTransfer(j.from.Info.Size * int64(len(j.Group("postgres"))-1)) // they share the leader
 		outage += copying
@@ -49,11 +54,19 @@ func (j *job) estimateOutage(ctx context.Context) (outage time.Duration, parts s
 // again at the last checkpoint before the target, and the leader's WAL since its own is a sample of that.
 func (j *job) estimateLastReplay(ctx context.Context) int64 {
 	start, end := repo.Position(j.from.LSN.Start), repo.Position(j.leaderLSN)
-	if j.target.kind != "default" || j.target.isFullRecovery() {
+	if end == 0 && j.target.kind == "default" && j.source == "" { // without a leader to follow, nothing is replayed ahead
+		end = uint64(j.findArchiveEnd())
+	} else if j.target.kind != "default" || j.target.isFullRecovery() {
 		control, _ := j.readControlData(ctx, j, j.server.Data) // without it, all WAL counts
 		start = max(start, uint64(control.Redo))
 	}
 	return int64(max(start, end) - start)
+}
+
+// findArchiveEnd returns where the newest archived segment begins, or else where the backup ends.
+func (j *job) findArchiveEnd() wal.LSN {
+	newest := wal.SegmentOf(j.stanza.NewestSegmentOf(j.stanza.Current(j.from.Database.Repository)))
+	return max(newest.Start(j.stanza.GuessSegmentSize(j.from)), wal.LSN(repo.Position(j.from.LSN.Stop)))
 }
 
 // estimateTransfer returns how long some bytes take at the speed of the newest full backup.

@@ -260,6 +260,9 @@ func (j *job) announcePlan(ctx context.Context) error {
 		replicas = "copy it"
 	}
 	outage, parts := j.estimateOutage(ctx)
+	if j.plan != nil && j.plan.Halted && Leader(ctx, j, j.View) == "" {
+		outage = 0 // an earlier run has stopped the members, and a refusal would keep them stopped
+	}
 	j.Plan(outage, "all members of %s stop, the restored data replaces %s, and the replicas %s; the old data "+
 		"stays in %s.before-...%s", j.Cluster, j.server.Data, replicas, j.server.Data, parts)
 	return nil
