@@ -167,7 +167,7 @@ func killRestore(t *testing.T, c *harness.Cluster, restore []string) {
 func abortRestore(t *testing.T, c *harness.Cluster) {
 	restore := c.RestoreArgs("latest=true")
 	harness.Run(t, "pause.yml", "-i", c.Inventory()).Want(t, 0)
-	harness.Run(t, restore...).Want(t, harness.ExitRefused).WantOutput(t, "run resume.yml")
+	harness.Run(t, restore...).Want(t, harness.ExitRefused).WantOutput(t, "pgrun resume.yml")
 	harness.Run(t, "resume.yml", "-i", c.Inventory()).Want(t, 0)
 
 	w := c.StartWriting(t, "given_up")

@@ -91,7 +91,7 @@ func copyAfterRun(t *testing.T, c *harness.Cluster, target string) {
 	r := harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, 0).WantMentions(t, "the moments from 2", lostMoments)
 	stopFormerHost(t, c.Host("backup1"), r)
 	harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", target).Want(t, harness.ExitRefused).
-		WantMentions(t, "the former one may still have older backups")
+		WantMentions(t, "copy the older backups from the former host")
 	runCopyAdvice(t, c, r)
 	harness.Run(t, "backup.yml", "-i", c.Inventory()).Want(t, 0)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)

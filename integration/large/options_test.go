@@ -109,7 +109,7 @@ func (l optionsLab) refuseUnknown(t *testing.T) {
 		section, name, _ := strings.Cut(key, ".")
 		for _, mode := range []string{"--check", "--diff"} {
 			result := l.runWithOptions(t, fmt.Sprintf("%s: {%s: %s}", section, name, value), mode)
-			result.Want(t, 6).WantMentions(t, "does not accept pgbackrest.options."+key)
+			result.Want(t, 6).WantMentions(t, "does not accept pgbackrest.options", "pgbackrest.options."+key)
 		}
 	}
 	l.Site(t).WantUnchanged(t, 3)
@@ -129,7 +129,7 @@ func (l optionsLab) maskSecret(t *testing.T) {
 
 func (l optionsLab) wantResumed(t *testing.T, failed harness.Result, cause string) {
 	t.Helper()
-	failed.Want(t, 2).WantMentions(t, cause, "resumes this backup")
+	failed.Want(t, 2).WantMentions(t, cause, "to resume this backup")
 	l.AwaitArchived(t, harness.SwitchWAL(t, l.leader))
 	l.runOnStore(t, ": >"+optionsLog)
 	l.run(t, "backup.yml -e type=full").Want(t, 0)

@@ -128,7 +128,7 @@ func (s restoreLab) refuseDivergedCopy(t *testing.T) {
 		"-D", s.DataDir()+".restored", "--port=5440", "--listen_addresses=", "--hot_standby=off", "--archive_mode=off",
 		"--recovery_target=", "--recovery_target_name=", "--recovery_target_xid=", "--recovery_target_time=",
 		"--recovery_target_lsn="+later)
-	s.wantRestored(t, rows, "is created anew by Patroni", moment).WantMentions(t, "requested timeline")
+	s.wantRestored(t, rows, "is reinitialized by Patroni", moment).WantMentions(t, "requested timeline")
 }
 
 func TestRestoreContinuesItsCopy(t *testing.T) {
@@ -165,7 +165,7 @@ printf '[global:restore]\njob-retry=0\n' >/etc/pgbackrest/conf.d/impatient.conf`
 	p := s.start(t, "latest=true")
 	first := awaitRestoredFiles(t, leader, 1)
 	harness.Exec(t, repository, "systemctl", "stop", "pgbackrest")
-	p.Wait(t).Want(t, 2).WantMentions(t, "Connection refused", "the copy resumes")
+	p.Wait(t).Want(t, 2).WantMentions(t, "Connection refused", "resumes the copy")
 	harness.Exec(t, repository, "systemctl", "start", "pgbackrest")
 
 	p = s.start(t, "latest=true")

@@ -181,8 +181,8 @@ func TestStatusOfTheCopy(t *testing.T) {
 		fault string
 	}{
 		{"active", time.Hour, ""},
-		{"inactive", time.Hour, "and is not running"},
-		{"active", 25 * time.Hour, "when it is no longer needed"},
+		{"inactive", time.Hour, "is not running"},
+		{"active", 25 * time.Hour, "may no longer be needed"},
 	} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: '', trial: ''}"), newMachine()
 		runServer(h)

@@ -39,8 +39,8 @@ func TestStatusSaysHowFarARestoreGets(t *testing.T) {
 		fault   string
 	}{
 		"complete": {func(h *fake.Host) { archiveSegments(h, 3, 4, 5) }, 2, ""},
-		"a gap": {func(h *fake.Host) { archiveSegments(h, 3, 4, 6) }, 1, "lacks the WAL segment 000000010000000000000005, " +
-			"so a restore from it reaches no moment after 2026-12-21 01:01Z: run `pgrun backup.yml`"},
+		"a gap": {func(h *fake.Host) { archiveSegments(h, 3, 4, 6) }, 1, "lacks the WAL segment " +
+			"000000010000000000000005: A restore from it reaches no moment after 2026-12-21 01:01Z: run `pgrun backup.yml`"},
 		"a gap before the backup": {func(h *fake.Host) { archiveSegments(h, 1, 3) }, 0, ""},
 		"the backup's own WAL":    {func(h *fake.Host) { archiveSegments(h, 4) }, -1, "none of its backups can be restored"},
 		"in flight": {func(h *fake.Host) {
@@ -94,8 +94,8 @@ func TestStatusListsOnlyTheNewestWAL(t *testing.T) {
 func TestStatusNamesTheDamagedServer(t *testing.T) {
 	for logged, want := range map[string]string{
 		"P00   WARN: invalid page checksum found in file 10.0.0.12:/data/base/5/16384 at page 0\n": "wrong checksums in " +
-			"/data/base/5/16384 on db2: run `pgrun reinit.yml -e host=db2`, then run `pgrun backup.yml -e type=full`",
-		"": "wrong checksums in base/5/16384: run `pgrun backup.yml -e type=full`, which names the server",
+			"/data/base/5/16384 on db2: run `pgrun reinit.yml -e host=db2`; then run `pgrun backup.yml -e type=full`",
+		"": "wrong checksums in base/5/16384: to find the server with the damage, run `pgrun backup.yml -e type=full`",
 	} {
 		h := newMachine()
 		h.Say(strings.Replace(full, `"error":false`, `"error":true,"error-list":["base/5/16384"]`, 1), "pgbackrest", "info")

@@ -113,10 +113,10 @@ func TestStatusOfWhatRestoresLeave(t *testing.T) {
 	const data = "/var/lib/postgresql/17/orders"
 	for _, x := range []struct{ name, plan, want string }{
 		{"orders.restored", "",
-			data + ".restored is left over from an abandoned restore: `pgrun restore-undo.yml` deletes it"},
+			data + ".restored is left over from an abandoned restore: to delete the directory, run `pgrun restore-undo.yml`"},
 		{"orders.restored", `{"host":"db1","target":"all that was archived"}`, ""},
 		{"orders.before-20261120-100000", "", data + ".before-20261120-100000 has the data from before the restore of " +
-			"2026-11-20: delete it when it is no longer needed"},
+			"2026-11-20: delete the directory when it is no longer needed"},
 		{"orders.before-" + time.Now().Add(-time.Hour).Format("20060102-150405"), "", ""},
 	} {
 		c, _, h := restoreFixture(t, x.plan)
@@ -231,7 +231,7 @@ func TestRestoreAfterOneThatLacksItsBackup(t *testing.T) {
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 	err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "on 2026-11-20 (all that was archived) did not finish, "+
-		"and the cluster has no leader now. To restore it again, run restore-undo.yml") {
+		"to restore the cluster again, first run `pgrun restore-undo.yml`") {
 		t.Error(err)
 	}
 }

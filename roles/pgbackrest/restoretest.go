@@ -3,7 +3,6 @@ package pgbackrest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"

@@ -47,7 +47,7 @@ func TestStatusOfRestoreTest(t *testing.T) {
 		{"", "inactive", "{last trial none}", ""},
 		{`{"label":"20261221-010003F","ended":1797814820}`, "inactive", "{last trial 2026-12-21 01:00Z}", ""},
 		{`{"label":"20261221-010003F","ended":1797814820}`, "failed", "{last trial 2026-12-21 01:00Z}",
-			"the last restore test failed, so the backup may be unusable; pgrun-backup-trial logged: ERROR: no WAL: "},
+			"the last restore test failed: The backup may be unusable. The unit pgrun-backup-trial logged: ERROR: no WAL: "},
 	} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
 		runServer(h)
@@ -70,7 +70,7 @@ func TestStatusOfRestoreTest(t *testing.T) {
 func TestStatusNamesTheIndexesThatTheRestoreTestRejected(t *testing.T) {
 	for started, want := range map[time.Duration]string{
 		-time.Hour: "run `REINDEX INDEX CONCURRENTLY public.codes` in the database app; then run `pgrun backup-verify.yml`",
-		time.Hour:  "the backup may be unusable", // a later restore test has failed before its pg_amcheck
+		time.Hour:  "The backup may be unusable", // a later restore test has failed before its pg_amcheck
 	} {
 		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
 		runServer(h)
@@ -189,7 +189,7 @@ func TestStatusOfDroppedWAL(t *testing.T) {
 // An unreachable repository may have a later backup. It is reported only once, since a host that takes backups reports
 // it anyway.
 func TestStatusOfDroppedWALWithoutAnswer(t *testing.T) {
-	const unseen = "cannot check whether the repository on backup1 has a later backup: the repository cannot " +
+	const unseen = "unknown whether the repository on backup1 has a later backup (the repository cannot " +
 		"be read: timeout"
 	for section, want := range map[string]string{password: unseen, password + storage: ""} {
 		c, h := newInventory(t, section), newMachine()

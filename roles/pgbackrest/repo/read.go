@@ -95,8 +95,8 @@ func queryInfo(ctx context.Context, r Querier, c Client, timeout time.Duration, 
 	// labels are untrusted: other users can write to the repository, and root writes labels into files
 	for _, b := range s.Backups {
 		if !IsLabel(b.Label) {
-			return Stanza{}, modules.Hint(fmt.Errorf("%.80q is not a valid backup label", b.Label),
-				"find out who has changed backup.info in the repository, and restore a trusted copy of that file")
+			return Stanza{}, fmt.Errorf("%.80q is not a valid backup label: somebody has changed backup.info in the "+
+				"repository. Find out who, and restore a trusted copy of that file", b.Label)
 		}
 	}
 	return s, nil

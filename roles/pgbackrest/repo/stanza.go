@@ -129,8 +129,8 @@ func (b Backup) RefuseOldReader(ctx context.Context, r modules.Reader) error {
 		return nil
 	}
 	return runner.Refusing("the backup %s is block incremental, which pgBackRest %s cannot read", b.Label,
-		apt.Upstream(version)).Next("install pgBackRest 2.55 or later on this cluster's hosts, for example from the " +
-		"source pgdg")
+		apt.Upstream(version)).
+		Next("install pgBackRest 2.55 or later on this cluster's hosts, for example from the source pgdg")
 }
 
 // End returns when the backup completed. The cluster can be restored to any later point in time.

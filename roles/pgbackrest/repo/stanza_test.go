@@ -26,7 +26,7 @@ func TestReadable(t *testing.T) {
 		`{"code":2,"message":"no valid backups"}`:   "",
 		`{"code":99,"message":"[CryptoError] bad"}`: "pgbackrest.cipher_pass",
 		`{"code":99,"message":"[HostConnect] gone"}`: "the repository cannot be read: gone (repo2 in " +
-			"/etc/pgbackrest/pgbackrest.conf). This repository may have the only copy of some WAL, so make it available again",
+			"/etc/pgbackrest/pgbackrest.conf): make the repository available again",
 	} {
 		var s Stanza
 		if err := json.Unmarshal([]byte(`{"repo":[{"key":1,"status":{"code":0}},{"key":2,"status":`+status+`}]}`), &s); err != nil {

@@ -249,7 +249,7 @@ func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	earlier := fmt.Sprintf("the run that restored the cluster on %s (%s) did not finish",
 		j.plan.Began.UTC().Format(time.DateOnly), j.plan.Target)
 	if Leader(ctx, j, j.View) == "" {
-		return true, runner.Refusing("an earlier restore did not finish, and the cluster has no leader now").
+		return true, runner.Refusing("the cluster has no leader after an earlier restore").
 			Because("%s. At this stage restore-undo.yml changes no data", earlier).
 			Next("to restore the cluster again, first run `pgrun restore-undo.yml`").Next("then run this again")
 	}

@@ -241,8 +241,8 @@ func (j *job) awaitReadyReplica(ctx context.Context) error {
 
 // awaitAnswers waits until one replica is ready, or all are unable.
 func (j *job) awaitAnswers(ctx context.Context) (hasReady bool, _ error) {
-	err := j.awaitPeers(ctx, "a replica has its copy", "a replica to finish its copy", func(ctx context.Context) (bool,
-		error) {
+	const awaited = "a replica to finish its copy"
+	err := j.awaitPeers(ctx, "a replica has its copy", awaited, func(ctx context.Context) (bool, error) {
 		answers, err := api.Of(j.View, j.Get).List(ctx, []byte(readinessPrefix(j.View)))
 		hasReady = slices.ContainsFunc(answers, func(kv api.KeyValue) bool { return readiness(kv.Value) == ready })
 		return hasReady || len(answers) >= len(j.Group("postgres"))-1, err

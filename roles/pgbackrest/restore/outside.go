@@ -17,7 +17,6 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres"
-	"github.com/pgrun/pgrun/runner"
 )
 
 const restoredSuffix = ".restored"

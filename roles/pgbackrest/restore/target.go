@@ -332,8 +332,8 @@ func (j *job) currentLSN(ctx context.Context) string {
 func (j *job) describeRisk() string {
 	switch kind := j.target.kind; {
 	case (kind == "xid" || kind == "name") && j.target.set == "":
-		return ". The restore fails if the target is older than this backup. In that case, name an older backup (-e " +
-			"set=LABEL)"
+		return ". The restore fails if the target is older than this backup. " +
+			"In that case, name an older backup (-e set=LABEL)"
 	case (kind == "time" || kind == "lsn") && j.leaderLSN == "":
 		return ". The restore fails if the archive does not reach that target. In that case, -e latest=true restores all " +
 			"that was archived"

@@ -29,8 +29,8 @@ const (
 	recoveryUnit = "pgrun-restore"
 
 	pendingSuffix = "-pending" // of a marker while its unit runs
-	joinAdvice    = "run the same command again to follow it; or, to stop it and delete its data, run `pgrun " +
-		"restore-undo.yml`"
+	joinAdvice    = "run the same command again to follow it; " +
+		"or, to stop it and delete its data, run `pgrun restore-undo.yml`"
 )
 
 // stage is the copy or a replay.

@@ -31,8 +31,8 @@ func newPlan(ctx context.Context, o *runner.Observer, has repo.Stanza, of Reposi
 	if len(p.deleted) == 0 {
 		return p, nil
 	}
-	const backUpFirst = "make sure that the disk has room for a new full backup, and first run `pgrun backup.yml -e " +
-		"type=full`"
+	const backUpFirst = "make sure that the disk has room for a new full backup, and first run " +
+		"`pgrun backup.yml -e type=full`"
 	if label := p.findLastFull(); label != "" {
 		return p, runner.Refusing("%s is the last full backup in %s", label, of.Title).
 			Because("without it, the cluster could not be restored from there").Next(backUpFirst)

@@ -53,9 +53,9 @@ func (p Repository) addReach(ctx context.Context, o *runner.Observer, info repo.
 	last, _ := info.Last(p.Number)
 	archive := observed.Archive{Repository: p.Name, Until: reach.Until, BackupEnd: last.End()}
 	f := runner.Finding{Code: fault.ArchiveGap, Object: p.Name, Layer: runner.LayerArchive, Stops: runner.Restore}
-	f.Harm = "a restore from " + p.Title + " cannot reach the present"
+	f.Harm = p.Title + " cannot restore the newest data"
 	cure := advice.Run("backup.yml")
-	alternative := advice.Say("; or, since site.yml also takes a backup after a gap, ").Run("site.yml")
+	alternative := advice.Say("; or ").Run("site.yml").Say(", which also takes a backup after a gap")
 	if info.Status.Lock.Backup.Held {
 		cure, alternative = advice.Say("wait for the backup that is running"), nil
 	}
