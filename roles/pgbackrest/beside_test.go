@@ -53,7 +53,7 @@ func TestPointInTimeCopy(t *testing.T) {
 to recover a table: ssh backup1 sudo -u postgres pg_dump -Fc -h /var/lib/pgbackrest/copy --table-and-children ` +
 		`TABLE DATABASE | ssh db1 'umask 077; cat >TABLE.dump'
 and, with its owner's password: ssh -t db1 pg_restore -1 -h /var/run/postgresql -p 5432 -U OWNER -d DATABASE TABLE.dump
-then: ` + "`pgrun restore-copy.yml -e end=true` stops it and deletes it\n"
+finally, to stop and delete the copy, run ` + "`pgrun restore-copy.yml -e end=true`\n"
 	if reported != want {
 		t.Errorf("%s\nwant %s", reported, want)
 	}

@@ -135,8 +135,8 @@ func refuseOtherCA(ctx context.Context, t *runner.Target) error {
 		Because("the host's CA is in %s. The inventory may be from before a rotation of the CA, or have a new CA", trusted).
 		Next("use the current inventory and its secrets").
 		Next("or, to change the CA, set pki.ca_certificate back to the host's CA, and use rotate-ca.yml").
-		Next("or, only if all database hosts were reinstalled and the CA's key is lost, rename %s on %s", trusted,
-			t.Host.Name)
+		Next("or, only if this host missed a rotation or all database hosts were reinstalled, rename %s on %s",
+			trusted, t.Host.Name)
 }
 
 func adviseOnOccupiedHost(v *runner.View, refusal *runner.Refusal) error {

@@ -42,7 +42,7 @@ func TestStatusSaysHowFarARestoreGets(t *testing.T) {
 		"a gap": {func(h *fake.Host) { archiveSegments(h, 3, 4, 6) }, 1, "lacks the WAL segment " +
 			"000000010000000000000005: A restore from it reaches no moment after 2026-12-21 01:01Z: run `pgrun backup.yml`"},
 		"a gap before the backup": {func(h *fake.Host) { archiveSegments(h, 1, 3) }, 0, ""},
-		"the backup's own WAL":    {func(h *fake.Host) { archiveSegments(h, 4) }, -1, "none of its backups can be restored"},
+		"the backup's own WAL":    {func(h *fake.Host) { archiveSegments(h, 4) }, -1, "None of its backups can be restored"},
 		"in flight": {func(h *fake.Host) {
 			h.Answer(func(modules.Command) (string, error) {
 				archiveSegments(h, 3, 4, 5)

@@ -230,8 +230,8 @@ func TestRestoreAfterOneThatLacksItsBackup(t *testing.T) {
 	h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) { return nil, syscall.ECONNREFUSED })
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 	err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "on 2026-11-20 (all that was archived) did not finish, "+
-		"to restore the cluster again, first run `pgrun restore-undo.yml`") {
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "on 2026-11-20 (all that was archived) did not finish. "+
+		"At this stage restore-undo.yml changes no data: to restore the cluster again, first run `pgrun restore-undo.yml`") {
 		t.Error(err)
 	}
 }
