@@ -72,7 +72,10 @@ func ensureIndex(ctx context.Context, t *runner.Target) error {
 		if err != nil || refresh == nil {
 			return nil, err
 		}
-		return &modules.Change{Summary: fmt.Sprintf("%d packages", len(index)), Brings: true, Apply: refresh.Apply}, nil
+		return &modules.Change{
+			Label:   modules.VerbUpdate.Of("index of the bundle").Because(fmt.Sprintf("%d packages", len(index))),
+			Summary: fmt.Sprintf("%d packages", len(index)), Brings: true, Apply: refresh.Apply,
+		}, nil
 	}})
 }
 

@@ -33,6 +33,7 @@ func (r *Role) downloadBundle(ctx context.Context, t *runner.Target) error {
 	defer job.close()
 	if err := t.Ensure(ctx,
 		modules.Always("package lists", modules.Change{
+			Label:   modules.VerbWait.Of("for the sources' package lists"),
 			Summary: "for the sources' package lists", Waits: true, Deadline: download.Deadline,
 			Apply: func(ctx context.Context, h modules.Host) error { return job.resolve(ctx, h, sources) },
 		}),
@@ -117,13 +118,17 @@ func (j *bundleJob) resolve(ctx context.Context, h modules.Host, sources downloa
 }
 
 func (j *bundleJob) findChange(ctx context.Context, _ modules.Reader) (*modules.Change, error) {
-	change := &modules.Change{Deadline: download.Deadline, Apply: j.transfer}
+	change := &modules.Change{
+		Label:    modules.Verb("download").Of("packages into bundle " + j.client.Path),
+		Deadline: download.Deadline, Apply: j.transfer,
+	}
 	if j.workspace == nil {
 		var all bundle.Needs
 		for _, needs := range j.client.Needs {
 			all = all.Add(needs)
 		}
 		change.Summary = "what it lacks of these, with their dependencies: " + strings.Join(all.Required, ", ")
+		change.Label.Reason = change.Summary
 		return change, nil
 	}
 	var err error
@@ -135,6 +140,7 @@ func (j *bundleJob) findChange(ctx context.Context, _ modules.Reader) (*modules.
 	}
 	lacking := j.index.Select(j.difference.Lacking)
 	change.Summary = fmt.Sprintf("%d of %d packages are new (%d MB)", len(lacking), len(j.index), lacking.Size()/1e6)
+	change.Label.Reason = change.Summary
 	change.After = []byte(strings.Join(j.difference.Lacking, "\n") + "\n")
 	return change, nil
 }

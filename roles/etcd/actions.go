@@ -172,6 +172,7 @@ func (m *member) transferLeadership() modules.Module {
 
 func (m *member) transferChange(successor api.Member) *modules.Change {
 	return &modules.Change{
+		Label:    modules.Verb("transfer").Of("etcd leadership from " + m.me.Name + " to " + nameOf(successor)),
 		Summary:  fmt.Sprintf("%s is the leader; %s takes over", m.me.Name, nameOf(successor)),
 		Deadline: transferTimeout,
 		Apply:    func(ctx context.Context, h modules.Host) error { return m.transferTo(ctx, h, successor) },

@@ -146,7 +146,7 @@ func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	s := m.serviceSpec()
-	err = t.Ensure(ctx, modules.File{Path: m.startPermitPath(), Absent: true}, m.configFile(initial),
+	err = t.Ensure(ctx, m.removeStartPermit(), m.configFile(initial),
 		s.DropInFile(t.Observer),
 		s.Running())
 	if err != nil {
@@ -162,13 +162,17 @@ func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
 func (m *member) startWithoutData(ctx context.Context, t *runner.Target, initial bootstrap) error {
 	s := m.serviceSpec()
 	return t.Ensure(ctx,
-		modules.File{Path: m.startPermitPath(), Content: startText, Attributes: modules.Root(0o644)},
+		modules.File{Path: m.startPermitPath(), Content: startText, Attributes: modules.Root(0o644), IsMarker: true},
 		m.configFile(initial),
 		s.DropInFile(t.Observer),
 		s.Running(),
 		modules.Until{Name: "etcd has created its data", Met: m.explainNoData, Failed: journal.CrashLoop(m.me.Name, unit)},
-		modules.File{Path: m.startPermitPath(), Absent: true},
+		m.removeStartPermit(),
 	)
+}
+
+func (m *member) removeStartPermit() modules.File {
+	return modules.File{Path: m.startPermitPath(), Absent: true, IsMarker: true}
 }
 
 func (m *member) explainNoData(ctx context.Context, r modules.Reader) (string, error) {
@@ -199,7 +203,7 @@ func (m *member) confirmData(ctx context.Context, t *runner.Target) (data bool, 
 	}
 	// An earlier run permitted etcd to start without data and was then interrupted. Stop etcd, so that it cannot create
 	// data while this host announces to the others that it has none.
-	err = t.Ensure(ctx, modules.File{Path: m.startPermitPath(), Absent: true}, modules.Service{Name: unit, Stopped: true})
+	err = t.Ensure(ctx, m.removeStartPermit(), modules.Service{Name: unit, Stopped: true})
 	if err != nil {
 		return false, err
 	}
@@ -315,10 +319,14 @@ func (m *member) updateSoleMember(ctx context.Context, t *runner.Target) error {
 // peerURLStep registers the new peer URL of a cluster's only member. etcd already listens at the new address, which is
 // safe because it has no peers.
 func (m *member) peerURLStep(l api.Member) modules.Module {
-	return modules.Always("etcd's address of "+m.me.Name, modules.Change{Summary: fmt.Sprintf("%s, not %s", l.PeerURLs,
-		m.me.Peer), Apply: func(ctx context.Context, h modules.Host) error {
-		return m.localClient(h.Send).MemberUpdate(ctx, l.ID, m.me.Peer)
-	}})
+	return modules.Always("etcd's address of "+m.me.Name, modules.Change{
+		Label: modules.VerbUpdate.Of("peer URL of etcd member " + m.me.Name).
+			Because(formatPeerURLs(l) + " -> " + m.me.Peer.String()),
+		Summary: fmt.Sprintf("%s, not %s", l.PeerURLs, m.me.Peer),
+		Apply: func(ctx context.Context, h modules.Host) error {
+			return m.localClient(h.Send).MemberUpdate(ctx, l.ID, m.me.Peer)
+		},
+	})
 }
 
 func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id string) error {

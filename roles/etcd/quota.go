@@ -73,7 +73,10 @@ func (m *member) relieveFullDatabase(ctx context.Context, t *runner.Target, s ap
 	}
 	everyMember := func(string) bool { return true }
 	return t.Ensure(ctx, m.untilRoom(t, "all members have room", everyMember),
-		modules.Always("etcd's alarm NOSPACE", modules.Change{Summary: "disarmed", Apply: m.disarmNoSpace}))
+		modules.Always("etcd's alarm NOSPACE", modules.Change{
+			Label:   modules.Verb("disarm").Of("etcd's alarm NOSPACE"),
+			Summary: "disarmed", Apply: m.disarmNoSpace,
+		}))
 }
 
 func (m *member) restartWithQuota(ctx context.Context, t *runner.Target) error {

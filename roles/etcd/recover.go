@@ -195,6 +195,7 @@ func (r *Role) setAsideRemoved(ctx context.Context, t *runner.Target) error {
 	}
 	rename := setAsideArgv(m.data, own.member)
 	return t.Ensure(ctx, modules.Always("set etcd's data aside", modules.Change{
+		Label:   modules.Verb("move").Of("etcd's data to " + rename[len(rename)-1]).Because("its member was removed"),
 		Summary: "its member was removed; the data stays in " + rename[len(rename)-1], Deadline: settleTimeout,
 		Apply: func(ctx context.Context, h modules.Host) error {
 			if err := h.Job(ctx, unit, "stop"); err != nil {

@@ -71,7 +71,10 @@ func (m *member) forceQuorum(ctx context.Context, t *runner.Target, within time.
 			return nil, err
 		}
 		// force-new-cluster keeps the key-value data. Former members that come back are rejected and exit.
-		return &modules.Change{Summary: "it has no quorum", Deadline: 2 * settleTimeout, Apply: m.forceNewCluster}, nil
+		return &modules.Change{
+			Label:   modules.VerbRestart.Of("etcd with force-new-cluster").Because("etcd had no quorum"),
+			Summary: "it has no quorum", Deadline: 2 * settleTimeout, Apply: m.forceNewCluster,
+		}, nil
 	}
 	return t.Ensure(ctx, modules.Func{Name: "etcd is restarted with force-new-cluster on " + t.Host.Name, Find: find},
 		modules.Until{Name: "etcd has a quorum", Met: quorum})

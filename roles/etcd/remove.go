@@ -178,9 +178,13 @@ func (d *removal) transferStep() modules.Module {
 }
 
 func (d *removal) removeStep() modules.Module {
-	return modules.Always("remove etcd member "+nameOf(d.departing), modules.Change{Summary: fmt.Sprintf("id %x", d.departing.ID), Apply: func(ctx context.Context, h modules.Host) error {
-		return d.clusterClient(h.Send).MemberRemove(ctx, d.departing.ID)
-	}})
+	return modules.Always("remove etcd member "+nameOf(d.departing), modules.Change{
+		Label:   modules.VerbRemove.Of(fmt.Sprintf("etcd member %s (id %x)", nameOf(d.departing), d.departing.ID)),
+		Summary: fmt.Sprintf("id %x", d.departing.ID),
+		Apply: func(ctx context.Context, h modules.Host) error {
+			return d.clusterClient(h.Send).MemberRemove(ctx, d.departing.ID)
+		},
+	})
 }
 
 // leaveCluster stops and disables etcd on the departing host once the others have removed its member. It keeps the
@@ -288,7 +292,9 @@ func (m *member) removeStaleStep(l api.Member, here bool) modules.Module {
 			if !here {
 				why = "it does not respond at " + l.PeerURLs[0]
 			}
-			return &modules.Change{Summary: fmt.Sprintf("%s (id %x)", why, l.ID),
+			return &modules.Change{
+				Label:   modules.VerbRemove.Of(fmt.Sprintf("etcd member %s (id %x)", nameOf(l), l.ID)).Because(why),
+				Summary: fmt.Sprintf("%s (id %x)", why, l.ID),
 				Apply: func(ctx context.Context, h modules.Host) error {
 					// etcd on this host is known to be stopped. A member elsewhere may be down only briefly, so check that it stays
 					// unreachable.
@@ -298,7 +304,8 @@ func (m *member) removeStaleStep(l api.Member, here bool) modules.Module {
 						}
 					}
 					return m.peersClient(h.Send).MemberRemove(ctx, l.ID)
-				}}, nil
+				},
+			}, nil
 		}}
 }
 

@@ -132,9 +132,13 @@ func (m *member) addStep() modules.Module {
 					Next("or, if it is permanently gone, run `%s member remove %x`", api.Ctl(m.me.Client), l.ID)
 			}
 		}
-		return &modules.Change{Summary: "not a member", Apply: func(ctx context.Context, h modules.Host) error {
-			return m.addWithRetry(ctx, h)
-		}}, nil
+		return &modules.Change{
+			Label:   modules.Verb("add").Of("etcd member " + m.me.Name),
+			Summary: "not a member",
+			Apply: func(ctx context.Context, h modules.Host) error {
+				return m.addWithRetry(ctx, h)
+			},
+		}, nil
 	}}
 }
 
@@ -182,10 +186,13 @@ func (m *member) promoteStep() modules.Module {
 		if known && !mine.Learner {
 			return nil, nil
 		}
-		return &modules.Change{Summary: "it is a learner", Deadline: promoteTimeout + settleTimeout,
+		return &modules.Change{
+			Label:   modules.Verb("promote").Of("etcd member " + m.me.Name + " from learner to voter"),
+			Summary: "it is a learner", Deadline: promoteTimeout + settleTimeout,
 			Apply: func(ctx context.Context, h modules.Host) error {
 				return m.promoteWhenReady(ctx, h)
-			}}, nil
+			},
+		}, nil
 	}}
 }
 
@@ -282,6 +289,8 @@ func (m *member) removeOnce(l api.Member) modules.Module {
 		return nil
 	}
 	return modules.Always("remove etcd member "+nameOf(l), modules.Change{
+		Label: modules.VerbRemove.Of(fmt.Sprintf("etcd member %s (id %x)", nameOf(l), l.ID)).
+			Because("its instance at " + formatPeerURLs(l) + " is terminated"),
 		Summary: fmt.Sprintf("its instance at %s is terminated (id %x)", formatPeerURLs(l), l.ID), Apply: remove,
 	})
 }

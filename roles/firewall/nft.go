@@ -103,6 +103,7 @@ func (m loadStep) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 		return nil, nil
 	}
 	change := &modules.Change{
+		Label:   modules.VerbUpdate.Of("firewall rules"),
 		Summary: "other rules", Before: []byte(before), After: []byte(text), Deadline: rollbackAfter + 2*time.Minute,
 		// In check mode, a later step reads this predicted file to see which ports would be closed.
 		Foresees: modules.Foreseen{Files: map[string]modules.Content{rulesPath: rulesFile(addSeal(text, now))}},
@@ -111,8 +112,10 @@ func (m loadStep) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 	switch {
 	case now == "":
 		change.Summary = "no rules in effect"
+		change.Label.Verb = "load"
 	case before == text:
 		change.Summary = "the rules in effect were changed"
+		change.Label = modules.Verb("restore").Of("firewall rules").Because(change.Summary)
 	}
 	return change, nil
 }

@@ -202,7 +202,10 @@ func removeFirewall(ctx context.Context, t *runner.Target) error {
 			if err != nil || !timer.Running() {
 				return nil, err
 			}
-			return &modules.Change{Summary: "a run was killed", Apply: rollBackLeftover}, nil
+			return &modules.Change{
+				Label:   modules.Verb("roll back").Of("unconfirmed firewall rules").Because("an earlier run was killed"),
+				Summary: "a run was killed", Apply: rollBackLeftover,
+			}, nil
 		}},
 		modules.Service{Name: unit, Stopped: true, Disabled: true},
 		modules.Func{Name: "no pgrun firewall",
@@ -211,8 +214,11 @@ func removeFirewall(ctx context.Context, t *runner.Target) error {
 				if err != nil || now == "" {
 					return nil, err
 				}
-				return &modules.Change{Summary: "rules in effect",
-					Apply: func(ctx context.Context, h modules.Host) error { return loadRules(ctx, h, deleteTable) }}, nil
+				return &modules.Change{
+					Label:   modules.VerbRemove.Of("pgrun's firewall rules"),
+					Summary: "rules in effect",
+					Apply:   func(ctx context.Context, h modules.Host) error { return loadRules(ctx, h, deleteTable) },
+				}, nil
 			}},
 		modules.File{Path: unitPath, Absent: true},
 		modules.File{Path: rulesPath, Absent: true},

@@ -64,6 +64,7 @@ func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromo
 		return endpoints.Settle(ctx, h, r.WritesPort, hasPrimary)
 	}
 	return t.Ensure(ctx, modules.Always("ports without a backend are closed", modules.Change{
+		Label:   modules.VerbWait.Of("until the ports without a backend are closed"),
 		Summary: "clients move on to the other cluster", Waits: true, Deadline: 5 * time.Minute, Apply: update,
 	}))
 }

@@ -235,6 +235,7 @@ func (r *Role) reopenStep(s service.Service, content templateData) modules.Func 
 		}
 		// Only a new process can re-enable a frontend that was shut down through the admin socket.
 		return &modules.Change{
+			Label:   modules.VerbReload.Of(unit).Because(wrong),
 			Summary: wrong,
 			Apply:   func(ctx context.Context, h modules.Host) error { return h.Job(ctx, unit, "reload") },
 		}, nil

@@ -64,14 +64,18 @@ func findLeftovers(ctx context.Context, r modules.Reader) (*modules.Change, erro
 	if there == nil {
 		return nil, err
 	}
-	return &modules.Change{Summary: "present", Apply: func(ctx context.Context, h modules.Host) error {
-		for _, path := range []string{cachePath, cacheDir, programPath} {
-			if err := h.Remove(ctx, path); err != nil {
-				return err
+	return &modules.Change{
+		Label:   modules.VerbRemove.Of("program " + programPath),
+		Summary: "present",
+		Apply: func(ctx context.Context, h modules.Host) error {
+			for _, path := range []string{cachePath, cacheDir, programPath} {
+				if err := h.Remove(ctx, path); err != nil {
+					return err
+				}
 			}
-		}
-		return nil
-	}}, nil
+			return nil
+		},
+	}, nil
 }
 
 // findProgram returns the change that installs the proxy's start script and stops an outdated proxy.
@@ -89,17 +93,20 @@ func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error)
 	if !former && there != nil && there.UID == 0 && there.Mode == 0o755 && string(text) == script {
 		return nil, nil
 	}
-	return &modules.Change{Summary: "differs from the running pgrun", Apply: func(ctx context.Context,
-		h modules.Host) error {
-		// This is not a File step, because earlier releases put a binary at this path.
-		content := modules.Content{Path: programPath, Data: []byte(script), Attributes: modules.Root(0o755)}
-		if err := h.WriteFile(ctx, content); err != nil {
-			return err
-		}
-		if !unit.Running() {
-			return nil
-		}
-		// A busy proxy never exits by itself. The next request starts the new proxy.
-		return h.Job(ctx, proxyService, "stop")
-	}}, nil
+	return &modules.Change{
+		Label:   modules.VerbInstall.Of("program " + programPath),
+		Summary: "differs from the running pgrun",
+		Apply: func(ctx context.Context, h modules.Host) error {
+			// This is not a File step, because earlier releases put a binary at this path.
+			content := modules.Content{Path: programPath, Data: []byte(script), Attributes: modules.Root(0o755)}
+			if err := h.WriteFile(ctx, content); err != nil {
+				return err
+			}
+			if !unit.Running() {
+				return nil
+			}
+			// A busy proxy never exits by itself. The next request starts the new proxy.
+			return h.Job(ctx, proxyService, "stop")
+		},
+	}, nil
 }

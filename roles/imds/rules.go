@@ -73,6 +73,10 @@ func removeRuleSteps() []modules.Module {
 
 // loadStep loads a ruleset in one transaction, unless the kernel's table is already correct.
 func loadStep(name, text string, right func(listed string) bool) modules.Module {
+	verb := modules.Verb("load")
+	if text == deleteTable {
+		verb = modules.VerbRemove
+	}
 	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		listed, err := listTable(ctx, r)
 		if err != nil {
@@ -81,10 +85,14 @@ func loadStep(name, text string, right func(listed string) bool) modules.Module 
 		if right(listed) {
 			return nil, nil
 		}
-		return &modules.Change{Summary: "not in effect", Apply: func(ctx context.Context, h modules.Host) error {
-			_, err := h.Exec(ctx, modules.Command{Argv: []string{"nft", "--file", "-"}, Stdin: []byte(text)})
-			return err
-		}}, nil
+		return &modules.Change{
+			Label:   verb.Of("the rules that let only root reach the metadata service"),
+			Summary: "not in effect",
+			Apply: func(ctx context.Context, h modules.Host) error {
+				_, err := h.Exec(ctx, modules.Command{Argv: []string{"nft", "--file", "-"}, Stdin: []byte(text)})
+				return err
+			},
+		}, nil
 	}}
 }
 

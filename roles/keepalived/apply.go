@@ -158,6 +158,7 @@ func awaitAdvertStep(v *runner.View) modules.Module {
 				argv = append(argv, p.Address.Unmap().String())
 			}
 			return &modules.Change{
+				Label:   modules.VerbWait.Of("for VRRP advertisements from the balancer that has " + published.String()),
 				Summary: "another balancer has " + published.String(), Waits: true, Deadline: advertTimeout + 20*time.Second,
 				Apply: func(ctx context.Context, h modules.Host) error {
 					_, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: advertTimeout + 10*time.Second})

@@ -142,10 +142,14 @@ func findJournal(ctx context.Context, r modules.Reader) (*modules.Change, error)
 	if err != nil || stat == nil || stat.Group == "systemd-journal" {
 		return nil, err
 	}
-	return &modules.Change{Summary: "it is " + stat.Group, Apply: func(ctx context.Context, h modules.Host) error {
-		_, err := h.Exec(ctx, modules.Command{Argv: []string{"systemd-tmpfiles", "--create", "--prefix", dir}})
-		return err
-	}}, nil
+	return &modules.Change{
+		Label:   modules.VerbUpdate.Of("group of " + dir).Because("it was " + stat.Group),
+		Summary: "it is " + stat.Group,
+		Apply: func(ctx context.Context, h modules.Host) error {
+			_, err := h.Exec(ctx, modules.Command{Argv: []string{"systemd-tmpfiles", "--create", "--prefix", dir}})
+			return err
+		},
+	}, nil
 }
 
 // serviceStep runs pgrun's rsyslog unit, which reads its files only at startup. The unit can be restarted at any time,
@@ -188,7 +192,11 @@ func removeForwarding(ctx context.Context, t *runner.Target) error {
 	}
 	return t.Ensure(ctx,
 		modules.Service{Name: unit, Stopped: true, Disabled: true},
-		modules.Run{Name: "remove the lines that wait for the receiver", Command: modules.Command{Argv: []string{"systemctl", "clean", "--what=state", unit}}},
+		modules.Run{
+			Label:   modules.VerbRemove.Of("the queue of log lines that were not forwarded"),
+			Name:    "remove the lines that wait for the receiver",
+			Command: modules.Command{Argv: []string{"systemctl", "clean", "--what=state", unit}},
+		},
 		modules.File{Path: configPath, Absent: true},
 		modules.File{Path: caPath, Absent: true},
 		modules.File{Path: pki.KeyPath(Name), Absent: true},

@@ -59,9 +59,13 @@ func (r *Role) liveHugePages(ctx context.Context, reader modules.Reader) (*modul
 	if err != nil || strings.Contains(string(now), "["+r.TransparentHugePages+"]") {
 		return nil, err
 	}
-	return &modules.Change{Summary: "the kernel has " + strings.TrimSpace(string(now)), Apply: func(ctx context.Context, h modules.Host) error {
-		return h.Job(ctx, hugePagesUnit, "restart")
-	}}, nil
+	return &modules.Change{
+		Label:   modules.VerbUpdate.Of("transparent huge pages").Because("the kernel had " + strings.TrimSpace(string(now))),
+		Summary: "the kernel has " + strings.TrimSpace(string(now)),
+		Apply: func(ctx context.Context, h modules.Host) error {
+			return h.Job(ctx, hugePagesUnit, "restart")
+		},
+	}, nil
 }
 
 func renderHugePagesUnit(value string) string {

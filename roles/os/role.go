@@ -118,6 +118,7 @@ func (r *Role) applyHostname(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Run{
+		Label:   modules.Verb("change").Of("host name to " + t.Host.Name),
 		Name:    "set the host's name to " + t.Host.Name,
 		Command: modules.Command{Argv: []string{"hostnamectl", "set-hostname", t.Host.Name}},
 		Needed: func(context.Context, modules.Reader) (string, error) {

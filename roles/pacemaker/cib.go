@@ -100,10 +100,13 @@ func (r *Role) diffCIB(ctx context.Context, o modules.Reader, v *runner.View) (*
 	if len(edits) == 0 {
 		return nil, nil
 	}
-	return &modules.Change{Summary: "different: " + strings.Join(names, ", "),
+	return &modules.Change{
+		Label:   modules.VerbUpdate.Of("Pacemaker's resources").Because(strings.Join(names, ", ")),
+		Summary: "different: " + strings.Join(names, ", "),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			return applyEdits(ctx, h, edits)
-		}}, nil
+		},
+	}, nil
 }
 
 // staleFenceDevices returns pgrun's fencing devices that no balancer needs any more.

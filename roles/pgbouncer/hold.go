@@ -29,20 +29,24 @@ const (
 // Bounded: on purpose, since clients wait meanwhile.
 func (r *Role) holdClients(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "clients wait", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
-		return &modules.Change{Summary: fmt.Sprintf("for %s at most", runner.HoldLimit), Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-			// PAUSE fails if an earlier run left PgBouncer paused.
-			if err := resumeIfHeld(ctx, h); err != nil {
-				return err
-			}
-			all, err := runningProcesses(ctx, h)
-			if err != nil {
-				return err
-			}
-			if err := startResumeTimer(ctx, h, all); err != nil {
-				return err
-			}
-			return r.pauseAll(ctx, h, t.View, all)
-		}}, nil
+		return &modules.Change{
+			Label:   modules.VerbWait.Of("for PgBouncer to pause its clients"),
+			Summary: fmt.Sprintf("for %s at most", runner.HoldLimit), Waits: true,
+			Apply: func(ctx context.Context, h modules.Host) error {
+				// PAUSE fails if an earlier run left PgBouncer paused.
+				if err := resumeIfHeld(ctx, h); err != nil {
+					return err
+				}
+				all, err := runningProcesses(ctx, h)
+				if err != nil {
+					return err
+				}
+				if err := startResumeTimer(ctx, h, all); err != nil {
+					return err
+				}
+				return r.pauseAll(ctx, h, t.View, all)
+			},
+		}, nil
 	}})
 }
 
@@ -157,17 +161,20 @@ func releaseDue(ctx context.Context, o *runner.Observer) (string, error) {
 func (r *Role) releaseClients(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "clients resume", Find: func(context.Context, modules.Reader) (*modules.Change,
 		error) {
-		return &modules.Change{Summary: "the leader accepts writes", Waits: true, Apply: func(ctx context.Context,
-			h modules.Host) error {
-			if rest.Standby(ctx, h, t.View) {
-				if err := resumeIfHeld(ctx, h); err != nil { // KILL fails during a pause
-					return err
+		return &modules.Change{
+			Label:   modules.VerbWait.Of("for PgBouncer to resume its clients"),
+			Summary: "the leader accepts writes", Waits: true,
+			Apply: func(ctx context.Context, h modules.Host) error {
+				if rest.Standby(ctx, h, t.View) {
+					if err := resumeIfHeld(ctx, h); err != nil { // KILL fails during a pause
+						return err
+					}
+					return r.disconnectClients(ctx, h, t.Observer)
 				}
-				return r.disconnectClients(ctx, h, t.Observer)
-			}
-			unrouted := haproxy.Follow(ctx, h, t.View)
-			return errors.Join(unrouted, resumeIfHeld(ctx, h)) // resume clients even if routing failed
-		}}, nil
+				unrouted := haproxy.Follow(ctx, h, t.View)
+				return errors.Join(unrouted, resumeIfHeld(ctx, h)) // resume clients even if routing failed
+			},
+		}, nil
 	}})
 }
 

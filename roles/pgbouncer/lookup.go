@@ -71,7 +71,10 @@ func (r *Role) clearFailedLookups(ctx context.Context, t *runner.Target) error {
 			continue
 		}
 		lookUp := func(ctx context.Context, h modules.Host) error { return r.causeLookup(ctx, h, t.View, p) }
-		change := modules.Change{Summary: "its last attempt may have failed", Waits: true, Apply: lookUp}
+		change := modules.Change{
+			Label:   modules.VerbWait.Of("until PgBouncer can look up passwords"),
+			Summary: "its last attempt may have failed", Waits: true, Apply: lookUp,
+		}
 		if err := t.Ensure(ctx, modules.Always("PgBouncer looks up passwords", change)); err != nil {
 			return err
 		}

@@ -62,7 +62,10 @@ func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	isAccepted := false
-	try := modules.Change{Summary: "the leader is queried", Waits: true}
+	try := modules.Change{
+		Label:   modules.VerbWait.Of("for a test login with pgbouncer.password"),
+		Summary: "the leader is queried", Waits: true,
+	}
 	try.Apply = func(ctx context.Context, h modules.Host) error {
 		isAccepted = canLogIn(ctx, h, t.View, r.Password.Reveal())
 		return ctx.Err()
@@ -84,7 +87,10 @@ func (r *Role) awaitPassword(ctx context.Context, t *runner.Target) error {
 	if err != nil || former == "" {
 		return err
 	}
-	wait := modules.Change{Summary: "it has changed", Waits: true, Deadline: t.Patience + time.Minute}
+	wait := modules.Change{
+		Label:   modules.VerbWait.Of("until the leader accepts the new pgbouncer.password"),
+		Summary: "it has changed", Waits: true, Deadline: t.Patience + time.Minute,
+	}
 	wait.Apply = func(ctx context.Context, h modules.Host) error {
 		for end := time.Now().Add(t.Patience); ; {
 			isFormerAccepted := canLogIn(ctx, h, t.View, former)

@@ -43,7 +43,10 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	// Read the settings from the server, not the inventory: the leader and the pooler may be updated in different runs.
 	var digest string
 	var unknown error
-	ask := modules.Change{Summary: "the server is queried", Waits: true}
+	ask := modules.Change{
+		Label:   modules.VerbWait.Of("for the settings that new sessions get").Internal(),
+		Summary: "the server is queried", Waits: true,
+	}
 	ask.Apply = func(ctx context.Context, h modules.Host) error {
 		digest, unknown = queryDigest(ctx, h, t.View, r.Password.Reveal())
 		return ctx.Err()
@@ -76,10 +79,14 @@ func reconnectStep(consoles []console, digest string) modules.Module {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		change := &modules.Change{Summary: "settings of a role, a database or the server have changed"}
+		change := &modules.Change{
+			Label:   modules.Verb("replace").Of(reconnectName).Because("settings have changed"),
+			Summary: "settings of a role, a database or the server have changed",
+		}
 		switch {
 		case digest == "" || len(seen) == 0:
 			change.Summary, change.Waits = "settings may have changed", true
+			change.Label = modules.VerbWait.Of("for PgBouncer to replace its server connections")
 		case digest == string(seen):
 			return nil, nil
 		}
@@ -138,7 +145,10 @@ func recycleConnections(ctx context.Context, t *runner.Target) error {
 		}
 		return nil
 	}
-	return t.Ensure(ctx, modules.Always(reconnectName, modules.Change{Summary: "replaced", Apply: replace}))
+	return t.Ensure(ctx, modules.Always(reconnectName, modules.Change{
+		Label:   modules.Verb("replace").Of(reconnectName),
+		Summary: "replaced", Apply: replace,
+	}))
 }
 
 // console is the admin console of a process.

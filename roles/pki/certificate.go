@@ -96,7 +96,12 @@ func (w certSpec) certStep(t *runner.Target) modules.Module {
 			file.Content = string(content)
 			return file.Check(ctx, r)
 		}
+		label := modules.VerbCreate.Of("certificate " + file.Path)
+		if len(content) > 0 {
+			label = modules.Verb("renew").Of(label.Object).Because(why)
+		}
 		return &modules.Change{
+			Label:   label,
 			Summary: why, Before: describeNames(content), After: []byte("for " + w.names.String() + "\n"), Deadline: time.Minute,
 			Foresees: modules.Foreseen{Files: map[string]modules.Content{file.Path: {Path: file.Path, Attributes: file.Attributes}}},
 			Apply: func(ctx context.Context, h modules.Host) error {

@@ -130,7 +130,10 @@ func (r *Role) reissueCertificates(ctx context.Context, t *runner.Target) error 
 	}
 	// Write this file last: once it exists, a reload waits until the services present certificates signed by the next CA.
 	if text != string(r.NextCertificate) {
-		steps = append(steps, modules.File{Path: FolderOf(t.View).Certificate("next"), Content: string(r.NextCertificate), Attributes: modules.Root(0o644)})
+		steps = append(steps, modules.File{
+			Path: FolderOf(t.View).Certificate("next"), Content: string(r.NextCertificate),
+			Attributes: modules.Root(0o644), IsMarker: true,
+		})
 	}
 	return t.Ensure(ctx, steps...)
 }
@@ -138,7 +141,7 @@ func (r *Role) reissueCertificates(ctx context.Context, t *runner.Target) error 
 // dropOldCA removes the old CA. By now all services present certificates from the next one.
 func (r *Role) dropOldCA(ctx context.Context, t *runner.Target) error {
 	err := t.Ensure(ctx, caFileStep(t.View, string(r.NextCertificate)),
-		modules.File{Path: FolderOf(t.View).Certificate("next"), Absent: true})
+		modules.File{Path: FolderOf(t.View).Certificate("next"), Absent: true, IsMarker: true})
 	if err == nil && !t.Check {
 		t.Warn("the next CA has replaced the old one. Now update the pki section: set ca_certificate and ca_key (or " +
 			"sign_command) to the new CA's values. Then remove next_certificate and next_key. After that, site.yml has " +

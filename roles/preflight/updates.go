@@ -59,12 +59,16 @@ func noteUpdates(ctx context.Context, t *runner.Target) error {
 		ask(ctx, t)
 	default:
 		err = t.Ensure(ctx, modules.Func{Name: offersStep, Find: func(context.Context, modules.Reader) (*modules.Change, error) {
-			return &modules.Change{Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-				if ask(ctx, h); unknown != nil {
-					return context.Cause(ctx)
-				}
-				return known.write(ctx, h)
-			}}, nil
+			return &modules.Change{
+				Label: modules.VerbWait.Of("for apt's list of available versions").Internal(),
+				Waits: true,
+				Apply: func(ctx context.Context, h modules.Host) error {
+					if ask(ctx, h); unknown != nil {
+						return context.Cause(ctx)
+					}
+					return known.write(ctx, h)
+				},
+			}, nil
 		}})
 	}
 	if unknown != nil {

@@ -233,8 +233,11 @@ func (s Service) activateInstalled(ctx context.Context, t *runner.Target) error 
 		return s.runRestart(ctx, t)
 	}
 	if len(s.Trial) > 0 {
-		trial := modules.Run{Name: "the new version accepts the configuration", Command: modules.Command{Argv: s.Trial},
-			Needed: s.versionMismatch}
+		trial := modules.Run{
+			Label: modules.Verb("test").Of("the configuration with the new version of " + s.Title),
+			Name:  "the new version accepts the configuration", Command: modules.Command{Argv: s.Trial},
+			Needed: s.versionMismatch,
+		}
 		if err := t.Ensure(ctx, trial); err != nil {
 			return err
 		}

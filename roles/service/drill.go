@@ -66,15 +66,19 @@ func Crash(title, unit string, away time.Duration) modules.Module {
 	if away > 0 {
 		summary = fmt.Sprintf("to simulate a crash; the host starts it again after %s", away)
 	}
-	return modules.Always("kill "+title, modules.Change{Summary: summary, Deadline: time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
-		if err := startLater(ctx, h, unit, max(away, Absence)); err != nil {
-			return err
-		}
-		if _, err := h.Exec(ctx, modules.Command{Argv: []string{"systemctl", "kill", "--signal=KILL", unit}}); err != nil || away == 0 {
-			return err
-		}
-		return h.Job(ctx, unit, "stop")
-	}})
+	return modules.Always("kill "+title, modules.Change{
+		Label:   modules.Verb("kill").Of(title).Because(summary),
+		Summary: summary, Deadline: time.Minute,
+		Apply: func(ctx context.Context, h modules.Host) error {
+			if err := startLater(ctx, h, unit, max(away, Absence)); err != nil {
+				return err
+			}
+			if _, err := h.Exec(ctx, modules.Command{Argv: []string{"systemctl", "kill", "--signal=KILL", unit}}); err != nil || away == 0 {
+				return err
+			}
+			return h.Job(ctx, unit, "stop")
+		},
+	})
 }
 
 // timerOf is the name of the timer that starts a unit after a drill.

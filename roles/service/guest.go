@@ -20,7 +20,10 @@ func Install(v *runner.View, packages apt.Packages) modules.Module {
 			return nil, err
 		}
 		refuse := func(context.Context, modules.Host) error { return refuseGuestInstall(v, name) }
-		return &modules.Change{Summary: v.Machine() + " installs them", Brings: true, Apply: refuse}, nil
+		return &modules.Change{
+			Label:   modules.VerbInstall.Of(packages.String() + " through " + v.Machine()),
+			Summary: v.Machine() + " installs them", Brings: true, Apply: refuse,
+		}, nil
 	}}
 }
 

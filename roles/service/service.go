@@ -203,9 +203,13 @@ func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
 			if other == "" {
 				return nil, nil
 			}
-			return &modules.Change{Summary: other, Apply: func(ctx context.Context, h modules.Host) error {
-				return h.Job(ctx, s.Unit.Name, "reload")
-			}}, nil
+			return &modules.Change{
+				Label:   modules.VerbReload.Of(s.Unit.Name).Because(other),
+				Summary: other,
+				Apply: func(ctx context.Context, h modules.Host) error {
+					return h.Job(ctx, s.Unit.Name, "reload")
+				},
+			}, nil
 		},
 	}, modules.Until{
 		Name: "the installed version runs", Met: s.versionMismatch, Failed: journal.CrashLoop(t.Host.Name, s.Unit.Name),

@@ -40,6 +40,7 @@ func Evacuate(ctx context.Context, t *runner.Target) error {
 	// One step, which always runs to its end: an interrupted run leaves no service stopped.
 	return t.Ensure(ctx, tools.Nftables(),
 		modules.Always("hand over the virtual IPs", modules.Change{
+			Label:   modules.Verb("move").Of(published.String() + " to another balancer"),
 			Summary: "another balancer takes " + published.String(),
 			Apply:   func(ctx context.Context, h modules.Host) error { return published.drainAndMove(ctx, h, t) },
 		}))

@@ -54,6 +54,7 @@ func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error 
 		}
 		restart := change.Apply
 		change.Summary += "; another balancer takes " + published.String() + " first"
+		change.Label.Object += " after moving " + published.String() + " to another balancer"
 		change.Deadline += time.Minute
 		change.Apply = func(ctx context.Context, h modules.Host) error {
 			return published.withHandover(ctx, h, others, restart)

@@ -55,6 +55,7 @@ func (*discovery) stepName() string { return "find the other etcd members" }
 // Bounded: the other hosts only have to respond.
 func (d *discovery) discoveryStep() modules.Module {
 	return modules.Always(d.stepName(), modules.Change{
+		Label:   modules.VerbWait.Of("for the other etcd members"),
 		Summary: "no data here", Waits: true,
 		Deadline: d.timeout + lingerFor + 4*api.ShortDeadline,
 		Apply:    d.run,

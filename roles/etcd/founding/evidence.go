@@ -244,5 +244,7 @@ func (k Record) File(cluster string) modules.File {
 	if err != nil {
 		panic(err) // two strings always marshal
 	}
-	return modules.File{Path: RecordPath(cluster), Content: string(text) + "\n", Attributes: modules.Root(0o644)}
+	return modules.File{
+		Path: RecordPath(cluster), Content: string(text) + "\n", Attributes: modules.Root(0o644), IsMarker: true,
+	}
 }

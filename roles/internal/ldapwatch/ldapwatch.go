@@ -44,7 +44,10 @@ func (w Watch) Ensure(ctx context.Context, t *runner.Target, ports []uint16) err
 		return w.remove(ctx, t)
 	}
 	var unfit error
-	probe := modules.Change{Summary: "the kernel is tried", Waits: true}
+	probe := modules.Change{
+		Label:   modules.VerbWait.Of("for a test of whether LDAP logins can be aborted").Internal(),
+		Summary: "the kernel is tried", Waits: true,
+	}
 	probe.Apply = func(ctx context.Context, h modules.Host) error {
 		_, unfit = h.Exec(ctx, modules.Command{Argv: program.Argv(hostcmd.Probe())})
 		return ctx.Err()

@@ -77,6 +77,7 @@ func (m generatedLocale) Check(ctx context.Context, r modules.Reader) (*modules.
 		return nil, err
 	}
 	return &modules.Change{
+		Label:   modules.Verb("generate").Of(m.String()),
 		Summary: why, Apply: m.compileLocale,
 		Foresees: modules.Foreseen{Files: map[string]modules.Content{mark: {Path: mark}}},
 	}, nil

@@ -98,10 +98,13 @@ func findChange(ctx context.Context, r modules.Reader) (*modules.Change, error) 
 	if installed {
 		return nil, nil
 	}
-	return &modules.Change{Summary: "differs from the running pgrun", Apply: func(ctx context.Context,
-		h modules.Host) error {
-		return installBinary(ctx, h, source)
-	}}, nil
+	return &modules.Change{
+		Label:   modules.VerbInstall.Of("program " + Path),
+		Summary: "differs from the running pgrun",
+		Apply: func(ctx context.Context, h modules.Host) error {
+			return installBinary(ctx, h, source)
+		},
+	}, nil
 }
 
 // checkInstalled returns the path of the running pgrun binary. It also reports whether Path is an identical copy that

@@ -29,7 +29,10 @@ func Ensure(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	var unavailable error
-	fetch := modules.Change{Summary: "the time zone " + name + " is missing", Waits: true}
+	fetch := modules.Change{
+		Label:   modules.VerbWait.Of("for the download of " + Package),
+		Summary: "the time zone " + name + " is missing", Waits: true,
+	}
 	fetch.Apply = func(ctx context.Context, h modules.Host) error {
 		unavailable = download(ctx, h)
 		return ctx.Err()

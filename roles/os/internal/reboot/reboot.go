@@ -28,7 +28,10 @@ const (
 // Bounded: it writes a small file.
 func evacuateHost(ctx context.Context, t *runner.Target) error {
 	if !t.Check {
-		note := modules.Change{Summary: "in " + statePath, Waits: true, Apply: state{Began: time.Now()}.write}
+		note := modules.Change{
+			Label:   modules.VerbWait.Of("until the start of the reboot is recorded").Internal(),
+			Summary: "in " + statePath, Waits: true, Apply: state{Began: time.Now()}.write,
+		}
 		if err := t.Ensure(ctx, modules.Always("record the start", note)); err != nil {
 			return err
 		}
@@ -50,7 +53,8 @@ func (w Work) rebootHost(ctx context.Context, t *runner.Target, why string) erro
 		return err
 	}
 	schedule := func(ctx context.Context, h modules.Host) error { return w.scheduleReboot(ctx, h, t.Observer) }
-	if err := t.Ensure(ctx, modules.Always("reboot", modules.Change{Summary: why, Apply: schedule})); err != nil {
+	reboot := modules.Change{Label: modules.Verb("reboot").Of(t.Host.Name).Because(why), Summary: why, Apply: schedule}
+	if err := t.Ensure(ctx, modules.Always("reboot", reboot)); err != nil {
 		return err
 	}
 	if t.Check {
@@ -72,7 +76,10 @@ func untilBackupEnds() modules.Until {
 		gauge.Report(ctx, reading)
 		return "a reboot would interrupt the backup", nil
 	}
-	return modules.Until{Name: "no backup runs", Met: met, Deadline: gauge.Standstill, Every: 10 * time.Second}
+	return modules.Until{
+		Name: "no backup runs", For: "the running backup to finish",
+		Met: met, Deadline: gauge.Standstill, Every: 10 * time.Second,
+	}
 }
 
 // Bounded: the evacuation and untilBackupEnds wait for what grows with the data.
@@ -224,18 +231,24 @@ func (w Work) finishReboot(ctx context.Context, t *runner.Target) error {
 	t.Report(done, 0)
 	s.Back = true
 	return t.Ensure(ctx, modules.Always("record the reboot",
-		modules.Change{Summary: "new boot ID " + s.currentBoot, Waits: true, Apply: s.write}))
+		modules.Change{
+			Label:   modules.VerbWait.Of("until the reboot is recorded").Internal(),
+			Summary: "new boot ID " + s.currentBoot, Waits: true, Apply: s.write,
+		}))
 }
 
 func failReboot(v *runner.View, s state) modules.Module {
-	return modules.Always("reboot", modules.Change{Summary: "it did not happen",
+	return modules.Always("reboot", modules.Change{
+		Label:   modules.Verb("reboot").Of(v.Host.Name),
+		Summary: "it did not happen",
 		Apply: func(ctx context.Context, h modules.Host) error {
 			if err := abandonReboot(ctx, h, v); err != nil {
 				return err
 			}
 			return modules.Hint(journal.WithQuote(ctx, h, s.unitName(), fmt.Errorf("%s did not reboot", v.Host.Name)),
 				"`systemd-inhibit --list` there shows what blocks a reboot; end that, then run this again")
-		}})
+		},
+	})
 }
 
 // Bounded: Patroni's unit is active before PostgreSQL has recovered, for which the action "recovered" waits.
@@ -266,11 +279,14 @@ func (w Work) awaitUnits(s state) modules.Module {
 // Bounded: it deletes one key.
 func releaseLock(t *runner.Target) modules.Module {
 	const name = "release the maintenance lock"
-	return modules.Always(name, modules.Change{Summary: "the host is back", Waits: true,
+	return modules.Always(name, modules.Change{
+		Label:   modules.VerbWait.Of("until the maintenance lock is released").Internal(),
+		Summary: "the host is back", Waits: true,
 		Apply: func(ctx context.Context, h modules.Host) error {
-			return modules.Wait(ctx, h, modules.Until{Name: name, Deadline: t.Patience,
+			return modules.Wait(ctx, h, modules.Until{Name: name, For: "etcd to release the lock", Deadline: t.Patience,
 				Met: func(ctx context.Context, _ modules.Reader) (string, error) {
 					return "", turn.ReleaseAfterReboot(ctx, api.Of(t.View, h.Send), t.View)
 				}})
-		}})
+		},
+	})
 }

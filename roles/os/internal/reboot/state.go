@@ -80,5 +80,5 @@ func closeRun(ctx context.Context, t *runner.Target) error {
 	if t.Host.Parked {
 		t.Warn("%s was left as it is, because a procedure keeps it out of service: see `pgrun status`", t.Host.Name)
 	}
-	return t.Ensure(ctx, modules.File{Path: statePath, Absent: true})
+	return t.Ensure(ctx, modules.File{Path: statePath, Absent: true, IsMarker: true})
 }

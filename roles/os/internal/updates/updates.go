@@ -144,6 +144,7 @@ func Download(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Always("download the updates", modules.Change{
+		Label: modules.VerbWait.Of("for the download of the updates").Because(pending.Summarize()),
 		// Bounded: it downloads packages, whatever the databases hold.
 		Summary: pending.Summarize(), Waits: true, Deadline: aptDeadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
@@ -198,7 +199,10 @@ func (p Pending) Install(v *runner.View, reboot string) modules.Module {
 		return err
 	}
 	return modules.Always("install the updates",
-		modules.Change{Summary: p.Summarize(), Deadline: aptDeadline, Apply: apply})
+		modules.Change{
+			Label:   modules.VerbInstall.Of("updates").Because(p.Summarize()),
+			Summary: p.Summarize(), Deadline: aptDeadline, Apply: apply,
+		})
 }
 
 // listServices returns the cluster's services on a host, without the suffix .service.

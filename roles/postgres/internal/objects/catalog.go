@@ -168,8 +168,8 @@ func (v *catalogCache) readCluster(ctx context.Context, r modules.Reader) (*live
 }
 
 // scriptChange returns a change that runs a script and invalidates the cache.
-func (v *catalogCache) scriptChange(summary, before, after, text string, values map[string]string) *modules.Change {
-	run := sqlChange(v.Server, summary, before, after, "postgres", text, values)
+func (v *catalogCache) scriptChange(d description, text string, values map[string]string) *modules.Change {
+	run := sqlChange(v.Server, d, "postgres", text, values)
 	apply := run.Apply
 	run.Apply = func(ctx context.Context, h modules.Host) error {
 		v.live = nil

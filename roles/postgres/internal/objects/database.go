@@ -52,12 +52,22 @@ func (d Database) ensureStep(v *catalogCache) modules.Module {
 		if err != nil || text == "" {
 			return nil, err
 		}
-		before := ""
-		if live != nil {
-			before = "owner: " + live.Owner + "\n"
+		shown := description{
+			label: modules.VerbCreate.Of("database " + d.Name), summary: summary,
+			after: "owner: " + cmp.Or(d.Owner, Superuser) + "\n",
 		}
-		return v.scriptChange(summary, before, "owner: "+cmp.Or(d.Owner, Superuser)+"\n", text, values), nil
+		if live != nil {
+			shown = describeNewOwner("database "+d.Name, summary, live.Owner, d.Owner)
+		}
+		return v.scriptChange(shown, text, values), nil
 	})
+}
+
+func describeNewOwner(object, summary, from, to string) description {
+	return description{
+		label:   modules.VerbUpdate.Of(object).Because("owner " + from + " -> " + to),
+		summary: summary, before: "owner: " + from + "\n", after: "owner: " + to + "\n",
+	}
 }
 
 // planSQL compares the inventory's database with the live one, which is nil if it does not exist.

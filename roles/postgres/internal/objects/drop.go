@@ -212,7 +212,10 @@ func (w *Wanted) dropSteps(v *catalogCache) []modules.Module {
 			if !there(live) {
 				return nil, nil
 			}
-			return v.scriptChange("state: absent drops it", name+"\n", "", text, map[string]string{"name": name}), nil
+			shown := description{
+				label: modules.VerbDrop.Of(what + " " + name), summary: "state: absent drops it", before: name + "\n",
+			}
+			return v.scriptChange(shown, text, map[string]string{"name": name}), nil
 		}))
 	}
 	for _, db := range w.Databases {

@@ -116,7 +116,10 @@ func (w *Wanted) extensionStep(t *runner.Target, v *catalogCache, e Extension, d
 			}
 			return w.restoreSettings(ctx, h, v, database)
 		}
-		return &modules.Change{Summary: "does not exist", After: []byte(e.Name + "\n"), Apply: apply}, nil
+		return &modules.Change{
+			Label:   modules.VerbCreate.Of("extension " + e.Name + " in " + database),
+			Summary: "does not exist", After: []byte(e.Name + "\n"), Apply: apply,
+		}, nil
 	}
 	return modules.Func{Name: "extension " + e.Name + " in " + database, Find: find}
 }
@@ -125,7 +128,10 @@ func (e Extension) dropChange(s Server, database string, live liveExtension, val
 	if !live.There {
 		return nil
 	}
-	return sqlChange(s, "exists", e.Name+"\n", "", database, "DROP EXTENSION :\"name\";\n", values)
+	shown := description{
+		label: modules.VerbDrop.Of("extension " + e.Name + " in " + database), summary: "exists", before: e.Name + "\n",
+	}
+	return sqlChange(s, shown, database, "DROP EXTENSION :\"name\";\n", values)
 }
 
 // createExtension creates the extension. It first queries the database again, since the database may have just been

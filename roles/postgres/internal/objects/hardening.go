@@ -49,6 +49,7 @@ func (w *Wanted) hardeningSteps(t *runner.Target, s Server, barred []string) []m
 			return nil, err
 		}
 		return &modules.Change{
+			Label:   modules.Verb("revoke").Of("PUBLIC's use of schema public in " + strings.Join(names, ", ")),
 			Summary: "PUBLIC may use it in " + strings.Join(names, ", "),
 			Apply:   func(ctx context.Context, h modules.Host) error { return closeSchemas(ctx, h, s, names) },
 		}, nil

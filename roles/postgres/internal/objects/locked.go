@@ -72,6 +72,9 @@ func skipIfLocked(t *runner.Target, step modules.Module) modules.Module {
 		}
 		t.Warn("not checked: %s, since %v; run site.yml again when that has ended", step, locked)
 		skip := func(context.Context, modules.Host) error { return &modules.LeftError{Why: locked.Error()} }
-		return &modules.Change{Summary: locked.Error(), Waits: true, Apply: skip}, nil
+		return &modules.Change{
+			Label:   modules.VerbWait.Of("for access to " + step.String()),
+			Summary: locked.Error(), Waits: true, Apply: skip,
+		}, nil
 	}}
 }

@@ -48,10 +48,16 @@ type Server interface {
 // triggers and foreign keys, so an extension's own script must run without it.
 const withoutEventTriggers = "SET session_replication_role = replica;\n"
 
+// description is how a change is shown: on the screen, in JSON, and as a diff.
+type description struct {
+	label                  modules.Label
+	summary, before, after string
+}
+
 // sqlChange returns a change that runs a script.
-func sqlChange(s Server, summary, before, after, database, text string, values map[string]string) *modules.Change {
+func sqlChange(s Server, d description, database, text string, values map[string]string) *modules.Change {
 	return &modules.Change{
-		Summary: summary, Before: []byte(before), After: []byte(after),
+		Label: d.label, Summary: d.summary, Before: []byte(d.before), After: []byte(d.after),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			_, err := h.Exec(ctx, s.Script(ctx, h, database, withoutEventTriggers+text, values).Command())
 			return err
@@ -184,8 +190,10 @@ func Claimed(v *runner.View) (roles []Role, objects []runner.Object) {
 
 // claimedObjectStep returns the step that creates an SQL object for one of the services that pgrun installs.
 func claimedObjectStep(v *catalogCache, object runner.Object) modules.Module {
-	return changeUnless(v.Server, object.Name, object.Is, nil,
-		v.scriptChange("does not exist, or differs", "", object.Name+"\n", object.Make, nil))
+	shown := description{
+		label: modules.Verb("define").Of(object.Name), summary: "does not exist, or differs", after: object.Name + "\n",
+	}
+	return changeUnless(v.Server, object.Name, object.Is, nil, v.scriptChange(shown, object.Make, nil))
 }
 
 // changeUnless returns a step that runs query in the postgres database. If the result is true, the step does nothing;
@@ -269,8 +277,12 @@ func rewindGrantStep(s Server, role string) modules.Module {
 `
 	values := map[string]string{"name": role, "functions": inJSON(functions)}
 	grant := "GRANT EXECUTE ON FUNCTION " + strings.Join(functions, ", ") + " TO :\"name\";\n"
+	shown := description{
+		label:   modules.Verb("grant").Of("EXECUTE on pg_rewind's functions to " + role),
+		summary: "privileges are missing", after: joinLines(functions...),
+	}
 	return changeUnless(s, "role "+role+" may run pg_rewind", read, values,
-		sqlChange(s, "privileges are missing", "", joinLines(functions...), "postgres", grant, values))
+		sqlChange(s, shown, "postgres", grant, values))
 }
 
 // rolesNeedingConnect returns the roles of Patroni, pgrun and the poolers that need the CONNECT privilege on the
@@ -300,9 +312,13 @@ func connectGrantStep(s Server, roles []string) modules.Module {
 		values[key], names[i] = role, `:"`+key+`"`
 	}
 	grant := "GRANT CONNECT ON DATABASE postgres TO " + strings.Join(names, ", ") + ";\n"
+	shown := description{
+		label:   modules.Verb("grant").Of("CONNECT on database postgres to " + strings.Join(roles, ", ")),
+		summary: "CONNECT is not granted to them directly", after: joinLines(roles...),
+	}
 	return changeUnless(s, strings.Join(roles, ", ")+" may connect to the database postgres", read,
 		map[string]string{"roles": inJSON(roles)},
-		sqlChange(s, "CONNECT is not granted to them directly", "", joinLines(roles...), "postgres", grant, values))
+		sqlChange(s, shown, "postgres", grant, values))
 }
 
 // addsFirstAppObjects reports whether the inventory has roles or databases for applications, but the cluster has none

@@ -186,14 +186,17 @@ func (v *catalogCache) privilegeChange(db Database, g Grant, list []privilege) *
 	}
 	text += "COMMIT;\n"
 	before, after, summary := "", joinLines(shown...), "missing: "
+	label := modules.Verb("grant").Of("privileges in " + db.Name + " to " + g.To)
 	if g.isAbsent() {
 		before, after, summary = after, "", "to revoke: "
+		label = modules.Verb("revoke").Of("privileges in " + db.Name + " from " + g.To)
 	}
 	if n := len(shown) - 3; n > 0 {
 		shown = append(shown[:3], fmt.Sprintf("%d more", n))
 	}
-	summary += strings.Join(shown, ", ")
-	return sqlChange(v.Server, summary, before, after, db.Name, text, values)
+	names := strings.Join(shown, ", ")
+	d := description{label: label.Because(names), summary: summary + names, before: before, after: after}
+	return sqlChange(v.Server, d, db.Name, text, values)
 }
 
 // Queries for the objects that a privilege applies to, with their ACLs and owners.

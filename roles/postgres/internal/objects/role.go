@@ -73,15 +73,15 @@ func (d Role) ensureStep(t *runner.Target, v *catalogCache) modules.Module {
 			t.Hide(stored)
 			values["verifier"] = stored
 		}
-		return v.scriptChange(plan.summary, plan.before, plan.after, plan.text, values), nil
+		return v.scriptChange(plan.description, plan.text, values), nil
 	})
 }
 
 // rolePlan is the change that a role needs.
 type rolePlan struct {
-	summary, before, after string
-	text                   string // SQL
-	password               bool   // needs a verifier
+	description
+	text     string // SQL
+	password bool   // needs a verifier
 }
 
 // planSQL compares the inventory's role with the live one, which is nil if it does not exist.
@@ -94,27 +94,32 @@ func (d Role) planSQL(live *liveRole) rolePlan {
 	} else {
 		before = joinLines(live.formatAttributes(), passwordLine(live.Password != ""))
 	}
-	var reasons []string
+	var reasons, changed []string
 	attributes := live.formatAttributes()
 	if others := diffAttributes(attributes, d.formatAttributes()); others != "" {
 		attributes = d.formatAttributes()
 		sql += "ALTER ROLE :\"name\" " + attributesSQL(attributes) + ";\n"
 		reasons = append(reasons, "different attributes: "+others)
+		changed = append(changed, others)
 	}
 	other := d.Password.IsSet() && !Verifies(live.Password, d.Password.Reveal())
 	if other {
 		sql += "ALTER ROLE :\"name\" PASSWORD :'verifier';\n"
 		reasons = append(reasons, "different password")
+		changed = append(changed, "password")
 	}
 	if d.ValidUntil != "" && parseExpiry(d.ValidUntil) != live.Until {
 		sql += "ALTER ROLE :\"name\" VALID UNTIL :'until';\n"
 		attributes += "\nvalid until: " + d.validUntilSQL()
 		reasons = append(reasons, "different password expiry")
+		changed = append(changed, "valid until "+d.validUntilSQL())
 	}
-	p := rolePlan{summary: strings.Join(reasons, ", "), before: before, text: sql + "COMMIT;\n", password: other}
+	p := rolePlan{text: sql + "COMMIT;\n", password: other}
+	p.label = modules.VerbUpdate.Of("role " + d.Name).Because(strings.Join(changed, ", "))
+	p.summary, p.before = strings.Join(reasons, ", "), before
 	p.after = joinLines(attributes, passwordLine(other || live.Password != ""))
 	if missing {
-		p.summary = "does not exist"
+		p.label, p.summary = modules.VerbCreate.Of("role "+d.Name), "does not exist"
 	} else if other {
 		p.after = joinLines(attributes, "password: changed")
 	}
@@ -209,7 +214,11 @@ func membershipStep(v *catalogCache, member, group string) modules.Module {
 			text += " WITH INHERIT TRUE, SET TRUE"
 		}
 		values := map[string]string{"member": member, "group": group}
-		return v.scriptChange(why, before, member+" in "+group+"\n", text+";\n", values), nil
+		shown := description{
+			label:   modules.Verb("grant").Of("role " + group + " to " + member),
+			summary: why, before: before, after: member + " in " + group + "\n",
+		}
+		return v.scriptChange(shown, text+";\n", values), nil
 	})
 }
 
@@ -237,6 +246,10 @@ func (d Role) exactMembershipStep(v *catalogCache) modules.Module {
 		if before == "" {
 			return nil, nil
 		}
-		return v.scriptChange("is a member of other roles", before, "", text+"COMMIT;\n", values), nil
+		revoked := strings.ReplaceAll(strings.TrimSpace(before), "\n", ", ")
+		shown := description{
+			label: modules.Verb("revoke").Of("memberships").Because(revoked), summary: "is a member of other roles", before: before,
+		}
+		return v.scriptChange(shown, text+"COMMIT;\n", values), nil
 	})
 }

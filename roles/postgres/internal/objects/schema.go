@@ -40,10 +40,11 @@ func (s Schema) ensureStep(v *catalogCache, db Database) modules.Module {
 				return nil, err
 			}
 		}
-		after := "owner: " + values["owner"] + "\n"
+		object, after := "schema "+s.Name+" in "+db.Name, "owner: "+values["owner"]+"\n"
 		switch {
 		case live.Owner == "":
-			return sqlChange(v.Server, "does not exist", "", after, db.Name,
+			shown := description{label: modules.VerbCreate.Of(object), summary: "does not exist", after: after}
+			return sqlChange(v.Server, shown, db.Name,
 				"CREATE SCHEMA :\"name\" AUTHORIZATION :\"owner\";\n", values), nil
 		case s.Owner == "" || s.Owner == live.Owner:
 			return nil, nil
@@ -53,7 +54,7 @@ func (s Schema) ensureStep(v *catalogCache, db Database) modules.Module {
 				Because("the scripts of extensions would then trust the functions in it").
 				Next("review its objects, and run `ALTER SCHEMA %s OWNER TO %s`", quoteIdent(s.Name), quoteIdent(s.Owner))
 		}
-		return sqlChange(v.Server, "has a different owner", "owner: "+live.Owner+"\n", after, db.Name,
+		return sqlChange(v.Server, describeNewOwner(object, "has a different owner", live.Owner, s.Owner), db.Name,
 			"ALTER SCHEMA :\"name\" OWNER TO :\"owner\";\n", values), nil
 	}
 	return modules.Func{Name: "schema " + s.Name + " in " + db.Name, Find: find}

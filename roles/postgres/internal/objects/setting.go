@@ -80,8 +80,12 @@ func (c scope) ensureStep(v *catalogCache) modules.Module {
 		if text == "" {
 			return nil, nil
 		}
-		return v.scriptChange("differ: "+c.summarizeDiff(live), settingLines(live), settingLines(c.wantedValues()), text,
-			values), nil
+		diff := c.summarizeDiff(live)
+		shown := description{
+			label:   modules.VerbUpdate.Of("settings of " + c.String()).Because(diff),
+			summary: "differ: " + diff, before: settingLines(live), after: settingLines(c.wantedValues()),
+		}
+		return v.scriptChange(shown, text, values), nil
 	})
 }
 

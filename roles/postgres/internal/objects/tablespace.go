@@ -68,8 +68,8 @@ func (w *Wanted) findTablespace(ctx context.Context, reader modules.Reader, t *r
 			s.Name, s.Location, existing.Name, existing.Location).Because("pgrun neither moves nor renames a tablespace").
 			Next("change the inventory to match the cluster").Next("or add a tablespace with another name and directory")
 	case existing.Owner != s.Owner:
-		return sqlChange(server, "belongs to "+existing.Owner, joinLines("owner: "+existing.Owner),
-			joinLines("owner: "+s.Owner), "postgres",
+		shown := describeNewOwner("tablespace "+s.Name, "belongs to "+existing.Owner, existing.Owner, s.Owner)
+		return sqlChange(server, shown, "postgres",
 			`ALTER TABLESPACE :"name" OWNER TO :"owner";`, values), nil
 	}
 	return nil, nil
@@ -85,7 +85,11 @@ func (s Tablespace) createChange(ctx context.Context, r modules.Reader, t *runne
 	if err := RefuseUnreached(ctx, r, t.Observer, s.Location); err != nil {
 		return nil, err
 	}
-	made := sqlChange(server, "does not exist", "", joinLines("location: "+s.Location, "owner: "+s.Owner), "postgres",
+	shown := description{
+		label:   modules.VerbCreate.Of("tablespace " + s.Name + " in " + s.Location),
+		summary: "does not exist", after: joinLines("location: "+s.Location, "owner: "+s.Owner),
+	}
+	made := sqlChange(server, shown, "postgres",
 		`CREATE TABLESPACE :"name" OWNER :"owner" LOCATION :'location';`, values)
 	create := made.Apply
 	made.Deadline = t.Patience + time.Minute

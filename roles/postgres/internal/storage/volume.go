@@ -63,9 +63,13 @@ func (v *Volume) findChange(ctx context.Context, reader modules.Reader) (*module
 	if err := v.checkMountable(ctx, reader, disk); err != nil {
 		return nil, err
 	}
-	change := &modules.Change{Summary: "not mounted", Apply: v.mountAndPersist}
+	change := &modules.Change{
+		Label:   modules.Verb("mount").Of(v.Device + " at " + v.At),
+		Summary: "not mounted", Apply: v.mountAndPersist,
+	}
 	if disk.Filesystem == "" {
 		change.Summary = "empty disk, to be formatted with " + v.Filesystem
+		change.Label = modules.VerbCreate.Of(v.Filesystem + " file system on " + v.Device + ", mounted at " + v.At)
 		change.Deadline = makeDeadline + mountDeadline
 		change.Apply = func(ctx context.Context, h modules.Host) error {
 			argv := []string{"mkfs." + v.Filesystem, "-q", v.Device}
@@ -299,6 +303,7 @@ func (v *Volume) fstabChange(ctx context.Context, reader modules.Reader, uuid st
 	}
 	write := change.Apply
 	change.Summary = "not mounted at boot"
+	change.Label = modules.Verb("add").Of(v.At + " to " + fstab)
 	change.Apply = func(ctx context.Context, h modules.Host) error {
 		if err := write(ctx, h); err != nil {
 			return err

@@ -72,7 +72,10 @@ func releaseHugePages(ctx context.Context, t *runner.Target) error {
 	var steps []modules.Module
 	count, err := strconv.ParseInt(strings.TrimSpace(string(live)), 10, 64)
 	if err == nil && count <= pagesIn(text) { // a higher number was set by someone else
-		steps = append(steps, modules.Run{Name: "release huge pages", Command: setPages(0)})
+		steps = append(steps, modules.Run{
+			Label: modules.Verb("release").Of("huge pages"),
+			Name:  "release huge pages", Command: setPages(0),
+		})
 	}
 	return t.Ensure(ctx, append(steps, modules.File{Path: hugePagesFile, Absent: true})...)
 }
@@ -91,6 +94,7 @@ func reserveChange(ctx context.Context, r modules.Reader, pages int64) (*modules
 		return nil, err
 	}
 	return &modules.Change{
+		Label:   modules.Verb("reserve").Of("huge pages for shared_buffers").Because(fmt.Sprintf("%d -> %d", live, pages)),
 		Summary: fmt.Sprintf("%d are reserved, and shared_buffers need %d", live, pages),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			_, err := h.Exec(ctx, setPages(pages))
