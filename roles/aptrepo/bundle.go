@@ -145,7 +145,8 @@ func refuseMisfit(ctx context.Context, r modules.Reader, c *bundle.Client, missi
 		Env:  []string{"APT_CONFIG=" + bundle.HostConfig, "LC_ALL=C"},
 	})
 	if exit, isExit := errors.AsType[*modules.ExitError](err); isExit {
-		return runner.Refusing("apt cannot install this host's packages from the bundle: %s", explainUnmet(result, exit)).
+		return runner.Refusing("apt cannot install this host's packages from the bundle").
+			Because("%s", explainUnmet(result, exit)).
 			Next("%s", c.ExplainMisfit())
 	}
 	if err != nil {

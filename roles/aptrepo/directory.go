@@ -28,9 +28,8 @@ func (r *Role) checkDirectory(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if why != "" {
-		return runner.Refuse("apt_repo: root installs the packages in %s on %s, and no signature is checked, "+
-			"so they must be writable only by root. However, %s", r.Path,
-			t.Host.Name, why)
+		return runner.Refusing("the packages in %s on %s must be writable only by root", r.Path, t.Host.Name).
+			Because("root installs them, and no signature is checked. However, %s", why)
 	}
 	for _, index := range []string{"Packages", "Packages.gz", "Packages.xz"} {
 		_, err := t.Lstat(ctx, path.Join(r.Path, index))
@@ -41,8 +40,8 @@ func (r *Role) checkDirectory(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	return runner.Refusing("apt_repo: %s has no index of its packages", r.Path).
-		Next("run `dpkg-scanpackages . > Packages` in the package directory, on a machine that has dpkg-dev").
+	return runner.Refusing("%s has no index of its packages", r.Path).
+		Next("in the package directory, on a machine that has dpkg-dev, run `dpkg-scanpackages . > Packages`").
 		Next("copy the Packages file to the host along with the packages")
 }
 

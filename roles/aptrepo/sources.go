@@ -42,7 +42,7 @@ func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) 
 		for _, s := range parseSources(file, string(text)) {
 			uri, suite := s.findOverlap(ours)
 			if conflict := s.findConflict(file, aptVersion); uri != "" && conflict != "" {
-				return runner.Refusing("apt_repo: %s on %s already lists the repository %s %s, %s",
+				return runner.Refusing("%s on %s already lists the repository %s %s, %s",
 					file, t.Host.Name, uri, suite, conflict).
 					Because("with such a conflict, apt reads no source at all").
 					Next("remove the entry from that file, since pgrun adds the repository itself").

@@ -75,8 +75,8 @@ func TestStatus(t *testing.T) {
 		t.Error(got)
 	}
 	s.Member("db3").Errors = []string{"memberID:3 alarm:NOSPACE "}
-	if got := look(); !strings.Contains(got, "etcd is full (alarm NOSPACE) and rejects writes") ||
-		!strings.Contains(got, "run `pgrun site.yml`, which applies etcd.quota_mb") {
+	if got := look(); !strings.Contains(got, "etcd is full (alarm NOSPACE)") ||
+		!strings.Contains(got, "disarm the alarm, run `pgrun site.yml`") {
 		t.Error(got)
 	}
 	s.Member("db3").Errors, s.Member("db3").Size = nil, 8<<30

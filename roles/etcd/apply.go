@@ -118,14 +118,14 @@ func (m *member) refuseForeignDir(ctx context.Context, r modules.Reader) error {
 	if err != nil || owner == "" {
 		return err
 	}
-	return runner.Refusing("etcd: %s on %s belongs to %s and is not empty, so pgrun does not use it for etcd",
-		m.data, m.me.Name, owner).
+	return runner.Refusing("%s on %s belongs to %s and is not empty", m.data, m.me.Name, owner).
+		Because("pgrun does not use such a directory for etcd").
 		Next("set etcd.data_dir to a directory that holds nothing else")
 }
 
 func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.Decision, error) {
 	if missing := section.Missing(t.View); missing != "" { // repeated here for playbooks that skip the checks
-		return founding.Decision{}, runner.Refuse("refused to bootstrap etcd: %s", missing)
+		return founding.Decision{}, runner.Refusing("refused to bootstrap etcd").Because("%s", missing)
 	}
 	record, err := founding.ReadRecord(ctx, t, t.Cluster)
 	if err != nil {
@@ -220,8 +220,8 @@ func (m *member) refuseOtherData(ctx context.Context, t *runner.Target) error {
 	}
 	return runner.Refusing("etcd runs on %s, but not with the data in %s", m.me.Name, m.data).
 		Because("pgrun did not set up this etcd, or its data was removed while it ran").
-		Next("if that etcd is not needed, run `systemctl disable --now etcd` there and rerun pgrun, " +
-			"which re-adds the member").
+		Next("if that etcd is not needed, run `systemctl disable --now etcd` on %s", m.me.Name).
+		Next("then run pgrun again, which re-adds the member").
 		Next("or set etcd.data_dir to where its data is")
 }
 
@@ -334,9 +334,9 @@ func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id str
 	if err != nil || record.ClusterID == "" || record.ClusterID == id {
 		return err
 	}
-	return runner.Refusing("etcd: %s was a member of cluster %s according to its membership record, but is now in "+
-		"cluster %s",
-		m.me.Name, record.ClusterID, id).
+	return runner.Refusing("%s has moved to another etcd cluster", m.me.Name).
+		Because("%s was a member of cluster %s according to its membership record, but is now in cluster %s",
+			m.me.Name, record.ClusterID, id).
 		Next("if this is the right cluster, remove %s there", founding.RecordPath(m.view.Cluster)).
 		Next("if not, stop etcd and move its data away")
 }

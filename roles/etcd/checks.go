@@ -139,15 +139,15 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 		slices.ContainsFunc(m.members, func(known founding.Member) bool { return known.Name == l.Name }) {
 		return nil
 	}
-	removal := naming.Removal(memberArg(l))
-	if slices.ContainsFunc(m.view.Peers(), func(p runner.Peer) bool { return p.Name == l.Name }) {
-		removal = "`pgrun remove-node.yml -t etcd -e host=" + memberArg(l) +
-			"` and then `systemctl disable --now etcd` on it, which keeps its PostgreSQL running"
-	}
-	return runner.Refusing("%s (%s) is a member, but the inventory does not have it in the group etcd",
+	refusal := runner.Refusing("%s (%s) is a member, but the inventory does not have it in the group etcd",
 		nameOf(l), formatPeerURLs(l)).
-		Because("it counts toward the quorum").
-		Next("bring %s back into the inventory", nameOf(l)).Next("or take it out of the cluster: %s", removal)
+		Because("it counts toward the quorum").Next("bring %s back into the inventory", nameOf(l))
+	if slices.ContainsFunc(m.view.Peers(), func(p runner.Peer) bool { return p.Name == l.Name }) {
+		return refusal.Next("or, to take it out of etcd and keep its PostgreSQL running, "+
+			"run `pgrun remove-node.yml -t etcd -e host=%s`", memberArg(l)).
+			Next("then run `systemctl disable --now etcd` on %s", l.Name)
+	}
+	return refusal.Next("or take it out of the cluster: %s", naming.Removal(memberArg(l)))
 }
 
 // refuseRenamed returns the refusal for a host that has the address of a member with another name.
@@ -228,17 +228,18 @@ func (m *member) adviseMove(moved *runner.Refusal, id uint64) error {
 	if id == 0 {
 		name, note = "ID", " (`member list` shows the ID)"
 	}
-	update := fmt.Sprintf("`%s member update %s --peer-urls=%s`%s", api.Ctl(m.me.Client), name, m.me.Peer, note)
+	update := fmt.Sprintf("`%s member update %s --peer-urls=%s`", api.Ctl(m.me.Client), name, m.me.Peer)
 	where := "another member"
 	if len(m.otherMembers()) == 0 {
 		where = m.me.Name
 	}
-	stop := "`systemctl stop etcd` on " + m.me.Name
+	stop := "run `systemctl stop etcd` on " + m.me.Name
 	if m.view.Host.In("postgres") { // otherwise Patroni's check would fail next
-		stop = "`systemctl stop patroni etcd` on " + m.me.Name + " (if it is the leader, a replica takes over)"
+		stop = "(if the host is the leader, a replica takes over) run `systemctl stop patroni etcd` on " + m.me.Name
 	}
 	return moved.Next("restore the old address").
-		Next("or, one host at a time, run %s as root on %s, then %s, and then run pgrun again", update, where, stop)
+		Next("or, for one host at a time and as root%s, run %s on %s", note, update, where).
+		Next("then %s", stop).Next("then run pgrun again")
 }
 
 // checkAddress fails if etcd runs at an address other than the inventory's.
@@ -248,11 +249,11 @@ func (c hostConfig) checkAddress(me founding.Member, runs bool, id uint64, move 
 	}
 	if known, err := runner.ParseAddress(c.ClientURL); err == nil && known.Host.Addr() == me.Client.Host.Addr() &&
 		known.Port() != me.Client.Port() {
-		return runner.Refusing("etcd: the member runs on %s with the client port %d, but the inventory says %d",
+		return runner.Refusing("the etcd member runs on %s with the client port %d, but the inventory says %d",
 			me.Name, known.Port(), me.Client.Port()).
 			Because("the port of a running cluster cannot be changed").Next("set etcd.client_port: %d", known.Port())
 	}
-	return move(runner.Refusing("etcd: the member runs on %s with the client address %s, but the inventory says %s",
+	return move(runner.Refusing("the etcd member runs on %s with the client address %s, but the inventory says %s",
 		me.Name, c.ClientURL, me.Client), id)
 }
 
@@ -295,8 +296,9 @@ func (m *member) refuseNewCA(ctx context.Context, r modules.Reader) error {
 	if !known {
 		return runner.Refusing("etcd of %s does not trust the first CA in pki.ca_certificate", m.me.Name).
 			Because("with that CA's certificates the members would reject each other").
-			Next("set pki.ca_certificate and pki.ca_key back to the CA that etcd trusts (%s); to change to a new CA, "+
-				"use rotate-ca.yml", pki.AuthorityPath).
+			Next("if the CA was rotated, update your checkout of the inventory and its secrets").
+			Next("or set pki.ca_certificate and pki.ca_key back to the CA that etcd trusts (%s)", pki.AuthorityPath).
+			Next("to change to a new CA, use rotate-ca.yml").
 			Next("or, if %s was down while all others switched to the new CA, stop etcd there, move its etcd data away (%s) "+
 				"and run site.yml on all hosts, which re-adds the member", m.me.Name, m.data)
 	}
@@ -305,7 +307,7 @@ func (m *member) refuseNewCA(ctx context.Context, r modules.Reader) error {
 		err = runner.Refusing("etcd of %s has not restarted since pki.ca_certificate changed, and this run changes it again",
 			m.me.Name).
 			Because("the members may reject each other").
-			Next("run `pgrun restart.yml` first")
+			Next("first run `pgrun restart.yml`")
 	}
 	return err
 }

@@ -131,8 +131,9 @@ func (m *member) refuseOtherName(ctx context.Context, r modules.Reader) error {
 		m.me.Name, c.Token, configPath, c.DataDir, m.view.Cluster).
 		Because("cluster.name cannot be changed once the cluster exists").
 		Next("change it back to %q", c.Token).
-		Next("or, to move this host to another cluster, take it out of its current cluster first (`pgrun remove-node.yml "+
-			"-e host=%s` with that cluster's inventory) and move %s away", m.me.Name, c.DataDir)
+		Next("or, to move this host to another cluster, first remove it with its current cluster's inventory: "+
+			"`pgrun remove-node.yml -e host=%s`", m.me.Name).
+		Next("then move %s away", c.DataDir)
 }
 
 // Raft timing in milliseconds. The near values, for one site, are etcd's defaults. The far values, for several sites,

@@ -45,17 +45,17 @@ func readExit(ctx context.Context, r modules.Reader) []string {
 func (m *member) adviseRepair(ctx context.Context, r modules.Reader, logged string) advice.Advice {
 	switch {
 	case strings.Contains(logged, "permission denied") && strings.Contains(logged, m.data):
-		return advice.Say("its data is not its own, so ").RunOn(m.me.Name, "sudo chown -R etcd: "+m.data).
-			Say(", then ").Run("site.yml")
+		return advice.Say("to make etcd the owner of its data, ").RunOn(m.me.Name, "sudo chown -R etcd: "+m.data).
+			Say("; then ").Run("site.yml")
 	case !damagedData.MatchString(logged) || machineFault.MatchString(logged):
 		return nil
 	case !m.haveOthersQuorum(ctx, r):
-		return advice.Say("its data is damaged, but keep it, since the other members have no quorum: bring them back " +
+		return advice.Say("keep the damaged data, since the other members have no quorum; bring them back " +
 			"first; or, if their data is lost too, see recover-quorum.yml")
 	}
 	const move = "sudo systemctl stop etcd && sudo mv --backup=numbered -T %[1]s/member %[1]s/member.damaged"
-	return advice.Say("its data is damaged, and the other members have a quorum, so ").
-		RunOn(m.me.Name, fmt.Sprintf(move, m.data)).Say(", then ").Run("site.yml").Say(", which adds the member again")
+	return advice.Say("to set the damaged data aside, which the quorum of the other members allows, ").
+		RunOn(m.me.Name, fmt.Sprintf(move, m.data)).Say("; then, to add the member again, ").Run("site.yml")
 }
 
 func (m *member) haveOthersQuorum(ctx context.Context, r modules.Reader) bool {
@@ -75,7 +75,7 @@ func (m *member) findDamage(ctx context.Context, r modules.Reader) []runner.Find
 		return nil
 	}
 	f := runner.Finding{Code: fault.EtcdDataUnusable, Layer: runner.LayerEtcd, Kind: runner.FaultCause, Certain: true}
-	return []runner.Finding{f.Cure(fmt.Sprintf("etcd on %s does not start; it logged: %s", m.me.Name, logged), cure)}
+	return []runner.Finding{f.Cure("etcd on "+m.me.Name+" does not start", cure).Explain("It logged: %s", logged)}
 }
 
 // showStatus is the service's status. For damaged data it gives the cure, instead of advising another start.

@@ -15,11 +15,12 @@ func TestStatusOfAMemberThatExits(t *testing.T) {
 		logged, want string
 		alone        bool
 	}{
-		"damaged": {logged: crc, want: "it logged: failed to read WAL, cannot be repaired: walpb: crc mismatch: its data " +
-			"is damaged, and the other members have a quorum, so run `sudo systemctl stop etcd && sudo mv "},
-		"the last copy": {logged: crc, alone: true, want: "its data is damaged, but keep it"},
+		"damaged": {logged: crc, want: "logged: failed to read WAL, cannot be repaired: walpb: crc mismatch: to set " +
+			"the damaged data aside, which the quorum of the other members allows, " +
+			"run `sudo systemctl stop etcd && sudo mv "},
+		"the last copy": {logged: crc, alone: true, want: "keep the damaged data"},
 		"a full disk": {logged: `"msg":"failed to save WAL","error":"no space left on device"`,
-			want: "etcd is failed after it logged: failed to save WAL: no space left on device: run `pgrun site.yml`"},
+			want: "logged: failed to save WAL: no space left on device: to start it, run `pgrun site.yml`"},
 		"of root": {logged: `"msg":"failed to open database","error":"open DATA/member/snap/db: permission denied"`,
 			want: "run `sudo chown -R etcd: "},
 	} {

@@ -70,17 +70,17 @@ func (h dataCheck) checkClusterID() error {
 		mine = api.Hex(h.id.cluster)
 	}
 	if h.record != "" && h.record != mine {
-		return runner.Refusing("etcd: the data in %s belongs to etcd cluster %s, but %s was a member of cluster %s "+
-			"according to its membership record", h.data, mine, h.me.Name, h.record).
-			Because("this is another cluster's data, or a restored snapshot").
+		return runner.Refusing("%s has another etcd cluster's data, or a restored snapshot", h.me.Name).
+			Because("the data in %s belongs to etcd cluster %s, but %s was a member of cluster %s "+
+				"according to its membership record", h.data, mine, h.me.Name, h.record).
 			Next("if it is the right data, remove %s there", h.recordPath).
 			Next("if not, stop etcd and move the data away")
 	}
 	for _, m := range h.others {
 		if other := h.evidence[m.Name].ClusterID; mine != "" && other != "" && other != mine {
-			return runner.Refusing("etcd: %s has data of cluster %s, but %s has data "+
-				"of cluster %s", h.me.Name, mine, m.Name, other).
-				Because("there are two etcd clusters").Next("decide which one to keep").
+			return runner.Refusing("there are two etcd clusters").
+				Because("%s has data of cluster %s, but %s has data of cluster %s", h.me.Name, mine, m.Name, other).
+				Next("decide which one to keep").
 				Next("on the hosts of the other cluster, stop etcd and move its data and %s away", h.recordPath)
 		}
 	}
@@ -100,16 +100,17 @@ func (h dataCheck) checkMembership() error {
 	case quorum && h.id.member != 0:
 		first := "move"
 		if h.running {
-			first = "stop etcd on " + h.me.Name + ", move"
+			first = "stop etcd on " + h.me.Name + " and move"
 		}
-		return runner.Refusing("etcd: the data in %s belongs to member %x, which the cluster removed, so the data cannot "+
-			"be used any more", h.data, h.id.member).
-			Next("%s the data away: run `sudo systemctl stop etcd && sudo %s` on %s, then run `pgrun site.yml`, which adds "+
-				"%[3]s again", first, strings.Join(setAsideArgv(h.data, h.id.member), " "), h.me.Name).
+		return runner.Refusing("the etcd data of %s cannot be used any more", h.me.Name).
+			Because("the data in %s belongs to member %x, which the cluster removed", h.data, h.id.member).
+			Next("to %s the data away, run `sudo systemctl stop etcd && sudo %s` on %s",
+				first, strings.Join(setAsideArgv(h.data, h.id.member), " "), h.me.Name).
+			Next("then, to add %s again, run `pgrun site.yml`", h.me.Name).
 			Next("or take %s out of the inventory's groups etcd and postgres", h.me.Name)
 	case !responded && len(h.others) > 0 && h.PeerURL != "" && h.PeerURL != h.me.Peer.String():
-		return runner.Refusing("etcd: %s has data as the member at %s, but the inventory says %s, an address which no "+
-			"running member knows", h.me.Name, h.PeerURL, h.me.Peer).
+		return runner.Refusing("%s has data as the member at %s, but the inventory says %s", h.me.Name, h.PeerURL, h.me.Peer).
+			Because("no running member knows the new address").
 			Next("start the other members first").Next("or restore the old address")
 	}
 	return nil
@@ -138,13 +139,13 @@ func (h dataCheck) findOwnEntry() (mine *api.Member, quorum, responded bool) {
 func (h dataCheck) movedError(l api.Member, quorum bool) error {
 	for _, m := range h.others {
 		if l.At(m.Peer) {
-			return runner.Refusing("etcd: the data in %s of %s is a copy of %s's", h.data, h.me.Name, m.Name).
+			return runner.Refusing("the data in %s of %s is a copy of %s's", h.data, h.me.Name, m.Name).
 				Because("two members must never run with the same data").
-				Next("stop etcd on %s, move the data away", h.me.Name).
+				Next("stop etcd on %s, and move the data away", h.me.Name).
 				Next("run pgrun again, which adds %s as a separate member", h.me.Name)
 		}
 	}
-	moved := runner.Refusing("etcd: the cluster knows %s at %s, but the inventory says %s",
+	moved := runner.Refusing("the etcd cluster knows %s at %s, but the inventory says %s",
 		h.me.Name, l.PeerURLs, h.me.Peer)
 	if !quorum {
 		return moved.Because("there is no quorum to change that address").

@@ -39,7 +39,7 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 			want: "`pgrun remove-node.yml -e host=old`"},
 		"a database host that left the group": {
 			arrange: func(s *simulator) { s.Members[1] = oldMember(); s.Members[1].Name = "pg1" },
-			want:    "`pgrun remove-node.yml -t etcd -e host=pg1` and then"},
+			want:    "`pgrun remove-node.yml -t etcd -e host=pg1`; then run"},
 		"an extra member without a name": {
 			arrange: func(s *simulator) { s.Members[1] = oldMember(); s.Members[1].Name = "" },
 			want:    "-e host=10.0.0.7`"},

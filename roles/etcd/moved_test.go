@@ -33,7 +33,7 @@ func TestARunningMemberKeepsItsCertificate(t *testing.T) {
 	_, applied := now.Apply(t, "db1", Name, h, false)
 	for name, err := range map[string]error{"check": checked, "apply": applied} {
 		if !runner.IsRefused(err) ||
-			!strings.Contains(err.Error(), "the member runs on db1 with the client address https://10.0.0.7:2379") {
+			!strings.Contains(err.Error(), "the etcd member runs on db1 with the client address https://10.0.0.7:2379") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

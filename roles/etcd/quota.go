@@ -32,21 +32,21 @@ func (m *member) suggestQuotaMB(size int64) int64 {
 // quotaFindings reports a database that has reached its quota or is close to it.
 func (m *member) quotaFindings(s api.Status) []runner.Finding {
 	cure := advice.Say(fmt.Sprintf("raise etcd.quota_mb to %d, then ", m.suggestQuotaMB(s.Size))).Run("site.yml").
-		Say("; or delete the keys that fill it, compact and defragment etcd, and do the same with the present quota; see ").
-		CommandOn(m.me.Name, "sudo "+api.Ctl(m.me.Client)+" get --prefix --keys-only /")
-	const text = "etcd is full (alarm NOSPACE) and rejects writes, so no replica could take over"
+		Say("; or delete the keys that fill etcd, compact and defragment it, and run site.yml with the present quota").
+		Say("; to list the keys, ").RunOn(m.me.Name, "sudo "+api.Ctl(m.me.Client)+" get --prefix --keys-only /")
+	const text, detail = "etcd is full (alarm NOSPACE)", "It rejects writes, so no replica could take over."
 	full := runner.Finding{Code: fault.EtcdFull, Layer: runner.LayerEtcd, Kind: runner.FaultCause, Broken: true}
 	switch room := hasRoom(s.Size, m.quotaBytes()); {
 	case s.IsFull() && room:
-		cure = advice.Run("site.yml").Say(", which applies etcd.quota_mb and disarms the alarm")
-		return []runner.Finding{full.Cure(text, cure)}
+		cure = advice.Say("to apply etcd.quota_mb and disarm the alarm, ").Run("site.yml")
+		return []runner.Finding{full.Cure(text, cure).Explain(detail)}
 	case s.IsFull():
 		full.Certain = true
-		return []runner.Finding{full.Cure(text, cure)}
+		return []runner.Finding{full.Cure(text, cure).Explain(detail)}
 	case !room:
-		what := fmt.Sprintf("etcd has used %d %% of its quota (etcd.quota_mb), and rejects writes once it is full",
-			s.Size*100/m.quotaBytes())
-		return []runner.Finding{runner.Finding{Code: fault.EtcdNearlyFull}.Cure(what, cure)}
+		what := fmt.Sprintf("etcd has used %d %% of its quota (etcd.quota_mb)", s.Size*100/m.quotaBytes())
+		f := runner.Finding{Code: fault.EtcdNearlyFull}
+		return []runner.Finding{f.Cure(what, cure).Explain("Once etcd is full, it rejects writes.")}
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (m *member) relieveFullDatabase(ctx context.Context, t *runner.Target, s ap
 		return nil
 	}
 	if !hasRoom(s.Size, m.quotaBytes()) {
-		return runner.Refuse("%s", m.quotaFindings(s)[0].Text)
+		return m.quotaFindings(s)[0].Refuse()
 	}
 	running, err := m.localClient(t.Get).Quota(ctx)
 	if err != nil {
@@ -82,10 +82,10 @@ func (m *member) relieveFullDatabase(ctx context.Context, t *runner.Target, s ap
 func (m *member) restartWithQuota(ctx context.Context, t *runner.Target) error {
 	const why = "it is full, and etcd.quota_mb was raised"
 	if t.NoRestart {
-		return runner.Refusing("etcd needs a restart: %s", why).Next("run `pgrun site.yml` without --no-restart")
+		return runner.Refusing("etcd needs a restart").Because(why).Next("without --no-restart, run `pgrun site.yml`")
 	}
 	if runner.Section[*clusterrole.Role](t.View).PostponesRestarts() {
-		return runner.Refusing("etcd needs a restart: %s", why).Because("cluster.restarts postpones it").
+		return runner.Refusing("etcd needs a restart").Because("%s, but cluster.restarts postpones the restart", why).
 			Next("run `pgrun site.yml -t etcd -e '{cluster: {restarts: allow}}'`")
 	}
 	t.Plan(0, "etcd restarts: %s", why)
@@ -108,7 +108,7 @@ func (m *member) untilRoom(t *runner.Target, step string, selected func(name str
 		}
 		if slices.ContainsFunc(t.Unreached(t.Group(Name)), func(name string) bool { return slices.Contains(full, name) }) {
 			return "", runner.Refusing("etcd is still full on %s", strings.Join(full, ", ")).
-				Next("run `pgrun site.yml` with all etcd hosts")
+				Next("with all etcd hosts included, run `pgrun site.yml`")
 		}
 		if len(full) > 0 {
 			return "etcd is still full on " + strings.Join(full, ", "), nil

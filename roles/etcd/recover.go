@@ -71,8 +71,8 @@ func (r *Role) checkRecovery(ctx context.Context, t *runner.Target) error {
 	}
 	id, listed, err := api.PeerMembers(ctx, now.Get, m.me.Peer)
 	if err != nil {
-		return runner.Refusing("etcd on %s has data, but does not respond: %w", m.me.Name, err).
-			Because("it may restore the quorum, or have the most current data").
+		return runner.Refusing("etcd on %s has data, but does not respond", m.me.Name).
+			Because("%v. This member may restore the quorum, or have the most current data", err).
 			Next("run `sudo systemctl restart --no-block etcd` on %s", m.me.Name).
 			Next("run %s", quorum.Command(t.View)).
 			Next("or, if it cannot start, stop it and move %s away first", m.data)
@@ -122,7 +122,7 @@ func (m *member) surveySurvivors(ctx context.Context, r modules.Reader, clusterI
 			continue // if that host has data, it refuses or reports another source
 		}
 		if id != clusterID {
-			return nil, runner.Refuse("etcd: %s and %s have the data of different clusters", m.me.Name, known.Name)
+			return nil, runner.Refuse("%s and %s have the data of different clusters", m.me.Name, known.Name)
 		}
 		revision, err := api.PeerRevision(ctx, r.Get, known.Peer)
 		if err != nil {
@@ -278,9 +278,9 @@ func (a absentVoters) preventsQuorum(names ...[]string) bool {
 
 // refuse returns the refusal of a run that needs a quorum.
 func (a absentVoters) refuse(v *runner.View) error {
-	refusal := runner.Refusing("etcd has no quorum: of its %d members, these are missing: %s", a.total,
-		strings.Join(slices.Concat(a.lost, a.stopped), ", ")).
-		Because("without a majority, no member can be added or removed, and no replica can take over")
+	refusal := runner.Refusing("etcd has no quorum").
+		Because("of its %d members, these are missing: %s. Without a majority, no member can be added or removed, "+
+			"and no replica can take over", a.total, strings.Join(slices.Concat(a.lost, a.stopped), ", "))
 	if a.preventsQuorum(a.lost) {
 		return refusal.Next("if they are lost for good, run %s", quorum.Command(v)).
 			Next("or start them again, and have them in the inventory")

@@ -52,7 +52,8 @@ func (m *member) refuseRemovalWithoutQuorum(ctx context.Context, o *runner.Obser
 	if absent.preventsQuorum(absent.lost, absent.stopped) {
 		return absent.refuse(o.View)
 	}
-	return runner.Refusing("etcd: cannot remove a member without a healthy quorum: %w", cause).Next("see `pgrun status`")
+	return runner.Refusing("cannot remove a member without a healthy quorum").Because("%v", cause).
+		Next("see `pgrun status`")
 }
 
 func (r *Role) checkRemoval(ctx context.Context, t *runner.Target) error {
@@ -68,7 +69,7 @@ func (d *removal) checkSafe() error {
 		return nil
 	}
 	if err := d.cluster.checkRemovable(d.departing); err != nil {
-		return runner.Refuse("etcd: refused to remove %s: %w", nameOf(d.departing), err)
+		return runner.Refusing("refused to remove %s", nameOf(d.departing)).Because("%v", err)
 	}
 	return nil
 }
@@ -96,11 +97,11 @@ func (c *cluster) checkRemovable(departing api.Member) error {
 	case len(left) == 0:
 		return errors.New("it is the only member, and without etcd Patroni has no leader")
 	case len(left)-len(down) < len(left)/2+1:
-		return fmt.Errorf("of the %d remaining members, too few are healthy for a quorum (%s): bring the unhealthy "+
+		return fmt.Errorf("of the %d remaining members, too few are healthy for a quorum (%s). Bring the unhealthy "+
 			"members back first",
 			len(left), strings.Join(down, "; "))
 	case c.isHealthy(departing.ID) && len(down) > 0:
-		return fmt.Errorf("it is healthy, but another member is not (%s): bring the unhealthy member back, or "+
+		return fmt.Errorf("it is healthy, but another member is not (%s). Bring the unhealthy member back, or "+
 			"remove it first",
 			strings.Join(down, "; "))
 	}
@@ -223,13 +224,13 @@ func (r *Role) refuseWhileListed(ctx context.Context, t *runner.Target) error {
 	m := newMember(r, t.View)
 	c, err := m.inspectPeers(ctx, t.Get)
 	if err != nil {
-		return runner.Refuse("refused to stop etcd on %s: the other members cannot confirm that it was removed: %w",
-			t.Host.Name, err)
+		return runner.Refusing("refused to stop etcd on %s", t.Host.Name).
+			Because("the other members cannot confirm that it was removed: %v", err)
 	}
 	if slices.ContainsFunc(c.listed, func(l api.Member) bool { return m.matchesHost(l, t.Host.Name) }) &&
 		!m.wouldBeRemoved(t) {
-		return runner.Refuse("refused to stop etcd on %s: it is still a member, and the others need its vote: run "+
-			"remove-node.yml again", t.Host.Name)
+		return runner.Refusing("refused to stop etcd on %s", t.Host.Name).
+			Because("it is still a member, and the others need its vote").Next("run remove-node.yml again")
 	}
 	return nil
 }
@@ -253,7 +254,7 @@ func (m *member) removeStale(ctx context.Context, t *runner.Target, c *cluster) 
 			continue
 		}
 		if t.Unattended && !here && !m.isTerminated(l) {
-			return runner.Refuse("etcd: %w", m.predecessorError(l))
+			return m.predecessorError(l)
 		}
 		if err := t.Ensure(ctx, m.removeStaleStep(l, here)); err != nil {
 			return err
@@ -283,7 +284,7 @@ func (m *member) removeStaleStep(l api.Member, here bool) modules.Module {
 				return nil, err
 			}
 			if err := c.checkQuorum(); err != nil {
-				return nil, runner.Refuse("etcd: %w; removing a member requires a quorum of the other members", err)
+				return nil, runner.Refusing("removing a member requires a quorum of the other members").Because("%v", err)
 			}
 			if c.isHealthy(l.ID) {
 				return nil, refuseToRemove(l)
@@ -323,6 +324,6 @@ func (m *member) confirmUnreachable(ctx context.Context, get api.Sender, l api.M
 }
 
 func refuseToRemove(l api.Member) error {
-	return runner.Refuse("etcd: %s responds at %s, so pgrun refuses to remove it: stop it first", nameOf(l),
-		l.PeerURLs[0])
+	return runner.Refusing("%s responds at %s, so pgrun refuses to remove it", nameOf(l), l.PeerURLs[0]).
+		Next("stop it first")
 }

@@ -127,7 +127,8 @@ func (m *member) addStep() modules.Module {
 		}
 		for _, l := range c.listed {
 			if l.Learner {
-				return nil, runner.Refusing("etcd: %s is still a learner, and etcd allows only one learner at a time", nameOf(l)).
+				return nil, runner.Refusing("%s is still a learner", nameOf(l)).
+					Because("etcd allows only one learner at a time").
 					Next("run pgrun for that host first").
 					Next("or, if it is permanently gone, run `%s member remove %x`", api.Ctl(m.me.Client), l.ID)
 			}

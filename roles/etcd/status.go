@@ -3,7 +3,6 @@ package etcd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -49,8 +48,9 @@ func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy e
 		}
 		if m.hangs(ctx, o) {
 			f := runner.Finding{Code: fault.ServiceHangs, Layer: runner.LayerEtcd, Kind: runner.FaultDown, Settles: electionTime}
-			return []runner.Finding{f.Cure("etcd runs, but does not respond, as when it hangs or its disk stalls",
-				advice.Say("if this lasts, ").RunOn(m.me.Name, "sudo systemctl restart --no-block etcd"))}, silent
+			return []runner.Finding{f.Cure("etcd runs, but does not respond",
+				advice.Say("if this lasts, ").RunOn(m.me.Name, "sudo systemctl restart --no-block etcd")).
+				Explain("The process may hang, or its disk may have stalled.")}, silent
 		}
 		if wrong := m.refuseWrongData(ctx, o); runner.IsRefused(wrong) && m.clusterClient(o.Get).Health(ctx) == nil {
 			f := runner.Finding{Code: fault.EtcdWrongData, Layer: runner.LayerEtcd, Kind: runner.FaultCause}
@@ -100,18 +100,17 @@ func (m *member) explainNoLeader(
 				return nil
 			}
 			f := runner.Finding{Code: fault.EtcdOutsideQuorum, Layer: runner.LayerEtcd, Settles: electionTime}
-			return []runner.Finding{f.Cure(
-				fmt.Sprintf("etcd on %s is not part of the quorum that the other members have; %s", m.me.Name,
-					journal.Quote(ctx, o, unit, journal.Recently())),
-				advice.Say("if its data is an old copy (a disk restored from an image), stop etcd, move "+m.data+" away and ").
-					Run("site.yml").Say(", which re-adds the member"))}
+			cure := advice.Say("if its data is an old copy (a disk restored from an image), stop etcd and move " + m.data +
+				" away; then, to add the member again, ").Run("site.yml")
+			return []runner.Finding{f.Cure("etcd on "+m.me.Name+" is not part of the quorum that the other members have", cure).
+				Explain("%s", journal.Quote(ctx, o, unit, journal.Recently()))}
 		}
 		if states = append(states, other.Name+" "+e.String()); len(e.Listed) == 0 {
 			silent = append(silent, other.Name)
 		}
 	}
 	if len(states) == 0 {
-		states = []string{"the inventory has no other member"}
+		states = []string{"The inventory has no other member"}
 	}
 	lost := slices.DeleteFunc(slices.Clone(silent), func(name string) bool { return !slices.Contains(o.Failed, name) })
 	f := runner.Finding{
@@ -125,5 +124,5 @@ func (m *member) explainNoLeader(
 		cure = advice.Say("start the missing hosts, then ").Run("site.yml").
 			Say("; or, if they are lost for good, ").Run("recover-quorum.yml")
 	}
-	return []runner.Finding{f.Cure("etcd has no quorum ("+strings.Join(states, "; ")+")", cure)}
+	return []runner.Finding{f.Cure("etcd has no quorum", cure).Explain("%s.", strings.Join(states, ". "))}
 }

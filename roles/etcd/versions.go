@@ -40,9 +40,9 @@ func (r release) isKnown() bool { return r != release{} }
 // addUpgradeAdvice extends a refusal with advice on how to get a supported etcd version.
 func addUpgradeAdvice(tooOld *runner.Refusal) *runner.Refusal {
 	return tooOld.Because("pgrun needs 3.4 or later, and apt.postgresql.org has no etcd").
-		Next("use Debian 12 or 13 or Ubuntu 24.04 or 26.04 for the hosts in the group etcd; other groups need no change").
+		Next("use Debian 12 or 13 or Ubuntu 24.04 or 26.04 for the hosts in the group etcd (other groups need no change)").
 		Next("or set apt_repo to a mirror or a directory with a newer etcd-server and etcd-client").
-		Next("or, if one of the host's apt sources already has them, run `apt-get update` there")
+		Next("or, if one of the host's apt sources already has them, log in there and run `apt-get update`")
 }
 
 // refuseOldVersion rejects versions that lack learners and the JSON gateway under /v3. It checks the installed version,
@@ -100,8 +100,9 @@ func (m *member) refuseCandidate(ctx context.Context, o *runner.Observer) error 
 		return nil
 	}
 	if next := parseRelease(candidate); next.isKnown() && next.compare(parseRelease(installed)) < 0 {
-		return runner.Refuse("etcd: apt offers %s on %s, where %s is installed, but etcd cannot be downgraded: make "+
-			"apt_repo offer the version that is installed", candidate, m.me.Name, installed)
+		return runner.Refusing("etcd cannot be downgraded").
+			Because("apt offers %s on %s, where %s is installed", candidate, m.me.Name, installed).
+			Next("make apt_repo offer the version that is installed")
 	}
 	c, err := m.inspectCluster(ctx, o.Get)
 	if err != nil {
@@ -150,21 +151,21 @@ func refuseBeside(host, version, who string, oldest release) error {
 		return nil
 	}
 	runs := fmt.Sprintf("%d.%d.%d", oldest.major, oldest.minor, oldest.patch)
-	beside := runner.Refusing("etcd: %s on %s cannot run beside %s on %s", version, host, runs, who)
-	const offers = "(`apt-cache madison " + serverPackage + "` lists the available versions)"
+	beside := runner.Refusing("etcd %s on %s cannot run beside %s on %s", version, host, runs, who)
+	const offers = "to list the available versions, run `apt-cache madison " + serverPackage + "`"
 	switch {
 	case !oldest.isKnown():
 		return nil
 	case next.major != oldest.major || next.minor > oldest.minor+1:
 		return beside.Because("etcd must be upgraded one minor version at a time").
-			Next("make apt_repo offer %d.%d first %s", oldest.major, oldest.minor+1, offers)
+			Next("make apt_repo offer %d.%d first", oldest.major, oldest.minor+1).Next(offers)
 	case next.minor < oldest.minor:
 		return beside.Because("etcd cannot be downgraded").Next("make apt_repo offer %d.%d there", oldest.major, oldest.minor)
 	case next.minor == 6 && oldest.minor == 5 && oldest.patch < 26:
-		return runner.Refusing("etcd: %s on %s cannot be used yet", version, host).
+		return runner.Refusing("etcd %s on %s cannot be used yet", version, host).
 			Because("3.6 resurrects removed members from data written by a 3.5 release before 3.5.26, and %s runs %s", who,
 				runs).
-			Next("make apt_repo offer 3.5.26 or later first %s", offers)
+			Next("make apt_repo offer 3.5.26 or later first").Next(offers)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func TestUpgradeRefusesVersions(t *testing.T) {
 		"a 3.5 that is too old": {"3.5.16-4", "3.6.4-1", "3.5.16", "make apt_repo offer 3.5.26 or later first"},
 		"from the last 3.5":     {"3.5.26-1", "3.6.4-1", "3.5.26", ""},
 		"back": {"3.5.16-4", "3.4.23-4", "3.5.16",
-			"apt offers 3.4.23-4 on db1, where 3.5.16-4 is installed, but etcd cannot be downgraded"},
+			"apt offers 3.4.23-4 on db1, where 3.5.16-4 is installed: make apt_repo offer"},
 		"back by a patch":            {"3.5.16-4", "1:3.5.9-1", "3.5.16", "etcd cannot be downgraded"},
 		"back, while others stay":    {"3.5.16-4", "3.4.23-4", "3.4.23", "etcd cannot be downgraded"},
 		"a major version":            {"3.6.4-1", "4.0.0-1", "3.6.4", "cannot run beside 3.6.4"},

@@ -173,7 +173,7 @@ func TestLocal(t *testing.T) {
 		steps, err := applyRole(t, c, h)
 		warnings := strings.Join(steps.Warnings(), "\n")
 		if err != nil || !strings.Contains(k.table, "dport 22 ") ||
-			strings.Contains(warnings, "make sure that your address is in one of those networks") != test.warned {
+			strings.Contains(warnings, "Make sure that your address is in one of those networks") != test.warned {
 			t.Errorf("%s: %v, warned %q\n%s", test.name, err, warnings, k.table)
 		}
 	}

@@ -36,8 +36,8 @@ func listTable(ctx context.Context, r modules.Reader) (string, error) {
 
 // noFirewallError explains why the kernel rejects rules.
 func noFirewallError(err error) error {
-	return runner.Refusing("the kernel does not let this host have a firewall: %w", err).
-		Next("a container needs the capability NET_ADMIN to load rules").
+	return runner.Refusing("the kernel does not let this host have a firewall").Because("%v", err).
+		Next("if the host is a container, give it the capability NET_ADMIN").
 		Next("or leave out firewall.enabled")
 }
 

@@ -82,7 +82,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	}
 	if r.isSSHUntested(ssh) {
 		t.Warn("firewall.ssh_networks limits who can connect to %s by SSH, but this run does not use SSH, "+
-			"so pgrun could not test your access: make sure that your address is in one of those networks", t.Host.Name)
+			"so pgrun could not test your access. Make sure that your address is in one of those networks", t.Host.Name)
 	}
 	return t.Ensure(ctx,
 		loadStep{ruleset: ruleset, keep: keepWholeRule, target: t},

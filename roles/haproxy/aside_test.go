@@ -14,8 +14,8 @@ const ready = `/usr/libexec/pgrun/pgrun __host haproxy-command /run/haproxy/admi
 // not check it, and the run does not wait for a check.
 func TestAServerThatWasTakenOutIsAWarning(t *testing.T) {
 	for states, want := range map[string]string{
-		"UP DOWN MAINT": "on lb1 somebody took writes/db3 (MAINT) out of service",
-		"UP DRAIN DOWN": "on lb1 somebody took writes/db2 (DRAIN) out of service",
+		"UP DOWN MAINT": "somebody took writes/db3 (MAINT) out of service",
+		"UP DRAIN DOWN": "somebody took writes/db2 (DRAIN) out of service",
 		"UP DOWN DOWN":  "",
 	} {
 		c, b := newCluster("", "", "", ""), newBalancer()

@@ -52,6 +52,7 @@ func (r *Role) findBlockedPorts(ctx context.Context, o *runner.Observer, unhealt
 	for i := range findings {
 		f := &findings[i]
 		f.Broken, f.Stops, f.Hosts = true, runner.Writes, append(f.Hosts, o.Host.Name) // other balancers may reach it
+		f.Harm = "writes do not reach the leader"
 	}
 	return findings, nil
 }

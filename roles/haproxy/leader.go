@@ -92,10 +92,10 @@ func (r *Role) disabledFaults(ctx context.Context, o *runner.Observer) ([]runner
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	what := fmt.Sprintf("on %s somebody took %s out of service at HAProxy's socket, so no clients are routed to those "+
-		"servers, even after a reload", o.Host.Name, strings.Join(entries, ", "))
+	what := fmt.Sprintf("somebody took %s out of service", strings.Join(entries, ", "))
 	cure := advice.Say("to re-enable them, ").RunOn(o.Host.Name, "sudo "+enableCommand(ctx, o.Reader, names...))
-	return []runner.Finding{runner.Finding{Code: fault.BackendDisabled}.Cure(what, cure)}, nil
+	return []runner.Finding{runner.Finding{Code: fault.BackendDisabled}.Cure(what, cure).Explain(
+		"This was done at HAProxy's socket on %s. Those servers get no clients, even after a reload.", o.Host.Name)}, nil
 }
 
 func refuseDisabledLeader(ctx context.Context, r modules.Reader, states []serverState, leader, host string) error {

@@ -24,10 +24,13 @@ var (
 
 // newLimitFault never fails a run: the load is the application's.
 func newLimitFault(object string, hinders runner.Ability) runner.Finding {
-	return runner.Finding{
+	f := runner.Finding{
 		Code: fault.BalancerClientLimit, Object: object, Layer: runner.LayerClients, Kind: runner.FaultCause,
-		Hinders: hinders,
 	}
+	if hinders != 0 {
+		f.Hinders, f.Harm = hinders, "new clients wait"
+	}
+	return f
 }
 
 // findLimits reports the connection limits at which clients wait. HAProxy neither rejects nor logs those of a port.
@@ -98,10 +101,10 @@ func (r *Role) describePortLimit(row statsRow, limit int) runner.Finding {
 	f := newLimitFault(row.proxy, 0)
 	what := fmt.Sprintf("HAProxy's %s port has %d of at most %d connections", row.proxy, row.sessions, limit)
 	if row.sessions >= limit {
-		what, f.Hinders = what+", so new clients wait", r.abilitiesOf(row.proxy)
+		what, f = what+", so new clients wait", newLimitFault(row.proxy, r.abilitiesOf(row.proxy))
 	}
 	if limit < r.MaxConnections {
-		return f.Cure(what, advice.Run("site.yml").Say(fmt.Sprintf(", which sets the limit to %d", r.MaxConnections)))
+		return f.Cure(what, advice.Say(fmt.Sprintf("to set the limit to %d, ", r.MaxConnections)).Run("site.yml"))
 	}
 	return f.Cure(what, advice.Say("end the clients that are not needed, or raise haproxy.max_connections"))
 }
@@ -114,9 +117,9 @@ func (r *Role) describeServerLimit(
 	what := fmt.Sprintf("HAProxy's server %s has %d of at most %s connections", name, row.sessions, row.limit)
 	hasQueue := slices.ContainsFunc(all, func(other statsRow) bool { return other.proxy == row.proxy && other.queued > 0 })
 	if hasQueue || abilities&runner.Writes != 0 { // readers may get another server
-		what, f.Hinders = what+", so new clients wait in its queue", abilities
+		what, f = what+", so new clients wait in its queue", newLimitFault(name, abilities)
 	}
-	return f.Cure(what, advice.Say("pgrun sets no such limit; to lift it, ").
+	return f.Cure(what, advice.Say("to lift this limit, which pgrun did not set, ").
 		RunOn(o.Host.Name, "sudo "+formatSocketCommand(ctx, o, "set maxconn server "+name+" 0")))
 }
 

@@ -23,7 +23,7 @@ func TestStatusOfConnectionLimits(t *testing.T) {
 		"no clients":  {rows: "statistics,FRONTEND,100,OPEN,,100,\n"},
 		"nearly full": {rows: "writes,FRONTEND,2000,OPEN,,1900,\n", want: "1900 of at most 2000 connections: end"},
 		"full":        {rows: "replicas,FRONTEND,2000,OPEN,,2000,\n", want: "raise haproxy.max_", hinders: runner.Reads},
-		"lowered":     {rows: "writes,FRONTEND,8,OPEN,,9,\n", want: "sets the limit to 2000", hinders: runner.Writes},
+		"lowered":     {rows: "writes,FRONTEND,8,OPEN,,9,\n", want: "set the limit to 2000", hinders: runner.Writes},
 		"one replica": {rows: "replicas,db2,5,UP,L7OK,5,0\n", want: `"set maxconn server replicas/db2 0"`},
 		"a queue": {
 			rows: "replicas,db2,5,UP,L7OK,5,0\nreplicas,BACKEND,200,UP,,8,3\n", want: "in its queue", hinders: runner.Reads,

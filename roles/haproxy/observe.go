@@ -93,8 +93,7 @@ func describeTLSError(ctx context.Context, o *runner.Observer, p runner.Peer) ru
 		Code: fault.BalancerTLSFailed, Object: p.Name,
 		Layer: runner.LayerClients, Settles: 15 * time.Second, Hosts: []string{o.Host.Name, p.Name},
 	}
-	return f.Cure(
-		fmt.Sprintf("HAProxy on %s fails in the TLS handshake with Patroni of %s, so it sends no clients there",
-			o.Host.Name, p.Name),
-		advice.Run("site.yml").Say(", which renews certificates; "+journal.Quote(ctx, o, unit, journal.Recently())))
+	what := fmt.Sprintf("HAProxy on %s fails in the TLS handshake with Patroni of %s", o.Host.Name, p.Name)
+	return f.Cure(what, advice.Say("to renew the certificates, ").Run("site.yml")).
+		Explain("HAProxy sends no clients to %s. %s", p.Name, journal.Quote(ctx, o, unit, journal.Recently()))
 }

@@ -35,8 +35,9 @@ func checkExcludedBalancers(ctx context.Context, o *runner.Observer) error {
 			}
 			address := netip.AddrPortFrom(endpoint.Address, uint16(endpoint.Port)).String()
 			if _, err := o.Get(ctx, modules.Request{URL: "tcp://" + address, Deadline: 2 * time.Second}); err != nil {
-				return runner.Refusing("the balancer %s does not respond: %w", p.Name, err).
-					Because("it must serve the clients while %s reboots", o.Host.Name).Next("see `pgrun status`")
+				return runner.Refusing("the balancer %s does not respond", p.Name).
+					Because("%v. That balancer must serve the clients while %s reboots", err, o.Host.Name).
+					Next("see `pgrun status`")
 			}
 		}
 	}

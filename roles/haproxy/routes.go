@@ -38,7 +38,7 @@ func (r *Role) showRoutes(ctx context.Context, o *runner.Observer) (status runne
 		why := consult.Reachable
 		switch {
 		case s.isDisabled():
-			why = fmt.Sprintf("it is set to %s at HAProxy's socket, which `sudo %s` there ends", s.status,
+			why = fmt.Sprintf("it is set to %s at HAProxy's socket (to re-enable it on that balancer: `sudo %s`)", s.status,
 				enableCommand(ctx, o, writes+"/"+s.server))
 		case blocked[s.server] != "":
 			why = blocked[s.server]

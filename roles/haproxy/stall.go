@@ -44,11 +44,12 @@ func (r *Role) findStall(ctx context.Context, o *runner.Observer) []runner.Findi
 			switch {
 			case !r.isEveryPortStuck(ctx, o):
 				f := runner.Finding{Code: fault.StateUnknown, Layer: runner.LayerClients, Kind: runner.FaultUnknown}
-				return f.Cure("its state is unknown, since HAProxy's statistics page does not respond", advice.Say(
-					fmt.Sprintf("look for a firewall rule or for idle connections on port %d", r.StatisticsPort)))
+				return f.Cure("HAProxy's statistics page does not respond", advice.Say(
+					fmt.Sprintf("look for a firewall rule or for idle connections on port %d", r.StatisticsPort))).
+					Explain("HAProxy's state is unknown.")
 			case isIdle:
-				return describeGlobalLimit(ctx, o,
-					"HAProxy is idle and accepts no new client on any port, as it does at its global connection limit")
+				return describeGlobalLimit(ctx, o, "HAProxy is idle and accepts no new client on any port").
+					Explain("HAProxy behaves like this at its global connection limit.")
 			}
 			return hang
 		},

@@ -105,7 +105,7 @@ func checkHealthy(ctx context.Context, o *runner.Observer) error {
 	published, _ := virtual.Of(o.Host)
 	if silent := published.Silent(ctx, o); silent != "" {
 		return observe.Hint(virtual.Fault(o.View), errors.New(silent),
-			advice.Run("site.yml").Say(", and check the network between the balancers"))
+			advice.Run("site.yml").Say("; if the fault remains, check the network between the balancers"))
 	}
 	return nil
 }

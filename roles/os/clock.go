@@ -52,8 +52,8 @@ func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 		}
 		if unit.Running() {
 			t.Skip(ctx, "time servers", other+" sets the clock, and pgrun does not configure it")
-			t.Warn("os.time_servers: %s sets the clock, but pgrun does not configure that daemon: "+
-				"list the servers in that daemon's configuration, or remove its package and run again", other)
+			t.Warn("os.time_servers: %s sets the clock, but pgrun does not configure that daemon. "+
+				"List the servers in that daemon's configuration, or remove its package and run again", other)
 			return nil
 		}
 	}

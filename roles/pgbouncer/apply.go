@@ -247,8 +247,9 @@ func (r *Role) refuseMoved(ctx context.Context, t *runner.Target) error {
 	return runner.Refusing("PgBouncer on %s listens on port %s, but pgbouncer.port is %d", t.Host.Name, found[1], r.Port).
 		Because("clients behind the balancers would find no server while the port changes").
 		Next("set pgbouncer.port back to %s", found[1]).
-		Next("or, to change the port, plan an outage: `systemctl stop 'pgbouncer*'` on all hosts of the group poolers, " +
-			"and then run site.yml on all hosts")
+		Next("or, to change the port, plan an outage, and on all hosts of the group poolers " +
+			"run `systemctl stop 'pgbouncer*'`").
+		Next("then run site.yml on all hosts")
 }
 
 // refuseLostTLS refuses to turn TLS off merely because the inventory has no pki section: that section may be in an

@@ -25,7 +25,7 @@ func (r *Role) auditTLS(ctx context.Context, o *runner.Observer) (runner.Status,
 	result := audit.Judge("6.9", protocols == "tlsv1.3", "PgBouncer's client_tls_protocols = %s", protocols)
 	result.Fix.Inventory = "pgbouncer: {parameters: {client_tls_protocols: tlsv1.3}}"
 	if settings["client_tls_sslmode"] == "disable" {
-		result = audit.Result{ID: "6.9", Seen: "PgBouncer has no TLS", Fix: audit.Fix{Advice: "mend 6.8 first"}}
+		result = audit.Result{ID: "6.9", Seen: "PgBouncer has no TLS", Fix: audit.Fix{Advice: "fix 6.8 first"}}
 	}
 	return audit.Report(result), nil
 }

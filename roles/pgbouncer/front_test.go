@@ -224,16 +224,18 @@ func TestStatusOfAPooler(t *testing.T) {
 		t.Error(got)
 	}
 	paused = "1"
-	if got := look(); !strings.Contains(got, "somebody paused the database a at PgBouncer") || !strings.Contains(got, `RESUME "a"`) {
+	if got := look(); !strings.Contains(got, `somebody paused database "a" at PgBouncer`) ||
+		!strings.Contains(got, `RESUME "a"`) {
 		t.Error(got)
 	}
 	name = "x'; reboot; '"
-	if got := look(); !strings.Contains(got, "-d pgbouncer` on lb1, then run RESUME for that database") ||
+	if got := look(); !strings.Contains(got, "-d pgbouncer` on lb1; then enter RESUME for that database") ||
 		strings.Contains(got, "-c 'RESUME") {
 		t.Errorf("a name that ends the quotes of a shell: %s", got)
 	}
 	all = "yes"
-	if got := look(); !strings.Contains(got, "somebody paused PgBouncer, so all clients wait") || !strings.Contains(got, "systemctl kill --signal=USR2 pgbouncer.service") {
+	if got := look(); !strings.Contains(got, "somebody paused PgBouncer") ||
+		!strings.Contains(got, "systemctl kill --signal=USR2 pgbouncer.service") {
 		t.Error(got)
 	}
 	h.SetUnit(modules.Unit{Name: "pgrun-release-clients.timer", ActiveState: "active"})

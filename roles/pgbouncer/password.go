@@ -116,13 +116,12 @@ func canLogIn(ctx context.Context, h modules.Host, v *runner.View, password stri
 }
 
 func refuseNewPassword(o *runner.Observer) error {
-	obstacle := "the leader does not have it"
+	obstacle := "the leader does not have it yet"
 	if left := LeftOut(o); len(left) > 0 {
 		obstacle = o.ExplainLeftOut(left...)
 	}
-	return runner.Refusing("pgbouncer.password differs from the one that PgBouncer on %s uses, but %s",
-		o.Host.Name, obstacle).
-		Because("new clients would be rejected until all hosts have the new password").
+	return runner.Refusing("pgbouncer.password differs from the one that PgBouncer on %s uses", o.Host.Name).
+		Because("%s. New clients would be rejected until all hosts have the new password", obstacle).
 		Next("run site.yml without --limit and --tags, when all hosts can be reached").
 		Next("or set the former password until then")
 }

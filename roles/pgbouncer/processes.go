@@ -218,7 +218,7 @@ func (r *Role) missingProcesses(ctx context.Context, o *runner.Observer) ([]runn
 		if change != nil {
 			f := runner.Finding{Code: fault.PoolerProcessMissing, Object: m.String()}
 			faults = append(faults, f.Cure("PgBouncer has fewer processes than it should",
-				advice.Say(fmt.Sprintf("look at the %s (%s), or ", m, change.Summary)).Run("site.yml")))
+				advice.Run("site.yml")).Explain("The %s is not as configured (%s).", m, change.Summary))
 		}
 	}
 	return faults, nil

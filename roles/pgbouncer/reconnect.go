@@ -57,7 +57,7 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	if unknown != nil { // a replica may still be cloning
 		if limit := findServerLimit(ctx, t.Observer); limit != "" { // the pooler might not get its connections back
 			t.Skip(ctx, reconnectName, limit)
-			t.Warn("not checked: whether pooled connections have the current settings (%s); run site.yml again when "+
+			t.Warn("not checked: whether pooled connections have the current settings (%s). Run site.yml again when "+
 				"connections are free", limit)
 			return nil
 		}

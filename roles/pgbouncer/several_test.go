@@ -86,7 +86,7 @@ func TestStatusOfSeveralProcesses(t *testing.T) {
 	}
 	h.Delete("/run/pgbouncer-process-2")
 	h.SetUnit(modules.Unit{Name: sibling(2), UnitFileState: "static", ActiveState: "failed"})
-	if got := look(); !strings.Contains(got, "service pgbouncer-process@2.service (it is failed)") {
+	if got := look(); !strings.Contains(got, "service pgbouncer-process@2.service is not as configured (it is failed)") {
 		t.Error(got)
 	}
 	if changed, due := runSite(t, c, h, false); changed != 1 || due != "" || countRunning(h) != 2 {

@@ -27,6 +27,7 @@ func (r *Role) findStalls(ctx context.Context, o *runner.Observer) []runner.Find
 	if len(findings) < len(all) { // the other processes serve their share of the clients
 		for i := range findings {
 			findings[i].Stops, findings[i].Hinders = 0, poolerAbilities(o.View)
+			findings[i].Harm = "some clients of PgBouncer get no response"
 		}
 	}
 	return findings

@@ -28,7 +28,7 @@ import (
 func poolerFault(v *runner.View) runner.Finding {
 	return runner.Finding{
 		Code: fault.PoolerUnhealthy, Layer: runner.LayerClients, Broken: true, Stops: poolerAbilities(v),
-		Settles: 10 * time.Second,
+		Harm: "clients cannot connect through PgBouncer", Settles: 10 * time.Second,
 	}
 }
 
@@ -135,15 +135,13 @@ func (r *Role) findFailedLookups(ctx context.Context, o *runner.Observer) []runn
 		}
 		lines := journal.Read(ctx, o, unitNames([]process{p})[0], time.Now().Add(-lookupWindow))
 		if last := findLastFailedLookup(lines); last != "" {
-			const what = "PgBouncer cannot look up passwords, so no client can log in"
 			f := runner.Finding{
 				Code: fault.PoolerLookupFailed, Layer: runner.LayerClients, Kind: runner.FaultCause, Settles: lookupWindow,
-				Stops: poolerAbilities(o.View),
+				Stops: poolerAbilities(o.View), Harm: "no client can log in through PgBouncer",
 			}
-			f = f.Cure(what+"; it logged: "+journal.Clean(last),
-				advice.Run("site.yml").Say(", which sets up its role and function"))
-			f.What = what
-			return []runner.Finding{f}
+			cure := advice.Say("to set up PgBouncer's role and function, ").Run("site.yml")
+			return []runner.Finding{f.Cure("PgBouncer cannot look up passwords", cure).
+				Explain("No client can log in. PgBouncer logged: %s", journal.Clean(last))}
 		}
 	}
 	return nil
@@ -179,8 +177,8 @@ func (r *Role) findPausesOf(ctx context.Context, o *runner.Observer, p process) 
 	}
 	for _, row := range state {
 		if row["key"] == "paused" && row["value"] == "yes" {
-			f.Stops = poolerAbilities(o.View)
-			return []runner.Finding{f.Cure("somebody paused PgBouncer, so all clients wait",
+			f.Stops, f.Harm = poolerAbilities(o.View), "all clients of PgBouncer wait"
+			return []runner.Finding{f.Cure("somebody paused PgBouncer",
 				whenDone.RunOn(o.Host.Name, "sudo "+strings.Join(resumeCommand([]process{p}), " ")))}, nil
 		}
 	}
@@ -194,12 +192,14 @@ func (r *Role) findPausesOf(ctx context.Context, o *runner.Observer, p process) 
 		name := database["name"]
 		if database["paused"] == "1" {
 			f.Object = unitName + "/" + name + "/paused"
-			findings = append(findings, f.Cure("somebody paused the database "+name+" at PgBouncer, so its clients wait",
+			f.Harm = fmt.Sprintf("clients of database %q wait", name)
+			findings = append(findings, f.Cure(fmt.Sprintf("somebody paused database %q at PgBouncer", name),
 				whenDone.Add(r.adviseConsole(o.Host.Name, p, "RESUME", name))))
 		}
 		if database["disabled"] == "1" {
 			f.Object = unitName + "/" + name + "/disabled"
-			findings = append(findings, f.Cure("somebody disabled the database "+name+" at PgBouncer, so it rejects clients",
+			f.Harm = fmt.Sprintf("clients of database %q are rejected", name)
+			findings = append(findings, f.Cure(fmt.Sprintf("somebody disabled database %q at PgBouncer", name),
 				whenDone.Add(r.adviseConsole(o.Host.Name, p, "ENABLE", name))))
 		}
 	}
@@ -211,7 +211,7 @@ func (r *Role) findPausesOf(ctx context.Context, o *runner.Observer, p process) 
 func (r *Role) adviseConsole(host string, p process, command, name string) advice.Advice {
 	console := fmt.Sprintf("sudo -u postgres psql -h %s -p %d -d pgbouncer", p.Sockets(), r.Port)
 	if !plainName.MatchString(name) {
-		return advice.RunOn(host, console).Say(", then run " + command + " for that database")
+		return advice.RunOn(host, console).Say("; then enter " + command + " for that database")
 	}
 	return advice.RunOn(host, fmt.Sprintf(`%s -c '%s "%s"'`, console, command, name))
 }
@@ -237,7 +237,7 @@ func (r *Role) showTable(ctx context.Context, o *runner.Observer, p process, tab
 	result, err := o.Query(ctx, show)
 	if err != nil {
 		return nil, observe.Hint(poolerFault(o.View), fmt.Errorf("cannot read from PgBouncer's console: %w", err),
-			advice.Say("if it cannot read "+usersPath+" or its other files, ").Run("site.yml").Say(", which repairs them"))
+			advice.Say("if PgBouncer cannot read "+usersPath+" or its other files, ").Run("site.yml"))
 	}
 	reader := csv.NewReader(bytes.NewReader(result.Stdout))
 	reader.FieldsPerRecord = -1

@@ -70,6 +70,7 @@ func (r *Role) findQueues(ctx context.Context, o *runner.Observer) (findings []r
 	for _, q := range queues {
 		f := runner.Finding{
 			Code: fault.PoolFull, Layer: runner.LayerClients, Hinders: poolerAbilities(o.View), Hosts: []string{o.Host.Name},
+			Harm: "clients wait for a connection",
 		}
 		if server.Name == "" {
 			f.Hosts = append(f.Hosts, runner.Names(o.Group("postgres"))...)
@@ -116,10 +117,9 @@ func (q queue) describeWait() string {
 
 // explainNoServer describes clients that wait although no other client holds a connection to a running server.
 func (q queue) explainNoServer(ctx context.Context, o *runner.Observer, f runner.Finding) runner.Finding {
-	what := q.describeWait() + " at PgBouncer, which gets no connection to PostgreSQL"
-	f = f.Cure(what+"; "+journal.Quote(ctx, o, allUnits, time.Now().Add(-lookupWindow)),
-		journal.NoCure(o.Host.Name, allUnits))
-	f.Code, f.What, f.Settles = fault.PoolerNoServer, what, 10*time.Second
+	f = f.Cure("PgBouncer gets no connection to PostgreSQL", journal.NoCure(o.Host.Name, allUnits)).
+		Explain("%s. %s", q.describeWait(), journal.Quote(ctx, o, allUnits, time.Now().Add(-lookupWindow)))
+	f.Code, f.Settles = fault.PoolerNoServer, 10*time.Second
 	return f
 }
 
@@ -132,11 +132,11 @@ func (r *Role) explainFullPool(v *runner.View, q queue, server runner.Peer, f ru
 	sessions := psql.Sessions{
 		Server: server, Role: role, Database: database, InTransaction: r.PoolModeOf(database) != sessionMode,
 	}
-	what := fmt.Sprintf("%s at the full pool of the database %s", q.describeWait(), journal.Clean(database))
-	f = f.Cure(fmt.Sprintf("%s, where the role %s holds %d connections", what, journal.Clean(role), q.held[role]),
-		sessions.AdviseEnd().Say("; or, if all of them are at work, raise pgbouncer.pool_size"))
-	f.Object, f.What = journal.Clean(q.database), what
-	return f
+	f.Object = journal.Clean(q.database)
+	f.Harm = fmt.Sprintf("clients of database %q wait for a connection", journal.Clean(database))
+	return f.Cure(fmt.Sprintf("the pool of database %q is full", journal.Clean(database)),
+		sessions.AdviseEnd().Say("; or, if all of them are busy, raise pgbouncer.pool_size")).
+		Explain("%s. Role %q holds %d connections.", q.describeWait(), journal.Clean(role), q.held[role])
 }
 
 // findClientLimit reports a process that rejects clients, or is about to.
@@ -157,10 +157,11 @@ func (r *Role) findClientLimit(ctx context.Context, o *runner.Observer) []runner
 		what := fmt.Sprintf("PgBouncer has %d of at most %d clients", total, r.MaxClients)
 		if total >= r.MaxClients {
 			what, f.Hinders = what+", so it rejects new ones", poolerAbilities(o.View)
+			f.Harm = "new clients are rejected"
 		}
-		cure := fmt.Sprintf("end the clients that are not needed (the role %s has %d in the database %s), or raise "+
-			"pgbouncer.max_clients", journal.Clean(most["user"]), countClients(most), journal.Clean(most["database"]))
-		return []runner.Finding{f.Cure(what, advice.Say(cure))}
+		cure := advice.Say("end the clients that are not needed; or raise pgbouncer.max_clients")
+		return []runner.Finding{f.Cure(what, cure).Explain("Role %q has %d clients in database %q.",
+			journal.Clean(most["user"]), countClients(most), journal.Clean(most["database"]))}
 	}
 	return nil
 }

@@ -19,8 +19,8 @@ func TestStatusOfWaitingClients(t *testing.T) {
 		hosts                 string
 	}{
 		"busy": {pools: "shop,app,35,9,35,1\n"},
-		"full": {pools: full, hosts: "[lb1 db1]", want: "11 clients have waited up to 30 s at the full pool of the " +
-			"database shop, where the role app holds 35 connections: to end its sessions " +
+		"full": {pools: full, hosts: "[lb1 db1]", want: "11 clients have waited up to 30 s. " +
+			"Role \"app\" holds 35 connections: to end its sessions " +
 			"that have been in a transaction for 5 s, " +
 			"which rolls their open transactions back, run `sudo -u postgres psql -p 5432 -c \"SELECT " +
 			"pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE datname = 'shop' AND usename = " +
@@ -29,7 +29,7 @@ func TestStatusOfWaitingClients(t *testing.T) {
 		"held by pgrun":               {pools: full, isHeld: true},
 		"no leader":                   {pools: full, noLeader: true, hosts: "[lb1 db1", want: "gets no connection to"},
 		"no server": {
-			pools: "a,app,0,1,0,9\nb,app,0,1,0,9\n", hosts: "[lb1 db1]", want: "1 client has waited up to 9 s at PgBouncer",
+			pools: "a,app,0,1,0,9\nb,app,0,1,0,9\n", hosts: "[lb1 db1]", want: "1 client has waited up to 9 s",
 		},
 		"nearly all clients": {pools: "shop,app,4900,0,3,0\n", hosts: "[]", want: "has 4900 of at most 5000 clients: "},
 		"all clients":        {pools: "shop,app,5000,0,3,0\n", hosts: "[]", want: "so it rejects new ones"},

@@ -80,8 +80,8 @@ func dashboardStep(t *runner.Target, path, text string) modules.Module {
 				return nil, err
 			}
 			if !dashboards.Untouched(now) {
-				t.Warn("somebody has edited %s on %s, so pgrun does not overwrite it: "+
-					"delete the file to restore pgrun's version, or rename the file to keep yours", path, t.Host.Name)
+				t.Warn("somebody has edited %s on %s, so pgrun does not overwrite it. "+
+					"Delete the file to restore pgrun's version, or rename the file to keep yours", path, t.Host.Name)
 				return nil, nil
 			}
 		}

@@ -322,9 +322,9 @@ func checkUnwatched(t *runner.Target, clusters string) error {
 	switch {
 	case clusters == "":
 	case t.Watch.Unread != "":
-		return runner.Refuse("%s would no longer watch %s, perhaps only because %s cannot be read. Run without --limit to "+
-			"see the error in that file, then correct it",
-			t.Host.Name, clusters, t.Watch.Unread)
+		return runner.Refusing("%s would no longer watch %s", t.Host.Name, clusters).
+			Because("the only reason may be that %s cannot be read", t.Watch.Unread).
+			Next("run without --limit to see the error in that file, then correct it")
 	default:
 		t.Warn("%s stops watching %s. If that is a mistake, make sure that the run includes all inventory files and that "+
 			"pgmonitor.watched_by is set, then run site.yml again", t.Host.Name, clusters)

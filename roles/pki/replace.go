@@ -60,7 +60,7 @@ func (r *Role) checkCAChange(ctx context.Context, t *runner.Target) error {
 	// If this host trusts none of the configured CAs, it presumably was down during a CA rotation, and has nothing to
 	// lose. If the other hosts do not trust the CA either, the etcd role refuses the change on them.
 	if missing := unreachedHosts(t.Observer); len(missing) > 0 {
-		return runner.Refusing("pki: the CA would change, but this run does not include %s", strings.Join(missing, ", ")).
+		return runner.Refusing("the CA would change, but this run does not include %s", strings.Join(missing, ", ")).
 			Because("the hosts would reject each other's certificates").
 			Next("if a host is permanently gone, take it out of the cluster first").
 			Next("run site.yml on all hosts of the cluster, without --limit")
@@ -73,7 +73,7 @@ func (r *Role) checkCAChange(ctx context.Context, t *runner.Target) error {
 func (r *Role) refuseUntrusted(ctx context.Context, t *runner.Target, before, now, kept []*x509.Certificate) error {
 	switch {
 	case len(kept) > 0 && !containsCert(before, now[0]):
-		return runner.Refusing("pki: %s does not trust the first CA in ca_certificate", t.Host.Name).
+		return runner.Refusing("%s does not trust the first CA in ca_certificate", t.Host.Name).
 			Next(useTrustedCAHint, FolderOf(t.View).Authority())
 	case len(kept) > 0:
 		return r.refuseHalfway(ctx, t, kept)
@@ -97,9 +97,10 @@ func (r *Role) refuseHalfway(ctx context.Context, t *runner.Target, kept []*x509
 	}
 	for _, c := range own {
 		if !slices.ContainsFunc(kept, func(a *x509.Certificate) bool { return signer{ca: a}.hasSigned(c) }) {
-			return runner.Refusing("pki: %s still uses a certificate from a CA that is no longer in the inventory",
+			return runner.Refusing("%s still uses a certificate from a CA that is no longer in the inventory",
 				t.Host.Name).
-				Next("restore the previous values of ca_certificate, ca_key, next_certificate and next_key").
+				Next("if somebody else is rotating the CA, update your checkout of the inventory and its secrets").
+				Next("or restore the previous values of ca_certificate, ca_key, next_certificate and next_key").
 				Next("run rotate-ca.yml again until it succeeds")
 		}
 	}
@@ -119,7 +120,7 @@ func (r *Role) refuseNewHost(ctx context.Context, t *runner.Target) error {
 	if own, err := readHostCertificates(ctx, t.View, t); err != nil || len(own) > 0 {
 		return err
 	}
-	return runner.Refusing("pki: %s has no certificate yet, and cannot get one during a CA rotation "+
+	return runner.Refusing("%s has no certificate yet, and cannot get one during a CA rotation "+
 		"(next_certificate is set)",
 		t.Host.Name).
 		Next("leave this host out of the inventory until rotate-ca.yml has finished").

@@ -88,7 +88,7 @@ func (r *Role) needsNext(v *runner.View) {
 // receive the next CA.
 func (r *Role) requireAllHosts(ctx context.Context, t *runner.Target) error {
 	if missing := unreachedHosts(t.Observer); len(missing) > 0 {
-		return runner.Refusing("pki: the CA is being replaced, but %s cannot be reached", strings.Join(missing, ", ")).
+		return runner.Refusing("the CA is being replaced, but %s cannot be reached", strings.Join(missing, ", ")).
 			Because("the other hosts would later reject that host's certificates").
 			Next("bring the host back, or remove it from the cluster with remove-node.yml").Next("run rotate-ca.yml again")
 	}

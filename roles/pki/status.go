@@ -51,7 +51,7 @@ func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, 
 		if time.Until(end) >= min(lifetime, end.Sub(list[0].NotBefore))/reserveDivisor {
 			continue
 		}
-		cure := advice.Run("site.yml").Say(", which renews it")
+		cure := advice.Say("to renew the certificate, ").Run("site.yml")
 		if authority, err := parseCertificates(string(runner.Section[*Role](o.View).CACertificate)); err == nil &&
 			!authority[0].NotAfter.After(end) {
 			cure = advice.Say("replace the CA, which expires on the same date")
@@ -75,10 +75,11 @@ func describeExpiry(v *runner.View, c runner.Certificate, end time.Time, cure ad
 	f := runner.Finding{Code: fault.CertificateExpired, Object: c.Purpose, Layer: runner.LayerMachine}
 	what := name + " expired on " + date
 	if c.Through != "" { // the database's clients see it
-		f.Hinders, what = runner.Writes, "clients that verify the server are refused: "+what
+		f.Hinders, f.Harm = runner.Writes, "clients that verify the server cannot connect"
 		if v.Host.In("postgres") { // the port for reads does not lead through a pooler elsewhere
 			f.Hinders |= runner.Reads
 		}
+		return f.Cure(what, cure).Explain("Until it is renewed, clients that verify the server are refused.")
 	}
 	return f.Cure(what, cure)
 }

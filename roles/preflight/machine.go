@@ -76,8 +76,8 @@ func (r *Role) noteClock(ctx context.Context, t *runner.Target) error {
 	case err != nil:
 		t.Skip(ctx, "clock is synchronised", "timedatectl gives no result")
 	case strings.TrimSpace(string(result.Stdout)) != "yes":
-		t.Warn("the clock is not synchronised yet: install chrony or systemd-timesyncd, and see `timedatectl`; " +
-			"the cluster's leases and logs depend on synchronised clocks")
+		t.Warn("the clock is not synchronised yet, and the cluster's leases and logs depend on it. " +
+			"Install chrony or systemd-timesyncd, and see `timedatectl`")
 	}
 	return nil
 }

@@ -188,7 +188,7 @@ func TestAFullDataDiskIsNamed(t *testing.T) {
 
 // The status reports the disks that site.yml would refuse, and those that would trigger an alert.
 func TestStatusOfTheDisks(t *testing.T) {
-	const makeRoom = "; it holds 90 GB of other files, the most in /dump: free some space"
+	const makeRoom = ": It holds 90 GB of other files, mostly in /dump: free some space"
 	for free, want := range map[int64]string{
 		0:             "/ on db1 has 0 MiB free, so it is full" + makeRoom,
 		255 << 20:     "/ on db1 has 255 MiB free, so it is full" + makeRoom,

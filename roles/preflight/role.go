@@ -160,8 +160,8 @@ func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.
 	}
 	cause, _, _ := strings.Cut(string(text), "\n")
 	status.AddFindings(runner.Finding{Code: fault.UnattendedRunFailed}.Cure(
-		o.Host.Name+" has failed to configure itself: "+config.Printable(cause),
-		advice.Say("it will try again; /var/log/pgrun.json on that host has the details")))
+		o.Host.Name+" has failed to configure itself", advice.Say("see /var/log/pgrun.json on that host")).
+		Explain("The host will try again. The error was: %s", config.Printable(cause)))
 	return status, diskErr
 }
 
@@ -176,8 +176,8 @@ func noteTimer(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if timer.ActiveState == "active" {
-		t.Warn("%s reapplies the instances' own inventory within an hour, which reverts any changes that differ from it: "+
-			"to keep a change, upload an archive that contains it (`pgrun user-data --archive`)", timer.Name)
+		t.Warn("%s reapplies the instances' own inventory within an hour, which reverts any changes that differ from it. "+
+			"To keep a change, upload an archive that contains it (`pgrun user-data --archive`)", timer.Name)
 	}
 	return nil
 }

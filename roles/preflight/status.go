@@ -42,7 +42,7 @@ func (r *Role) refuseUnfit(ctx context.Context, t *runner.Target) error {
 	status, err := r.readDiskStatus(ctx, t.Observer)
 	for _, f := range status.Findings {
 		if (f.Stops|f.Hinders)&runner.Failover != 0 {
-			return runner.Refuse("%s", f.Text)
+			return f.Refuse()
 		}
 	}
 	return err
@@ -64,11 +64,13 @@ func (r *Role) readDiskStatus(ctx context.Context, o *runner.Observer) (status r
 		switch {
 		case readOnly[disk.mount]:
 			f.Code, f.Stops = fault.DiskReadOnly, dependentAbilities(o.View, disk, disks)
+			f.Harm = describeLoss(f.Stops)
 			status.AddFindings(explainReadOnly(ctx, o, f, disk))
 			continue
 		case r.checkFull(disk) != "":
 			if disk.available == 0 || disk.noInodes {
 				f.Hinders = dependentAbilities(o.View, disk, disks)
+				f.Harm = describeLoss(f.Hinders)
 			}
 		case o.HasMonitor() || disk.checkShare(filling) == "": // an alert covers nearly full disks
 			continue
@@ -81,11 +83,22 @@ func (r *Role) readDiskStatus(ctx context.Context, o *runner.Observer) (status r
 		}
 		usage := disk.explainUsage(ctx, o)
 		if f.Query = usage.Query; f.Code == fault.DiskFull { // services may have stopped
-			usage.Cure = usage.Cure.Say(". Then ").Run("site.yml")
+			usage.Cure = usage.Cure.Say("; then ").Run("site.yml")
 		}
-		status.AddFindings(f.Cure(what+"; "+usage.What, usage.Cure))
+		status.AddFindings(f.Cure(what, usage.Cure).Explain("%s.", usage.What))
 	}
 	return status, err
+}
+
+// describeLoss returns the harm of a disk that cannot be written, given what depends on the disk.
+func describeLoss(lost runner.Ability) string {
+	switch {
+	case lost&runner.Writes != 0:
+		return "PostgreSQL cannot store changes"
+	case lost != 0:
+		return "new WAL and backups cannot be stored"
+	}
+	return ""
 }
 
 // dependentAbilities returns what needs to write to a disk: the server's data, or a backup host's repository.
@@ -108,13 +121,13 @@ var diskError = regexp.MustCompile(
 	`I/O error|-fs error|(?i:remounting filesystem read-only)|XFS .*(Corruption|Shutting)`)
 
 func explainReadOnly(ctx context.Context, o *runner.Observer, f runner.Finding, disk filesystem) runner.Finding {
-	what, logged := fmt.Sprintf("%s on %s is mounted read-only", disk, o.Host.Name), "the kernel has logged no disk error"
+	what := fmt.Sprintf("%s on %s is mounted read-only", disk, o.Host.Name)
+	logged := "The kernel has logged no disk error."
 	if lines := journal.Matching(journal.ReadKernel(ctx, o), diskError, 2); len(lines) > 0 {
-		logged = "the kernel logged: " + journal.Clean(strings.Join(lines, "; "))
+		logged = "The kernel logged: " + journal.Clean(strings.Join(lines, "; "))
 	}
-	f = f.Cure(what+"; "+logged, advice.Say("once the disk is sound, remount it for writing, then ").Run("site.yml"))
-	f.What = what
-	return f
+	return f.Cure(what, advice.Say("once the disk is repaired, remount it for writing, then ").Run("site.yml")).
+		Explain("%s", logged)
 }
 
 // readMounts returns, for each mount point, whether it is read-only.

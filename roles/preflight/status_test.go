@@ -43,7 +43,7 @@ func TestReadOnlyDiskQuotesTheKernel(t *testing.T) {
 	h.Put("/proc/self/mounts", "/dev/sda1 / ext4 ro 0 0\n")
 	h.Say("eth0: link up\nEXT4-fs (sda1): Remounting filesystem read-only\n", "journalctl")
 	s, err := in.Action(t, "db1", Name, "status").Show(t.Context(), in.Observer(t, "db1", Name, h))
-	if got := fmt.Sprint(s.Causes, err); !strings.Contains(got, "the kernel logged: EXT4-fs (sda1): Remounting") {
+	if got := fmt.Sprint(s.Causes, err); !strings.Contains(got, "kernel logged: EXT4-fs (sda1): Remounting") {
 		t.Error(got)
 	}
 }

@@ -14,7 +14,7 @@ func TestStatusReportsAFailedTimerRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(s.Faults) != 1 || !strings.Contains(s.Faults[0], "itself: all.yml:1:11: unknown key: it will") {
+	if len(s.Faults) != 1 || !strings.Contains(s.Faults[0], "The error was: all.yml:1:11: unknown key: see") {
 		t.Errorf("%+v", s)
 	}
 }

@@ -89,7 +89,7 @@ func refuseShortDisks(v *runner.View, disks []filesystem, packages packageSizes)
 	}
 	return runner.Refusing("%s", short).
 		Because("if the disks fill up while the hosts restart one by one, no replica is left to take over").
-		Next("free some space: `sudo apt-get clean` removes downloaded packages").
+		Next("free some space, for example by removing downloaded packages with `sudo apt-get clean`").
 		Next("or set preflight.upgrade_free_percent, which replaces this check")
 }
 

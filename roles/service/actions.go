@@ -90,8 +90,8 @@ func (s Service) checkReady(ctx context.Context, t *runner.Target) error {
 }
 
 func (s Service) refuseUpgrade(t *runner.Target, err error) error {
-	return runner.Refusing("cannot upgrade %s on %s while it is unhealthy: %w", s.Title, t.Host.Name, err).
-		Next("run `pgrun status`, which names the cause").Next("or run site.yml to repair it")
+	return runner.Refusing("cannot upgrade %s on %s while it is unhealthy", s.Title, t.Host.Name).Because("%v", err).
+		Next("to see the cause, run `pgrun status`").Next("or run site.yml to repair it")
 }
 
 // candidateVersions returns the package versions that an upgrade would install, so that the caller can check that all

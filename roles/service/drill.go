@@ -73,7 +73,8 @@ func Crash(title, unit string, away time.Duration) modules.Module {
 			if err := startLater(ctx, h, unit, max(away, Absence)); err != nil {
 				return err
 			}
-			if _, err := h.Exec(ctx, modules.Command{Argv: []string{"systemctl", "kill", "--signal=KILL", unit}}); err != nil || away == 0 {
+			kill := modules.Command{Argv: []string{"systemctl", "kill", "--signal=KILL", unit}}
+			if _, err := h.Exec(ctx, kill); err != nil || away == 0 {
 				return err
 			}
 			return h.Job(ctx, unit, "stop")

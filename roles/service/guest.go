@@ -55,8 +55,8 @@ func firstMissing(ctx context.Context, r modules.Reader, packages apt.Packages) 
 }
 
 func refuseGuestInstall(v *runner.View, name string) error {
-	return runner.Refuse("%s is not installed, and only %s installs packages on this machine: "+
-		"run site.yml with that host included", name, v.Machine())
+	return runner.Refusing("%s is not installed", name).Because("only %s installs packages on this machine", v.Machine()).
+		Next("run site.yml with that host included")
 }
 
 // guestUnit returns the unit file for a guest (a host on another cluster's machine). The other cluster already uses the

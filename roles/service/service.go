@@ -149,7 +149,7 @@ const Recovery = 5 * time.Minute
 // refuseUnhealthy refuses if the service is down or unhealthy.
 func (s Service) refuseUnhealthy(ctx context.Context, t *runner.Target) error {
 	if why := s.whyUnhealthy(ctx, t.Observer); why != "" {
-		return runner.Refuse("%s on %s is unhealthy: %s", s.Title, t.Host.Name, why)
+		return runner.Refusing("%s on %s is unhealthy", s.Title, t.Host.Name).Because("%s", why)
 	}
 	return nil
 }
@@ -286,5 +286,5 @@ func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	}
 	return runner.Refusing("apt offers %s %s on %s, but pgrun needs %s or later", s.Title, version, o.Host.Name, s.Oldest).
 		Next("set apt_repo to a source that has a newer version, such as pgdg").
-		Next("or, if one of the host's apt sources already has a newer version, run `apt-get update` there")
+		Next("or, if one of the host's apt sources already has a newer version, run `apt-get update` on %s", o.Host.Name)
 }

@@ -51,7 +51,7 @@ func (s Service) explainDown(ctx context.Context, o *runner.Observer, down runne
 	if present, _ := s.isPresent(ctx, o); !present { // data that cannot be read is as good as none
 		down.Code, down.Kind = fault.DataMissing, runner.FaultCause
 		return []runner.Finding{down.Cure(s.Title+" on "+o.Host.Name+" has no data",
-			advice.Say("if its disk is missing, mount it; then ").Run("site.yml").Say(", which adds the member again"))}
+			advice.Say("if its disk is missing, mount it; then, to add the member again, ").Run("site.yml"))}
 	}
 	if !s.Unit.NoBlock || s.Causes == nil || down.Settles == 0 {
 		return nil
@@ -130,7 +130,7 @@ func Down(ctx context.Context, o *runner.Observer, title, unit string) (status r
 	return DownAs(ctx, o, title, unit, runner.Finding{})
 }
 
-// DownAs is like Down. The fault gets Layer, Broken, Stops and Hinders from class.
+// DownAs is like Down. The fault gets Layer, Broken, Stops, Hinders and Harm from class.
 func DownAs(
 	ctx context.Context, o *runner.Observer, title, unit string, class runner.Finding,
 ) (status runner.Status, err error) {
@@ -144,7 +144,7 @@ func DownAs(
 	status.Add("state", u.ActiveState)
 	record.Add(&status, observed.DownUnit{Name: unit})
 	f := runner.Finding{
-		Code: fault.ServiceDown, Object: modules.UnitName(unit),
+		Code: fault.ServiceDown, Object: modules.UnitName(unit), Harm: class.Harm,
 		Layer: class.Layer, Kind: runner.FaultDown, Broken: class.Broken, Stops: class.Stops, Hinders: class.Hinders,
 	}
 	what := title + " is " + u.ActiveState
@@ -153,14 +153,13 @@ func DownAs(
 		f = f.Cure(title+" is not installed", advice.Run("site.yml"))
 		f.Code, f.Kind = fault.NotInstalled, runner.FaultNotInstalled
 	case u.LoadState == "masked":
-		f = f.Cure(what+", and "+unit+" is masked", advice.Run("site.yml").Say(" to unmask and start it"))
+		f = f.Cure(what+", and "+unit+" is masked", advice.Say("to unmask and start it, ").Run("site.yml"))
 	case isKilledByDrill(ctx, o, unit):
-		f = f.Cure(what, advice.Say("a drill has killed it, and the host starts it again within minutes"))
+		f = f.With(what).Explain("A drill has killed it, and the host starts it again within minutes.")
 	default:
-		f = f.Cure(what, advice.Run("site.yml").Say(" to start it"))
+		f = f.Cure(what, advice.Say("to start it, ").Run("site.yml"))
 		if logged := quoteLastExit(ctx, o, u, unit); logged != "" {
-			f = f.Cure(what+" after it logged: "+logged, f.Advice.Say("; ").Add(journal.More(o.Host.Name, unit)))
-			f.What = what
+			f = f.Cure(what, f.Advice.Say("; ").Add(journal.More(o.Host.Name, unit))).Explain("It logged: %s", logged)
 		}
 	}
 	if u.Running() { // it is starting
@@ -209,7 +208,9 @@ func RefuseForeign(ctx context.Context, o *runner.Observer, name, path, ours str
 	if err != nil || pristine {
 		return err
 	}
-	return runner.Refusing("%s on %s was written by somebody else, and pgrun would replace all of it", path, o.Host.Name).
-		Next("if the file is no longer needed, move it away (mv %s %s.before) and run again", path, path).
+	return runner.Refusing("%s on %s was written by somebody else", path, o.Host.Name).
+		Because("pgrun would replace the whole file").
+		Next("if the file is no longer needed, run `mv %s %[1]s.before` on %s", path, o.Host.Name).
+		Next("then run pgrun again").
 		Next("or choose another host")
 }

@@ -31,7 +31,7 @@ func (w Wanted) Device(v *runner.View, interfaces []Interface, address netip.Add
 	case !slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Name == w.Interface }):
 		return "", runner.Refusing("%s has no network interface %s, "+
 			"which is set in %s.interface", v.Host.Name, w.Interface, w.By.Role).
-			Next("remove that option; %s will then be assigned to interface %s", address, interfaces[i].Name)
+			Next("remove that option, so that %s is assigned to interface %s", address, interfaces[i].Name)
 	}
 	return w.Interface, nil
 }
@@ -74,8 +74,8 @@ func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
 		if runs && m.Role != w.By.Role {
 			return runner.Refusing("%s still runs on %s and manages virtual IPs, which would conflict with %s", m.Role,
 				t.Host.Name, w.By.Role).
-				Next("run `systemctl disable --now %s` on all balancers", m.Role).
-				Next("then run pgrun again; the virtual IPs are unreachable between these two steps")
+				Next("on all balancers, run `systemctl disable --now %s`", m.Role).
+				Next("then run pgrun again (the virtual IPs are unreachable between these two steps)")
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, uni
 		if published.Serves(ctx, t, address) {
 			return runner.Refusing("a balancer at %s still runs, but the inventory has no balancer at that address", address).
 				Because("that balancer would take %s too", published).Next("correct the address in the inventory").
-				Next("or, if the balancer has left, run `systemctl disable --now %s haproxy` there first", units)
+				Next("or, if the balancer has left, first run `systemctl disable --now %s haproxy` on %s", units, address)
 		}
 	}
 	return nil

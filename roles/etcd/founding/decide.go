@@ -81,9 +81,9 @@ func (q Question) twoClusters() (Decision, bool) {
 			continue
 		}
 		if id != "" && id != e.ClusterID {
-			return refusalDecision(runner.Refusing("%s belongs to cluster %s, but %s belongs to cluster %s", first, id, m.Name,
-				e.ClusterID).
-				Because("there are two etcd clusters").Next("decide which one to keep").
+			return refusalDecision(runner.Refusing("there are two etcd clusters").
+				Because("%s belongs to cluster %s, but %s belongs to cluster %s", first, id, m.Name, e.ClusterID).
+				Next("decide which one to keep").
 				Next("on the hosts of the other cluster, stop etcd and move its data and %s away", q.RecordPath)), true
 		}
 		id, first = e.ClusterID, m.Name

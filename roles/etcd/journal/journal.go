@@ -103,7 +103,7 @@ func swapState(ctx context.Context, h modules.Host, v *runner.View, j *runner.Jo
 	if !swapped {
 		return runner.Refusing("another run has changed the procedure state of %s in etcd (%s)", v.Cluster, stateKey(v)).
 			Because("%s would continue from a stale state", j.Procedure).
-			Next("run `pgrun status`, which shows the open procedure").Next("run this again if it is still needed")
+			Next("to see the open procedure, run `pgrun status`").Next("run this again if it is still needed")
 	}
 	j.Revision = revision
 	return nil

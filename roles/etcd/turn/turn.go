@@ -26,13 +26,13 @@ const (
 // the lock's purpose in messages.
 func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, rank int) (context.Context, runner.Turn, error) {
 	if len(etcd.Endpoints) == 0 {
-		return nil, runner.Turn{}, runner.Refuse("cluster %s has no host in the group etcd, but the maintenance "+
-			"lock needs etcd", t.Cluster)
+		return nil, runner.Turn{}, runner.Refusing("cluster %s has no host in the group etcd", t.Cluster).
+			Because("the maintenance lock needs etcd")
 	}
 	l := newLease(etcd, t.Cluster)
 	if err := l.grant(ctx); err != nil {
-		return nil, runner.Turn{}, runner.Refuse("cannot take the maintenance lock of cluster %s: etcd grants no lease, "+
-			"and without the lock, hosts might act at the same time: %w", t.Cluster, err)
+		return nil, runner.Turn{}, runner.Refusing("cannot take the maintenance lock of cluster %s", t.Cluster).
+			Because("etcd grants no lease (%v). Without the lock, hosts might act at the same time", err)
 	}
 	held, lose := context.WithCancelCause(ctx)
 	// Keep the lease even if the run is canceled: its current step continues, and no other host may begin meanwhile.
@@ -83,8 +83,8 @@ func (q queue) waitForLock(ctx context.Context, t *runner.Target) error {
 			t.Skip(ctx, "maintenance lock of cluster "+q.cluster, "waits: "+before)
 		}
 		if time.Since(seen) > readTimeout {
-			return runner.Refuse("waiting for the maintenance lock of cluster %s timed out after %s: %s", q.cluster, readTimeout,
-				before)
+			return runner.Refusing("waiting for the maintenance lock of cluster %s timed out after %s", q.cluster, readTimeout).
+				Because("%s", before)
 		}
 		if err := modules.Pause(ctx, pollEvery); err != nil {
 			return err

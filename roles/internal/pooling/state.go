@@ -10,8 +10,8 @@ const UseDirect = "the direct address, which has no pool"
 
 // AdviseReconnect returns the command that clears the pools' sessions, followed by how to prevent the fault.
 func AdviseReconnect(prevention string) advice.Advice {
-	return advice.Run("reconnect.yml").
-		Say(", which replaces the pool's connections and cuts no transaction; to prevent this, " + prevention)
+	return advice.Say("to replace the pool's connections without interrupting a transaction, ").Run("reconnect.yml").
+		Say("; to prevent this, " + prevention)
 }
 
 // AdviseByCause explains how the pool has caused an error, and what to do.
@@ -34,7 +34,7 @@ func AdviseByCause(c pgcodes.PoolCause) advice.Advice {
 		prevention = "use cursors only within a transaction (in Django, set DISABLE_SERVER_SIDE_CURSORS)" + orDirect
 	case pgcodes.CachedPlan:
 		cause = "PgBouncer's pool keeps plans from before a table changed, even for new clients"
-		prevention = settings + ", or run that playbook after each migration"
+		prevention = settings + ", or run reconnect.yml after each migration"
 	default:
 		cause = "in PgBouncer's pool, a statement stays on the connection that prepared it"
 		prevention = settings + orDirect

@@ -70,8 +70,8 @@ func Faults(ctx context.Context, r modules.Reader) ([]runner.Finding, error) {
 		return nil, nil
 	}
 	f := runner.Finding{Code: fault.HelperUnusable, Layer: runner.LayerMachine, Kind: runner.FaultCause, Certain: true}
-	return []runner.Finding{f.Cure(Path+" cannot be run, and archiving, backups and the balancers' checks need it",
-		advice.Run("site.yml"))}, nil
+	return []runner.Finding{f.Cure(Path+" cannot be run", advice.Run("site.yml")).
+		Explain("Archiving, backups and the balancers' checks need this program.")}, nil
 }
 
 // ArgvNow is like Argv, for a command that runs immediately. If this pgrun release is not installed on the host yet,

@@ -49,7 +49,7 @@ var safeName = regexp.MustCompile(`^[A-Za-z0-9_.@-]*$`)
 func (s Sessions) AdviseEnd() advice.Advice {
 	if !safeName.MatchString(s.Role + s.Database) {
 		list := Command(s.Server, "SELECT pid, usename, datname, state FROM pg_catalog.pg_stat_activity")
-		return advice.Say("find them with ").Add(list).Say(", and end them with pg_terminate_backend")
+		return advice.Say("find them with ").Add(list).Say("; end them with pg_terminate_backend")
 	}
 	which, condition := "idle for 5 s", "state LIKE 'idle%' AND state_change"
 	if s.InTransaction {

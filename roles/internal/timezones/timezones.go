@@ -42,7 +42,7 @@ func Ensure(ctx context.Context, t *runner.Target) error {
 	}
 	if unavailable != nil {
 		t.Skip(ctx, "packages "+Package, unavailable.Error())
-		t.Warn("PostgreSQL rejects old names of time zones, such as %s, because apt cannot get %s: add that package to "+
+		t.Warn("PostgreSQL rejects old names of time zones, such as %s, because apt cannot get %s. Add that package to "+
 			"a source that the host reaches, and run site.yml again", name, Package)
 		return nil
 	}

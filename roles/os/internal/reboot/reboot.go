@@ -246,7 +246,8 @@ func failReboot(v *runner.View, s state) modules.Module {
 				return err
 			}
 			return modules.Hint(journal.WithQuote(ctx, h, s.unitName(), fmt.Errorf("%s did not reboot", v.Host.Name)),
-				"`systemd-inhibit --list` there shows what blocks a reboot; end that, then run this again")
+				"to see what blocks a reboot, run `systemd-inhibit --list` on %s; end that process, then run this again",
+				v.Host.Name)
 		},
 	})
 }
@@ -265,7 +266,8 @@ func (w Work) awaitUnits(s state) modules.Module {
 					return "", err
 				case !u.Running() && boot.ActiveState == "active":
 					down := fmt.Errorf("%s is %s after the reboot", name, u.ActiveState)
-					return "", modules.Hopeless(modules.Hint(journal.WithQuote(ctx, r, name, down), "run site.yml to start it"))
+					return "", modules.Hopeless(modules.Hint(journal.WithQuote(ctx, r, name, down),
+						"to start it, run `pgrun site.yml`"))
 				case u.ActiveState != "active":
 					return name + " is " + u.ActiveState, nil
 				}

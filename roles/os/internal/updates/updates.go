@@ -52,7 +52,8 @@ func simulateApt(ctx context.Context, r modules.Reader, cached bool, args []stri
 		Argv: append([]string{"apt-get", "--simulate"}, args...), Env: []string{"LC_ALL=C"}, Fixed: cached,
 	})
 	if err != nil {
-		return Pending{}, modules.Hint(err, "run `sudo apt-get --simulate --fix-broken install` there to see what apt needs")
+		return Pending{}, modules.Hint(err,
+			"to see what apt needs on that host, run `sudo apt-get --simulate --fix-broken install`")
 	}
 	return parseSimulation(string(result.Stdout)), nil
 }
@@ -114,8 +115,8 @@ func (p Pending) RefuseUnsafe(v *runner.View) error {
 		isMain := func(c runner.Claims) bool { return slices.Index(c.Packages, update.Name) == 0 }
 		if update.From != "" && slices.ContainsFunc(v.Host.Claims, isMain) {
 			return runner.Refusing("%s on %s is not on hold, so apt would update it", update.Name, v.Host.Name).
-				Because("the cluster's packages need the gates and the order of rolling-upgrade.yml").
-				Next("run site.yml, which puts it on hold")
+				Because("the cluster's packages need the safety checks and the order of rolling-upgrade.yml").
+				Next("to put the package on hold, run `pgrun site.yml`")
 		}
 	}
 	return nil
@@ -174,8 +175,8 @@ func (p Pending) warnOfKeptBack(t *runner.Target) {
 func warnOfOldLists(ctx context.Context, t *runner.Target) error {
 	refresh, err := apt.Lists{MaxAge: time.Hour}.Check(ctx, t)
 	if refresh != nil {
-		t.Warn("--check does not refresh apt's lists, so there may be more updates: `pgrun system-upgrade.yml -t download` " +
-			"refreshes them, and installs nothing")
+		t.Warn("--check does not refresh apt's lists, so there may be more updates. To refresh the lists without " +
+			"installing anything, run `pgrun system-upgrade.yml -t download`")
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func (w *Wanted) RefuseUnavailable(ctx context.Context, r modules.Reader, leader
 }
 
 func (a availableExtensions) refuse(name, database string) error {
-	const what = "the database %s needs the extension %s, which the server does not have%s"
+	const what = "the database %q needs the extension %q, which the server does not have%s"
 	if pack := pgextension.PackageOf(name); pack != "" {
 		return runner.Refusing(what, database, name, "").
 			Next("add %s to postgres.packages", fmt.Sprintf(pack, a.Version/10000))

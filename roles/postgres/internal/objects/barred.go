@@ -12,7 +12,7 @@ import (
 // any other change would make the two sides differ.
 func (w *Wanted) skipBarred(ctx context.Context, t *runner.Target, barred []string) *Wanted {
 	for _, name := range barred {
-		t.Skip(ctx, "database "+name, "an import has barred it, so the inventory does not apply to it")
+		t.Skip(ctx, "database "+name, "an import has blocked connections to it, so the inventory does not apply to it")
 	}
 	rest := *w
 	rest.Databases = slices.DeleteFunc(slices.Clone(w.Databases), func(d Database) bool {

@@ -104,8 +104,8 @@ func (d Database) refuseImmutableChange(live *liveDatabase) error {
 	if d.Tablespace != "" && d.Tablespace != live.Tablespace {
 		return modules.Hint(
 			fmt.Errorf("database %s: its tablespace is %s, but the inventory says %s", d.Name, live.Tablespace, d.Tablespace),
-			"pgrun does not move databases: set %s in the inventory, or run ALTER DATABASE ... SET TABLESPACE while the "+
-				"database is not in use",
+			"set %s in the inventory, since pgrun does not move databases; or run ALTER DATABASE ... SET TABLESPACE "+
+				"while the database is not in use",
 			live.Tablespace)
 	}
 	return nil
@@ -156,7 +156,7 @@ func (d Database) createSQL() string {
 
 func (d Database) immutableError(what, live, wanted string) error {
 	return modules.Hint(fmt.Errorf("database %s: its %s is %s, but the inventory says %s", d.Name, what, live, wanted),
-		"a database cannot change its %s: set %s in the inventory, or dump the database, drop it, "+
+		"a database cannot change its %s, so set %s in the inventory; or dump the database, drop it, "+
 			"and restore the dump into a new database", what, live)
 }
 

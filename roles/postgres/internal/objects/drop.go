@@ -120,7 +120,7 @@ const poolerCloses = "PgBouncer keeps them for its clients, and closes each a mi
 // refuseSessions refuses to drop a role that is in use. A pool's idle connection counts, since the server cannot tell
 // whether a client is between two transactions.
 func (d Role) refuseSessions(live *liveRole) error {
-	refusal := runner.Refusing("the role %s has %d open sessions and cannot be dropped", d.Name, live.Sessions)
+	refusal := runner.Refusing("role %q has %d open sessions and cannot be dropped", d.Name, live.Sessions)
 	if live.Pooled == live.Sessions {
 		return refusal.Because(poolerCloses).Next("if no client uses the role any more, run this again in a minute")
 	}
@@ -128,7 +128,7 @@ func (d Role) refuseSessions(live *liveRole) error {
 		Next("end the sessions with `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '%s'`",
 			strings.ReplaceAll(d.Name, "'", "''")).
 		// Without application_name_add_host, the server cannot tell a pooler's sessions from others.
-		Next("or, if they are idle and come through PgBouncer, wait: it closes each a minute after its last use")
+		Next("or, if they are idle at PgBouncer, wait until it closes them, a minute after their last use")
 }
 
 // adviseRelease returns the statements that free a role from its objects and privileges in each database.
@@ -137,12 +137,13 @@ func (w *Wanted) adviseRelease(held []roleDependency) (steps []string) {
 		ownsMore := slices.ContainsFunc(held, func(other roleDependency) bool {
 			return other.Role == h.Role && other.Database == h.Database && other.Kind == owns
 		})
-		statements := fmt.Sprintf("`DROP OWNED BY %s`, which only revokes privileges,", quote.Identifier(h.Role))
+		purpose, statements := "to revoke the role's privileges", "`DROP OWNED BY "+quote.Identifier(h.Role)+"`"
 		if ownsMore {
-			statements = fmt.Sprintf("`REASSIGN OWNED BY %s TO %s` and then `DROP OWNED BY %[1]s`, which at that point only "+
-				"revokes privileges,", quote.Identifier(h.Role), w.chooseHeir(h.Database))
+			purpose = "to transfer the role's objects and then revoke its privileges"
+			statements = fmt.Sprintf("`REASSIGN OWNED BY %s TO %s` and then %s",
+				quote.Identifier(h.Role), w.chooseHeir(h.Database), statements)
 		}
-		step := "run " + statements + " in the database " + cmp.Or(h.Database, "postgres")
+		step := fmt.Sprintf("%s, connect to database %q and run %s", purpose, cmp.Or(h.Database, "postgres"), statements)
 		if !slices.Contains(steps, step) {
 			steps = append(steps, step)
 		}
@@ -194,10 +195,10 @@ func (w *Wanted) refuseDependencies(
 func (d Database) checkDrop(live *liveDatabase) error {
 	switch {
 	case d.DropData != d.Name:
-		return runner.Refusing("the database %s has state: absent, and dropping it deletes its data", d.Name).
+		return runner.Refusing("database %q has state: absent, and dropping it deletes its data", d.Name).
 			Next("to confirm, also set drop_data: %s", d.Name)
 	case live.Sessions > 0:
-		return runner.Refusing("the database %s has %d open sessions and cannot be dropped", d.Name, live.Sessions).
+		return runner.Refusing("database %q has %d open sessions and cannot be dropped", d.Name, live.Sessions).
 			Next("stop its clients first").
 			Next("or, if they have stopped, wait: PgBouncer closes its own connections a minute after their last use")
 	}

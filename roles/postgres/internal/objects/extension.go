@@ -242,15 +242,16 @@ func (e Extension) createInPlaceSQL(live liveExtension) string {
 // refuseOpenSchema returns the refusal for a schema in which non-superusers can create functions. The extension's
 // script could call those functions as a superuser.
 func (e Extension) refuseOpenSchema(database, schema, which string) *runner.Refusal {
-	return runner.Refusing("the script of the extension %s runs as a superuser, but in the database %s other roles may "+
-		"create functions in the schema %s, %s", e.Name, database, schema, which)
+	return runner.Refusing("the script of extension %q cannot run safely", e.Name).
+		Because("it runs as a superuser, but in the database %s other roles may create functions in the schema %s, %s",
+			database, schema, which)
 }
 
 // refuseOpenDependency is like refuseOpenSchema, for the schema of a required extension.
 func (e Extension) refuseOpenDependency(database string, live liveExtension) *runner.Refusal {
-	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
-		"it would look for functions in the schema %s", e.Name, database, live.Beside).
-		Because("that schema holds a required extension, and other roles may create functions in it")
+	return runner.Refusing("the script of extension %q cannot run safely", e.Name).
+		Because("it runs as a superuser, and in the database %s it would look for functions in the schema %s. "+
+			"That schema holds a required extension, and other roles may create functions in it", database, live.Beside)
 }
 
 func (e Extension) refuseCreation(database string) error {
@@ -265,8 +266,8 @@ func (e Extension) adviseByHand(database string) string {
 	if e.Schema != "" {
 		in = " SCHEMA " + quoteIdent(e.Schema)
 	}
-	return "or, if you trust those roles, run `CREATE EXTENSION " + quoteIdent(e.Name) + in +
-		" CASCADE` as postgres in the database " + database
+	return "or, if you trust those roles, connect as postgres to the database " + database +
+		" and run `CREATE EXTENSION " + quoteIdent(e.Name) + in + " CASCADE`"
 }
 
 // needsRestartFirst reports whether an extension is configured for preloading but the server has not restarted since.

@@ -64,8 +64,8 @@ func warnOfExcluded(ctx context.Context, t *runner.Target, s Server, databases [
 			return fmt.Errorf("database %s: %w", name, err)
 		}
 		if len(roles) > 0 {
-			t.Warn("cluster.hardening takes the schema public in the database %s from %s: for a role that calls its "+
-				"functions, run `GRANT USAGE ON SCHEMA public TO NAME` there", name, strings.Join(roles, ", "))
+			t.Warn("cluster.hardening takes the schema public in the database %s from %s. For a role that calls its "+
+				"functions, use `GRANT USAGE ON SCHEMA public TO NAME` in that database", name, strings.Join(roles, ", "))
 		}
 	}
 	return nil

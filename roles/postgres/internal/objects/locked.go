@@ -70,7 +70,7 @@ func skipIfLocked(t *runner.Target, step modules.Module) modules.Module {
 		if !isLocked {
 			return change, err
 		}
-		t.Warn("not checked: %s, since %v; run site.yml again when that has ended", step, locked)
+		t.Warn("not checked: %s, since %v. Run site.yml again when that has ended", step, locked)
 		skip := func(context.Context, modules.Host) error { return &modules.LeftError{Why: locked.Error()} }
 		return &modules.Change{
 			Label:   modules.VerbWait.Of("for access to " + step.String()),

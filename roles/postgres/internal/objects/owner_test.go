@@ -31,7 +31,7 @@ func TestLeftoverMembershipsGetAWarning(t *testing.T) {
 		"roles: [{name: admin, createrole: true}]":                          false,
 	} {
 		got := parseSection(t, text).unmanagedMembershipsWarning(live)
-		if strings.Contains(got, "describe: bob in writers;") != want || !want && got != "" {
+		if strings.Contains(got, "describe: bob in writers.") != want || !want && got != "" {
 			t.Errorf("%s: %s", text, got)
 		}
 	}
@@ -40,12 +40,12 @@ func TestLeftoverMembershipsGetAWarning(t *testing.T) {
 func TestRefusedDropNamesItsStatements(t *testing.T) {
 	w := parseSection(t, "databases: [{name: shop, owner: app}]")
 	got := w.adviseRelease([]roleDependency{{"bob", "log", "a", 1}, {"bob", "shop", "a", 2}, {"bob", "shop", owns, 1}})
-	if len(got) != 2 || got[0] != "run `DROP OWNED BY \"bob\"`, which only revokes privileges, in the database log" ||
-		!strings.HasPrefix(got[1], "run `REASSIGN OWNED BY \"bob\" TO \"app\"` and then") {
+	if len(got) != 2 || !strings.HasSuffix(got[0], "database \"log\" and run `DROP OWNED BY \"bob\"`") ||
+		!strings.Contains(got[1], "run `REASSIGN OWNED BY \"bob\" TO \"app\"` and then") {
 		t.Errorf("%q", got)
 	}
 	for pooled, want := range map[int]string{2: "run this again in a minute", 1: "WHERE usename = 'bob'",
-		0: "come through PgBouncer, wait"} {
+		0: "idle at PgBouncer, wait"} {
 		err := Role{Name: "bob"}.refuseSessions(&liveRole{Sessions: 2, Pooled: pooled})
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%d pooled: %v", pooled, err)

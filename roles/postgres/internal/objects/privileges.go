@@ -142,7 +142,7 @@ func (g Grant) choosePrivileges(t *runner.Target, db Database, list []privilege,
 	if slices.ContainsFunc(db.Schemas, func(s Schema) bool { return g.coversSchema(s.Name) }) {
 		return list // in check mode the schema has not been created
 	}
-	t.Warn("the database %s has no schema %s yet, so %s got no privileges in it: add it to the database's `schemas`, "+
+	t.Warn("the database %s has no schema %s yet, so %s got no privileges in it. Add it to the database's `schemas`, "+
 		"or run again when a migration has created it", db.Name, g.targetSchema(), g.To)
 	return differ
 }

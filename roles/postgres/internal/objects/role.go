@@ -248,7 +248,8 @@ func (d Role) exactMembershipStep(v *catalogCache) modules.Module {
 		}
 		revoked := strings.ReplaceAll(strings.TrimSpace(before), "\n", ", ")
 		shown := description{
-			label: modules.Verb("revoke").Of("memberships").Because(revoked), summary: "is a member of other roles", before: before,
+			label:   modules.Verb("revoke").Of("memberships").Because(revoked),
+			summary: "is a member of other roles", before: before,
 		}
 		return v.scriptChange(shown, text+"COMMIT;\n", values), nil
 	})

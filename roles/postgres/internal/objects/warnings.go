@@ -28,7 +28,7 @@ func unmanagedRolesWarning(live *liveCluster) string {
 		list = append(list, fmt.Sprintf("and %d more", n))
 	}
 	return "roles that the inventory does not have: " + strings.Join(list, ", ") +
-		"; add them to postgres.roles, and set `state: absent` on those that should be dropped"
+		". Add them to postgres.roles, and set `state: absent` on those that should be dropped"
 }
 
 // unmanagedMembershipsWarning lists the memberships that member_of does not have. A role that was taken out of
@@ -50,7 +50,7 @@ func (w *Wanted) unmanagedMembershipsWarning(live *liveCluster) string {
 	if slices.Sort(list); len(list) > maxShown {
 		list = append(list[:maxShown], fmt.Sprintf("and %d more", len(list)-maxShown))
 	}
-	return "memberships that the inventory does not describe: " + strings.Join(list, ", ") + "; add them to the role's " +
+	return "memberships that the inventory does not describe: " + strings.Join(list, ", ") + ". Add them to the role's " +
 		"`member_of`, or set `member_of_exact: true`, which revokes them (the patroni.unmanaged option controls this warning)"
 }
 
@@ -90,7 +90,7 @@ func (w *Wanted) unmanagedSettingsWarning(live *liveCluster, own []Role) string 
 		risk = ". Without synchronous_commit, a failover can lose commits that were acknowledged"
 	}
 	return "settings that the inventory does not describe: " + strings.Join(texts, "; ") +
-		"; add them to the `settings` of the database or role (`settings: {}` resets all), or reset them with ALTER ROLE " +
+		". Add them to the `settings` of the database or role (`settings: {}` resets all), or reset them with ALTER ROLE " +
 		"or ALTER DATABASE ... RESET (the patroni.unmanaged option controls this warning)" + risk
 }
 
@@ -171,7 +171,7 @@ func (d Database) unusableWarnings(live *liveDatabase) []string {
 		list = append(list, why)
 	}
 	if live.Limit != nil && *live.Limit == 0 {
-		list = append(list, fmt.Sprintf("only superusers can connect to the database %s: its connection limit is 0; ALTER "+
+		list = append(list, fmt.Sprintf("only superusers can connect to the database %s: its connection limit is 0. ALTER "+
 			"DATABASE %s CONNECTION LIMIT -1 removes the limit", d.Name, quoteIdent(d.Name)))
 	}
 	if live.Barred && (d.Owner == "" || d.Owner == live.Owner) && !d.managesConnect(live.Owner) {
@@ -194,10 +194,10 @@ func (d Database) managesConnect(owner string) bool {
 func (l *liveDatabase) whyClosed(name string) string {
 	switch {
 	case l.Limit != nil && *l.Limit == -2: // PostgreSQL's marker for an invalid database
-		return fmt.Sprintf("nobody can connect to the database %s: DROP DATABASE was interrupted; drop it again, "+
+		return fmt.Sprintf("nobody can connect to the database %s: DROP DATABASE was interrupted. Drop it again, "+
 			"then run site.yml to create an empty one", name)
 	case l.Closed:
-		return fmt.Sprintf("nobody can connect to the database %s: it allows no connections; ALTER DATABASE %s "+
+		return fmt.Sprintf("nobody can connect to the database %s: it allows no connections. ALTER DATABASE %s "+
 			"ALLOW_CONNECTIONS true allows them again", name, quoteIdent(name))
 	}
 	return ""

@@ -51,7 +51,7 @@ func TestSettingsThatTheInventoryDoesNotDescribe(t *testing.T) {
 		want := ""
 		if c.want != "" {
 			want = "settings that the inventory does not describe: " + c.want +
-				"; add them to the `settings` of the database or role (`settings: {}` resets all), " +
+				". Add them to the `settings` of the database or role (`settings: {}` resets all), " +
 				"or reset them with ALTER ROLE or ALTER DATABASE ... RESET (the patroni.unmanaged option controls this warning)"
 			if strings.Contains(c.want, "synchronous_commit") {
 				want += ". Without synchronous_commit, a failover can lose commits that were acknowledged"
@@ -72,7 +72,7 @@ func TestTwentyUndescribedSettingsAreNamed(t *testing.T) {
 		Promises: []liveSettings{{Role: "old", List: []string{"synchronous_commit"}}}, MorePromises: 2}
 	got := parseSection(t, "databases: [{name: app}]").unmanagedSettingsWarning(live, nil)
 	if !strings.Contains(got, ": role old: synchronous_commit; database app: x.s00, ") ||
-		!strings.Contains(got, "x.s18; and 7 more; add them") || strings.Contains(got, "secret") {
+		!strings.Contains(got, "x.s18; and 7 more. Add them") || strings.Contains(got, "secret") {
 		t.Error(got)
 	}
 }
@@ -90,11 +90,11 @@ func TestUnusableObjectsAreReported(t *testing.T) {
 		{"of use", plain, liveDatabase{Owner: "app", Limit: limit(-1)}, liveRole{Login: true}, ""},
 		{"limited", plain, liveDatabase{Owner: "app", Limit: limit(1)}, liveRole{Login: true}, ""},
 		{"limit 0", plain, liveDatabase{Owner: "app", Limit: limit(0)}, liveRole{}, "only superusers can connect to the " +
-			"database app: its connection limit is 0; ALTER DATABASE app CONNECTION LIMIT -1 removes the limit"},
+			"database app: its connection limit is 0. ALTER DATABASE app CONNECTION LIMIT -1 removes the limit"},
 		{"half dropped", plain, liveDatabase{Owner: "app", Limit: limit(-2)}, liveRole{}, "nobody can connect to the " +
-			"database app: DROP DATABASE was interrupted; drop it again, then run site.yml to create an empty one"},
+			"database app: DROP DATABASE was interrupted. Drop it again, then run site.yml to create an empty one"},
 		{"closed", plain, liveDatabase{Owner: "app", Closed: true}, liveRole{}, "nobody can connect to the database app: " +
-			"it allows no connections; ALTER DATABASE app ALLOW_CONNECTIONS true allows them again"},
+			"it allows no connections. ALTER DATABASE app ALLOW_CONNECTIONS true allows them again"},
 		{"without its owner", plain, liveDatabase{Owner: "app", Barred: true}, liveRole{}, "app owns the database app but " +
 			"cannot connect to it: run GRANT CONNECT ON DATABASE app TO app, or add the connect privilege to the database's " +
 			"grants in the inventory"},
@@ -161,7 +161,7 @@ func TestNamesInStatements(t *testing.T) {
 func TestUnmanagedRoles(t *testing.T) {
 	live := &liveCluster{Others: []otherRole{{"evil", true}, {"old", false}}, More: 5}
 	if got := unmanagedRolesWarning(live); !strings.HasPrefix(got,
-		"roles that the inventory does not have: evil (superuser), old (login), and 3 more;") {
+		"roles that the inventory does not have: evil (superuser), old (login), and 3 more.") {
 		t.Error(got)
 	}
 	if got := unmanagedRolesWarning(&liveCluster{}); got != "" {

@@ -96,8 +96,8 @@ func refuseForeignDataDir(o *runner.Observer, dir, owner string) error {
 }
 
 func refuseForeignDir(o *runner.Observer, dir, owner string) *runner.Refusal {
-	return runner.Refusing("postgres: %s on %s belongs to %s and is not empty, so pgrun does not change its owner",
-		dir, o.Host.Name, owner)
+	return runner.Refusing("%s on %s belongs to %s and is not empty", dir, o.Host.Name, owner).
+		Because("pgrun does not change the owner of such a directory")
 }
 
 // dataDirSteps repairs the owner and mode of an existing data directory, and returns nil if there is no data.
@@ -108,7 +108,7 @@ func dataDirSteps(ctx context.Context, r modules.Reader, data string) ([]modules
 		return nil, err
 	}
 	if version.Owner != Account {
-		return nil, runner.Refusing("postgres: %s/PG_VERSION belongs to %s, and the rest of the data may too", data,
+		return nil, runner.Refusing("%s/PG_VERSION belongs to %s, and the rest of the data may too", data,
 			version.Owner).
 			Because("PostgreSQL would not start on files owned by another user").
 			Next("if it is this cluster's data, run `chown -R postgres:postgres %s`", data)

@@ -118,11 +118,11 @@ func (l Layout) checkWAL(ctx context.Context, o *runner.Observer) error {
 	return runner.Refusing("postgres.wal_dir puts the WAL in %s, but %s has it in %s", l.WAL, o.Host.Name, actual).
 		Because("pgrun does not move WAL").
 		Next("set postgres.wal_dir back to its previous value").
-		Next("or move the WAL with this command, one host at a time (on the leader, run switchover.yml first), and then "+
-			"run again: "+
+		Next("or, to move the WAL on one host at a time (on the leader, after switchover.yml), run "+
 			"`systemctl stop patroni && install -d -o postgres -g postgres %[3]s && mv -T %[2]s %[1]s && "+
 			"ln -sfnT %[1]s %[4]s/pg_wal && chown -h postgres: %[4]s/pg_wal && systemctl start patroni`",
-			l.WAL, actual, path.Dir(l.WAL), l.Data)
+			l.WAL, actual, path.Dir(l.WAL), l.Data).
+		Next("then run pgrun again")
 }
 
 // walDirSteps returns the steps that set up the WAL directory's parent, and the WAL directory itself if it exists.
@@ -256,7 +256,7 @@ func refuseOccupied(ctx context.Context, o *runner.Observer, data, dir string) e
 	return runner.Refusing("%s on %s is not empty (it has %q), and the data in %s does not use it",
 		dir, o.Host.Name, names[0], data).
 		Because("only this cluster may use the directory, since reinitializing a replica deletes everything in it").
-		Next("choose another directory").Next("or move it away (`mv %[1]s %[1]s.old`), and run again", dir)
+		Next("choose another directory").Next("or move it away with `mv %[1]s %[1]s.old`", dir).Next("then run again")
 }
 
 // EnsureLocations creates the tablespace directories. Call [RefuseLocations] first.

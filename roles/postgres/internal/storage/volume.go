@@ -122,8 +122,9 @@ func refuseUnsafeParents(ctx context.Context, reader modules.Reader, dir string)
 			return err
 		}
 		if stat != nil && (stat.UID != 0 || stat.Mode.IsDir() && stat.Mode.Perm()&0o022 != 0) {
-			return runner.Refusing("postgres.volume: users other than root can change %s (owner %s, mode %#o), "+
-				"so they could redirect the mount", parent, stat.Owner, stat.Mode.Perm()).
+			return runner.Refusing("users other than root can change %s (owner %s, mode %#o)",
+				parent, stat.Owner, stat.Mode.Perm()).
+				Because("they could redirect the mount of postgres.volume").
 				Next("set data_dir to a path under a directory owned by root")
 		}
 	}
@@ -237,9 +238,9 @@ func (d device) refuseNonEmpty(ctx context.Context, r modules.Reader, name strin
 	if why == "" {
 		return nil
 	}
-	return runner.Refusing("postgres.volume: %s has no file system but is not empty: %s", name, why).
-		Because("formatting the disk could destroy data").Next("choose another disk").
-		Next("or, if nothing on this disk is needed, clear it yourself: run `wipefs --all`, then zero its first and last MiB")
+	return runner.Refusing("%s has no file system but is not empty", name).
+		Because("%s. Formatting the disk could destroy data", why).Next("choose another disk for postgres.volume").
+		Next("or, if nothing on this disk is needed, clear it with `wipefs --all`, and zero its first and last MiB")
 }
 
 // MountedAt returns the number of the device that is mounted at a directory, or "".

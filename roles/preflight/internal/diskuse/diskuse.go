@@ -62,8 +62,8 @@ func Explain(ctx context.Context, o *runner.Observer, disk Disk) Usage {
 			beside = append(beside, u.What)
 		}
 	}
-	if cause.What = "it holds " + cause.What; len(beside) > 0 {
-		cause.What += "; also " + strings.Join(beside, ", and ")
+	if cause.What = "It holds " + cause.What; len(beside) > 0 {
+		cause.What += ". It also holds " + strings.Join(beside, ", and ")
 	}
 	return cause
 }
@@ -104,7 +104,7 @@ func (s survey) explainPlace(ctx context.Context, p place) Usage {
 	if s.disk.HasNoInodes && !p.isCounted() {
 		u.What = "very many inodes of " + string(p.content)
 	}
-	where := ", the most in " + journal.Clean(p.findLargest())
+	where := ", mostly in " + journal.Clean(p.findLargest())
 	switch p.content {
 	case tempFiles:
 		return s.explainTempFiles(ctx, u, p.dir)
@@ -117,7 +117,7 @@ func (s survey) explainPlace(ctx context.Context, p place) Usage {
 	case otherData:
 		u.Cure = advice.Say(enlarge + "; or move that directory to another disk, if no server and no rollback needs it")
 	case otherFiles:
-		u.Cure = advice.Say("free some space: move what no service needs to another disk; ").
+		u.Cure = advice.Say("free some space by moving what no service needs to another disk; ").
 			Add(s.adviseListing()).Say(orEnlarge)
 	case backupFiles:
 		u.Cure, u.isSurplus, where = adviseOnBackups(), false, " in "+p.dir
@@ -141,8 +141,8 @@ func (s survey) explainRest(rest int64, isComplete bool) Usage {
 		u.What = "files that pgrun could not count"
 	case isComplete:
 		u.What = s.formatAmount(max(rest, 0)) + " in no file that pgrun can see"
-		u.Cure = advice.Say("free some space: look for snapshots, files beneath mount points, and whatever shares the " +
-			"device" + orEnlarge)
+		u.Cure = advice.Say("to free some space, look for snapshots, files beneath mount points, and whatever shares " +
+			"the device" + orEnlarge)
 	case s.Host.In(runner.Backups): // an archive may have millions of files
 		u.Cure = adviseOnBackups()
 	}
@@ -150,8 +150,8 @@ func (s survey) explainRest(rest int64, isComplete bool) Usage {
 }
 
 func adviseOnBackups() advice.Advice {
-	return advice.Say(enlarge+"; or delete old backups: ").
-		Command("backup-expire.yml", "--check", "-e", "keep_full=1").Say(" shows what that frees")
+	return advice.Say(enlarge+"; or delete old backups; to see what that frees, ").
+		Run("backup-expire.yml", "--check", "-e", "keep_full=1")
 }
 
 func (s survey) adviseListing() advice.Advice {

@@ -83,12 +83,12 @@ func (h *fullHost) addSession() {
 
 func TestTheLargestSurplusIsTheCause(t *testing.T) {
 	newFullHost("2 /var/log", "90 "+data+"/base/5", "97 "+data).
-		check(t, "it holds 97 GB of tables and indexes, the most in "+data+"/base/5: enlarge", "!logs")
+		check(t, "It holds 97 GB of tables and indexes, mostly in "+data+"/base/5: enlarge", "!logs")
 	newFullHost("80 "+data, "19 /home/a/dump`x`", "19 /home/a", "19 /home", "20 /").
-		check(t, "it holds 20 GB of other files, the most in /home/a/dump'x'; also 80 GB of tables")
+		check(t, "It holds 20 GB of other files, mostly in /home/a/dump'x'. It also holds 80 GB of tables")
 	newFullHost("50 "+data, "50 "+data+".before-1", "50 /var/lib/postgresql/17").
-		check(t, "other data of PostgreSQL, the most in "+data+".before-1", "no rollback needs it")
-	newFullHost("10 "+data).check(t, "it holds 90 GB in no file", "snapshots")
+		check(t, "other data of PostgreSQL, mostly in "+data+".before-1", "no rollback needs it")
+	newFullHost("10 "+data).check(t, "It holds 90 GB in no file", "snapshots")
 }
 
 func TestTemporaryFilesLeadToTheirOwner(t *testing.T) {
@@ -114,7 +114,7 @@ func TestOnlyLogsAreEmptied(t *testing.T) {
 	} {
 		h := newFullHost("100 " + file)
 		h.Put(file, "")
-		h.check(t, "100 GB of logs, the most in "+file, want)
+		h.check(t, "100 GB of logs, mostly in "+file, want)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestDeletedFilesLeadToTheirHolder(t *testing.T) {
 	}
 	h.Say("8 2 8 512 /\n8 5 100000000 512 /proc/42/fd/3\n8 5 100000000 512 /proc/42/fd/4\n"+
 		"9 6 900000000 512 /proc/42/fd/5\n", "stat")
-	h.check(t, "it holds 51 GB of deleted files that tail (pid 42) keeps open", "copy /proc/42/fd/3")
+	h.check(t, "It holds 51 GB of deleted files that tail (pid 42) keeps open", "copy /proc/42/fd/3")
 	h.addSession()
 	h.check(t, "the session 42", "pg_terminate_backend")
 }
@@ -143,7 +143,7 @@ func TestACountThatTimesOutSaysSo(t *testing.T) {
 	h.check(t, "100 GB that pgrun could not count", "du -xah /")
 	h.disk.HasNoInodes, h.crowded = true, "/var/spool/mail"
 	h.Put(h.crowded+"/1", "")
-	h.check(t, "very many inodes of other files, the most in /var/spool/mail", "du -x --inodes /")
+	h.check(t, "very many inodes of other files, mostly in /var/spool/mail", "du -x --inodes /")
 	h.Put("/proc/self/mounts", "/dev/sdb /var/spool ext4 rw 0 0\n")
 	h.check(t, "files that pgrun could not count")
 }

@@ -33,9 +33,9 @@ func (s survey) adviseOnLogs(ctx context.Context, p place) advice.Advice {
 		}
 	}
 	if len(files) == 0 {
-		return advice.Say("free some space: move old files to another disk; ").Add(s.adviseListing()).Say(orEnlarge)
+		return advice.Say("free some space by moving old files to another disk; ").Add(s.adviseListing()).Say(orEnlarge)
 	}
 	// As their owner, who could replace one by a link.
 	empty := "sudo -u " + quote.ShellIfNeeded(owner) + " truncate --no-create --size=0 " + strings.Join(files, " ")
-	return save.RunOn(s.Host.Name, empty).Say(", and have the service log less" + orEnlarge)
+	return save.RunOn(s.Host.Name, empty).Say("; then have the service log less" + orEnlarge)
 }

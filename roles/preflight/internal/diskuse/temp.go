@@ -19,7 +19,7 @@ const tempPrefix = "pgsql_tmp"
 func (s survey) explainTempFiles(ctx context.Context, u Usage, dir string) Usage {
 	pid := s.findTempOwner(ctx, dir)
 	if owner := s.readSession(ctx, pid); owner.PID != 0 {
-		u.What, u.Query = u.What+", the most of "+owner.String(), journal.Clean(owner.Query)
+		u.What, u.Query = u.What+", mostly from "+owner.String(), journal.Clean(owner.Query)
 		u.Cure = s.adviseEnd(owner).Say("; temp_file_limit in postgres.parameters limits them")
 		return u
 	}
@@ -31,11 +31,11 @@ func (s survey) explainTempFiles(ctx context.Context, u Usage, dir string) Usage
 	case pid == 0:
 		u.Cure = advice.Say(enlarge + "; or restart PostgreSQL, which removes them")
 	case s.readProcessName(ctx, pid) == "postgres": // with a full disk, the server may accept no connection
-		u.What += fmt.Sprintf(", the most of the process %d", pid)
+		u.What += fmt.Sprintf(", mostly from the process %d", pid)
 		u.Cure = advice.Say("to end its session, which rolls its transaction back, ").
 			Add(runAsPostgres(fmt.Sprintf("ls -l /proc/%d/fd | grep -q %s && kill %[1]d", pid, tempPrefix)))
 	default:
-		u.What += fmt.Sprintf(", the most of the process %d, which has exited", pid)
+		u.What += fmt.Sprintf(", mostly from the process %d, which has exited", pid)
 		u.Cure = runAsPostgres(fmt.Sprintf(`cd / && ! grep -qs postgres /proc/%d/comm && find %s -path "*/%s%[1]d.*" -delete`,
 			pid, quote.ShellIfNeeded(dir), tempPrefix))
 	}

@@ -32,15 +32,15 @@ func (s survey) explainWAL(ctx context.Context, u Usage) Usage {
 	r := s.readRetention(ctx)
 	checkpoint := psql.RunIn(s.Host, "", "CHECKPOINT")
 	lower := func(settings string) advice.Advice {
-		return advice.Say("lower " + settings + " in postgres.parameters, and ").Run("site.yml").
-			Say(", with preflight.min_disk_mb: 0 while the disk is full")
+		return advice.Say("lower " + settings + " in postgres.parameters, set preflight.min_disk_mb: 0 while the disk " +
+			"is full, and ").Run("site.yml")
 	}
 	var cure advice.Advice
 	switch third := r.all / 3; {
 	case r.unarchived > third && r.unarchived >= r.ofSlot:
 		u.What += ", which waits to be archived"
-		cure = advice.Say("repair the archiving, whose errors ").Command("logs").
-			Say(" shows; once it has caught up, ").Add(checkpoint)
+		cure = advice.Say("repair the archiving; for its errors, see ").Command("logs").
+			Say("; once archiving has caught up, ").Add(checkpoint)
 	case r.ofSlot > third:
 		u.What += ", which the replication slot " + journal.Clean(r.slot) + " retains"
 		cure = s.adviseOnSlot(r, checkpoint)
