@@ -3,10 +3,13 @@ package haproxy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/reach"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -17,6 +20,14 @@ func noWriterFault(v *runner.View) runner.Finding {
 		Code: fault.BalancerNoPrimary, Layer: runner.LayerClients, Broken: true, Settles: time.Minute,
 		Hosts: append(runner.Names(v.Group("postgres")), v.Host.Name),
 	}
+}
+
+// explainRejectedLogin returns the error for statistics that pgrun may not read. HAProxy may be healthy.
+func explainRejectedLogin() error {
+	unknown := runner.Finding{Code: fault.StateUnknown, Layer: runner.LayerClients, Kind: runner.FaultUnknown}
+	return observe.Hint(unknown, errors.New("HAProxy rejects haproxy.statistics_password or statistics_user"),
+		advice.Say("if somebody else has changed them, update your checkout of the inventory and its secrets; "+
+			"or, to apply your values, ").Run("site.yml"))
 }
 
 // findFaults returns the faults of a running HAProxy.

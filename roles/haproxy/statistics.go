@@ -171,6 +171,9 @@ func (r *Role) fetchStats(ctx context.Context, o modules.Reader, path string) ([
 	if err != nil {
 		return nil, err
 	}
+	if answer.Status == 401 {
+		return nil, explainRejectedLogin()
+	}
 	if answer.Status != 200 {
 		return nil, fmt.Errorf("%s returned status %d", request.URL, answer.Status)
 	}

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/runner"
 )
 
 func TestStatus(t *testing.T) {
@@ -35,5 +38,20 @@ func TestStatus(t *testing.T) {
 	b.Serve("GET", "http://10.0.0.1:8008/cluster", 200, `{"members":[{"name":"db1","role":"leader"}]}`)
 	if got := look(); !strings.Contains(got, "db1 is the leader") || strings.Count(got, "state ready") != 1 {
 		t.Errorf("a disabled leader is one fault: %s", got)
+	}
+}
+
+func TestWrongPasswordLeavesTheStateUnknown(t *testing.T) {
+	c, b := newCluster("", "", "", ""), newBalancer()
+	applyRole(t, c, b, false)
+	c.Registry = newRegistry("a retired password")
+	show := c.Action(t, "lb1", "haproxy", "status").Show
+	found := runner.AllFindings(show(t.Context(), c.Observer(t, "lb1", "haproxy", b)))
+	if len(found) != 1 {
+		t.Fatalf("%+v", found)
+	}
+	if f := found[0]; f.Code != fault.StateUnknown || f.Kind != runner.FaultUnknown || f.Broken ||
+		!strings.Contains(f.Text, "haproxy.statistics_password") {
+		t.Errorf("%+v", f)
 	}
 }
