@@ -81,8 +81,17 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 		Fault:   virtual.Fault(v),
 		Well:    checkHealthy,
 		Rank:    virtual.Rank,
-		Outage:  time.Second, // clients reconnect at once
+		Outage:  predictOutage(v),
 	}
+}
+
+// predictOutage returns how long the virtual IPs are unreachable during a restart.
+func predictOutage(v *runner.View) time.Duration {
+	if len(virtual.Others(v)) > 0 {
+		return time.Second // another balancer takes them first, and clients reconnect at once
+	}
+	// keepalived starts as a backup. It waits for its check to pass twice, and for three missing advertisements.
+	return 5 * time.Second
 }
 
 // Actions returns the common service actions, and the checks that run before and after the role is applied to all

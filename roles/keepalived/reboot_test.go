@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
@@ -45,5 +46,22 @@ func TestEvacuation(t *testing.T) {
 				t.Errorf("%+v: %q, %v", x, got, err)
 			}
 		})
+	}
+}
+
+func TestRestartOfTheOnlyBalancerIsALongerOutage(t *testing.T) {
+	for want, sections := range map[time.Duration][]string{time.Second: {shared, shared}, 5 * time.Second: {shared}} {
+		c, h := newBalancers("", sections...), newMachine(nil, nil)
+		if _, err := c.Apply(t, "lb1", "keepalived", h, false); err != nil {
+			t.Fatal(err)
+		}
+		h.Put("/etc/systemd/system/keepalived.service.d/pgrun.conf", "[Service]\nNice=1\n")
+		target, steps := c.Target(t, "lb1", "keepalived", h, true)
+		if err := c.Action(t, "lb1", "keepalived", "restart").Do(t.Context(), target); err != nil {
+			t.Fatal(err)
+		}
+		if plan := steps.Planned(); len(plan) != 1 || plan[0].Gap != want {
+			t.Errorf("%d balancers: %v, want %s", len(sections), plan, want)
+		}
 	}
 }

@@ -43,6 +43,9 @@ func (w Work) rebootHost(ctx context.Context, t *runner.Target, why string) erro
 	if err := awaitGates(ctx, t); err != nil { // an installation may have taken long, or asked for the reboot itself
 		return err
 	}
+	if err := refuseLongOutage(ctx, t); err != nil {
+		return err
+	}
 	if err := evacuateHost(ctx, t); err != nil {
 		return err
 	}
@@ -102,6 +105,22 @@ func awaitGates(ctx context.Context, t *runner.Target) error {
 			}
 			return "", err
 		}})
+}
+
+// refuseLongOutage holds the reboot against --max-outage. The plan lacks a reboot that the installation has asked for.
+func refuseLongOutage(ctx context.Context, t *runner.Target) error {
+	refusal := t.MaxOutage.RefuseExcess("the reboot of "+t.Host.Name, assumedDowntime)
+	if t.Check || refusal == nil {
+		return nil
+	}
+	reasons, err := t.ListOutages(ctx)
+	if err != nil {
+		return err
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	return refusal.Because("%s", strings.Join(reasons, "; "))
 }
 
 // warnOfOutage names the outage that the operator has accepted.

@@ -103,3 +103,19 @@ func TestOutageAcceptsOnlyTheOutage(t *testing.T) {
 		}
 	}
 }
+
+// The plan cannot foresee that a package asks for a reboot while it is installed.
+func TestUnplannedRebootKeepsToMaxOutage(t *testing.T) {
+	h := fake.New()
+	target, _ := newTarget(t, h, false, runner.Evacuation{
+		Outage: func(context.Context, *runner.Observer) (string, error) { return "it is the only balancer", nil },
+	})
+	target.Given, target.MaxOutage = map[string]string{outageVariable: "true"}, runner.LimitOutage(time.Minute)
+	err := Work{}.rebootHost(t.Context(), target, requested)
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "--max-outage") {
+		t.Error(err)
+	}
+	if strings.Contains(h.Log(), "systemd-run") {
+		t.Errorf("the reboot was scheduled:\n%s", h.Log())
+	}
+}
