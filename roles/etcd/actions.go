@@ -27,7 +27,7 @@ const settleTimeout = 2 * time.Minute
 // "strike" kills the leader in a drill.
 func (r *Role) Actions() []runner.Action {
 	common := observe.WithStatus(r.serviceActions(), r.observeQuorum)
-	return append(append(common, r.recoveryActions()...), r.rereadAction(),
+	return append(append(common, r.recoveryActions()...), r.rereadAction(), r.trustAction(),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},
 		runner.Action{Name: "replace", OneByOne: true, Due: r.replaceDue, Gate: r.gateQuorum, Settle: settleTimeout,
 			Do: r.replaceMember},

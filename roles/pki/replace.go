@@ -78,9 +78,7 @@ func (r *Role) refuseUntrusted(ctx context.Context, t *runner.Target, before, no
 	case len(kept) > 0:
 		return r.refuseHalfway(ctx, t, kept)
 	case !r.Members:
-		return runner.Refusing("pki: %s trusts none of the CAs in ca_certificate", t.Host.Name).
-			Because("clients that verify the server would reject its next certificate").
-			Next(useTrustedCAHint, FolderOf(t.View).Authority()).
+		return refuseOtherCA(t.View, before[0], now[0]).
 			Next("or, if only this host was down while the CA was replaced, delete its ca.crt and run pgrun again").
 			Next("or, if the key of the old CA is lost, give the clients the old and the new CA certificate. Then delete " +
 				"ca.crt on all hosts and run site.yml on all of them")

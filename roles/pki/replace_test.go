@@ -62,8 +62,7 @@ func TestAnotherCAIsRefusedWithoutMembers(t *testing.T) {
 	h.Put(pki.AuthorityPath, string(first))
 	target, _ := c.Target(t, "db1", "pki", h, false)
 	check := func() error { return c.Action(t, "db1", "pki", "check").Do(t.Context(), target) }
-	if err := check(); !runner.IsRefused(err) || !strings.Contains(err.Error(), "db1 trusts none of the CAs in "+
-		"ca_certificate") {
+	if err := check(); !runner.IsRefused(err) || !strings.Contains(err.Error(), "the hosts trust another CA") {
 		t.Error(err)
 	}
 	h.Delete(pki.AuthorityPath)

@@ -21,7 +21,7 @@ import (
 func (r *Role) Actions() []runner.Action {
 	on := func(*runner.View) bool { return r.On() }
 	return append(r.rotationActions(),
-		runner.Action{Name: "check", Wanted: on, Unanimous: true, Do: r.checkCAChange},
+		runner.Action{Name: "check", Wanted: on, Unanimous: true, Do: r.checkTrust},
 		runner.Action{Name: "status", Show: certificateStatus},
 		runner.Action{Name: "leave", Takes: naming.Departs(), Do: deleteClientKeys},
 	)
