@@ -50,5 +50,34 @@ func TestTwoRuns(t *testing.T) {
 		t.Errorf("the output does not mention the lock:\n%s", text)
 	}
 	t.Logf("measured: a second run is refused after %.2f s", r.Took.Seconds())
+	c.Site(t, "--check").Want(t, harness.ExitLocked)
 	p.Wait(t).Want(t, 0)
+	overtakeCheck(t, c)
+}
+
+const waitingCheck = `
+- hosts: all
+  gather_facts: false
+  become: true
+  tasks:
+    - shell: touch /run/checking; while test -e /run/checking; do sleep 0.1; done
+      check_mode: false
+`
+
+// overtakeCheck starts a real run during a check. The real run must succeed, and the check must report no drift.
+func overtakeCheck(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	harness.WriteFile(t, c.Dir+"/wait.yml", waitingCheck)
+	check := harness.Start(t.Context(), t, c.Dir+"/wait.yml", "-i", c.Inventory(), "--check", "--output", "json")
+	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+		_, err := c.Hosts[0].Exec(ctx, "test", "-e", "/run/checking")
+		return err
+	})
+	c.Site(t).Want(t, 0)
+	harness.Exec(t, c.Hosts[0], "rm", "/run/checking")
+	r := check.Wait(t).Want(t, harness.ExitLocked)
+	r.WantMentions(t, "during the check", "the check has no result")
+	if changes := r.Changes(); len(changes) > 0 {
+		t.Errorf("the overtaken check reports drift: %q", changes)
+	}
 }

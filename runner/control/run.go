@@ -125,7 +125,7 @@ func (r *run) executePlan(ctx context.Context) {
 	idleUntil := 0
 	for i, planned := range plays {
 		r.refuseUnlessChecking(planned)
-		if r.isStopped() {
+		if r.isStopped() || r.isLockedOut() {
 			break
 		}
 		// An end-to-end test would only time out on a fault that the diagnosis names at once.
@@ -145,6 +145,7 @@ func (r *run) executePlan(ctx context.Context) {
 		}
 	}
 	r.reportHeldRefusals()
+	r.discardIfOvertaken(ctx)
 	r.warnOfOpenProcedure()
 	r.closeDelegates()
 	r.closeAssistants()

@@ -94,7 +94,7 @@ func (p *Plan) resolveSourceLogins(ctx context.Context) {
 func (r *run) dispatchWithSource(ctx context.Context, l *link, play playbooks.Play, request wire.Request) error {
 	if action := request.Turn; action != nil {
 		tunnels := r.plan.tunnelsFor(l.host, playbooks.RoleEntry{Role: action.Role, Action: action.Name})
-		closeTunnel, err := r.openFirstTunnel(ctx, l.host, tunnels)
+		closeTunnel, err := r.openFirstTunnel(ctx, l, tunnels)
 		if err != nil {
 			r.failHost(l, play, err)
 			return err
@@ -105,7 +105,7 @@ func (r *run) dispatchWithSource(ctx context.Context, l *link, play playbooks.Pl
 	return err
 }
 
-func (r *run) openFirstTunnel(ctx context.Context, host string, tunnels []runner.Tunnel) (func(), error) {
+func (r *run) openFirstTunnel(ctx context.Context, l *link, tunnels []runner.Tunnel) (func(), error) {
 	var failures []error
 	for _, tunnel := range tunnels {
 		server, err := r.startTunnelEnd(ctx, tunnel.Host, tunnel.Server)
@@ -113,7 +113,12 @@ func (r *run) openFirstTunnel(ctx context.Context, host string, tunnels []runner
 			failures = append(failures, fmt.Errorf("cannot read %s through %s: %w", r.plan.source, tunnel.Host, err))
 			continue
 		}
-		client, err := r.startTunnelEnd(ctx, host, append(slices.Clip(tunnel.Client), server.greeting))
+		// A check must not replace the files of a real run's tunnel.
+		if err := r.checkNotOvertaken(ctx, l); err != nil {
+			_ = server.Close()
+			return nil, err
+		}
+		client, err := r.startTunnelEnd(ctx, l.host, append(slices.Clip(tunnel.Client), server.greeting))
 		if err != nil {
 			_ = server.Close()
 			return nil, err

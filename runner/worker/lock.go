@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// LockPath is the host's lock file. It allows either one real run or any number of check-mode runs at a time. The
-// kernel releases the lock no matter how the worker exits.
+// LockPath is the host's lock file. A real run holds it, and a check only watches it. The kernel releases the lock no
+// matter how the worker exits.
 const LockPath = "/run/pgrun/lock"
 
 // orphanedSuffix is appended to the lock owner when the controller was killed or lost its connection.
@@ -35,9 +35,13 @@ func hintRoot(err error) error {
 	return err
 }
 
-// takeLock takes the host lock. Several runs in check mode can hold it at once by passing shared. If the lock is busy
-// and wait is true, takeLock retries until ctx is canceled. If wait is false, it fails at once.
-func takeLock(ctx context.Context, path, owner string, shared, wait bool) (*hostLock, error) {
+// sharedLockTimeout is how long a real run waits for a shared lock to end. A check holds one for an instant. A check of
+// pgrun 0.6.0 or earlier holds one until it ends.
+const sharedLockTimeout = 2 * time.Second
+
+// openLocked opens and locks the lock file. If another run holds the lock and wait is true, openLocked retries until
+// ctx is canceled.
+func openLocked(ctx context.Context, path string, shared, wait bool) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, hintRoot(fmt.Errorf("cannot create the lock directory: %w", err))
 	}
@@ -45,16 +49,16 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (*host
 	if err != nil {
 		return nil, hintRoot(fmt.Errorf("cannot open the lock file: %w", err))
 	}
-	for {
+	for began := time.Now(); ; {
 		err := tryFlock(f, shared)
 		if err == nil {
-			break
+			return f, nil
 		}
 		if !errors.Is(err, unix.EWOULDBLOCK) {
 			_ = f.Close()
 			return nil, fmt.Errorf("cannot lock %s: %w", path, err)
 		}
-		if !wait {
+		if !wait && (time.Since(began) > sharedLockTimeout || isHeldExclusively(f)) {
 			defer f.Close()
 			return nil, lockedError(f)
 		}
@@ -65,8 +69,20 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (*host
 		case <-time.After(250 * time.Millisecond): // poll, because a context cannot cancel a blocking flock
 		}
 	}
-	if shared {
-		owner = "a check (" + owner + ")"
+}
+
+func isHeldExclusively(f *os.File) bool {
+	if err := tryFlock(f, true); err != nil {
+		return true
+	}
+	return unix.Flock(int(f.Fd()), unix.LOCK_UN) != nil
+}
+
+// takeLock takes the host lock for a real run.
+func takeLock(ctx context.Context, path, owner string, wait bool) (*hostLock, error) {
+	f, err := openLocked(ctx, path, false, wait)
+	if err != nil {
+		return nil, err
 	}
 	if err := writeOwner(f, owner); err != nil {
 		_ = f.Close()

@@ -37,7 +37,8 @@ type session struct {
 	roles  map[string]runner.Role
 	facts  runner.Facts
 	lock   *hostLock
-	suffix string // set for a guest, which has its own lock
+	watch  *lockWatch // a check has it in place of the lock
+	suffix string     // set for a guest, which has its own lock
 	began  time.Time
 
 	firstChange sync.Once
@@ -62,7 +63,7 @@ func newSession(w Worker, box *outbox) *session {
 	s := &session{worker: w, box: box, answers: make(answers, 1), began: time.Now(), engine: &engine.Engine{
 		Host: w.Host, Begin: box.progress.begin,
 	}}
-	s.engine.Send = s.sendEvent
+	s.engine.Send = s.sendUnlessOvertaken
 	s.engine.Signer, s.engine.Reacher, s.engine.Holder, s.engine.Fetcher = s.requestCertificate, s.requestReach,
 		s.requestHold, s.fetchFile
 	return s
@@ -76,6 +77,9 @@ func (s *session) close() {
 	}
 	if s.lock != nil {
 		_ = s.lock.Close()
+	}
+	if s.watch != nil {
+		_ = s.watch.file.Close()
 	}
 }
 
@@ -98,7 +102,7 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 	case s.setup == nil:
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("received work before the setup"))}})
 	default:
-		ctx = walindex.WithRun(ctx, &s.listed)
+		ctx = walindex.WithRun(s.watch.attach(ctx), &s.listed)
 		s.handleWork(gauge.OnMoved(gauge.Shorten(ctx, s.setup.Standstill), s.box.progress.renew), r)
 	}
 }
@@ -149,7 +153,7 @@ func (s *session) replyWithDone(ctx context.Context, work func() *runner.Failure
 func (s *session) runAndReply(ctx context.Context, work func() wire.Reply) {
 	s.box.progress.begin(betweenStepsTimeout)
 	s.worked = true
-	reply := work()
+	reply := s.failIfOvertaken(work())
 	s.noteOutcome(ctx, reply)
 	s.box.progress.setIdle()
 	s.box.send(reply)
@@ -174,14 +178,8 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 	}
 	runner.Adapt(s.roles)
 	s.suffix = runner.NewView(setup.Cluster, s.findPeer(setup.Host), nil, nil, nil).Suffix()
-	// Only root can take the lock. A run with only tasks and without root skips the lock, since it cannot change anything
-	// that roles manage.
-	if !setup.Shows && !setup.Unlocked && (!setup.TasksOnly || s.worker.LockPath != LockPath || os.Geteuid() == 0) {
-		lock, err := takeLock(ctx, s.worker.LockPath+s.suffix, setup.Owner, setup.Check, setup.Wait)
-		if err != nil {
-			return err
-		}
-		s.lock = lock
+	if err := s.lockHost(ctx, setup); err != nil {
+		return err
 	}
 	s.setup, s.facts = setup, s.worker.Facts()
 	s.bundle = s.newBundleClient()
@@ -189,6 +187,20 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 		s.engine.Preview = modules.NewPreview(s.worker.Host)
 	}
 	return nil
+}
+
+// lockHost takes the host's lock for a real run, and watches it for a check.
+func (s *session) lockHost(ctx context.Context, setup *wire.Setup) (err error) {
+	switch path := s.worker.LockPath + s.suffix; {
+	case setup.Shows, setup.Unlocked:
+	case setup.TasksOnly && s.worker.LockPath == LockPath && os.Geteuid() != 0:
+		// Only root can take the lock. Without root, tasks cannot change anything that roles manage.
+	case setup.Check:
+		s.watch, err = watchLock(ctx, path, setup.Wait)
+	default:
+		s.lock, err = takeLock(ctx, path, setup.Owner, setup.Wait)
+	}
+	return err
 }
 
 // applyRoles applies roles in order and stops at the first failure.

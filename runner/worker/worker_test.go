@@ -123,7 +123,7 @@ func (b *bench) drain() {
 // over.
 func (b *bench) waitForLock(path string) {
 	b.t.Helper()
-	held, err := takeLock(b.t.Context(), path, "waiting", false, true)
+	held, err := takeLock(b.t.Context(), path, "waiting", true)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -247,7 +247,7 @@ func TestLostControllerFreesTheLockAfterTheStep(t *testing.T) {
 			<-inside
 			leave(b)
 			for said := ""; !strings.Contains(said, "its controller is gone"); time.Sleep(time.Millisecond) {
-				_, err := takeLock(t.Context(), lock, "bob", false, false)
+				_, err := takeLock(t.Context(), lock, "bob", false)
 				if err == nil {
 					t.Fatal("the lock was free during the step")
 				}
@@ -259,7 +259,7 @@ func TestLostControllerFreesTheLockAfterTheStep(t *testing.T) {
 				_ = b.in.Close()
 			}
 			<-b.ended
-			held, err := takeLock(t.Context(), lock, "bob", false, false)
+			held, err := takeLock(t.Context(), lock, "bob", false)
 			if err != nil {
 				t.Fatalf("the lock is still held: %v", err)
 			}
