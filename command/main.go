@@ -85,7 +85,7 @@ func printError(stderr io.Writer, err error) int {
 	case errors.As(err, &code):
 		return int(code)
 	case errors.As(err, &problems):
-		fmt.Fprintf(stderr, "%v\npgrun: %s; no host was contacted\n", problems, report.Count(len(problems.Problems), "problem"))
+		fmt.Fprintf(stderr, "%v\npgrun: %s; no host was contacted\n", problems, report.Count(problems.Count(), "problem"))
 		return report.ExitInvalid
 	case errors.As(err, &usage), errors.As(err, &unmade):
 		fmt.Fprintf(stderr, "pgrun: %v\n", err)

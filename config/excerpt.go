@@ -40,14 +40,20 @@ const maxShownProblems = 20
 type Error struct{ Problems []Problem }
 
 func (e *Error) Error() string {
-	var texts []string
-	for _, problem := range e.Problems[:min(len(e.Problems), maxShownProblems)] {
+	texts, others := describeAbsent(e.Problems)
+	for _, problem := range others[:min(len(others), maxShownProblems)] {
 		texts = append(texts, problem.Text())
 	}
-	if more := len(e.Problems) - maxShownProblems; more > 0 {
+	if more := len(others) - maxShownProblems; more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d more, which are shown once these are solved", more))
 	}
 	return strings.Join(texts, "\n")
+}
+
+// Count returns the number of problems, with all secrets of a missing directory as one.
+func (e *Error) Count() int {
+	texts, others := describeAbsent(e.Problems)
+	return len(texts) + len(others)
 }
 
 // Text returns the problem's message, the source line, and a caret under the column. It hides anything in that line

@@ -21,6 +21,7 @@ type Problem struct {
 	plain    bool // a secret is written inline
 
 	locked string // why encrypted data cannot be read
+	absent string // a file that is missing together with all others of its directory
 }
 
 // IsPlainSecret reports whether this is the warning about a secret written inline.
@@ -68,7 +69,9 @@ func (p Problem) dedupKey() key { return key{p.Pos.location(), p.Path, p.Message
 
 // Add adds a problem at a position. Use Pos{} for a flag, and Pos{File: ...} for a whole file.
 func (p *Problems) Add(pos Pos, path, format string, args ...any) {
-	p.addProblem(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...), locked: findLocked(args)})
+	p.addProblem(Problem{
+		Pos: pos, Path: path, Message: fmt.Sprintf(format, args...), locked: findLocked(args), absent: findAbsent(args),
+	})
 }
 
 // Warn adds a warning at a position.

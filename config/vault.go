@@ -119,6 +119,9 @@ func (f *Files) fetchVault(n *yaml.Node) (string, error) {
 
 // fetchFile returns the secret of a !file, which may be encrypted.
 func (f *Files) fetchFile(pos Pos, path string) (string, error) {
+	if isAbsentSecret(path) {
+		return "", &absentError{path}
+	}
 	if !isEncrypted(path) {
 		return secretFile(pos, path)
 	}

@@ -37,7 +37,10 @@ func ensureCA(out io.Writer, dir, name string) error {
 		_, err := fmt.Fprintf(out, "%s already exists. Use it for this cluster only: with a shared CA, hosts of one "+
 			"cluster could access the etcd of another\n", certificate)
 		return err
-	case noCertificate == nil || noKey == nil:
+	case noCertificate == nil:
+		return usagef("%s and %s belong together, but the key is missing\n%s\n"+
+			"For a new cluster, run pgrun init in another directory.", certificate, key, adviseCopy(dir))
+	case noKey == nil:
 		return usagef("%s and %s belong together, but one of them is missing: restore it, or move the other one away",
 			certificate, key)
 	}
@@ -113,8 +116,16 @@ func newPassword() string {
 
 // ExistsAlready returns the error for a file that init refuses to overwrite.
 func ExistsAlready(path string) error {
-	return usagef("%s exists already and is left as it is; name another file: pgrun init FILE. That command also "+
-		"creates ca.crt and the passwords in secrets/ next to FILE, if they are missing", path)
+	return usagef("%s exists already and is left as it is\n%s\n"+
+		"For a new cluster, name another file: pgrun init FILE. That command also creates ca.crt and the passwords in\n"+
+		"secrets/ next to FILE, if they are missing.", path, adviseCopy(filepath.Dir(path)))
+}
+
+// adviseCopy is for a user who runs init because a clone of the repository has no secrets.
+func adviseCopy(dir string) string {
+	return "If the cluster is running and you lack its secrets, copy " + filepath.Join(dir, "secrets") +
+		"/ from a colleague or from your backup.\nDo not create new secrets for a running cluster. " +
+		"New passwords lock out its clients, and cannot decrypt its backups."
 }
 
 // createFile writes a new file. O_EXCL ensures that it never writes to an existing file or through a link.
