@@ -60,6 +60,7 @@ func (d *decoder) addProblem(n *yaml.Node, path, format string, args ...any) {
 	message := cmp.Or(Unrendered(n), fmt.Sprintf(format, args...))
 	d.problems.addProblem(Problem{
 		Pos: d.files.Pos(n), Path: path, Message: message, decoding: true, locked: findLocked(args),
+		absent: findAbsent(args),
 	})
 }
 
@@ -258,7 +259,7 @@ func (d *decoder) decodeAny(n *yaml.Node, out reflect.Value, path string) {
 }
 
 func (d *decoder) untypedValue(n *yaml.Node, path string) any {
-	if isSource(n) || n.ShortTag() == tagSecret {
+	if isSource(n) || isResolved(n) {
 		var secret Secret
 		d.decodeSecret(n, reflect.ValueOf(&secret).Elem(), path)
 		return secret

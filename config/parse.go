@@ -251,7 +251,7 @@ func (w *walk) measureNode(n *yaml.Node) extent {
 // checkTag rejects unknown tags. It also rejects !secret, an internal tag that only Resolve may produce. A rejected
 // value becomes null, so that nothing uses it.
 func (w *walk) checkTag(n *yaml.Node) {
-	if isPlainTag(n) || isSource(n) && n.Tag != tagDerived || w.source.sent && n.ShortTag() == tagSecret {
+	if isPlainTag(n) || isSource(n) && n.Tag != tagDerived || w.source.sent && isResolved(n) {
 		return
 	}
 	pos := w.source.posOf(n)

@@ -35,15 +35,20 @@ const sourceSyntax = "!env NAME, !file path, !command [argv], !ssm NAME or !secr
 // a struct that contains a Secret does not reveal it.
 type Secret struct {
 	value      *string
-	unresolved bool // the source is known, but the value is not fetched yet
+	unresolved bool   // the source is known, but the value is not fetched yet
+	withheld   string // on a host: the key of a secret that the run goes without
 }
 
 // NewSecret returns a value as a Secret.
 func NewSecret(value string) Secret { return Secret{value: &value} }
 
 // Reveal returns the value, or "" if the secret is not set or not yet fetched. The controller fetches a secret only
-// when sending it to a host.
+// when sending it to a host. On a host, Reveal panics for a secret that ResolveNeeded has left out, so that an empty
+// string never takes its place.
 func (s Secret) Reveal() string {
+	if s.withheld != "" {
+		panic("this playbook uses the secret " + s.withheld + ", which could not be read: provide it, and run again")
+	}
 	if s.value == nil {
 		return ""
 	}
@@ -70,6 +75,12 @@ func (s Secret) MarshalYAML() (any, error) { return hidden, nil }
 // tagSecret marks a value fetched by Resolve. It is not allowed in files.
 const tagSecret = "!secret"
 
+// tagWithheld marks a secret that ResolveNeeded has left out. The value is its key. It is not allowed in files.
+const tagWithheld = "!withheld"
+
+// isResolved reports whether a node has replaced the source of a secret.
+func isResolved(n *yaml.Node) bool { return n.ShortTag() == tagSecret || n.ShortTag() == tagWithheld }
+
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 // isSource reports whether a node names the source of a secret.
@@ -89,6 +100,14 @@ func IsSource(n *yaml.Node) bool {
 
 // decodeSecret decodes a Secret without fetching its value from a source such as !env NAME.
 func (d *decoder) decodeSecret(n *yaml.Node, out reflect.Value, path string) {
+	if n.ShortTag() == tagWithheld {
+		secret := Secret{unresolved: true}
+		if d.sent { // the controller only validates secrets, and skips those without a value
+			secret.withheld = n.Value
+		}
+		out.Set(reflect.ValueOf(secret))
+		return
+	}
 	// A malformed secret counts as set, so that it is not also reported as missing.
 	if n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode {
 		out.Set(reflect.ValueOf(NewSecret(n.Value)))

@@ -12,52 +12,73 @@ import (
 // !secret. A relative file name is resolved against the directory of its YAML file. f fetches each source at most once.
 // The error is an *Error that lists all failures. The path argument is the key path of the node.
 func (f *Files) Resolve(ctx context.Context, n *yaml.Node, path string) (*yaml.Node, error) {
-	return f.resolveAll(ctx, n, path, func(*yaml.Node) bool { return true })
+	return f.ResolveNeeded(ctx, n, path, func(string) bool { return true })
+}
+
+// ResolveNeeded is like Resolve, but leaves out a secret that cannot be fetched unless isNeeded is true for its key
+// path. It fetches the secrets that are not needed too, because a host can mask only the values that it knows.
+func (f *Files) ResolveNeeded(
+	ctx context.Context, n *yaml.Node, path string, isNeeded func(path string) bool,
+) (*yaml.Node, error) {
+	return f.resolveAll(n, path, func(source *yaml.Node, path string) (*yaml.Node, error) {
+		made, err := f.fetchNode(ctx, source)
+		if err == nil {
+			return made, nil
+		}
+		if isNeeded(path) || ctx.Err() != nil {
+			return nil, err
+		}
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: tagWithheld, Value: path}, nil
+	})
 }
 
 // ResolveTexts is like Resolve but fetches no secrets, so the host learns only which secrets are set. Values of type
 // Text are included, because Decode has already read them.
 func (f *Files) ResolveTexts(ctx context.Context, n *yaml.Node, path string) (*yaml.Node, error) {
-	return f.resolveAll(ctx, n, path, f.wasFetched)
+	return f.resolveAll(n, path, func(source *yaml.Node, _ string) (*yaml.Node, error) {
+		if f.wasFetched(source) {
+			if made, err := f.fetchNode(ctx, source); err == nil { // whoever needed the value has reported the error
+				return made, nil
+			}
+		}
+		// a placeholder; hosts never fetch sources
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!env", Value: "UNKNOWN"}, nil
+	})
 }
 
-// fetchFilter reports whether to fetch the value of a source.
-type fetchFilter func(n *yaml.Node) bool
+// resolver returns the node that replaces a secret source such as !env NAME.
+type resolver func(source *yaml.Node, path string) (*yaml.Node, error)
 
-func (f *Files) resolveAll(ctx context.Context, n *yaml.Node, path string, shouldFetch fetchFilter) (*yaml.Node,
-	error) {
+func (f *Files) resolveAll(n *yaml.Node, path string, resolve resolver) (*yaml.Node, error) {
 	var problems Problems
-	result := f.resolveNode(ctx, n, path, shouldFetch, &problems)
+	result := f.resolveNode(n, path, resolve, &problems)
 	if err := problems.Err(); err != nil {
 		return nil, err
 	}
 	return result, nil
 }
 
-// resolveSource returns the node that replaces a secret source such as !env NAME.
-func (f *Files) resolveSource(ctx context.Context, n *yaml.Node, path string, shouldFetch fetchFilter,
-	p *Problems) *yaml.Node {
-	made := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!env", Value: "UNKNOWN"} // a placeholder; hosts never fetch sources
-	if shouldFetch(n) {
-		value, err := f.fetchOnce(ctx, n)
-		if err != nil {
-			p.Add(f.Pos(n), path, "%v", err)
-			return n
-		}
-		made = &yaml.Node{Kind: yaml.ScalarNode, Tag: tagSecret, Value: value, Style: yaml.DoubleQuotedStyle}
+func (f *Files) fetchNode(ctx context.Context, source *yaml.Node) (*yaml.Node, error) {
+	value, err := f.fetchOnce(ctx, source)
+	if err != nil {
+		return nil, err
 	}
-	f.Adopt(made, n)
-	return made
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: tagSecret, Value: value, Style: yaml.DoubleQuotedStyle}, nil
 }
 
 // resolveNode replaces the secret sources below n. Subtrees without a secret source are shared, not copied.
-func (f *Files) resolveNode(ctx context.Context, n *yaml.Node, path string, shouldFetch fetchFilter,
-	p *Problems) *yaml.Node {
+func (f *Files) resolveNode(n *yaml.Node, path string, resolve resolver, p *Problems) *yaml.Node {
 	if n == nil {
 		return nil
 	}
 	if isSource(n) {
-		return f.resolveSource(ctx, n, path, shouldFetch, p)
+		made, err := resolve(n, path)
+		if err != nil {
+			p.Add(f.Pos(n), path, "%v", err)
+			return n
+		}
+		f.Adopt(made, n)
+		return made
 	}
 	result := n
 	for i, child := range n.Content {
@@ -70,7 +91,7 @@ func (f *Files) resolveNode(ctx context.Context, n *yaml.Node, path string, shou
 		default:
 			at = JoinPath(path, n.Content[i-1].Value)
 		}
-		made := f.resolveNode(ctx, child, at, shouldFetch, p)
+		made := f.resolveNode(child, at, resolve, p)
 		if made == child {
 			continue
 		}

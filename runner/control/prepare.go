@@ -225,10 +225,6 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 		Completes: p.completes[m.host.Name], NoRestart: o.NoRestart, Unattended: o.Unattended,
 	}
 	setup.Standstill, _ = time.ParseDuration(os.Getenv(gauge.TestVariable)) // only tests set it
-	resolves := o.Inventory.Files.Resolve
-	if o.Shows { // a read-only user may not have access to the secrets
-		resolves = o.Inventory.Files.ResolveTexts
-	}
 	for _, role := range p.sectionsFor(m) {
 		section := m.host.Section(role)
 		if sent := p.sentSection(m.host.Name, role); section == nil || sent != "" {
@@ -238,7 +234,7 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 		if !p.signs[m.host.Name] { // a switchover, for example, does not need the CA key
 			section = stripControllerKeys(m.roles[role], section)
 		}
-		clear, err := resolves(ctx, section, role)
+		clear, err := p.resolveSecrets(ctx, m, role, section)
 		if err == nil {
 			setup.Sections[role], err = config.Encode(stripControllerKeys(m.roles[role], clear))
 		}
@@ -266,6 +262,9 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 func (p *Plan) sentSection(host, role string) string {
 	if p.within == nil {
 		return ""
+	}
+	if _, isListed := p.within.listUsedSecrets(); isListed {
+		return "" // the section may have a withheld secret, which fails whoever reads it
 	}
 	return p.within.setups[host].Sections[role]
 }

@@ -207,6 +207,9 @@ func (p *Plan) checkMonitorPasswords(ctx context.Context) {
 	for _, cluster := range slices.Sorted(maps.Keys(f.watchers)) {
 		for _, monitor := range f.externalMonitors(cluster) {
 			for _, m := range f.managedMembers(cluster) {
+				if !p.needsSecret(m, monitorRole+".password") {
+					continue
+				}
 				if (p.monitoring[m.host.Name] || p.monitoring[monitor.Name]) && f.secretsDiffer(ctx, m.host,
 					f.byName[monitor.Name].host, monitorRole, "password") {
 					f.roleView(m, monitorRole).Problem("password", "differs between %s and its monitor host %s, so no metrics would "+
