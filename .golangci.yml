@@ -133,6 +133,7 @@ linters:
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/internal/observed$
             - github.com/pgrun/pgrun/internal/record$
+            - github.com/pgrun/pgrun/internal/revision$
             - github.com/pgrun/pgrun/runner/internal/diagnosis$
             - github.com/pgrun/pgrun/runner/wire$
             - github.com/pgrun/pgrun/runner/report$
@@ -163,6 +164,8 @@ linters:
             - github.com/pgrun/pgrun/internal/observed$
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/history$
+            - github.com/pgrun/pgrun/internal/release$
+            - github.com/pgrun/pgrun/internal/revision$
             - github.com/pgrun/pgrun/internal/bundle
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/groups$
@@ -232,6 +235,7 @@ linters:
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/controldata$
             - github.com/pgrun/pgrun/internal/scram$
+            - github.com/pgrun/pgrun/internal/release$
             - github.com/pgrun/pgrun/internal/hostlog$
             - github.com/pgrun/pgrun/internal/pgcodes$
             - github.com/pgrun/pgrun/modules$

@@ -13,9 +13,10 @@ import (
 	"github.com/pgrun/pgrun/runner/report"
 )
 
-const historyHelp = `It lists changes of leader, boots, failed backups, and the runs of pgrun that
-changed something. A failover has its cause, with the lines that show it. The
-command changes nothing and takes no locks. The lines may hold users' data.
+const historyHelp = `It lists changes of leader, boots, failed backups, the runs of pgrun that
+changed something, and the revisions of the inventory with their keys. A
+failover has its cause, with the lines that show it. The command changes
+nothing and takes no locks. The lines may hold users' data.
 
       --since TIME         from this time (7 days before --until or now)
       --until TIME         up to this time

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/docs"
+	"github.com/pgrun/pgrun/internal/release"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 )
@@ -104,4 +105,4 @@ func (p *program) schemaCommand() *cli.Command {
 	}
 }
 
-func (p *program) buildSchema() ([]byte, error) { return schema.Build(p.registry, releaseNumber) }
+func (p *program) buildSchema() ([]byte, error) { return schema.Build(p.registry, release.Number) }

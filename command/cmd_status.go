@@ -21,6 +21,7 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/release"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -194,7 +195,7 @@ func (p *program) writePage(c *cli.Context, run statusRun, clusters []*statuspag
 			cluster.Connect = listConnectFields(access.New(inv, ports, all, chosen))
 		}
 	}
-	return statuspage.Page{Time: time.Now(), Version: releaseNumber, Clusters: clusters}.Write(p.stdout)
+	return statuspage.Page{Time: time.Now(), Version: release.Number, Clusters: clusters}.Write(p.stdout)
 }
 
 func listConnectFields(cluster access.Cluster) []statuspage.Field {

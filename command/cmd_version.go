@@ -10,10 +10,9 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/semver"
-)
 
-// releaseNumber is hard-coded, because a clone may have no tags. Between releases it ends in -dev.
-const releaseNumber = "0.7.0-dev"
+	"github.com/pgrun/pgrun/internal/release"
+)
 
 func (p *program) versionCommand() *cli.Command {
 	return &cli.Command{
@@ -31,7 +30,7 @@ func (p *program) versionCommand() *cli.Command {
 // formatVersion returns the line that `pgrun version` prints. The version must stay the second word, because the
 // release tool parses the line.
 func formatVersion() string {
-	return fmt.Sprintf("pgrun %s (%s) %s %s/%s", releaseNumber, describeCommit(buildInfo()), runtime.Version(),
+	return fmt.Sprintf("pgrun %s (%s) %s %s/%s", release.Number, describeCommit(buildInfo()), runtime.Version(),
 		runtime.GOOS, runtime.GOARCH)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostlog"
 	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/revision"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -81,8 +82,9 @@ func NewAction(show func(context.Context, *runner.Observer, Period) (runner.Stat
 	}
 }
 
-// ShowHost reports a host's boots, pgrun's runs on it and, on a member, its terms as the leader.
+// ShowHost reports a host's revisions, its boots, pgrun's runs on it and, on a member, its terms as the leader.
 func ShowHost(ctx context.Context, o *runner.Observer, p Period) (status runner.Status, err error) {
+	addRevisions(ctx, o, p, &status)
 	boots, err := readBoots(ctx, o)
 	if err != nil {
 		return status, err
@@ -99,6 +101,25 @@ func ShowHost(ctx context.Context, o *runner.Observer, p Period) (status runner.
 	record.Add(&status, terms...)
 	record.Add(&status, member)
 	return status, err
+}
+
+// RevisionLog is what a host reports of its revisions, beside those of the period.
+type RevisionLog struct {
+	Earlier int    // revisions before the period
+	Damage  string // see revision.Record
+}
+
+func addRevisions(ctx context.Context, o *runner.Observer, p Period, status *runner.Status) {
+	stored := revision.Read(ctx, o, o.Cluster)
+	log := RevisionLog{Damage: stored.Damage}
+	for _, r := range stored.Log {
+		if p.Includes(r.Time) {
+			record.Add(status, r)
+		} else if r.Time.Before(p.Since) {
+			log.Earlier++
+		}
+	}
+	record.Add(status, log)
 }
 
 // Line is the start of a message in a host's log.

@@ -102,6 +102,9 @@ type Run struct {
 	Ended    time.Time `json:"ended,omitzero"` // zero in the entry that is written at the first change
 	Changed  int       `json:"changed,omitempty"`
 	Failed   bool      `json:"failed,omitempty"`
+	// The releases that log their number also log whether the controller has reported the end of the run.
+	Release    string `json:"release,omitempty"`
+	IsFinished bool   `json:"finished,omitempty"`
 }
 
 // LogCommand returns the command that writes the run to journald.

@@ -44,6 +44,8 @@ type link struct {
 	calling     sync.Mutex                  // held while a request is in flight
 	progress    progress
 	downtime    *runner.Failure // see wire.Ready
+	release     string          // likewise
+	applied     []byte          // the body of Ready
 
 	once    sync.Once
 	closed  chan struct{} // closed when the controller has closed the connection
@@ -285,7 +287,7 @@ func (l *link) sendSetup(ctx context.Context, peers [][]runner.Peer, setup wire.
 	case reply.Ready.Failure != nil:
 		return &workerFailure{reply.Ready.Failure}
 	}
-	l.downtime = reply.Ready.Downtime
+	l.downtime, l.release, l.applied = reply.Ready.Downtime, reply.Ready.Release, reply.Body
 	return nil
 }
 

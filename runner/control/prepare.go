@@ -40,7 +40,8 @@ type Plan struct {
 	source         string            // the cluster that this run only reads; "": none
 	ungroupedHosts []string          // hosts that built-in plays skip because no role uses their groups
 
-	bundles bundles
+	bundles   bundles
+	overrides revisionOverrides
 
 	planner     *plan.Planner // nil without tasks
 	assignments map[assignmentKey]*plan.Assignment

@@ -188,7 +188,9 @@ func (r *run) relayResponder(to string) responder {
 		if !r.plan.mayRelay() || asked.Host == to || !slices.Contains(r.plan.Hosts, asked.Host) {
 			return nil, protocolError("a request for a file of %.40q, which this run does not relay", asked.Host)
 		}
-		return func() ([]byte, error) { return r.fetchFile(asked) }, nil
+		return func() ([]byte, error) {
+			return r.callForBody(context.Background(), asked.Host, wire.Request{Relay: &asked})
+		}, nil
 	}
 }
 
@@ -208,23 +210,6 @@ func (p *Plan) mayRelay() bool {
 		}
 	}
 	return false
-}
-
-func (r *run) fetchFile(asked wire.Relay) ([]byte, error) {
-	links := r.activeLinks([]string{asked.Host})
-	if len(links) == 0 {
-		return nil, fmt.Errorf("%s has left the run", asked.Host)
-	}
-	reply, err := links[0].call(context.Background(), wire.Request{Relay: &asked})
-	switch {
-	case err != nil:
-		return nil, err
-	case reply.Done == nil:
-		return nil, wire.ErrFrame
-	case reply.Done.Failure != nil:
-		return nil, &workerFailure{reply.Done.Failure}
-	}
-	return reply.Body, nil
 }
 
 // validateOneCluster reports a problem if the run spans several clusters but has a single-cluster action. It does

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"gopkg.in/yaml.v3"
@@ -125,4 +126,23 @@ func (r *reachHandler) probeConnection() ([]byte, error) {
 	}
 	_ = stream.Close()
 	return nil, nil
+}
+
+// callForBody sends a request that is no part of a play, and returns the body of the reply. A failure does not take the
+// host out of the run.
+func (r *run) callForBody(ctx context.Context, host string, request wire.Request) ([]byte, error) {
+	links := r.activeLinks([]string{host})
+	if len(links) == 0 {
+		return nil, fmt.Errorf("%s has left the run", host)
+	}
+	reply, err := links[0].call(ctx, request)
+	switch {
+	case err != nil:
+		return nil, err
+	case reply.Done == nil:
+		return nil, wire.ErrFrame
+	case reply.Done.Failure != nil:
+		return nil, &workerFailure{reply.Done.Failure}
+	}
+	return reply.Body, nil
 }

@@ -108,6 +108,7 @@ func (r *run) executePlan(ctx context.Context) {
 	r.connectHosts(r.plan.Hosts)
 	if r.options.Shows {
 		r.collectStatus(ctx)
+		r.noteMixedReleases()
 		r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
 		return
 	}
@@ -118,6 +119,7 @@ func (r *run) executePlan(ctx context.Context) {
 	r.guardDowntime()
 	r.guardSplitBrain(ctx)
 	r.guardProcedures(ctx)
+	reviews := r.reviewChanges(ctx)
 	plays := slices.DeleteFunc(slices.Clone(r.plan.Plays), func(p PlannedPlay) bool {
 		return len(p.Hosts) == 0 ||
 			len(r.splitPlay(p.Play)) == 0
@@ -135,6 +137,7 @@ func (r *run) executePlan(ctx context.Context) {
 		if i >= idleUntil {
 			idleUntil = i + r.countIdlePlays(ctx, plays[i:])
 		}
+		r.beginRevisions(ctx, reviews, planned)
 		planned.isIdle = i < idleUntil
 		left := len(r.activeLinks(planned.Hosts))
 		r.runPlay(ctx, planned, runner.Event{Event: runner.EventPlay, Play: planned.Play.Name, Number: i + 1, Of: len(plays)})
@@ -151,7 +154,19 @@ func (r *run) executePlan(ctx context.Context) {
 	r.closeAssistants()
 	r.diagnoseClusters(ctx)
 	r.reportDiagnosis()
+	r.endRevisions(ctx, reviews)
+	r.announceEnd()
 	r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
+}
+
+// announceEnd lets the hosts that log the run tell its end from a killed controller.
+func (r *run) announceEnd() {
+	summary := r.summary()
+	r.forEach(r.activeLinks(r.plan.Hosts), func(l *link) {
+		if summary.Hosts[l.host].Changed > 0 && !summary.Check && !summary.Kinds[runner.KindInterrupted] {
+			_ = l.send(wire.Request{Finished: true}) // a lost host logs that it has seen no end
+		}
+	})
 }
 
 // waitForEnd stops the run if the operator requests it. It returns when the run has ended, or soon after ctx is
@@ -305,8 +320,9 @@ func (r *run) openLink(ctx context.Context, host string) (*link, error) {
 	may[wire.AskRelay], may[wire.AskEcho] = r.relayResponder(host), r.echoFile
 	may[consult.Kind] = r.consultResponder(host)
 	r.addBundleResponders(host, may)
-	return r.startWorker(ctx, connection, may, r.plan.peerFrames(host), r.plan.setups[host],
-		r.plan.findRootNeed(host))
+	setup := r.plan.setups[host]
+	setup.WantsState = r.plan.keepsRevisions(host)
+	return r.startWorker(ctx, connection, may, r.plan.peerFrames(host), setup, r.plan.findRootNeed(host))
 }
 
 // startWorker starts a worker and sends it its setup. Over SSH it is root, whatever the need.

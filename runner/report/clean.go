@@ -16,7 +16,7 @@ import (
 func Clean(e runner.Event) runner.Event {
 	e.Host, e.Play, e.Role, e.Action, e.Step = cleanLine(e.Host), cleanLine(e.Play), cleanLine(e.Role),
 		cleanLine(e.Action), cleanLine(e.Step)
-	e.State = runner.State(cleanLine(string(e.State)))
+	e.State, e.Change = runner.State(cleanLine(string(e.State))), cleanChange(e.Change)
 	if head, found := strings.CutSuffix(e.Why, e.Finding.Advice.String()); found { // cleaning may change the quoting
 		e.Why = head + e.Finding.Advice.MapStrings(cleanText).String()
 	}

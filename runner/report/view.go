@@ -43,6 +43,8 @@ type view struct {
 	headings      int // how many have been shown
 	hiddenChanges int // counted by the recap, but shown only with -v
 
+	keys []runner.KeyChange // of the list that is being reported
+
 	// These are shown before the recap.
 	reports  remarks
 	warnings remarks
@@ -80,6 +82,8 @@ func (v *view) handleEvent(e runner.Event) string {
 	case runner.EventStep:
 		v.countStep(e)
 		return v.formatStep(e)
+	case runner.EventChange:
+		return v.formatChanges(e)
 	case runner.EventHost:
 		return v.formatHostEvent(e)
 	case runner.EventNote:

@@ -37,6 +37,12 @@ type Request struct {
 	// Failed is sent with every work request. It names the hosts of the cluster that have failed or are unreachable.
 	Failed []string `json:"failed,omitempty"`
 
+	// ReadRevisions is answered by Done, with the host's revision.Record as the body. WriteRevisions has one as its Body.
+	ReadRevisions  bool `json:"read_revisions,omitempty"`
+	WriteRevisions bool `json:"write_revisions,omitempty"`
+	// Finished says that the run has come to its end, and was not interrupted. It has no answer.
+	Finished bool `json:"finished,omitempty"`
+
 	Relay  *Relay `json:"relay,omitempty"` // answered by Done, with the file as the body
 	Parked Parked `json:"parked,omitzero"` // sent with every work request
 
@@ -85,6 +91,9 @@ type Setup struct {
 	Completes    bool `json:"completes,omitempty"`
 	NoRestart    bool `json:"no_restart,omitempty"`
 	Unattended   bool `json:"unattended,omitempty"`
+
+	// WantsState asks for the host's revision.Record, without the log, as the body of Ready.
+	WantsState bool `json:"wants_state,omitempty"`
 
 	// TasksOnly is set for a host without roles in this run. Its last-run metrics are not updated.
 	TasksOnly bool `json:"tasks_only,omitempty"`
@@ -219,6 +228,8 @@ type Ready struct {
 	Failure *runner.Failure `json:"failure,omitempty"` // the host is locked, or a section does not decode
 	// Downtime is the refusal for a run that needs the host in service.
 	Downtime *runner.Failure `json:"downtime,omitempty"`
+	// Release is the release of pgrun that has set the host up, or "".
+	Release string `json:"release,omitempty"`
 }
 
 // Done ends an Apply, a Turn or a Show.

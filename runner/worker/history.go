@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/release"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
 )
@@ -33,6 +34,7 @@ func (s *session) logRun(ended time.Time) {
 	run := history.Run{
 		ID: fmt.Sprintf("%x", id[:8]), Cluster: s.setup.Cluster, Playbook: s.setup.Playbook, User: s.setup.User,
 		Login: s.worker.Login, Began: runner.Began(runner.WithBegan(context.Background(), s.began)), Ended: ended,
+		Release: release.Number, IsFinished: s.isFinished,
 	}
 	if !ended.IsZero() {
 		run.Changed, run.Failed = s.engine.Changed, s.unfinished || s.refused

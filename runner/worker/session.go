@@ -54,6 +54,7 @@ type session struct {
 	worked     bool          // the controller has asked for work
 	unfinished bool          // work on this host was left unfinished
 	refused    bool          // work was refused here
+	isFinished bool          // see wire.Request.Finished
 
 	listed  walindex.Run
 	foreign error // the refusal for a host that was somebody else's at the setup
@@ -98,9 +99,13 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 	case r.Peers != nil:
 		s.peers = append(s.peers, r.Peers...)
 	case r.Setup != nil:
-		s.box.send(wire.Reply{Ready: s.answerSetup(ctx, r.Setup)})
+		s.box.send(s.addAppliedState(ctx, s.answerSetup(ctx, r.Setup)))
 	case s.setup == nil:
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("received work before the setup"))}})
+	case r.ReadRevisions || r.WriteRevisions:
+		s.box.send(s.serveRevisions(ctx, r))
+	case r.Finished:
+		s.isFinished = true
 	default:
 		ctx = walindex.WithRun(s.watch.attach(ctx), &s.listed)
 		s.handleWork(gauge.OnMoved(gauge.Shorten(ctx, s.setup.Standstill), s.box.progress.renew), r)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/history"
 	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/revision"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
 )
@@ -24,6 +25,8 @@ type host struct {
 	boots                    []history.Boot
 	runs                     []history.Run
 	jobs                     []history.FailedJob
+	revisions                []revision.Revision
+	revisionLog              history.RevisionLog
 	warnings                 []Warning
 }
 
@@ -109,6 +112,10 @@ func (c *Collector) addRecord(h *host, e runner.Event) {
 	if patroni, ok := record.Parse[history.Patroni](e); ok {
 		h.patroni = patroni
 	}
+	if log, ok := record.Parse[history.RevisionLog](e); ok {
+		h.revisionLog = log
+	}
+	appendRecord(&h.revisions, e)
 	appendRecord(&h.terms, e)
 	appendRecord(&h.boots, e)
 	appendRecord(&h.runs, e)

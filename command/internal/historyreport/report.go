@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/revision"
 )
 
 // Report is the history of one cluster.
@@ -18,6 +19,8 @@ type Report struct {
 	Entries  []Entry // oldest first
 	Earlier  int     // promotions in Patroni's history before the period
 	Warnings []Warning
+	// EarlierRevisions is the number of revisions before the period.
+	EarlierRevisions int
 	// Unasked are the hosts that --limit or --local has left out.
 	Unasked []string
 }
@@ -40,6 +43,7 @@ const (
 	KindBoot       Kind = "boot"
 	KindBackup     Kind = "backup-failed"
 	KindRun        Kind = "run"
+	KindRevision   Kind = "revision"
 )
 
 // Entry is one thing that happened. Its JSON is that of `pgrun history --output json`.
@@ -57,7 +61,8 @@ type Entry struct {
 	Lines         []Quote  `json:"lines,omitempty"`
 	During        *Starter `json:"during,omitempty"` // the run that was under way
 
-	Run *Run `json:"run,omitempty"`
+	Run      *Run               `json:"run,omitempty"`
+	Revision *revision.Revision `json:"revision,omitempty"`
 
 	lost time.Time // when the old leader stopped to serve
 }
@@ -98,9 +103,13 @@ type Run struct {
 	Changed int       `json:"changed"`
 	Failed  bool      `json:"failed"`
 	Ended   time.Time `json:"ended,omitzero"` // zero unless every host has logged an end
+	Release string    `json:"release,omitempty"`
+	// IsInterrupted is set if the run was stopped or killed between two steps.
+	IsInterrupted bool `json:"interrupted,omitempty"`
 
-	id   string
-	last time.Time // of any host's entry
+	isFinished bool
+	id         string
+	last       time.Time // of any host's entry
 }
 
 // Warning says what the report lacks.
@@ -113,11 +122,12 @@ type Warning struct {
 func (c *cluster) buildReport() Report {
 	runs := c.listRuns()
 	entries := slices.Concat(runs, c.listLeaderEntries(runs), c.listHostEntries(runs), c.listCrashes(runs))
-	entries = append(entries, c.listRestores(entries)...)
+	entries = slices.Concat(entries, c.listRestores(entries), c.listRevisions())
 	slices.SortStableFunc(entries, func(a, b Entry) int {
 		return c.correct(a.Host, a.Time).Compare(c.correct(b.Host, b.Time))
 	})
 	r := Report{Cluster: c.name, Period: c.period, Warnings: c.listWarnings()}
+	c.addRevisionLogs(&r)
 	for _, e := range entries {
 		if c.period.Includes(c.correct(e.Host, e.Time)) || e.Kind == KindNoLeader {
 			e.Time, e.Text = e.Time.UTC(), cmp.Or(e.Text, e.describeChange())
@@ -178,7 +188,7 @@ func (c *cluster) listRuns() (entries []Entry) {
 		for _, r := range h.runs {
 			i := slices.IndexFunc(entries, func(e Entry) bool { return e.Run.id == r.ID })
 			if i < 0 {
-				run := &Run{Starter: Starter{r.Playbook, r.User, r.Login}, id: r.ID}
+				run := &Run{Starter: Starter{r.Playbook, r.User, r.Login}, Release: r.Release, id: r.ID}
 				i, entries = len(entries), append(entries, Entry{Time: c.correct(h.name, r.Began), Kind: KindRun, Run: run})
 			}
 			entries[i].addRun(h, r)
@@ -191,6 +201,7 @@ func (c *cluster) listRuns() (entries []Entry) {
 	for i, e := range entries {
 		if !unended[e.Run.id] {
 			e.Run.Ended = e.Run.last.UTC()
+			e.Run.IsInterrupted = e.Run.Release != "" && !e.Run.isFinished && !e.Run.Failed
 		}
 		entries[i].Text = e.describeRun()
 	}
@@ -205,6 +216,7 @@ func (e *Entry) addRun(h *host, r history.Run) {
 		e.Run.Hosts = append(e.Run.Hosts, h.name)
 	}
 	e.Run.Changed, e.Run.Failed = e.Run.Changed+r.Changed, e.Run.Failed || r.Failed
+	e.Run.isFinished = e.Run.isFinished || r.IsFinished
 	e.Run.last = later(e.Run.last, later(r.Began, r.Ended).Add(-h.ahead))
 }
 

@@ -57,6 +57,8 @@ func (e Entry) describeRun() string {
 	text += fmt.Sprintf(": %s on %s in %s", report.Count(r.Changed, "change"), hosts, formatDuration(r.Ended.Sub(e.Time)))
 	if r.Failed {
 		text += "; it failed"
+	} else if r.IsInterrupted {
+		text += "; it was interrupted"
 	}
 	return text
 }
@@ -84,7 +86,7 @@ func (e Entry) ListRemarks() (remarks []string) {
 	if e.During != nil {
 		remarks = append(remarks, "during "+e.During.String())
 	}
-	return remarks
+	return append(remarks, listKeys(e.Revision)...)
 }
 
 // Format returns the line as `pgrun history` shows it.
@@ -141,6 +143,10 @@ func (r Report) formatText(text *strings.Builder, zone *time.Location) {
 		for _, q := range e.Lines {
 			fmt.Fprintf(text, "      %s\n", q.Format(zone))
 		}
+	}
+	if r.EarlierRevisions > 0 {
+		fmt.Fprintf(text, "The hosts have %s from before that time: --since shows more.\n",
+			report.Count(r.EarlierRevisions, "revision"))
 	}
 	if r.Earlier > 0 {
 		fmt.Fprintf(text, "Patroni's history has %s before that time: --since shows more.\n",

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/release"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -23,7 +24,7 @@ const (
 	// group. /usr/lib/pgrun is not used because pgrun's own package owns it.
 	installDir = "/usr/libexec/pgrun"
 	// Path is where the binary is. Every user can run it.
-	Path = installDir + "/pgrun"
+	Path = release.Binary
 	// originPath is a symlink to the file that Path was copied from. It lets later runs skip comparing the contents of the
 	// two files.
 	originPath     = installDir + "/origin"
@@ -161,6 +162,9 @@ func installBinary(ctx context.Context, h modules.Host, source string) error {
 		return err
 	}
 	if err := h.MakeDir(ctx, installDir, modules.Root(0o755)); err != nil {
+		return err
+	}
+	if err := release.Stamp(ctx, h, len(binary)); err != nil { // first, since an equal binary is not installed again
 		return err
 	}
 	content := modules.Content{Path: Path, Data: binary, Attributes: modules.Root(0o755)}

@@ -1,0 +1,141 @@
+package revision
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/config"
+)
+
+// Checkout tells the age of an inventory's files. Without git, or where git fails, it goes by the files' times.
+type Checkout struct {
+	directory string
+	answers   map[string]gitAnswer // by arguments
+}
+
+type gitAnswer struct {
+	output string
+	isOK   bool
+}
+
+// OpenCheckout returns the checkout of an inventory's directory. It runs git only when it is asked something.
+func OpenCheckout(directory string) *Checkout {
+	return &Checkout{directory: directory, answers: map[string]gitAnswer{}}
+}
+
+const gitTimeout = 10 * time.Second
+
+// runGit runs a command that only reads. No setting of the repository may make it start a monitor, or fetch.
+func (c *Checkout) runGit(args ...string) gitAnswer {
+	id := strings.Join(args, "\x00")
+	if answer, isKnown := c.answers[id]; isKnown {
+		return answer
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), gitTimeout)
+	defer cancel()
+	options := []string{"--no-optional-locks", "--literal-pathspecs", "-c", "core.fsmonitor=", "-c", "log.showSignature=no"}
+	command := exec.CommandContext(ctx, "git", append(options, args...)...)
+	command.Dir, command.Env, command.WaitDelay = c.directory, append(os.Environ(), "GIT_NO_LAZY_FETCH=1"), time.Second
+	output, err := command.Output()
+	c.answers[id] = gitAnswer{strings.TrimSpace(string(output)), err == nil}
+	return c.answers[id]
+}
+
+// findLastCommit returns the last commit that has touched one of the files, or any file. In a shallow clone it may be a
+// later one.
+func (c *Checkout) findLastCommit(files ...string) (commit string, at time.Time) {
+	answer := c.runGit(append([]string{"log", "-1", "--first-parent", "--format=%H %ct", "--"}, files...)...)
+	commit, text, _ := strings.Cut(answer.output, " ")
+	seconds, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return "", at
+	}
+	return commit, time.Unix(seconds, 0).UTC()
+}
+
+// AddCommit completes the origin of a run with the checkout's commit, if git has one of the inventory's files.
+func (c *Checkout) AddCommit(o *Origin, inv Inventory) {
+	top := c.runGit("rev-parse", "--show-cdup")
+	files := slices.DeleteFunc(inv.listOpenedFiles(), func(file string) bool {
+		return strings.HasPrefix(file, top.output+"../") // git rejects a path outside the repository
+	})
+	if !top.isOK || c.runGit(append([]string{"ls-files", "--"}, files...)...).output == "" {
+		return
+	}
+	o.Commit, o.CommitTime = c.findLastCommit()
+	o.IsModified = o.Commit != "" && c.runGit(append([]string{"status", "--porcelain", "--"}, files...)...).output != ""
+}
+
+// isCommitted reports whether the files are just as the last commit has them. One that is missing in both counts.
+func (c *Checkout) isCommitted(files []string) bool {
+	if len(files) == 0 {
+		return false
+	}
+	args := []string{"status", "--porcelain", "--ignored", "--untracked-files=all", "--"}
+	for _, file := range files {
+		args = append(args, c.followLinks(file))
+	}
+	answer := c.runGit(args...)
+	return answer.isOK && answer.output == ""
+}
+
+// followLinks returns the file that has the content. To git, a link does not change when its target does.
+func (c *Checkout) followLinks(file string) string {
+	if target, err := filepath.EvalSymlinks(config.Absolute(c.directory, file)); err == nil {
+		return target
+	}
+	return file
+}
+
+func (c *Checkout) containsCommit(commit string) bool {
+	isHash := commit != "" && strings.Trim(commit, "0123456789abcdef") == ""
+	return isHash && c.runGit("merge-base", "--is-ancestor", commit, "HEAD").isOK
+}
+
+// proveOlder says why a file cannot know of a revision, or returns "".
+func (c *Checkout) proveOlder(file string, by Origin, wasCommitted bool) string {
+	if !c.isCommitted([]string{file}) {
+		return c.proveOlderByTime(file, by.Time)
+	}
+	limit, isShallow := by.Time, c.runGit("rev-parse", "--is-shallow-repository").output == "true"
+	if wasCommitted && isShallow {
+		// The revision's commit may be an ancestor that was not fetched: a revert can wait in a queue behind its run.
+		limit = by.CommitTime
+	}
+	commit, at := c.findLastCommit(c.followLinks(file))
+	if commit == "" {
+		_, err := os.Lstat(config.Absolute(c.directory, file))
+		if _, head := c.findLastCommit(); errors.Is(err, fs.ErrNotExist) && wasCommitted && head.Before(limit) {
+			return file + " is in no commit of this checkout"
+		}
+		return c.proveOlderByTime(file, limit) // it is in a submodule, or was ignored
+	}
+	if at.Before(limit) {
+		return file + " was last committed at " + formatTime(at)
+	}
+	return ""
+}
+
+func (c *Checkout) proveOlderByTime(file string, limit time.Time) string {
+	path, fact := config.Absolute(c.directory, file), file+" was last modified at "
+	info, err := os.Stat(path)
+	for ; errors.Is(err, fs.ErrNotExist); info, err = os.Stat(path) { // a deletion changes the directory
+		path, fact = filepath.Dir(path), file+" has been missing since "
+	}
+	if err != nil {
+		return ""
+	}
+	const firstRealYear = 2001 // archives and images that are reproducible give all files an earlier time
+	if at := info.ModTime(); at.Year() >= firstRealYear && at.Before(limit) {
+		return fact + formatTime(at)
+	}
+	return ""
+}
