@@ -35,7 +35,8 @@ const describeHost = `systemctl show -p InvocationID -p ActiveState -p UnitFileS
 find /etc /usr/libexec -type f -printf '%p %T@\n' | sort | md5sum
 find /opt/theirs /var/lib/etcd /var/lib/postgresql -maxdepth 2 -type d | sort`
 
-var harmfulAdvice = regexp.MustCompile(`systemctl|pg_dropcluster|\b(rm|mv|kill) |(stop|move|remove|delete) (it|that)`)
+var harmfulAdvice = regexp.MustCompile(
+	`(?i)systemctl|pg_dropcluster|\b(rm|mv|kill) |(stop|move|remove|delete) (it|that)`)
 
 // TestForeignCluster points pgrun at servers that it did not set up.
 func TestForeignCluster(t *testing.T) {

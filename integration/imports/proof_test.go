@@ -51,7 +51,7 @@ func (m migration) awaitFault(t *testing.T, text string, more ...string) {
 	t.Helper()
 	var r harness.Result
 	harness.Eventually(t, 2*time.Minute, func(context.Context) error {
-		if r = m.run(t, "status"); !strings.Contains(r.Output(), text) {
+		if r = m.run(t, "status"); !r.Mentions(text) {
 			return fmt.Errorf("status lacks %q:\n%s", text, r.Stdout+r.Stderr)
 		}
 		return nil

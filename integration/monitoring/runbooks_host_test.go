@@ -36,7 +36,7 @@ done`, etcdctl)
 
 // emptyEtcd follows the runbook, with the command that pgrun status shows.
 func (c *faultLab) emptyEtcd(t *testing.T) {
-	shown := harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).Stdout
+	shown := harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).Output()
 	found := regexp.MustCompile("`(sudo etcdctl[^`]*)\\sget\\s").FindStringSubmatch(shown)
 	if found == nil {
 		t.Fatalf("no command that lists the keys:\n%s", shown)

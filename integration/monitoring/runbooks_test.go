@@ -28,7 +28,7 @@ func TestRunbooks(t *testing.T) {
 	c.checkSecondLeader(t)
 	checkAlertClears(t, c.mon, paused, func() { // the former second leader is still stopped
 		harness.Run(t, "resume.yml", "-i", c.Inventory()).Want(t, harness.ExitRefused).
-			WantMentions(t, "the cluster is unhealthy", c.rogue.Name+" patroni: Patroni is inactive")
+			WantMentions(t, "the cluster is unhealthy", c.rogue.Name+": Patroni is inactive")
 	})
 	c.rebuildRogue(t)
 	c.checkWatchdog(t)

@@ -124,7 +124,7 @@ func TestPage(t *testing.T) {
 			"Can write", "Can fail over", "became the first leader", "site.yml by ",
 		},
 		boxes: []string{"virtual IP held by lb", "lb2 balancer PgBouncer.* writes to " + leader.Name, leader.Name + " leader",
-			`replica streaming, lag \d.* MB commits wait`, "etcd leader", "backup1 repository restorable"},
+			`replica streaming, lag \d.* MB synchronous`, "etcd leader", "backup1 repository restorable"},
 	})
 	checkPage(t, "audit", writePage(t, c, "audit", harness.ExitRefused), expectation{
 		headings: []string{"The audit has not passed", "✕ Audit"},

@@ -38,10 +38,10 @@ func TestLanguage(t *testing.T) {
 	}
 	awaitStatus := func(t *testing.T, texts ...string) {
 		harness.Eventually(t, 2*time.Minute, func(context.Context) error {
-			output := run(t, "status").Output()
+			status := run(t, "status")
 			for _, text := range texts {
-				if !strings.Contains(output, text) {
-					return fmt.Errorf("status lacks %q: %s", text, output)
+				if !status.Mentions(text) {
+					return fmt.Errorf("status lacks %q: %s", text, status.Stdout)
 				}
 			}
 			return nil

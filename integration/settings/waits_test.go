@@ -101,7 +101,7 @@ func awaitStatusCause(t *testing.T, c *harness.Cluster, cause string) {
 	t.Helper()
 	harness.Eventually(t, time.Minute, func(context.Context) error {
 		r := harness.Run(t, "status", "-i", c.Inventory())
-		if r.Code != harness.ExitRefused || !strings.Contains(strings.Join(strings.Fields(r.Stdout), " "), cause) {
+		if r.Code != harness.ExitRefused || !r.Mentions(cause) {
 			return errors.New(r.Stdout + r.Stderr)
 		}
 		t.Log(r.Stdout)

@@ -83,7 +83,7 @@ func (m membersLab) awaitStatus(t *testing.T, texts ...string) (status harness.R
 	harness.Eventually(t, 40*time.Second, func(context.Context) error {
 		status = harness.Run(t, "status", "-i", m.Inventory())
 		for _, text := range texts {
-			if !strings.Contains(status.Output(), text) {
+			if !status.Mentions(text) {
 				return fmt.Errorf("the status lacks %q:\n%s", text, status.Stdout)
 			}
 		}

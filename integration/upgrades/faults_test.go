@@ -62,7 +62,7 @@ func checkLagRefused(t *testing.T, u *upgradelab.Upgrade) {
 func awaitRefusal(t *testing.T, u *upgradelab.Upgrade, why string) {
 	t.Helper()
 	harness.Eventually(t, 30*time.Second, func(context.Context) error {
-		if r := u.Run(t, "--check"); !strings.Contains(r.Stdout, why) {
+		if r := u.Run(t, "--check"); !r.Mentions(why) {
 			return fmt.Errorf("exit %d without %q", r.Code, why)
 		}
 		return nil

@@ -79,7 +79,7 @@ func killAtEachStep(t *testing.T, u *upgradelab.Upgrade) {
 			if running := u.RunningVersion(t); len(running) > 0 {
 				t.Errorf("a rehearsal has started %s", running[0].Name)
 			}
-			if r := harness.Run(t, "status", "-i", u.Inventory()); strings.Contains(r.Stdout, "` to start it") {
+			if r := harness.Run(t, "status", "-i", u.Inventory()); r.Mentions("to start it") {
 				t.Errorf("the status suggests a command that is refused:\n%s", r.Stdout)
 			}
 			rebootHosts(t, u, "db1", "db2", "db3")

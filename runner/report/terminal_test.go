@@ -102,9 +102,8 @@ func TestTerminalWrapsProse(t *testing.T) {
              words that do not fit on one line of
              this terminal
              play:       etcd
-             what to do: unbreakablexxxxxxxxxxxxxx
-                         xxxxxxxxxxxxxxxxxxxxxxxxx
-                         x
+             Unbreakablexxxxxxxxxxxxxxxxxxxxxxxxxx
+             xxxxxxxxxxxxxx.
 `
 	if got := strings.TrimPrefix(out.String(), "\r\x1b[J"); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)

@@ -68,7 +68,7 @@ func renderEvents(t *testing.T, o Options, events []runner.Event) string {
 func TestPlain(t *testing.T) {
 	want := `  note       using the built-in site.yml
   unreachable  db-eins  dial tcp 10.0.0.1:22: i/o timeout
-             what to do: is it up?
+             Is it up?
 
 PLAY etcd
   changed    db1      etcd: file /etc/etcd/etcd.yml  1.5 s
@@ -81,8 +81,8 @@ PLAY etcd
              output:
 ` + strings.Repeat("             | old\n", 18) + `             | RECAP
              | last
-             what to do: look at journalctl -u etcd.service
-                         and run again
+             Look at journalctl -u etcd.service
+             and run again
   2 steps unchanged, 1 skipped on 2 hosts  (6.0 s)
 
 RECAP
