@@ -99,7 +99,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 	members := t.Group("postgres")
 	if len(members) == 0 {
-		t.Skip(ctx, oneWriter, "no host in the group postgres")
+		t.SkipQuietly(ctx, oneWriter, "no host in the group postgres")
 		return nil
 	}
 	met := func(ctx context.Context, o modules.Reader) (string, error) {

@@ -27,7 +27,7 @@ func ensureRotation(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if timer.LoadState == "masked" {
-		t.Skip(ctx, "rotation of logs", rotateTimer+" is masked")
+		t.SkipQuietly(ctx, "rotation of logs", rotateTimer+" is masked")
 		return nil
 	}
 	if timer.LoadState != "loaded" && isOffline(t.View) {

@@ -42,7 +42,7 @@ func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 		return removeTimeServers(ctx, t)
 	}
 	if t.Facts.Container {
-		t.Skip(ctx, "time servers", "a container uses its machine's clock")
+		t.SkipQuietly(ctx, "time servers", "a container uses its machine's clock")
 		return nil
 	}
 	for _, other := range []string{"ntpsec.service", "ntp.service", "openntpd.service"} {
@@ -51,7 +51,7 @@ func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 		if unit.Running() {
-			t.Skip(ctx, "time servers", other+" sets the clock, and pgrun does not configure it")
+			t.SkipQuietly(ctx, "time servers", other+" sets the clock, and pgrun does not configure it")
 			t.Warn("os.time_servers: %s sets the clock, but pgrun does not configure that daemon. "+
 				"List the servers in that daemon's configuration, or remove its package and run again", other)
 			return nil

@@ -25,12 +25,12 @@ func (r *Role) applyHugePages(ctx context.Context, t *runner.Target) error {
 		return t.Ensure(ctx, modules.Service{Name: hugePagesUnit, Stopped: true, Disabled: true})
 	}
 	if t.Facts.Container {
-		t.Skip(ctx, "transparent huge pages", "a container shares its kernel with others")
+		t.SkipQuietly(ctx, "transparent huge pages", "a container shares its kernel with others")
 		return nil
 	}
 	_, err := t.Lstat(ctx, hugePagesSetting)
 	if errors.Is(err, fs.ErrNotExist) {
-		t.Skip(ctx, "transparent huge pages", "this kernel has none")
+		t.SkipQuietly(ctx, "transparent huge pages", "this kernel has none")
 		return nil
 	}
 	if err != nil {

@@ -119,7 +119,8 @@ func dropMachineSettings(ctx context.Context, t *runner.Target, values map[strin
 		}
 	}
 	if len(left) > 0 {
-		t.Skip(ctx, "kernel settings of the machine", "a container shares its kernel with others: "+strings.Join(left, ", "))
+		t.SkipQuietly(ctx, "kernel settings of the machine",
+			"a container shares its kernel with others: "+strings.Join(left, ", "))
 	}
 }
 
@@ -185,7 +186,7 @@ func (r *Role) dropOvercommit(ctx context.Context, t *runner.Target, values map[
 	}
 	delete(values, overcommit)
 	delete(values, overcommitRatio)
-	t.Skip(ctx, "strict overcommit of memory", why+", or set a value in os.sysctl ("+overcommit+")")
+	t.SkipQuietly(ctx, "strict overcommit of memory", why+", or set a value in os.sysctl ("+overcommit+")")
 	return nil
 }
 

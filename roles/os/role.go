@@ -106,7 +106,8 @@ func (r *Role) applyNames(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if mounted {
-		t.Skip(ctx, hostsBlock("", nil).String(), hostsFile+" is mounted by the container's runtime and cannot be replaced")
+		t.SkipQuietly(ctx, hostsBlock("", nil).String(),
+			hostsFile+" is mounted by the container's runtime and cannot be replaced")
 		return nil
 	}
 	return t.Ensure(ctx, hostsBlock(t.Cluster, t.Peers()))
@@ -114,7 +115,7 @@ func (r *Role) applyNames(ctx context.Context, t *runner.Target) error {
 
 func (r *Role) applyHostname(ctx context.Context, t *runner.Target) error {
 	if t.Facts.Container {
-		t.Skip(ctx, "set the host's name", "the container's runtime owns it")
+		t.SkipQuietly(ctx, "set the host's name", "the container's runtime owns it")
 		return nil
 	}
 	return t.Ensure(ctx, modules.Run{

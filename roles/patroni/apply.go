@@ -196,8 +196,8 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 	if leader := c.Leader(); leader != t.Host.Name {
 		r.predictSettings(ctx, t, leader)
 		why := leader + " is the leader and applies them"
-		t.Skip(ctx, "cluster-wide settings", why)
-		t.Skip(ctx, "roles and databases", why)
+		t.SkipQuietly(ctx, "cluster-wide settings", why)
+		t.SkipQuietly(ctx, "roles and databases", why)
 		if slices.Contains(t.LeftOut, leader) {
 			t.Warn("the leader %s is not in this run (%s): cluster-wide settings, roles and databases were left unchanged",
 				leader, t.ExplainLeftOut(leader))
@@ -226,7 +226,7 @@ func (r *Role) applyClusterWide(ctx context.Context, t *runner.Target, c rest.Cl
 		return err
 	}
 	if c.Standby() {
-		t.Skip(ctx, "roles and databases", "a standby cluster replicates them from its source")
+		t.SkipQuietly(ctx, "roles and databases", "a standby cluster replicates them from its source")
 		return nil
 	}
 	return r.createObjects(ctx, t)

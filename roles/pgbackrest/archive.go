@@ -121,7 +121,7 @@ func (r *Role) takesBackupsNow(ctx context.Context, t *runner.Target) (bool, err
 	if err != nil || !known || leader == t.Host.Name {
 		return err == nil && known, err
 	}
-	t.Skip(ctx, "backups", leader+" is the leader and takes them")
+	t.SkipQuietly(ctx, "backups", leader+" is the leader and takes them")
 	return false, nil
 }
 

@@ -116,7 +116,7 @@ func mayBeStandby(ctx context.Context, t *runner.Target) (is bool, err error) {
 		return false, err
 	}
 	if is {
-		t.Skip(ctx, "backups", "this is a standby cluster, and the primary cluster takes them")
+		t.SkipQuietly(ctx, "backups", "this is a standby cluster, and the primary cluster takes them")
 	}
 	return is, nil
 }

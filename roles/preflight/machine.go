@@ -74,7 +74,7 @@ func (r *Role) noteClock(ctx context.Context, t *runner.Target) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil:
-		t.Skip(ctx, "clock is synchronised", "timedatectl gives no result")
+		t.SkipQuietly(ctx, "clock is synchronised", "timedatectl gives no result")
 	case strings.TrimSpace(string(result.Stdout)) != "yes":
 		t.Warn("the clock is not synchronised yet, and the cluster's leases and logs depend on it. " +
 			"Install chrony or systemd-timesyncd, and see `timedatectl`")
@@ -113,7 +113,7 @@ func (r *Role) checkRelease(_ context.Context, o *runner.Observer) (string, erro
 func (r *Role) noteRelease(ctx context.Context, t *runner.Target) {
 	if have := osRelease(t.Observer); !slices.Contains(supportedReleases(), have) &&
 		slices.Contains(r.UntestedReleases, have) {
-		t.Skip(ctx, "release is tested", have+" is not: preflight.untested_releases allows it")
+		t.SkipQuietly(ctx, "release is tested", have+" is not: preflight.untested_releases allows it")
 	}
 }
 

@@ -41,7 +41,7 @@ func Ensure(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if unavailable != nil {
-		t.Skip(ctx, "packages "+Package, unavailable.Error())
+		t.SkipQuietly(ctx, "packages "+Package, unavailable.Error())
 		t.Warn("PostgreSQL rejects old names of time zones, such as %s, because apt cannot get %s. Add that package to "+
 			"a source that the host reaches, and run site.yml again", name, Package)
 		return nil
@@ -51,7 +51,7 @@ func Ensure(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if candidates[Package] == "" { // check mode has tried no download
-		t.Skip(ctx, "packages "+Package, "not in apt's package lists")
+		t.SkipQuietly(ctx, "packages "+Package, "not in apt's package lists")
 		return nil
 	}
 	return t.Ensure(ctx, apt.Packages{Names: []string{Package}})

@@ -55,7 +55,7 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if from == none {
-		t.Skip(ctx, "watchdog", why)
+		t.SkipQuietly(ctx, "watchdog", why)
 		configured, err := modules.Lookup(ctx, t, conf.Path)
 		if err == nil && configured == nil { // warn only on the first run
 			t.Warn("nothing stops a leader whose Patroni hangs, since it has no watchdog: %s (see the patroni.watchdog option)",
