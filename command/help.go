@@ -87,8 +87,8 @@ How to connect (the inventory's ansible_* variables and ~/.ssh/config apply)
 
 What to show
   -D, --diff               show what changes in files
-  -v, --verbose            show unchanged and skipped steps too, and which
-                           playbook is a built-in one
+  -v, --verbose            show unchanged, skipped and bookkeeping steps too,
+                           and which playbook is a built-in one
       --output text|json   json: one event per line, the recap last
       --log-file FILE      append all events as JSON lines to a file
 

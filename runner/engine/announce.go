@@ -105,9 +105,10 @@ func (e *Engine) Announce(role, step string) (status func(string), end func()) {
 	return r.setStatus, r.stop
 }
 
-// AnnounceStep is like Announce, for the statuses and gauges that are reported through the returned context.
-func (e *Engine) AnnounceStep(ctx context.Context, role, action, step string) (_ context.Context, end func()) {
+// AnnounceWait is like Announce, for a wait whose statuses and gauges are reported through the returned context.
+func (e *Engine) AnnounceWait(ctx context.Context, role, action, step, object string) (_ context.Context, end func()) {
 	r := e.startAnnouncer(role, action, step)
+	r.setLabel(modules.VerbWait.Of(object))
 	return r.attachTo(ctx), r.stop
 }
 

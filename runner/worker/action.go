@@ -307,7 +307,7 @@ func (s *session) waitForGate(ctx context.Context, step string, limit time.Durat
 	began := time.Now()
 	lastAllUp := began // the last time that no host was known to be down
 	endOnCause := s.watchForCause(a.Role, t.Observer)
-	ctx, end := s.engine.AnnounceStep(ctx, a.Role, a.Name, step)
+	ctx, end := s.engine.AnnounceWait(ctx, a.Role, a.Name, step, "for the cluster to be healthy")
 	defer end()
 	wait := gauge.StartWait(ctx, limit)
 	defer wait.Stop()

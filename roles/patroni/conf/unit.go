@@ -177,6 +177,7 @@ func Step(content []byte) modules.Module {
 		if err != nil || change == nil || !bytes.HasPrefix(change.Before, []byte(Written)) {
 			return change, err
 		}
+		change.Before = markMovedParameters(change.Before, change.After)
 		change.Before, change.After = withoutBootstrap(change.Before), withoutBootstrap(change.After)
 		if bytes.Equal(change.Before, change.After) {
 			change.Before, change.After = nil, nil
