@@ -43,6 +43,8 @@ type lab struct {
 	ctx    context.Context
 	more   runner.Registry // further roles
 	fakes  bool            // each host has a machine in memory
+
+	machines map[string]*fake.Host // that outlive a run, by host
 }
 
 func newLab(t *testing.T) *lab {
@@ -223,6 +225,8 @@ func (l *lab) Open(ctx context.Context, _ inventory.Connection, host string) (St
 	}
 	if l.fakes {
 		w.Host = fake.New()
+	} else if machine := l.machines[host]; machine != nil {
+		w.Host = machine
 	}
 	go func() {
 		defer close(done)
