@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/cloning"
+	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -48,7 +49,7 @@ func TestRestoreWithStoppedMembersAddsNoOutage(t *testing.T) {
 }
 
 func TestResumedClonePlansItsOutage(t *testing.T) {
-	for strict, want := range map[string]time.Duration{"false": time.Minute} {
+	for strict, want := range map[string]time.Duration{"false": time.Minute, "true": runner.EndlessOutage} {
 		c, store, h := restoreFixture(t, "")
 		c.Given = map[string]string{"from": "shop"}
 		makeLeader(h, time.Hour)

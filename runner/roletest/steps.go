@@ -69,6 +69,9 @@ func (s *Steps) recordEvent(e runner.Event) {
 			s.figures = e.Figures
 		}
 	case runner.EventPlan:
+		if e.Endless {
+			report.Gap = runner.EndlessOutage
+		}
 		s.plan = append(s.plan, report)
 	}
 }
