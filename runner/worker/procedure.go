@@ -131,8 +131,13 @@ func (s *session) reportProcedure(j *runner.Journal) {
 	if j == nil {
 		return
 	}
+	position := " at step " + j.Step
+	// A procedure that never blocks other runs, such as an import, does not advance its step.
+	if p, _ := s.findProcedure(*j); len(p.Steps) > 0 && p.Steps[0].Whole {
+		position = ""
+	}
 	s.engine.Tell(runner.Event{Event: runner.EventNote, Step: "procedure", Why: fmt.Sprintf(
-		"%s is in progress at step %s; %s started it", j.Procedure, j.Step, cmp.Or(j.Owner, "an earlier release of pgrun"),
+		"%s is in progress%s; %s started it", j.Procedure, position, cmp.Or(j.Owner, "an earlier release of pgrun"),
 	)})
 	if len(j.Parked) > 0 {
 		s.engine.Tell(runner.Event{Event: runner.EventNote, Step: "parked", Why: j.What})
