@@ -66,7 +66,7 @@ func expireAndRestore(t *testing.T, c *harness.Cluster) {
 	harness.Exec(t, host, "sh", "-c", "cd "+repositoryDir+" && for f in backup/minimum/2*/backup.manifest*; do "+
 		"ln $f link$((n += 1)); done; mount -o remount,size=200m $PWD; cat /dev/zero >ballast; "+
 		"test $(df --output=avail . | tail -1) = 0")
-	harness.Run(t, "status", "-i", c.Inventory()).WantMentions(t, "other files, the most in "+repositoryDir+"/ballast")
+	harness.Run(t, "status", "-i", c.Inventory()).WantMentions(t, "other files, mostly in "+repositoryDir+"/ballast")
 	harness.Exec(t, host, "mv", repositoryDir+"/ballast", repositoryDir+"/backup/minimum") // now backups fill the disk
 	harness.Run(t, "status", "-i", c.Inventory()).WantMentions(t, "backup-expire.yml")
 	runExpire(t, c, "-e", "keep_full=1").Want(t, 0)

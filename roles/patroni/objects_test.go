@@ -49,7 +49,8 @@ func TestRolesThatTheInventoryDoesNotHaveAreNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := strings.Join(steps.Warnings(), "\n"); !strings.HasPrefix(got, "roles that the inventory does not have: evil (superuser), old (login);") {
+	if got := strings.Join(steps.Warnings(), "\n"); !strings.HasPrefix(got,
+		"roles that the inventory does not have: evil (superuser), old (login).") {
 		t.Errorf("warnings: %q", got)
 	}
 }
@@ -58,8 +59,8 @@ func TestRolesThatTheInventoryDoesNotHaveAreNamed(t *testing.T) {
 // could lose acknowledged commits.
 func TestSettingsOfRolesThatTheInventoryDoesNotDescribeAreNamed(t *testing.T) {
 	for mode, want := range map[string]string{
-		"report": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit; add",
-		"remove": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit; add",
+		"report": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit. Add",
+		"remove": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit. Add",
 		"ignore": "",
 	} {
 		m, c := newMachine(t, "db1"), threeMembers(map[string]string{"patroni": "unmanaged: " + mode})

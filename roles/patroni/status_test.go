@@ -33,7 +33,7 @@ func TestStatus(t *testing.T) {
 	if err := m.Job(t.Context(), "patroni.service", "stop"); err != nil {
 		t.Fatal(err)
 	}
-	if got := look("db3"); !strings.Contains(got, "Patroni is inactive: run `pgrun site.yml` to start it") {
+	if got := look("db3"); !strings.Contains(got, "Patroni is inactive: to start it, run `pgrun site.yml`") {
 		t.Errorf("without Patroni: %s", got)
 	}
 }
