@@ -120,7 +120,7 @@ func (p *Plan) checkReplicatedSecrets(ctx context.Context) {
 				continue
 			}
 			for _, key := range replicator.Replicated() {
-				if f.secretsDiffer(ctx, a.host, b.host, role, key) {
+				if p.needsSecret(a, role+"."+key) && f.secretsDiffer(ctx, a.host, b.host, role, key) {
 					f.roleView(a, role).Problem(key, "differs between %s and %s, but a standby cluster replicates the database "+
 						"roles of its source: set this option once, for the hosts of both clusters", a.cluster, b.cluster)
 				}
