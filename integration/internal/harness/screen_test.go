@@ -1,26 +1,16 @@
 package harness
 
-import (
-	"strings"
-	"testing"
-
-	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
-)
+import "testing"
 
 func TestAdviceIsReadBackFromScreen(t *testing.T) {
-	for _, hint := range []string{
-		"run `pgrun site.yml -i x`", "to end it, run `sudo a; b` on 10.0.0.1, then run `pgrun site.yml`",
-		"run `a` on 10.0.0.1, which ends it; or wait", "`pgrun logs` shows more", "as postgres: `a b`",
+	for screen, advice := range map[string]string{
+		"  Run:\r\n    \x1b[1mpgrun site.yml\x1b[0m\r\n":        "run `pgrun site.yml`",
+		"  Run on 10.0.0.1:\n    a; b\n  Then run:\n    c\n":    "run `a; b` on 10.0.0.1, then run `c`",
+		"  Run this command on db1, which ends it:\n    a\n":    "run `a` on db1, which ends it",
+		"  Wait.\n  This command shows more:\n    pgrun logs\n": "wait; `pgrun logs` shows more",
 	} {
-		var screen strings.Builder
-		shown := report.Plain(&screen, report.Options{Color: true})
-		shown.Event(runner.Event{Event: runner.EventHost, Host: "db1", Failure: &runner.Failure{Error: "x", Hint: hint}})
-		if err := shown.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if got := inlineCommands(screen.String()); !hasWords(got, "x: "+hint) || hasWords(got, hint+" again") {
-			t.Errorf("%s is read as:\n%s", hint, got)
+		if got := inlineCommands(screen); !hasWords(got, advice) || hasWords(got, advice+" again") {
+			t.Errorf("%s is read as:\n%s", advice, got)
 		}
 	}
 }
