@@ -66,11 +66,11 @@ func TestFaultsInEveryOutput(t *testing.T) {
 	h.writeFile("site.yml", "- {hosts: all, roles: [cluster, settled]}\n")
 	const site = "pgrun site.yml -i inventory.yml"
 	for line, want := range map[string]string{
-		"status":                 "it is stuck: run `" + site + "`; see this report [stuck]",
+		"status":                 "Run:\n      " + site + "\n    See this report.",
 		"status --output json":   `"code":"stuck","commands":[{"command":"` + site + `"`,
-		"status --output html":   "run <code>" + site + "</code>; see this report",
-		"site.yml":               "may show; then run `" + site + "`; see `pgrun status -i",
-		"site.yml -l h0":         "it is stuck: run `" + site + "`",
+		"status --output html":   "<code>" + site + "</code></div>\n<div>See this report.",
+		"site.yml":               "Then run:\n      " + site + "\n    See:\n      pgrun status -i",
+		"site.yml -l h0":         "Run:\n      " + site + "\n",
 		"site.yml --output json": `"code":"stuck","commands":[{"command":"pgrun logs`,
 	} {
 		for _, verbose := range []string{"", " -v"} {

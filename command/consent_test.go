@@ -158,7 +158,7 @@ func TestPastedAdviceAsks(t *testing.T) {
 			cmd.Stdout, cmd.Stderr = &piped, &piped
 		}
 		shown := runWithKeys(t, cmd, c.keys) + piped.String()
-		commands := regexp.MustCompile("`pgrun ((?:restore|destroy)[^`]*)`").FindAllStringSubmatch(shown, -1)
+		commands := regexp.MustCompile(`(?m)^ +pgrun ((?:restore|destroy).*)$`).FindAllStringSubmatch(shown, -1)
 		if len(commands) < 2 {
 			t.Fatalf("%s: want two commands:\n%s", c.name, shown)
 		}

@@ -9,7 +9,7 @@ import (
 // Step is one thing to do: a sentence, and the command that it leads up to, if any.
 type Step struct{ Sentence, Command string }
 
-// ListSteps lays advice out so that each command can stand alone on a line. Semicolons separate the things to do.
+// ListSteps lays advice out so that each command can stand alone on a line. A semicolon or a period ends a step.
 func (a Advice) ListSteps() (steps []Step) {
 	for _, clause := range a.splitClauses() {
 		steps = append(steps, clause.listSteps()...)
@@ -45,7 +45,7 @@ func (a Advice) splitClauses() []clause {
 }
 
 // token matches a quotation, which is never split, a separator, or else one character.
-var token = regexp.MustCompile("(?s)`[^`]+`|\"[^\"`]*\"|; |.")
+var token = regexp.MustCompile("(?s)`[^`]+`|\"[^\"`]*\"|; |\\.{2,}|e\\.g\\.|\\. |.")
 
 // verbatim matches the start of SQL or of lines to copy, in which a semicolon separates nothing.
 var verbatim = regexp.MustCompile(`\n|: [A-Z]{3,} `)
@@ -53,7 +53,7 @@ var verbatim = regexp.MustCompile(`\n|: [A-Z]{3,} `)
 func (s *clauseScanner) scanWords(text string) {
 	for _, t := range token.FindAllString(text, -1) {
 		switch {
-		case t == "; " && s.depth == 0 && !verbatim.MatchString(s.words.String()):
+		case (t == "; " || t == ". ") && s.depth == 0 && !verbatim.MatchString(s.words.String()):
 			s.endClause()
 			continue
 		case len(t) > 1 && t[0] == '`' && isCommand(s.words.String(), t[1:]):
@@ -70,8 +70,9 @@ func (s *clauseScanner) scanWords(text string) {
 
 // isCommand tells a command without a host from a key or a value, which also stand in backticks.
 func isCommand(before, quoted string) bool {
+	program, _, _ := strings.Cut(quoted, " ")
 	return strings.HasSuffix(before, run) || strings.HasSuffix(before, "Run ") || strings.HasSuffix(before, ": ") ||
-		strings.HasPrefix(quoted, "sudo ") || strings.HasPrefix(quoted, "pgrun ")
+		slices.Contains([]string{"sudo", "pgrun", "journalctl", "systemctl"}, program)
 }
 
 // addCommand leaves a command in its sentence if it is only an aside, in parentheses.
@@ -95,8 +96,9 @@ func (c clause) listSteps() (steps []Step) {
 	for i, command := range c.commands {
 		remark, rest := cutRemark(c.words[i+1], i+1 < len(c.commands))
 		steps = append(steps, Step{introduce(before, command.Host, remark), command.CommandLine()})
-		if before = strings.TrimLeft(rest, ",.: "); strings.HasPrefix(before, "and ") {
-			before = "then " + strings.TrimPrefix(strings.TrimPrefix(before, "and "), "then ")
+		before = strings.TrimLeft(rest, ",.: ")
+		if next, isJoined := strings.CutPrefix(before, "and "); isJoined && !continuedObject.MatchString(next) {
+			before = "then " + strings.TrimPrefix(next, "then ")
 		}
 	}
 	switch before = strings.TrimSpace(before); {
@@ -109,8 +111,9 @@ func (c clause) listSteps() (steps []Step) {
 }
 
 var (
-	nextStep    = regexp.MustCompile(`^,? (and|or) |^: |(,|,? and) then |\.( |$)`)
-	conjunction = regexp.MustCompile(`,? (and|or) |, `)
+	nextStep        = regexp.MustCompile(`^,? (and|or) |^: |(,|,? and) then |\.( |$)`)
+	continuedObject = regexp.MustCompile(`^(whether|that|the) `)
+	conjunction     = regexp.MustCompile(`,? (and|or) |, `)
 )
 
 // cutRemark splits the words after a command into those about that command, and those of the next thing to do.
@@ -130,20 +133,31 @@ func cutRemark(words string, hasNextCommand bool) (remark, rest string) {
 // introduce returns the sentence above a command. A remark moves there too: it may be a warning.
 func introduce(before, host, remark string) string {
 	lead, hasColon := strings.CutSuffix(strings.TrimSpace(before), ":")
-	isPlace := slices.Contains([]string{"each", "every", "all", "the", "that"}, host) ||
-		strings.HasPrefix(remark, " on ") || remark == " there" || strings.HasPrefix(remark, " (")
-	switch {
-	case remark != "" && !isPlace && hasColon:
-		lead += " with this command"
-	case remark != "" && !isPlace, host != "" && strings.HasSuffix(lead, " with"):
-		lead += " this command"
-	case slices.Contains([]string{"", "or", "then"}, lead):
+	isAside := remark == "" || remark[0] == ','
+	if isAside && slices.Contains([]string{"", "or", "then"}, lead) {
 		lead += " run"
+	}
+	needsObject := remark != "" && !isPlace(host, remark)
+	switch {
+	case needsObject && hasColon && isAside:
+		lead += " with this command"
+	case needsObject && hasColon:
+		lead += ". This command"
+	case needsObject, lead == "", host != "" && strings.HasSuffix(lead, " with"):
+		lead += " this command"
 	}
 	if host != "" {
 		lead += " on " + host
 	}
 	return capitalize(strings.TrimSpace(lead+remark)) + ":"
+}
+
+var place = regexp.MustCompile(`^( on( [^ ,]+){1,3}| t?here)?( \(.*\))?$`)
+
+// isPlace reports whether the words after a command say only where to run it. Parse takes "each" in "on each member"
+// for the host.
+func isPlace(host, remark string) bool {
+	return place.MatchString(remark) || slices.Contains([]string{"each", "every", "all", "the", "that"}, host)
 }
 
 var (

@@ -24,6 +24,8 @@ func TestListSteps(t *testing.T) {
 		"add:\n  a; b":                               "Add:\n  a; b",
 		"work_mem limits it; etcd restarts":          "work_mem limits it.|etcd restarts.",
 		"run this again with -e force=true":          "Run this again with -e force=true",
+		"repair it: `pgrun status` has the cause":    "Repair it. This command has the cause:|pgrun status",
+		"Wait. `pgrun logs` shows why.":              "Wait.|This command shows why:|pgrun logs",
 		"run `half":                                  "Run `half.",
 	} {
 		var lines []string

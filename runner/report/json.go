@@ -62,10 +62,10 @@ type stampedEvent struct {
 	// Only a fault has these fields.
 	Code     fault.Code       `json:"code,omitempty"`
 	Object   string           `json:"object,omitempty"`
-	Headline string           `json:"headline,omitempty"`
-	Detail   string           `json:"detail,omitempty"`
 	Commands []advisedCommand `json:"commands,omitempty"`
 	Query    string           `json:"query,omitempty"`
+	Headline string           `json:"headline,omitempty"`
+	Detail   string           `json:"detail,omitempty"`
 }
 
 // advisedCommand is a command of pgrun, which has Args, or one for the shell of a Host.

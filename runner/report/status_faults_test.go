@@ -15,8 +15,8 @@ func TestFaultsShowTheirCodeAndCommands(t *testing.T) {
 	e := runner.Event{
 		Event: runner.EventStatus, State: runner.Failed, Step: runner.StepDiagnosis, Host: "db1", Why: f.Text, Finding: f,
 	}
-	const data = `"code":"stuck","object":"a","headline":"it hangs","commands":[{"command":"true","host":"db1"},` +
-		`{"command":"pgrun site.yml","args":["site.yml"]}],"query":"SELECT\n1"}`
+	const data = `"code":"stuck","object":"a","commands":[{"command":"true","host":"db1"},` +
+		`{"command":"pgrun site.yml","args":["site.yml"]}],"query":"SELECT\n1","headline":"it hangs"}`
 	const text = "db1: it hangs [stuck] Query: SELECT 1 Run on db1: true Then run: pgrun site.yml (docs/troubleshooting"
 	var out strings.Builder
 	hosts, cluster := []string{"db1"}, func(string) string { return "orders" }

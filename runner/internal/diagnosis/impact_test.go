@@ -203,7 +203,8 @@ func TestASilentBalancerAtItsLimitServesSomeClients(t *testing.T) {
 	s.faults = list(newFault("lb1", roleHAProxy, "full", runner.Finding{
 		Code: fault.BalancerClientLimit, Hinders: runner.Writes | runner.Reads,
 	}))
-	if got := s.assess(); got.Writes.State != runner.VerdictPartly || got.Reads.Why != "some clients cannot connect on lb1" {
+	got := s.assess()
+	if got.Writes.State != runner.VerdictPartly || got.Reads.Why != "some clients cannot connect on lb1" {
 		t.Errorf("%+v", got)
 	}
 }
