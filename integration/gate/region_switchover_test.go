@@ -20,7 +20,7 @@ func TestRegionSwitchover(t *testing.T) {
 	w := conn.WriteByPsql(t, "by_psql")
 	harness.RunOnTerminal(t, "milan", r.Args("region-switchover.yml", "-e", "to=milan")...).Want(t, 0).
 		WantOutput(t, "switched over from paris").
-		WantOutput(t, "the census after the promotion found no unannounced change")
+		WantOutput(t, "the catalog comparison after the promotion found no unannounced change")
 	conn.WantWriteFromAll(t)
 	w.Finish(t, "switchover to milan", regionlab.SwitchoverGap)
 	r.Run(t, "status").Want(t, 0).WantOutput(t, "standby leader")

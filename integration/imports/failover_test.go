@@ -89,7 +89,7 @@ func (m migration) loseSwitchover(t *testing.T) {
 	for _, args := range [][]string{{"status"}, {"import-switchover.yml", consent}, {"import-undo.yml", consent},
 		{"import-switchover.yml", finish, consent}} {
 		m.run(t, args[0], args[1:]...).Want(t, harness.ExitRefused).
-			WantMentions(t, "both sides are barred", "-e ignore=rows", "-e ignore=source")
+			WantMentions(t, "sides block connections", "-e ignore=rows", "-e ignore=source")
 	}
 }
 

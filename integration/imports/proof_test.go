@@ -57,7 +57,7 @@ func (m migration) awaitFault(t *testing.T, text string, more ...string) {
 		return nil
 	})
 	t.Log(r.Stdout + r.Stderr)
-	if r.Want(t, harness.ExitRefused).WantMentions(t, more...); strings.Contains(r.Output(), "closed to clients until") {
+	if r.Want(t, harness.ExitRefused).WantMentions(t, more...); strings.Contains(r.Output(), "to move the clients") {
 		t.Error("status suggests the switchover")
 	}
 }
@@ -77,7 +77,7 @@ func (m migration) stallFirstCopy(t *testing.T) {
 	run.Wait(t).Want(t, 0).WantMentions(t, "held up by "+named)
 	m.source.run(t, "UPDATE orders SET changes = 1; TRUNCATE visits")
 	m.leader(t).awaitAnswer(t, "SELECT count(*) FROM visits", "0")
-	m.expect(t, harness.ExitWouldChange, []string{"import-switchover.yml", "--check"}, "nothing has voided")
+	m.expect(t, harness.ExitWouldChange, []string{"import-switchover.yml", "--check"}, "is still valid")
 }
 
 // repeatMigration runs a migration's UPDATE on both sides, so that the copy gets it twice.
@@ -91,7 +91,7 @@ func (m migration) repeatMigration(t *testing.T) {
 	m.awaitFault(t, named, "recopy=true")
 	m.expect(t, 0, []string{"import.yml", "-e", "recopy=true"})
 	m.leader(t).wantAnswer(t, "SELECT n FROM stock", "1000")
-	m.expect(t, 0, []string{"status"}, "closed to clients until")
+	m.expect(t, 0, []string{"status"}, "to move the clients")
 }
 
 func (m migration) writeToCopy(t *testing.T) {
@@ -159,7 +159,7 @@ func (m migration) abandonIncomplete(t *testing.T) {
 	harness.Must(t, run.Cmd.Process.Kill())
 	run.Wait(t)
 	restore := m.cutOffSource(t, "drop")
-	m.awaitFault(t, "abandons the incomplete copy")
+	m.awaitFault(t, "abandon the incomplete copy")
 	m.expect(t, 2, []string{"import-switchover.yml", consent}, "ignore=source")
 	open := []string{"import-switchover.yml", withoutSource, consent}
 	m.expect(t, harness.ExitRefused, open, "lacks rows of public.later", "import-undo.yml")
@@ -187,7 +187,7 @@ func (m migration) copyUnattended(t *testing.T) {
 	harness.Must(t, run.Cmd.Process.Kill())
 	run.Wait(t)
 	awaitUnit("inactive")
-	m.expect(t, 0, []string{"status"}, "joins or continues")
+	m.expect(t, 0, []string{"status"}, "join or continue")
 }
 
 func (m migration) openWithoutSource(t *testing.T) {
@@ -197,10 +197,10 @@ func (m migration) openWithoutSource(t *testing.T) {
 	m.source.run(t, "INSERT INTO counted SELECT FROM generate_series(1, 500); SELECT setval('invoices', 900)")
 	m.leader(t).awaitAnswer(t, "SELECT count(*) FROM counted", "500")
 	restore := m.cutOffSource(t, "reject with tcp reset")
-	m.awaitFault(t, "opens the copy as it is")
+	m.awaitFault(t, "accept the copy as it is")
 	m.expect(t, 2, []string{"import.yml"}, "import-switchover.yml -e ignore=source")
 	lacks := []string{"its last applied change", "public.sessions", "public.totals", "large objects", "public.invoices",
-		"should it come back"}
+		"If it comes back"}
 	m.expect(t, harness.ExitWouldChange, append(open, "--check"), lacks...)
 	m.expect(t, 0, open, append(lacks, "counted_small_seq")...)
 	client := m.routes()

@@ -80,7 +80,7 @@ func (a slowAdoption) switchOver(t *testing.T, more ...string) *slowlab.Run {
 func (a slowAdoption) checkFrozenCensus(t *testing.T) {
 	lockTable(t, a.source, "app", "pg_ts_dict")
 	slowlab.Start(t, "site.yml", "-i", a.Inventory()).
-		WantStandstill(t, 2, "census made no progress", "of the source waits for Lock")
+		WantStandstill(t, 2, "catalog snapshot made no progress", "of the source waits for Lock")
 }
 
 func (a slowAdoption) checkLagAndCensus(t *testing.T) {
@@ -100,7 +100,7 @@ func (a slowAdoption) checkLagAndCensus(t *testing.T) {
 	run := a.switchOver(t)
 	run.AwaitOutlasted(t, gauge)
 	lift()
-	run.AwaitOutlasted(t, "census")
+	run.AwaitOutlasted(t, "catalog snapshot")
 	run.Wait(t).Want(t, harness.ExitRefused).WantMentions(t, "is still running")
 	harness.Exec(t, a.member, "grep", "larger", "/var/lib/pgrun/shop.adoption.census.json")
 }

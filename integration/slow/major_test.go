@@ -100,19 +100,20 @@ func (u slowUpgrade) checkSlowCensus(t *testing.T) {
 		releases = append(releases, lockTable(t, u.leader, database, "pg_ts_dict"))
 	}
 	r := u.start(t, "--check")
-	r.AwaitGauge(t, "census")
+	r.AwaitGauge(t, "catalog snapshot")
 	tick := time.Tick(7500 * time.Millisecond) // in all, less than the lock_timeout of pgrun's sessions
 	for _, release := range releases {
 		<-tick
 		release()
 	}
-	r.AwaitOutlasted(t, "census")
+	r.AwaitOutlasted(t, "catalog snapshot")
 	r.Wait(t).Want(t, harness.ExitWouldChange)
 }
 
 func (u slowUpgrade) checkFrozenCensus(t *testing.T) {
 	lockTable(t, u.leader, "app", "pg_ts_dict")
-	u.start(t, "-e", "rehearse=true").WantStandstill(t, 2, "census made no progress", "waits for a lock")
+	u.start(t, "-e", "rehearse=true").WantStandstill(t, 2, "catalog snapshot made no progress",
+		"waits for a lock")
 }
 
 const (

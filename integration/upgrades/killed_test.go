@@ -75,7 +75,8 @@ func killAtEachStep(t *testing.T, u *upgradelab.Upgrade) {
 		u.AwaitUnlocked(t)
 		if at == "fetch the leader's new catalogs ends" {
 			u.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "run major-upgrade.yml again")
-			u.Run(t, "-e", "rehearse=true").Want(t, harness.ExitRefused).WantOutput(t, "with no data loss, then rehearse")
+			u.Run(t, "-e", "rehearse=true").Want(t, harness.ExitRefused).
+				WantOutput(t, "with no data loss before you rehearse")
 			if running := u.RunningVersion(t); len(running) > 0 {
 				t.Errorf("a rehearsal has started %s", running[0].Name)
 			}

@@ -93,7 +93,7 @@ func (l *link) requireQuiet(ctx context.Context) error {
 }
 
 func (l *link) refuseClients(clients []client) {
-	l.refuseNamed("", "roles that cannot be barred are connected to "+l.database+" on "+l.from.name,
+	l.refuseNamed("", "roles whose connections cannot be blocked are connected to "+l.database+" on "+l.from.name,
 		listClientRoles(filter(clients, func(c client) bool { return !c.IsPassing })),
 		"close those sessions; an application must not log in as a superuser, or with the privileges of "+
 			l.from.server.User)
@@ -178,7 +178,7 @@ func (t *task) startRollback(ctx context.Context) error {
 		return nil
 	}
 	if is, err := t.areAllBarred(ctx); !is {
-		return err // the switchover can only go on
+		return err // the switchover can no longer be aborted
 	}
 	return t.limitOutage(ctx,
 		t.forAll(func(l *link, ctx context.Context) error { return l.reverse().awaitLastRows(ctx) }))
@@ -200,7 +200,7 @@ func (t *task) retract(ctx context.Context) error {
 		return err
 	}
 	if !isBarred || t.IgnoresSource {
-		t.refuse("the switchover can only go on", "run import-switchover.yml again")
+		t.refuse("the switchover can no longer be aborted", "run import-switchover.yml again")
 		return errObstructed
 	}
 	if t.HasRollback {

@@ -138,7 +138,7 @@ func TestDrain(t *testing.T) {
 		"an open write":   {func(p *fakePair) { p.local.inOutage = facts{"RowExclusiveLock": "77"} }, "IDs: 77", barred},
 		"a schema change": {func(p *fakePair) { p.source.inOutage = facts{selectFingerprint: "2"} }, "schema", barred},
 		"a superuser": {func(p *fakePair) { p.source.answers[askedClients] = `{"role": "dba", "isPrivileged": true}` },
-			"cannot be barred", ""},
+			"cannot be blocked", ""},
 		"prepared":          {func(p *fakePair) { p.source.inOutage = facts{"pg_prepared_xacts": "'x'"} }, "'x'", barred},
 		"slow but moving":   {slow, "", barred},
 		"beyond the outage": {func(p *fakePair) { slow(p); p.request.MaxOutage = time.Second }, "--max-outage", barred},
@@ -148,10 +148,11 @@ func TestDrain(t *testing.T) {
 
 func TestRetract(t *testing.T) {
 	runPairCases(t, Retract, map[string]pairCase{
-		"barred":            {func(*fakePair) {}, "", "local enable"},
-		"with a rollback":   {func(p *fakePair) { p.request.HasRollback = true }, "", "local mute, local enable"},
-		"clients are in":    {func(p *fakePair) { p.request.HasRollback, p.local.isBarred = true, false }, "only go on", ""},
-		"an ignored source": {func(p *fakePair) { p.request.IgnoresSource = true }, "only go on", ""},
+		"barred":          {func(*fakePair) {}, "", "local enable"},
+		"with a rollback": {func(p *fakePair) { p.request.HasRollback = true }, "", "local mute, local enable"},
+		"clients are in": {func(p *fakePair) { p.request.HasRollback, p.local.isBarred = true, false },
+			"no longer be aborted", ""},
+		"an ignored source": {func(p *fakePair) { p.request.IgnoresSource = true }, "no longer be aborted", ""},
 		"a dead source":     {func(p *fakePair) { _ = p.source.listener.Close() }, "cannot log in to the source", ""},
 	})
 }

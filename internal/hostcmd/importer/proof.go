@@ -49,7 +49,7 @@ func (l *link) reviewProof(ctx context.Context) error {
 		len(l.replicated), gauge.Bytes.Format(sumBytes(due)))
 	switch {
 	case len(due) == 0:
-		l.note(l.database + ": all tables are verified, and nothing has voided that since")
+		l.note(l.database + ": all tables are verified, and that result is still valid")
 	case l.IsBack:
 		l.note(work + "; -e ignore=" + IgnoreChecksums + " saves that time")
 	default:

@@ -146,7 +146,7 @@ func (l *link) removeFrom(ctx context.Context, s *session) error {
 		return nil // a later import lifts that bar
 	}
 	if len(lift) > 0 {
-		l.note(fmt.Sprintf("%s stays barred on %s; to open it, as %s: BEGIN READ WRITE; %s; COMMIT;",
+		l.note(fmt.Sprintf("%s keeps blocking connections on %s. To open it, as %s: BEGIN READ WRITE; %s; COMMIT;",
 			l.database, s.name, s.server.User, strings.Join(lift, "; ")))
 	}
 	return s.exec(ctx, "DROP SCHEMA IF EXISTS pgrun_import CASCADE")

@@ -129,7 +129,7 @@ func (l *link) subscribe(ctx context.Context) error {
 		return l.resubscribe(ctx)
 	}
 	if l.name == Backward {
-		return errors.New("the source has no subscription " + Backward + ", so the new rows cannot go back")
+		return errors.New("the source has no subscription " + Backward + ", so the new rows cannot be replicated to it")
 	}
 	if err := l.publishTables(ctx); err != nil {
 		return err

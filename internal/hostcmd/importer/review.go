@@ -46,7 +46,7 @@ func (t *task) reviewDatabases(ctx context.Context) error {
 		return isUsed
 	})
 	t.refuseNamed("databases", "the import does not have these databases of "+sender.name, fresh,
-		"move them with pg_dump; or, before a switchover, run `pgrun import-undo.yml` and begin again with -e from")
+		"move them with pg_dump; or, before a switchover, run `pgrun import-undo.yml`; then begin again with -e from")
 	return nil
 }
 
@@ -150,7 +150,7 @@ func (t *task) reviewRollback(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const none = "there is no way back that keeps the new rows: "
+	const none = "there is no rollback that keeps the new rows: "
 	for _, lack := range here.listPublisherLacks(len(t.links)) {
 		t.refuseUnless(IgnoreRollback, none+"the new cluster "+lack,
 			"set it in postgres.parameters, and run `pgrun site.yml`")

@@ -275,9 +275,10 @@ func (t *task) adviseOnRights() string {
 	if !t.IsBack {
 		return "change that on the source, or give the new cluster what it lacks; then run this again"
 	}
-	return "as the source's administrator, in a database that is not barred, such as template1, make these changes or " +
-		"let " + t.Source.User + " make them (CREATEROLE, CREATEDB, and from version 16 on ADMIN on the roles); or undo " +
-		"them in the new cluster. A password that you set yourself stays on this list, since pgrun cannot compare it"
+	return "as the source's administrator, in a database that accepts connections, such as template1, make these " +
+		"changes or let " + t.Source.User + " make them (CREATEROLE, CREATEDB, and from version 16 on ADMIN on the " +
+		"roles); or undo them in the new cluster. A password that you set yourself stays on this list, since pgrun " +
+		"cannot compare it"
 }
 
 // isUnknownParameter recognizes a parameter of another version or of a vendor. A missing role has the same SQLSTATE.

@@ -73,7 +73,7 @@ func joinStatements(statements []string) string {
 // refuseRollback only warns before the switchover, since the copy does not depend on it.
 func (t *task) refuseRollback(why, cure string) {
 	if t.IsHandover {
-		t.refuseUnless(IgnoreRollback, "there is no way back that keeps the new rows: "+why, cure)
+		t.refuseUnless(IgnoreRollback, "there is no rollback that keeps the new rows: "+why, cure)
 	} else {
 		t.warn("a rollback would not work yet, since " + why + "; " + cure)
 	}

@@ -80,7 +80,7 @@ func (t *task) refuseOpenSource(ctx context.Context, host, port string) (respond
 			t.refuse("the source responds on "+host+", and "+database+" is open to clients there, so this cluster would be "+
 				"a second primary", cure)
 		default:
-			t.note(database + ": the source responds on " + host + ", and is barred; nothing more is copied from it")
+			t.note(database + ": the source responds on " + host + ", and blocks connections; nothing more is copied from it")
 		}
 	}
 	return true
@@ -124,8 +124,8 @@ SELECT coalesce((SELECT value FROM pgrun_import.facts WHERE kind OPERATOR(pg_cat
   (SELECT pg_catalog.string_agg(what, ', ') FROM lacks))`
 
 // adviceToAbandon is the way out for an incomplete copy whose source is gone.
-const adviceToAbandon = "abandon it with `pgrun import-undo.yml -e ignore=source`; until the next import, postgres " +
-	"can still dump what has arrived"
+const adviceToAbandon = "postgres can still dump what has arrived, until the next import. To abandon the copy, run " +
+	"`pgrun import-undo.yml -e ignore=source`"
 
 // findLacks asks the database, since the procedure state does not know of a copy that has ended without a controller.
 func (l *link) findLacks(ctx context.Context) (string, error) {

@@ -171,10 +171,10 @@ func (t *task) surveyServers(ctx context.Context, there server) error {
 	copies, _ := strconv.Atoi(here.Settings["max_sync_workers_per_subscription"])
 	streams := max(len(t.links)+1, min(workers, len(t.links)*(1+copies)))
 	t.surveyRestart(there, streams)
-	t.refuseNamed("", "the new cluster's settings", here.listSubscriberLacks(streams),
+	t.refuseNamed("", "the new cluster's settings are too low", here.listSubscriberLacks(streams),
 		"change postgres.parameters"+inventory)
-	t.warnNamed("for a way back, change postgres.parameters before the switchover", here.listPublisherLacks(len(t.links)))
-	t.refuseNamed("", user+" could not see or end the application's sessions, without", there.Lacks,
+	t.warnNamed("for a rollback, change postgres.parameters before the switchover", here.listPublisherLacks(len(t.links)))
+	t.refuseNamed("", user+" could not see or end the application's sessions without these roles", there.Lacks,
 		"on the source: GRANT "+joinNames(there.Lacks)+" TO "+user)
 	t.tryReplication(ctx)
 	var size int64
@@ -188,7 +188,7 @@ func (t *task) surveyServers(ctx context.Context, there server) error {
 		}
 	}
 	if limit := there.Settings["max_slot_wal_keep_size"]; limit == "" || limit == "-1" {
-		t.warn("the source has no max_slot_wal_keep_size, so a copy that stands still can fill its disk")
+		t.warn("the source has no max_slot_wal_keep_size, so a copy that stalls can fill its disk")
 	}
 	t.warnNamed("the source has other settings, which postgres.parameters may need", compareSettings(there, here))
 	var disk syscall.Statfs_t

@@ -107,7 +107,7 @@ func (l *link) surveyObjects(ctx context.Context) error {
 		return err
 	}
 	user, of := quote.Identifier(l.Source.User), " of "+l.database
-	l.refuseNamed("", "extensions"+of+" keep their rows in ways that logical replication does not carry",
+	l.refuseNamed("", "extensions"+of+" keep their rows in ways that logical replication does not copy",
 		intersect(extensions, []string{"timescaledb", "citus"}),
 		"move that database with the extension's own tools, and choose the others with -e databases")
 	lacksOwners, err := l.refuseOwners(ctx)
@@ -121,7 +121,7 @@ func (l *link) surveyObjects(ctx context.Context) error {
 	l.warnOfIndexes(found)
 	if len(found.Leftovers) > 0 {
 		l.refuse("another import uses "+l.database+" on the source", "end it with import-undo.yml on its cluster; if "+
-			"that is gone, lift any bar (docs/import.md#the-switchover), drop any subscription "+Backward+
+			"that is gone, allow connections again (docs/import.md#the-switchover), drop any subscription "+Backward+
 			", and run in that database: "+strings.Join(found.Leftovers, "; "))
 	}
 	cron, err := l.source.readCronAccess(ctx)
@@ -193,7 +193,8 @@ func (l *link) surveyProperties(ctx context.Context) error {
 		return err
 	}
 	if isBarred {
-		l.refuse("an import has barred "+l.database+" on the source, so it is stale", "import from the server that took over")
+		l.refuse("an import has blocked connections to "+l.database+" on the source, so it is stale",
+			"import from the server that took over")
 	}
 	publications, err := l.source.queryList(ctx, "SELECT pubname FROM pg_catalog.pg_publication WHERE puballtables")
 	if err != nil {

@@ -31,7 +31,7 @@ func (l *link) describeLostSlot() (what, cure string) {
 	if l.name == Backward {
 		return what, "stay with the new cluster, or add -e ignore=rows to roll back without the rows that it has written"
 	}
-	return what, "run `pgrun import-undo.yml`, and begin again"
+	return what, "run `pgrun import-undo.yml`; then begin again"
 }
 
 // retryTimeout is how long a link may keep failing. It outlasts a failover of either side.

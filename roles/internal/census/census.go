@@ -187,7 +187,7 @@ func loadJSON[T Census | Result](ctx context.Context, r modules.Reader, file str
 	}
 	value := new(T)
 	if err := json.Unmarshal(text, value); err != nil {
-		return nil, fmt.Errorf("cannot parse the census in %s: %w", file, err)
+		return nil, fmt.Errorf("cannot parse the catalog snapshot in %s: %w", file, err)
 	}
 	return value, nil
 }

@@ -63,7 +63,8 @@ func (t *tally) read(context.Context) (done, total int64) { return t.done.Load()
 func TakeWatched(ctx context.Context, r modules.Reader, query Query) (c *Census, err error) {
 	var count tally
 	activity := pggauge.Activity{
-		What: "census", Unit: "databases", Count: count.read, Roles: []string{postgres.Superuser}, Timeout: standstill,
+		What: "catalog snapshot", Unit: "databases", Count: count.read, Roles: []string{postgres.Superuser},
+		Timeout: standstill,
 	}
 	err = activity.Watch(ctx, r, func(ctx context.Context) (err error) {
 		c, err = takeAll(ctx, query, &count)
@@ -104,7 +105,7 @@ type Sessions struct {
 func TakeUnprivileged(ctx context.Context, query Query, observe func(context.Context) Sessions) (c *Census, err error) {
 	var count tally
 	var cause string
-	reading := gauge.Reading{What: "census", Unit: "databases", Pulse: 1}
+	reading := gauge.Reading{What: "catalog snapshot", Unit: "databases", Pulse: 1}
 	read := func(ctx context.Context) (gauge.Reading, error) {
 		now := observe(ctx)
 		if now.IsWorking {

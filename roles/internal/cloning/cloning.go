@@ -85,7 +85,8 @@ func Read(ctx context.Context, o *runner.Observer) (*State, error) {
 		return nil, err
 	}
 	if j != nil && j.Procedure != name {
-		return nil, runner.Refusing("%s, and that has not finished", j.What).Next("finish it first: see `pgrun status`")
+		return nil, runner.Refusing("%s, and that has not finished", j.What).
+			Next("to see how to finish that procedure first, run `pgrun status`")
 	}
 	s, err := procedure.Decode[State](j, name)
 	if s != nil {

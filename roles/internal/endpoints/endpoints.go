@@ -170,18 +170,18 @@ func Faults(ctx context.Context, o *runner.Observer) ([]runner.Finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	const effect = ", so clients may not find the cluster that accepts writes"
+	const effect = "Clients may not find the cluster that accepts writes."
 	f := runner.Finding{Code: fault.EndpointsStale}
 	if !timer.Running() {
-		return []runner.Finding{f.Cure(unit+".timer is not running"+effect, advice.Run("site.yml"))}, nil
+		return []runner.Finding{f.Cure(unit+".timer is not running", advice.Run("site.yml")).Explain(effect)}, nil
 	}
 	service, err := o.Unit(ctx, unit+".service")
 	if err != nil {
 		return nil, err
 	}
 	if service.ActiveState == "failed" {
-		return []runner.Finding{f.Cure(unit+".service has failed"+effect+"; "+journal.Quote(ctx, o, unit, service.Started),
-			journal.NoCure(o.Host.Name, unit))}, nil
+		return []runner.Finding{f.Cure(unit+".service has failed", journal.NoCure(o.Host.Name, unit)).
+			Explain(effect+" On %s, %s", o.Host.Name, journal.Quote(ctx, o, unit, service.Started))}, nil
 	}
 	return nil, nil
 }

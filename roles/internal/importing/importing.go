@@ -169,24 +169,37 @@ func (p *Plan) Close(ctx context.Context, h modules.Host, v *runner.View) error 
 
 // Describe says where the import stands, and what comes next.
 func (p *Plan) Describe() string {
+	state, next := p.describeState()
+	return state + "; " + next
+}
+
+// Refuse returns a refusal that is explained by the import's state.
+func (p *Plan) Refuse(headline string) error {
+	state, next := p.describeState()
+	return runner.Refusing("%s", headline).Because("%s", state).Next("%s", next)
+}
+
+func (p *Plan) describeState() (state, next string) {
 	source := p.Source.String()
 	switch p.Phase {
 	case Following:
 		if !p.IsCopied {
-			return "the cluster is being imported from " + source + ": `pgrun import.yml` joins or continues the copy"
+			return "the cluster is being imported from " + source, "to join or continue the copy, run `pgrun import.yml`"
 		}
-		return "the cluster follows " + source + ", and is closed to clients until `pgrun import-switchover.yml`"
+		return "the cluster follows " + source + ", and is closed to clients",
+			"to move the clients, run `pgrun import-switchover.yml`"
 	case Switching, Opening:
-		return "the switchover from " + source + " has not finished: `pgrun import-switchover.yml` continues it"
+		return "the switchover from " + source + " has not finished", "to continue, run `pgrun import-switchover.yml`"
 	case Switched, Finishing:
 		if p.IsForced || p.HasLeftovers {
-			return "the cluster has taken over without " + source +
-				": `pgrun import-switchover.yml -e finish=true -e ignore=source` ends the import"
+			return "the cluster has taken over without " + source,
+				"to end the import, run `pgrun import-switchover.yml -e finish=true -e ignore=source`"
 		}
-		return "the cluster has taken over from " + source + ": `pgrun import-switchover.yml -e finish=true` ends the import"
+		return "the cluster has taken over from " + source,
+			"to end the import, run `pgrun import-switchover.yml -e finish=true`"
 	case Returning, Undoing:
-		return "the rollback to " + source + " has not finished: `pgrun import-undo.yml` continues it"
+		return "the rollback to " + source + " has not finished", "to continue, run `pgrun import-undo.yml`"
 	}
-	return "the import from " + source + " was rolled back, and the cluster stays closed to clients: " +
-		"`pgrun import.yml` begins again"
+	return "the import from " + source + " was rolled back, and the cluster stays closed to clients",
+		"to begin again, run `pgrun import.yml`"
 }

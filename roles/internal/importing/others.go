@@ -39,9 +39,9 @@ func (p *Plan) DescribeAbsence() string {
 	case p.Phase == Undone:
 		return ""
 	case p.Phase == Following:
-		return slots + ": `pgrun import-undo.yml` drops them, and needs this cluster"
+		return slots + ". To drop them while this cluster still runs, run `pgrun import-undo.yml`"
 	case p.Phase == Finishing || p.Phase == Switched && p.IsClean:
-		return source + ", stays barred, so neither side accepts writes; " + p.Describe()
+		return source + ", keeps blocking connections, so neither side accepts writes. At present, " + p.Describe()
 	}
-	return slots + ", and it may stay barred; " + p.Describe()
+	return slots + ", and it may keep blocking connections. At present, " + p.Describe()
 }

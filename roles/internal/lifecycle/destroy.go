@@ -128,7 +128,7 @@ func beginDestroy(ctx context.Context, t *runner.Target) error {
 	warnOfRelated(t)
 	if t.Check {
 		t.EndRun()
-		t.Plan(0, "stops for good, and loses what is listed above")
+		t.Plan(0, "stops permanently, and loses what is listed above")
 		return nil
 	}
 	record.enter(Destroying, t.Operator)

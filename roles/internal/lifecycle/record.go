@@ -144,7 +144,7 @@ func FindDowntime(ctx context.Context, r modules.Reader, cluster string) *runner
 		refusal = runner.Refusing("%s was stopped, but somebody has started or enabled %s", cluster, strings.Join(live, ", "))
 	}
 	// The start comes first, because only it leads out of a stop that was refused halfway.
-	return &runner.Downtime{Refusal: refusal.Next("to take the stop back, run `pgrun start.yml`").
+	return &runner.Downtime{Refusal: refusal.Next("to cancel the stop, run `pgrun start.yml`").
 		Next("or, to finish it, run `pgrun stop.yml`")}
 }
 

@@ -120,7 +120,7 @@ func checkStart(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if len(t.Failed) > 0 {
-		t.Warn("not started, because unreachable: %s; run `pgrun start.yml` again when that has changed",
+		t.Warn("these hosts are unreachable, and are not started: %s. Once they are back, run `pgrun start.yml`",
 			strings.Join(t.Failed, ", "))
 	}
 	if record.Leader == "" || t.Has("postgres", record.Leader) && !slices.Contains(t.Failed, record.Leader) {

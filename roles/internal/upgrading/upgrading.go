@@ -87,8 +87,8 @@ func adviseStuck(_ *runner.View, j runner.Journal) *runner.Refusal {
 		return open.Next("run major-upgrade-undo.yml again")
 	case Lead:
 		return open.Next("run major-upgrade.yml again, which resumes the upgrade").
-			Next("or, if there is a rollback replica, run `pgrun major-upgrade-undo.yml`, which loses what the new version " +
-				"has written")
+			Next("or, if there is a rollback replica and you can lose what the new version has written, run `pgrun " +
+				"major-upgrade-undo.yml`")
 	}
 	return nil
 }

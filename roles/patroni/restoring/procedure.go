@@ -54,9 +54,9 @@ func adviseOrphaned(v *runner.View, j runner.Journal) *runner.Refusal {
 	if p == nil || !p.Orphaned(v) {
 		return nil
 	}
-	return runner.Refusing("%s, but the restoring host %s is no longer in the inventory", j.What, p.Host).
+	return runner.Refusing("the restoring host %s is no longer in the inventory", p.Host).Because("%s", j.What).
 		Next("if the leader has the restored data, run restore.yml again with the same variables").
-		Next("or roll back to the old data: `pgrun restore-undo.yml`")
+		Next("or, to roll back to the old data, run `pgrun restore-undo.yml`")
 }
 
 // Refuse refuses a run while a restore is unfinished.

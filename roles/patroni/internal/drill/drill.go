@@ -104,7 +104,7 @@ func awaitCandidates(ctx context.Context, t *runner.Target, names []string) erro
 	}
 	for _, name := range names {
 		if unfit[name] != "" {
-			return runner.Refuse("Patroni may promote %s, which has a fault: %s", name, unfit[name])
+			return runner.Refusing("Patroni may promote %s, which has a fault", name).Because("%s", unfit[name])
 		}
 	}
 	backlogs := append(handover.ListReplays(t.View, t.Host.Name, names), handover.Archive(member.Paths(t.View).Data))
@@ -324,7 +324,7 @@ func (d Drill) closeDrill(_ context.Context, t *runner.Target) error {
 		return nil
 	case d.Result.broken != "":
 		return modules.Hint(fmt.Errorf("the promise did not hold: %s", d.Result.broken),
-			"`pgrun history` shows the change of leader, with the lines that explain it")
+			"to see the change of leader, with the log lines that explain it, run `pgrun history`")
 	}
 	back := time.Since(d.Result.began)
 	t.Measured("everything is healthy again, "+formatMeasured(back)+" after the drill began",

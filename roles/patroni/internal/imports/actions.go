@@ -91,7 +91,7 @@ func (i Import) Actions() []runner.Action {
 		{Name: importing.Copy, Do: i.newAction(unlessCheck(onLeader((*part).copySource)))},
 		{Name: importing.Switchable, Unanimous: true, Do: i.newAction(onLeader((*part).checkSwitchover)),
 			Takes: []runner.Variable{
-				newChoice("finish", "true, to end the replication back after the switchover", "true", "false"), keyless, recopy,
+				newChoice("finish", "true, to end reverse replication after the switchover", "true", "false"), keyless, recopy,
 				newChoice("ignore", risks, ignoreSchema, "passwords", "databases", importer.IgnoreRollback, ignoreSource,
 					ignoreRights),
 				runner.Consent(),
@@ -147,7 +147,8 @@ func (i Import) newAction(do partStep) func(context.Context, *runner.Target) err
 			return fmt.Errorf("cannot read the procedure state in etcd, which site.yml sets up: %w", err)
 		}
 		if open != nil && open.Procedure != importing.Name {
-			return runner.Refusing("%s is unfinished: %s", open.Procedure, open.What).Next("complete that procedure first")
+			return runner.Refusing("%s is unfinished", open.Procedure).Because("%s", open.What).
+				Next("complete that procedure first")
 		}
 		p := &part{Target: t, imp: i, run: i.Run}
 		p.plan, err = importing.Decode(open)
@@ -176,7 +177,7 @@ func findLeader(ctx context.Context, t *runner.Target) (string, error) {
 		}
 	}
 	return "", runner.Refusing("%s has no leader that this run can reach", t.Cluster).
-		Next("wait until `pgrun status` shows one, and run this again")
+		Next("run this again once the cluster has a leader").Next("to check for one, run `pgrun status`")
 }
 
 var errLeaderChanged = errors.New("the leader has changed during this run: run it again")
@@ -199,7 +200,7 @@ func unlessCheck(do partStep) partStep {
 		}
 		if p.run.isReviewed && p.plan.Revision() != p.run.revision {
 			return runner.Refusing("another run has changed the import of %s since this run made its plan", p.Cluster).
-				Next("run `pgrun status`, which shows where the import stands").Next("run this again if it is still needed")
+				Next("to see the state of the import, run `pgrun status`").Next("run this again if it is still needed")
 		}
 		return do(p, ctx)
 	}

@@ -29,10 +29,10 @@ func (p *part) checkImport(ctx context.Context) error {
 		return nil
 	}
 	if isRehearsal(p.Target) {
-		return runner.Refusing("cannot rehearse while an import is open").Next("%s", p.plan.Describe())
+		return p.plan.Refuse("cannot rehearse while an import is open")
 	}
 	if !p.isIn(importing.Following) {
-		return runner.Refusing("%s", p.plan.Describe())
+		return p.plan.Refuse("the import is past its copy")
 	}
 	if err := p.refuseOtherImport(); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (p *part) refuseOtherImport() error {
 	}
 	if !agrees("exclude_schemas", excluded.Schemas) || !agrees("exclude_extensions", excluded.Extensions) {
 		return runner.Refusing("the open import leaves out other schemas or extensions").
-			Next("to change them, run `pgrun import-undo.yml`, and begin again with -e from")
+			Next("to change them, run `pgrun import-undo.yml`").Next("then begin again with -e from")
 	}
 	isSame := p.Given["from"] == "" || given.User == open.User && slices.Equal(given.Hosts, open.Hosts) &&
 		slices.Equal(given.Ports, open.Ports)
@@ -80,7 +80,8 @@ func (p *part) refuseOtherImport() error {
 		return nil
 	}
 	return runner.Refusing("%s already imports %s from %s@%s", p.Cluster, strings.Join(p.plan.Databases, ", "), open.User,
-		open).Next("leave out -e from and -e databases").Next("or run `pgrun import-undo.yml`, and begin again")
+		open).Next("leave out -e from and -e databases").
+		Next("or, before you begin another import, run `pgrun import-undo.yml`")
 }
 
 // draftPlan returns the plan of a new import. After a rollback, the variables default to the earlier ones.
@@ -134,7 +135,7 @@ func (p *part) runSurvey(ctx context.Context, request importer.Request) (reply i
 func (p *part) surveySource(ctx context.Context) (err error) {
 	if len(p.LeftOut) > 0 {
 		return runner.Refusing("%s", p.ExplainLeftOut(p.LeftOut...)).Because("every host must close its ports").
-			Next("repair that first: `pgrun status` has the cause")
+			Next("to find what must be repaired first, run `pgrun status`")
 	}
 	earlier := p.plan
 	p.plan, err = p.draftPlan()
@@ -191,7 +192,7 @@ func (i Import) checkReplica(ctx context.Context, t *runner.Target) error {
 }
 
 func (p *part) addDeletion(reply *importer.Reply) {
-	const what = "the copy of the earlier import is deleted, with any rows that did not go back"
+	const what = "the copy of the earlier import is deleted, with any rows that were not replicated to the source"
 	reply.Notes = append(reply.Notes, what)
 	if !p.Check && !isRehearsal(p.Target) && p.Given["consent"] == "" {
 		reply.Obstacles = append(reply.Obstacles, importer.Obstacle{What: what, Cure: "add -e consent=" + p.Cluster})
@@ -218,7 +219,8 @@ func (p *part) addPatroniRisk(ctx context.Context, reply *importer.Reply) error 
 	reply.Obstacles = append(reply.Obstacles, importer.Obstacle{Ignore: ignorePatroni,
 		What: "the source runs under a Patroni outside this inventory, which drops slots that it does not know",
 		Cure: "with patronictl edit-config, add ignore_slots: [{type: logical, plugin: pgoutput}], and confirm that with " +
-			"-e ignore=patroni. To survive its failover, add once the copy has begun, and remove before the switchover: " +
+			"-e ignore=patroni. To survive a failover of the source, add this once the copy has begun, and remove it " +
+			"before the switchover: " +
 			"slots: {" + strings.Join(slots, ", ") + "}"})
 	return nil
 }
@@ -244,7 +246,7 @@ func (p *part) findMissingFiles(ctx context.Context, all []importer.Database) (l
 			}
 			if !has && d.Name != "postgres" {
 				list = append(list, importer.Obstacle{What: "the database " + d.Name + " needs the locale " + locale,
-					Cure: "give a database of postgres.databases that locale, and run `pgrun site.yml`, which generates it"})
+					Cure: "to generate the locale, set it for a database in postgres.databases, and run `pgrun site.yml`"})
 			}
 		}
 	}

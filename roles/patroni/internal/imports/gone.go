@@ -18,9 +18,9 @@ func adviseWithoutSource(plan *importing.Plan, isComplete bool) advice.Advice {
 	case plan.Phase == importing.Switched || plan.Phase == importing.Finishing:
 		return gone.Run("import-switchover.yml", "-e", "finish=true", "-e", "ignore=source")
 	case isComplete:
-		return gone.Run("import-switchover.yml", "-e", "ignore=source").Say(", which opens the copy as it is")
+		return gone.Say("and you accept the copy as it is, ").Run("import-switchover.yml", "-e", "ignore=source")
 	}
-	return gone.Run("import-undo.yml", "-e", "ignore=source").Say(", which abandons the incomplete copy")
+	return gone.Say("and you abandon the incomplete copy, ").Run("import-undo.yml", "-e", "ignore=source")
 }
 
 // openWithoutSource is the switchover with -e ignore=source, from any phase in which this cluster may be barred.
@@ -39,17 +39,17 @@ func (p *part) openWithoutSource(ctx context.Context) error {
 		p.planFinish()
 	}
 	if request.HasAllRows {
-		p.Warn("the rollback is given up, and %s lacks no row; should %s come back, it is still barred", p.Cluster,
+		p.Warn("the rollback is given up, and %s lacks no row. If %s comes back, it still blocks connections", p.Cluster,
 			p.plan.Source)
 		return p.handOver(ctx, "let clients in", modules.Verb("open").Of("the cluster to clients"), handover.abortReturn)
 	}
 	if p.plan.IsForced {
-		p.Warn("take %s out of the clients' connection strings now: should it come back, it may accept writes, and no "+
-			"rows flow in either direction. Then copy from it by hand what this cluster lacks, and run "+
-			"`pgrun import-switchover.yml -e finish=true`, which drops pgrun's slots there", p.plan.Source)
+		p.Warn("take %s out of the clients' connection strings now. If it comes back, it may accept writes, and no rows "+
+			"are replicated in either direction. In that case, copy by hand what this cluster lacks. Then, to drop "+
+			"pgrun's slots there, run `pgrun import-switchover.yml -e finish=true`", p.plan.Source)
 	} else {
-		p.Warn("should %s come back, it is still barred, and `pgrun import-switchover.yml -e finish=true` drops pgrun's "+
-			"slots there", p.plan.Source)
+		p.Warn("if %s comes back, it still blocks connections. To drop pgrun's slots there, run `pgrun "+
+			"import-switchover.yml -e finish=true`", p.plan.Source)
 	}
 	if err := p.stopCopy(ctx); err != nil {
 		return err

@@ -154,7 +154,7 @@ func (h handover) settle(phase importing.Phase) error {
 
 func explainAbort(cause, abort error, side string) error {
 	if abort != nil {
-		return modules.Hint(errors.Join(cause, abort), "clients may be barred on both sides: run this again")
+		return modules.Hint(errors.Join(cause, abort), "connections may be blocked on both sides, so run this again")
 	}
 	return modules.Hint(cause, "no row is lost, and %s accepts writes as before", side)
 }
@@ -175,7 +175,7 @@ func (p *part) settleInterrupted(ctx context.Context) error {
 	if !p.isIn(importing.Switching, importing.Opening, importing.Returning) || p.ignores(ignoreSource) {
 		return nil
 	}
-	p.Plan(0, "an interrupted run may have barred both sides: one of them is opened first, then the checks follow")
+	p.Plan(0, "an interrupted run may have blocked connections on both sides, so one side is opened before the checks")
 	return p.handOver(ctx, "end the outage of an interrupted run", modules.Verb("end").
 		Of("the outage of an interrupted run"),
 		func(h handover) error { return h.settle(p.plan.Phase) })

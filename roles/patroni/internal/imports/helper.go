@@ -253,7 +253,7 @@ func (p *part) performAs(
 func (p *part) runCopy(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
 	copying := job.Job{
 		Unit: copyUnit, Name: "the copy is complete and verified", What: "the copy",
-		Advice: "the same command joins it, and before a switchover `pgrun import-undo.yml` stops it",
+		Advice: "the same command joins it; to stop it before a switchover, run `pgrun import-undo.yml`",
 		Command: append([]string{"systemd-run", "--no-block", "--quiet", "--collect", "--unit=" + copyUnit,
 			"--description=pgrun imports databases", "--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser,
 			"--property=Type=oneshot"}, program.ArgvNow(ctx, p, importer.Work(), copyDir)...),

@@ -14,21 +14,21 @@ import (
 
 // describeLostSwitch returns "" unless etcd has a switchover that the leader lacks, after a failover to an asynchronous
 // replica. Each side may then have rows that the other lacks, so the operator chooses.
-func describeLostSwitch(plan *importing.Plan, barred []string) string {
+func describeLostSwitch(plan *importing.Plan, barred []string) (what, detail string) {
 	if plan == nil || plan.Phase != importing.Switched {
-		return ""
+		return "", ""
 	}
 	lost := slices.DeleteFunc(slices.Clone(barred), func(name string) bool {
 		return !slices.Contains(plan.Databases, name)
 	})
 	if len(lost) == 0 {
-		return ""
+		return "", ""
 	}
 	if plan.IsForced {
-		return "the switchover without the source has not opened " + journal.Clean(strings.Join(lost, ", "))
+		return "the switchover without the source has not opened " + journal.Clean(strings.Join(lost, ", ")), ""
 	}
-	return "a failover has lost the commit that opened " + journal.Clean(strings.Join(lost, ", ")) +
-		", so both sides are barred, and this one may lack the last rows and sequence values"
+	return "a failover has lost the commit that opened " + journal.Clean(strings.Join(lost, ", ")),
+		"Both sides block connections, and this cluster may lack the last rows and sequence values."
 }
 
 func adviseOnLostSwitch() advice.Advice {
@@ -46,13 +46,14 @@ func (p *part) checkLostSwitch(ctx context.Context, choice string) (isLost bool,
 	if err := member.Server(p.View).Query(ctx, p, "postgres", read, nil, &barred); err != nil {
 		return false, err
 	}
-	what := describeLostSwitch(p.plan, barred)
+	what, detail := describeLostSwitch(p.plan, barred)
 	if what == "" {
 		return false, nil
 	}
 	if !p.ignores(choice) {
-		return true, runner.Refusing("%s", what).Next("%s", adviseOnLostSwitch())
+		return true, runner.Refusing("%s", what).Because("%s", strings.TrimSuffix(detail, ".")).
+			Next("%s", adviseOnLostSwitch())
 	}
-	p.Warn("accepted by -e ignore=%s: %s", choice, what)
+	p.Warn("accepted by -e ignore=%s: %s", choice, strings.TrimSuffix(what+". "+detail, ". "))
 	return true, nil
 }

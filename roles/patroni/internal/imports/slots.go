@@ -81,7 +81,7 @@ func reportSourceSlots(ctx context.Context, t *runner.Target, answers []consult.
 	for _, a := range answers {
 		switch state := runner.State(a.Facts[permanentSlotsStep]); {
 		case a.Refusal != "":
-			return runner.Refuse("%s, the source's leader: %s", a.Host, a.Refusal)
+			return runner.Refusing("%s, the source's leader, cannot update its slots", a.Host).Because("%s", a.Refusal)
 		case a.Unknown != "":
 			failures = append(failures, a.Host+": "+a.Unknown)
 		case state == "":

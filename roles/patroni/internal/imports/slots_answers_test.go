@@ -24,7 +24,7 @@ func TestOnlyTheSourcesLeaderMustKeepTheSlots(t *testing.T) {
 		{dead + leader + `"unchanged"}}`, "0 <nil>"},
 		{leader + `"changed"},"unknown":"timed out"}`, "b: timed out"},
 		{dead + `{"host":"b"}`, "a: no route; b is not the primary"},
-		{dead + `{"host":"b","refusal":"paused"}`, "b, the source's leader: paused"},
+		{dead + `{"host":"b","refusal":"paused"}`, "b, the source's leader, cannot update its slots: paused"},
 	} {
 		ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
 			return []byte("[" + x.answers + "]"), nil

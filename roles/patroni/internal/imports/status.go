@@ -53,8 +53,8 @@ func AddStatus(ctx context.Context, o *runner.Observer, j *runner.Journal, isPri
 
 func (r *statusReport) addImport(ctx context.Context, isPrimary bool, barred []string) error {
 	p := r.plan
-	if what := describeLostSwitch(p, barred); what != "" && isPrimary {
-		r.status.AddFindings(newUnfinishedFinding().Cure(what, adviseOnLostSwitch()))
+	if what, detail := describeLostSwitch(p, barred); what != "" && isPrimary {
+		r.status.AddFindings(newUnfinishedFinding().Cure(what, adviseOnLostSwitch()).Explain("%s", detail))
 		return nil
 	}
 	var err error
@@ -73,22 +73,22 @@ func (r *statusReport) addNote(text string, figures gauge.Figures) {
 	r.status.Notes = append(r.status.Notes, runner.Note{Subject: importing.Name, Text: text, Figures: figures})
 }
 
-func (r *statusReport) addFault(code fault.Code, database, what string, cure advice.Advice) {
+func (r *statusReport) addFault(code fault.Code, database, what, detail string, cure advice.Advice) {
 	f := runner.Finding{Code: code, Object: journal.Clean(database), Kind: runner.FaultCause}
 	if code == fault.ImportSubscriptionFailing || code == fault.ImportRollbackFailing {
 		f.Settles = 15 * time.Second // a subscription starts its worker every 5 s
 	}
-	r.status.AddFindings(f.Cure(what, cure))
+	r.status.AddFindings(f.Cure(what, cure).Explain("%s", detail))
 }
 
 func (r *statusReport) addBarred(barred []string) {
-	why := "an import has barred these databases: " + journal.Clean(strings.Join(barred, ", "))
+	why := "an import has blocked connections to these databases: " + journal.Clean(strings.Join(barred, ", "))
 	isOpen := func(name string) bool { return !slices.Contains(barred, name) }
 	record.Add(r.status, observed.Closed{
 		Why: why, IsPartial: slices.ContainsFunc(runner.Section[*postgres.Role](r.View).DatabaseNames(), isOpen),
 	})
-	if describeLostSwitch(r.plan, barred) == "" {
-		r.addNote(why+"; their clients belong on its other side", nil)
+	if lost, _ := describeLostSwitch(r.plan, barred); lost == "" {
+		r.addNote(why+"; their clients belong on the import's other side", nil)
 	}
 }
 
@@ -97,17 +97,19 @@ func newUnfinishedFinding() runner.Finding {
 }
 
 func (r *statusReport) addPhase() {
-	const outage = " has not finished, so clients may be unable to write on either side"
+	const outage = "Clients may be unable to write on either side."
 	f := newUnfinishedFinding()
 	source, unless := r.plan.Source.String(), advice.Say("unless it is still running, ")
 	orElse := advice.Say("; ").Add(adviseWithoutSource(r.plan, r.plan.IsCopied))
 	switch p := r.plan; {
 	case p.Phase == importing.Switching, p.Phase == importing.Opening:
-		r.status.AddFindings(f.Cure("the switchover from "+source+outage, unless.Run("import-switchover.yml").Add(orElse)))
+		r.status.AddFindings(f.Cure("the switchover from "+source+" has not finished",
+			unless.Run("import-switchover.yml").Add(orElse)).Explain(outage))
 	case p.Phase == importing.Returning, p.Phase == importing.Undoing:
-		r.status.AddFindings(f.Cure("the rollback to "+source+outage, unless.Run("import-undo.yml").Add(orElse)))
+		r.status.AddFindings(f.Cure("the rollback to "+source+" has not finished",
+			unless.Run("import-undo.yml").Add(orElse)).Explain(outage))
 	case p.Phase == importing.Switched && !p.IsClean:
-		r.addFault(f.Code, "", "the switchover has left slots on "+source+", which keep its WAL",
+		r.addFault(f.Code, "", "the switchover has left slots on "+source, "The slots keep WAL there.",
 			unless.Run("import-switchover.yml").Add(orElse))
 	default:
 		r.status.Notes = slices.Insert(r.status.Notes, 0, runner.Note{Subject: importing.Name, Text: p.Describe()})
@@ -142,25 +144,25 @@ func (r *statusReport) addReplication(ctx context.Context) error {
 func (r *statusReport) addForward(ctx context.Context, isCopying bool) {
 	source := r.plan.Source.String()
 	if r.seen.SourceError != "" {
-		r.addFault(fault.ImportSourceUnreachable, "", fmt.Sprintf("%s cannot query the source %s, whose slots keep WAL (%s)",
-			r.Host.Name, source, journal.Clean(r.seen.SourceError)),
-			advice.Say("check that it runs, and lets the role "+r.plan.Source.User+" in from all members; ").
+		r.addFault(fault.ImportSourceUnreachable, "", r.Host.Name+" cannot query the source "+source,
+			"The import's slots keep WAL there. The error is: "+journal.Clean(r.seen.SourceError),
+			advice.Say("check that the source runs, and lets the role "+r.plan.Source.User+" in from all members; ").
 				Add(adviseWithoutSource(r.plan, r.isComplete())))
 		return // the cure of any other fault needs the source
 	}
 	var slots []importer.ObservedSlot
 	for _, database := range r.plan.Databases {
 		sub := r.seen.Subscriptions[database]
-		name := "the subscription of the database " + journal.Clean(database)
+		name := fmt.Sprintf("the subscription of database %q", journal.Clean(database))
 		slot, exists := r.seen.SourceSlots[importer.SlotName(importer.Forward, database)]
 		switch {
 		case !sub.IsEnabled && isCopying: // the unit has not come to it
 		case sub.OID != "" && (!exists || slot.IsLost):
-			r.addFault(fault.ImportSlotLost, database, name+" has lost its slot on "+source+", so the copy lacks changes",
-				advice.Run("import-undo.yml").Say(", then ").Run("import.yml").Say(", which begins again"))
+			r.addFault(fault.ImportSlotLost, database, name+" has lost its slot on "+source, "The copy lacks changes.",
+				advice.Run("import-undo.yml").Say("; then, to begin again, ").Run("import.yml"))
 			continue
 		case !sub.IsEnabled:
-			r.addFault(fault.ImportSubscriptionFailing, database, name+" is disabled or missing", r.adviseResuming())
+			r.addFault(fault.ImportSubscriptionFailing, database, name+" is disabled or missing", "", r.adviseResuming())
 		default:
 			r.addWorker(ctx, database, name)
 		}
@@ -190,28 +192,29 @@ func addTableSlots(slot importer.ObservedSlot, all importer.ObservedSlots, sub i
 
 // addWorker also reports a worker that runs: it may take minutes to reach the row that it keeps failing on.
 func (r *statusReport) addWorker(ctx context.Context, database, name string) {
-	if what := describeFailing(ctx, r.Observer, r.seen, database); what != "" {
-		r.addFault(fault.ImportSubscriptionFailing, database, name+" "+what,
-			advice.Say("if the source's schema has changed, make the same change on "+r.Host.Name+"; ").Run("import.yml").
-				Say(", which names what differs"))
+	if what, logged := describeFailing(ctx, r.Observer, r.seen, database); what != "" {
+		r.addFault(fault.ImportSubscriptionFailing, database, name+" "+what, "On "+r.Host.Name+", "+logged,
+			advice.Say("if the source's schema has changed, make the same change on "+r.Host.Name+"; ").
+				Say("to see what differs, ").Run("import.yml"))
 	}
 }
 
 func (r *statusReport) addBackward() {
 	source := r.plan.Source.String()
 	finish := advice.Say("to do without a rollback, ").Run("import-switchover.yml", "-e", "finish=true").
-		Say(", with -e ignore=source if the source is gone")
+		Say("; if the source is gone, add -e ignore=source")
 	var slots []importer.ObservedSlot
 	for _, database := range r.plan.Databases {
-		name := "the replication of the database " + journal.Clean(database) + " back to " + source
+		name := fmt.Sprintf("reverse replication of database %q to %s", journal.Clean(database), source)
 		slot, exists := r.seen.Slots[importer.SlotName(importer.Backward, database)]
 		if !exists || slot.IsLost {
-			r.addFault(fault.ImportSlotLost, database, name+" has lost its slot, so a rollback would lose rows", finish)
+			r.addFault(fault.ImportSlotLost, database, name+" has lost its slot", "A rollback would lose rows.", finish)
 			continue
 		}
 		if slots = append(slots, slot); !slot.IsActive {
-			r.addFault(fault.ImportRollbackFailing, database, name+" is not running", advice.Say("the source's log has "+
-				"the reason; it must reach "+r.Host.Name+", and needs each change of the schema; or, ").Add(finish))
+			r.addFault(fault.ImportRollbackFailing, database, name+" is not running",
+				"The source must reach "+r.Host.Name+", and needs each change of the schema.",
+				advice.Say("look for the reason in the source's log; or, ").Add(finish))
 		}
 	}
 	r.addLag(source, r.Host.Name, slots)
@@ -234,7 +237,9 @@ func (r *statusReport) addLag(subscriber, publisher string, slots []importer.Obs
 		left := max(*oldest.Left, 0)
 		kept, figures["left_bytes"] = kept+", and are lost after "+gauge.Bytes.Format(left)+" more", left
 		if oldest.Retained > 3*left {
-			r.addFault(fault.ImportSlotNearLimit, "", kept,
+			r.addFault(fault.ImportSlotNearLimit, "", "the import's slots on "+publisher+" are about to lose their WAL",
+				fmt.Sprintf("They keep %s, and are lost after %s more.", gauge.Bytes.Format(oldest.Retained),
+					gauge.Bytes.Format(left)),
 				advice.Say("raise max_slot_wal_keep_size there if its disk has room, or write less"))
 		}
 	}

@@ -58,11 +58,12 @@ func (r *statusReport) addMismatches() {
 	for _, database := range r.plan.Databases {
 		all := r.seen.Copies[database].Mismatches
 		for i, m := range all[:min(len(all), maxMismatches)] {
-			what := "a table of " + journal.Clean(database) + " has other rows than on the source: " + journal.Clean(m.String())
+			what := fmt.Sprintf("a table of database %q has other rows than on the source", journal.Clean(database))
+			detail := "The table is " + journal.Clean(m.String()) + "."
 			if i == maxMismatches-1 && len(all) > maxMismatches {
-				what += fmt.Sprintf(", and so have %d more", len(all)-maxMismatches)
+				detail += fmt.Sprintf(" Further tables that differ: %d.", len(all)-maxMismatches)
 			}
-			r.addFault(fault.ImportCopyDiffers, database+"."+m.Table, what, r.adviseOnMismatch(m))
+			r.addFault(fault.ImportCopyDiffers, database+"."+m.Table, what, detail, r.adviseOnMismatch(m))
 		}
 	}
 }
@@ -94,8 +95,8 @@ func (r *statusReport) addStall(ctx context.Context) bool {
 		}
 	}
 	if blocker != nil {
-		r.addFault(fault.ImportCopyStalled, "", "the copy waits for "+journal.Clean(blocker.String())+" on "+
-			r.plan.Source.String(), advice.Say(journal.Clean(blocker.Cure())))
+		r.addFault(fault.ImportCopyStalled, "", "a transaction on "+r.plan.Source.String()+" blocks the copy",
+			"The copy waits for "+journal.Clean(blocker.String())+".", advice.Say(journal.Clean(blocker.Cure())))
 	}
 	return blocker != nil
 }
@@ -104,10 +105,12 @@ func (r *statusReport) addStall(ctx context.Context) bool {
 var applyContext = regexp.MustCompile(`\bpg_(\d+)\b.*\b([0-9A-F]+/[0-9A-F]+)`)
 
 // describeFailing returns how the subscription of a database fails, with the table and the logged error, or "".
-func describeFailing(ctx context.Context, o *runner.Observer, seen importer.Observation, database string) string {
+func describeFailing(
+	ctx context.Context, o *runner.Observer, seen importer.Observation, database string,
+) (what, logged string) {
 	const idle = "applies no changes"
-	sub, what := seen.Subscriptions[database], ""
-	logged := member.Logs(o.View).QuoteErrors(ctx, o, func(m hostlog.Message) bool {
+	sub := seen.Subscriptions[database]
+	logged = member.Logs(o.View).QuoteErrors(ctx, o, func(m hostlog.Message) bool {
 		if match := applyContext.FindStringSubmatch(m.Context); match != nil {
 			commit, _ := wal.ParseLSN(match[2]) // 0 if it is none
 			if m.Severity == "ERROR" && match[1] == sub.OID && uint64(commit) >= sub.Applied {
@@ -125,11 +128,11 @@ func describeFailing(ctx context.Context, o *runner.Observer, seen importer.Obse
 	})
 	switch {
 	case what != "":
-		return what + " (" + logged + ")"
+		return what, logged
 	case !sub.IsReceiving:
-		return idle + " (" + logged + ")"
+		return idle, logged
 	}
-	return ""
+	return "", ""
 }
 
 // nameAppliedTable finds the only qualified name in the last line of an apply worker's context.
@@ -160,8 +163,8 @@ func explainFailing(ctx context.Context, o *runner.Observer, database string) st
 	if err != nil {
 		return "; " + err.Error()
 	}
-	if what := describeFailing(ctx, o, seen, database); what != "" {
-		return ". It " + what
+	if what, logged := describeFailing(ctx, o, seen, database); what != "" {
+		return ". It " + what + " (" + logged + ")"
 	}
 	return "; " + member.Logs(o.View).QuoteErrors(ctx, o, func(m hostlog.Message) bool {
 		return m.Severity == "ERROR" && strings.HasPrefix(m.Process, "logical replication")

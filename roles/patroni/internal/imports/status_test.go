@@ -104,10 +104,10 @@ func TestStatusBeforeTheSwitchover(t *testing.T) {
 			want: "import-copy-stalled .*pid 4 .role r, database d, open for at least 10 min.*\n"},
 		"a failing copy": {seen: healthy + `, "copies": {"shop": {"copying": ["t"]}}`,
 			logged: `"backend_type":"logical replication worker","message":"bad","context":"COPY t, line 1"`,
-			want:   failing + "cannot copy the table t .*bad.*\n"},
+			want:   failing + "cannot copy the table t: .*bad.*\n"},
 		"a failing row": {seen: healthy,
 			logged: `"message":"bad","context":"origin \"pg_9\" for relation \"s.t\", finished at 0/20"`,
-			want:   failing + "fails on the table s.t .*bad.*\n"},
+			want:   failing + "fails on the table s.t: .*bad.*\n"},
 		"a large table": {seen: receives + slot + `, "pg_9_sync_1_2": {"lag": 80, "retained": 80, "left": 20}}`,
 			want: "import-slot-near-limit broken=false.*\n.*lag_bytes:5 left_bytes:20 retained_bytes:80"},
 	} {
@@ -119,8 +119,9 @@ func TestStatusBeforeTheSwitchover(t *testing.T) {
 func TestStatusOfOtherPhases(t *testing.T) {
 	const switched, slot = `"switched", "is_clean": true, "has_rollback": true`, `"slots": {"pgrun_import_back_shop": `
 	for name, c := range map[string]statusCase{
-		"no import":     {want: `\[\]`},
-		"a source":      {barred: []string{"crm", "shop"}, want: "closed partly=false .*barred these databases: crm, shop"},
+		"no import": {want: `\[\]`},
+		"a source": {barred: []string{"crm", "shop"}, want: "closed partly=false .*blocked connections to these " +
+			"databases: crm, shop"},
 		"a part of one": {barred: []string{"shop"}, want: "closed partly=true"},
 		"switching":     {plan: `"switching"`, want: "import-unfinished broken=true.*import-switchover.yml.*\nclosed"},
 		"returning":     {plan: `"returning"`, want: "import-unfinished broken=true.*import-undo.yml.*\nclosed"},

@@ -42,17 +42,18 @@ func (p *part) checkSettled(ctx context.Context) error {
 		p.planFinish()
 		return procedure.WouldDo(ctx, p.Target, "the end of the import", modules.Verb("finish").Of("the import"))
 	case !p.isIn(importing.Following) || !p.plan.IsCopied || p.isFinishing():
-		return runner.Refusing("%s", p.plan.Describe())
+		return p.plan.Refuse("the import is not ready for this step")
 	}
 	return p.reviewSwitchover(ctx)
 }
 
 func (p *part) planFinish() {
 	if p.plan.IsForced {
-		p.Plan(0, "the import ends; pgrun does not bar %s, so keep clients away from it", p.plan.Source)
+		p.Plan(0, "the import ends; pgrun does not block connections to %s, so keep clients away from it", p.plan.Source)
 		return
 	}
-	p.Plan(0, "the replication back to %s ends, so that there is no rollback; the source stays barred", p.plan.Source)
+	p.Plan(0, "reverse replication to %s ends, so that there is no rollback; the source keeps blocking connections",
+		p.plan.Source)
 }
 
 func (p *part) reviewSwitchover(ctx context.Context) error {
@@ -65,7 +66,7 @@ func (p *part) reviewSwitchover(ctx context.Context) error {
 	if p.run.hasRollback {
 		p.Plan(0, "new rows are replicated back to the source, for import-undo.yml; Patroni restarts each replica for that")
 	} else {
-		p.Plan(0, "there is no way back that keeps the new rows")
+		p.Plan(0, "there is no rollback that keeps the new rows")
 	}
 	return procedure.WouldChange(ctx, p.Target, "the switchover")
 }
@@ -89,7 +90,7 @@ func (p *part) switchClients(ctx context.Context) error {
 	err := p.handOver(ctx, "bar the source, and let clients in",
 		modules.Verb("switch").Of("clients from the source to "+p.Cluster), handover.switchOver)
 	if p.plan.HasRollback && p.isIn(importing.Following) {
-		p.Warn("the slots of the replication back stay in %s for the next switchover; `pgrun import.yml` drops them",
+		p.Warn("the slots of reverse replication stay in %s for the next switchover; `pgrun import.yml` drops them",
 			p.Cluster)
 	}
 	return err

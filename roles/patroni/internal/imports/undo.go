@@ -16,7 +16,7 @@ import (
 func (p *part) checkUndo(ctx context.Context) error {
 	if p.ignores(ignoreSource) && p.isIn(importing.Opening, importing.Switched, importing.Returning) {
 		return runner.Refusing("clients cannot go back to a source that is ignored").Next("leave out -e ignore=source").
-			Next("or stay with %s: `pgrun import-switchover.yml -e ignore=source`", p.Cluster)
+			Next("or, to stay with %s, run `pgrun import-switchover.yml -e ignore=source`", p.Cluster)
 	}
 	if err := p.settleInterrupted(ctx); err != nil {
 		return err
@@ -27,7 +27,7 @@ func (p *part) checkUndo(ctx context.Context) error {
 		p.Warn("no import is open in %s, so nothing is rolled back", p.Cluster)
 		return nil
 	case p.isIn(importing.Finishing):
-		return runner.Refusing("the replication back has ended").Next("%s", p.plan.Describe())
+		return p.plan.Refuse("reverse replication has ended, so there is no rollback")
 	case p.isIn(importing.Switched):
 		if err := p.reviewReturn(ctx); err != nil {
 			return err
@@ -61,9 +61,9 @@ func (p *part) reviewReturn(ctx context.Context) error {
 		return err
 	}
 	var risks override.Risks
-	risks.Add(p.Observer, ignoring(ignoreRows), runner.Refusing("the rollback has no replication back to the source").
-		Because("it loses what was written since the switchover, and leaves the source's sequences behind").
-		Next("stay with %s: `pgrun import-switchover.yml -e finish=true`", p.Cluster))
+	risks.Add(p.Observer, ignoring(ignoreRows), runner.Refusing("there is no reverse replication to the source").
+		Because("the rollback loses what was written since the switchover, and leaves the source's sequences behind").
+		Next("to stay with %s, run `pgrun import-switchover.yml -e finish=true`", p.Cluster))
 	if err := risks.Settle(p.Target); err != nil {
 		return err
 	}

@@ -232,6 +232,6 @@ func (j *job) verifyRollback(ctx context.Context) error {
 		return err
 	}
 	err = census.Plan{{Kind: census.KindSetting}, {Kind: census.KindSlot}}.Verify(saved, now)
-	return modules.Hint(err, "the other members still have their data. Repair the differences on %s, or accept them by "+
-		"removing %s on that host; then run major-upgrade-undo.yml again", j.Host.Name, j.censusFile())
+	return modules.Hint(err, "the other members still have their data, so repair the differences on %s, or accept "+
+		"them by removing %s on that host; then run major-upgrade-undo.yml again", j.Host.Name, j.censusFile())
 }

@@ -49,11 +49,11 @@ func TestARehearsalLeavesAnOpenUpgradeAlone(t *testing.T) {
 		phase      upgrading.Phase
 		kept, want string
 	}{
-		{upgrading.Begun, "db2", "rolls back to PostgreSQL 15 with no data loss"},
-		{upgrading.Returning, "db2", "rolls back to PostgreSQL 15 with no data loss"},
-		{upgrading.Committed, "db2", "continues with PostgreSQL 17"},
-		{upgrading.Undoing, "db2", "completes the undo"},
-		{upgrading.Undoing, "lost", "continues with PostgreSQL 17"},
+		{upgrading.Begun, "db2", "roll back to PostgreSQL 15 with no data loss"},
+		{upgrading.Returning, "db2", "roll back to PostgreSQL 15 with no data loss"},
+		{upgrading.Committed, "db2", "continue with PostgreSQL 17"},
+		{upgrading.Undoing, "db2", "complete the rollback"},
+		{upgrading.Undoing, "lost", "continue with PostgreSQL 17"},
 	} {
 		c, store, h := newInterrupted(upgrading.Begin, x.phase, x.kept)
 		c.Given = map[string]string{"rehearse": "true"}

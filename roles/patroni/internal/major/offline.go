@@ -125,7 +125,7 @@ func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped sh
 	}
 	if c.NextXID != stopped.nextXID {
 		return fmt.Errorf("something has written to the old data after the shutdown checkpoint (the next transaction ID "+
-			"was %s, but is now %s): look for a program that connects to port %s, or for code that runs in sessions of %s",
+			"was %s, but is now %s). Look for a program that connects to port %s, or for code that runs in sessions of %s",
 			stopped.nextXID, c.NextXID, sparePort, j.upgrade.Run.rehearsed.Bootstrap.Name)
 	}
 	return nil
@@ -160,9 +160,8 @@ func (j *job) checkOldIntact(ctx context.Context, h modules.Host) error {
 	if !last.Modified.After(control.ModTime) {
 		return nil
 	}
-	return runner.Refusing("PostgreSQL %d has written to %s/%s, so the old version must not be started on that data",
-		j.plan.To,
-		j.old.Data, last.File).
+	return runner.Refusing("the old version must not be started on its data").
+		Because("PostgreSQL %d has written to %s/%s", j.plan.To, j.old.Data, last.File).
 		Next("once a replica is the primary, move %s and %s away on %s, and run major-upgrade-undo.yml",
 			j.old.Data, j.new.Data, j.Host.Name).
 		Next("or, without a replica, see \"The last resort\" in docs/major-upgrade.md")

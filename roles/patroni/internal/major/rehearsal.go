@@ -71,8 +71,8 @@ func (u Upgrade) checkOpenProcedure(ctx context.Context, t *runner.Target, open 
 	case err != nil:
 		return err
 	case plan == nil:
-		return runner.Refusing("%s is unfinished: %s", open.Procedure, open.What).
-			Next("complete it first by running it again")
+		return runner.Refusing("%s is unfinished", open.Procedure).Because("%s", open.What).
+			Next("complete that procedure first by running its playbook again")
 	case isRehearsal(t):
 		return refuseRehearsal(t, plan, open)
 	case isUndoLost(t, plan):
@@ -96,14 +96,13 @@ func refuseRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journa
 	undo := "`pgrun major-upgrade-undo.yml -e consent=" + t.Cluster + "`"
 	switch {
 	case plan.Returns():
-		return refusal.Next("run %s, which rolls back to PostgreSQL %d with no data loss, then rehearse", undo, plan.From).
-			Next("or run %s, which rolls back and starts over", upgrade)
+		return refusal.Next("to roll back to PostgreSQL %d with no data loss before you rehearse, run %s", plan.From, undo).
+			Next("or, to roll back and start over, run %s", upgrade)
 	case plan.Phase == upgrading.Undone || plan.Phase == upgrading.Undoing && !isUndoLost(t, plan):
-		return refusal.Next("run %s, which completes the undo, then rehearse", undo)
+		return refusal.Next("to complete the rollback before you rehearse, run %s", undo)
 	}
-	return refusal.Next("run %s, which continues with PostgreSQL %d; with -e finish=true it completes the upgrade",
-		upgrade,
-		plan.To)
+	return refusal.Next("to continue with PostgreSQL %d, run %s", plan.To, upgrade).
+		Next("to complete the upgrade, add -e finish=true")
 }
 
 // announceResume describes in the printed plan how this run continues an unfinished upgrade.
@@ -217,7 +216,7 @@ func (j *job) refuseProblems(found problems) error {
 	// The text omits the host name, so that the report merges identical problems of several hosts.
 	return &runner.Refusal{
 		What:  fmt.Errorf("this member cannot be upgraded to PostgreSQL %d yet", j.plan.To),
-		Why:   "the rehearsal found these problems; clients were not affected",
+		Why:   "the rehearsal found these problems, and clients were not affected",
 		Steps: found,
 	}
 }
@@ -250,7 +249,7 @@ func (j *job) checkCluster(s *source, found *problems) {
 	j.checkSlots(s, found)
 	if s.Unarchived > time.Minute.Seconds() {
 		found.add("WAL has been waiting to be archived for %.0f s without progress, and the new version would not "+
-			"archive it: see `pgrun status`, and repair archiving", s.Unarchived)
+			"archive it. To see why archiving fails, run `pgrun status`", s.Unarchived)
 	}
 	if s.Transaction > float64(u.LongestTransaction) {
 		found.add("a transaction has been open for %.0f s, and would be terminated: wait for it, or raise "+

@@ -73,7 +73,8 @@ func (j *job) rollBackHost(ctx context.Context) error {
 
 func (j *job) restoreOld(ctx context.Context, h modules.Host) error {
 	if has, _ := postgres.HoldsData(ctx, h, j.new.Data); has && j.plan.Converted != "" && !j.isNewUntouched(ctx, h) {
-		return runner.Refusing("a server has run on the data in %s, so pgrun will not delete that directory", j.new.Data).
+		return runner.Refusing("a server has run on the data in %s", j.new.Data).
+			Because("the directory may have new commits, so pgrun will not delete it").
 			Next("see \"The last resort\" in docs/major-upgrade.md")
 	}
 	if err := j.stopOffline(ctx, h); err != nil {
@@ -120,7 +121,7 @@ func (j *job) finishRollback(ctx context.Context) error {
 	}
 	j.EndRun()
 	return modules.Hint(fmt.Errorf("the upgrade failed and was rolled back to PostgreSQL %d with no data loss: %s",
-		j.plan.From, j.plan.Failure), "pgrun knows no cure for this: run this again once it is repaired, or set "+
+		j.plan.From, j.plan.Failure), "pgrun knows no fix for this; run this again once the cause is repaired; or set "+
 		"postgres_version: %d", j.plan.From)
 }
 

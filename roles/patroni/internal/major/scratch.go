@@ -101,7 +101,7 @@ func (j *job) tryMaintenance(ctx context.Context, h modules.Host) error {
 			for _, defect := range defects {
 				next := "write the schema before every name in its definition"
 				if defect.Cure != "" {
-					next = "run `" + defect.Cure + "` in the database " + d.Name + ", before or after the upgrade"
+					next = "before or after the upgrade, run `" + defect.Cure + "` in the database " + d.Name
 				}
 				j.advise("PostgreSQL %d searches only pg_catalog during ANALYZE, REINDEX and REFRESH, which breaks %s in %s "+
 					"(%s): %s", j.plan.To, census.List(defect.Objects), d.Name, defect.Reason, next)

@@ -141,7 +141,8 @@ func findSyncing(c *census.Census) (found problems) {
 				next = "run ALTER SUBSCRIPTION ... ENABLE, and wait"
 			}
 			found.add("the subscription %s in %s has not finished its initial copy of %s, which cannot resume after an "+
-				"upgrade: %s until srsubstate is 'r' in every row of pg_subscription_rel; pg_stat_subscription_stats counts "+
+				"upgrade: %s until srsubstate is 'r' in every row of pg_subscription_rel. The view "+
+				"pg_stat_subscription_stats counts "+
 				"the failures of a copy",
 				s.Name, database.Name, census.List(s.Syncing), next)
 		}

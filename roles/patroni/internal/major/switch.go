@@ -102,8 +102,9 @@ func (j *job) measureOutage(ctx context.Context, h modules.Host) error {
 		err = change.Apply(ctx, h)
 	}
 	if err != nil && j.upgrade.Strict > 0 {
-		err = fmt.Errorf("commits wait for a synchronous replica (synchronous_mode_strict): bring a replica back, and run "+
-			"major-upgrade.yml again; with -e finish=true the rollback replica is upgraded too and can be synchronous: %w", err)
+		err = fmt.Errorf("commits wait for a synchronous replica (synchronous_mode_strict): %w. Bring a replica back, "+
+			"and run major-upgrade.yml again. With -e finish=true, the rollback replica is upgraded too, and can be "+
+			"synchronous", err)
 	}
 	if err != nil {
 		j.Warn("PostgreSQL %d is running as the primary, but %v", j.plan.To, err)

@@ -230,8 +230,9 @@ func (a *adoption) checkSource(ctx context.Context) error {
 func (a *adoption) refuseLogin(cause error) error {
 	refusal := runner.Refusing("%s does not let %s replicate yet", partnerName(a.View), a.Cluster).Because("%v", cause).
 		Next("on the source, as a superuser, with patroni.replication_password in place of PASSWORD: "+
-			"SET password_encryption = 'scram-sha-256'; CREATE ROLE %s LOGIN REPLICATION PASSWORD 'PASSWORD'; "+
-			"if that role exists, set patroni.replication_password to its password", postgres.Replicator).
+			"SET password_encryption = 'scram-sha-256'; CREATE ROLE %s LOGIN REPLICATION PASSWORD 'PASSWORD';",
+			postgres.Replicator).
+		Next("if that role exists, set patroni.replication_password to its password").
 		Next("%s", a.slotAdvice())
 	for p := range a.Each("postgres") {
 		refusal = refusal.Next("add to the top of the source's pg_hba.conf: host replication,all %s %s scram-sha-256",
@@ -243,8 +244,8 @@ func (a *adoption) refuseLogin(cause error) error {
 }
 
 func (a *adoption) slotAdvice() string {
-	return fmt.Sprintf("create the slot on the source: SELECT pg_create_physical_replication_slot('%s', true); under "+
-		"Patroni, run `patronictl edit-config -s slots.%[1]s.type=physical` instead", Slot(a.Cluster))
+	return fmt.Sprintf("create the slot on the source: SELECT pg_create_physical_replication_slot('%s', true); or, "+
+		"under Patroni, run `patronictl edit-config -s slots.%[1]s.type=physical`", Slot(a.Cluster))
 }
 
 func (a *adoption) compareServer(s foreignServer) {

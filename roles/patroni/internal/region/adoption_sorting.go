@@ -146,8 +146,8 @@ func (j *job) reindexDatabase(database string) modules.Module {
 			return err
 		})
 		if err != nil {
-			return modules.Hint(err, "%s is promoted, but clients stay blocked: repair or drop that index on %s, with "+
-				"`sudo -u postgres psql`, and run this again", j.Cluster, j.Host.Name)
+			return modules.Hint(err, "%s is promoted, but clients stay blocked; to repair or drop that index, run `sudo "+
+				"-u postgres psql` on %s; then run this again", j.Cluster, j.Host.Name)
 		}
 		return nil
 	}

@@ -55,7 +55,7 @@ func (j *job) awaitCatchUp(ctx context.Context) error {
 	backlogs := []handover.Backlog{standbyReplay(j.View)}
 	var steps []modules.Module
 	archive, backup := handover.Archive(member.Paths(j.View).Data), handover.WaitForBackup(member.Server(j.View))
-	archive.Advice = "see `pgrun status`, and repair the archive or wait until clients write less; or accept a gap in " +
+	archive.Advice = "repair the archive, or wait until clients write less; or accept a gap in " +
 		"the archive with -e ignore=backups"
 	if !ignoreBackups().IsGiven(j.Observer) {
 		backlogs, steps = append(backlogs, archive), append(steps, backup)

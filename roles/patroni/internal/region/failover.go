@@ -50,7 +50,8 @@ func (g Region) checkFailover(ctx context.Context, t *runner.Target) error {
 
 func refuseWriter(source, member, to string) error {
 	return runner.Refusing("%s accepts writes (%s), so %s is not promoted as a second primary", source, member, to).
-		Next("if the two clusters can reach each other, run `pgrun region-switchover.yml -e to=%s`, which loses nothing", to).
+		Next("if the two clusters can reach each other, a switchover loses nothing, so run "+
+			"`pgrun region-switchover.yml -e to=%s`", to).
 		Next("otherwise stop Patroni on all members of %s, or power them off, and run this again", source)
 }
 
@@ -90,8 +91,9 @@ func (j *job) checkSourceLost(ctx context.Context) error {
 func (j *job) checkAlreadyPromoted(ctx context.Context) error {
 	if partner.Compare(describeOwn(j.View, j.side), queryPartner(ctx, j, j.Observer)) == partner.Superseded {
 		return runner.Refusing("%s has taken over from %s by a failover", partnerName(j.View), j.Cluster).
-			Next("start %s if it is stopped, run `pgrun region-rejoin.yml -e consent=%s`, and then region-switchover.yml",
-				partnerName(j.View), j.Cluster)
+			Next("start %s if it is stopped, and run `pgrun region-rejoin.yml -e consent=%s`", partnerName(j.View),
+				j.Cluster).
+			Next("then run region-switchover.yml")
 	}
 	if j.open == nil {
 		return nil
@@ -112,7 +114,8 @@ func (j *job) refuseLeaderless(ctx context.Context) error {
 		return nil
 	}
 	return runner.Refusing("%s has no standby leader that could be promoted", j.Cluster).
-		Next("see `pgrun status`; to start stopped members, run site.yml with --limit set to that cluster's hosts")
+		Next("to find the cause, run `pgrun status`").
+		Next("to start stopped members, run site.yml with --limit set to that cluster's hosts")
 }
 
 // describeLoss describes the data that a promotion loses.

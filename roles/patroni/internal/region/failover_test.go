@@ -257,7 +257,7 @@ func TestAStoppedClusterThatHasTakenOverIsNotGivenUp(t *testing.T) {
 		w.failOver("paris").wantRefused("milan has taken over from paris")
 		w.runPlaybook(rejoin, "consent=milan").wantRefused("its commits since", "-e ignore=failover")
 		w.runPlaybook(rejoin, "consent=milan", "ignore=failover").wantSuccess("accepted by -e ignore=failover",
-			"leave service", "former data is kept")
+			"would remain only", "former data is kept")
 		if !w.milan.readRecord().Standby() {
 			t.Error("milan is not the standby")
 		}

@@ -105,6 +105,6 @@ func CheckFence(ctx context.Context, o *runner.Observer) error {
 		return err
 	}
 	return runner.Refusing("%s is fenced, because the other region has taken over by a failover", o.Cluster).
-		Next("make this cluster the standby: `pgrun region-rejoin.yml -e consent=%s`", o.Cluster).
+		Next("to make this cluster the standby, run `pgrun region-rejoin.yml -e consent=%s`", o.Cluster).
 		Next("until this cluster has rejoined, exclude its hosts with --limit")
 }

@@ -57,7 +57,7 @@ func (j *job) compareOutcome(ctx context.Context) error {
 	if result == nil {
 		result = j.verifyPromoted(ctx)
 		if err := result.Save(ctx, j.Target, promotionResult); err != nil { // clients wait, so go on
-			j.Warn("the result of the census is lost if this run is interrupted: %v", err)
+			j.Warn("the result of the catalog comparison is lost if this run is interrupted: %v", err)
 		}
 	}
 	if result.Failure != "" {
@@ -83,7 +83,7 @@ func (j *job) verifyPromoted(ctx context.Context) *census.Result {
 	if err := (census.Plan{}).Verify(&expected, after); err != nil {
 		result.Failure = err.Error()
 	} else {
-		result.Report("the census after the promotion found no unannounced change")
+		result.Report("the catalog comparison after the promotion found no unannounced change")
 	}
 	return result
 }
@@ -115,6 +115,6 @@ func (g Region) reportOutcome(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return modules.Hint(fmt.Errorf("%s is promoted and accepts writes, but %w", t.Cluster, outcome.failure),
-		"do not repeat the promotion: repair any unintended differences on %s. "+
+		"do not repeat the promotion; repair any unintended differences on %s. "+
 			"The client of a missing slot must copy its tables again", t.Host.Name)
 }

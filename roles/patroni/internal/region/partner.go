@@ -49,22 +49,22 @@ func RefuseSecondPrimary(ctx context.Context, t *runner.Target, record rest.Side
 	if t.Partner().Name == "" || record.Standby() {
 		return nil
 	}
-	const rejoin = "run `pgrun region-rejoin.yml -e consent=%s`, which keeps a copy of its data, " +
-		"then run `pgrun start.yml`"
+	const rejoin = "to set the data of %s aside, run `pgrun region-rejoin.yml -e consent=%[1]s`"
+	const start = "then run `pgrun start.yml`"
 	other := queryPartner(ctx, t, t.Observer)
 	switch verdict := partner.Compare(describeOwn(t.View, record), other); {
 	case verdict == partner.Superseded:
 		return runner.Refusing("%s has taken over by a failover, so %s does not start as a second primary", other.Name,
-			t.Cluster).Next(rejoin, t.Cluster)
+			t.Cluster).Next(rejoin, t.Cluster).Next(start)
 	case verdict == partner.Unknown:
-		t.Warn("no member of %s responds, so it is unknown whether that cluster has taken over; if it has, %s is fenced "+
-			"when they meet, and its commits until then leave service", other.Name, t.Cluster)
+		t.Warn("no member of %s responds, so it is unknown whether that cluster has taken over. If it has, %s is fenced "+
+			"once the two can connect, and clients no longer see its commits", other.Name, t.Cluster)
 	case other.Primary == "":
 	case verdict == partner.Tied:
 		return runner.Refusing("%s accepts writes (%s), so %s does not start as a second primary", other.Name,
-			other.Primary, t.Cluster).Because("no failover says which of the two has the newer data").
+			other.Primary, t.Cluster).Because("no failover shows which of the two has the newer data").
 			Next("to keep the data of %s, stop Patroni on all members of %s, and run this again", t.Cluster, other.Name).
-			Next("or, to keep that of %s, "+rejoin, other.Name, t.Cluster)
+			Next("or, "+rejoin, t.Cluster).Next(start)
 	case !record.Pause: // Patroni would start PostgreSQL before AwaitFencing has ended
 		return refuseUnfenced(t.View, other)
 	}
@@ -108,5 +108,5 @@ func refuseUnfenced(v *runner.View, other partner.Side) error {
 	return runner.Refusing("%s has taken over from %s, but %s of that cluster still accepts writes", v.Cluster,
 		other.Name, other.Primary).Because("%s would be a second primary", v.Cluster).
 		Next("stop Patroni on all members of %s, or power them off, and run this again", other.Name).
-		Next("then run `pgrun region-rejoin.yml -e consent=%s`, which keeps a copy of its data", other.Name)
+		Next("then, to set its data aside and make it the standby, run `pgrun region-rejoin.yml -e consent=%s`", other.Name)
 }

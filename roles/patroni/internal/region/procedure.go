@@ -224,8 +224,8 @@ func (j *job) refuseOpen(but ...string) error {
 			return p.Refusal(j.View, *j.open)
 		}
 	}
-	return runner.Refusing("%s is unfinished in %s: %s", j.open.Procedure, j.Cluster,
-		j.open.What).Next("complete that procedure first")
+	return runner.Refusing("%s is unfinished in %s", j.open.Procedure, j.Cluster).Because("%s", j.open.What).
+		Next("complete that procedure first")
 }
 
 func wouldChange(ctx context.Context, t *runner.Target) error {
@@ -264,7 +264,7 @@ func (j *job) closeProcedure(ctx context.Context) error {
 	}
 	if j.plan.Failure != "" && j.region.Run.isSwitchover {
 		return modules.Hint(errors.New("the switchover was aborted with no data loss: "+j.plan.Failure),
-			"once `pgrun status` shows both clusters healthy, run region-switchover.yml again")
+			"once both clusters are healthy, run region-switchover.yml again")
 	}
 	return nil
 }

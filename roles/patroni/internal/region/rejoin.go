@@ -87,7 +87,8 @@ func (j *job) needsRejoin(ctx context.Context) (bool, error) {
 func (j *job) refuseWithoutPrimary(other partner.Side) error {
 	if other.Primary == "" {
 		return runner.Refusing("no member of %s responds as the primary, so the data of %s is not discarded", other.Name,
-			j.Cluster).Next("-e consent must name the cluster that becomes the standby: see `pgrun status`")
+			j.Cluster).Next("-e consent must name the cluster that becomes the standby").
+			Next("to see which cluster accepts writes, run `pgrun status`")
 	}
 	return nil
 }
@@ -112,7 +113,7 @@ func (j *job) refuseLosingRejoin(ctx context.Context) error {
 	}
 	var risks override.Risks
 	risks.Add(j.Observer, ignoreFailover(), runner.Refusing("%s has taken over from %s by a failover", j.Cluster,
-		other.Name).Because("its commits since %s leave service, and remain only in the data that is set aside",
+		other.Name).Because("its commits since %s would remain only in the data that is set aside",
 		time.Unix(j.side.Own.Epoch, 0).UTC().Format(time.RFC3339)).
 		Next("to keep them, start %s, which fences %s; then run `pgrun region-rejoin.yml -e consent=%[2]s`", j.Cluster,
 			other.Name))

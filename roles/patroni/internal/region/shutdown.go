@@ -40,17 +40,17 @@ func (j *job) refuseRunningSource(ctx context.Context, r modules.Reader) error {
 		return nil
 	}
 	return runner.Refusing("the source %s is still running, so %s is not promoted as a second primary", host, j.Cluster).
-		Next("check in `pgrun status` that %s is streaming and has no lag", j.Cluster).
-		Next("stop the source cleanly and permanently: on Debian, `systemctl stop postgresql@%d-main` (pg_lsclusters has "+
-			"its name; the unit postgresql does not wait), and put \"manual\" in its start.conf; "+
-			"under Patroni, run `patronictl pause --wait`, then `%s/pg_ctl stop -D DATA` on the leader and then on the "+
-			"replicas", member.Major(j.View), postgres.Wanted(j.View).Bin).
-		Next("%s", j.checkpointAdvice())
+		Next("to check that %s is streaming and has no lag, run `pgrun status`", j.Cluster).
+		Next("to stop the source cleanly and permanently on Debian, put \"manual\" in its start.conf, and stop its own "+
+			"unit (pg_lsclusters has the name, and the unit postgresql does not wait), as in `systemctl stop "+
+			"postgresql@%d-main`", member.Major(j.View)).
+		Next("or, under Patroni, use `patronictl pause --wait`, and then stop the leader before the replicas with "+
+			"`%s/pg_ctl stop -D DATA`", postgres.Wanted(j.View).Bin).Next("%s", j.checkpointAdvice())
 }
 
 func (j *job) checkpointAdvice() string {
 	return fmt.Sprintf("on the stopped primary, `LC_ALL=C %s/pg_controldata DATA` (Debian's path) must print the "+
-		"cluster state \"shut down\": with its \"Latest checkpoint location\", run "+
+		"cluster state \"shut down\"; then pass its \"Latest checkpoint location\" to "+
 		"`pgrun region-switchover.yml -e to=%s -e checkpoint=LOCATION`", postgres.Wanted(j.View).Bin, j.Cluster)
 }
 
@@ -89,7 +89,7 @@ func (j *job) refuseUnproven(ctx context.Context) error {
 	case past > maxCheckpointBytes:
 		refusal = refusal.Because("the standby is ahead, so that location was read before the source had stopped, or "+
 			"the source has not stopped cleanly").Next("read the location again: %s", j.checkpointAdvice()).
-			Next("if the cluster state remains another one, %s", restart)
+			Next("if the cluster state is still not \"shut down\", %s", restart)
 	default:
 		return nil
 	}

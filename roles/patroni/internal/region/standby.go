@@ -130,8 +130,8 @@ func refuseBootstrap(v *runner.View, others rest.Answers) error {
 	return runner.Refusing("%s has no data, and %s has the data of the former %[1]s but accepts no writes", v.Cluster,
 		partnerName(v)).
 		Because("Patroni would bootstrap an empty cluster as the primary").
-		Next("promote the cluster that has the data: `pgrun region-failover.yml -e to=%s -e consent=%[1]s -l GROUP`, where "+
-			"GROUP is the group of its hosts",
+		Next("promote the cluster that has the data, with the group of its hosts as GROUP in `pgrun region-failover.yml "+
+			"-e to=%s -e consent=%[1]s -l GROUP`",
 			partnerName(v)).
 		Next("run this again, which makes %s the standby of the promoted cluster", v.Cluster)
 }

@@ -63,8 +63,8 @@ func (s replayStatus) refuseUnlessStreaming(v *runner.View) error {
 	if _, is := Foreign(v); is {
 		return refusal
 	}
-	return refusal.Next("if the source no longer has the WAL, reinitialize the standby: `pgrun region-rejoin.yml -e "+
-		"consent=%s`", v.Cluster)
+	return refusal.Next("if the source no longer has the WAL, the standby must be reinitialized, so run "+
+		"`pgrun region-rejoin.yml -e consent=%s`", v.Cluster)
 }
 
 // measureLag returns how fast this standby leader replays, and how fast its source writes.
@@ -96,15 +96,15 @@ func (s replayStatus) addLag(ctx context.Context, o *runner.Observer, source res
 	case catchesUp:
 		observe.AddProgress(status, progress)
 		f.Settles = 0
-		f = f.Cure(fmt.Sprintf("%s is catching up with %s (%s)", o.Cluster, partnerName(o.View), progress.Describe()),
-			advice.Say("wait"))
+		f = f.Cure(o.Cluster+" is catching up with "+partnerName(o.View), advice.Say("wait")).
+			Explain("Replay is %s.", progress.Describe())
 	case s.Streams || progress.Rate > 0:
-		f = f.Cure(fmt.Sprintf("%s does not catch up with %s (%s)", o.Cluster, partnerName(o.View), progress.Describe()),
-			advice.Say(lagAdvice))
+		f = f.Cure(o.Cluster+" does not catch up with "+partnerName(o.View), advice.Say(lagAdvice)).
+			Explain("Replay is %s.", progress.Describe())
 	default:
 		f.Code, f.Broken = fault.StandbyNotStreaming, hasWriter
 		f = observe.FromError(f, s.refuseUnlessStreaming(o.View))
-		f = f.Cure(f.What, f.Advice.Say(fmt.Sprintf("; on %s, %s", o.Host.Name, member.Logs(o.View).Quote(ctx, o))))
+		f = f.Explain("On %s, %s", o.Host.Name, member.Logs(o.View).Quote(ctx, o))
 	}
 	status.AddFindings(f)
 }
@@ -144,8 +144,9 @@ func describeSilence(v *runner.View, node rest.Node) runner.Finding {
 		risk = "whether that cluster is replicating or has taken over"
 	}
 	return runner.Finding{Code: fault.RegionUnreachable}.Cure(
-		fmt.Sprintf("%s cannot reach any member of %s, so it is unknown %s", v.Cluster, partnerName(v), risk),
-		advice.Say("check ").Command("status").Say(" for both clusters, and whether patroni.rest_port is open between them"))
+		fmt.Sprintf("%s cannot reach any member of %s", v.Cluster, partnerName(v)),
+		advice.Say("check that patroni.rest_port is open between the clusters; to see both, ").Run("status")).
+		Explain("It is unknown %s.", risk)
 }
 
 // WarnOfSilence warns at the end of a run if this host is the leader and cannot reach the other cluster in a
@@ -197,8 +198,8 @@ func refuseLostSlot(ctx context.Context, o *runner.Observer) error {
 		if slot.Name == Slot(o.Partner().Name) && slot.Lost {
 			return runner.Refusing("%s has lost its slot %s on %s", o.Partner().Name, slot.Name, o.Host.Name).
 				Because("the standby cluster was behind by more than max_slot_wal_keep_size").
-				Next("run `pgrun region-rejoin.yml -e consent=%s`, which recreates the slot, and reinitializes the standby unless "+
-					"it is streaming", o.Partner().Name)
+				Next("to recreate the slot, and to reinitialize the standby unless it is streaming, run `pgrun "+
+					"region-rejoin.yml -e consent=%s`", o.Partner().Name)
 		}
 	}
 	return err

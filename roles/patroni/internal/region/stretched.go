@@ -67,7 +67,8 @@ func checkSiteFailover(ctx context.Context, t *runner.Target) error {
 	case t.Host.Site != to:
 		return nil
 	case s.candidate == "":
-		return runner.Refusing("no member at %s is running and eligible for promotion", to).Next("see `pgrun status`")
+		return runner.Refusing("no member at %s is running and eligible for promotion", to).
+			Next("to find the cause, run `pgrun status`")
 	case s.candidate != t.Host.Name:
 		return nil
 	}

@@ -278,8 +278,8 @@ func (g Region) promoteSurvivor(ctx context.Context, t *runner.Target) error {
 		return nil
 	case candidate == "":
 		return runner.Refusing("etcd has a quorum, but no surviving member is eligible for promotion").
-			Next("take the lost hosts out of the inventory, and the tag nofailover or the delay off a survivor").
-			Next("run `pgrun site.yml`, which configures that member even if it then finds no leader").
+			Next("in the inventory, remove the lost hosts, and a survivor's tag nofailover or its delay").
+			Next("to configure that member, even though the run then finds no leader, run `pgrun site.yml`").
 			Next("run %s", quorum.Command(t.View))
 	case candidate != t.Host.Name:
 		return nil

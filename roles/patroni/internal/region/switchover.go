@@ -104,7 +104,7 @@ func (j *job) checkSuccessor(ctx context.Context) error {
 		return runner.Refusing("%s, the standby leader of %s, cannot be reached from %s", j.Host.Name, j.Cluster,
 			strings.Join(balancers, ", ")).Because("after its promotion, those balancers' clients could not write").
 			Next("repair the network between them, and run this again").
-			Next("or make another member the standby leader first: run `pgrun switchover.yml`")
+			Next("or, to make another member the standby leader first, run `pgrun switchover.yml`")
 	}
 	routes.WarnOfUnchecked(j.Target)
 	return nil
@@ -122,7 +122,7 @@ func warnIfBackupsEnd(t *runner.Target) {
 func (j *job) checkSourceReady(ctx context.Context) error {
 	if !rest.OtherSide(ctx, j, j.View).Standby() {
 		return runner.Refusing("%s does not respond to %s as a standby cluster", partnerName(j.View), j.Host.Name).
-			Next("check `pgrun status`, and whether patroni.rest_port is open between the two clusters")
+			Next("check that patroni.rest_port is open between the two clusters").Next("to see both, run `pgrun status`")
 	}
 	if err := refuseLostSlot(ctx, j.Observer); err != nil {
 		return err
@@ -160,8 +160,8 @@ func (j *job) refuseCollations(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return runner.Refusing("%s has a different version of the collation library than the databases %s were built with",
-		j.Host.Name, strings.Join(names, ", ")).Because("their indexes on text could give wrong results").
+	return runner.Refusing("%s has a different version of the collation library", j.Host.Name).
+		Because("the indexes on text of these databases could give wrong results: %s", strings.Join(names, ", ")).
 		Next("give both clusters the same release of the operating system").
 		Next("if they already run the same release, run REINDEX and ALTER DATABASE with REFRESH COLLATION VERSION on the " +
 			"source")
@@ -295,7 +295,8 @@ func (j *job) resumeSource(ctx context.Context) error {
 		all := rest.OtherSide(ctx, r, j.View)
 		if all.Epoch() > j.side.Own.Epoch { // Patroni would rewind the WAL that the other cluster has not received
 			return "", runner.Refusing("%s has taken over by a failover meanwhile", partnerName(j.View)).
-				Next("run `pgrun region-rejoin.yml -e consent=%s`, which preserves this cluster's data", j.Cluster)
+				Next("to set this cluster's data aside and make it the standby, run `pgrun region-rejoin.yml -e consent=%s`",
+					j.Cluster)
 		}
 		_, declined := all.Find(func(t rest.Told) bool { return t.Side.Own.Declined == j.side.Own.Stopped })
 		if _, promoted = all.Writer(); promoted || declined {

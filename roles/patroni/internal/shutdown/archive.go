@@ -121,17 +121,18 @@ func verifyShutdown(ctx context.Context, t *runner.Target, i postgres.Installati
 			Label: modules.VerbWait.Of("for the check of the shutdown and the last WAL")}), &failure)); err != nil {
 		return err
 	}
-	const restart = "run `pgrun start.yml`, repair what it reports, and stop again"
+	const restart = "run `pgrun start.yml`"
+	const retry = "then repair what it reports, and stop the cluster again"
 	var risks override.Risks
 	isClean := control.State == controldata.ShutDown
 	if !isClean && control.State != "" {
-		risks.Add(t.Observer, override.Force(), runner.Refusing("PostgreSQL on %s did not shut down cleanly: its data is %q",
-			t.Host.Name, control.State).Because("until the next start only this host may have the last commits, and "+
-			"that start empties unlogged tables").Next(restart))
+		risks.Add(t.Observer, override.Force(), runner.Refusing("PostgreSQL on %s did not shut down cleanly",
+			t.Host.Name).Because("its data is in the state %q. Until the next start, only this host may have the last "+
+			"commits, and that start empties unlogged tables", control.State).Next(restart).Next(retry))
 	}
 	if failure != nil {
 		risks.Add(t.Observer, override.Force(), runner.Refusing("%s has stopped, but its last WAL may not be archived: %w",
-			t.Host.Name, failure).Because(lossUntilStart).Next(restart))
+			t.Host.Name, failure).Because(lossUntilStart).Next(restart).Next(retry))
 	}
 	if isClean && failure == nil {
 		outcome := fmt.Sprintf("the leader shut down at %s on timeline %d", control.Checkpoint, control.Timeline)

@@ -237,9 +237,9 @@ func TestAStopWaitsForAnArchiverThatMoves(t *testing.T) {
 
 func TestStopAndDestroyNameWhatStaysOnTheSourceOfAnImport(t *testing.T) {
 	for state, want := range map[string]string{
-		`"phase": "following"`:                  "until its disk is full: `pgrun import-undo.yml`",
-		`"phase": "switching"`:                  "until its disk is full, and it may stay barred",
-		`"phase": "switched", "is_clean": true`: "stays barred, so neither side accepts writes",
+		`"phase": "following"`:                  "until its disk is full. To drop them while this cluster still runs",
+		`"phase": "switching"`:                  "until its disk is full, and it may keep blocking connections",
+		`"phase": "switched", "is_clean": true`: "keeps blocking connections, so neither side accepts writes",
 	} {
 		inWorld(t, func(_ *testing.T, w *world) {
 			w.etcd.Put("/pgrun/orders/restore", `{"journal": {"procedure": "import"}, `+state+`}`, 0)

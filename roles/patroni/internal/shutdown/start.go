@@ -75,7 +75,7 @@ func (s steps) restartLeader(ctx context.Context, t *runner.Target, state pauseS
 		}
 		err := t.Ensure(ctx, list...)
 		if err != nil {
-			t.Warn("on %s, %s; to let a replica take over, which empties unlogged tables and loses commits that only "+
+			t.Warn("on %s, %s. To let a replica take over, which empties unlogged tables and loses commits that only "+
 				"%[1]s has, run `pgrun start.yml -e force=true`", t.Host.Name, member.Logs(t.View).Quote(ctx, t))
 		}
 		return err
@@ -174,9 +174,9 @@ func (s steps) awaitElection(ctx context.Context, t *runner.Target) error {
 	}
 	wait.Deadline = 90 * time.Second
 	if err := t.Ensure(ctx, wait); err != nil {
-		t.Warn("Patroni promotes no replica that lags, or was not synchronous at the stop; bring the "+
+		t.Warn("Patroni promotes no replica that lags, or was not synchronous at the stop. Bring the "+
 			"former leader back, or accept the loss of the commits that %[1]s lacks and run `%[2]s failover --candidate "+
-			"%[1]s --force` there; then run `pgrun start.yml -e force=true`", t.Host.Name, health.Patronictl)
+			"%[1]s --force` there. Then run `pgrun start.yml -e force=true`", t.Host.Name, health.Patronictl)
 		return err
 	}
 	return nil

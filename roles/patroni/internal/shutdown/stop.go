@@ -24,7 +24,8 @@ func (s steps) checkStop(ctx context.Context, t *runner.Target) error {
 	switch {
 	case leader == "" && !isResumed:
 		return runner.Refusing("%s has no running leader", t.Cluster).
-			Because("a clean stop needs one, to archive its WAL and to start it again").Next("see `pgrun status`")
+			Because("a clean stop needs a leader, which archives the last WAL and is started first").
+			Next("to find the cause, run `pgrun status`")
 	case leader != t.Host.Name:
 		return nil
 	case snapshot.Clusters[leader].Pause && !isResumed:
