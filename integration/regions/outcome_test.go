@@ -145,7 +145,7 @@ func resolveTwoPrimaries(t *testing.T, r *regionlab.Regions) {
 	heal.ssh()
 	checkTwoPrimariesReported(t, r)
 	r.Run(t, "region-failover.yml", "-e", "to=paris", "-e", "consent=paris").Want(t, harness.ExitRefused)
-	r.Run(t, "region-failover.yml", failover...).Want(t, 0).WantOutput(t, "fencing")
+	r.Run(t, "region-failover.yml", failover...).Want(t, 0).WantOutput(t, "fenced this member")
 	checkSingleWriter(t, r)
 	r.CheckClientRouting(t)
 	heal.link()

@@ -205,8 +205,8 @@ func (l *link) adviseSchemaChange() string {
 			" after SET default_transaction_read_only = off, and run this again" + onlyDDL
 	}
 	return fmt.Sprintf("make the same change on the new leader, with the same owner"+onlyDDL+
-		". Use sudo -u postgres psql -p %s -d %s "+
-		"-c 'SET default_transaction_read_only = off; SET client_encoding = UTF8' -c 'STATEMENT'; "+
+		"; pass each statement to `sudo -u postgres psql -p %s -d %s "+
+		"-c 'SET default_transaction_read_only = off; SET client_encoding = UTF8' -c 'STATEMENT'`; "+
 		"then run `pgrun import.yml`", l.Local.Ports[0],
 		quote.ShellIfNeeded(l.database))
 }

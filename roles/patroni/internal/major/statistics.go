@@ -41,7 +41,7 @@ func (j *job) analyzeDatabases(ctx context.Context) error {
 		return nil
 	}
 	gather := func(ctx context.Context, h modules.Host) error { return j.gatherStatistics(ctx, h, databases) }
-	err = j.Ensure(ctx, procedure.Do("update extensions", update), procedure.Always("gather statistics", gather),
+	err = j.Ensure(ctx, procedure.Do("update extensions", update), procedure.Do("gather statistics", gather),
 		indexcheck.Step(j.new.Server(), j.advise))
 	if err != nil {
 		return err

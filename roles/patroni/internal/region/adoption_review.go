@@ -353,7 +353,7 @@ func (r *adoptionReview) reviewCron(ctx context.Context) error {
 }
 
 func (r *adoptionReview) requireDisabled(database, name, when string) {
-	r.addBlocker("the subscription %s would write %s: on the source, in the database %s, run ALTER SUBSCRIPTION %s "+
-		"DISABLE; and after the switchover ENABLE it. Its publisher keeps the changes meanwhile",
+	r.addBlocker("the subscription %s would write %s: on the source, in the database %s, run "+
+		"`ALTER SUBSCRIPTION %s DISABLE;`. Enable it after the switchover. Its publisher keeps the changes meanwhile",
 		name, when, database, quote.Identifier(name))
 }

@@ -106,7 +106,7 @@ func AwaitFencing(ctx context.Context, t *runner.Target, record rest.Side) error
 
 func refuseUnfenced(v *runner.View, other partner.Side) error {
 	return runner.Refusing("%s has taken over from %s, but %s of that cluster still accepts writes", v.Cluster,
-		other.Name, other.Primary).Because("%s would be a second primary", v.Cluster).
+		other.Name, other.Primary).Because("the cluster %s would be a second primary", v.Cluster).
 		Next("stop Patroni on all members of %s, or power them off, and run this again", other.Name).
 		Next("then, to set its data aside and make it the standby, run `pgrun region-rejoin.yml -e consent=%s`", other.Name)
 }
