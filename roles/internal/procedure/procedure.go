@@ -25,11 +25,6 @@ func Step(name string, label modules.Label, apply func(context.Context, modules.
 	return modules.Always(name, modules.Change{Label: label, Deadline: gauge.Deadline, Apply: apply})
 }
 
-// Always is Step without a label.
-func Always(name string, apply func(context.Context, modules.Host) error) modules.Module {
-	return Step(name, modules.Label{}, apply)
-}
-
 // Do is Step for a name that is its own label, such as "pause PgBouncer".
 func Do(imperative string, apply func(context.Context, modules.Host) error) modules.Module {
 	return Step(imperative, ParseLabel(imperative), apply)

@@ -113,3 +113,11 @@ func TestAStandbyWithUnreadableCatalogsIsNotPromoted(t *testing.T) {
 		w.wantSettled(w.paris)
 	})
 }
+
+// outcome is the result of a run.
+type outcome struct {
+	t       *testing.T
+	err     error
+	changes []string
+	output  string // its plan, warnings and reports
+}

@@ -271,14 +271,6 @@ func (w *world) newTarget(name string) (*runner.Target, *roletest.Steps) {
 	return w.newInventory(m.side).Target(w.t, name, "patroni", m.Host, false)
 }
 
-// outcome is the result of a run.
-type outcome struct {
-	t       *testing.T
-	err     error
-	changes []string
-	output  string // its plan, warnings and reports
-}
-
 // runPlaybook runs the steps of a playbook's procedure on the reachable members.
 // Each of args is NAME=VALUE, or --check.
 func (w *world) runPlaybook(playbook string, args ...string) outcome {
