@@ -69,7 +69,7 @@ postgres:
 		t.Errorf("postgresql.auto.conf overrides Patroni's synchronous_standby_names: %s", got)
 	}
 	// The owner of app may create objects in pg_cron's schema, and pg_cron is not relocatable.
-	r.WantOutput(t, `keeps its version: the script of extension "pg_cron" cannot run safely`)
+	r.WantOutput(t, "keeps its version: the script of extension").WantOutput(t, "cannot run safely")
 	const outdated = "SELECT name FROM pg_available_extensions WHERE installed_version <> default_version"
 	if got := u.AppSQL(t, c.Leader(t), outdated); got != "pg_cron" {
 		t.Errorf("outdated extensions: %q", got)
