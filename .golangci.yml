@@ -122,6 +122,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/wire/**", "${base-path}/runner/report/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/cost$
             - github.com/pgrun/pgrun/internal/quote$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
@@ -156,6 +157,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/worker/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/cost$
             - github.com/pgrun/pgrun/internal/foreign$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
@@ -208,6 +210,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**", "!$test"]
           allow:
+            - github.com/pgrun/pgrun/internal/cost$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/foreign$
@@ -247,6 +250,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**/*_test.go"]
           allow:
+            - github.com/pgrun/pgrun/internal/cost$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/gauge$

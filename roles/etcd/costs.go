@@ -1,0 +1,15 @@
+package etcd
+
+import (
+	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// CostRules declares to the engine what a change of each key costs.
+func (*Role) CostRules() []cost.Rule {
+	return []cost.Rule{
+		cost.Restart("etcd.heartbeat_interval etcd.election_timeout etcd.compaction_retention "+
+			"etcd.quota_mb etcd.log_level", "etcd", unit),
+		{Keys: "etcd.metrics_port pgmonitor.watched_by", Kind: runner.CostRestart, Text: "may restart etcd on " + cost.Hosts},
+	}
+}

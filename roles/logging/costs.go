@@ -1,0 +1,14 @@
+package logging
+
+import (
+	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// CostRules declares to the engine what a change of each key costs.
+func (*Role) CostRules() []cost.Rule {
+	return []cost.Rule{{
+		Keys: "logging.journal_max_mb", Kind: runner.CostData, When: cost.IsLowered,
+		Text: "deletes journald's oldest entries beyond the new limit",
+	}}
+}

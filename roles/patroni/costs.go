@@ -1,0 +1,75 @@
+package patroni
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/roles/patroni/internal/costs"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// CostRules declares to the engine what a change of each key costs. It includes the keys of other sections that take
+// effect in PostgreSQL, since this role applies them.
+func (r *Role) CostRules() []cost.Rule {
+	return append(costs.ListServerRules(hbaLines),
+		cost.Rule{Keys: "patroni.synchronous_mode", Kind: runner.CostDurability, Measure: r.measureAsynchrony},
+		cost.Durability("patroni.synchronous_mode_strict", cost.IsNoLongerEnabled,
+			"confirms commits even while no replica receives them"),
+		cost.Clients("patroni.synchronous_mode_strict", cost.IsEnabled, "blocks commits while no replica is synchronous"),
+		cost.Durability("patroni.synchronous_node_count", isNodeCountLowered, "fewer replicas may confirm each commit"),
+		cost.Durability("patroni.synchronous_site", cost.IsDisabled, "losing the leader's site can lose confirmed commits"),
+		cost.Durability("patroni.maximum_lag_on_failover", cost.IsRaised,
+			"a failover to an asynchronous replica can lose that many bytes of WAL"),
+		cost.Durability("patroni.primary_start_timeout", cost.Becomes("-1"),
+			"any crash causes a failover, which can lose asynchronous commits"),
+		cost.Durability("patroni.watchdog", cost.Becomes("off", "false"),
+			"a leader whose Patroni hangs can accept writes after a failover"),
+		cost.Durability("patroni.watchdog", cost.Leaves("required"), "a host without a watchdog can become the leader"),
+		cost.Durability("patroni.watchdog_safety_margin", cost.Leaves("-1"),
+			"the watchdog may reset a hung leader only after a failover"),
+		cost.Durability("patroni.tags.nosync", cost.IsEnabled, "no commit waits for "+cost.Hosts),
+		cost.Durability("patroni.tags.nofailover", cost.IsEnabled, cost.Hosts+" can no longer become the leader"),
+		cost.Clients("patroni.tags.noloadbalance", cost.IsEnabled, "sends no more readers to "+cost.Hosts),
+		cost.Durability("patroni.recovery_min_apply_delay", cost.Leaves("", "0", "0s"),
+			cost.Hosts+" can no longer become the leader, confirm commits or serve readers"),
+		cost.Durability("patroni.recovery_min_apply_delay", isDelayLowered,
+			"leaves less time to get deleted rows back from "+cost.Hosts),
+		cost.Rule{
+			Keys: "patroni.slots.*.state", Kind: runner.CostData, When: cost.Becomes("absent"),
+			Text: "drops the slot, so its client loses the changes that it has not read",
+		},
+	)
+}
+
+func isNodeCountLowered(before, after string) bool {
+	return cost.IsLowered(before, after) || cost.Becomes("", "0", "1")(before, after)
+}
+
+func isDelayLowered(before, after string) bool {
+	return cost.IsLowered(before, after) || cost.Becomes("", "0", "0s")(before, after)
+}
+
+// measureAsynchrony asks Patroni, because what "auto" means depends on the number of members.
+func (r *Role) measureAsynchrony(ctx context.Context, e *cost.Estimate) error {
+	if r.isSynchronous(e.View) {
+		return nil
+	}
+	installed, err := postgres.Running(ctx, e.Observer)
+	if installed.Major == 0 {
+		return err
+	}
+	live, err := rest.Of(e.Host).Config(ctx, e)
+	if err != nil {
+		return err
+	}
+	if slices.Contains([]string{synchronousOn, synchronousQuorum}, rest.Meaning(live["synchronous_mode"])) {
+		e.Add(cost.Item{Key: "patroni.synchronous_mode", Text: fmt.Sprintf(
+			"a failover can lose confirmed commits: %.4g MiB of WAL, and that of the last seconds",
+			float64(r.MaximumLagOnFailover)/(1<<20))})
+	}
+	return nil
+}

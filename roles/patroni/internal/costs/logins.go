@@ -1,0 +1,162 @@
+package costs
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// session is a client's connection. One over a Unix socket has no address.
+type session struct {
+	Role     string     `json:"usename"`
+	Database string     `json:"datname"`
+	Address  netip.Addr `json:"client_addr"`
+	HasTLS   bool       `json:"ssl"`
+}
+
+const readSessions = `SELECT coalesce(pg_catalog.json_agg(s), '[]') FROM (SELECT usename, datname, client_addr, ssl
+  FROM pg_catalog.pg_stat_activity a LEFT JOIN pg_catalog.pg_stat_ssl t ON a.pid OPERATOR(pg_catalog.=) t.pid
+  WHERE backend_type OPERATOR(pg_catalog.=) 'client backend') s;
+`
+
+func (s server) listSessions(ctx context.Context) (sessions []session, err error) {
+	err = s.db.Query(ctx, s, "postgres", readSessions, nil, &sessions)
+	return sessions, err
+}
+
+type liveRole struct {
+	CanLogIn    bool   `json:"rolcanlogin"`
+	Verifier    string `json:"rolpassword"`
+	Limit       int    `json:"rolconnlimit"`
+	HasExpired  bool   `json:"expired"`
+	Sessions    int    `json:"sessions"`
+	IsOnReplica bool   `json:"replica"`
+}
+
+const readRoles = `SELECT pg_catalog.json_object_agg(rolname, r) FROM (SELECT rolname, rolcanlogin, rolpassword,
+    rolconnlimit, rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() AS expired,
+    pg_catalog.pg_is_in_recovery() AS replica, (SELECT pg_catalog.count(pid) FROM pg_catalog.pg_stat_activity
+      WHERE usesysid OPERATOR(pg_catalog.=) a.oid AND client_port IS NOT NULL) AS sessions
+  FROM pg_catalog.pg_authid a) r;
+`
+
+func measureRoles(ctx context.Context, s server) error {
+	var roles map[string]liveRole
+	if err := s.db.Query(ctx, s, "postgres", readRoles, nil, &roles); err != nil {
+		return err
+	}
+	for _, wanted := range s.wanted.Roles {
+		live, exists := roles[wanted.Name]
+		if !exists {
+			continue
+		}
+		for _, item := range live.compare(wanted) {
+			item.Key, item.Sessions = "postgres.roles["+wanted.Name+"]."+item.Key, live.Sessions
+			item.Text += " (" + cost.Sessions + ")"
+			if !live.IsOnReplica || s.HasChanged(item.Key) { // a replica may not have replayed an earlier change
+				s.Add(item)
+			}
+		}
+	}
+	return nil
+}
+
+// compare returns the costs of making the role the wanted one. Their keys are relative to the role's entry.
+func (r liveRole) compare(wanted postgres.DatabaseRole) (items []cost.Item) {
+	switch {
+	case wanted.State == "absent":
+		return []cost.Item{{Key: "state", Kind: runner.CostData, Text: "drops the role"}}
+	case !r.CanLogIn:
+		return nil
+	case wanted.NoLogin:
+		return []cost.Item{{Key: "nologin", Text: "refuses the role's logins"}}
+	}
+	password := wanted.Password.Reveal()
+	if password != "" && strings.HasPrefix(r.Verifier, "SCRAM") && !postgres.Verifies(r.Verifier, password) {
+		items = append(items, cost.Item{Key: "password", Text: "refuses logins with the old password"})
+	}
+	if limit := wanted.ConnectionLimit; limit > 0 && (r.Limit < 0 || limit < r.Limit) {
+		items = append(items, cost.Item{Key: "connection_limit", Text: "refuses logins beyond the new limit"})
+	}
+	if !r.HasExpired && isPast(wanted.ValidUntil) {
+		items = append(items, cost.Item{Key: "valid_until", Text: "expires the role's password at once"})
+	}
+	return items
+}
+
+func isPast(date string) bool {
+	for _, layout := range []string{time.DateOnly, time.RFC3339} {
+		if moment, err := time.Parse(layout, date); err == nil {
+			return moment.Before(time.Now())
+		}
+	}
+	return false
+}
+
+// measureHBA counts the sessions that the present pg_hba.conf admits, and the wanted one rejects.
+func measureHBA(ctx context.Context, s server, wanted []string) error {
+	text, err := s.ReadFile(ctx, s.db.Data+"/pg_hba.conf", 0)
+	if err != nil {
+		return err
+	}
+	sessions, err := s.listSessions(ctx)
+	if err != nil {
+		return err
+	}
+	present := strings.Split(string(text), "\n")
+	refused := slices.DeleteFunc(sessions, func(c session) bool {
+		return !c.Address.IsValid() || !c.isRejectedBy(wanted) || c.isRejectedBy(present)
+	})
+	if len(refused) > 0 {
+		s.Add(cost.Item{
+			Key: s.ChooseKey("", "postgres.hba"), Text: "pg_hba.conf keeps " + cost.Sessions + " from reconnecting",
+			Sessions: len(refused), IsEndless: true,
+		})
+	}
+	return nil
+}
+
+// isRejectedBy reports whether the lines of a pg_hba.conf certainly reject the session.
+func (c session) isRejectedBy(lines []string) bool {
+	const kind, databases, roles, network, method = 0, 1, 2, 3, 4
+	for _, line := range lines {
+		f := hbaField.FindAllString(line, -1)
+		if len(f) <= method {
+			continue
+		}
+		rejects := f[method] == "reject"
+		prefix, _ := netip.ParsePrefix(f[network]) // an invalid prefix contains nothing
+		if c.hasType(f[kind], !rejects) && (f[network] == "all" || prefix.Contains(c.Address)) &&
+			isListed(f[databases], c.Database, !rejects) && isListed(f[roles], c.Role, !rejects) {
+			return rejects
+		}
+	}
+	return true
+}
+
+var hbaField = regexp.MustCompile(`(?:"[^"]*"|\S)+`)
+
+func (c session) hasType(kind string, ifUnsure bool) bool {
+	switch kind {
+	case "hostssl", "hostnossl":
+		return c.HasTLS == (kind == "hostssl")
+	case "hostgssenc", "hostnogssenc":
+		return ifUnsure
+	}
+	return kind == "host"
+}
+
+// isListed returns ifUnsure for a group, a regular expression, sameuser and samerole.
+func isListed(list, name string, ifUnsure bool) bool {
+	return slices.ContainsFunc(strings.Split(strings.ReplaceAll(list, `"`, ""), ","), func(word string) bool {
+		isIndirect := strings.IndexAny(word, "+/") == 0 || word == "sameuser" || word == "samerole"
+		return word == "all" || word == name || isIndirect && ifUnsure
+	})
+}

@@ -1,0 +1,35 @@
+package pgbackrest
+
+import (
+	"context"
+
+	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// CostRules declares to the engine what a change of each key costs.
+func (r *Role) CostRules() []cost.Rule {
+	return []cost.Rule{
+		{
+			Keys: "pgbackrest.keep_* pgbackrest.options.*.repo-retention-diff pgbackrest.*folder pgbackrest.s3.bucket " +
+				"pgbackrest.s3.endpoint groups.backup",
+			Kind: runner.CostBackups, Measure: r.measureLostBackups,
+		},
+		cost.Durability("pgbackrest.schedule.full pgbackrest.schedule.diff pgbackrest.schedule.incr", cost.Becomes(""),
+			"stops these scheduled backups"),
+		cost.Durability("pgbackrest.schedule.trial", cost.Becomes(""), "stops the scheduled restore tests"),
+		cost.Durability("pgbackrest.queue_max_mb", cost.IsLowered, "drops WAL sooner while a repository is unreachable"),
+	}
+}
+
+func (r *Role) measureLostBackups(ctx context.Context, e *cost.Estimate) error {
+	present, err := e.ReadOwnFile(ctx, layoutOf(e.View).Config())
+	if err != nil {
+		return err
+	}
+	if present != "" {
+		expire.MeasureLoss(ctx, e, present, r.renderConfig(e.View, sizing{}))
+	}
+	return nil
+}

@@ -1,0 +1,14 @@
+package pgmonitor
+
+import (
+	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// CostRules declares to the engine what a change of each key costs.
+func (*Role) CostRules() []cost.Rule {
+	return []cost.Rule{{
+		Keys: "pgmonitor.retention_days pgmonitor.retention_max_gb", Kind: runner.CostData, When: cost.IsLowered,
+		Text: "deletes the metrics beyond the new limit",
+	}}
+}
