@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -62,6 +61,9 @@ func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
 	}
 	defer transport.Dialer.Close()
 	options.Transport = transport
+	if options.ReadAnswer != nil && !isTerminal(p.stdout) {
+		options.ReadAnswer = readWithHiddenPrompt
+	}
 	plan, err := control.Prepare(c.Context, options)
 	if c.Bool("syntax-check") && options.Playbook.Library != nil && len(options.Playbook.Library.Unsupported) > 0 {
 		p.printFirstWarnings(options.Problems, math.MaxInt)
@@ -86,16 +88,7 @@ func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
 	}
 	shown.reporter = p.completeAdvice(c, plan, shown.reporter)
 	noteBuiltIn(c, options.Playbook, shown.reporter)
-	return p.executePlan(c.Context, options, plan, shown.reporter, maxOutage(c))
-}
-
-// maxOutage returns the value of --max-outage, or nil for no limit.
-func maxOutage(c *cli.Context) *time.Duration {
-	if !c.IsSet("max-outage") {
-		return nil
-	}
-	limit := c.Duration("max-outage")
-	return &limit
+	return p.executePlan(c.Context, options, plan, shown.reporter)
 }
 
 // noteBuiltIn tells the user that a built-in playbook is being used. It does so only with --verbose or JSON output.
@@ -141,6 +134,8 @@ func checkFlags(c *cli.Context) error {
 		return err
 	}
 	switch {
+	case c.Duration("max-outage") < 0:
+		return usagef("--max-outage %s: must not be negative", c.Duration("max-outage"))
 	case c.Int("forks") < 1:
 		return usagef("--forks %d: must be at least 1", c.Int("forks"))
 	case !slices.Contains([]string{"", "ssh", "local"}, c.String("connection")):
@@ -211,8 +206,7 @@ func (p *program) loadRunOptions(c *cli.Context, name string, more ...string) (c
 }
 
 // executePlan runs the plan, reports its events, and returns its exit code as an error.
-func (p *program) executePlan(ctx context.Context, o control.Options, plan *control.Plan, shown report.Reporter,
-	limit *time.Duration) error {
+func (p *program) executePlan(ctx context.Context, o control.Options, plan *control.Plan, shown report.Reporter) error {
 	stop := make(chan struct{})
 	ctx, release := handleSignals(ctx, stop, shown.Event)
 	defer release()
@@ -221,10 +215,7 @@ func (p *program) executePlan(ctx context.Context, o control.Options, plan *cont
 		runtime.GOMAXPROCS(processorCount(len(plan.Hosts), before))
 		defer runtime.GOMAXPROCS(before)
 	}
-	summary := control.Summary{Kinds: map[string]bool{}}
-	if limit == nil || p.checkOutage(ctx, plan, &summary, *limit, control.Operator{Report: shown.Event, Stop: stop}) {
-		summary = control.Run(ctx, plan, control.Operator{Report: shown.Event, Stop: stop})
-	}
+	summary := control.Run(ctx, plan, control.Operator{Report: shown.Event, Stop: stop})
 	shown.Event(summary.Recap())
 	if err := shown.Close(); err != nil {
 		fmt.Fprintf(p.stderr, "pgrun: %v\n", err)
@@ -337,38 +328,4 @@ func handleSignals(
 		close(done)
 		cancel()
 	})
-}
-
-// checkOutage does a dry run to estimate how long clients would be unable to write. If the estimate exceeds the limit
-// or the dry run fails, checkOutage reports the failure and returns false.
-func (p *program) checkOutage(ctx context.Context, plan *control.Plan, summary *control.Summary, limit time.Duration,
-	o control.Operator) bool {
-	refused := false
-	show := o.Report
-	o.Report = func(e runner.Event) {
-		outage := time.Duration(e.MS) * time.Millisecond
-		switch {
-		case e.Event == runner.EventPlan && outage > limit:
-			refused = true
-			what := fmt.Sprintf("%s: clients would be unable to write for about %s, but --max-outage allows %s; nothing was "+
-				"changed",
-				e.Why, outage.Round(100*time.Millisecond), limit)
-			next := []string{"raise --max-outage",
-				"or apply the changes now with --no-restart and restart later (pgrun restart.yml)"}
-			f := &runner.Failure{Kind: runner.KindRefused, Error: what, Hint: strings.Join(next, ", "), What: what, Next: next}
-			show(runner.Event{Event: runner.EventHost, Host: e.Host, Play: e.Play, State: runner.Failed, Failure: f})
-		case e.State == runner.Failed, e.Event == runner.EventHost:
-			show(e)
-		}
-	}
-	*summary = control.Run(ctx, plan.Preview(), o)
-	summary.Check = false
-	for host, counts := range summary.Hosts {
-		counts.Changed = 0 // nothing was changed yet
-		summary.Hosts[host] = counts
-	}
-	if refused {
-		summary.Kinds[runner.KindRefused] = true
-	}
-	return summary.OK()
 }

@@ -238,6 +238,14 @@ func (p *program) askConsent(c *cli.Context, plan *control.Plan, book *playbooks
 	return err
 }
 
+// readWithHiddenPrompt is readTypedLine for a run whose output is redirected, and which would seem to hang.
+func readWithHiddenPrompt(ctx context.Context, echo bool, showPrompt func()) (string, error) {
+	return readTypedLine(ctx, echo, func() {
+		showPrompt()
+		fmt.Fprintln(os.Stdin, "pgrun is waiting for your answer to the question in the redirected output.")
+	})
+}
+
 // refuseUnagreed refuses a run that must not start without consent.
 func refuseUnagreed(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
 	if plan.Unagreed() == "" {

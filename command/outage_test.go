@@ -29,9 +29,9 @@ func TestMaxOutage(t *testing.T) {
 		code int
 		says string
 	}{
-		"0": {6, "restarted, after a switchover: clients would be unable to write for about 2s, but --max-outage " +
-			"allows 0s; nothing was changed"},
-		"1s":    {6, "--max-outage allows 1s; nothing was changed"},
+		"0":     {6, "restart.yml would keep clients from writing for about 2s"},
+		"1s":    {6, "restarted, after a switchover"},
+		"-1s":   {4, "must not be negative"},
 		"2s":    {0, "done: 2 steps changed"},
 		"often": {4, "--max-outage"},
 	} {

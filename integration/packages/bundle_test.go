@@ -102,7 +102,7 @@ func TestBundle(t *testing.T) {
 	o.rewriteVars(t, "../first", "../second")
 	harness.Run(t, "rolling-upgrade.yml", "-i", o.Inventory(), "--check").Want(t, 7).WantOutput(t, "+lab2")
 	harness.Run(t, "rolling-upgrade.yml", "-i", o.Inventory(), "--max-outage", "0").Want(t, harness.ExitRefused).
-		WantOutput(t, "clients would be unable to write")
+		WantOutput(t, "would keep clients from writing")
 	w := o.StartWriting(t, "upgrade")
 	o.RollingUpgrade(t).Want(t, 0)
 	w.AwaitWrites(t, 10*time.Second)

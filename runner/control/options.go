@@ -40,7 +40,7 @@ type Options struct {
 	As             string   // with Local: the name of this host; "": found by address or name
 	Patience       time.Duration
 	NoRestart      bool // postpone restarts that are due
-	// MaxOutage refuses a run that would keep clients from writing for longer.
+	// MaxOutage refuses a run that would keep clients from writing for longer. Run finds that out by a dry run.
 	MaxOutage runner.OutageLimit
 
 	// Settings for tasks: -b, --become-user, -D and -v.
@@ -51,7 +51,8 @@ type Options struct {
 	UserSet    bool       // -u was given, so ansible_user is defined
 	Managed    string     // the template of ansible_managed; "" for the default
 	MagicVars  *yaml.Node // a mapping with further variables of Ansible, such as ansible_limit
-	// ReadAnswer calls showPrompt and reads a line from the user, for the module pause. It is nil without a terminal.
+	// ReadAnswer calls showPrompt and reads a line from the user, for the module pause and before backups are lost.
+	// It is nil without a terminal.
 	ReadAnswer func(ctx context.Context, echo bool, showPrompt func()) (string, error)
 
 	// Unattended is set when an EC2 instance configures itself; see runner.Observer.

@@ -19,6 +19,7 @@ func (p *Plan) collectVariables() {
 	for _, v := range playbookinfo.Variables(p.options.Playbook, p.options.Registry) {
 		p.collectVariable(v)
 	}
+	p.collectCostConsent()
 	p.collectOverrides()
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/bundle"
+	"github.com/pgrun/pgrun/internal/cost"
 	"github.com/pgrun/pgrun/internal/override"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -159,6 +160,8 @@ type Action struct {
 	// HoldsRisks is set if the controller reports a refusal that an override can accept, together with those of the
 	// other hosts.
 	HoldsRisks bool `json:"holds_risks,omitempty"`
+	// Costs, in Request.Turn, takes the place of a role's action.
+	Costs *cost.Query `json:"costs,omitempty"`
 }
 
 // Signed is a certificate, or the reason why it was refused.
@@ -237,6 +240,8 @@ type Done struct {
 	Failure *runner.Failure `json:"failure,omitempty"`
 	// Overrides accept the Failure, which no event has reported. They answer an Action with HoldsRisks.
 	Overrides []override.Option `json:"overrides,omitempty"`
+	// Costs answers Action.Costs.
+	Costs []cost.Item `json:"costs,omitempty"`
 	// Again is set when the host has to act once more after the others.
 	Again bool `json:"again,omitempty"`
 	// Last is set when the run should end after this play.

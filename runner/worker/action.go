@@ -165,6 +165,9 @@ func (s *session) checkDue(ctx context.Context, action runner.Action, o *runner.
 // runAction runs an action if the host still needs it. An action marked OneByOne runs only while this host holds the
 // cluster's maintenance lock.
 func (s *session) runAction(ctx context.Context, a wire.Action) wire.Done {
+	if a.Costs != nil {
+		return wire.Done{Costs: s.estimateCosts(ctx, a.Costs.Changes)}
+	}
 	if !s.wantsAction(a) {
 		return wire.Done{}
 	}
