@@ -122,7 +122,8 @@ func (c restoreLab) abandonSlowCopy(t *testing.T) {
 	r.AwaitGauge(t, restoreCopyGauge)
 	harness.Must(t, r.Cmd.Process.Signal(os.Interrupt))
 	r.Wait(t).WantMentions(t, "the copy of the backup goes on", "restore-undo.yml")
-	harness.Run(t, "restore-undo.yml", "-i", c.Inventory()).Want(t, 0).WantMentions(t, "pgrun-restore-files.service stops")
+	harness.Run(t, "restore-undo.yml", "-i", c.Inventory()).Want(t, 0).
+		WantMentions(t, "stopped pgrun-restore-files.service")
 	for _, h := range c.Databases() {
 		if left := harness.Exec(t, h, "find", "/var/lib/postgresql", "-maxdepth", "2", "-name", "*.restored*"); left != "" {
 			t.Errorf("the undo has left %s on %s", left, h.Name)
