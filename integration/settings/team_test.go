@@ -27,7 +27,7 @@ func TestTeam(t *testing.T) {
 	c := harness.StartLab(t, lab.Config{Name: "team", Ready: true, Hosts: lab.HostsOf(text)})
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(text)))
 	own := checkout{c, c.Dir}
-	t.Log(own.run(t, "site.yml").Want(t, 0).Stdout)
+	own.run(t, "site.yml").Want(t, 0).WantMentions(t, "PLAY 1: configure", "created role app", "started patroni.service")
 	for _, part := range []struct {
 		name string
 		run  func(*testing.T)
@@ -103,12 +103,12 @@ func (c checkout) refuseOldCopy(t *testing.T) {
 		harness.WriteFile(t, filepath.Join(c.dir, "secrets", name), rand.Text()+"7\n")
 	}
 	c.RewriteInventory(t, "keep_days: 14", "keep_days: 90", "# backup2", "backup2",
-		"parameters:", "hba: [{type: hostssl, user: etl, address: 10.9.0.0/24, method: cert}]\n          parameters:")
+		"parameters:", "hba: [{type: hostssl, user: etl, address: 10.9.0.0/24, method: reject}]\n          parameters:")
 	applied := c.run(t, "site.yml").Want(t, 0).WantMentions(t, "CHANGES since revision 1", "keep_days 14 -> 90",
 		"postgres.roles[app].password changed", "groups.backup [backup1] -> [backup1, backup2]")
 	refused := old.run(t, "site.yml").Want(t, harness.ExitRefused).WantMentions(t, "is older", "revision 2", c.dir,
 		"keep_days 90 -> 14", "postgres.hba", "groups.backup", "secrets/app was last modified", "-e revert_revision=2")
-	t.Log(applied.Stdout, refused.Stdout)
+	t.Log(refused.Stdout)
 	c.wantNothingToDo(t)
 	c.AwaitWritable(t, 10*time.Second)
 	all := harness.Result{Stdout: applied.Stdout + refused.Stdout}
@@ -181,9 +181,7 @@ func (c checkout) refuseNewerHosts(t *testing.T) {
 // switchOverBesideCheck freezes a check while it is connected to all hosts.
 func (c checkout) switchOverBesideCheck(t *testing.T) {
 	clone := c.copyBy(t, "git clone -q . $to")
-	if r := clone.run(t, "site.yml").Want(t, 4); strings.Count(r.Stderr, "inventory.yml:") > 1 {
-		t.Errorf("a clone without secrets gets several errors:\n%s", r.Stderr)
-	}
+	clone.run(t, "site.yml").Want(t, 4).WantMentions(t, "from a colleague", "1 problem")
 	c.runShell(t, fmt.Sprintf("cp -r secrets %s; cd %[1]s/secrets; rm app ca.key backups", clone.dir))
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Deadline(time.Minute))
 	defer cancel()

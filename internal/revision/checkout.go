@@ -1,6 +1,7 @@
 package revision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -49,16 +50,22 @@ func (c *Checkout) runGit(args ...string) gitAnswer {
 	return c.answers[id]
 }
 
+// Commit is a commit of git.
+type Commit struct {
+	Hash string    `json:"hash"`
+	Time time.Time `json:"time"`
+}
+
 // findLastCommit returns the last commit that has touched one of the files, or any file. In a shallow clone it may be a
 // later one.
-func (c *Checkout) findLastCommit(files ...string) (commit string, at time.Time) {
-	answer := c.runGit(append([]string{"log", "-1", "--first-parent", "--format=%H %ct", "--"}, files...)...)
-	commit, text, _ := strings.Cut(answer.output, " ")
+func (c *Checkout) findLastCommit(files ...string) Commit {
+	args := []string{"log", "-1", "--first-parent", "--format=%H %ct", "--"}
+	hash, text, _ := strings.Cut(c.runGit(append(args, c.followLinks(files)...)...).output, " ")
 	seconds, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return "", at
+		return Commit{}
 	}
-	return commit, time.Unix(seconds, 0).UTC()
+	return Commit{hash, time.Unix(seconds, 0).UTC()}
 }
 
 // AddCommit completes the origin of a run with the checkout's commit, if git has one of the inventory's files.
@@ -70,7 +77,7 @@ func (c *Checkout) AddCommit(o *Origin, inv Inventory) {
 	if !top.isOK || c.runGit(append([]string{"ls-files", "--"}, files...)...).output == "" {
 		return
 	}
-	o.Commit, o.CommitTime = c.findLastCommit()
+	o.Commit = c.findLastCommit().Hash
 	o.IsModified = o.Commit != "" && c.runGit(append([]string{"status", "--porcelain", "--"}, files...)...).output != ""
 }
 
@@ -80,19 +87,17 @@ func (c *Checkout) isCommitted(files []string) bool {
 		return false
 	}
 	args := []string{"status", "--porcelain", "--ignored", "--untracked-files=all", "--"}
-	for _, file := range files {
-		args = append(args, c.followLinks(file))
-	}
-	answer := c.runGit(args...)
+	answer := c.runGit(append(args, c.followLinks(files)...)...)
 	return answer.isOK && answer.output == ""
 }
 
-// followLinks returns the file that has the content. To git, a link does not change when its target does.
-func (c *Checkout) followLinks(file string) string {
-	if target, err := filepath.EvalSymlinks(config.Absolute(c.directory, file)); err == nil {
-		return target
+// followLinks returns the files that have the content. To git, a link does not change when its target does.
+func (c *Checkout) followLinks(files []string) (targets []string) {
+	for _, file := range files {
+		target, _ := filepath.EvalSymlinks(config.Absolute(c.directory, file)) // a missing file keeps its name
+		targets = append(targets, cmp.Or(target, file))
 	}
-	return file
+	return targets
 }
 
 func (c *Checkout) containsCommit(commit string) bool {
@@ -100,28 +105,28 @@ func (c *Checkout) containsCommit(commit string) bool {
 	return isHash && c.runGit("merge-base", "--is-ancestor", commit, "HEAD").isOK
 }
 
-// proveOlder says why a file cannot know of a revision, or returns "".
-func (c *Checkout) proveOlder(file string, by Origin, wasCommitted bool) string {
-	if !c.isCommitted([]string{file}) {
-		return c.proveOlderByTime(file, by.Time)
+// proveOlder says why a file cannot know of a value that was applied at some time, or returns "". The value's commit,
+// if it has one, is not in the checkout's history.
+func (c *Checkout) proveOlder(file string, applied time.Time, value Commit) string {
+	last, isCommitted := c.findLastCommit(file), c.isCommitted([]string{file})
+	if value.Hash != "" && isCommitted && c.runGit("rev-parse", "--is-shallow-repository").output == "true" {
+		// The value's commit may be an ancestor that was not fetched: a revert can wait in a queue behind its run.
+		applied = value.Time
 	}
-	limit, isShallow := by.Time, c.runGit("rev-parse", "--is-shallow-repository").output == "true"
-	if wasCommitted && isShallow {
-		// The revision's commit may be an ancestor that was not fetched: a revert can wait in a queue behind its run.
-		limit = by.CommitTime
-	}
-	commit, at := c.findLastCommit(c.followLinks(file))
-	if commit == "" {
-		_, err := os.Lstat(config.Absolute(c.directory, file))
-		if _, head := c.findLastCommit(); errors.Is(err, fs.ErrNotExist) && wasCommitted && head.Before(limit) {
-			return file + " is in no commit of this checkout"
+	switch {
+	case last.Hash == "":
+		if _, err := os.Lstat(config.Absolute(c.directory, file)); errors.Is(err, fs.ErrNotExist) {
+			if head := c.findLastCommit(); head.Hash != "" && head.Time.Before(value.Time) {
+				return file + " is in no commit of this checkout"
+			}
 		}
-		return c.proveOlderByTime(file, limit) // it is in a submodule, or was ignored
+	// An edit of a file that never had the value is no rollback: its author has forgotten to pull.
+	case last.Time.Before(value.Time), isCommitted && last.Time.Before(applied):
+		return file + " was last committed at " + formatTime(last.Time)
+	case isCommitted:
+		return ""
 	}
-	if at.Before(limit) {
-		return file + " was last committed at " + formatTime(at)
-	}
-	return ""
+	return c.proveOlderByTime(file, applied)
 }
 
 func (c *Checkout) proveOlderByTime(file string, limit time.Time) string {

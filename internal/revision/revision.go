@@ -25,13 +25,12 @@ type Origin struct {
 	Playbook  string    `json:"playbook"`
 	Release   string    `json:"release"`
 
-	Commit     string    `json:"commit,omitempty"`
-	CommitTime time.Time `json:"commit_time,omitzero"`
+	Commit string `json:"commit,omitempty"`
 	// IsModified is set if a file of the inventory differed from the commit.
 	IsModified bool `json:"modified,omitempty"`
 }
 
-// String returns "revision 14 (2027-01-02 09:12 UTC, admin@ops1, commit 3f2a91c)".
+// String returns "revision 14 (2027-01-02 09:12:40 UTC, admin@ops1, commit 3f2a91c)".
 func (o Origin) String() string {
 	return fmt.Sprintf("revision %d (%s, %s%s)", o.Number, formatTime(o.Time), o.User, o.DescribeCommit())
 }
@@ -47,7 +46,7 @@ func (o Origin) DescribeCommit() string {
 	return fmt.Sprintf(", commit %.7s", o.Commit)
 }
 
-func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
 
 // Compare orders revisions, the oldest first. Runs on different hosts may have given out the same number.
 func (o Origin) Compare(other Origin) int {

@@ -22,13 +22,13 @@ func (c Comparison) FindReversals(run Origin, log Log, checkout *Checkout) (foun
 			continue
 		}
 		replaced, by, isReturn := c.findReplacement(key, run, log)
-		if by.ID == "" || replaced.IsCommitted && checkout.containsCommit(by.Commit) {
+		if by.ID == "" || checkout.containsCommit(replaced.Commit.Hash) {
 			continue
 		}
 		r := Reversal{Key: key, By: by, WasExtraVar: c.State.Values[key].File == extraVars}
 		var proofs []string
 		if by.Time.Before(run.Time) { // or else a clock is wrong
-			proofs = collectProofs(checkout, c.listFiles(key), by, replaced.IsCommitted)
+			proofs = collectProofs(checkout, c.listFiles(key), by, replaced.Commit)
 		}
 		if isReturn {
 			r.Proofs = proofs
@@ -46,7 +46,7 @@ func (c Comparison) FindReversals(run Origin, log Log, checkout *Checkout) (foun
 func (c Comparison) findReplacement(key string, run Origin, log Log) (last Replacement, by Origin, isReturn bool) {
 	history := c.State.Replaced[key]
 	if len(history) == 0 && len(log) > 0 && !log[0].hasSameDirectory(run) {
-		return Replacement{IsCommitted: !log[0].IsModified && c.State.Values[key].Include == ""}, log[0].Origin, false
+		return last, log[0].Origin, false
 	}
 	for _, r := range slices.Backward(history) {
 		i := slices.IndexFunc(log, func(revision Revision) bool { return revision.ID == r.By })
@@ -60,9 +60,9 @@ func (c Comparison) findReplacement(key string, run Origin, log Log) (last Repla
 	return last, by, false
 }
 
-func collectProofs(checkout *Checkout, files []string, by Origin, wasCommitted bool) (proofs []string) {
+func collectProofs(checkout *Checkout, files []string, by Origin, value Commit) (proofs []string) {
 	for _, file := range files {
-		proof := checkout.proveOlder(file, by, wasCommitted)
+		proof := checkout.proveOlder(file, by.Time, value)
 		if proof == "" {
 			return nil
 		}

@@ -43,8 +43,8 @@ func (v Value) isSet() bool { return v.Text != "" || v.Digest != "" }
 type Replacement struct {
 	Old Value  `json:"old,omitzero"`
 	By  string `json:"by"` // the ID of the revision
-	// IsCommitted is set if the new value was part of the revision's commit.
-	IsCommitted bool `json:"committed,omitempty"`
+	// Commit is the last one of the key's files. It is empty if the new value was not committed.
+	Commit Commit `json:"commit,omitzero"`
 }
 
 // maxReplacements is how many former values of a key are kept.
@@ -136,8 +136,11 @@ func (c Comparison) Begin(by Origin, checkout *Checkout) State {
 			if _, isPending := next.Pending[key]; !isPending {
 				next.Pending[key] = old
 			}
-			isCommitted := checkout.isCommitted(c.listFiles(key))
-			all := append(slices.Clip(next.Replaced[key]), Replacement{old, by.ID, isCommitted})
+			r := Replacement{Old: old, By: by.ID}
+			if files := c.listFiles(key); checkout.isCommitted(files) {
+				r.Commit = checkout.findLastCommit(files...)
+			}
+			all := append(slices.Clip(next.Replaced[key]), r)
 			next.Replaced[key] = all[max(0, len(all)-maxReplacements):]
 		}
 		v := Value{Text: l.text, File: l.file, Include: l.include}

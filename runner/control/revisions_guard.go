@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -130,7 +131,9 @@ func (v *review) findReversals() (all []revision.Reversal) {
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b revision.Reversal) int { return a.By.Compare(b.By) })
+	slices.SortStableFunc(all, func(a, b revision.Reversal) int {
+		return cmp.Or(a.By.Compare(b.By), cmp.Compare(a.Key, b.Key))
+	})
 	return all
 }
 
@@ -151,7 +154,7 @@ func refuseStale(cluster string, stale []revision.Reversal, accepted []int) *run
 	}
 	return runner.Refusing("this inventory is older than the one that was applied to cluster %q", cluster).
 		Because("%s\nThis run would revert those keys, but their files here are older:\n  %s", why,
-			strings.Join(slices.Compact(slices.Sorted(slices.Values(proofs))), "\n  ")).
+			strings.Join(slices.Compact(slices.Sorted(slices.Values(proofs))), ",\n  ")).
 		Next("update the inventory, as with git pull, and get the secrets that are not in git from their author").
 		Next("or, to revert those keys, run this again with -e %s=%s", revertVariable, strings.Join(numbers, ","))
 }

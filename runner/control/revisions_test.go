@@ -74,6 +74,16 @@ func TestAPullDoesNotRenewSecrets(t *testing.T) {
 	older.apply().wantRefusal("secrets/app was last modified")
 }
 
+func TestAnEditWithoutAPullIsRefused(t *testing.T) {
+	newer := newCheckout(t, true)
+	older := newer.copyAll()
+	newer.edit("4MB", "16MB")
+	newer.commit(-time.Minute)
+	newer.apply().wantQuiet()
+	older.edit("10.2.", "10.3.")
+	older.apply().wantRefusal("set: server.parameters.work_mem This run")
+}
+
 func TestWantedRollbacksAreApplied(t *testing.T) {
 	for name, rollBack := range map[string]func(checkout){
 		"an old commit in the same directory": func(c checkout) {

@@ -16,7 +16,7 @@ const (
 
 // formatChanges collects the changed keys of a cluster, and returns them with the last:
 //
-//	CHANGES since revision 14 (2027-01-02 09:12 UTC, admin@ops1, commit 3f2a91c)
+//	CHANGES since revision 14 (2027-01-02 09:12:40 UTC, admin@ops1, commit 3f2a91c)
 //	  postgres.parameters.max_connections  200 -> 150   restarts db1, db2, db3
 //	  postgres.parameters.work_mem         4MB -> 16MB
 func (v *view) formatChanges(e runner.Event) string {
@@ -36,7 +36,7 @@ func (v *view) formatChanges(e runner.Event) string {
 		key, values := revision.Describe(c)
 		text += v.formatChange("  "+padRight(key, keyWidth)+"  "+padRight(values, valuesWidth), c.Costs)
 	}
-	v.keys = nil
+	v.keys, v.gap = nil, "\n"
 	return text
 }
 

@@ -44,6 +44,7 @@ type view struct {
 	hiddenChanges int // counted by the recap, but shown only with -v
 
 	keys []runner.KeyChange // of the list that is being reported
+	gap  string             // sets the next line apart from that list
 
 	// These are shown before the recap.
 	reports  remarks
@@ -189,7 +190,7 @@ func (v *view) formatHostEvent(e runner.Event) string {
 // formatRemark flushes the waiting lines, then adds a note or a warning.
 func (v *view) formatRemark(e runner.Event, word string, c color) string {
 	text := v.flushLines()
-	if e.Play != "" {
+	if e.Play != "" || v.head == "" {
 		text += v.takeHeading()
 	}
 	return text + v.formatRow(word, c, e.Host, e.Why, "")
@@ -204,9 +205,9 @@ func (v *view) beginPlay(e runner.Event) {
 // takeHeading returns the play's heading on the first call and "" afterwards, so a play without lines has no heading.
 // Only the headings that are shown are counted, so their total is not known in advance.
 func (v *view) takeHeading() string {
-	head := v.head
-	if head == "" {
-		return ""
+	head, gap := v.head, v.gap
+	if v.gap = ""; head == "" {
+		return gap
 	}
 	v.head = ""
 	if v.isNumbered {
