@@ -131,7 +131,7 @@ func stepTitle(e runner.Event) string {
 	switch {
 	case name == "":
 		return e.Step
-	case e.Step == "":
+	case e.Step == "" || e.Step == e.Action && e.Failure != nil:
 		return name
 	}
 	return name + ": " + e.Step
