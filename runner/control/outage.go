@@ -91,7 +91,3 @@ func outageOf(plan runner.Event) time.Duration {
 func convertRefusal(r *runner.Refusal) *runner.Failure {
 	return &runner.Failure{Kind: runner.KindRefused, Error: r.Error(), What: r.What.Error(), Why: r.Why, Next: r.Steps}
 }
-
-func runOnce(ctx context.Context, plan *Plan, operator Operator) Summary {
-	return Run(ctx, plan, operator)
-}

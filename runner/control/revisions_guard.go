@@ -57,9 +57,7 @@ func (r *run) refuseOlderRun(reviews []*review) {
 				r.warnf("%v. %s", refusal.What, refusal.Why)
 				continue
 			}
-			r.dropHost(v.hosts[0].name, "", &workerFailure{&runner.Failure{
-				Kind: runner.KindRefused, Error: refusal.Error(), What: refusal.What.Error(), Why: refusal.Why, Next: refusal.Steps,
-			}})
+			r.dropHost(v.hosts[0].name, "", &workerFailure{convertRefusal(refusal)})
 			r.diagnosed.explainsFailure = true // with old secrets, a diagnosis would find faults that the cluster lacks
 			r.stop()
 		}

@@ -67,6 +67,14 @@ type run struct {
 // Run executes a plan. When ctx is canceled, connections are closed at once and workers finish only their current step.
 // If a worker runs inside this process, Run waits for that step to end.
 func Run(ctx context.Context, plan *Plan, operator Operator) Summary {
+	// Neither a read-only run nor the making of a bundle touches a service.
+	if plan.options.MaxOutage.IsSet && !plan.options.Shows && plan.bundles.writer == nil {
+		return runWithinLimit(ctx, plan, operator)
+	}
+	return runOnce(ctx, plan, operator)
+}
+
+func runOnce(ctx context.Context, plan *Plan, operator Operator) Summary {
 	r := newRun(ctx, plan, operator)
 	defer r.releaseContexts()
 	ended := make(chan struct{})
