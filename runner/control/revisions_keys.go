@@ -30,35 +30,54 @@ func (p *Plan) appliesAll(host string) bool {
 	return !p.setups[host].Tagged && slices.Contains(p.applies[host], clusterRole) && slices.ContainsFunc(p.Plays, isBuiltIn)
 }
 
-// listAppliedSections includes a role that is left out because the inventory turns it off, since that is a change too.
-func (p *Plan) listAppliedSections(host string) (sections []sectionKey) {
-	m, appliesAll := p.fleet.byName[host], p.appliesAll(host)
-	for _, entry := range p.options.Registry {
-		isOwn := entry.On(m.peer) && (entry.Guests || !m.peer.Guest())
-		if isOwn && (appliesAll || slices.Contains(p.applies[host], entry.Name)) {
-			sections = append(sections, sectionKey{entry.Name, m.host.Section(entry.Name)})
-		}
-	}
-	return sections
-}
-
 // keyLister lists the keys of hosts. It reads each section once, however many hosts share it.
 type keyLister struct {
 	revision.Inventory
 	plan     *Plan
 	sections map[sectionKey]revision.Keys
 	groups   map[string]revision.Keys // by cluster
+	isUsed   map[clusterRoleName]bool
+}
+
+type clusterRoleName struct{ cluster, role string }
+
+// listSections returns the sections that the run applies to a host. A role that no host uses counts for all of them,
+// since turning it on or off is a change too.
+func (k keyLister) listSections(host string) (sections []sectionKey) {
+	p := k.plan
+	m, appliesAll := p.fleet.byName[host], p.appliesAll(host)
+	for _, entry := range p.options.Registry {
+		isOwn := entry.On(m.peer) && (entry.Guests || !m.peer.Guest())
+		if !isOwn || !appliesAll && !slices.Contains(p.applies[host], entry.Name) {
+			continue
+		}
+		usesRole := func(peer runner.Peer) bool {
+			other := p.fleet.byName[peer.Name]
+			return entry.On(peer) && runner.Wants(other.roles[entry.Name], p.fleet.roleView(other, entry.Name))
+		}
+		id := clusterRoleName{m.cluster, entry.Name}
+		if _, isKnown := k.isUsed[id]; !isKnown {
+			k.isUsed[id] = slices.ContainsFunc(p.fleet.clusters[m.cluster][""], usesRole)
+		}
+		if !k.isUsed[id] || usesRole(m.peer) {
+			sections = append(sections, sectionKey{entry.Name, m.host.Section(entry.Name)})
+		}
+	}
+	return sections
 }
 
 func (p *Plan) newKeyLister(ctx context.Context, hosts []string) keyLister {
 	inv := p.options.Inventory
-	k := keyLister{plan: p, sections: map[sectionKey]revision.Keys{}, groups: map[string]revision.Keys{}}
+	k := keyLister{
+		plan: p, sections: map[sectionKey]revision.Keys{}, groups: map[string]revision.Keys{},
+		isUsed: map[clusterRoleName]bool{},
+	}
 	extra := inv.TaskVars(inv.Host(hosts[0])).Extra
 	k.Files, k.Directory, k.HasExtraVars = inv.Files, findDirectory(inv.Paths), extra != nil && len(extra.Content) > 0
 	type sectionNodes struct{ written, resolved *yaml.Node }
 	nodes := map[sectionKey]sectionNodes{}
 	for _, host := range hosts {
-		for _, id := range p.listAppliedSections(host) {
+		for _, id := range k.listSections(host) {
 			if _, isKnown := nodes[id]; isKnown {
 				continue
 			}
@@ -96,7 +115,7 @@ func findDirectory(sources []string) string {
 func (k keyLister) listKeys(host string) revision.Keys {
 	m, inv := k.plan.fleet.byName[host], k.plan.options.Inventory
 	keys := k.NewKeys(m.host.Pos())
-	for _, id := range k.plan.listAppliedSections(host) {
+	for _, id := range k.listSections(host) {
 		keys.Add(k.sections[id])
 	}
 	if inv.Dynamic() || !k.plan.appliesAll(host) { // a cloud's hosts come and go without a change of the inventory

@@ -61,7 +61,8 @@ func (r *run) reviewChanges(ctx context.Context) (reviews []*review) {
 			v.addHost(l, lister.listKeys(l.host), digests)
 		}
 		r.compareWithRecords(ctx, v)
-		if len(v.keys) > 0 || v.isPartial {
+		// Undoing drift has costs too. A check, and so --max-outage, has the time to look for them.
+		if len(v.keys) > 0 || v.isPartial || r.options.Check {
 			costs[v] = r.estimateCosts(ctx, v.clusterChanges)
 		}
 		r.showChanges(v, costs[v])
