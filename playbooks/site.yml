@@ -2,6 +2,9 @@
 # It builds a new cluster, applies changed settings, users and databases, and
 # repairs what is stopped. To add a replica, put its host into the group postgres
 # and run this. A second run changes nothing. --no-restart postpones restarts.
+# It first lists the changed keys, and refuses an outdated inventory unless given
+# -e revert_revision=N. A terminal asks before backups are lost, unless given
+# -e consent=CLUSTER.
 #
 # Interrupts: only for restarts that are due: one host at a time, the leader after a switchover
 # Deletes: what the inventory marks with state: absent; a database also needs drop_data. A switchover empties
