@@ -111,7 +111,7 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 		return false, err
 	}
 	return change != nil, t.Ensure(ctx,
-		modules.File{Path: probe.File(t.Cluster), Absent: true},
+		modules.File{Path: probe.File(t.Cluster), Absent: true, IsMarker: true},
 		modules.Directory{Path: path.Dir(conf.Path), Attributes: modules.Root(0o755)},
 		modules.Directory{Path: "/etc/systemd/system/patroni.service.d", Attributes: modules.Root(0o755)},
 		conf.DropIn(member.Paths(t.View).Data, t.Facts.Container),
@@ -288,9 +288,10 @@ func (r *Role) correctDrift(ctx context.Context, t *runner.Target, loading, agai
 	asked := drift.Asked{
 		Server: member.Server(t.View), Rules: hbaLines(t.View),
 		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
+		Wake: func(wait modules.Until) modules.Module { return r.asMember().WakeSelfWhileWaiting(t.View, wait) },
 	}
 	loads := func() bool { return loading || wouldChangeSettings(ctx, t) }
-	return asked.Converge(member.With(ctx, r.asMember()), t, loads, again)
+	return asked.Converge(ctx, t, loads, again)
 }
 
 // verifyMember checks this member's running configuration again, after all members have been changed.

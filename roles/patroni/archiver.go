@@ -245,6 +245,7 @@ func wakeArchiver(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Always("the archiver retries", modules.Change{
+		Label:   modules.VerbWait.Of("for the archiver to retry").Because("its last attempt failed"),
 		Summary: "its last attempt failed", Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
 			_, err := server.Read(ctx, h, "postgres", "SELECT pg_catalog.pg_reload_conf();\n", nil)
 			return err

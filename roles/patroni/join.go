@@ -187,7 +187,9 @@ func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 	if wipe.IsNeeded(ctx, t, t.View) {
 		return r.reinitWithoutPatroni(ctx, t)
 	}
-	t.Plan(0, "its data is deleted and copied again; a copy from a backup keeps the files that match it")
+	if err := r.planReinit(ctx, t); err != nil {
+		return err
+	}
 	before, err := rest.Of(t.Host).Node(ctx, t)
 	if err != nil {
 		return err
@@ -213,6 +215,27 @@ func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 	return r.awaitReinit(ctx, t, begun)
 }
 
+// planReinit announces the reinitialization of a member whose Patroni responds.
+func (r *Role) planReinit(ctx context.Context, t *runner.Target) error {
+	const what = "its data is deleted and copied again; a copy from a backup keeps the files that match it"
+	if !t.Check {
+		return nil
+	}
+	c, err := rest.Of(t.Host).Cluster(ctx, t)
+	if err != nil {
+		return err
+	}
+	c.Members = slices.DeleteFunc(slices.Clone(c.Members), func(m rest.Member) bool {
+		return !m.Runs() && m.State != "streaming"
+	})
+	if own, _ := c.Member(t.Host.Name); own.Synchronous() && r.asMember().IsNeededForCommits(own.Name, c) {
+		t.Plan(runner.EndlessOutage, "%s; %s", what, member.CommitsWait)
+	} else {
+		t.Plan(0, what)
+	}
+	return nil
+}
+
 func (r *Role) asReplica(v *runner.View) wipe.Replica {
 	return wipe.Replica{Member: r.asMember(), View: v, Locations: postgresSection(v).Locations()}
 }
@@ -230,7 +253,7 @@ func (r *Role) reinitWithoutPatroni(ctx context.Context, t *runner.Target) error
 	if err != nil {
 		return err
 	}
-	t.Plan(0, "%s", plan)
+	t.Plan(0, "%s", plan) // a member without Patroni and PostgreSQL confirms no commits
 	// These steps must succeed before any data is deleted.
 	if err := r.ensureLocales(ctx, t); err != nil {
 		return err
@@ -322,7 +345,7 @@ func (r *Role) requestCopy(t *runner.Target) modules.Module {
 	return modules.Always(copyStep,
 		modules.Change{Summary: "requested", Apply: func(ctx context.Context, h modules.Host) error {
 			return r.asMember().API(t.Host).Reinitialize(ctx, h)
-		}, Deadline: rest.RestartDeadline})
+		}, Deadline: rest.RestartDeadline, Label: modules.VerbStart.Of("the reinitialization of this replica")})
 }
 
 // replaceHalfRewound reinitializes a former leader if pg_rewind ran out of disk space while writing. Such data never
@@ -345,6 +368,7 @@ func (r *Role) replaceHalfRewound(t *runner.Target) modules.Module {
 			change, err := r.requestCopy(t).Check(ctx, reader)
 			if err == nil {
 				change.Summary = "it ran out of space, so the data is copied again"
+				change.Label.Reason = "pg_rewind ran out of space, and left the data half written"
 			}
 			return change, err
 		}}

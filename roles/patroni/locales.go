@@ -116,6 +116,7 @@ func (r *Role) recordLocales(ctx context.Context, t *runner.Target, used []strin
 	}
 	return t.Ensure(ctx, modules.Always("locales missing from the inventory are recorded", modules.Change{
 		Summary: "for new members and backup hosts",
+		Label:   modules.Verb("record").Of("the locales that the inventory lacks").Because("new members need them"),
 		Before:  []byte(strings.Join(noted, " ") + "\n"), After: []byte(strings.Join(used, " ") + "\n"),
 		Apply: func(ctx context.Context, h modules.Host) error { return api.NoteLocales(ctx, h, used) },
 	}))

@@ -73,7 +73,8 @@ func willChangePoolerPassword(ctx context.Context, t *runner.Target) (bool, erro
 // Bounded: it logs in once to each pooler.
 func tryPoolers(ctx context.Context, t *runner.Target) ([]pooling.Lookup, error) {
 	var lookups []pooling.Lookup
-	try := modules.Change{Summary: "pgbouncer.password differs", Waits: true}
+	try := modules.Change{Summary: "pgbouncer.password differs", Waits: true,
+		Label: modules.VerbWait.Of("for a test login at each pooler").Because("pgbouncer.password differs")}
 	try.Apply = func(ctx context.Context, h modules.Host) error {
 		for p := range t.Each("poolers") {
 			for _, endpoint := range p.Doors(runner.DoorWrites) {

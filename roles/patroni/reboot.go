@@ -9,11 +9,7 @@ import (
 
 // Evacuation switches over before the leader's host reboots.
 func (r *Role) Evacuation() runner.Evacuation {
-	required := 0
-	if r.SynchronousModeStrict {
-		required = max(r.SynchronousNodeCount, 1)
-	}
-	return r.maintenanceWork().Evacuation(required)
+	return r.maintenanceWork().Evacuation()
 }
 
 // refuseUnfit is the action consult.Fitness. It leaves replay out, since a handover waits for that.

@@ -339,9 +339,13 @@ func (r *Role) maintenanceWork() maintenance.Work {
 }
 
 func (r *Role) asMember() member.Member {
+	required := 0
+	if r.SynchronousModeStrict {
+		required = max(r.SynchronousNodeCount, 1)
+	}
 	return member.Member{
 		Timing: r.resolveTiming(), Namespace: r.Namespace, RestPort: r.RestPort, Gate: r.healthGate,
-		RestapiPassword: r.RestapiPassword, SuperuserPassword: r.SuperuserPassword,
+		RestapiPassword: r.RestapiPassword, SuperuserPassword: r.SuperuserPassword, StrictReplicas: required,
 	}
 }
 

@@ -170,6 +170,7 @@ func (r *Role) yieldBootstrap(ctx context.Context, t *runner.Target) error {
 	key := []byte(r.asMember().Prefix(t.View) + "initialize")
 	return t.Ensure(ctx, modules.Until{
 		Name: "the preferred site may bootstrap first", Deadline: headStart, Optional: true,
+		For: "the preferred site to bootstrap the cluster",
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			_, made, err := api.Of(t.View, reader.Get).Get(ctx, key)
 			if err != nil || made {

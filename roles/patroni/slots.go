@@ -196,8 +196,11 @@ func (r *Role) planSlotRestarts(ctx context.Context, t *runner.Target, possible 
 			t.Warn("the slot %s is not permanent yet: Patroni must restart the replicas to copy it, but restarts are "+
 				"postponed. When restarts are acceptable, run site.yml -e '{cluster: {restarts: allow}}', without --no-restart",
 				name)
+		case r.isSynchronous(t.View): // the replicas restart at about the same time
+			t.Plan(time.Duration(r.resolveTiming().Switchover)*time.Second,
+				"Patroni restarts each replica to copy the slot %s; synchronous commits wait meanwhile", name)
 		default:
-			t.Plan(0, "Patroni restarts each replica to copy the slot %s; synchronous commits wait meanwhile", name)
+			t.Plan(0, "Patroni restarts each replica to copy the slot %s", name)
 		}
 	}
 	return nil

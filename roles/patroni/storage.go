@@ -158,6 +158,7 @@ func (r *Role) leaderLocations(ctx context.Context, t *runner.Target, timeout ti
 	}
 	err := t.Ensure(ctx, modules.Always("tablespaces of the leader", modules.Change{
 		Waits: true, Summary: others[i].Name + " is queried", Deadline: timeout + time.Minute, Apply: ask,
+		Label: modules.VerbWait.Of("for " + others[i].Name + " to list its tablespaces"),
 	}))
 	if queryErr != nil {
 		t.Skip(ctx, "directories of the leader's tablespaces", queryErr.Error())
@@ -257,7 +258,8 @@ func deleteLeftovers(paths []string) modules.Change {
 			return err
 		})
 	}
-	return modules.Change{Summary: "deleted", Deadline: gauge.Deadline, Apply: remove}
+	return modules.Change{Summary: "deleted", Deadline: gauge.Deadline, Apply: remove,
+		Label: modules.Verb("delete").Of("leftover WAL and tablespaces")}
 }
 
 // entriesOf returns the paths of the entries in these directories whose names start with prefix.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -47,8 +48,19 @@ func (k Kit) WakeMembers(ctx context.Context, h modules.Host) {
 
 // PatchStep returns PatchConfig as a step, for a pause or a resume that must be written together with other keys.
 func (k Kit) PatchStep(name string, patch Patch) modules.Module {
-	return modules.Always(name, modules.Change{Summary: "for all members",
+	label := modules.VerbUpdate.Of(strings.Join(slices.Sorted(maps.Keys(patch)), ", ") + " in Patroni's settings")
+	if pause, isSet := patch["pause"]; isSet {
+		label = labelPause(rest.On(pause))
+	}
+	return modules.Always(name, modules.Change{Summary: "for all members", Label: label,
 		Apply: func(ctx context.Context, h modules.Host) error { return k.PatchConfig(ctx, h, patch) }})
+}
+
+func labelPause(isPaused bool) modules.Label {
+	if isPaused {
+		return modules.Verb("pause").Of("Patroni on all members")
+	}
+	return modules.Verb("resume").Of("Patroni on all members")
 }
 
 // SetPause returns the step that pauses or resumes Patroni, unless it is in that state.
@@ -66,8 +78,8 @@ func (k Kit) SetPause(wanted bool) modules.Module {
 			return nil, nil
 		}
 		return &modules.Change{
-			Summary: "for all members",
-			Before:  fmt.Appendf(nil, "pause: %v\n", c.Pause), After: fmt.Appendf(nil, "pause: %v\n", wanted),
+			Summary: "for all members", Label: labelPause(wanted),
+			Before: fmt.Appendf(nil, "pause: %v\n", c.Pause), After: fmt.Appendf(nil, "pause: %v\n", wanted),
 			Apply: func(ctx context.Context, h modules.Host) error {
 				return k.apiOf(k.target.Host).SetPause(ctx, h, wanted)
 			},

@@ -50,7 +50,8 @@ func (k Kit) StartPrimary(before func(context.Context, modules.Host) error) modu
 		if port, err := ListensOn(ctx, r, k.server.Data); port != "" { // a restart would begin its recovery again
 			return nil, err
 		}
-		return &modules.Change{Summary: "as the primary", Deadline: gauge.Deadline, Apply: apply}, nil
+		return &modules.Change{Summary: "as the primary", Deadline: gauge.Deadline, Apply: apply,
+			Label: modules.VerbStart.Of("PostgreSQL as the primary")}, nil
 	}
 	return modules.Func{Name: "start PostgreSQL", Find: find}
 }

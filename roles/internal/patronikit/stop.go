@@ -49,6 +49,7 @@ func Stop(i postgres.Installation) modules.Module {
 			return nil, err
 		}
 		return &modules.Change{Summary: "fast shutdown", Deadline: gauge.Deadline,
+			Label: modules.VerbStop.Of("Patroni and PostgreSQL"),
 			Apply: func(ctx context.Context, h modules.Host) error { return StopBoth(ctx, h, i) }}, nil
 	}
 	return modules.Func{Name: "stop Patroni and PostgreSQL", Find: find}

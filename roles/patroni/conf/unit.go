@@ -182,6 +182,9 @@ func Step(content []byte) modules.Module {
 		if bytes.Equal(change.Before, change.After) {
 			change.Before, change.After = nil, nil
 			change.Summary = strings.Replace(change.Summary, "content differs", "the bootstrap settings differ", 1)
+			if strings.Contains(change.Summary, "bootstrap") {
+				change.Label.Reason = change.Summary
+			}
 		}
 		return change, nil
 	}}

@@ -17,7 +17,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/pggauge"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -30,6 +29,15 @@ type Asked struct {
 	Tags      map[string]any
 	Unmanaged string   // patroni.unmanaged
 	Before    []string // lower-case names of the member's local settings at the start of the run
+	// Wake, if set, returns a wait that makes Patroni run its HA loop early. Without it, a wait takes up to loop_wait.
+	Wake func(modules.Until) modules.Module
+}
+
+func (a Asked) hasten(wait modules.Until) modules.Module {
+	if a.Wake == nil {
+		return wait
+	}
+	return a.Wake(wait)
 }
 
 // Converge makes the running configuration match the inventory. It reverts ALTER SYSTEM settings and manual edits to
@@ -71,7 +79,7 @@ func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool
 	if !changed {
 		return nil
 	}
-	return t.Ensure(ctx, member.AwaitLoop(ctx, t.View, a.awaitNoDrift(t, x.reloadTimeout())))
+	return t.Ensure(ctx, a.hasten(a.awaitNoDrift(t, x.reloadTimeout())))
 }
 
 // connectionLost is psql's exit code when the connection to the server fails or is closed.
@@ -102,7 +110,7 @@ func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x mem
 
 // Bounded: a reload takes one HA loop.
 func (a Asked) awaitNoDrift(t *runner.Target, within time.Duration) modules.Until {
-	return modules.Until{Name: Step, Deadline: within, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+	met := func(ctx context.Context, reader modules.Reader) (string, error) {
 		now, err := a.observeMember(ctx, reader, t.Observer)
 		if err != nil {
 			return "", err
@@ -112,7 +120,8 @@ func (a Asked) awaitNoDrift(t *runner.Target, within time.Duration) modules.Unti
 			return "", nil
 		}
 		return strings.Join(append(list, now.settingErrors(ctx, reader)...), "; "), nil
-	}}
+	}
+	return modules.Until{Name: Step, For: "the running configuration to match the inventory", Deadline: within, Met: met}
 }
 
 func (a Asked) revertUnmanaged(ctx context.Context, t *runner.Target, x memberState) error {
@@ -150,7 +159,7 @@ func (a Asked) observeAfterLoop(ctx context.Context, t *runner.Target, x memberS
 			}
 			return "", nil
 		}}
-	err := t.Ensure(ctx, member.AwaitLoop(ctx, t.View, wait))
+	err := t.Ensure(ctx, a.hasten(wait))
 	return x, err
 }
 
@@ -162,6 +171,7 @@ func reloadStep(x memberState, changed *bool) modules.Module {
 			return nil, nil
 		}
 		return &modules.Change{
+			Label:   modules.VerbReload.Of("Patroni's configuration").Because(strings.Join(list, "; ")),
 			Summary: strings.Join(list, "; "), Before: []byte(x.rulesText(x.hba)), After: []byte(x.rulesText(x.Rules)),
 			Apply: func(ctx context.Context, h modules.Host) error {
 				*changed = true
@@ -189,6 +199,7 @@ func editedRules(x memberState) modules.Module {
 			return nil, err
 		}
 		return &modules.Change{
+			Label:   modules.VerbUpdate.Of("pg_hba.conf").Because("it was edited outside Patroni"),
 			Summary: "is not what Patroni wrote", Before: []byte(x.rulesText(x.hba)), After: []byte(x.rulesText(x.Rules)),
 		}, nil
 	}}

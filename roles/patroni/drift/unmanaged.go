@@ -117,6 +117,7 @@ func (a Asked) revertStep(x memberState) modules.Module {
 			texts = append(texts, s.String())
 		}
 		return &modules.Change{
+			Label:   modules.VerbRemove.Of("settings that bypass Patroni").Because(strings.Join(texts, ", ")),
 			Summary: "reverted: " + strings.Join(texts, ", "), Before: []byte(strings.Join(texts, "\n") + "\n"),
 			Deadline: 2*x.reloadTimeout() + time.Minute,
 			Apply:    func(ctx context.Context, h modules.Host) error { return x.revertSettings(ctx, h, list) },
@@ -161,6 +162,7 @@ func (x memberState) revertSettings(ctx context.Context, h modules.Host, list []
 // Bounded: a reload takes one HA loop.
 func (a Asked) awaitReverted(x memberState, list []unmanagedSetting) modules.Module {
 	return modules.Until{Name: "the server runs without them", Deadline: x.reloadTimeout(),
+		For: "PostgreSQL to run without the removed settings",
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			live, err := a.Server.Live(ctx, reader)
 			if err != nil {

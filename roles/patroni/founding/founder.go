@@ -54,7 +54,8 @@ func (f bootstrapper) findChange(ctx context.Context, r modules.Reader) (*module
 	} else if _, hosts := e.decideBootstrap(); len(hosts) > 0 {
 		why += ", and it is not known yet whether " + strings.Join(hosts, ", ") + " hold any"
 	}
-	return &modules.Change{Summary: why, Waits: true, Deadline: f.timeout + time.Minute, Apply: f.awaitDecision}, nil
+	return &modules.Change{Summary: why, Waits: true, Deadline: f.timeout + time.Minute, Apply: f.awaitDecision,
+		Label: modules.VerbWait.Of("for the other hosts to report whether they hold data")}, nil
 }
 
 // gatherEvidence reads from etcd which hosts hold data. The joins result is true if the cluster exists or is being
@@ -222,10 +223,12 @@ func (g Guard) readAnnouncements(ctx context.Context, r modules.Reader, v *runne
 // Bounded: it writes one key.
 func (g Guard) announceData(id string, v *runner.View) modules.Module {
 	return modules.Always("announce this host's data to hosts without data",
-		modules.Change{Summary: id, Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-			_, _ = g.writeAnnouncement(ctx, h, v, id)
-			return nil
-		}})
+		modules.Change{Summary: id, Waits: true,
+			Label: modules.VerbWait.Of("for etcd to record that this host holds data").Internal(),
+			Apply: func(ctx context.Context, h modules.Host) error {
+				_, _ = g.writeAnnouncement(ctx, h, v, id)
+				return nil
+			}})
 }
 
 // damagedID stands for the system identifier in a damaged pg_control, which is not to be trusted.

@@ -200,7 +200,7 @@ func (p *Probe) writeToAll(ctx context.Context, h modules.Host, through []Endpoi
 func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) error) modules.Module {
 	return modules.Func{Name: "a write through " + p.endpointNames(), Find: func(context.Context,
 		modules.Reader) (*modules.Change, error) {
-		return &modules.Change{Summary: "a few bytes of WAL", Waits: true, Deadline: within + 2*pooledDeadline, Apply: func(ctx context.Context, h modules.Host) error {
+		apply := func(ctx context.Context, h modules.Host) error {
 			logOut, err := p.logIn(ctx, h)
 			if err != nil {
 				return err
@@ -223,7 +223,9 @@ func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) e
 					through[i].busy += writeDeadline
 				}
 			}
-		}}, nil
+		}
+		return &modules.Change{Summary: "a few bytes of WAL", Waits: true, Deadline: within + 2*pooledDeadline,
+			Label: modules.VerbWait.Of("for a write through " + p.endpointNames()), Apply: apply}, nil
 	}}
 }
 

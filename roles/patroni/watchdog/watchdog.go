@@ -85,9 +85,11 @@ func (a Asked) ensureOwner() modules.Module {
 		if err != nil || stat.Owner == postgres.Superuser {
 			return nil, err
 		}
-		return &modules.Change{Summary: "it belongs to " + stat.Owner, Apply: func(ctx context.Context, h modules.Host) error {
+		label := modules.VerbUpdate.Of("the owner of " + a.Device).Because(stat.Owner + " -> " + postgres.Superuser)
+		apply := func(ctx context.Context, h modules.Host) error {
 			return h.SetAttributes(ctx, a.Device, modules.Attributes{Owner: postgres.Superuser, Mode: 0o600})
-		}}, nil
+		}
+		return &modules.Change{Summary: "it belongs to " + stat.Owner, Label: label, Apply: apply}, nil
 	}}
 }
 

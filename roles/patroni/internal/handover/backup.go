@@ -30,6 +30,7 @@ func WaitForBackup(server postgres.Server) modules.Module {
 		}
 		wait := modules.Until{Name: name, Deadline: gauge.Standstill, Met: followBackup(server)}
 		return &modules.Change{Summary: backupRuns, Waits: true, Deadline: gauge.Deadline,
+			Label: modules.VerbWait.Of("for the running backup to finish").Because("it would fail if PostgreSQL stopped"),
 			Apply: func(ctx context.Context, h modules.Host) error { return modules.Wait(ctx, h, wait) }}, nil
 	}
 	return modules.Func{Name: name, Find: find}

@@ -107,10 +107,12 @@ func logModeStep(v *runner.View) modules.Module {
 		octal := "0" + strconv.FormatUint(uint64(mode), 8)
 		// Not as root: postgres could replace a file with a link.
 		chmod := modules.Command{Argv: append([]string{"chmod", octal, "--"}, wrong...), User: postgres.Superuser}
-		return &modules.Change{Summary: "not all have " + octal, Apply: func(ctx context.Context, h modules.Host) error {
+		apply := func(ctx context.Context, h modules.Host) error {
 			_, err := h.Exec(ctx, chmod)
 			return err
-		}}, nil
+		}
+		return &modules.Change{Summary: "not all have " + octal, Apply: apply,
+			Label: modules.VerbUpdate.Of("the mode of PostgreSQL's log files to " + octal)}, nil
 	}
 	return modules.Func{Name: "mode of PostgreSQL's log files", Find: find}
 }

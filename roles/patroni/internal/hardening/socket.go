@@ -33,7 +33,9 @@ func socketSteps(v *runner.View) (steps []modules.Module) {
 			return nil, err
 		}
 		apply := func(ctx context.Context, h modules.Host) error { return applyACL(ctx, h, file.Content) }
-		return &modules.Change{Summary: "admits " + strings.Join(listPeerUsers(v.Host), ", "), Apply: apply}, nil
+		users := strings.Join(listPeerUsers(v.Host), ", ")
+		return &modules.Change{Summary: "admits " + users, Apply: apply,
+			Label: modules.Verb("grant").Of("access to PostgreSQL's socket to " + users)}, nil
 	}
 	// The file comes last, so that it proves that the ACL is set.
 	return append(steps, modules.Func{Name: "ACL of PostgreSQL's socket", Find: find}, file)

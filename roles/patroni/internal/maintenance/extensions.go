@@ -33,6 +33,7 @@ func refuseDroppedFiles(ctx context.Context, t *runner.Target) error {
 	for _, name := range member.SortedNames(offers) {
 		if offer := offers[name]; offer.Installed != "" && offer.Upgradable() {
 			steps = append(steps, modules.Always(name+" keeps the files that databases need", modules.Change{Waits: true,
+				Label:    modules.VerbWait.Of("for the check that " + name + " keeps the files that databases need"),
 				Deadline: member.Settle,
 				Apply:    func(ctx context.Context, h modules.Host) error { return checkPackage(ctx, h, t, name, offer) }}))
 		}

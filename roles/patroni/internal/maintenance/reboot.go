@@ -10,13 +10,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Evacuation prepares a member for a reboot. required is the number of replicas without which commits wait.
-func (w Work) Evacuation(required int) runner.Evacuation {
+// Evacuation prepares a member for a reboot.
+func (w Work) Evacuation() runner.Evacuation {
 	return runner.Evacuation{
 		Rank: rankReboot, Gate: w.checkRebootable, Do: w.whenDispensable(w.checkRebootable, w.evacuateMember),
 		Outage: func(ctx context.Context, o *runner.Observer) (string, error) {
 			c, err := member.Cluster(ctx, o)
-			return explainOutage(o, c, required), err
+			return w.explainOutage(o, c), err
 		},
 	}
 }
@@ -30,18 +30,12 @@ func rankReboot(ctx context.Context, o *runner.Observer) (int, error) {
 	return 0, err
 }
 
-func explainOutage(o *runner.Observer, c rest.Cluster, required int) string {
+func (w Work) explainOutage(o *runner.Observer, c rest.Cluster) string {
 	if c.Leader() == o.Host.Name && isOnlyCandidate(o, c) {
 		return "no other member can become the leader"
 	}
-	others := 0 // the leader by then, and the replicas that can be synchronous
-	for _, m := range c.Members {
-		if m.Name != o.Host.Name && (m.HoldsLock() || !rest.On(m.Tags["nosync"])) {
-			others++
-		}
-	}
-	if required > 0 && others-1 < required && !c.Standby() {
-		return "commits wait for it (patroni.synchronous_mode_strict)"
+	if w.IsNeededForCommits(o.Host.Name, c) {
+		return member.CommitsWait
 	}
 	return ""
 }

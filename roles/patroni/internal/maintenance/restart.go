@@ -248,6 +248,7 @@ func slowStopService() modules.Service {
 // failover.
 func (w Work) restartPostgres(t *runner.Target) modules.Module {
 	return modules.Always("restart PostgreSQL", modules.Change{Summary: "through Patroni",
+		Label:    modules.VerbRestart.Of("PostgreSQL"),
 		Deadline: rest.RestartDeadline + time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
 			before, err := rest.Of(t.Host).Node(ctx, h)
 			if err != nil {

@@ -106,7 +106,8 @@ func (w Work) switchLeader(ctx context.Context, t *runner.Target, out *outage.Ou
 		leader, _ := c.Member(t.Host.Name)
 		timeline = leader.Timeline
 		change := w.Switchover(t.Host, t.Host.Name, t.Host.Name, candidates)
-		change.Summary += choice.Warning(candidates[0], snapshot)
+		warning := choice.Warning(candidates[0], snapshot)
+		change.Summary, change.Label.Object = change.Summary+warning, change.Label.Object+warning
 		return change, nil
 	}
 	if err := out.SwitchOver(ctx, t, find, w.Prefix(t.View), t.Host.Name); err != nil || !isLeader {
@@ -298,7 +299,8 @@ func (w Work) SlotsCopied(t *runner.Target, named string, all bool) modules.Modu
 			return modules.Wait(ctx, h, modules.Until{Name: name, Deadline: timeout, Met: met,
 				Failed: patronikit.For(t).ReportProgress().AsFailed()})
 		}
-		return &modules.Change{Summary: "asked", Waits: true, Deadline: timeout + time.Minute, Apply: wait}, nil
+		return &modules.Change{Summary: "asked", Waits: true, Deadline: timeout + time.Minute, Apply: wait,
+			Label: modules.VerbWait.Of("until " + name)}, nil
 	}
 	return modules.Func{Name: name, Find: find}
 }

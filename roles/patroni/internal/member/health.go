@@ -176,3 +176,17 @@ func Logs(v *runner.View) memberwatch.Member { return memberwatch.Member{View: v
 func (m Member) WatchStart(v *runner.View) *memberwatch.Watch {
 	return &memberwatch.Watch{Member: Logs(v), Loop: m.Timing.Loops(1)}
 }
+
+// CommitsWait explains the outage of a member that IsNeededForCommits.
+const CommitsWait = "commits wait for it (patroni.synchronous_mode_strict)"
+
+// IsNeededForCommits reports whether synchronous_mode_strict blocks all commits while the named member is down.
+func (m Member) IsNeededForCommits(name string, c rest.Cluster) bool {
+	others := 0 // the leader by then, and the replicas that can be synchronous
+	for _, other := range c.Members {
+		if other.Name != name && (other.HoldsLock() || !rest.On(other.Tags["nosync"])) {
+			others++
+		}
+	}
+	return m.StrictReplicas > 0 && others-1 < m.StrictReplicas && !c.Standby()
+}

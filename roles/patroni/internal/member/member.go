@@ -39,6 +39,8 @@ type Member struct {
 	RestPort          int
 	RestapiPassword   config.Secret
 	SuperuserPassword config.Secret
+	// StrictReplicas is how many replicas synchronous_mode_strict requires for a commit, or 0.
+	StrictReplicas int
 	// Gate returns the conditions for taking a member out of service.
 	Gate func(*runner.View) health.Gate
 }
@@ -125,6 +127,7 @@ func (m Member) Switchover(through runner.Peer, leader, shown string, candidates
 	to := strings.Join(candidates, " or ")
 	return &modules.Change{
 		Summary: "from " + shown + " to " + to, Deadline: 5 * time.Minute,
+		Label:  modules.Verb("switch over").Of("from " + shown + " to " + to),
 		Before: []byte("leader: " + shown + "\n"), After: []byte("leader: " + to + "\n"),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			return m.API(through).Switchover(ctx, h, leader, candidates)

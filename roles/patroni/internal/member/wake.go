@@ -57,21 +57,6 @@ func (m Member) WakeSelfWhileWaiting(v *runner.View, wait modules.Until) modules
 	return m.WakeWhileWaiting(v, func() string { return v.Host.Name }, wait)
 }
 
-type memberKey struct{}
-
-// With passes a Member to a public package, whose API cannot name it.
-func With(ctx context.Context, m Member) context.Context {
-	return context.WithValue(ctx, memberKey{}, m)
-}
-
-// AwaitLoop returns a wait for this host's next HA loop. It wakes the member if ctx comes from With.
-func AwaitLoop(ctx context.Context, v *runner.View, wait modules.Until) modules.Module {
-	if m, has := ctx.Value(memberKey{}).(Member); has {
-		return m.WakeSelfWhileWaiting(v, wait)
-	}
-	return wait
-}
-
 // WakeLeaderDuring is patronikit's, with this member's password.
 func (m Member) WakeLeaderDuring(v *runner.View, stop modules.Module) modules.Module {
 	return patronikit.WakeLeaderDuring(v, m.wakeMember, stop)

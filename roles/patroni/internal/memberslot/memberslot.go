@@ -63,7 +63,8 @@ func Renew(ctx context.Context, t *runner.Target) error {
 			_, err := h.Exec(ctx, server.Script(ctx, h, "postgres", replaceSlot, map[string]string{"slot": slot}).Command())
 			return err
 		}
-		change := modules.Change{Summary: "it is invalidated, and is created again; " + owner + " reconnects", Apply: replace}
+		change := modules.Change{Summary: "it is invalidated, and is created again; " + owner + " reconnects", Apply: replace,
+			Label: modules.Verb("recreate").Of("slot " + slot).Because("it is invalidated; " + owner + " reconnects")}
 		if err := t.Ensure(ctx, modules.Always("slot "+slot, change)); err != nil {
 			return err
 		}

@@ -83,24 +83,23 @@ func (out *Outage) DescribeWaits() string {
 
 // Expected predicts the outage of a "switchover" or "restart" that has been prepared.
 func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string) time.Duration {
-	return readHistory(ctx, o, o.View, kind).predict(time.Duration(out.allowed)*time.Second, out.workLeft)
+	preset := time.Duration(out.member.Timing.Switchover) * time.Second
+	return readHistory(ctx, o, o.View, kind).predict(preset, out.workLeft)
 }
 
 // refuseLongOutage checks --max-outage again, now that the work is measured.
 func (out *Outage) refuseLongOutage(ctx context.Context, t *runner.Target, kind string) error {
-	limit := t.MaxOutage.Max
-	if t.Check || limit == 0 {
+	if t.Check || !t.MaxOutage.IsSet {
 		return nil
 	}
-	expected := out.Expected(ctx, t.Observer, kind)
-	if expected <= limit {
+	refusal := t.MaxOutage.RefuseExcess("the "+kind, out.Expected(ctx, t.Observer, kind))
+	if refusal == nil {
 		return nil
 	}
 	const tenth = time.Second / 10
-	return runner.Refusing("the %s would keep clients from writing for about %s, but --max-outage allows %s", kind,
-		expected.Round(tenth), limit).
+	return refusal.
 		Because("a checkpoint takes %s, and the last WAL %s", out.writing.Round(tenth), out.draining.Round(tenth)).
-		Next("raise --max-outage, or run this again when clients write less")
+		Next("or run this again when clients write less")
 }
 
 // history holds the last outages, the newest first.
@@ -179,6 +178,7 @@ func (out *Outage) Remember(v *runner.View) modules.Module {
 			if out.Longest == 0 {
 				return nil, nil
 			}
-			return &modules.Change{Summary: out.Longest.Round(time.Millisecond).String(), Waits: true, Apply: apply}, nil
+			return &modules.Change{Summary: out.Longest.Round(time.Millisecond).String(), Waits: true, Apply: apply,
+				Label: modules.VerbWait.Of("for etcd to record the duration of the write outage").Internal()}, nil
 		}}
 }

@@ -29,7 +29,7 @@ type Outage struct {
 	Successor string // the member that took over
 	reported  bool
 	isForced  bool // it waits for neither a backup nor the archiver
-	allowed   int  // the preset's allowance for a switchover, in seconds
+	member    member.Member
 }
 
 // Work is an action that interrupts service.
@@ -39,7 +39,7 @@ type Work func(context.Context, *runner.Target, *Outage) error
 // is reported even if work fails.
 func Watched(m member.Member, work Work) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
-		out := &Outage{Watch: &probe.Watch{Probe: m.Probe(t), SkipsCutOff: true}, allowed: m.Timing.Switchover}
+		out := &Outage{Watch: &probe.Watch{Probe: m.Probe(t), SkipsCutOff: true}, member: m}
 		if rest.Standby(ctx, t, t.View) {
 			out.Endpoints = nil
 		}
@@ -81,6 +81,16 @@ func (out *Outage) TellPlan(ctx context.Context, t *runner.Target, done, why str
 	var expected time.Duration
 	if isLeader {
 		expected = out.Expected(ctx, t.Observer, out.outageKind())
+	}
+	if !isLeader || out.Successor != "" { // it restarts as a replica
+		c, err := member.Cluster(ctx, t.Observer)
+		if err != nil {
+			return err
+		}
+		if own, _ := c.Member(t.Host.Name); (isLeader || own.Synchronous()) && out.member.IsNeededForCommits(own.Name, c) {
+			expected += out.Expected(ctx, t.Observer, "restart")
+			ended += "; " + member.CommitsWait
+		}
 	}
 	t.Plan(expected, "%s: %s; %s%s", done, why, ended, out.DescribeWaits())
 	return nil
@@ -169,6 +179,7 @@ func (out *Outage) SwitchOver(ctx context.Context, t *runner.Target,
 		out.Successor = naming.Shown(c.Leader())
 	}
 	return t.Ensure(ctx, modules.Always("clients can write to the new leader", modules.Change{Waits: true,
+		Label: modules.VerbWait.Of("until clients can write to the new leader"),
 		Apply: func(context.Context, modules.Host) error {
 			return fmt.Errorf("the leader is now %s, but %w", out.Successor, unwritable)
 		}}))

@@ -168,5 +168,6 @@ func Checkpoint(t *runner.Target, last *time.Duration) modules.Module {
 		}
 	}
 	return modules.Always("checkpoint",
-		modules.Change{Summary: "to speed up the shutdown", Waits: true, Deadline: gauge.Deadline, Apply: apply})
+		modules.Change{Summary: "to speed up the shutdown", Waits: true, Deadline: gauge.Deadline, Apply: apply,
+			Label: modules.VerbWait.Of("for a checkpoint").Because("it speeds up the shutdown")})
 }

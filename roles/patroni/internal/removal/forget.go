@@ -133,9 +133,11 @@ func (r Removal) dropKey(t *runner.Target, name, why string) modules.Module {
 			if _, there := keys[name]; !there {
 				return nil, nil
 			}
-			return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
-				return api.Of(t.View, h.Send).Delete(ctx, []byte(r.Prefix(t.View)+"members/"+name))
-			}}, nil
+			return &modules.Change{Summary: why,
+				Label: modules.VerbRemove.Of("the key of " + naming.Shown(name) + " in etcd").Because(why),
+				Apply: func(ctx context.Context, h modules.Host) error {
+					return api.Of(t.View, h.Send).Delete(ctx, []byte(r.Prefix(t.View)+"members/"+name))
+				}}, nil
 		}}
 }
 

@@ -54,7 +54,7 @@ func (w Wanted) Share(ctx context.Context, t *runner.Target) error {
 		return change, nil
 	}
 	// Bounded: the first leader writes them in its HA loop.
-	if err := t.Ensure(ctx, modules.Until{Name: "etcd has settings", Met: there},
+	if err := t.Ensure(ctx, modules.Until{Name: "etcd has settings", For: "Patroni's settings in etcd", Met: there},
 		modules.Func{Name: "cluster-wide settings", Find: find}); err != nil {
 		return err
 	}
@@ -95,14 +95,16 @@ func (w Wanted) Differences(live map[string]any) []string {
 func describePatch(live map[string]any, differ Map) (*modules.Change, error) {
 	names := withoutKey(differ, RecordKey).leafKeys()
 	if len(names) == 0 {
-		return &modules.Change{Summary: "pgrun's record of managed parameters differs"}, nil
+		return &modules.Change{Summary: "pgrun's record of managed parameters differs",
+			Label: modules.VerbUpdate.Of("pgrun's record of managed parameters").Internal()}, nil
 	}
 	before, err := toYAML(live)
 	if err != nil {
 		return nil, err
 	}
 	after, err := toYAML(applyPatch(live, differ))
-	return &modules.Change{Summary: "differ: " + strings.Join(names, ", "), Before: before, After: after}, err
+	return &modules.Change{Summary: "differ: " + strings.Join(names, ", "), Before: before, After: after,
+		Label: labelPatch(live, withoutKey(differ, RecordKey))}, err
 }
 
 // toYAML formats the settings for the diff. It goes through JSON, so that json.Number values become YAML numbers.

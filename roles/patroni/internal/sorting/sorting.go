@@ -54,6 +54,7 @@ func Record(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Always("record how text sorts", modules.Change{Summary: "for new members", Waits: true,
+		Label: modules.VerbWait.Of("for etcd to record the collation versions").Internal(),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			if err := writeRecord(ctx, h, t); err != nil {
 				t.Warn("cannot record how text sorts, so a new member that sorts differently may not be refused: %v", err)

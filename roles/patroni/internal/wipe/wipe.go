@@ -170,6 +170,7 @@ func (p *Plan) addEntries(ctx context.Context, r modules.Reader, dir, prefix str
 func (w Replica) Step() modules.Module {
 	return modules.Always("data of this replica", modules.Change{
 		Summary: "deleted", Deadline: gauge.Deadline, Apply: w.stopAndDelete,
+		Label: modules.Verb("delete").Of("the data of this replica"),
 	})
 }
 
