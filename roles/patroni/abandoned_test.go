@@ -18,7 +18,7 @@ func TestAbandonedBootstrap(t *testing.T) {
 		wants                []string
 	}{
 		"nobody works on it": {"", "stopped", "",
-			[]string{"to start over, run `etcdctl del /service/orders/initialize` on db1, and run pgrun again"}},
+			[]string{"to start over, run `etcdctl del /service/orders/initialize` on db1; then run pgrun again"}},
 		"a beginning is here": {"", "stopped", "/var/lib/postgresql/17/orders/PG_VERSION", []string{"move /var/lib/postgresql/17/orders on this host away", "`etcdctl del"}},
 		"one works on it":     {"", "initializing new cluster", "", nil},
 		"the cluster exists":  {oldID, "stopped", "", nil},

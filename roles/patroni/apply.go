@@ -178,7 +178,7 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 	var c rest.Cluster
 	known, err := t.Known(ctx, "current leader", func(ctx context.Context) (err error) {
 		if c, err = rest.Of(t.Host).Cluster(ctx, t); err == nil && c.Leader() == "" {
-			err = modules.Hint(errors.New("there is no leader"), "a failover may be under way: wait and run again")
+			err = modules.Hint(errors.New("there is no leader"), "a failover may be under way, so wait and run again")
 		}
 		return err
 	})
@@ -186,11 +186,11 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if c.Pause {
-		t.Warn("Patroni is paused: settings that need no restart are applied, nothing is restarted, and a lost leader " +
-			"is not replaced; `pgrun resume.yml` ends the pause")
+		t.Warn("Patroni is paused, so nothing is restarted, and a lost leader is not replaced. Settings that need no " +
+			"restart are applied. To end the pause, run `pgrun resume.yml`")
 	}
 	if what := c.Scheduled(); what != "" {
-		t.Warn("%s; while it is pending, pgrun performs no restart or switchover; %s", what,
+		t.Warn("%s. While it is pending, pgrun performs no restart or switchover; %s", what,
 			health.CancelAdvice(t.Cluster, "switchover"))
 	}
 	if leader := c.Leader(); leader != t.Host.Name {
@@ -199,7 +199,7 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 		t.SkipQuietly(ctx, "cluster-wide settings", why)
 		t.SkipQuietly(ctx, "roles and databases", why)
 		if slices.Contains(t.LeftOut, leader) {
-			t.Warn("the leader %s is not in this run (%s): cluster-wide settings, roles and databases were left unchanged",
+			t.Warn("the leader %s is not in this run (%s), so cluster-wide settings, roles and databases were left unchanged",
 				leader, t.ExplainLeftOut(leader))
 		}
 		return nil
@@ -276,9 +276,9 @@ func (r *Role) warnOfIgnoredPriority(ctx context.Context, t *runner.Target) erro
 func priorityIgnored(version, mode string) string {
 	switch {
 	case apt.Older(version, "3.2"):
-		return "Patroni " + version + " does not support it; install 3.2 or later (see the apt_repo section)"
+		return "Patroni " + version + " does not support it. Install 3.2 or later (see the apt_repo section)"
 	case mode == synchronousQuorum:
-		return "Patroni ignores it with synchronous_mode quorum (which is what \"auto\" means here); set " +
+		return "Patroni ignores it with synchronous_mode quorum (which is what \"auto\" means here). Set " +
 			"\"synchronous_mode: on\", or \"nofailover: true\" for a host that must not become the leader"
 	}
 	return ""

@@ -58,7 +58,7 @@ func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
 		return runner.Refusing("the cluster is empty, and stays closed to applications until pgrun can check whether "+
 			"backups of its data exist: %w", err).
 			Next("fix that error, and run site.yml on all hosts").
-			Next("or, to start without that repository, remove it from the inventory; if it is the only repository, see " +
+			Next("or, to start without that repository, remove it from the inventory. If it is the only repository, see " +
 				"\"Stop taking backups\" in docs/backups.md")
 	}
 	r.admission = admission{granted: true}

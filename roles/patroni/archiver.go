@@ -44,31 +44,32 @@ func (s serverState) archiverFindings(ctx context.Context, o *runner.Observer) [
 	}
 	f := runner.Finding{
 		Code: fault.ArchivingFailed, Layer: runner.LayerArchive, Broken: true, Stops: runner.Restore, Settles: stalledArchive,
-		Hosts: append(runner.Names(repositories), o.Host.Name),
+		Hosts: append(runner.Names(repositories), o.Host.Name), Harm: harmNoArchive,
 	}
-	what := "PostgreSQL on " + o.Host.Name
+	what, detail := "PostgreSQL on "+o.Host.Name+" could not archive its WAL", ""
 	switch {
 	case s.Segment != "" && isCutShort(ctx, o, s.Segment):
 		return append(findings, explainShortSegments(ctx, o, s.Segment, len(findings) == 0))
 	case s.Segment != "":
-		what += fmt.Sprintf(" could not archive its WAL at %s (%s)", time.Unix(s.At, 0).UTC().Format("2006-01-02 15:04Z"),
-			s.Segment)
+		detail = fmt.Sprintf("Segment %s failed at %s.", s.Segment, time.Unix(s.At, 0).UTC().Format("2006-01-02 15:04Z"))
 	case len(findings) > 0 || s.Stalled >= stalledArchive.Seconds():
-		what, f.Broken = what+" has WAL to archive, and archive_command does not finish", o.Host.Archive() != nil
+		what, f.Broken = "archive_command does not finish on "+o.Host.Name, o.Host.Archive() != nil
+		detail = "PostgreSQL has WAL to archive."
 	default:
 		return nil
 	}
 	logged := "archive_command has logged no error of pgBackRest"
 	if s.Segment == "" { // an error in the log would be that of an earlier fault
-		logged = "It has not failed so far"
+		logged = "archive_command has not failed so far"
 	} else if message := member.Logs(o.View).LastArchiveError(ctx, o); message != "" {
 		logged = "pgBackRest logged: " + message
 	}
-	f = f.Cure(what+": the backups lack everything written since then, and the unarchived WAL fills the disk. "+logged,
-		journal.NoCure(o.Host.Name, journal.Server).Say(". Once it is repaired, ").Run("site.yml"))
-	f.What = what
-	return append(findings, f)
+	cure := journal.NoCure(o.Host.Name, journal.Server).Say("; once archiving is repaired, ").Run("site.yml")
+	return append(findings, f.Cure(what, cure).
+		Explain("%s The backups lack all later writes, and the unarchived WAL fills the disk. %s.", detail, logged))
 }
+
+const harmNoArchive = "new WAL is not archived"
 
 // commandFindings reports an archive_command that reports success without sending WAL to the repositories.
 // overrideFindings reports one of ALTER SYSTEM.
@@ -79,10 +80,11 @@ func (s serverState) commandFindings(v *runner.View) []runner.Finding {
 	}
 	f := runner.Finding{
 		Code: fault.ArchiveCommandChanged, Object: "archive_command",
-		Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Stops: runner.Restore,
+		Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Stops: runner.Restore, Harm: harmNoArchive,
 	}
-	what := fmt.Sprintf("archive_command on %s is %s, so the backups get no WAL", v.Host.Name, journal.Clean(s.Command))
-	return []runner.Finding{f.Cure(what, advice.Run("site.yml").Say(", which sets it, then ").Run("backup.yml"))}
+	cure := advice.Say("to set archive_command again, ").Run("site.yml").Say("; then ").Run("backup.yml")
+	return []runner.Finding{f.Cure("archive_command on "+v.Host.Name+" does not run pgBackRest", cure).
+		Explain("It is %s, so the backups get no WAL.", journal.Clean(s.Command))}
 }
 
 // tailTimeout is how long the status waits for the repositories.
@@ -120,16 +122,16 @@ func findSilentRepositories(ctx context.Context, o *runner.Observer) (findings [
 		}
 		f := runner.Finding{
 			Code: fault.RepositoryUnresponsive, Object: host, Hosts: []string{host}, Layer: runner.LayerArchive,
-			Broken: true, Settles: 3 * slowArchive, Stops: runner.Restore,
+			Broken: true, Settles: 3 * slowArchive, Stops: runner.Restore, Harm: "WAL cannot be archived to " + host,
 		}
 		if o.Size(runner.Backups) > 1 { // each repository has a queue of its own
 			f.Stops, f.Hinders = 0, runner.Restore
 		}
-		findings = append(findings, f.Cure(
-			fmt.Sprintf("WAL cannot be archived to %s, whose pgBackRest does not answer %s on port %d", host, o.Host.Name,
-				target.Port.Number),
-			advice.Say("if the network and that host's disks work, ").
-				RunOn(host, "sudo systemctl restart "+target.Port.Unit)))
+		cure := advice.Say("if the network and that host's disks work, ").
+			RunOn(host, "sudo systemctl restart "+target.Port.Unit)
+		findings = append(findings, f.Cure("pgBackRest on "+host+" does not respond", cure).
+			Explain("WAL cannot be archived to %s, which does not answer %s on port %d.", host, o.Host.Name,
+				target.Port.Number))
 	}
 	return findings
 }
@@ -150,10 +152,10 @@ func (s serverState) lostTailFindings(ctx context.Context, o *runner.Observer, n
 	}
 	f := runner.Finding{
 		Code: fault.ArchiveGap, Layer: runner.LayerArchive, Stops: runner.Restore, Hosts: append(hosts, o.Host.Name),
+		Harm: "the newest writes cannot be restored",
 	}
-	what := fmt.Sprintf("no repository has the WAL segment %s that archive_command on %s has accepted", s.Archived,
-		o.Host.Name)
-	return []runner.Finding{f.Cure(what, advice.Run("backup.yml"))}
+	return []runner.Finding{f.Cure("no repository has the WAL segment "+s.Archived, advice.Run("backup.yml")).
+		Explain("archive_command on %s has reported it as archived.", o.Host.Name)}
 }
 
 // classifyStale sets the layer of the files that Patroni has not read. Beside a replaced archive_command, an edited
@@ -202,18 +204,18 @@ func explainShortSegments(ctx context.Context, o *runner.Observer, failed string
 		commands = append(commands, fmt.Sprintf("mv %s.ready %[1]s.done", name))
 	}
 	command := fmt.Sprintf("sudo -u postgres sh -c 'cd %s && %s'", dir, strings.Join(commands, " && "))
-	skip := advice.RunOn(o.Host.Name, command).Say(", then ").Run("site.yml")
-	cure := advice.Say("a restore cannot get past it, so skip it and take a backup: ").Add(skip).
-		Say(", then ").Run("backup.yml")
-	if canRead && isArchived(ctx, o, short) {
-		cure = advice.Say("it is already archived, so skip it: ").Add(skip)
+	skip := advice.RunOn(o.Host.Name, command).Say("; then ").Run("site.yml")
+	cure := advice.Say("to skip the segment, ").Add(skip)
+	detail := "The segment is already archived."
+	if !canRead || !isArchived(ctx, o, short) {
+		cure, detail = cure.Say("; then ").Run("backup.yml"), "A restore cannot get past it, so a new backup is needed."
 	}
 	f := runner.Finding{
 		Code:  fault.WALSegmentTruncated,
-		Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Stops: runner.Restore,
+		Layer: runner.LayerArchive, Kind: runner.FaultCause, Broken: true, Stops: runner.Restore, Harm: harmNoArchive,
 	}
-	return f.Cure(fmt.Sprintf("%s archives nothing, since %s in its pg_wal is empty or cut short", o.Host.Name, failed),
-		cure)
+	return f.Cure("the WAL segment "+failed+" is empty or cut short", cure).
+		Explain("%s archives nothing until this file in its pg_wal is skipped. %s", o.Host.Name, detail)
 }
 
 // isArchived reports whether a repository is known to have each of the segments.

@@ -28,7 +28,7 @@ func (r *Role) auditWatchdog(ctx context.Context, o *runner.Observer) audit.Resu
 	if r.watchdogSpec().Identity(ctx, o) == "" {
 		none := audit.Judge(id, false, "Patroni has no %s, and patroni.watchdog is %s", r.WatchdogDevice, r.Watchdog)
 		if o.Facts.Container {
-			none.Fix.Advice = "a container cannot have one: use a virtual or physical machine, or waive it"
+			none.Fix.Advice = "a container cannot have one, so use a virtual or physical machine, or waive this check"
 		}
 		return none
 	}

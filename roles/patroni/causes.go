@@ -15,7 +15,6 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
-	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/internal/reach"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -39,7 +38,7 @@ func ownFault(code fault.Code, kind runner.FaultKind) runner.Finding {
 func (r *Role) explainSilence(ctx context.Context, o *runner.Observer) []runner.Finding {
 	var logged []runner.Finding
 	if cause := member.Logs(o.View).WhySilent(ctx, o); cause != nil {
-		logged = append(logged, observe.FromError(ownFault(fault.StartFailed, runner.FaultCause), cause))
+		logged = append(logged, memberwatch.FromError(ownFault(fault.StartFailed, runner.FaultCause), cause))
 	}
 	return slices.Concat(findUnmanagedPrimary(ctx, o), r.findForeignData(ctx, o), logged)
 }
@@ -100,6 +99,7 @@ func findBlockedEndpoints(ctx context.Context, o *runner.Observer) []runner.Find
 	for i := range findings { // no wait of this role depends on a balancer
 		f := &findings[i]
 		f.Layer, f.Broken, f.Certain, f.Hinders = runner.LayerClients, true, false, runner.Writes
+		f.Harm = "clients may not reach " + f.Link.To
 	}
 	return findings
 }
@@ -160,14 +160,14 @@ func explainDelay(
 	}
 	if line := member.Logs(o.View).FindRepeated(ctx, o, unusableWAL); line != "" && snapshot.Nodes[leader].Up() {
 		f.Code = fault.ReplicaDiverged
-		return []runner.Finding{f.Cure(what+"; it keeps logging: "+line,
-			advice.Say("if this persists, ").Add(memberwatch.AdviseReinit(o.Host.Name)))}
+		cure := advice.Say("if this persists, ").Add(memberwatch.AdviseReinit(o.Host.Name))
+		return []runner.Finding{f.Cure(what, cure).Explain("The server keeps logging: %s", line)}
 	}
 	if busy := work.Findings(o.Host.Name); len(busy) > 0 {
 		return busy
 	}
-	return []runner.Finding{f.Cure(what+"; "+o.Host.Name+" has logged no persistent failure",
-		advice.Say("wait; if this lasts, ").Add(journal.NoCure(o.Host.Name, conf.Unit)))}
+	cure := advice.Say("wait; if this lasts, ").Add(journal.NoCure(o.Host.Name, conf.Unit))
+	return []runner.Finding{f.Cure(what, cure).Explain("%s has logged no persistent failure.", o.Host.Name)}
 }
 
 // suspectSilent adds the members that do not respond to the suspects of each symptom. After a failover, a replica takes
@@ -195,25 +195,27 @@ func explainStoppedServer(ctx context.Context, o *runner.Observer, node, leader 
 	f := ownFault(fault.StartFailed, runner.FaultCause)
 	if node.Pause && leader.Up() && !node.Copies() && node.State != "starting" {
 		f.Code, f.Certain, f.Settles = fault.StoppedWhilePaused, true, 0
-		what := "PostgreSQL of " + o.Host.Name + " is stopped, and Patroni does not start it while it is paused"
-		return []runner.Finding{f.Cure(what, advice.Say("find out who paused it and why, then ").Run("resume.yml"))}
+		cure := advice.Say("find out who paused it and why, then ").Run("resume.yml")
+		return []runner.Finding{f.Cure("PostgreSQL of "+o.Host.Name+" is stopped", cure).
+			Explain("Patroni does not start it while it is paused.")}
 	}
 	cause := member.Logs(o.View).WhyDown(ctx, o, node)
 	if cause == nil {
 		return nil
 	}
 	if cure := blameAlterSystem(ctx, o, cause.Error()); cure != nil {
-		return []runner.Finding{f.Cure(cause.Error(), cure)}
+		return []runner.Finding{memberwatch.Describe(f, cause, cure)}
 	}
 	reinit := memberwatch.AdviseReinit(o.Host.Name)
 	if leader.Up() && strings.Contains(cause.Error(), "postgresql.base.conf") { // which site.yml does not write
-		return []runner.Finding{f.Cure(cause.Error(), advice.Say("copy that file from the leader, or ").Add(reinit))}
+		cure := advice.Say("copy that file from the leader; otherwise, ").Add(reinit)
+		return []runner.Finding{memberwatch.Describe(f, cause, cure)}
 	}
 	if leader.Up() && memberwatch.HasDamage(cause) {
 		f.Code = fault.MemberDamaged
-		return []runner.Finding{f.Cure(cause.Error(), reinit)}
+		return []runner.Finding{memberwatch.Describe(f, cause, reinit)}
 	}
-	return []runner.Finding{observe.FromError(f, cause)}
+	return []runner.Finding{memberwatch.FromError(f, cause)}
 }
 
 // alteredSetting matches a line that ALTER SYSTEM has written.
@@ -227,7 +229,8 @@ func blameAlterSystem(ctx context.Context, o *runner.Observer, message string) a
 	for _, setting := range alteredSetting.FindAllStringSubmatch(string(text), -1) {
 		if name := setting[1]; isQuoted(name) || slices.ContainsFunc(strings.Split(setting[2], ","), isQuoted) {
 			remove := fmt.Sprintf("sudo -u postgres sed -i '/^%s = /d' %s", name, path)
-			return advice.Say(name+" was set with ALTER SYSTEM: ").RunOn(o.Host.Name, remove).Say(", then ").Run("site.yml")
+			return advice.Say(name+" was set with ALTER SYSTEM. To remove it, ").RunOn(o.Host.Name, remove).
+				Say("; then ").Run("site.yml")
 		}
 	}
 	return nil
@@ -238,23 +241,23 @@ func explainNoStream(ctx context.Context, o *runner.Observer, leader string) []r
 	f.Object, f.Layer = o.Host.Name, runner.LayerReplication
 	logged, cause := member.Logs(o.View).WhyNoStream(ctx, o)
 	if cause != nil {
-		return []runner.Finding{observe.FromError(f, cause)}
+		return []runner.Finding{memberwatch.FromError(f, cause)}
 	}
 	if len(logged) == 0 {
 		return nil
 	}
 	f.Hosts = []string{o.Host.Name, leader}
 	text := "PostgreSQL of " + o.Host.Name + " recently logged: " + strings.Join(memberwatch.ListTexts(logged), "; ")
-	cure := advice.Say("if this persists, ")
+	what, cure := "replication to "+o.Host.Name+" fails", advice.Say("if this persists, ")
 	text = strings.ReplaceAll(text, "\n", " ")
 	switch {
 	case hostlog.IsLoginRejected(text, postgres.Replicator), rejectedLogin.MatchString(text):
-		f.Code = fault.ReplicationRejected
-		cure = advice.Run("site.yml").Say(", which sets the replication role, its password and pg_hba.conf on all members")
+		f.Code, what = fault.ReplicationRejected, "the replication login of "+o.Host.Name+" is rejected"
+		cure = advice.Say("to set the replication role, its password and pg_hba.conf on all members, ").Run("site.yml")
 	case slices.ContainsFunc(logged, memberwatch.IsDamage):
 		f.Code, cure = fault.MemberDamaged, cure.Add(memberwatch.AdviseReinit(o.Host.Name))
 	default:
 		f.Kind, cure = runner.FaultSymptom, cure.Add(journal.NoCure(o.Host.Name, conf.Unit))
 	}
-	return []runner.Finding{f.Cure(text, cure)}
+	return []runner.Finding{f.Cure(what, cure).Explain("%s", text)}
 }

@@ -173,17 +173,17 @@ const maxExtraMembers = 5
 
 func refuseExtraMembers(o *runner.Observer, keys map[string]member.Key) error {
 	known := append(member.Names(o.View), member.Named(o.Given[naming.Departing], member.SortedNames(keys)))
-	var extra []string
+	var extra []runner.Finding
 	for _, name := range member.SortedNames(keys) {
 		if !slices.Contains(known, name) {
-			extra = append(extra, health.ExtraMember(name))
+			extra = append(extra, health.DescribeExtraMember(name))
 		}
 	}
 	// Anyone with write access to etcd can register any number of members.
 	if more := len(extra) - maxExtraMembers; more > 0 {
-		extra = append(extra[:maxExtraMembers], fmt.Sprintf("and there are %d more", more))
+		extra = append(extra[:maxExtraMembers], extra[0].With(fmt.Sprintf("there are %d more", more)))
 	}
-	return health.Refuse(extra)
+	return health.RefuseFindings(extra)
 }
 
 func (r *Role) watchdogSpec() watchdog.Asked {
@@ -230,7 +230,7 @@ func (own installedConfig) refuseFormerProxies(ctx context.Context, t *runner.Ta
 					proxy.unit, address, proxy.group).
 					Because("PostgreSQL would reject these clients").
 					Next("correct the inventory").
-					Next("or, when no client uses it any more, run `%s` there first", proxy.end)
+					Next("or, when no client uses it any more, run `%s` on %s", proxy.end, address)
 			}
 		}
 	}
@@ -307,9 +307,11 @@ func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now st
 	if err != nil || is {
 		return err
 	}
-	return runner.Refusing("this member's data is in %s, but the inventory now specifies %s, which holds no data "+
-		"(postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
-		Next("move the data to the new directory, or revert the change; a new major version needs major-upgrade.yml").
+	return runner.Refusing("this member's data is in %s, but the inventory now specifies %s", previous, now).
+		Because("the new directory holds no data. It follows from postgres.data_dir, cluster.name and "+
+			"cluster.postgres_version").
+		Next("move the data to the new directory, or revert the change").
+		Next("or, for a new major version, run `pgrun major-upgrade.yml`").
 		Next("or, if the data is not needed, move %s away and run again", previous)
 }
 

@@ -33,19 +33,21 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 		"as the inventory says": {arrange: func(s *store, _ *machine) { registered(s, "db1", "db2", "db3") }},
 		"one is away":           {arrange: func(s *store, _ *machine) { registered(s, "db1", "db3") }},
 		"an extra member": {arrange: func(s *store, _ *machine) { registered(s, "db1", "db2", "db3", "db4") },
-			want: "db4 is a member of the cluster, but the inventory does not have it in the group postgres"},
+			want: "db4 is a member of the cluster, but the inventory does not have it"},
 		"a key that no lease ends": {arrange: func(s *store, _ *machine) { s.put(membersKey+"db4", "", "") }, want: "`pgrun remove-node.yml -e host=db4`"},
 		"an odd name": {arrange: func(s *store, _ *machine) { registered(s, "x`; reboot") },
-			want: "\"x`; reboot\" is a member of the cluster, but the inventory does not have it in the group postgres: it " +
-				"can become the leader, but no balancer would route to it. Add it back to the inventory, or remove it from the " +
-				"cluster: `pgrun remove-node.yml -e host=" +
+			want: "\"x`; reboot\" is a member of the cluster, but the inventory does not have it: " +
+				"It is not in the group postgres. It " +
+				"can become the leader, but no balancer would route to it: add it back to the inventory; " +
+				"or, to remove it from the " +
+				"cluster, run `pgrun remove-node.yml -e host=" +
 				naming.Handle("x`; reboot") + "`"},
 		"an odd name that is being removed": {arrange: func(s *store, _ *machine) { registered(s, "x`; reboot") }, given: naming.Handle("x`; reboot")},
 		"very many": {arrange: func(s *store, _ *machine) {
 			for i := range 1000 {
 				registered(s, fmt.Sprintf("x%d", i))
 			}
-		}, want: "and there are 995 more"},
+		}, want: "there are 995 more"},
 		"one that is being removed": {arrange: func(s *store, _ *machine) { registered(s, "db4") }, given: "db4"},
 		"another cluster's":         {arrange: func(s *store, _ *machine) { s.put("/service/orders2/members/db9", "", "") }},
 		"no etcd yet":               {arrange: func(_ *store, m *machine) { noEtcd(m) }, skipped: true},

@@ -84,7 +84,7 @@ func (r *Role) refuseDelayedLeader(ctx context.Context, o *runner.Observer) erro
 		return nil
 	}
 	return runner.Refusing("%s is the leader, but patroni.%s makes it a delayed replica", o.Host.Name, delayKey).
-		Next("run switchover.yml, then run this again")
+		Next("run `pgrun switchover.yml`").Next("then run this again")
 }
 
 // delayStatus adds the status details that only the delayed replica itself can report. It reports whether the replica
@@ -98,7 +98,7 @@ func (r *Role) delayStatus(
 	if node.HoldsLock() {
 		f := runner.Finding{Code: fault.MemberSettingDiffers, Object: o.Host.Name + "/" + delayKey}
 		status.AddFindings(f.Cure(o.Host.Name+" is the leader, but the inventory makes it a delayed replica",
-			advice.Run("switchover.yml").Say(", then ").Run("site.yml")))
+			advice.Run("switchover.yml").Say("; then ").Run("site.yml")))
 		return false, nil
 	}
 	is, err := member.ReadReplay(ctx, o, o.View)
@@ -120,15 +120,16 @@ func replayFaults(p member.Replay, host runner.Peer, wanted time.Duration, strea
 	if p.Paused {
 		f := runner.Finding{Code: fault.ReplayPaused}
 		resume := psql.Run(host, "SELECT pg_catalog.pg_wal_replay_resume()")
-		faults = append(faults, f.Cure("replay is paused on "+host.Name+", so WAL piles up",
-			advice.Say("once its old data is no longer needed, ").Add(resume)))
+		faults = append(faults, f.Cure("replay is paused on "+host.Name,
+			advice.Say("once its old data is no longer needed, ").Add(resume)).Explain("WAL piles up meanwhile."))
 	}
 	if p.Starved && !streams {
 		f := runner.Finding{
 			Code: fault.NotStreaming, Object: host.Name, Layer: runner.LayerReplication, Broken: true, Settles: time.Minute,
 		}
-		faults = append(faults, f.Cure(host.Name+" is a delayed replica that has replayed all its WAL and receives no more",
-			advice.Say("if this lasts, ").Run("reinit.yml", "-e", "host="+host.Name)))
+		faults = append(faults, f.Cure("the delayed replica "+host.Name+" receives no more WAL",
+			advice.Say("if this lasts, ").Run("reinit.yml", "-e", "host="+host.Name)).
+			Explain("It has replayed all its WAL."))
 	}
 	return faults
 }

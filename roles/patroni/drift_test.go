@@ -73,12 +73,12 @@ func TestDriftInRunningConfiguration(t *testing.T) {
 		{
 			"edit-config of what the inventory has not", func(m *machine) {
 				m.settings["slots"] = map[string]any{"x": map[string]any{"type": "physical"}}
-			}, "", "the settings in etcd have slots.x, which the inventory does not describe: add it to patroni.slots", nil,
+			}, "", "the settings in etcd have slots.x, which the inventory does not describe. Add it to patroni.slots", nil,
 		},
 		{
 			"edit-config of a setting of the server", func(m *machine) {
 				m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)["autovacuum"] = "off"
-			}, "", "the settings in etcd have postgresql.parameters.autovacuum, which the inventory does not describe: add " +
+			}, "", "the settings in etcd have postgresql.parameters.autovacuum, which the inventory does not describe. Add " +
 				"it to postgres.parameters", nil,
 		},
 	} {

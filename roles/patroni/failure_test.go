@@ -213,7 +213,7 @@ func TestStatusNamesALastingCause(t *testing.T) {
 			"pgrun reinit.yml -e host=db2"},
 		"WAL that cannot be replayed": {
 			failingMember{state: "running", log: repeatedLog{"LOG:  invalid magic number 0000 in WAL segment 3", -60, 0}},
-			"it keeps logging: invalid magic number 0000 in WAL segment 3: if this persists, reinitialize",
+			"keeps logging: invalid magic number 0000 in WAL segment 3: if this persists, to reinitialize",
 		},
 		"a former lost slot": {failingMember{state: "running", log: repeatedLog{noWAL, -600, -300}}, none},
 		"a password": {failingMember{state: "running", log: repeatedLog{noPassword, -60, 0}},

@@ -114,11 +114,11 @@ func warnOfUnfinishedJoin(ctx context.Context, t *runner.Target, state joinState
 	case joined:
 	case stillCopying:
 		t.Skip(ctx, "replica streams", withCause("it is still cloning", last.String()))
-		t.Warn("%s is still cloning and is not a replica until that finishes: `pgrun status` shows when it is "+
-			"streaming, or why the clone failed", t.Host.Name)
+		t.Warn("%s is still cloning and is not a replica until that finishes. For its progress, see `pgrun status`",
+			t.Host.Name)
 	case stillCatchingUp:
 		t.Skip(ctx, "replica streams", "it is still catching up")
-		t.Warn("%s is still catching up (%s): `pgrun status` shows when it is streaming", t.Host.Name, last.Describe())
+		t.Warn("%s is still catching up (%s). For its progress, see `pgrun status`", t.Host.Name, last.Describe())
 	}
 }
 
@@ -176,7 +176,7 @@ func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
 		return runner.Refuse("%s", refused)
 	case snapshot.Clusters[name].Pause:
 		return runner.Refusing("Patroni is paused").
-			Next("find out who paused it and why, then run resume.yml")
+			Next("find out who paused it and why, then run `pgrun resume.yml`")
 	}
 	return nil
 }

@@ -43,14 +43,13 @@ func findUnmanagedPrimary(ctx context.Context, o *runner.Observer) []runner.Find
 	if leader == "" {
 		return nil
 	}
-	save := advice.Say("stop its clients, save what you need with pg_dump, then ")
+	save := advice.Say("stop its clients, and save what you need with pg_dump; then, to make it a replica, ")
 	if !isPatroniHung(ctx, o) {
-		return []runner.Finding{describeSecondPrimary(o, leader, save.Run("site.yml").Say(", which makes it a replica"))}
+		return []runner.Finding{describeSecondPrimary(o, leader, "Patroni does not manage it.", save.Run("site.yml"))}
 	}
 	// site.yml restarts no running Patroni, and systemd would wait for ever for one that ignores SIGTERM.
-	f := describeSecondPrimary(o, leader, advice.Say("its Patroni runs, but hangs, so ").Add(save).
-		RunOn(o.Host.Name, "sudo systemctl kill --kill-who=main --signal=KILL patroni").
-		Say("; systemd starts a new one, which makes it a replica"))
+	f := describeSecondPrimary(o, leader, "Its Patroni runs, but hangs. If that is killed, systemd starts a new one.",
+		save.RunOn(o.Host.Name, "sudo systemctl kill --kill-who=main --signal=KILL patroni"))
 	f.Certain, f.Settles = true, 0
 	return []runner.Finding{f}
 }
@@ -62,7 +61,7 @@ func refuseHungPrimary(ctx context.Context, t *runner.Target) error {
 	}
 	for _, f := range findUnmanagedPrimary(ctx, t.Observer) {
 		if f.Certain {
-			return runner.Refuse("%s", f.Text)
+			return f.Refuse()
 		}
 	}
 	return nil
@@ -90,10 +89,10 @@ func findOtherPrimary(o *runner.Observer, snapshot rest.Snapshot) string {
 	return ""
 }
 
-func describeSecondPrimary(o *runner.Observer, leader string, cure advice.Advice) runner.Finding {
-	what := fmt.Sprintf("PostgreSQL on %s runs as a second primary outside Patroni, while %s is the leader, and what is "+
-		"written to %[1]s will be discarded", o.Host.Name, leader)
-	return ownFault(fault.SecondPrimary, runner.FaultCause).Cure(what, cure)
+func describeSecondPrimary(o *runner.Observer, leader, why string, cure advice.Advice) runner.Finding {
+	return ownFault(fault.SecondPrimary, runner.FaultCause).
+		Cure("PostgreSQL on "+o.Host.Name+" runs as a second primary outside Patroni", cure).
+		Explain("%s is the leader, and what is written to %s will be discarded. %s", leader, o.Host.Name, why)
 }
 
 // explainLeadership returns what only this member can tell about a leader that is missing or doubled.
@@ -107,8 +106,9 @@ func explainLeadership(ctx context.Context, o *runner.Observer, node rest.Node, 
 		}
 		return []runner.Finding{adviseFromLog(ctx, o, f, "Patroni on "+o.Host.Name+" cannot read etcd")}
 	case leader != "" && node.TakesWrites() && node.Up() && cluster.Pause: // otherwise Patroni demotes it at once
-		cure := advice.Say("Patroni is paused, and leaves it so. Stop its clients, save what you need with pg_dump, then ")
-		return []runner.Finding{describeSecondPrimary(o, leader, cure.Run("resume.yml", "-e", "force=true"))}
+		cure := advice.Say("stop its clients, and save what you need with pg_dump; then ").
+			Run("resume.yml", "-e", "force=true")
+		return []runner.Finding{describeSecondPrimary(o, leader, "Patroni is paused, and does not demote it.", cure)}
 	case cluster.Leader() == "" && node.Up() && !cluster.Pause && !node.HoldsLock():
 		return findStuckElection(ctx, o, s)
 	}
@@ -117,7 +117,8 @@ func explainLeadership(ctx context.Context, o *runner.Observer, node rest.Node, 
 
 // adviseFromLog returns a finding for which pgrun has only Patroni's own words.
 func adviseFromLog(ctx context.Context, o *runner.Observer, f runner.Finding, what string) runner.Finding {
-	return f.Cure(what+"; "+journal.Quote(ctx, o, conf.Unit, journal.Recently()), journal.NoCure(o.Host.Name, conf.Unit))
+	logged := journal.Quote(ctx, o, conf.Unit, journal.Recently())
+	return f.Cure(what, journal.NoCure(o.Host.Name, conf.Unit)).Explain("%s", journal.Capitalize(logged))
 }
 
 // electionReason matches the lines in which Patroni explains why it does not promote its server.
@@ -147,18 +148,18 @@ func findStuckElection(ctx context.Context, o *runner.Observer, s rest.Snapshot)
 	f := runner.Finding{
 		Code: fault.ElectionStuck, Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true,
 		Settles: health.CatchUpTime, Stops: runner.Writes, Hosts: slices.Sorted(maps.Keys(s.Nodes)),
+		Harm: "no member accepts writes",
 	}
 	for name := range s.Silent {
 		if !slices.Contains(o.Failed, name) { // its host is up, so its own fault is the cause, and loses nothing
 			f.Kind, f.Hosts = runner.FaultSymptom, member.Names(o.View)
 		}
 	}
-	return []runner.Finding{f.Cure(
-		fmt.Sprintf("there is no leader, and Patroni does not promote %s; it logged: %s", o.Host.Name,
-			strings.Join(reasons[:min(len(reasons), 3)], "; ")),
-		advice.Say("start the former leader, or let a replica take over by removing its tag nofailover; or, to lose the "+
-			"commits that a replica lacks, ").RunOn(o.Host.Name, health.Patronictl+" failover "+o.Cluster).
-			Say(", and choose the one with the least lag"))}
+	cure := advice.Say("start the former leader, or let a replica take over by removing its tag nofailover; or, to "+
+		"choose the replica with the least lag, and lose the commits that it lacks, ").
+		RunOn(o.Host.Name, health.Patronictl+" failover "+o.Cluster)
+	return []runner.Finding{f.Cure("there is no leader, and Patroni does not promote "+o.Host.Name, cure).
+		Explain("Patroni logged: %s", strings.Join(reasons[:min(len(reasons), 3)], "; "))}
 }
 
 var _ runner.Elector = (*Role)(nil)
@@ -184,7 +185,7 @@ func (*Role) Leads(ctx context.Context, r modules.Reader) (bool, error) {
 		return false, nil
 	}
 	unknown := fmt.Errorf("cannot determine whether this host is the leader: %w", apiErr)
-	return false, modules.Hint(journal.WithQuote(ctx, r, conf.Unit, unknown), "`pgrun status` names the cause")
+	return false, modules.Hint(journal.WithQuote(ctx, r, conf.Unit, unknown), "for the cause, see `pgrun status`")
 }
 
 // configuredAPI returns the REST API specified in the host's configuration file.

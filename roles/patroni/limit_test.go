@@ -107,7 +107,8 @@ func TestAReplicaWarnsOfAPauseToo(t *testing.T) {
 {"name":"db2","role":"quorum_standby","state":"streaming","timeline":1}]}`)
 	in.LeftOut = []string{"db1"}
 	steps, err := in.Apply(t, "db2", "patroni", m, false)
-	if warned := strings.Join(steps.Warnings(), "\n"); err != nil || !strings.Contains(warned, "Patroni is paused: settings that need no restart are applied") {
+	if warned := strings.Join(steps.Warnings(), "\n"); err != nil ||
+		!strings.Contains(warned, "Patroni is paused, so nothing is restarted") {
 		t.Errorf("%v, warns %q", err, warned)
 	}
 }

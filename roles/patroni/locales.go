@@ -138,10 +138,10 @@ func localeFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]ru
 	}
 	s := member.Server(o.View)
 	use, _ := s.LocaleUse(ctx, o) // an unresponsive server is reported as a separate fault
-	f, generate := runner.Finding{Code: fault.LocaleMissing}, advice.Run("site.yml").Say(", which generates it")
+	f, generate := runner.Finding{Code: fault.LocaleMissing}, advice.Say("to generate the locale, ").Run("site.yml")
 	if use.Shut {
-		what := "PostgreSQL on " + o.Host.Name + " lacks the cluster's locale, so the database postgres does not open"
-		return []runner.Finding{f.Cure(what, generate)}, nil
+		what := "PostgreSQL on " + o.Host.Name + " lacks the cluster's locale"
+		return []runner.Finding{f.Cure(what, generate).Explain("The database postgres does not open.")}, nil
 	}
 	var faults []runner.Finding
 	for _, name := range s.UnseenLocales(ctx, o, use.Names()) {
@@ -151,8 +151,8 @@ func localeFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]ru
 		}
 		cure := generate
 		if has {
-			cure = advice.Say("it was generated after the server started; ").Run("site.yml").
-				Say(", and if this persists, ").Run("restart.yml", "-e", "force=true")
+			cure = advice.Say("the locale was generated after the server started, so ").Run("site.yml").
+				Say("; if this persists, ").Run("restart.yml", "-e", "force=true")
 		}
 		f.Object = escapeName(name)
 		faults = append(faults, f.Cure(fmt.Sprintf("PostgreSQL on %s lacks the locale %s, which %s uses",

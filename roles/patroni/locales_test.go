@@ -78,7 +78,7 @@ func TestANewMemberGeneratesTheNotedLocalesBeforeItStarts(t *testing.T) {
 
 func TestStatusNamesALackingLocale(t *testing.T) {
 	for want, refused := range map[string]error{
-		"lacks the locale de_DE.UTF-8, which the database shop uses: run `pgrun site.yml`": nil,
+		"lacks the locale de_DE.UTF-8, which the database shop uses: to generate the locale, run `pgrun site.yml`": nil,
 		"lacks the cluster's locale": fake.Exit(2, `LC_COLLATE "de_DE.UTF-8", which is not recognized by setlocale().`),
 	} {
 		m, c := newMachine(t, "db1"), threeMembers(nil)

@@ -28,7 +28,8 @@ func TestALongTransactionBlocksRestarts(t *testing.T) {
 					continue
 				}
 				err := gate(t.Context(), in.Observer(t, "db1", "patroni", m))
-				if runner.IsRefused(err) != refused || err != nil && !strings.Contains(err.Error(), "a transaction of batch in app (pid 4711, active) has been open for 640 s") {
+				if runner.IsRefused(err) != refused || err != nil && !strings.Contains(err.Error(),
+					`open for 640 s, but the limit is 15 s: it belongs to role "batch" in database "app" (pid 4711, active)`) {
 					t.Errorf("%s, gate %d: %v", name, i, err)
 				}
 			}

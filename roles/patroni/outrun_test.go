@@ -9,7 +9,7 @@ import (
 
 // Instances restart on their own timers, so the leader may restart between two of its replicas.
 func TestALeaderStaysWhileAReplicaCouldNotFollowItsSuccessor(t *testing.T) {
-	for action, want := range map[string]string{"restart": "the leader was not restarted",
+	for action, want := range map[string]string{"restart": "The leader was not restarted",
 		"switchover": "db2 cannot take over"} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db1", m, false)

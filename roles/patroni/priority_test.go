@@ -7,7 +7,7 @@ import (
 
 func TestWherePatroniIgnoresFailoverPriority(t *testing.T) {
 	for _, x := range []struct{ version, mode, want string }{
-		{"3.0.2", synchronousOn, "install 3.2"},
+		{"3.0.2", synchronousOn, "Install 3.2"},
 		{"3.2.0", synchronousOn, ""},
 		{"4.0.7", synchronousOff, ""},
 		{"4.0.7", synchronousQuorum, "with synchronous_mode quorum"},

@@ -76,7 +76,8 @@ func TestACopyUnderWayIsNotStartedAgain(t *testing.T) {
 
 // If the leader is down, Patroni would fail over as soon as it is resumed.
 func TestResumeWaitsForTheLeader(t *testing.T) {
-	for state, want := range map[string]string{"running": "", "stopped": "the leader db1 is stopped; Patroni would fail over as soon as it is resumed"} {
+	for state, want := range map[string]string{"running": "",
+		"stopped": "Patroni would fail over as soon as it is resumed: the leader db1 is stopped"} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)
 		m.reportLeader(state, true)
 		o, action := in.Observer(t, "db2", "patroni", m), in.Action(t, "db2", "patroni", "resume")

@@ -45,7 +45,7 @@ func TestForget(t *testing.T) {
 						t.Errorf("%v, want %q", err, c.want)
 					}
 					if warned := strings.Contains(fmt.Sprint(steps.Warnings()),
-						"db3 has left the cluster but is still in the inventory: remove it from the groups etcd and postgres. Until "+
+						"db3 has left the cluster but is still in the inventory. Remove it from the groups etcd and postgres. Until "+
 							"then site.yml refuses, since the host's etcd data belongs to a removed member. To add the host again, move "+
 							"away /var/lib/etcd/orders on that host"); warned != c.warned {
 						t.Errorf("warned: %q", steps.Warnings())
@@ -324,13 +324,14 @@ func TestALeaderDoesNotLeave(t *testing.T) {
 // A host that is not a member, and was not meant to be, is a mistake: the run
 // would succeed and remove nothing.
 func TestOnlyAMemberIsTakenOut(t *testing.T) {
-	const none = "lb1 is in neither of the groups etcd and postgres, and neither etcd nor Patroni has such a member; members are db1, db2, db3"
+	const none = "lb1 is in neither of the groups etcd and postgres: neither etcd nor Patroni has such a member. " +
+		"The members are db1, db2, db3"
 	for _, c := range []struct {
 		host, listed  string // by etcd
 		want, warning string
 		sections      map[string]string
 	}{
-		{host: "lb1", warning: "lb1 is not a member of Patroni or etcd: it loses its access to etcd",
+		{host: "lb1", warning: "lb1 is not a member of Patroni or etcd. It loses its access to etcd",
 			sections: map[string]string{"pki": memberTLSSection(t)}},
 		{host: "lb1", want: none},
 		{host: "lb1", listed: "lb1"},
@@ -379,7 +380,8 @@ func TestALongTransactionKeepsAHostFromLeaving(t *testing.T) {
 		in.Given = map[string]string{"host": "db3"}
 		target, _ := in.Target(t, "db3", "patroni", m, false)
 		err := in.Action(t, "db3", "patroni", "removable").Do(t.Context(), target)
-		if runner.IsRefused(err) != c.refused || err != nil && !strings.Contains(err.Error(), "on db3 a transaction of batch in app (pid 4711, active) has been open for 640 s") {
+		if runner.IsRefused(err) != c.refused || err != nil && !strings.Contains(err.Error(),
+			`open for 640 s, but the limit is 15 s: it belongs to role "batch" in database "app" (pid 4711, active)`) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

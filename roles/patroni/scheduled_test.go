@@ -16,9 +16,9 @@ func TestAScheduledSwitchoverIsReported(t *testing.T) {
 func aScheduledSwitchoverIsReported(t *testing.T) {
 	for scheduled, want := range map[string]string{
 		`{"at":"2026-11-22T03:00:00+00:00","from":"db1","to":"db2"}`: "a switchover from db1 to db2 is scheduled " +
-			"for 2026-11-22T03:00:00+00:00; while",
+			"for 2026-11-22T03:00:00+00:00. While",
 		`{"at":"2026-11-22T03:00:00+00:00","from":"db1"}`: "a switchover from db1 is scheduled " +
-			"for 2026-11-22T03:00:00+00:00; while",
+			"for 2026-11-22T03:00:00+00:00. While",
 		`null`: "",
 	} {
 		m, c := newMachine(t, "db1"), fastLoopCluster(nil)

@@ -30,7 +30,7 @@ func readServer(ctx context.Context, o *runner.Observer, isPrimary bool) (s serv
 	what := "PostgreSQL on " + o.Host.Name + " hangs, and does not answer new connections"
 	f := runner.Finding{
 		Code: fault.PostgresHangs, Layer: runner.LayerDatabase, Kind: runner.FaultCause, Broken: true,
-		Stops: runner.Writes | runner.Reads | runner.Failover,
+		Stops: runner.Writes | runner.Reads | runner.Failover, Harm: o.Host.Name + " does not answer",
 	}
 	if pid := logs.Postmaster(ctx, o); memberwatch.IsSuspended(ctx, o, pid) {
 		return s, []runner.Finding{f.Cure(what, logs.AdviseContinue(pid))}, nil
@@ -44,13 +44,12 @@ func readServer(ctx context.Context, o *runner.Observer, isPrimary bool) (s serv
 	if ctx.Err() != nil || !errors.Is(asking.Err(), context.DeadlineExceeded) {
 		return s, nil, fmt.Errorf("cannot query PostgreSQL: %w", err)
 	}
-	cure := advice.Say("if its disks work and this lasts, ").RunOn(o.Host.Name, "sudo systemctl restart patroni")
+	when := "if its disks work and this lasts, "
 	if isPrimary {
-		cure = cure.Say(", which may cause a failover")
+		when += "at the risk of a failover, "
 	}
-	f = f.Cure(what+"; "+logs.Quote(ctx, o), cure)
-	f.What = what
-	return s, []runner.Finding{f}, nil
+	f = f.Cure(what, advice.Say(when).RunOn(o.Host.Name, "sudo systemctl restart patroni"))
+	return s, []runner.Finding{f.Explain("%s", journal.Capitalize(logs.Quote(ctx, o)))}, nil
 }
 
 // replayState is what a replica reports about its startup process.
@@ -79,28 +78,29 @@ func (s serverState) replayFindings(ctx context.Context, o *runner.Observer) ([]
 	if later.Replay.Position != s.Replay.Position {
 		return nil, nil
 	}
-	what := fmt.Sprintf("WAL replay stands still on %s, %d MB behind what it has received", o.Host.Name,
-		later.Replay.Backlog/1e6)
+	why, cure := later.Replay.explain(ctx, o)
 	f := runner.Finding{
 		Code: fault.ReplayStalled, Layer: runner.LayerReplication, Kind: runner.FaultCause, Stops: runner.Failover,
+		Harm: o.Host.Name + " cannot take over",
 	}
-	return []runner.Finding{f.Cure(what, later.Replay.advise(ctx, o))}, nil
+	return []runner.Finding{f.Cure("WAL replay has stalled on "+o.Host.Name, cure).
+		Explain("It is %d MB behind what it has received. %s", later.Replay.Backlog/1e6, why)}, nil
 }
 
 // replayConflict matches the wait events of a startup process that a query holds up.
 var replayConflict = regexp.MustCompile(`^(Lock|BufferPin|Buffer) |RecoveryConflict`)
 
-func (s replayState) advise(ctx context.Context, o *runner.Observer) advice.Advice {
+func (s replayState) explain(ctx context.Context, o *runner.Observer) (why string, cure advice.Advice) {
 	switch {
 	case memberwatch.IsSuspended(ctx, o, s.PID):
-		return member.Logs(o.View).AdviseContinue(s.PID)
+		return "Its startup process is suspended.", member.Logs(o.View).AdviseContinue(s.PID)
 	case replayConflict.MatchString(s.Waits):
-		return advice.Say("it waits for a query (" + s.Waits + "): end that query, or lower " +
-			"max_standby_streaming_delay; see ").
-			Add(psql.Command(o.Host, "SELECT pid, usename, xact_start, query FROM pg_catalog.pg_stat_activity ORDER BY 3"))
+		return "It waits for a query (" + s.Waits + ").",
+			advice.Say("end that query, or lower max_standby_streaming_delay; to find the query, see ").
+				Add(psql.Command(o.Host, "SELECT pid, usename, xact_start, query FROM pg_catalog.pg_stat_activity ORDER BY 3"))
 	}
-	return advice.Say(fmt.Sprintf("its startup process waits for %s, and %s; ", cmp.Or(s.Waits, "nothing"),
-		member.Logs(o.View).Quote(ctx, o))).Add(journal.NoCure(o.Host.Name, journal.Server))
+	return fmt.Sprintf("Its startup process waits for %s, and %s.", cmp.Or(s.Waits, "nothing"),
+		member.Logs(o.View).Quote(ctx, o)), journal.NoCure(o.Host.Name, journal.Server)
 }
 
 // refuseSuspendedServer ends a run whose first query would wait until its timeout.

@@ -157,7 +157,7 @@ func pausedReplayFinding(v *runner.View, node rest.Node) runner.Finding {
 		cure = advice.Run("restart.yml")
 	}
 	f := runner.Finding{Code: fault.ReplayPaused, Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true}
-	return f.Cure("WAL replay is paused on "+v.Host.Name+", so its readers get old data", cure)
+	return f.Cure("WAL replay is paused on "+v.Host.Name, cure).Explain("Its readers get old data.")
 }
 
 // overrideFindings reports settings of ALTER SYSTEM. With another archive_command, the archiver may report success for
@@ -165,22 +165,23 @@ func pausedReplayFinding(v *runner.View, node rest.Node) runner.Finding {
 func (s serverState) overrideFindings(v *runner.View, isPrimary bool) (findings []runner.Finding) {
 	for _, name := range s.Overrides {
 		reset := psql.Run(v.Host, "ALTER SYSTEM RESET "+name, "SELECT pg_catalog.pg_reload_conf()")
-		f, what := runner.Finding{Code: fault.ArchiveCommandChanged, Object: name}, name+" was set with ALTER SYSTEM, so "
+		f, what := runner.Finding{Code: fault.ArchiveCommandChanged, Object: name}, name+" was set with ALTER SYSTEM"
 		switch {
 		case name == "default_transaction_read_only":
 			f = runner.Finding{
 				Code:  fault.ReadOnlyDefault,
 				Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: isPrimary, Stops: runner.Writes | runner.Failover,
+				Harm: "clients cannot write on " + v.Host.Name,
 			}
-			f = f.Cure(what+"clients cannot write while this member is the leader", reset)
-			f.What = name + " is on, so clients cannot write on " + v.Host.Name
+			f = f.Cure(what, reset).Explain("It is on, so clients cannot write while this member is the leader.")
 		case v.Host.Archive() != nil:
 			f.Layer, f.Kind, f.Broken = runner.LayerArchive, runner.FaultCause, isPrimary
-			if f = f.Cure(what+"the backups may lack WAL", reset.Say(", then ").Run("backup.yml")); isPrimary {
-				f.Stops = runner.Restore
+			f = f.Cure(what, reset.Say("; then ").Run("backup.yml")).Explain("The backups may lack WAL.")
+			if isPrimary {
+				f.Stops, f.Harm = runner.Restore, "the backups may lack WAL"
 			}
 		default:
-			f = f.Cure(what+"the backups may lack WAL", reset)
+			f = f.Cure(what, reset).Explain("The backups may lack WAL.")
 		}
 		findings = append(findings, f)
 	}
@@ -213,9 +214,10 @@ func (s serverState) readOnlyFindings(v *runner.View) (findings []runner.Finding
 		f := runner.Finding{
 			Code: fault.ReadOnlyDefault, Object: cmp.Or(scope.Database, "*") + "/" + cmp.Or(scope.Role, "*"),
 			Layer: runner.LayerClients, Kind: runner.FaultCause, Hinders: runner.Writes,
+			Harm: fmt.Sprintf("clients of database %q cannot write", section.Databases[i].Name),
 		}
-		findings = append(findings, f.Cure(readOnlySetting+" is on in the database "+section.Databases[i].Name,
-			advice.Say("if that is wanted, add it to the inventory's settings; otherwise ").Add(scope.adviseReset(v))))
+		findings = append(findings, f.Cure(fmt.Sprintf("%s is on in database %q", readOnlySetting, section.Databases[i].Name),
+			advice.Say("if that is wanted, add it to the inventory's settings; otherwise, ").Add(scope.adviseReset(v))))
 	}
 	return findings
 }
@@ -232,9 +234,9 @@ func (s readOnlyScope) adviseReset(v *runner.View) advice.Advice {
 	if s.Database != "" {
 		target, sessions = target+` IN DATABASE \"`+s.Database+`\"`, "state = 'idle' AND datname = '"+s.Database+"'"
 	}
-	return psql.Run(v.Host, "SET "+readOnlySetting+" TO off", "ALTER "+target+" RESET "+readOnlySetting,
-		"SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE "+sessions).
-		Say(", which also ends idle sessions")
+	reset := psql.Run(v.Host, "SET "+readOnlySetting+" TO off", "ALTER "+target+" RESET "+readOnlySetting,
+		"SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE "+sessions)
+	return advice.Say("to reset it and end the idle sessions, ").Add(reset)
 }
 
 // minFreeConnections is fewer than full pools leave: their sizes keep 22 connections for Patroni, pgrun and monitoring.
@@ -251,13 +253,12 @@ func (s serverState) connectionFindings(login psql.Login) []runner.Finding {
 		s.Limit)
 	if *s.Free <= 0 { // clients that are connected, and those of a pool, go on
 		what = fmt.Sprintf("all connections of PostgreSQL on %s are in use, so it rejects new clients", login.Server.Name)
-		f.Hinders = runner.Writes | runner.Reads
+		f.Hinders, f.Harm = runner.Writes|runner.Reads, login.Server.Name+" rejects new clients"
 	}
-	f = f.Cure(fmt.Sprintf("%s; the role %s has %d", what, journal.Clean(s.Holder.Role), s.Holder.Sessions),
+	f = f.Cure(what,
 		psql.Sessions{Server: login.Server, AsWALSender: login.AsWALSender, Role: s.Holder.Role}.AdviseEnd().
 			Say("; or raise max_connections in postgres.parameters"))
-	f.What = what
-	return []runner.Finding{f}
+	return []runner.Finding{f.Explain("The role %q has %d of them.", journal.Clean(s.Holder.Role), s.Holder.Sessions)}
 }
 
 // showLimits is the action consult.Limits.

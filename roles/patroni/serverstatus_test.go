@@ -12,8 +12,8 @@ import (
 func TestStatusOfConnections(t *testing.T) {
 	for free, want := range map[int]string{
 		10: "",
-		3:  "PostgreSQL on db1 has only 3 of its 100 connections left; the role app has 90: to end its sessions",
-		0:  "all connections of PostgreSQL on db1 are in use, so it rejects new clients; the role app has 90: ",
+		3:  "PostgreSQL on db1 has only 3 of its 100 connections left: The role \"app\" has 90 of them: to end its sessions",
+		0:  "all connections of PostgreSQL on db1 are in use, so it rejects new clients: The role \"app\" has 90 of them: ",
 	} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db1", m, false)
@@ -45,7 +45,7 @@ func TestStatusOfEmptySegments(t *testing.T) {
 	}
 	found := runner.AllFindings(in.Action(t, "db1", "patroni", "status").Show(t.Context(),
 		in.Observer(t, "db1", "patroni", m)))
-	want := fmt.Sprintf("&& mv %s.ready %[1]s.done && mv %s.ready %[2]s.done'` on db1, then run `pgrun site.yml`, "+
+	want := fmt.Sprintf("&& mv %s.ready %[1]s.done && mv %s.ready %[2]s.done'` on db1; then run `pgrun site.yml`; "+
 		"then run `pgrun backup.yml`", first, second)
 	if len(found) != 1 || !strings.HasSuffix(found[0].Text, want) || found[0].Stops != runner.Restore {
 		t.Errorf("%+v", found)
@@ -54,8 +54,9 @@ func TestStatusOfEmptySegments(t *testing.T) {
 
 func TestStatusOfSuspendedProcesses(t *testing.T) {
 	for host, want := range map[string]string{
-		"db1": "PostgreSQL on db1 hangs, and does not answer new connections: a signal has stopped its process 70, so run",
-		"db2": "WAL replay stands still on db2, 128 MB behind what it has received: a signal has stopped its process 71",
+		"db1": "PostgreSQL on db1 hangs, and does not answer new connections: to continue process 70",
+		"db2": "WAL replay has stalled on db2: It is 128 MB behind what it has received. " +
+			"Its startup process is suspended: to continue process 71",
 	} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, host, m, false)

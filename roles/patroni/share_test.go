@@ -92,7 +92,7 @@ func unreachableMembers(t *testing.T, back time.Duration) {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	warned := strings.Contains(strings.Join(steps.Warnings(), "\n"),
-		"REST API of db3 does not respond: pgrun cannot tell whether that member needs a restart for max_connections")
+		"REST API of db3 does not respond, so pgrun cannot tell whether that member needs a restart for max_connections")
 	if took := time.Since(began); took < back+30*time.Second || warned != (back == 0) {
 		t.Errorf("back after %s: waited %s, warned %t: %q", back, took, warned, steps.Warnings())
 	}

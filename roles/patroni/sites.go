@@ -189,10 +189,10 @@ func preferredSiteNotes(v *runner.View, c rest.Cluster) []runner.Note {
 	}
 	advice := "no member there can take over now"
 	if to := candidateAt(preferredSite(v), v, c); to != "" {
-		advice = "`pgrun switchover.yml -e to=" + to + "` moves it"
+		advice = "to move it, run `pgrun switchover.yml -e to=" + to + "`"
 	}
 	return []runner.Note{{Subject: "preferred site", Text: fmt.Sprintf(
-		"the leader %s is at %s, and the preferred site is %s: %s", v.Host.Name, v.Host.Site, preferredSite(v), advice)}}
+		"the leader %s is at %s, and the preferred site is %s; %s", v.Host.Name, v.Host.Site, preferredSite(v), advice)}}
 }
 
 // candidateAt returns a member at the site that can become the leader, preferably a synchronous one, or "" if there is

@@ -197,7 +197,7 @@ func TestPriorityAtThePreferredSite(t *testing.T) {
 }
 
 func TestStatusOfALeaderElsewhere(t *testing.T) {
-	const note = "the leader db1 is at a, and the preferred site is b: `pgrun switchover.yml -e to=db2` moves it"
+	const note = "the leader db1 is at a, and the preferred site is b; to move it, run `pgrun switchover.yml -e to=db2`"
 	m := newMachine(t, "db1")
 	apply(t, threeMembers(nil), "db1", m, false)
 	for _, x := range []struct{ site, host, want string }{{"b", "db1", note}, {"b", "db2", ""}, {"a", "db1", ""}} {

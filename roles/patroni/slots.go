@@ -193,8 +193,9 @@ func (r *Role) planSlotRestarts(ctx context.Context, t *runner.Target, possible 
 		case s.Type != member.Logical || s.State == slotAbsent || declared[name] != nil:
 		case postponed:
 			delete(possible, name)
-			t.Warn("the slot %s is not permanent yet: Patroni must restart the replicas to copy it, but restarts are "+
-				"postponed. When restarts are acceptable, run site.yml -e '{cluster: {restarts: allow}}', without --no-restart",
+			t.Warn("the slot %s is not permanent yet. Patroni must restart the replicas to copy it, but restarts are "+
+				"postponed. When restarts are acceptable, omit --no-restart, and run "+
+				"`pgrun site.yml -e '{cluster: {restarts: allow}}'`",
 				name)
 		case r.isSynchronous(t.View): // the replicas restart at about the same time
 			t.Plan(time.Duration(r.resolveTiming().Switchover)*time.Second,
@@ -280,8 +281,8 @@ func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live member.Li
 			return err
 		}
 		if len(lacks) > 0 {
-			refusals = append(refusals, runner.Refuse("patroni.slots.%s has the plugin %s, which PostgreSQL would not "+
-				"load: %s", name, s.Plugin, strings.Join(lacks, ", and ")))
+			refusals = append(refusals, runner.Refusing("patroni.slots.%s has the plugin %s, which PostgreSQL would not "+
+				"load", name, s.Plugin).Because("%s", strings.Join(lacks, ", and ")))
 		}
 	}
 	return errors.Join(refusals...)
@@ -306,10 +307,10 @@ func (s Slot) isBlocked(live member.LiveSlots) bool {
 func (s Slot) explainMissing(name string, live member.LiveSlots) runner.Finding {
 	f, lacks := runner.Finding{Code: fault.SlotMissing, Object: name}, "the leader lacks the permanent slot "+name
 	if s.isBlocked(live) {
-		return f.Cure(lacks+", whose creation waits for these prepared transactions",
-			advice.Say(live.Prepared.Advice()+". Then ").Run("site.yml"))
+		return f.Cure(lacks, advice.Say("once they have ended, ").Run("site.yml")).
+			Explain("Its creation waits for these prepared transactions: %s.", live.Prepared.Advice())
 	}
-	return f.Cure(lacks, advice.Run("site.yml").Say(", which creates it or reports why it cannot"))
+	return f.Cure(lacks, advice.Say("to create the slot, or see why that fails, ").Run("site.yml"))
 }
 
 // slotFaults returns a fault for each permanent slot that is missing on the leader or has lost its WAL.
@@ -359,9 +360,10 @@ func (r *Role) lostSlots(live member.LiveSlots) (list []runner.Finding) {
 	for _, has := range live.Slots {
 		if s, declared := r.Slots[has.Name]; declared && s.State != slotAbsent && has.Lost {
 			list = append(list, runner.Finding{Code: fault.SlotLost, Object: has.Name}.Cure(
-				"the slot "+has.Name+" has lost its WAL (max_slot_wal_keep_size), so its client must be resynchronized",
-				advice.Run("site.yml").Say(` with "state: absent" for the slot, then remove that line and `).
-					Run("site.yml").Say(" again")))
+				"the slot "+has.Name+" has lost its WAL",
+				advice.Say(`set "state: absent" for the slot, and `).Run("site.yml").
+					Say("; then remove that line, and ").Run("site.yml")).
+				Explain("It has exceeded max_slot_wal_keep_size, so its client must be resynchronized."))
 		}
 	}
 	return list
@@ -384,6 +386,6 @@ func slotFailed() func(context.Context, modules.Reader) error {
 			return nil
 		}
 		return modules.Hopeless(modules.Hint(errors.New(lines[len(lines)-1]),
-			"pgrun knows no cure for this; Patroni retries in every HA loop, until the slot has \"state: absent\""))
+			"pgrun knows no fix for this; Patroni retries in every HA loop, until the slot has \"state: absent\""))
 	}
 }

@@ -15,7 +15,7 @@ import (
 func TestNewMemberThatSortsDifferently(t *testing.T) {
 	const data = "/var/lib/postgresql/17/orders"
 	for providers, want := range map[string]string{
-		`[]`: "", `["b"]`: "", `["c"]`: "it has glibc 2.41 instead of 2.36:", `["i"]`: "it has ICU 76 instead of 72:",
+		`[]`: "", `["b"]`: "", `["c"]`: "it has glibc 2.41 instead of 2.36.", `["i"]`: "it has ICU 76 instead of 72.",
 	} {
 		c, etcd := threeMembers(nil), etcdtest.New(etcdtest.Three("db1", "db2", "db3")...)
 		newHost := func(glibc, icu string) *fake.Host {

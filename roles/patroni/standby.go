@@ -145,8 +145,8 @@ func requirePrimary(actions []runner.Action) []runner.Action {
 
 func warnOfStandby(t *runner.Target) {
 	if standby := t.Partner().Name; standby != "" {
-		t.Warn("a standby cluster cannot follow pg_upgrade: %s stays on the old version, serves pre-upgrade data, and "+
-			"cannot take over without losing all later writes. When the upgrade is finished, `pgrun region-rejoin.yml -e "+
-			"consent=%[1]s` reinitializes the standby cluster", standby)
+		t.Warn("a standby cluster cannot follow pg_upgrade. %s stays on the old version, serves pre-upgrade data, and "+
+			"cannot take over without losing all later writes. To reinitialize it when the upgrade is finished, run "+
+			"`pgrun region-rejoin.yml -e consent=%[1]s`", standby)
 	}
 }

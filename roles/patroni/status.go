@@ -106,10 +106,10 @@ func (r *Role) runningStatus(ctx context.Context, server *sessions.Server, statu
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
 		status.AddFindings(r.explainSilence(ctx, o)...)
-		status.AddFindings(ownFault(fault.ServiceHangs, runner.FaultDown).Cure(
-			fmt.Sprintf("Patroni runs, but does not respond (%v); %s", err,
-				journal.Quote(ctx, o, conf.Unit, time.Now().Add(-hangWindow))),
-			advice.Say("if this lasts, ").RunOn(o.Host.Name, "sudo systemctl restart patroni")))
+		logged := journal.Quote(ctx, o, conf.Unit, time.Now().Add(-hangWindow))
+		status.AddFindings(ownFault(fault.ServiceHangs, runner.FaultDown).Cure("Patroni runs, but does not respond",
+			advice.Say("if this lasts, ").RunOn(o.Host.Name, "sudo systemctl restart patroni")).
+			Explain("The request failed: %v. %s", err, journal.Capitalize(logged)))
 		return nil
 	}
 	if runs, wanted := node.ServerVersion/10000, member.Major(o.View); runs != 0 && runs < wanted {
@@ -179,7 +179,7 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 func describeOldMajor(runs, wanted int) runner.Finding {
 	f := runner.Finding{Code: fault.MajorUpgradeNeeded, Layer: runner.LayerMachine, Kind: runner.FaultCause}
 	return f.Cure(fmt.Sprintf("PostgreSQL %d is running, but cluster.postgres_version is %d", runs, wanted),
-		advice.Run("major-upgrade.yml").Say(fmt.Sprintf(", or set postgres_version: %d to get the full status", runs)))
+		advice.Run("major-upgrade.yml").Say(fmt.Sprintf("; or set postgres_version: %d to get the full status", runs)))
 }
 
 // measureProgress adds the member's work in progress to the status. It returns the findings about its lag, unless

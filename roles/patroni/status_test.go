@@ -79,7 +79,7 @@ func TestStatusWithoutEtcd(t *testing.T) {
 	}
 	s, err := c.Action(t, "db2", "patroni", "status").Show(t.Context(), c.Observer(t, "db2", "patroni", m))
 	const want = "[{role replica} {state running} {lag -} {timeline 1} {PostgreSQL 17.11} {Patroni 4.0.7}] [Patroni on " +
-		"db2 cannot read etcd; patroni has logged no error: pgrun knows no cure for this; `pgrun logs -l db2 --service " +
+		"db2 cannot read etcd: Patroni has logged no error: pgrun knows no fix for this; `pgrun logs -l db2 --service " +
 		"patroni` shows more Patroni on db1, db2, db3 cannot read etcd: start the members of etcd that are down] <nil>"
 	if got := fmt.Sprint(s.Facts, s.Faults, err); got != want {
 		t.Errorf("%s\nwant %s", got, want)
@@ -100,7 +100,7 @@ func TestStatusOfLeftovers(t *testing.T) {
 			m.Serve("GET", "http://10.0.0.13:8008/patroni", 200, `{"state":"running","role":"replica","server_version":170010,"timeline":1,"patroni":{"version":"4.0.7","scope":"orders"}}`)
 		}, "db1 runs PostgreSQL 17.11 under Patroni 4.0.7, but db3 runs 17.10 under 4.0.7"},
 		"WAL that is not archived": {func(m *machine) { m.unarchived = `{"segment":"000000010000000000000005","at":1797814820}` },
-			"PostgreSQL on db1 could not archive its WAL at 2026-12-21 01:00Z (000000010000000000000005): "},
+			"PostgreSQL on db1 could not archive its WAL: Segment 000000010000000000000005 failed at 2026-12-21 01:00Z."},
 		"a tag": {func(m *machine) { m.server.config.Tags = map[string]any{"nofailover": true} }, "{tags nofailover}"},
 	} {
 		m, in := newMachine(t, "db1"), threeMembers(nil)

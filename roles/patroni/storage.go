@@ -93,8 +93,8 @@ func ensureLocations(ctx context.Context, t *runner.Target, locations []string) 
 		} else if stat, err := modules.Lookup(ctx, t, dir); err != nil {
 			return err
 		} else if stat == nil || stat.Owner != postgres.Superuser {
-			return runner.Refuse("pgrun will not create the directory for one of the leader's tablespaces on %s: %s",
-				t.Host.Name, why)
+			return runner.Refusing("pgrun will not create the directory for one of the leader's tablespaces on %s",
+				t.Host.Name).Because("%s", why)
 		}
 	}
 	if wanted, err = unpreparedDirs(ctx, t, wanted); err != nil {

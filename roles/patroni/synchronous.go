@@ -121,8 +121,8 @@ func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 		if err == nil && rest.Meaning(live["synchronous_mode"]) == synchronousQuorum {
 			return runner.Refusing("the cluster runs synchronous_mode quorum, but this host has Patroni %s, which does "+
 				"not support it", packages["patroni"].Version).
-				Next("set \"synchronous_mode: on\" and run site.yml on the other hosts first, or install packages from " +
-					"apt.postgresql.org (see the apt_repo section)")
+				Next("set \"synchronous_mode: on\" and run site.yml on the other hosts first").
+				Next("or install packages from apt.postgresql.org (see the apt_repo section)")
 		}
 	}
 	return nil

@@ -96,7 +96,7 @@ func (own installedConfig) warnOfNoTLS(ctx context.Context, t *runner.Target) {
 	if set, _ := postgresSection(t.View).Settings(); rest.Meaning(set["ssl"]) == "on" {
 		plain = "etcd and Patroni"
 	}
-	t.Warn("the new cluster %s has no TLS for %s, since pki.ca_certificate is not set; TLS between its members "+
+	t.Warn("the new cluster %s has no TLS for %s, since pki.ca_certificate is not set. TLS between its members "+
 		"(pki.members) cannot be turned on later", t.Cluster, plain)
 }
 
@@ -189,10 +189,11 @@ func (own installedConfig) refuseUncertified(_ context.Context, t *runner.Target
 	if len(missing) == 0 {
 		return nil
 	}
-	return runner.Refusing("replicas verify their upstream server, but with this inventory at least one server has no "+
-		"certificate from the cluster's CA (check the pki section, and ssl_cert_file in postgres.parameters)").
-		Because("this run does not reach %s, which would stop replicating", strings.Join(missing, ", ")).
-		Next("run site.yml on all hosts at once")
+	return runner.Refusing("this run does not reach %s, which would stop replicating", strings.Join(missing, ", ")).
+		Because("replicas verify their upstream server, but with this inventory at least one server has no " +
+			"certificate from the cluster's CA").
+		Next("check the pki section, and ssl_cert_file in postgres.parameters").
+		Next("if the change is intended, run site.yml on all hosts at once")
 }
 
 // enableVerification makes a running member start verifying its upstream server. The change forces a reconnect, and
@@ -209,8 +210,8 @@ func (r *Role) enableVerification(ctx context.Context, t *runner.Target) error {
 		case err != nil:
 			return err
 		case !shows && !t.Check:
-			t.Warn("PostgreSQL of %s does not present its certificate yet, so replicas do not verify their upstream server: "+
-				"run site.yml again when it does", p.Name)
+			t.Warn("PostgreSQL of %s does not present its certificate yet, so replicas do not verify their upstream server. "+
+				"When it presents the certificate, run `pgrun site.yml`", p.Name)
 		}
 		if !shows {
 			return nil

@@ -44,12 +44,22 @@ func WithQuote(ctx context.Context, r modules.Reader, unit string, err error) er
 	return fmt.Errorf("%w; %s", err, Quote(ctx, r, unit, Recently()))
 }
 
+// Capitalize makes a quotation, such as that of Quote, the beginning of a sentence.
+func Capitalize(text string) string {
+	for _, subject := range []string{"the ", "patroni "} { // any other word may be a name
+		if strings.HasPrefix(text, subject) {
+			return strings.ToUpper(text[:1]) + text[1:]
+		}
+	}
+	return text
+}
+
 // Server stands for PostgreSQL in NoCure and More. It has no unit of its own.
 const Server = "postgresql"
 
 // NoCure returns the advice that follows a quotation if pgrun has nothing better.
 func NoCure(host, unit string) advice.Advice {
-	return advice.Say("pgrun knows no cure for this; ").Add(More(host, unit))
+	return advice.Say("pgrun knows no fix for this; ").Add(More(host, unit))
 }
 
 // More returns the clause that tells where the rest of a unit's log is. Use it only beside a quotation.

@@ -32,8 +32,8 @@ const (
 func (m Member) WhySilent(ctx context.Context, r modules.Reader) error {
 	if _, err := conf.Read(ctx, r); errors.Is(err, conf.ErrMalformed) {
 		move := fmt.Sprintf("sudo systemctl stop patroni && sudo mv %s %[1]s.broken", conf.Path)
-		return withCure(fault.PatroniConfigInvalid, conf.ErrMalformed, advice.Say("correct it; if you cannot, ").
-			RunOn(m.View.Host.Name, move).Say(", then ").Run("site.yml").Say(", which writes it again"))
+		return withCure(fault.PatroniConfigInvalid, conf.ErrMalformed, advice.Say("correct the file; if you cannot, ").
+			RunOn(m.View.Host.Name, move).Say("; then, to write the file again, ").Run("site.yml"))
 	}
 	m.isDiagnosis = true
 	return m.checkCrashLoop(ctx, r, time.Now().Add(-failureWindow))
@@ -110,7 +110,7 @@ func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, 
 	}
 	texts := ListTexts(messages)
 	if len(texts) > 0 {
-		err = fmt.Errorf("%w; the server logged: %s", err, strings.Join(texts[max(0, len(texts)-3):], "; "))
+		err = addDetail(err, "; ", "the server logged: "+strings.Join(texts[max(0, len(texts)-3):], "; "))
 	}
 	if slices.ContainsFunc(messages, IsDamage) {
 		err = damageError{err}

@@ -2,6 +2,7 @@ package memberwatch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 
@@ -25,7 +26,7 @@ func withCure(code fault.Code, err error, cure advice.Advice) error {
 
 // AdviseReinit returns the cure for a member whose data is of no use.
 func AdviseReinit(host string) advice.Advice {
-	return advice.Say("reinitialize it from the leader: ").Run("reinit.yml", "-e", "host="+host)
+	return advice.Say("to reinitialize it from the leader, ").Run("reinit.yml", "-e", "host="+host)
 }
 
 // adviseStart returns the cure for the messages with which the server has refused to start.
@@ -34,7 +35,7 @@ func (m Member) adviseStart(ctx context.Context, r modules.Reader, logged []stri
 	for _, text := range logged {
 		for _, name := range hostlog.ListQuoted(text) {
 			if command := m.findRepair(ctx, r, name); command != "" {
-				return advice.RunOn(host, command).Say(", then ").Run("site.yml")
+				return advice.RunOn(host, command).Say("; then ").Run("site.yml")
 			}
 		}
 	}
@@ -74,4 +75,38 @@ func (m Member) findRepair(ctx context.Context, r modules.Reader, name string) s
 		return "sudo chmod 700 " + m.Data
 	}
 	return ""
+}
+
+// detailedError keeps what was logged apart from the headline of a finding.
+type detailedError struct {
+	error
+
+	headline, detail string
+}
+
+func (e detailedError) Unwrap() error { return e.error }
+
+func addDetail(err error, separator, detail string) error {
+	whole := fmt.Errorf("%w%s%s", err, separator, detail)
+	if first, has := errors.AsType[detailedError](err); has {
+		return detailedError{whole, first.headline, first.detail + separator + detail}
+	}
+	return detailedError{whole, err.Error(), detail}
+}
+
+// Describe returns an error of this package as a finding, with the given advice.
+func Describe(f runner.Finding, err error, cure advice.Advice) runner.Finding {
+	if e, has := errors.AsType[detailedError](err); has {
+		return f.Cure(e.headline, cure).Explain("%s", journal.Capitalize(e.detail))
+	}
+	return f.Cure(err.Error(), cure)
+}
+
+// FromError is like Describe, with the error's own code and advice.
+func FromError(class runner.Finding, err error) runner.Finding {
+	f := observe.FromError(class, err)
+	if _, has := errors.AsType[detailedError](err); has {
+		return Describe(f, err, f.Advice)
+	}
+	return f
 }

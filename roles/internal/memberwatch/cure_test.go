@@ -11,9 +11,9 @@ import (
 
 func TestCuresForAServerThatDoesNotStart(t *testing.T) {
 	const (
-		chmod  = "run `sudo chmod 700 /data` on db2, then run `pgrun site.yml`"
+		chmod  = "run `sudo chmod 700 /data` on db2; then run `pgrun site.yml`"
 		chown  = "run `sudo chown -R postgres: /data` on db2"
-		noCure = "pgrun knows no cure for this"
+		noCure = "pgrun knows no fix for this"
 		socket = "/run/postgresql/.s.PGSQL.5432.lock"
 	)
 	right := modules.Attributes{Owner: "postgres", Mode: 0o750}

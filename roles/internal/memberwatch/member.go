@@ -45,7 +45,7 @@ func (m Member) checkCrashLoop(ctx context.Context, r modules.Reader, since time
 	if len(messages) == 0 {
 		messages = last[max(0, len(last)-3):]
 	}
-	return m.WithLog(ctx, r, since, fmt.Errorf("%s keeps failing: %s", conf.Unit, strings.Join(messages, "; ")))
+	return m.WithLog(ctx, r, since, addDetail(errors.New(conf.Unit+" keeps failing"), ": ", strings.Join(messages, "; ")))
 }
 
 // checkPartialCopy returns an error if the data directory has files but no pg_control, as after an interrupted clone.
@@ -82,8 +82,8 @@ func (m Member) checkRecovery(ctx context.Context, r modules.Reader, since time.
 // walGoneError returns the error for a log line that reports a removed WAL segment.
 func (m Member) walGoneError(line string) error {
 	return withCure(fault.WALRemoved,
-		fmt.Errorf("the replica was offline for too long, and no member still has the WAL that it needs: %s",
-			findGoneWAL(line)),
+		addDetail(errors.New("no member still has the WAL that this replica needs"), "; ",
+			"the replica was offline for too long, and logged: "+findGoneWAL(line)),
 		AdviseReinit(m.View.Host.Name))
 }
 
@@ -152,12 +152,13 @@ func (c copyAttempts) lastError(host string) error {
 	}
 	logged := strings.Join(c.messages, "; ")
 	if c.isWaiting {
-		return withCure(fault.ReplicaCopyFailed, fmt.Errorf("the copy to %s waits: %s", host, logged),
-			advice.Say("repair that; ").Command("status").Say(" then shows the copy's progress"))
+		return withCure(fault.ReplicaCopyFailed, addDetail(fmt.Errorf("the copy to %s waits", host), ": ", logged),
+			advice.Say("repair the cause; for the copy's progress, see ").Command("status"))
 	}
-	return withCure(fault.ReplicaCopyFailed, fmt.Errorf("the copy of the leader's data has failed: %s", logged),
-		advice.Say("Patroni retries the copy by itself, and ").Command("status").
-			Say(" shows when "+host+" is streaming; if it keeps failing, ").Add(journal.NoCure(host, conf.Unit)))
+	return withCure(fault.ReplicaCopyFailed,
+		addDetail(errors.New("the copy of the leader's data has failed"), ": ", logged),
+		advice.Say("Patroni retries the copy by itself; to know whether "+host+" is streaming, see ").Command("status").
+			Say("; if the copy keeps failing, ").Add(journal.NoCure(host, conf.Unit)))
 }
 
 // ReportCopy reports where this host's data comes from and why, if it is being copied or was during this run.

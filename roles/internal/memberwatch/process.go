@@ -26,6 +26,6 @@ func IsSuspended(ctx context.Context, r modules.Reader, pid int) bool {
 
 // AdviseContinue returns the cure for a suspended process.
 func (m Member) AdviseContinue(pid int) advice.Advice {
-	return advice.Say(fmt.Sprintf("a signal has stopped its process %d, so ", pid)).
+	return advice.Say(fmt.Sprintf("to continue process %d, which a signal has stopped, ", pid)).
 		RunOn(m.View.Host.Name, fmt.Sprintf("sudo -u postgres kill -CONT %d", pid))
 }

@@ -33,7 +33,7 @@ func WatchServer(ctx context.Context, r modules.Reader, i postgres.Installation,
 
 // hungPatroni has a cure because systemd does not kill a Patroni that fails to stop.
 const hungPatroni = "PostgreSQL is neither starting nor stopping; if Patroni hangs, " +
-	"`sudo systemctl kill --kill-who=main --signal=KILL patroni` ends it"
+	"run `sudo systemctl kill --kill-who=main --signal=KILL patroni`"
 
 // WithProgress returns a step whose change runs under WatchServer.
 func WithProgress(i postgres.Installation, step modules.Module) modules.Module {

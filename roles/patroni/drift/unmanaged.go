@@ -101,8 +101,8 @@ func (a Asked) warnOfUnmanaged(t *runner.Target, list []unmanagedSetting) {
 			t.Warn("PostgreSQL has %d more settings that the inventory does not describe", len(list)-i)
 			return
 		}
-		t.Warn("PostgreSQL has %s, which the inventory does not describe: add it to postgres.parameters, or remove it (the "+
-			"patroni.unmanaged option controls this warning)", s)
+		t.Warn("PostgreSQL has %s, which the inventory does not describe. Add it to postgres.parameters, or remove it. "+
+			"The patroni.unmanaged option controls this warning", s)
 	}
 }
 

@@ -31,7 +31,7 @@ func (g Guard) FindLostData(
 	if holdsData || id == "" {
 		return nil
 	}
-	cure := advice.Say("if a disk is missing, mount it. Otherwise, ")
+	cure := advice.Say("if a disk is missing, mount it; otherwise, ")
 	if o.Host.Archive() != nil {
 		cure = cure.Say("to restore the backups, ").Run("restore.yml", "-e", "latest=true").Say("; or, ")
 	}
@@ -39,9 +39,9 @@ func (g Guard) FindLostData(
 	known, _ := api.PublishedBy(etcd)
 	cure = cure.Say("to begin with an empty cluster, ").
 		RunOn(etcd.Name, fmt.Sprintf("sudo %s del --prefix %s/%s/", api.Ctl(known.Client), g.Namespace, o.Cluster)).
-		Say(", then ").Run("site.yml").Say(". To remove the whole cluster, see destroy.yml")
-	what := fmt.Sprintf("etcd knows the cluster %s, but no member has its data: %s is empty", o.Cluster, dataDir)
-	return []runner.Finding{dataFault(fault.ClusterDataLost).Cure(what, cure)}
+		Say(", then ").Run("site.yml").Say("; to remove the whole cluster, see destroy.yml")
+	what := fmt.Sprintf("etcd knows the cluster %s, but no member has its data", o.Cluster)
+	return []runner.Finding{dataFault(fault.ClusterDataLost).Cure(what, cure).Explain("%s is empty.", dataDir)}
 }
 
 // dataFault classifies data with which no server starts until an operator acts.
@@ -75,10 +75,10 @@ func (g Guard) refuseDamagedData(ctx context.Context, o *runner.Observer, paths 
 		Because("its CRC or its size is wrong, so PostgreSQL cannot start")
 	lock, _, _ := api.Of(o.View, o.Get).Get(ctx, []byte(g.Namespace+"/"+o.Cluster+"/leader")) // unknown counts as none
 	if leader := string(lock.Value); leader != "" && leader != o.Host.Name {
-		return refusal.Next("reinitialize it from the leader: run `pgrun reinit.yml -e host=%s`", o.Host.Name)
+		return refusal.Next("to reinitialize it from the leader, run `pgrun reinit.yml -e host=%s`", o.Host.Name)
 	}
-	return refusal.Next("keep its data, and run `pgrun status` again when another member is the leader").
-		Next("or, if none can take over, restore the backups: see docs/cluster-down.md")
+	return refusal.Next("keep its data, and when another member is the leader, run `pgrun status`").
+		Next("or, if none can take over, restore the backups as in docs/cluster-down.md")
 }
 
 // RefuseOtherCluster returns the refusal of data with the system identifier here, in a cluster that has there.
@@ -89,10 +89,9 @@ func RefuseOtherCluster(v *runner.View, paths postgres.Paths, here, there string
 			command += fmt.Sprintf(" && sudo mv -T %s %[1]s.%s", dir, here)
 		}
 	}
-	return runner.Refusing("the data in %s has the system identifier %s, but the cluster %s in etcd has %s", paths.Data,
-		here, v.Cluster, there).
-		Because("they are two different clusters").
-		Next("if this host's data is not needed, move %s away: run `%s` on %s, then run `pgrun site.yml`", paths.Data,
-			command, v.Host.Name).
+	return runner.Refusing("%s and etcd belong to two different clusters", paths.Data).
+		Because("the data has the system identifier %s, but the cluster %s in etcd has %s", here, v.Cluster, there).
+		Next("if this host's data is not needed, move %s away: run `%s` on %s", paths.Data, command, v.Host.Name).
+		Next("then run `pgrun site.yml`").
 		Next("or, if etcd's entry is stale, give the cluster another name")
 }

@@ -150,16 +150,16 @@ func (f bootstrapper) refuseHolders(e evidence, hosts []string) error {
 	for _, name := range hosts {
 		list = append(list, fmt.Sprintf("%s does (system identifier %s)", name, e.announced[name].data))
 	}
-	return adviseLostEtcd(runner.Refusing("this host holds no data, %s, and etcd has no record of a cluster %s",
-		strings.Join(list, ", "), f.view.Cluster).
-		Because("Patroni would bootstrap a new, empty cluster here"), " there,")
+	return adviseLostEtcd(runner.Refusing("Patroni would bootstrap a new, empty cluster here").
+		Because("this host holds no data, %s, and etcd has no record of a cluster %s", strings.Join(list, ", "),
+			f.view.Cluster), " there,")
 }
 
 func (f bootstrapper) refuseUnanswered(hosts []string) error {
 	names := strings.Join(hosts, ", ")
-	return runner.Refusing("this host holds no data, etcd has no record of a cluster %s, and within %s these hosts did "+
-		"not announce whether they hold data: %s", f.view.Cluster, f.timeout, names).
-		Because("if those hosts hold data, Patroni would bootstrap a second, empty cluster here").
+	return runner.Refusing("within %s these hosts did not announce whether they hold data: %s", f.timeout, names).
+		Because("this host holds no data, and etcd has no record of a cluster %s. If those hosts hold data, "+
+			"Patroni would bootstrap a second, empty cluster here", f.view.Cluster).
 		Next("run on all hosts of the group postgres at the same time").
 		Next("or, if those hosts are permanently gone or their data is not needed, set patroni.bootstrap_without: [%s]",
 			names)

@@ -67,11 +67,12 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 		return err
 	}
 	if beingMade {
-		return runner.Refusing("%s holds data (system identifier %s), but the cluster %s is being bootstrapped on another "+
-			"host, or its bootstrap was interrupted", paths.Data, here, t.Cluster).
+		return runner.Refusing("%s holds data (system identifier %s) that etcd does not know", paths.Data, here).
+			Because("the cluster %s is being bootstrapped on another host, or its bootstrap was interrupted", t.Cluster).
 			Next("if this data is not needed, move it away and run again").
-			Next("or, if it is the cluster's data, stop Patroni on the other hosts, run `systemctl start patroni` here, " +
-				"check that it becomes the leader, and run again")
+			Next("or, if it is the cluster's data, stop Patroni on the other hosts, and run `systemctl start patroni` on %s",
+				t.Host.Name).
+			Next("then check that this host becomes the leader, and run again")
 	}
 	if !t.Check && len(t.Group("postgres")) > 1 {
 		if err := t.Ensure(ctx, g.announceData(here, t.View)); err != nil {
@@ -85,8 +86,8 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 // adviseLostEtcd adds advice for the case that a host holds data but etcd has no record of the cluster. The where
 // argument is inserted after "move it away" to say which hosts are meant.
 func adviseLostEtcd(r *runner.Refusal, where string) error {
-	return r.Next("if etcd's data was lost: find the host with the newest data, run `systemctl start patroni` there, "+
-		"check that it becomes the leader, and run again").
+	return r.Next("if etcd's data was lost, log in to the host with the newest data, and run `systemctl start patroni`").
+		Next("then check that it becomes the leader, and run again").
 		Next("or, if this data is not needed, move it away%s and run again", where)
 }
 
@@ -157,9 +158,9 @@ func (w *Watch) Abandoned(ctx context.Context, r modules.Reader) error {
 	return runner.Refusing("the bootstrap of the cluster %s was interrupted, and now every member waits for it",
 		w.View.Cluster).
 		Because("no member has any data yet").
-		Next("to start over, %srun `%s del %s` on %s, and run pgrun again", first, api.Ctl(known.Client),
-			w.initializeKey(w.View),
-			w.View.Group("etcd")[0].Name)
+		Next("to start over, %srun `%s del %s` on %s", first, api.Ctl(known.Client),
+			w.initializeKey(w.View), w.View.Group("etcd")[0].Name).
+		Next("then run pgrun again")
 }
 
 // mayBeBootstrapping reports whether any member may be bootstrapping the cluster. It returns true if a member is

@@ -71,7 +71,7 @@ func (g Gate) Findings(snapshot rest.Snapshot) []runner.Finding {
 	}
 	for _, m := range cluster.Members {
 		if !slices.Contains(g.Members, m.Name) {
-			findings = append(findings, describeExtraMember(m.Name))
+			findings = append(findings, DescribeExtraMember(m.Name))
 		}
 	}
 	for _, name := range g.Members {
@@ -132,8 +132,9 @@ func PausedWithoutLeader(snapshot rest.Snapshot) []runner.Finding {
 	f := runner.Finding{
 		Code: fault.PausedWithoutLeader, Layer: runner.LayerReplication, Kind: runner.FaultCause, Broken: true, Certain: true,
 	}
-	return []runner.Finding{f.Cure("there is no leader, and Patroni is paused, so it starts and promotes no server",
-		advice.Say("once the former leader's host is up, or is lost for good, ").Run("resume.yml", "-e", "force=true"))}
+	return []runner.Finding{f.Cure("there is no leader, and Patroni is paused",
+		advice.Say("once the former leader's host is up, or is lost for good, ").Run("resume.yml", "-e", "force=true")).
+		Explain("A paused Patroni starts and promotes no server.")}
 }
 
 // Faults returns the same as Refusals.
@@ -152,7 +153,7 @@ func (g Gate) noStandby(leader string) (what string, cure advice.Advice) {
 		return "synchronous_mode is off, but the inventory enables it", advice.Run("site.yml")
 	}
 	return "there is no synchronous replica, so a commit would wait or could be lost",
-		advice.Say("wait until one has caught up. If a replica has caught up and this persists, ").
+		advice.Say("wait until one has caught up; if a replica has caught up and this persists, ").
 			RunOn(leader, "sudo systemctl reload patroni")
 }
 
@@ -207,7 +208,7 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 // findLeader returns the leader, or else "" and why there is none.
 func (g Gate) findLeader(snapshot rest.Snapshot) (name string, f runner.Finding) {
 	f = breachOn(fault.NoLeader, g.Members...)
-	wait := advice.Say("a failover may be under way; wait and run again")
+	wait := advice.Say("a failover may be under way, so wait and run again")
 	reporters := map[string][]string{}
 	for _, reporter := range slices.Sorted(maps.Keys(snapshot.Clusters)) {
 		leaders := strings.Join(snapshot.Clusters[reporter].Leaders(), " and ")
@@ -218,15 +219,16 @@ func (g Gate) findLeader(snapshot rest.Snapshot) (name string, f runner.Finding)
 		for _, leaders := range slices.Sorted(maps.Keys(reporters)) {
 			texts = append(texts, fmt.Sprintf("%s report %q", strings.Join(reporters[leaders], ", "), leaders))
 		}
-		return "", f.Cure("the members do not agree on the leader ("+strings.Join(texts, "; ")+")", wait)
+		return "", f.Cure("the members do not agree on the leader", wait).Explain("%s.", strings.Join(texts, "; "))
 	}
 	for leaders := range reporters {
 		name = leaders
 	}
 	if name != "" && !slices.Contains(g.Members, name) && !strings.Contains(name, " and ") {
-		extra := describeExtraMember(name)
+		extra := DescribeExtraMember(name)
 		f.Code, f.Object = extra.Code, extra.Object
-		return "", f.Cure(naming.Shown(name)+" is the leader. "+extra.What, extra.Advice)
+		return "", f.Cure(extra.What, extra.Advice).
+			Explain("%s is the leader, but no balancer routes to it.", naming.Shown(name))
 	}
 	if _, ok := snapshot.Nodes[name]; !ok {
 		return "", f.Cure(fmt.Sprintf("there is no single leader (%q)", name), wait)
@@ -242,7 +244,7 @@ func (g Gate) findLeader(snapshot rest.Snapshot) (name string, f runner.Finding)
 
 // Quiet returns refusals if someone else has paused Patroni or scheduled a switchover.
 func Quiet(cluster rest.Cluster) []string {
-	return observe.ListTexts(whyNotQuiet(cluster, advice.Say("wait for it, or "+CancelAdvice("", "switchover"))))
+	return observe.ListTexts(whyNotQuiet(cluster, advice.Say("wait for it, or, "+CancelAdvice("", "switchover"))))
 }
 
 func whyNotQuiet(cluster rest.Cluster, cancel advice.Advice) (findings []runner.Finding) {
@@ -266,7 +268,7 @@ const Patronictl = "sudo patronictl -c /etc/patroni/config.yml"
 
 // CancelAdvice says how to cancel a cluster's scheduled "switchover" or "restart".
 func CancelAdvice(cluster, what string) string {
-	return "run `" + formatCancel(cluster, what) + "` there to cancel it"
+	return "to cancel it, run `" + formatCancel(cluster, what) + "`"
 }
 
 func formatCancel(cluster, what string) string {
@@ -274,7 +276,7 @@ func formatCancel(cluster, what string) string {
 }
 
 func adviseCancel(host, cluster, what string) advice.Advice {
-	return advice.Say("wait for it, or ").RunOn(host, formatCancel(cluster, what)).Say(" to cancel it")
+	return advice.Say("wait for it, or, to cancel it, ").RunOn(host, formatCancel(cluster, what))
 }
 
 func (g Gate) entryFindings(m rest.Member, cluster string) (findings []runner.Finding) {
@@ -293,7 +295,7 @@ func (g Gate) entryFindings(m rest.Member, cluster string) (findings []runner.Fi
 			f.Code, f.Object = fault.MemberSettingDiffers, m.Name+"/"+tag
 			findings = append(findings, f.Cure(fmt.Sprintf("%s has the tag %s: %v, but the inventory specifies %v", m.Name, tag,
 				rest.On(m.Tags[tag]), rest.On(wanted[tag])),
-				advice.Say("it may be left over from an interrupted maintenance; ").Run("site.yml")))
+				advice.Run("site.yml")).Explain("The tag may be left over from an interrupted maintenance."))
 		}
 	}
 	return findings
@@ -322,18 +324,20 @@ func describeBehind(f runner.Finding, subject string, m, leader rest.Member, sen
 }
 
 // ExtraMember returns the message for a member that is missing from the inventory.
-func ExtraMember(name string) string { return describeExtraMember(name).Text }
+func ExtraMember(name string) string { return DescribeExtraMember(name).Text }
 
-func describeExtraMember(name string) runner.Finding {
+// DescribeExtraMember returns the finding for a member that the inventory lacks.
+func DescribeExtraMember(name string) runner.Finding {
 	f := runner.Finding{Code: fault.UnknownMember, Object: naming.Handle(name), Hosts: []string{name}}
-	what := naming.Shown(name) + " is a member of the cluster, but the inventory does not have it in the group postgres"
-	return f.Cure(what, advice.Say("it can become the leader, but no balancer would route to it. Add it back to the "+
-		"inventory, or remove it from the cluster: ").Command("remove-node.yml", "-e", "host="+naming.Handle(name)))
+	cure := advice.Say("add it back to the inventory; or, to remove it from the cluster, ").
+		Run("remove-node.yml", "-e", "host="+naming.Handle(name))
+	return f.Cure(naming.Shown(name)+" is a member of the cluster, but the inventory does not have it", cure).
+		Explain("It is not in the group postgres. It can become the leader, but no balancer would route to it.")
 }
 
 // Refuse refuses unless the snapshot meets all of g's health conditions.
 func (g Gate) Refuse(snapshot rest.Snapshot) error {
-	err := Refuse(g.Refusals(snapshot))
+	err := RefuseFindings(g.Findings(snapshot))
 	for _, cause := range snapshot.Silent {
 		if err != nil && modules.HostGone(cause) {
 			return &goneError{err, cause}
@@ -372,9 +376,9 @@ func (g Gate) unreachableFindings(snapshot rest.Snapshot) (findings []runner.Fin
 	if len(silent) > 0 {
 		f := breachOn(fault.PatroniUnreachable, silent...)
 		f.Object = strings.Join(silent, ", ")
-		findings = append(findings, f.Cure(
-			fmt.Sprintf("the REST API of %s does not respond (%v)", f.Object, snapshot.Silent[silent[0]]),
-			advice.Say("start the host if it is down, then ").Run("site.yml")))
+		findings = append(findings, f.Cure("the REST API of "+f.Object+" does not respond",
+			advice.Say("start the host if it is down, then ").Run("site.yml")).
+			Explain("The request failed: %v.", snapshot.Silent[silent[0]]))
 	}
 	if len(apart) > 0 {
 		f := breachOn(fault.EtcdUnreachable, g.Members...)

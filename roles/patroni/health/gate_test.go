@@ -74,9 +74,10 @@ func TestGates(t *testing.T) {
 		refusal string
 	}{
 		{"healthy", g, healthyScene(), ""},
-		{"silent", g, silent, "the REST API of db3 does not respond (connection refused)"},
-		{"one is silent, one without etcd", g, alone, "the REST API of db3 does not respond (connection refused): " +
-			"start the host if it is down, then run `pgrun site.yml`; Patroni on db2 cannot read etcd"},
+		{"silent", g, silent, "the REST API of db3 does not respond: The request failed: connection refused"},
+		{"one is silent, one without etcd", g, alone,
+			"the REST API of db3 does not respond: The request failed: connection refused: " +
+				"start the host if it is down, then run `pgrun site.yml`; Patroni on db2 cannot read etcd"},
 		{"paused", g, healthyScene().withCluster("db1", func(c *rest.Cluster) { c.Pause = true }), "Patroni is paused"},
 		{"scheduled", g, healthyScene().withCluster("db1", func(c *rest.Cluster) { c.Switchover = []byte(`{"at":"soon"}`) }),
 			"a switchover is scheduled"},
@@ -84,7 +85,7 @@ func TestGates(t *testing.T) {
 			"scheduled with its time", g, healthyScene().withCluster("db1", func(c *rest.Cluster) {
 				c.Switchover = []byte(`{"at":"2026-11-22T03:00:00+00:00","from":"db1","to":"db2"}`)
 			}),
-			"a switchover from db1 to db2 is scheduled for 2026-11-22T03:00:00+00:00: wait for it, or run " +
+			"a switchover from db1 to db2 is scheduled for 2026-11-22T03:00:00+00:00: wait for it, or, to cancel it, run " +
 				"`sudo patronictl -c /etc/patroni/config.yml flush",
 		},
 		{"starts, and etcd has it as it was", g, healthyScene().withNode("db3", func(n *rest.Node) { n.State = "starting" }),
@@ -113,7 +114,7 @@ func TestGates(t *testing.T) {
 		{"an extra member", Gate{Members: []string{"db1", "db2"}}, healthyScene(),
 			"db3 is a member of the cluster, but the inventory does not have it"},
 		{"an extra member leads", Gate{Members: []string{"db2", "db3"}}, withUnreachable(healthyScene(), "db1"),
-			"db1 is the leader. db1 is a member of the cluster, but the inventory does not have it"},
+			"db1 is a member of the cluster, but the inventory does not have it: db1 is the leader"},
 		{"no synchronous standby", Gate{Members: g.Members, Synchronous: true}, healthyScene(),
 			"there is no synchronous replica"},
 		{"synchronous standby", Gate{Members: g.Members, Synchronous: true}, healthyScene().withMember("db2",

@@ -57,11 +57,12 @@ func FindMixedVersions(snapshot rest.Snapshot) (findings []runner.Finding) {
 	for _, name := range names {
 		n, first := snapshot.Nodes[name], snapshot.Nodes[names[0]]
 		if n.ServerVersion != first.ServerVersion || n.Patroni.Version != first.Patroni.Version {
-			what := fmt.Sprintf("%s runs PostgreSQL %s under Patroni %s, but %s runs %s under %s",
+			detail := fmt.Sprintf("%s runs PostgreSQL %s under Patroni %s, but %s runs %s under %s.",
 				names[0], rest.VersionText(first.ServerVersion), first.Patroni.Version,
 				name, rest.VersionText(n.ServerVersion), n.Patroni.Version)
 			f := runner.Finding{Code: fault.VersionsDiffer, Object: name}
-			findings = append(findings, f.Cure(what, advice.Run("rolling-upgrade.yml").Say(" again")))
+			f = f.Cure(names[0]+" and "+name+" run different versions", advice.Run("rolling-upgrade.yml"))
+			findings = append(findings, f.Explain("%s", detail))
 		}
 	}
 	return findings
@@ -121,5 +122,5 @@ func LeaderComesFirst(leader string, lower []string) error {
 	return runner.Refusing("the leader %s still runs with a higher value than etcd has for %s", leader,
 		strings.Join(lower, ", ")).
 		Because("a replica cannot have a lower value than its leader").
-		Next("run `pgrun restart.yml` on all database hosts first, which restarts the leader before the replicas")
+		Next("to restart the leader before the replicas, include all database hosts, and run `pgrun restart.yml`")
 }

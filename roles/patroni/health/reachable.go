@@ -31,9 +31,11 @@ func (s Successor) refuseUnreachable(what string, replicas []rest.Member) error 
 	for _, m := range replicas {
 		reasons = append(reasons, m.Name+" "+s.explainUnreachable(m.Name))
 	}
-	return runner.Refusing("%s: %s", what, strings.Join(reasons, "; ")).
-		Because("afterwards, clients could not write through such a balancer, or no replica could follow").
-		Next("check the network and the firewalls between these hosts, and run site.yml if the balancer lacks the member").
+	return runner.Refusing("%s", what).
+		Because("%s. Afterwards, clients could not write through such a balancer, or no replica could follow",
+			strings.Join(reasons, "; ")).
+		Next("check the network and the firewalls between these hosts").
+		Next("if the balancer lacks the member, run `pgrun site.yml`").
 		Next("then run the same command again")
 }
 

@@ -3,6 +3,9 @@ package health
 import (
 	"fmt"
 
+	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/roles/internal/observe"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -18,31 +21,36 @@ type Removal struct {
 
 // Refusals returns why a host cannot be removed now. Another member being down is no reason, so that two dead members
 // can be removed one after the other.
-func (d Removal) Refusals() []string {
+func (d Removal) Refusals() []string { return observe.ListTexts(d.Findings()) }
+
+// Findings is Refusals with each reason apart from its advice.
+func (d Removal) Findings() []runner.Finding {
+	f, status := runner.Finding{Code: fault.Other}, advice.Say("see ").Command("status")
 	if len(d.Stay) == 0 {
-		return []string{d.Departing + " is the only database host of the cluster"}
+		return []runner.Finding{f.With(d.Departing + " is the only database host of the cluster")}
 	}
 	cluster, ok := d.Cluster()
 	if !ok {
-		return []string{"the REST API does not respond on any remaining host: `pgrun status` names the cause"}
+		return []runner.Finding{f.Cure("the REST API does not respond on any remaining host", status)}
 	}
-	refusals, departing := Quiet(cluster), naming.Shown(d.Departing)
+	refusals := whyNotQuiet(cluster, advice.Say("wait for it, or, "+CancelAdvice("", "switchover")))
+	departing := naming.Shown(d.Departing)
 	leader := cluster.Leader()
 	if leader == "" {
-		return append(refusals, "there is no leader: wait until one is elected, see `pgrun status`")
+		return append(refusals, f.Cure("there is no leader", advice.Say("wait until one is elected; ").Add(status)))
 	}
 	standbys, after := d.countReplicas(cluster)
 	if leader == d.Departing && standbys == 0 {
-		refusals = append(refusals, departing+" is the leader, and no replica could take over: a replica must be "+
-			"streaming and caught up")
+		refusals = append(refusals, f.With(departing+" is the leader, and no replica could take over").
+			Explain("A replica must be streaming and caught up."))
 	}
 	if leader == d.Departing {
 		after--
 	}
 	if d.Strict > max(after, 0) {
-		refusals = append(refusals, fmt.Sprintf("without %s there are %d replicas that can be synchronous, but "+
-			"patroni.synchronous_mode_strict stops all commits with fewer than %d: add a replica, or turn "+
-			"synchronous_mode_strict off", departing, max(after, 0), d.Strict))
+		what := fmt.Sprintf("without %s there are %d replicas that can be synchronous", departing, max(after, 0))
+		refusals = append(refusals, f.Cure(what, advice.Say("add a replica, or turn synchronous_mode_strict off")).
+			Explain("patroni.synchronous_mode_strict stops all commits with fewer than %d.", d.Strict))
 	}
 	return refusals
 }

@@ -44,9 +44,9 @@ func (s Successor) Choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, err
 	}
 	for _, name := range names {
 		if why := Outruns(name, snapshot); s.Level && why != "" {
-			return nil, runner.Refusing("%s cannot take over: %s", name, why).
-				Because("a replica pauses WAL replay if this setting is lower than on its leader").
-				Next("run `pgrun restart.yml` on all database hosts first")
+			return nil, runner.Refusing("%s cannot take over", name).
+				Because("%s. A replica pauses WAL replay if this setting is lower than on its leader", why).
+				Next("first include all database hosts, and run `pgrun restart.yml`")
 		}
 	}
 	return names, nil
@@ -68,14 +68,14 @@ func (s Successor) chooseCandidates(c rest.Cluster, snapshot rest.Snapshot) ([]s
 		reasons = append(reasons, m.Name+" "+why)
 		open = open && rest.On(m.Tags["nofailover"])
 		if m.Name == s.Named {
-			return nil, runner.Refuse("%s cannot take over: it %s", m.Name, why)
+			return nil, runner.Refusing("%s cannot take over", m.Name).Because("it %s", why)
 		}
 	}
 	if s.Named != "" {
 		return s.checkNamed(fit, snapshot)
 	}
 	if len(fit) == 0 {
-		return nil, runner.Refusing("there is no replica that could take over (%s)", strings.Join(reasons, "; ")).
+		return nil, runner.Refusing("there is no replica that could take over").Because("%s", strings.Join(reasons, "; ")).
 			Next("see `pgrun status`")
 	}
 	return s.bestCandidates(fit, snapshot, open), nil
@@ -142,7 +142,7 @@ func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]stri
 	if i < 0 {
 		return nil, runner.Refusing("%s cannot take over", s.Named).
 			Because("it is not a member in etcd").
-			Next("run site.yml")
+			Next("run `pgrun site.yml`")
 	}
 	m := fit[i]
 	for _, other := range fit {
@@ -152,10 +152,9 @@ func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]stri
 				Because("commits wait for %s and not for this replica", other.Name).
 				Next("choose %s, or wait until Patroni has made %s a synchronous replica", other.Name, m.Name)
 		case s.RestartDue(m, snapshot) && !s.RestartDue(other, snapshot):
-			return nil, runner.Refusing("%s has a restart due, so it would soon be down again, whereas %s needs no restart",
-				m.Name,
-				other.Name).
-				Next("run restart.yml first, or choose %s", other.Name)
+			return nil, runner.Refusing("%s has a restart due", m.Name).
+				Because("it would soon be down again, whereas %s needs no restart", other.Name).
+				Next("first run `pgrun restart.yml`").Next("or choose %s", other.Name)
 		}
 	}
 	return []string{m.Name}, nil

@@ -164,7 +164,7 @@ func (a API) awaitSwitchover(ctx context.Context, r modules.Reader, candidates [
 	for end := time.Now().Add(switchoverDeadline); !a.hasLeaderAmong(ctx, r, candidates); {
 		if time.Now().After(end) {
 			return modules.Hint(fmt.Errorf("%w; it had accepted the switchover, and may still complete it", last),
-				"see `pgrun status` before you try again")
+				"before you try again, see `pgrun status`")
 		}
 		if err := modules.Pause(ctx, switchoverPause); err != nil {
 			return err

@@ -58,8 +58,8 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 		t.SkipQuietly(ctx, "watchdog", why)
 		configured, err := modules.Lookup(ctx, t, conf.Path)
 		if err == nil && configured == nil { // warn only on the first run
-			t.Warn("nothing stops a leader whose Patroni hangs, since it has no watchdog: %s (see the patroni.watchdog option)",
-				why)
+			t.Warn("this host has no watchdog (%s). If Patroni hangs on the leader, PostgreSQL keeps accepting "+
+				"writes after a failover. See the patroni.watchdog option", why)
 		}
 		return err
 	}
@@ -151,7 +151,7 @@ func (a Asked) findDevice(ctx context.Context, o *runner.Observer) (from deviceS
 	case device != nil && loaded == nil:
 		return hardware, "", nil
 	case o.Facts.Container:
-		return none, "a container has none", nil
+		return none, "containers have no such device", nil
 	}
 	if _, err := o.Query(ctx, modules.Command{Argv: []string{"modinfo", "softdog"}}); err != nil {
 		return none, "there is no " + a.Device + ", and no module softdog for its kernel", nil
@@ -198,7 +198,7 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() b
 	}
 	return runner.Refusing("patroni.watchdog is \"required\", but the leader %s runs without a watchdog", o.Host.Name).
 		Because("Patroni would step down at once").
-		Next("set patroni.watchdog to \"automatic\" and run site.yml").
+		Next("set patroni.watchdog to \"automatic\" and run `pgrun site.yml`").
 		Next("when site.yml no longer warns about the watchdog, set patroni.watchdog to \"required\"")
 }
 
@@ -222,8 +222,8 @@ func (a Asked) Verify(ctx context.Context, t *runner.Target, timeout time.Durati
 		}
 	}
 	if !armed {
-		t.Warn("the leader %s runs without its watchdog: Patroni has not opened %s. Another program may be using it "+
-			"(systemd's RuntimeWatchdogSec, for example); %s. Patroni tries again at the next leader change",
+		t.Warn("the leader %s runs without its watchdog. Patroni has not opened %s. Another program may be using it "+
+			"(systemd's RuntimeWatchdogSec, for example). Patroni %s. Patroni tries again at the next leader change",
 			t.Host.Name, a.Device, quoteRefusal(ctx, t))
 	}
 	return nil
@@ -235,7 +235,7 @@ var refusalLine = regexp.MustCompile(`^(WARNING|ERROR): .*(?i:watchdog)`)
 func quoteRefusal(ctx context.Context, r modules.Reader) string {
 	found := journal.Matching(journal.Read(ctx, r, conf.Unit, time.Time{}), refusalLine, 1)
 	if len(found) == 0 {
-		return "it has logged no reason"
+		return "has logged no reason"
 	}
-	return "it logged: " + journal.Clean(found[0])
+	return "logged: " + journal.Clean(found[0])
 }

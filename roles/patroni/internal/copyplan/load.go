@@ -79,7 +79,7 @@ func (l Load) DescribeExcess(server string, maxRateMB int) string {
 		return ""
 	}
 	return fmt.Sprintf("a copy of %s takes about %s at %s, in which %s writes about %s of WAL. That outlasts %s. "+
-		"Raise that for the copy if the WAL's disk has room, or copy at a quieter time", gauge.Bytes.Format(l.Size),
+		"Raise the limit for the copy if the WAL's disk has room, or copy at a quieter time", gauge.Bytes.Format(l.Size),
 		gauge.FormatDuration(time.Duration(seconds)*time.Second), gauge.Bytes.FormatRate(rate), server,
 		gauge.Bytes.Format(written), strings.Join(limits, "; and "))
 }

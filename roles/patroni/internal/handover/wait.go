@@ -179,8 +179,8 @@ func (t *trend) refuseUnlessShrinking(ctx context.Context) error {
 	formatRate := func(amount int64) string {
 		return t.now.Unit.FormatRate(float64(max(amount, 0)) / max(time.Since(from.at), time.Second).Seconds())
 	}
-	return runner.Refusing("the %s does not shrink (%s; %s are done while %s are added)", t.now.What, t.now.Amount(),
-		formatRate(t.now.Done-from.Done), formatRate(t.now.Total-from.Total)).
-		Because("%s", cmp.Or(t.Harm, "clients would wait for it")).
-		Next("%s", cmp.Or(t.Advice, "see `pgrun status`, or run this again when clients write less"))
+	return runner.Refusing("the %s does not shrink", t.now.What).
+		Because("%s. It is %s, and %s are done while %s are added", cmp.Or(t.Harm, "clients would wait for it"),
+			t.now.Amount(), formatRate(t.now.Done-from.Done), formatRate(t.now.Total-from.Total)).
+		Next("%s", cmp.Or(t.Advice, "see `pgrun status`; or run this again when clients write less"))
 }

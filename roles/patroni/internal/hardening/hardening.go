@@ -82,8 +82,8 @@ func Ensure(ctx context.Context, t *runner.Target) error {
 	if profile == nil {
 		return err
 	}
-	t.Warn("without cluster.hardening, pgrun does not give the schema public back to every role: " +
-		"`GRANT USAGE ON SCHEMA public TO PUBLIC` does, in each database")
+	t.Warn("without cluster.hardening, pgrun does not give the schema public back to every role. " +
+		"To do that, connect to each database, and run `GRANT USAGE ON SCHEMA public TO PUBLIC`")
 	// The ACL stays until the next boot, or for good if postgres.parameters keeps the socket closed.
 	steps := append(socketSteps(t.View), logModeStep(t.View), modules.File{Path: ProfilePath, Absent: true})
 	return t.Ensure(ctx, steps...)

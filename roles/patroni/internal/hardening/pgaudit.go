@@ -35,9 +35,9 @@ func RefuseUnloading(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 		if isCreated {
-			return runner.Refusing("the database %s has the extension pgaudit, whose library would no longer be loaded", name).
+			return runner.Refusing("the database %q has the extension pgaudit, whose library would no longer be loaded", name).
 				Because("all DDL would fail there").
-				Next("run `DROP EXTENSION pgaudit` in each database that has it, and take it out of the inventory").
+				Next("remove pgaudit from the inventory, and in each database that has it, run `DROP EXTENSION pgaudit`").
 				Next("or add pgaudit to shared_preload_libraries, and its package to postgres.packages")
 		}
 	}

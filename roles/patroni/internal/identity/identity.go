@@ -25,26 +25,28 @@ type Identity struct {
 }
 
 const (
-	stopAll = "`systemctl stop patroni` on all hosts of the group postgres, the leader last, and then "
-	moveAll = "or, to change the port, plan an outage: " + stopAll + "run site.yml on all hosts"
+	stopAll = "on all hosts of the group postgres, the leader last, run `systemctl stop patroni`; " +
+		"then run site.yml on all hosts"
+	moveAll = "or, to change the port, plan an outage, and " + stopAll
 )
 
 // Compare returns a refusal for the first difference that cannot safely be applied to a running member.
 func Compare(observed, wanted Identity) error {
 	switch changes := describeChanges(observed, wanted); {
 	case changes != "":
-		return runner.Refusing("Patroni runs here with an identity that differs from the inventory's: %s", changes).
-			Because("at its next start it would be a different member, or would not find its data").
+		return runner.Refusing("Patroni runs here with an identity that differs from the inventory's").
+			Because("%s. At its next start it would be a different member, or would not find its data", changes).
 			Next("revert the change").
-			Next("or, if the change is intended: switch over if this host is the leader, run `systemctl stop patroni` here, " +
-				"move any affected data, and run again")
+			Next("or, if the change is intended, switch over if this host is the leader, and run "+
+				"`systemctl stop patroni` on %s", wanted.Name).
+			Next("then move any affected data, and run again")
 	case len(observed.EtcdHosts) > 0 && !shareAddress(observed.EtcdHosts, wanted.EtcdHosts):
 		return runner.Refusing("Patroni runs here with the etcd hosts %s, but none of them is left in the group etcd",
 			strings.Join(observed.EtcdHosts, ", ")).
 			Because("a different etcd has no leader key, so a member that restarts would become a second leader").
-			Next("add these hosts back to the group, alongside the new ones, and run site.yml").
-			Next("remove the old hosts from etcd one at a time: `pgrun remove-node.yml -t etcd -e host=NAME`").
-			Next("or, if it is the same etcd at another address, run " + stopAll + "site.yml on all hosts")
+			Next("add these hosts back to the group, alongside the new ones, and run `pgrun site.yml`").
+			Next("remove the old hosts from etcd one at a time, with `pgrun remove-node.yml -t etcd -e host=NAME`").
+			Next("or, if it is the same etcd at another address, " + stopAll)
 	case hasChanged(observed.RestPort, wanted.RestPort):
 		return runner.Refusing("Patroni's REST API listens here on port %d, but patroni.rest_port is %d", observed.RestPort,
 			wanted.RestPort).
@@ -55,7 +57,7 @@ func Compare(observed, wanted Identity) error {
 			wanted.Address).
 			Because("the other members would no longer accept connections from %s", observed.Address).
 			Next("restore the old address").
-			Next("or, to move the host, run `systemctl stop patroni` on it first")
+			Next("or, to move the host, first run `systemctl stop patroni` on %s", wanted.Name)
 	case hasChanged(observed.Rest.Scheme, wanted.Rest.Scheme):
 		return runner.Refusing("Patroni of %s listens at %s, which does not match pki.members", wanted.Name, observed.Rest).
 			Because("an existing cluster cannot turn TLS between its members on or off").

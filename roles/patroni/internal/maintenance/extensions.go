@@ -64,8 +64,8 @@ func checkPackage(ctx context.Context, h modules.Host, t *runner.Target, name st
 	}
 	return runner.Refusing("%s %s lacks files that a database needs: %s", name, offer.Candidate, census.List(needed)).
 		Because("queries would fail until the extension is updated, and an extension cannot be updated on a replica").
-		Next("in a maintenance window, run `apt-get install --allow-change-held-packages %s` on all members, and then run "+
-			"ALTER EXTENSION ... UPDATE in each database, as the first command of `psql -X`", name).
+		Next("in a maintenance window, on all members, run `apt-get install --allow-change-held-packages %s`", name).
+		Next("then execute ALTER EXTENSION ... UPDATE in each database, as the first command of psql -X").
 		Next("or, to keep the installed version, remove the package from postgres.packages for this run")
 }
 

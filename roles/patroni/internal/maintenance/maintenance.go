@@ -182,7 +182,7 @@ func (w Work) checkWritable(ctx context.Context, t *runner.Target) error {
 			return modules.Hint(health.Refuse(failed), virtualIPAdvice)
 		}
 		return modules.Hint(health.Refuse(failed),
-			"run site.yml: it starts HAProxy, creates the role %s and allows it to log in; if that does not help, "+
+			"to start HAProxy and let the role %s log in, run `pgrun site.yml`; if that does not help, "+
 				"see the statistics page of HAProxy and `pgrun status`", postgres.Probe)
 	}))
 }
@@ -215,10 +215,11 @@ func (x *transaction) refuseIfLong(host string, maxSeconds int) error {
 	if x == nil || x.Seconds <= float64(maxSeconds) {
 		return nil
 	}
-	return runner.Refusing("on %s a transaction of %s in %s (pid %d, %s) has been open for %.0f s, but the limit is %d s",
-		host, x.User, x.Database, x.PID, x.State, x.Seconds, maxSeconds).
-		Next("wait for it, terminate it, or let this run terminate it with -e '{patroni: {longest_transaction: %.0f}}'",
-			x.Seconds+600)
+	return runner.Refusing("a transaction on %s has been open for %.0f s, but the limit is %d s", host, x.Seconds,
+		maxSeconds).
+		Because("it belongs to role %q in database %q (pid %d, %s)", x.User, x.Database, x.PID, x.State).
+		Next("wait for the transaction, or terminate it").
+		Next("or let this run terminate it with -e '{patroni: {longest_transaction: %.0f}}'", x.Seconds+600)
 }
 
 // verifyUpgrade checks that there is one leader, that all members run the installed version, and that no restart is
@@ -306,7 +307,7 @@ func proveUnlessFull(ctx context.Context, t *runner.Target, p *probe.Probe) erro
 			return explain(failed)
 		}
 		why := strings.Join(reasons, "; ")
-		t.Warn("not checked: whether a new client can write (%s); run site.yml again when connections are free", why)
+		t.Warn("not checked: whether a new client can write (%s). When connections are free, run `pgrun site.yml`", why)
 		return &modules.LeftError{Why: why + "; " + strings.Join(failed, "; ")}
 	}))
 	if err != nil {
@@ -338,9 +339,9 @@ func explainFailedWrites(p *probe.Probe) func(failed []string) error {
 }
 
 const virtualIPAdvice = "each balancer works at its own address, and only the virtual IP does not. Most clouds do " +
-	"not route one: there, remove the section keepalived or pacemaker from the inventory, and run `pgrun site.yml`. " +
-	"Clients then name all balancers, or use the cloud's load balancer. Elsewhere, check that the address is a free " +
-	"one of the balancers' network, and see `pgrun status`"
+	"not route one; in a cloud, let clients name all balancers or use the cloud's load balancer, remove the section " +
+	"keepalived or pacemaker from the inventory, and run `pgrun site.yml`; elsewhere, check that the address is " +
+	"unused in the balancers' network, and see `pgrun status`"
 
 func isVirtualIPUnreachable(p *probe.Probe, failed []string) bool {
 	return p.HasOnlyVirtualIPFailed() && slices.ContainsFunc(failed, unreachableError.MatchString)
@@ -363,7 +364,7 @@ func isLoginDenied(why string) bool {
 func WhereToLook(why string) string {
 	var list []string
 	if isLoginDenied(why) {
-		list = append(list, "see pg_hba.conf and the role "+postgres.Probe+" on the leader: "+
+		list = append(list, "see pg_hba.conf and the role "+postgres.Probe+" on the leader, since "+
 			"the server was reached but rejected the login")
 	}
 	if unreachableError.MatchString(why) {

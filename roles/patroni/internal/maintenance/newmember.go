@@ -103,7 +103,7 @@ func findMissingFiles(ctx context.Context, t *runner.Target) (leader consult.Ans
 	if at < 0 {
 		for _, a := range answers {
 			if a.Unknown != "" { // no refusal: this run may be the one that repairs the cluster
-				t.Warn("cannot check that %s has the libraries that the databases need: %s: %s", t.Host.Name, a.Host,
+				t.Warn("cannot check that %s has the libraries that the databases need (%s: %s)", t.Host.Name, a.Host,
 					a.Unknown)
 			}
 		}
@@ -136,12 +136,13 @@ func explainMissingFiles(ctx context.Context, t *runner.Target, leader consult.A
 		return refusal.
 			Next("%s has another version of %s, so give %s a source with that version; %s", leader.Host,
 				strings.Join(differing, " and "), t.Host.Name, source).
-			Next("then run `sudo apt-get remove --allow-change-held-packages %s` on %s, and site.yml again",
+			Next("then run `sudo apt-get remove --allow-change-held-packages %s` on %s",
 				strings.Join(differing, " "), t.Host.Name).
+			Next("then run `pgrun site.yml`").
 			Next("or, if a file comes from no package, copy it from %s", leader.Host)
 	}
 	for _, file := range missing[:min(len(missing), maxAdvisedFiles)] {
 		refusal = refusal.Next("%s", leader.Facts[file])
 	}
-	return refusal.Next("copy from %s what comes from no package; then run site.yml again", leader.Host)
+	return refusal.Next("copy from %s what comes from no package", leader.Host).Next("then run `pgrun site.yml`")
 }

@@ -58,8 +58,8 @@ func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error 
 		}
 		err := t.Ensure(ctx, w.Kit(t).SetPause(wanted), w.Kit(t).UntilPauseIs(until, wanted, noteSilent))
 		if err == nil && len(unreachable) > 0 && !t.Check {
-			t.Warn("the change was not confirmed by %s, because the REST API there does not respond: if Patroni is running "+
-				"there, it reads the change when it reaches etcd; see `pgrun status`", strings.Join(unreachable, ", "))
+			t.Warn("the change was not confirmed by %s, because the REST API there does not respond. If Patroni is running "+
+				"there, it reads the change when it reaches etcd. See `pgrun status`", strings.Join(unreachable, ", "))
 		}
 		return err
 	}
@@ -95,8 +95,9 @@ func (w Work) findResumeRisks(ctx context.Context, o *runner.Observer) (risks ov
 	if err := checkLeftOutMembers(ctx, o, snapshot, &risks); err != nil {
 		return risks, err
 	}
-	risks.Add(o, override.Force(), runner.Refusing("%s; Patroni would fail over as soon as it is resumed", why).
-		Because("the commits that the new leader has not received are lost, and so are the rows of unlogged tables").
+	risks.Add(o, override.Force(), runner.Refusing("Patroni would fail over as soon as it is resumed").
+		Because("%s. The commits that the new leader has not received are lost, and so are the rows of unlogged tables",
+			why).
 		Next("start the leader first"))
 	return risks, nil
 }
@@ -199,6 +200,7 @@ func isListening(ctx context.Context, r modules.Reader, p runner.Peer) bool {
 func refuseSecondPrimary(host, finding string) error {
 	return runner.Refusing("PostgreSQL on %s %s", host, finding).
 		Because("a replica would become a second primary as soon as Patroni is resumed").
-		Next("run `sudo systemctl start patroni` on %s, and see that it reaches etcd; then run this again", host).
+		Next("run `sudo systemctl start patroni` on %s", host).
+		Next("then check that Patroni reaches etcd, and run this again").
 		Next("or stop PostgreSQL there, to let a replica take over")
 }

@@ -32,7 +32,9 @@ func TestOutageOfAReboot(t *testing.T) {
 		}
 		cluster.Members[0].Role = "leader"
 		o := &runner.Observer{View: runner.Registry{}.View("", "main", peers[c.host], runner.NewPeers(peers), nil, nil)}
-		if why := explainOutage(o, cluster, c.required); (why != "") != c.outage {
+		var w Work
+		w.StrictReplicas = c.required
+		if why := w.explainOutage(o, cluster); (why != "") != c.outage {
 			t.Errorf("%+v: %q", c, why)
 		}
 	}

@@ -82,7 +82,7 @@ func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, ch
 		return false, nil
 	}
 	t.Skip(ctx, "restart PostgreSQL", why)
-	t.Warn("%s: the leader was not restarted; run `pgrun restart.yml` on all database hosts", why)
+	t.Warn("%s. The leader was not restarted. Include all database hosts, and run `pgrun restart.yml`", why)
 	return true, nil
 }
 

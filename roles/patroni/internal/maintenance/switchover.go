@@ -23,8 +23,8 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if to := o.Given["to"]; slices.Contains(rest.Delayed(o.View), to) {
 		return "", runner.Refusing("%s cannot take over", to).
 			Because("it is a delayed replica").
-			Next("choose another host, or remove patroni.recovery_min_apply_delay from the delayed replica and run " +
-				"site.yml first")
+			Next("choose another host").
+			Next("or first remove patroni.recovery_min_apply_delay from the delayed replica, and run `pgrun site.yml`")
 	}
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	leader := c.Leader()
@@ -47,8 +47,8 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 			Next("see `pgrun status`")
 	case slices.Contains(o.Failed, leader): // that is reported already, with its own exit code
 	case slices.Contains(o.LeftOut, leader):
-		return "", runner.Refuse("%s is the leader but is not in this run (%s), and a switchover must run on the leader",
-			leader, o.ExplainLeftOut(leader))
+		return "", runner.Refusing("%s is the leader but is not in this run (%s)", leader, o.ExplainLeftOut(leader)).
+			Because("a switchover must run on the leader")
 	}
 	return "", nil
 }
@@ -250,7 +250,7 @@ func (w Work) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
 	return runner.Refusing("%s is the leader and has logical slots that are not permanent: %s", o.Host.Name,
 		strings.Join(names, ", ")).
 		Because("they would be lost, and their clients would miss changes").
-		Next("to keep them, set `patroni: {slots: {%s}}` and run site.yml", strings.Join(declarations, ", ")).
+		Next("to keep them, set `patroni: {slots: {%s}}` and run `pgrun site.yml`", strings.Join(declarations, ", ")).
 		Next("or, to accept their loss, add -e '{patroni: {lose_slots: [%s]}}'", strings.Join(names, ", "))
 }
 
@@ -262,8 +262,8 @@ func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string)
 		return err
 	}
 	for _, s := range others {
-		t.Warn("the %s slot %s on %s is not permanent, so a switchover loses it: if a client still needs it, add it "+
-			"to patroni.slots; never add that of a removed member", s.Type, s.Name, t.Host.Name)
+		t.Warn("the %s slot %s on %s is not permanent, so a switchover loses it. If a client still needs it, add it "+
+			"to patroni.slots. Never add the slot of a removed member", s.Type, s.Name, t.Host.Name)
 	}
 	if len(permanent) == 0 {
 		return nil

@@ -37,9 +37,8 @@ func Findings(v *runner.View, node rest.Node, invalidated []string) (findings []
 	for _, slot := range invalidated {
 		if owner := findOwner(v, slot); owner != "" && isUpstream(node) {
 			f := runner.Finding{Code: fault.MemberSlotLost, Object: slot, Layer: runner.LayerReplication, Hosts: []string{owner}}
-			findings = append(findings, f.Cure(
-				fmt.Sprintf("the slot %s on %s is invalidated, so it retains no WAL for %s", slot, v.Host.Name, owner),
-				advice.Run("site.yml").Say(", which creates it again")))
+			findings = append(findings, f.Cure(fmt.Sprintf("the slot %s on %s is invalidated", slot, v.Host.Name),
+				advice.Say("to create the slot again, ").Run("site.yml")).Explain("It retains no WAL for %s.", owner))
 		}
 	}
 	return findings

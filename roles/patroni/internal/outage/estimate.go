@@ -78,7 +78,7 @@ func (out *Outage) DescribeWaits() string {
 	if len(out.waits) == 0 {
 		return ""
 	}
-	return "; it first waits for, and is refused unless it shrinks, the " + strings.Join(out.waits, ", and the ")
+	return "; it first waits for the " + strings.Join(out.waits, ", and the ") + ", and is refused unless that shrinks"
 }
 
 // Expected predicts the outage of a "switchover" or "restart" that has been prepared.

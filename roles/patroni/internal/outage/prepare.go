@@ -84,8 +84,8 @@ func adviseForce(o *runner.Observer) string {
 	if to := o.Given["to"]; to != "" {
 		command += " -e to=" + to
 	}
-	return "repair the archive if `pgrun status` shows a fault, or wait until clients write less; or accept a gap in " +
-		"the archive with `" + command + "`"
+	return "repair the archive if it has a fault in `pgrun status`; or wait until clients write less; " +
+		"or, to accept a gap in the archive, run `" + command + "`"
 }
 
 // listArchive returns the archiver's backlog if this host is a primary.

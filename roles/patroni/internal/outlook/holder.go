@@ -106,7 +106,7 @@ func (r *report) checkTransactions() {
 		name, end := r.explainHolder(h)
 		what := "a long transaction on " + r.Host.Name + " may keep vacuum from removing rows"
 		if h.Kind == byPrepared || strings.HasPrefix(h.State, "idle") && !strings.HasPrefix(h.Name, "pg_dump") {
-			r.addFault(runner.Finding{Code: fault.LongTransaction, Object: r.Host.Name}, what, ": "+name, end)
+			r.addFault(runner.Finding{Code: fault.LongTransaction, Object: r.Host.Name}, what, "It is "+name+".", end)
 			return
 		}
 		r.addNote("transaction", what+": "+name)

@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -22,9 +23,13 @@ const (
 	expiryFault = 7 * 24 * time.Hour
 )
 
-func newRefusal(code fault.Code, object string) runner.Finding {
-	return runner.Finding{Code: code, Object: object, Hinders: runner.Writes | runner.Reads}
+func newRefusal(code fault.Code, object, harm string) runner.Finding {
+	return runner.Finding{Code: code, Object: object, Hinders: runner.Writes | runner.Reads, Harm: harm}
 }
+
+func nameRole(name string) string { return `role "` + journal.Clean(name) + `"` }
+
+func nameDatabase(name string) string { return `database "` + journal.Clean(name) + `"` }
 
 // listServiceRoles returns the roles of Patroni, pgrun and the services that it installs.
 func (r *report) listServiceRoles() []string {
@@ -80,10 +85,10 @@ func (r *report) checkLogins() {
 	}
 	for _, wanted := range r.listLogins() {
 		live, exists := r.state.Roles[wanted.Name]
-		why := ""
+		who, why := nameRole(wanted.Name), ""
 		switch {
 		case !exists: // the inventory may be ahead of the cluster
-			r.addNote("login", "the role "+wanted.Name+" does not exist: site.yml creates it")
+			r.addNote("login", who+" does not exist; site.yml creates it")
 		case !live.Login:
 			why = "NOLOGIN"
 		case live.Limit == 0 && !live.Superuser:
@@ -94,8 +99,8 @@ func (r *report) checkLogins() {
 			r.checkPassword(wanted, live)
 		}
 		if why != "" {
-			r.addFault(newRefusal(fault.LoginDenied, wanted.Name), "the role "+wanted.Name+" is refused: it has "+why, "",
-				advice.Say("to let it in, ").Run("site.yml").Say("; or, if it is locked out on purpose, set nologin: true"))
+			r.addFault(newRefusal(fault.LoginDenied, wanted.Name, who+" cannot log in"), who+" has "+why, "",
+				advice.Say("to let it log in, ").Run("site.yml").Say("; or, if it is locked out on purpose, set nologin: true"))
 		}
 	}
 }
@@ -105,28 +110,30 @@ func (r *report) checkServiceRole(name string, live role) {
 		return psql.Run(r.Host, "SET synchronous_commit TO local", "ALTER ROLE "+name+" "+how)
 	}
 	f := runner.Finding{Code: fault.ServiceLoginDenied, Object: name, Layer: runner.LayerDatabase}
-	refused := "the role " + name + ", which the cluster's own services use, is refused: "
+	const refused = "The cluster's own services use this role, and cannot log in."
 	switch {
 	case !live.Login:
-		r.addFault(f, refused+"it has NOLOGIN", "", alter("LOGIN"))
+		r.addFault(f, nameRole(name)+" has NOLOGIN", refused, alter("LOGIN"))
 	case live.isExpiredIn(0):
-		r.addFault(f, refused+"its password expired at "+live.expiry(), "", alter("VALID UNTIL 'infinity'"))
+		r.addFault(f, "the password of "+nameRole(name)+" has expired", "It was valid until "+live.expiry()+". "+refused,
+			alter("VALID UNTIL 'infinity'"))
 	case live.isExpiredIn(expiryNote):
 		r.addExpiring(name, live, live.isExpiredIn(expiryFault), alter("VALID UNTIL 'infinity'"))
 	}
 }
 
 func (r *report) checkPassword(wanted postgres.DatabaseRole, live role) {
-	cure := advice.Say("set a later valid_until for it, or nologin: true if it is no longer needed, and ").Run("site.yml")
+	cure := advice.Say("set a later valid_until in the inventory, or nologin: true if the role is no longer needed, and ").
+		Run("site.yml")
 	if wanted.ValidUntil == "" {
-		cure = advice.Say("unless that is wanted, ").
+		cure = advice.Say("to keep the password valid, ").
 			Add(psql.RunIn(r.Host, "postgres", "ALTER ROLE "+quote.Identifier(wanted.Name)+" VALID UNTIL 'infinity'")).
 			Say("; or ").Add(cure)
 	}
-	switch {
+	switch who := nameRole(wanted.Name); {
 	case live.isExpiredIn(0):
-		r.addFault(newRefusal(fault.PasswordExpired, wanted.Name),
-			"the role "+wanted.Name+" is refused: its password expired at "+live.expiry(), "", cure)
+		r.addFault(newRefusal(fault.PasswordExpired, wanted.Name, who+" cannot log in"),
+			"the password of "+who+" has expired", "It was valid until "+live.expiry()+".", cure)
 	case live.isExpiredIn(expiryNote):
 		// The inventory may give a person access for a few days.
 		isPlanned := wanted.ValidUntil != "" &&
@@ -136,7 +143,7 @@ func (r *report) checkPassword(wanted postgres.DatabaseRole, live role) {
 }
 
 func (r *report) addExpiring(name string, live role, isFault bool, cure advice.Advice) {
-	what := "the password of the role " + name + " expires at " + live.expiry()
+	what := "the password of " + nameRole(name) + " expires at " + live.expiry()
 	if isFault {
 		r.addFault(runner.Finding{Code: fault.PasswordExpiring, Object: name}, what, "", cure)
 	} else {
@@ -161,23 +168,25 @@ const noLimit = "CONNECTION LIMIT -1"
 
 func (r *report) checkDatabases() {
 	for _, name := range r.section.DatabaseNames() {
-		f, refused := newRefusal(fault.DatabaseClosed, name), "clients of the database "+name+" are refused: "
+		who := nameDatabase(name)
+		f := newRefusal(fault.DatabaseClosed, name, "clients of "+who+" are refused")
 		switch live, exists := r.state.findDatabase(name); {
 		case !exists:
-			r.addNote("login", "the database "+name+" does not exist: site.yml creates an empty one")
+			r.addNote("login", who+" does not exist; site.yml creates an empty one")
 		case live.isInvalid():
-			r.addFault(f, refused+"DROP DATABASE has not finished", "",
-				advice.Say("only a backup has its data; for an empty one, drop it again and ").Run("site.yml"))
+			r.addFault(f, who+" is invalid", "DROP DATABASE has not finished, and only a backup has its data.",
+				advice.Say("for an empty database, drop it again and ").Run("site.yml"))
 		case live.Closed:
-			r.addFault(f, refused+"it allows no connections", "", r.adviseAlterDatabase(name, "ALLOW_CONNECTIONS true"))
+			r.addFault(f, who+" allows no connections", "", r.adviseAlterDatabase(name, "ALLOW_CONNECTIONS true"))
 		case live.Limit == 0:
-			r.addFault(f, refused+"it has a connection limit of 0", "", r.adviseAlterDatabase(name, noLimit))
+			r.addFault(f, who+" has a connection limit of 0", "", r.adviseAlterDatabase(name, noLimit))
 		}
 	}
 	for _, a := range r.state.Denied {
 		grant := "GRANT CONNECT ON DATABASE " + quote.Identifier(a.Database) + " TO " + quote.Identifier(a.Role)
-		r.addFault(newRefusal(fault.LoginDenied, a.Role+" in "+a.Database),
-			"the role "+a.Role+" is refused: it lacks the CONNECT privilege on the database "+a.Database, "",
+		who, where := nameRole(a.Role), nameDatabase(a.Database)
+		r.addFault(newRefusal(fault.LoginDenied, a.Role+" in "+a.Database, who+" cannot log in to "+where),
+			who+" lacks the CONNECT privilege on "+where, "",
 			psql.RunIn(r.Host, "postgres", grant).Say("; or, if that is wanted, revoke connect in the database's grants"))
 	}
 }
@@ -185,13 +194,15 @@ func (r *report) checkDatabases() {
 // checkLimits reports the connection limits that are reached on this server. A limit of 1 is meant to be reached: it
 // keeps a job from running twice.
 func (r *report) checkLimits() {
-	const full = "new clients of the %s %s are refused on %s: it has reached its connection limit of %d"
+	addFull := func(code fault.Code, name, who string, limit int, cure advice.Advice) {
+		r.addFault(newRefusal(code, name, "new clients of "+who+" are refused"),
+			fmt.Sprintf("%s has reached its connection limit of %d on %s", who, limit, r.Host.Name), "", cure)
+	}
 	for _, wanted := range r.listLogins() {
 		if live := r.state.Roles[wanted.Name]; live.Limit > 1 && live.Sessions >= live.Limit && !live.Superuser {
 			cure := psql.Sessions{Server: r.Host, Role: wanted.Name}.AdviseEnd().
 				Say("; or set a higher connection_limit for the role, and ").Run("site.yml")
-			r.addFault(newRefusal(fault.RoleConnectionLimit, wanted.Name),
-				fmt.Sprintf(full, "role", wanted.Name, r.Host.Name, live.Limit), "", cure)
+			addFull(fault.RoleConnectionLimit, wanted.Name, nameRole(wanted.Name), live.Limit, cure)
 		}
 	}
 	for _, name := range r.section.DatabaseNames() {
@@ -200,8 +211,7 @@ func (r *report) checkLimits() {
 			if r.node.TakesWrites() {
 				cure = r.adviseAlterDatabase(name, noLimit)
 			}
-			r.addFault(newRefusal(fault.DatabaseConnectionLimit, name),
-				fmt.Sprintf(full, "database", name, r.Host.Name, live.Limit), "", cure)
+			addFull(fault.DatabaseConnectionLimit, name, nameDatabase(name), live.Limit, cure)
 		}
 	}
 }

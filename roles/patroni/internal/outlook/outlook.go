@@ -40,8 +40,8 @@ func Report(ctx context.Context, o *runner.Observer, node rest.Node, device watc
 	var err error
 	if r.state, err = query[state](ctx, o, "postgres", readState, r.bindValues()); err != nil {
 		f := runner.Finding{Code: fault.StateUnknown, Object: "catalog", Kind: runner.FaultUnknown}
-		what := "cannot read the roles and databases on " + o.Host.Name + ": " + journal.Clean(err.Error())
-		return []runner.Finding{f.With(what)}, nil
+		f = f.With("cannot read the roles and databases on " + o.Host.Name)
+		return []runner.Finding{f.Explain("The query failed: %s", journal.Clean(err.Error()))}, nil
 	}
 	if node.TakesWrites() { // a replica has the same catalog, perhaps an older one, and cannot change it
 		r.checkWraparound(ctx)
@@ -79,13 +79,13 @@ func query[T state | oldTables | sequence](ctx context.Context, o *runner.Observ
 	return result, err
 }
 
-// addFault adds a cause. The impact quotes what, but not its details.
-func (r *report) addFault(f runner.Finding, what, details string, cure advice.Advice) {
+// addFault adds a cause. detail may be empty.
+func (r *report) addFault(f runner.Finding, what, detail string, cure advice.Advice) {
 	if f.Kind = runner.FaultCause; f.Stops|f.Hinders != 0 {
 		f.Layer = runner.LayerClients
 	}
-	f = f.Cure(what+details, cure)
-	f.What, f.Object = what, journal.Clean(f.Object)
+	f = f.Cure(what, cure).Explain("%s", detail)
+	f.Object = journal.Clean(f.Object)
 	r.findings = append(r.findings, f)
 }
 

@@ -158,10 +158,10 @@ func TestLogins(t *testing.T) {
 	const dated, expires = "roles: [{name: app, valid_until: 2020-01-01}]", `"expires": %d`
 	checkScenarios(t, "roles: [{name: app}]", map[string]scenario{
 		"far":     {state: role("app", expires, inDays(31))},
-		"month":   {state: role("app", expires, inDays(29)), want: "note: .*app expires.*"},
+		"month":   {state: role("app", expires, inDays(29)), want: "note: .*app. expires.*"},
 		"week":    {state: role("app", expires, inDays(6)), want: "password-expiring yes: .*"},
 		"planned": {section: dated, state: role("app", expires, inDays(6)), want: "note: .*"},
-		"expired": {state: role("app", expires, 0), want: "password-expired partly: the role app .*ALTER ROLE.*"},
+		"expired": {state: role("app", expires, 0), want: "password-expired partly: .*role .app. has expired.*ALTER ROLE.*"},
 		"dated":   {section: dated, state: role("app", expires, 0), want: "password-expired .*Z: set a later valid_until.*"},
 		"ldap":    {state: role("app", `"expires": 0, "haspassword": false`)},
 		"group":   {section: "roles: [{name: app, nologin: true}]", state: role("app", `"expires": 0, "login": false`)},
@@ -241,7 +241,7 @@ func TestOwnCertificate(t *testing.T) {
 	checkScenarios(t, "parameters: {ssl_cert_file: own.crt}", map[string]scenario{
 		"renewed later": {state: state, certificate: issue(20)},
 		"expiring":      {state: state, certificate: issue(5), want: "certificate-expiring yes: .*"},
-		"expired":       {state: state, certificate: issue(-1), want: "certificate-expired partly: clients that verify.*"},
+		"expired":       {state: state, certificate: issue(-1), want: "certificate-expired partly: .*own.crt expired.*"},
 		"of pki":        {section: "{}", state: state, certificate: issue(-1)},
 	})
 }

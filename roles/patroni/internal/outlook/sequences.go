@@ -83,13 +83,14 @@ func (r *report) checkSequence(database string, s sequence) {
 	}
 	f := runner.Finding{Code: fault.SequenceExhaustion, Object: name}
 	if s.Used >= 1 {
-		f.Hinders, what = runner.Writes, "inserts that need the sequence "+name+" fail: it has no numbers left"
+		f.Hinders, f.Harm = runner.Writes, "inserts that need the sequence "+name+" fail"
+		what = "the sequence " + name + " has no numbers left"
 	}
 	// No command for the superuser: a rewrite calls functions that the owner has written.
 	widen := journal.Clean("ALTER SEQUENCE " + s.Name + " AS bigint NO MAXVALUE")
 	if s.Table != "" {
 		widen = journal.Clean("ALTER TABLE "+s.Table+" ALTER "+s.Column+" TYPE bigint") + "; " + widen
 	}
-	r.addFault(f, what, "", advice.Say("have its owner change it and all columns with its numbers to bigint, "+
-		"which locks and rewrites their tables: "+widen))
+	r.addFault(f, what, "A change of a column's type locks and rewrites its table.",
+		advice.Say("have the owner change the sequence and all columns with its numbers to bigint: "+widen))
 }

@@ -33,10 +33,10 @@ func (r *report) checkChecksums() {
 		return
 	}
 	last := time.Unix(r.state.Checksums.Last, 0)
-	what := fmt.Sprintf("PostgreSQL on %s has read damaged pages (checksum failures: %d, the last at %s)", r.Host.Name,
-		r.state.Checksums.Failures, formatTime(last))
+	what := "PostgreSQL on " + r.Host.Name + " has read damaged pages"
+	count := fmt.Sprintf("checksum failures: %d, the last at %s", r.state.Checksums.Failures, formatTime(last))
 	if time.Since(last) > checksumFaultTime {
-		r.addNote("checksums", what)
+		r.addNote("checksums", what+" ("+count+")")
 		return
 	}
 	cure := advice.Say("keep all backups, and check its disk and memory; ")
@@ -44,11 +44,12 @@ func (r *report) checkChecksums() {
 	case len(member.Names(r.View)) == 1:
 		cure = cure.Say("only a backup has the pages")
 	case r.node.HoldsLock():
-		cure = cure.Say("if the other members are intact, ").Run("switchover.yml").Say(", then ").Add(reinit)
+		cure = cure.Say("if the other members are intact, ").Run("switchover.yml").Say("; then ").Add(reinit)
 	default:
 		cure = cure.Say("if the leader is intact, ").Add(reinit)
 	}
-	r.addFault(runner.Finding{Code: fault.ChecksumFailures, Object: r.Host.Name}, what, "", cure)
+	r.addFault(runner.Finding{Code: fault.ChecksumFailures, Object: r.Host.Name}, what,
+		"pg_stat_database has "+count+".", cure)
 }
 
 // checkCollations compares versions itself: PostgreSQL's function for that fails if a locale is missing.
@@ -69,9 +70,9 @@ func (r *report) checkCollations(ctx context.Context) {
 	}
 	d, name := sorted[0], quote.Identifier(sorted[0].Name)
 	r.addFault(runner.Finding{Code: fault.CollationMismatch, Object: d.Name},
-		journal.Clean(fmt.Sprintf("the database %s was indexed with glibc %s, but %s has %s", d.Name, d.Glibc,
+		journal.Clean(fmt.Sprintf("%s was indexed with glibc %s, but %s has %s", nameDatabase(d.Name), d.Glibc,
 			r.Host.Name, installed)),
-		fmt.Sprintf(" (databases that differ: %d); %s", len(sorted), collation.Harm),
+		fmt.Sprintf("The %s. Databases that differ: %d.", collation.Harm, len(sorted)),
 		advice.Say("once all members have the same glibc, and its tables may be locked, ").
 			Add(psql.RunIn(r.Host, d.Name, "REINDEX DATABASE "+name)).Say("; if that succeeds, ").
 			Add(psql.RunIn(r.Host, d.Name, "ALTER DATABASE "+name+" REFRESH COLLATION VERSION")))
@@ -100,8 +101,8 @@ func (r *report) checkCertificate(ctx context.Context) {
 	cure := advice.Say("replace the file, then ").Add(psql.Run(r.Host, "SELECT pg_catalog.pg_reload_conf()"))
 	switch left := time.Until(end); {
 	case left < 0:
-		r.addFault(newRefusal(fault.CertificateExpired, file),
-			"clients that verify the server are refused: the certificate "+file+" expired at "+formatTime(end), "", cure)
+		r.addFault(newRefusal(fault.CertificateExpired, file, "clients that verify the server cannot connect"),
+			"the certificate "+file+" expired at "+formatTime(end), "", cure)
 	case left < min(expiryNote, end.Sub(certificate.NotBefore)/12): // as the alert CertificateEnds
 		r.addFault(runner.Finding{Code: fault.CertificateExpiring, Object: file},
 			"the certificate "+file+" expires at "+formatTime(end), "", cure)
@@ -126,7 +127,7 @@ func (r *report) noteSlots() {
 		case s.Lost:
 			r.addNote("slot", name+" has lost its WAL")
 		case s.Retained > max(s.Left, 0):
-			r.addNote("slot", name+" retains "+gauge.Bytes.Format(s.Retained)+" of WAL: its client is gone or far behind")
+			r.addNote("slot", name+" retains "+gauge.Bytes.Format(s.Retained)+" of WAL, since its client is gone or far behind")
 		}
 	}
 }
@@ -140,8 +141,8 @@ func (r *report) noteWatchdog(ctx context.Context, device watchdog.Asked) {
 	if err != nil {
 		r.addNote("watchdog", "the watchdog of "+r.Host.Name+" was not read: "+err.Error())
 	} else if !isArmed {
-		r.addNote("watchdog", "the leader "+r.Host.Name+" runs without its watchdog, so nothing stops it if Patroni hangs: "+
-			"site.yml reports why")
+		r.addNote("watchdog", "the leader "+r.Host.Name+" runs without its watchdog, so it keeps accepting writes if "+
+			"Patroni hangs; site.yml reports why")
 	}
 }
 

@@ -80,14 +80,14 @@ func (r *report) checkWraparound(ctx context.Context) {
 		switch {
 		case !c.isStopped():
 		case c.isMultixact():
-			f.Hinders = runner.Writes
-			what = "writes that share a row lock are refused, to prevent the wraparound of " + c.name
+			f.Hinders, f.Harm = runner.Writes, "writes that share a row lock are refused"
+			what = f.Harm + ", to prevent the wraparound of " + c.name
 		default:
-			f.Stops, f.Broken = runner.Writes, true
-			what = "all writes are refused, to prevent the wraparound of " + c.name
+			f.Stops, f.Broken, f.Harm = runner.Writes, true, "all writes are refused"
+			what = f.Harm + ", to prevent the wraparound of " + c.name
 		}
 		why, cure := r.explainAge(ctx, c)
-		r.addFault(f, what, "; the oldest are in the database "+journal.Clean(c.oldest.Name)+", and "+why, cure)
+		r.addFault(f, what, "The oldest are in "+nameDatabase(c.oldest.Name)+", and "+why+".", cure)
 	}
 }
 
@@ -138,7 +138,7 @@ func (r *report) explainAge(ctx context.Context, c counter) (why string, cure ad
 	}
 	if c.oldest.Closed {
 		return "only autovacuum can connect to it",
-			advice.Say("if this lasts, look for its errors: ").Run("logs", "-l", r.Host.Name, "--service", "postgres")
+			advice.Say("if this lasts, to find its errors, ").Run("logs", "-l", r.Host.Name, "--service", "postgres")
 	}
 	age := c.oldest.XIDAge
 	if c.isMultixact() {
@@ -158,7 +158,7 @@ func (r *report) explainAge(ctx context.Context, c counter) (why string, cure ad
 		name, end := r.explainHolder(r.state.Holders[i])
 		return "vacuum may be held back by " + name, vacuum.Say("; or, if that does not help, ").Add(end)
 	}
-	return r.explainAutovacuum(tables), vacuum.Say(", which prints the error if a table cannot be vacuumed")
+	return r.explainAutovacuum(tables), advice.Say("to vacuum the tables, or see why that fails, ").Add(vacuum)
 }
 
 func (r *report) explainAutovacuum(tables oldTables) string {
@@ -220,8 +220,8 @@ func (r *report) adviseSingleUser(database string, tables []tempTable) advice.Ad
 		program("pg_ctl stop"), script, program("postgres --single"), quote.ShellIfNeeded(database))
 	pause := health.Patronictl + " pause --wait " + r.Cluster // pause.yml would end with this fault, as if it had failed
 	start := health.Patronictl + " restart --force " + r.Cluster + " " + r.Host.Name
-	return advice.Say("if its session can still VACUUM it, do that; ending the session does not help. Otherwise drop it "+
-		"in single-user mode, which disconnects the leader's clients: ").RunOn(r.Host.Name, pause).
-		Say(", ").RunOn(r.Host.Name, drop).Say(", ").RunOn(r.Host.Name, start).
-		Say(", and once it is the leader again, ").Run("resume.yml")
+	return advice.Say("if its session can still VACUUM the table, do that, since ending the session does not help; "+
+		"otherwise, to drop it in single-user mode, which disconnects the leader's clients, ").RunOn(r.Host.Name, pause).
+		Say("; then ").RunOn(r.Host.Name, drop).Say("; then ").RunOn(r.Host.Name, start).
+		Say("; once " + r.Host.Name + " is the leader again, ").Run("resume.yml")
 }

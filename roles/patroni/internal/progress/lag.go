@@ -113,23 +113,24 @@ func LagFindings(host string, lag gauge.Progress) []runner.Finding {
 	}
 	f := runner.Finding{
 		Code: fault.ReplicaCatchingUp, Object: host, Layer: runner.LayerReplication, Kind: runner.FaultCause,
-		Stops: runner.Failover,
+		Stops: runner.Failover, Harm: host + " is too far behind to take over",
 	}
+	detail := fmt.Sprintf("It is %s. It replays %s, and the leader writes %s.", lag.Amount(),
+		lag.Unit.FormatRate(lag.Rate), lag.Unit.FormatRate(lag.Growth))
 	left, isKnown := lag.TimeLeft()
 	switch {
 	case isKnown:
 		if left < health.CatchUpTime/4 {
 			f.Settles = health.CatchUpTime / 2
 		}
-		f = f.Cure(fmt.Sprintf("%s is catching up (%s)", host, lag.Describe()), advice.Say("wait; it needs no repair"))
+		f = f.Cure(host+" is catching up", advice.Say("wait, since it needs no repair"))
+		detail += " About " + gauge.FormatDuration(left) + " left."
 	case lag.IsFallingBehind() && behind >= lag.Growth*maxBurst.Seconds():
 		f.Code, f.Broken, f.Settles = fault.ReplicaFallingBehind, true, maxBurst
-		f = f.Cure(fmt.Sprintf("%s falls further behind (%s): it replays %s, and the leader writes %s", host,
-			lag.Amount(), lag.Unit.FormatRate(lag.Rate), lag.Unit.FormatRate(lag.Growth)),
+		f = f.Cure(host+" falls further behind",
 			advice.Say("pause bulk writes, or find what slows its disk, CPU or network"))
 	default:
-		f = f.Cure(fmt.Sprintf("%s lags after a burst of writes (%s)", host, lag.Describe()),
-			advice.Say("wait until that has ended"))
+		f = f.Cure(host+" lags after a burst of writes", advice.Say("wait until the burst has ended"))
 	}
-	return []runner.Finding{f}
+	return []runner.Finding{f.Explain("%s", detail)}
 }

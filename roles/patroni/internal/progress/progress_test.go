@@ -24,7 +24,7 @@ func TestLagFindings(t *testing.T) {
 		"busy, two seconds behind": {lag: newLag(100, 49, 51)},
 		"catching up":              {lag: newLag(6000, 60, 50), want: "10 min left"},
 		"a burst":                  {lag: newLag(900, 20, 200), want: "after a burst"},
-		"too slow":                 {newLag(6000, 40, 50), "it replays 40 MB/s, and the leader writes 50 MB/s", true},
+		"too slow":                 {newLag(6000, 40, 50), "replays 40 MB/s, and the leader writes 50 MB/s", true},
 	} {
 		got := LagFindings("db2", c.lag)
 		if len(got) != min(len(c.want), 1) ||

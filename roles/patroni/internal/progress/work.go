@@ -5,7 +5,6 @@ package progress
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -101,8 +100,11 @@ func (w Work) Findings(host string) []runner.Finding {
 		f.Code = fault.MemberStopping
 		doing, cure = "is shutting down", "wait, and do not kill it, after which it would need a crash recovery"
 	}
-	return []runner.Finding{f.Cure(fmt.Sprintf("PostgreSQL of %s %s (%s)", host, doing, w.Progress),
-		advice.Say(cmp.Or(w.suspended, cure)))}
+	f = f.Cure("PostgreSQL of "+host+" "+doing, advice.Say(cmp.Or(w.suspended, cure)))
+	if w.Unit == "" {
+		return []runner.Finding{f.Explain("The %s is in progress.", w.What)}
+	}
+	return []runner.Finding{f.Explain("Progress of the %s.", w.Progress)}
 }
 
 // ReadBaseBackups returns the copies that this host's server sends. Only the sender knows their totals.

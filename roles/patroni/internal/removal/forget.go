@@ -57,7 +57,7 @@ func warnOfInventory(t *runner.Target, departing string) {
 			next = fmt.Sprintf("site.yml refuses, since the host's etcd data belongs to a removed member. To add the host "+
 				"again, move away %s on that host and run site.yml", known.DataDir)
 		}
-		t.Warn("%s has left the cluster but is still in the inventory: remove it from the groups etcd and postgres. Until "+
+		t.Warn("%s has left the cluster but is still in the inventory. Remove it from the groups etcd and postgres. Until "+
 			"then %s", departing, next)
 	}
 }
@@ -117,8 +117,8 @@ func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing 
 func stillRuns(departing string, key member.Key) error {
 	return runner.Refusing("Patroni runs on %s and renews its key in etcd (%s, %s), but this run cannot stop it there",
 		naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State)).
-		Next("if the host can be reached, add it back to the inventory and run this again, or run `systemctl disable " +
-			"--now patroni etcd` on it").
+		Next("if the host can be reached, add it back to the inventory and run this again").
+		Next("or log in to the host, and run `systemctl disable --now patroni etcd`").
 		Next("or, if it cannot be reached, switch it off")
 }
 
@@ -204,6 +204,6 @@ func (r Removal) dropBogusKey(ctx context.Context, t *runner.Target, departing, 
 		}
 	}
 	t.Warn("the key of %s in etcd was renewed, but no host responded for it (%s), so pgrun deleted the key. Find out "+
-		"who wrote it: anyone who can reach etcd can write a member key", naming.Shown(departing), noHost)
+		"who wrote it, since anyone who can reach etcd can write a member key", naming.Shown(departing), noHost)
 	return nil
 }

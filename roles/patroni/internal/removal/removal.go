@@ -87,7 +87,7 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 		return r.checkDeparting(ctx, t)
 	}
 	if name := t.Given[naming.Departing]; slices.Contains(runner.Names(t.Group(runner.Backups)), name) {
-		t.Warn("%s keeps backups, which no restore finds once it has left the inventory: to copy them to a new host "+
+		t.Warn("%s keeps backups, which no restore finds once it has left the inventory. To copy them to a new host "+
 			"first, see docs/backups.md#replace-the-backup-host", name)
 	}
 	keys, err := r.Keys(ctx, t.Get, t.View)
@@ -98,7 +98,7 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 	if _, known := keys[departing]; !known {
 		return refuseNonMember(ctx, t, departing, strings.Join(shownNames(keys), ", "))
 	}
-	return health.Refuse(r.observeCluster(ctx, t.Observer).Refusals())
+	return health.RefuseFindings(r.observeCluster(ctx, t.Observer).Findings())
 }
 
 // checkDeparting refuses if the removal would abort a long transaction on the departing host, and warns of the rows
@@ -144,17 +144,17 @@ func refuseNonMember(ctx context.Context, t *runner.Target, name, members string
 	}
 	// A client of etcd, such as a load balancer, can be removed too.
 	if slices.ContainsFunc(t.Peers()[i].Certificates(), func(c runner.Certificate) bool { return c.Client }) {
-		t.Warn("%s is not a member of Patroni or etcd: it loses its access to etcd, and its services keep running until "+
+		t.Warn("%s is not a member of Patroni or etcd. It loses its access to etcd, and its services keep running until "+
 			"you stop them",
 			name)
 		return nil
 	}
-	return runner.Refuse("%s is in neither of the groups etcd and postgres, "+
-		"and neither etcd nor Patroni has such a member; members are %s", name, members)
+	return runner.Refusing("%s is in neither of the groups etcd and postgres", name).
+		Because("neither etcd nor Patroni has such a member. The members are %s", members)
 }
 
 func (r Removal) removeGate(ctx context.Context, o *runner.Observer) error {
-	return health.Refuse(r.observeCluster(ctx, o).Refusals())
+	return health.RefuseFindings(r.observeCluster(ctx, o).Findings())
 }
 
 // yieldDue selects the remaining members to request a switchover, as long as the departing host is the leader.

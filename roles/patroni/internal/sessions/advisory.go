@@ -46,8 +46,8 @@ func (s *Server) noteSessionLocks(ctx context.Context, queues []*queue) error {
 		s.sessionStates = append(s.sessionStates, observed.SessionState{
 			Code: fault.LockQueue, Object: strconv.Itoa(q.head.PID),
 			PID: q.head.PID, IsOnSocket: q.head.Port < 0, Start: q.head.Began,
-			What: fmt.Sprintf("%s, which a client has left on the pooled connection with %s", s.describeWait(ctx, table, q),
-				q.describeHead()),
+			What: s.describeWait(ctx, table, q), Harm: harmLocked,
+			Detail: "A client has left the lock on the pooled connection with " + q.describeHead() + ".",
 			Advice: adviseUnlock(),
 		})
 	}
@@ -111,8 +111,10 @@ func describeLeftLock(holder session) observed.SessionState {
 	return observed.SessionState{
 		Code: fault.PoolSessionState, Object: role + "/advisory lock",
 		PID: holder.PID, IsOnSocket: holder.Port < 0, Start: holder.Began,
-		What: fmt.Sprintf("a client of the role %s has left an advisory lock in PgBouncer's pool; it is on the connection "+
-			"with PID %d, which other clients share, and which that client may never get again", role, holder.PID),
+		What: fmt.Sprintf("a client of role %q has left an advisory lock in PgBouncer's pool", role),
+		Detail: fmt.Sprintf("The lock is on the connection with PID %d. Other clients share that connection, and the "+
+			"client may never get it again.", holder.PID),
+		Harm:   "clients that need an advisory lock may wait",
 		Advice: adviseUnlock(),
 	}
 }

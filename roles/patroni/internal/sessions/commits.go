@@ -1,7 +1,6 @@
 package sessions
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -136,7 +135,7 @@ func (w *commitWatch) explain(v *runner.View) []runner.Finding {
 	}
 	f := runner.Finding{
 		Code: fault.CommitsWaiting, Object: v.Host.Name, Hosts: []string{v.Host.Name}, Layer: runner.LayerReplication,
-		Stops: runner.Writes,
+		Stops: runner.Writes, Harm: "commits wait",
 	}
 	what, state := "commits on "+v.Host.Name+" wait for a synchronous replica", w.last.Sync
 	if state.countNeeded() == 0 {
@@ -161,9 +160,9 @@ func (w *commitWatch) explain(v *runner.View) []runner.Finding {
 		f.Hosts = append(f.Hosts, journal.Clean(r.Name))
 	}
 	names := strings.Join(f.Hosts[1:], " and ")
-	return []runner.Finding{f.Cure(
-		fmt.Sprintf("%s, since %s %s in %s", what, names, failure, gauge.FormatDuration(pgcodes.LongWait)),
-		advice.Say("find what slows "+suspects+" of "+names+". To let commits go on meanwhile, although a failover "+
-			"could then lose them, ").RunOn(v.Host.Name, health.Patronictl+" edit-config --force -s synchronous_mode=false").
-			Say("; after the repair, ").Run("site.yml").Say(", which turns synchronous replication on again"))}
+	cure := advice.Say("find what slows "+suspects+" of "+names+"; to let commits go on meanwhile, although a failover "+
+		"could then lose them, ").RunOn(v.Host.Name, health.Patronictl+" edit-config --force -s synchronous_mode=false").
+		Say("; after the repair, to turn synchronous replication on again, ").Run("site.yml")
+	return []runner.Finding{f.Cure(what, cure).
+		Explain("They wait since %s %s in %s.", names, failure, gauge.FormatDuration(pgcodes.LongWait))}
 }

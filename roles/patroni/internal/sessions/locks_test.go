@@ -60,7 +60,8 @@ func TestQueues(t *testing.T) {
 		ends  int
 	}{
 		"a migration": {newMigration(idleSession, 5000), []string{
-			"5001 sessions have waited up to 9 s for a lock on public.orders in the database app, behind PID 10 (role app, " +
+			"5001 sessions have waited up to 9 s for a lock on public.orders in database \"app\": " +
+				"The queue is behind PID 10 (role app, " +
 				"application batch, idle in transaction for 90 s, in its transaction for 100 s)",
 			"pid = 10 AND xact_start = '1999-12-31T23:58:20Z'", "cancel the statement of PID 20",
 		}, 10},

@@ -57,9 +57,9 @@ func (s *Server) ExaminePoolSuspects(ctx context.Context, suspects []logfaults.P
 	defer cancel()
 	for _, suspect := range suspects {
 		m := suspect.Last
-		who := fmt.Sprintf("the role %s in the database %s", journal.Clean(m.User), journal.Clean(m.Database))
+		who := fmt.Sprintf("role %q in database %q", journal.Clean(m.User), journal.Clean(m.Database))
 		if suspect.Cause == pgcodes.ForeignTimeout {
-			notes = append(notes, runner.Note{Subject: "errors", Text: fmt.Sprintf("%s had %s; if it has not set that "+
+			notes = append(notes, runner.Note{Subject: "errors", Text: fmt.Sprintf("%s had %s. If it has not set that "+
 				"timeout, another client has left it in PgBouncer's pool, and reconnect.yml removes it", who, suspect.Errors)})
 			continue
 		}
@@ -72,7 +72,7 @@ func (s *Server) ExaminePoolSuspects(ctx context.Context, suspects []logfaults.P
 		cause := found.confirmCause(suspect)
 		if cause == pgcodes.NotByPool {
 			if suspect.Cause == pgcodes.HiddenRelation && found.Exists {
-				notes = append(notes, runner.Note{Subject: "errors", Text: fmt.Sprintf("%s had %s; the relation is outside "+
+				notes = append(notes, runner.Note{Subject: "errors", Text: fmt.Sprintf("%s had %s. The relation is outside "+
 					"its search_path, and a SET does not last in PgBouncer's pool, so set search_path in the role's settings",
 					who, suspect.Errors)})
 			}
@@ -82,7 +82,8 @@ func (s *Server) ExaminePoolSuspects(ctx context.Context, suspects []logfaults.P
 			s.sessionStates = append(s.sessionStates, observed.SessionState{
 				Code: fault.PoolSessionState, Object: journal.Clean(m.User) + "/" + m.State, Query: suspect.Statement,
 				PID: victim.PID, IsOnSocket: victim.Port < 0, Start: victim.Began,
-				What:   fmt.Sprintf("statements of %s fail in PgBouncer's pool; %s", who, suspect.Errors),
+				What: "statements of " + who + " fail in PgBouncer's pool", Detail: "The role had " + suspect.Errors + ".",
+				Harm:   fmt.Sprintf("some statements of role %q fail", journal.Clean(m.User)),
 				Advice: pooling.AdviseByCause(cause),
 			})
 		}

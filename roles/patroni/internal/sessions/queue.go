@@ -35,19 +35,19 @@ func (s *Server) findQueues(ctx context.Context, isExplained func(head session) 
 	var findings []runner.Finding
 	for i, q := range queues[:min(len(queues), maxQueues)] {
 		what := s.describeWait(ctx, table, q)
-		text := what + ", behind " + q.describeHead()
+		text := "The queue is behind " + q.describeHead()
 		if others := q.findFirst().others; others > 0 {
 			text += fmt.Sprintf(", the oldest of %d that hold the lock", others+1)
 		}
 		if i == maxQueues-1 && len(queues) > maxQueues {
-			text += fmt.Sprintf("; there are %d queues in all", len(queues))
+			text += fmt.Sprintf(". There are %d queues in all", len(queues))
 		}
-		f := q.classify().Cure(text, s.adviseQueue(ctx, q))
-		f.What = what
-		findings = append(findings, f)
+		findings = append(findings, q.classify().Cure(what, s.adviseQueue(ctx, q)).Explain("%s.", text))
 	}
 	return findings, s.noteSessionLocks(ctx, all)
 }
+
+const harmLocked = "some statements wait for a lock"
 
 func (s *Server) describeWait(ctx context.Context, t lockTable, q *queue) string {
 	return formatWaiting(q.length, q.now.Sub(q.waiters[0].wants.Since)) + " for " +
@@ -57,7 +57,7 @@ func (s *Server) describeWait(ctx context.Context, t lockTable, q *queue) string
 func (q queue) classify() runner.Finding {
 	f := runner.Finding{
 		Code: fault.LockQueue, Object: strconv.Itoa(q.head.PID), Query: journal.Clean(maskStrings(q.head.Query)),
-		Layer: runner.LayerClients, Kind: runner.FaultCause, Hinders: runner.Writes,
+		Layer: runner.LayerClients, Kind: runner.FaultCause, Hinders: runner.Writes, Harm: harmLocked,
 	}
 	if slices.ContainsFunc(append([]*owner{q.findFirst()}, q.waiters...), func(o *owner) bool {
 		return o.wants.Type == "relation" && strings.HasPrefix(o.wants.Mode, "Access") // a reader, or one that blocks them
@@ -90,7 +90,7 @@ func (s *Server) describeObject(ctx context.Context, t lockTable, o *owner) stri
 		object = "a lock of the type " + l.Type
 	}
 	if database := cmp.Or(l.Database, o.Database); database != "" {
-		object += " in the database " + journal.Clean(database)
+		object += " in database " + strconv.Quote(journal.Clean(database))
 	}
 	return object
 }
@@ -174,7 +174,7 @@ func (s *Server) adviseQueue(ctx context.Context, q *queue) advice.Advice {
 	case head.prepared != nil:
 		login := s.Login()
 		login.Database = head.prepared.Database
-		return advice.Say("let its transaction manager finish it. If that is gone, and no other part of the transaction " +
+		return advice.Say("let its transaction manager finish it; if that is gone, and no other part of the transaction " +
 			"was committed, ").Add(login.Run("ROLLBACK PREPARED " + psql.Literal(head.prepared.GID))).
 			Say("; or, to keep its changes, write COMMIT in that command")
 	case memberwatch.IsSuspended(ctx, s, head.PID):
@@ -191,7 +191,7 @@ func (s *Server) adviseQueue(ctx context.Context, q *queue) advice.Advice {
 	case head.isIdle():
 		cure = advice.Say("to end that session, which rolls its transaction back, ")
 	default:
-		cure = advice.Say("if its work need not finish, end that session, which rolls its transaction back: ")
+		cure = advice.Say("if its work need not finish, to end that session and roll its transaction back, ")
 	}
 	cure = cure.Add(s.identify(head).AdviseEnd())
 	if first.Kind == clientBackend && first.wants.Type == "relation" &&

@@ -59,8 +59,7 @@ func (s *Server) RefuseBlockedLogin(ctx context.Context) error {
 	}
 	_, err := query[sample](ctx, s, readSample)
 	if blocked, is := errors.AsType[*loginBlockedError](err); is {
-		f := s.explainBlockedLogin(ctx, blocked.pid)
-		return runner.Refusing("%s", f.What).Next("%s", f.Advice)
+		return s.explainBlockedLogin(ctx, blocked.pid).Refuse()
 	}
 	return nil
 }
@@ -197,7 +196,7 @@ var busyTitle = regexp.MustCompile(`(\[local\]|\(\d+\)) (idle in transaction|[A-
 func (s *Server) explainBlockedLogin(ctx context.Context, waiter int) runner.Finding {
 	f := runner.Finding{
 		Code: fault.CatalogLocked, Layer: runner.LayerClients, Kind: runner.FaultCause,
-		Hinders: runner.Writes | runner.Reads,
+		Hinders: runner.Writes | runner.Reads, Harm: "new connections to " + s.Host.Name + " hang",
 	}
 	what := "logins on " + s.Host.Name + " wait for a lock on a system catalog"
 	holder := member.Logs(s.View).FindLockHolder(ctx, s, waiter)
@@ -206,14 +205,15 @@ func (s *Server) explainBlockedLogin(ctx context.Context, waiter int) runner.Fin
 			// kill sends the same signal as pg_terminate_backend.
 			kill := fmt.Sprintf("cut -d' ' -f22 /proc/%d/stat | grep -qx %d && sudo -u postgres kill %[1]d", p.PID,
 				p.StartTicks())
-			return f.Cure(fmt.Sprintf("%s, which PID %d holds (%s)", what, p.PID, journal.Clean(title)),
-				advice.Say("if this lasts, ").RunOn(s.Host.Name, kill).Say(", which ends that session and rolls it back"))
+			cure := advice.Say("if this lasts, to end that session and roll it back, ").RunOn(s.Host.Name, kill)
+			return f.Cure(what, cure).Explain("PID %d holds the lock (%s).", p.PID, journal.Clean(title))
 		}
 	}
 	if signal, _ := s.Lstat(ctx, member.Server(s.View).Data+"/standby.signal"); signal != nil {
 		f.Code, f.Hinders = fault.ReplayLockQueue, runner.Reads // no session of a replica can take such a lock
-		return f.Cure(what+", which WAL replay holds", advice.Say("end the transaction that took it on the primary"))
+		return f.Cure(what, advice.Say("end the transaction that took it on the primary")).
+			Explain("WAL replay holds the lock.")
 	}
 	return f.Cure(what, advice.Say("find its holder, such as a VACUUM FULL or an idle transaction, with ").
-		CommandOn(s.Host.Name, "ps -fu postgres").Say(", and end it with kill, never with kill -9"))
+		CommandOn(s.Host.Name, "ps -fu postgres").Say("; then end the holder with kill, never with kill -9"))
 }

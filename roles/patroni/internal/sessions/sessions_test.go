@@ -245,7 +245,7 @@ func TestCureGetsInAsTheStatusDid(t *testing.T) {
 func TestBlockedLoginNamesTheHolder(t *testing.T) {
 	for title, want := range map[string]string{
 		"postgres app [local] idle in transaction":    "grep -qx 555 && sudo -u postgres kill 10`",
-		"postgres app 10.0.0.21(4711) VACUUM":         "which PID 10 holds",
+		"postgres app 10.0.0.21(4711) VACUUM":         "PID 10 holds the lock",
 		"startup recovering 000000010000000000000003": "on the primary",
 		"postgres app [local] idle":                   "ps -fu postgres",
 	} {

@@ -117,13 +117,13 @@ func (w *stallWatch) explain(ctx context.Context, s *Server) (findings []runner.
 	if i := slices.IndexFunc(w.still, isReceiver); i >= 0 {
 		f := runner.Finding{
 			Code: fault.WALReceiverStalled, Object: s.Host.Name, Layer: runner.LayerReplication, Kind: runner.FaultCause,
-			Broken: true, Settles: 2 * pgcodes.LongWait, Stops: runner.Failover,
+			Broken: true, Settles: 2 * pgcodes.LongWait, Stops: runner.Failover, Harm: s.Host.Name + " cannot take over",
 		}
 		cure := s.adviseDisk()
 		if pid := w.still[i].PID; memberwatch.IsSuspended(ctx, s, pid) {
 			cure, f.Settles = member.Logs(s.View).AdviseContinue(pid), 0
 		}
-		findings = append(findings, f.Cure("the WAL receiver on "+s.Host.Name+" stands still, and flushes no WAL", cure))
+		findings = append(findings, f.Cure("the WAL receiver on "+s.Host.Name+" has stalled, and flushes no WAL", cure))
 	}
 	if stuck := w.listStuck(); len(stuck) > 0 {
 		findings = append(findings, w.explainStuck(ctx, s, stuck))
@@ -134,7 +134,7 @@ func (w *stallWatch) explain(ctx context.Context, s *Server) (findings []runner.
 func (w *stallWatch) explainStuck(ctx context.Context, s *Server, stuck []session) runner.Finding {
 	f := runner.Finding{
 		Code: fault.SessionsStuck, Layer: runner.LayerClients, Kind: runner.FaultCause,
-		Hinders: runner.Writes | runner.Reads,
+		Hinders: runner.Writes | runner.Reads, Harm: "statements hang on " + s.Host.Name,
 	}
 	main := findCommonest(stuck)
 	for _, p := range w.still {
@@ -162,8 +162,8 @@ func (w *stallWatch) explainStuck(ctx context.Context, s *Server, stuck []sessio
 	if count == 1 {
 		who = "1 session waits"
 	}
-	return f.Cure(fmt.Sprintf("%s %s (PID %d at the wait event %s %s, in a statement that has run for %s)", who, cause,
-		main.PID, main.Type, journal.Clean(main.Event), gauge.FormatDuration(w.now.Sub(main.Since))), cure)
+	return f.Cure(who+" "+cause, cure).Explain("PID %d is at the wait event %s %s, in a statement that has run for %s.",
+		main.PID, main.Type, journal.Clean(main.Event), gauge.FormatDuration(w.now.Sub(main.Since)))
 }
 
 // findCommonest returns the first session with the commonest wait event.
@@ -177,8 +177,8 @@ func findCommonest(list []session) session {
 }
 
 func (s *Server) adviseDisk() advice.Advice {
-	return advice.Say("find out whether the disk is overloaded, throttled, frozen or failing; ").
-		CommandOn(s.Host.Name, "sudo dmesg -T -l err,warn").Say(" shows the kernel's errors")
+	return advice.Say("find out whether the disk is overloaded, throttled, frozen or failing; "+
+		"for the kernel's errors, see ").CommandOn(s.Host.Name, "sudo dmesg -T -l err,warn")
 }
 
 func adviseWait(p session) advice.Advice {
@@ -188,5 +188,5 @@ func adviseWait(p session) advice.Advice {
 	case p.Type == "Extension":
 		return advice.Say("check what the extension waits for, such as the server of a foreign table or of dblink; ")
 	}
-	return advice.Say("pgrun knows no cure for this, and PostgreSQL's manual explains the wait event; ")
+	return advice.Say("pgrun knows no fix for this, and PostgreSQL's manual explains the wait event; ")
 }

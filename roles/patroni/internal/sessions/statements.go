@@ -121,8 +121,8 @@ func (s *Server) addStatements(ctx context.Context, status *runner.Status) error
 	case !now.IsPreloaded:
 		addNote(status, unknown+"shared_preload_libraries lacks pg_stat_statements")
 	case now.Schema == "":
-		addNote(status, unknown+"the database postgres lacks the extension pg_stat_statements: "+
-			"`pgrun site.yml` creates it on the primary")
+		addNote(status, unknown+"the database postgres lacks the extension pg_stat_statements. "+
+			"To create it, run `pgrun site.yml`")
 	default:
 		var costliest []observed.Statement
 		values := map[string]string{"schema": now.Schema}

@@ -12,7 +12,7 @@ import (
 // maxNamed bounds the line of a new cluster, which sets dozens.
 const maxNamed = 12
 
-// plainValue matches a switch or an amount. Any other value may hold a secret, as a command or a connection string does.
+// plainValue matches a switch or an amount. Any other value may hold a secret, as a connection string does.
 var plainValue = regexp.MustCompile(`^(on|off|true|false|quorum|-?[0-9.]{1,12} ?([kMGT]?B|[mu]?s|min|h|d)?)$`)
 
 // labelPatch names the settings that a patch changes.

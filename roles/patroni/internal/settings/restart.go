@@ -80,7 +80,7 @@ func (m Memory) RefuseMixed() error {
 	return runner.Refusing("%s would be raised and %s lowered at the same time", strings.Join(m.Higher, ", "),
 		strings.Join(m.Lower, ", ")).
 		Because("PostgreSQL needs the replicas to restart first to raise a value, and the leader first to lower one").
-		Next("raise the values first and run site.yml, then lower the others in a second run")
+		Next("raise the values first and run `pgrun site.yml`").Next("then lower the others in a second run")
 }
 
 // memoryFor compares this server's shared memory settings with those in the given dynamic configuration.

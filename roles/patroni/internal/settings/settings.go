@@ -236,16 +236,15 @@ func (w Wanted) warnOfUnmanagedKeys(t *runner.Target, wanted Map, live map[strin
 			return
 		}
 		name, advice := strings.Join(path, "."),
-			"pgrun has no option for that setting, and leaves it unchanged; "+editConfig+" removes it"
+			"pgrun has no option for that setting, and leaves it unchanged. You can remove it with "+editConfig
 		if strings.HasPrefix(name, "postgresql.parameters.") {
-			advice = "add it to postgres.parameters, or remove it with " + editConfig
+			advice = "Add it to postgres.parameters, or remove it with " + editConfig
 		}
 		if path[0] == member.SlotsKey {
-			advice = "add it to patroni.slots; to drop the slot, add it with \"state: absent\""
+			advice = "Add it to patroni.slots. To drop the slot, add it with \"state: absent\""
 		}
-		t.Warn("the settings in etcd have %s, which the inventory does not describe: %s (the patroni.unmanaged option "+
-			"controls this warning)",
-			name, advice)
+		t.Warn("the settings in etcd have %s, which the inventory does not describe. %s. The patroni.unmanaged option "+
+			"controls this warning", name, advice)
 	}
 }
 

@@ -144,8 +144,8 @@ func waitForPropagation(
 		return err
 	}
 	for _, name := range p.silent {
-		t.Warn("the REST API of %s does not respond: pgrun cannot tell whether that member needs a restart for %s; see "+
-			"`pgrun status` when it responds", name, strings.Join(restart, ", "))
+		t.Warn("the REST API of %s does not respond, so pgrun cannot tell whether that member needs a restart for %s. "+
+			"When it responds, see `pgrun status`", name, strings.Join(restart, ", "))
 	}
 	return nil
 }

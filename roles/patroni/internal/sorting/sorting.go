@@ -118,7 +118,7 @@ func writeRecord(ctx context.Context, h modules.Host, t *runner.Target) error {
 	r := record{Taken: time.Now()}
 	for _, d := range databases {
 		if d.Provider == "c" && d.Version != "" && d.Version != installed.Glibc {
-			t.Warn("the database %q was indexed with glibc %.10q, but %s has %s: %s; see docs/system-upgrade.md", d.Name,
+			t.Warn("the database %q was indexed with glibc %.10q, but %s has %s. The %s. See docs/system-upgrade.md", d.Name,
 				d.Version, t.Host.Name, installed.Glibc, collation.Harm)
 		}
 		var providers []string
@@ -168,9 +168,8 @@ func RefuseNewMember(ctx context.Context, t *runner.Target) error {
 	if _, runs := rest.UsedLocales(ctx, t, t.Group("postgres")); !runs { // the record is that of a lost cluster
 		return nil
 	}
-	return runner.Refusing("%s sorts text differently from cluster %s: it has %s", t.Host.Name, t.Cluster,
-		strings.Join(differences, " and ")).
-		Because(collation.Harm).
+	return runner.Refusing("%s sorts text differently from cluster %s", t.Host.Name, t.Cluster).
+		Because("it has %s. The %s", strings.Join(differences, " and "), collation.Harm).
 		Next("install the host with the same release of the system as the other members").
 		Next(collation.Advice)
 }

@@ -75,8 +75,9 @@ func (w Replica) refuseUnconfigured(ctx context.Context, r modules.Reader) error
 	if unit.LoadState == "loaded" && own.Scope == v.Cluster && own.Name == v.Host.Name && own.PostgreSQL.DataDir == data {
 		return nil
 	}
-	return runner.Refusing("Patroni on %s is not set up to run this member of %s on %s (see %s and %s)", v.Host.Name,
-		v.Cluster, data, conf.Path, conf.Unit).Because("it would not copy the leader").Next("run `pgrun site.yml` first")
+	return runner.Refusing("Patroni on %s is not set up to run this member of %s", v.Host.Name, v.Cluster).
+		Because("it would not copy the leader into %s (see %s and %s)", data, conf.Path, conf.Unit).
+		Next("first run `pgrun site.yml`")
 }
 
 // refuseProcedure refuses during a restore, an upgrade and the like. They stop members on purpose, and may need their
@@ -96,7 +97,7 @@ func (w Replica) refuseProcedure(ctx context.Context, r modules.Reader) error {
 	}
 	return runner.Refusing("%s, and that has not finished", open.What).
 		Because("it may have stopped %s, and may need its data", w.View.Host.Name).
-		Next("finish it first: `pgrun status` shows how")
+		Next("finish it first; for the steps, see `pgrun status`")
 }
 
 // findLeader returns the leader's name and system identifier. etcd and the leader itself must agree on both.
@@ -113,7 +114,7 @@ func (w Replica) findLeader(ctx context.Context, r modules.Reader) (name, system
 	name, system = string(lock.Value), string(id.Value)
 	if name == v.Host.Name {
 		return "", "", runner.Refusing("%s is the leader, so its data is not deleted", name).
-			Next("wait until another member has taken over: see `pgrun status`")
+			Next("wait until another member has taken over").Next("see `pgrun status`")
 	}
 	var leader rest.Node
 	problem := "the cluster has no leader"
@@ -126,7 +127,7 @@ func (w Replica) findLeader(ctx context.Context, r modules.Reader) (name, system
 	switch {
 	case problem != "":
 		return "", "", runner.Refusing("%s", problem).Because("the data of %s may be the last copy", v.Host.Name).
-			Next("repair the leader first: see `pgrun status`")
+			Next("repair the leader first").Next("see `pgrun status`")
 	case leader.Pause:
 		return "", "", runner.Refusing("Patroni is paused").Because("it would not copy the leader").
 			Next("find out who paused it and why, then run `pgrun resume.yml`")
@@ -172,8 +173,9 @@ func (w Replica) refuseRunningServer(ctx context.Context, r modules.Reader) erro
 	}
 	return runner.Refusing("PostgreSQL still runs on %s (pid %s), although its Patroni does not respond", paths.Data, pid).
 		Because("its data is not deleted under a running server").
-		Next("run `sudo systemctl stop patroni; sudo -u postgres %s/pg_ctl stop -D %s` on %s, end any process that is "+
-			"left, and run this again", paths.Bin, paths.Data, w.View.Host.Name)
+		Next("run `sudo systemctl stop patroni; sudo -u postgres %s/pg_ctl stop -D %s` on %s", paths.Bin, paths.Data,
+			w.View.Host.Name).
+		Next("then end any process that is left, and run this again")
 }
 
 // refuseLeftovers refuses while Patroni's stopped unit has a process. A pg_basebackup, for one, outlives a killed
@@ -187,7 +189,7 @@ func refuseLeftovers(ctx context.Context, r modules.Reader) error {
 		return err
 	}
 	return runner.Refusing("Patroni is stopped, but has left the process %s", pid).Because("it may write to the data").
-		Next("end it (`systemctl status patroni` lists all), and run this again")
+		Next("end each process that is listed by `systemctl status patroni`").Next("then run this again")
 }
 
 // findProcess returns the first process that matches, or "".
