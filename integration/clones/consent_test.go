@@ -45,6 +45,7 @@ func (p pair) consentToClone(t *testing.T) {
 	const clone = "clone.yml -e from=orders -l staging"
 	p.answer(t, "staging", clone, 0)
 	harness.AppSQL(t, p.staging.Leader(t), "UPDATE kept SET n = 8")
+	harness.Run(t, p.args(clone+" -e consent=staging "+harness.NoOutage)...).WantOutageRefused(t)
 	p.answer(t, "orders", clone, harness.ExitBadInput).WantOutput(t, "a refresh deletes its current data")
 	harness.AwaitAnswer(t, p.staging.Leader(t), "app", "TABLE kept", "8")
 	p.answer(t, "staging", clone, 0)
@@ -76,7 +77,7 @@ func (p pair) consentToUndo(t *testing.T) {
 		t.Fatalf("the restore was not interrupted:\n%s%s", harness.Tail(r.Stdout, 4000), r.Stderr)
 	}
 	p.AwaitUnlocked(t)
-	p.answer(t, "orders", "restore-undo.yml -l orders", 0)
+	p.answer(t, "orders", "restore-undo.yml -l orders "+harness.NoOutage, 0)
 	harness.AppSQL(t, p.source, "INSERT INTO kept VALUES (9)")
 }
 

@@ -18,8 +18,6 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-const exceedsLimit = "but --max-outage allows"
-
 // TestCosts changes keys that lose backups or clients, and holds the playbooks against --max-outage.
 func TestCosts(t *testing.T) {
 	t.Parallel()
@@ -120,7 +118,8 @@ func walkPlaybooks(t *testing.T, c *harness.Cluster) {
 		"backup": "", "backup-verify": "", "backup-expire": "-e keep_full=1", "pause": "", "resume": "", "start": "",
 		"reconnect": "", "reinit": "-e host=" + replica, "restore-copy": "-e latest=true",
 	}
-	// These need another cluster, newer packages, a next CA or a fault before they have a plan.
+	// These need another cluster, newer packages, a next CA or a fault before they have a plan. The labs of their own
+	// groups run them with a limit.
 	const unplanned = ` bundle clone import import-switchover import-undo major-upgrade major-upgrade-undo recover-quorum
 		region-failover region-rejoin region-switchover restore-undo rolling-upgrade rotate-ca system-upgrade`
 	before := c.Invocations(t)
@@ -136,7 +135,7 @@ func walkPlaybooks(t *testing.T, c *harness.Cluster) {
 				return harness.Run(t, append(strings.Fields(name+".yml --max-outage 0 "+flags), "-i", c.Inventory())...)
 			}
 			if flags, is := refused[name]; is {
-				run(flags).Want(t, harness.ExitRefused).WantMentions(t, exceedsLimit)
+				run(flags).WantOutageRefused(t)
 			} else if flags, is := harmless[name]; is {
 				if r := run(flags + " --check"); r.Code != 0 {
 					r.Want(t, 7)

@@ -18,6 +18,7 @@ func TestRegionSwitchover(t *testing.T) {
 	r.Site(t).Want(t, 0)
 	conn := r.Clients.Connect(t)
 	w := conn.WriteByPsql(t, "by_psql")
+	r.Run(t, "region-switchover.yml", "-e", "to=milan", harness.NoOutage).WantOutageRefused(t)
 	harness.RunOnTerminal(t, "milan", r.Args("region-switchover.yml", "-e", "to=milan")...).Want(t, 0).
 		WantOutput(t, "switched over from paris").
 		WantOutput(t, "the catalog comparison after the promotion found no unannounced change")

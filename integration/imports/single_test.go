@@ -22,9 +22,11 @@ func TestImportSmall(t *testing.T) {
 	m.describeSingle(t, harness.Binary(t))
 	m.setHiddenSettings(t)
 	m.Site(t).Want(t, 0)
-	m.run(t, "import.yml", m.from(), keyless).Want(t, 0)
+	m.run(t, "import.yml", m.from(), keyless, harness.NoOutage).Want(t, 0)
 	m.source.load(t, "access_changes")
+	m.run(t, "import-switchover.yml", consent, harness.NoOutage).WantOutageRefused(t)
 	m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source)
+	m.run(t, "import-undo.yml", consent, harness.NoOutage).WantOutageRefused(t)
 	m.moveClients(t, "import-undo.yml", m.leader(t), m.source)
 	m.source.wantNoLeftovers(t)
 }

@@ -34,10 +34,10 @@ func TestStopAndDestroyOfPartners(t *testing.T) {
 	c.runUnchanged(t, 6, destroyOrders+" -l orders").WantOutput(t, "replicator from "+standby.Address.String())
 
 	c.run(t, 0, "stop.yml -l orders")
-	c.run(t, 0, "region-failover.yml -e to=spare -e consent=spare")
+	c.run(t, 0, "region-failover.yml -e to=spare -e consent=spare "+harness.NoOutage)
 	c.run(t, 6, "start.yml -l orders").WantOutput(t, "region-rejoin.yml -e consent=orders")
 	c.run(t, 6, "start.yml -l orders -e force=true").WantOutput(t, "region-rejoin.yml -e consent=orders")
-	c.run(t, 0, "region-rejoin.yml -e consent=orders")
+	c.run(t, 0, "region-rejoin.yml -e consent=orders "+harness.NoOutage)
 	c.run(t, 0, "start.yml -l orders")
 	wantRow(t, source, "SELECT pg_is_in_recovery()", "t")
 

@@ -35,7 +35,7 @@ func rotateCA(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	p.Wait(t)
 	c.AwaitUnlocked(t)
 	reconnectPoolers(t, c, w)
-	harness.Run(t, args...).Want(t, 0).WantOutput(t, "the next CA has replaced the old one")
+	harness.Run(t, append(args, harness.NoOutage)...).Want(t, 0).WantOutput(t, "the next CA has replaced the old one")
 	reconnectPoolers(t, c, w)
 	w.Finish(t, "the CA is replaced", harness.UndisturbedGap)
 	if w.Ledger.Errors > 0 {

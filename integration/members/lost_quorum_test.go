@@ -145,7 +145,7 @@ func (q *quorumLab) loseLeaderAndSyncReplica(t *testing.T) {
 		WantOutput(t, "etcd has no quorum")
 	recovery := findAdvice(t, refused, "pgrun recover-quorum.yml")
 	q.run(t, harness.ExitBadInput, append(recovery, "--limit", q.survivor)...)
-	q.run(t, harness.ExitWouldChange, "recover-quorum.yml", "--check").
+	q.run(t, harness.ExitWouldChange, "recover-quorum.yml", "--check", harness.NoOutage).
 		WantMentions(t, "is promoted", "may be lost", "force-new-cluster")
 
 	for _, step := range []string{"force-new-cluster", "promotion"} {

@@ -74,7 +74,7 @@ func TestBundleDespiteAptConfiguration(t *testing.T) {
 	o, db := offlineLab{Cluster: c}, c.Host("db1")
 	describeFirstHost(t, c)
 	o.rewriteVars(t, "source: distribution", "source: bundle, path: ../bundle, from: distribution, packages: [sl]")
-	harness.Run(t, "bundle.yml", "-i", c.Inventory(), "-e", "to="+o.path("bundle")).Want(t, 0)
+	harness.Run(t, "bundle.yml", "-i", c.Inventory(), "-e", "to="+o.path("bundle"), harness.NoOutage).Want(t, 0)
 	harness.Must(t, c.CutFromMirrors(t.Context(), db))
 	harness.Exec(t, db, "sh", "-ec", `mkdir -p /srv/debs/partial; cat >/etc/apt/apt.conf <<END
 APT::Default-Release "trixie";

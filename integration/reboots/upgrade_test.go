@@ -67,6 +67,7 @@ func TestSystemUpgrade(t *testing.T) {
 	if changes := refused.Changes(); len(changes) > 0 {
 		t.Errorf("a refused run changed %q", changes)
 	}
+	m.run(t, playbook, "-e", "outage=true", harness.NoOutage).WantOutageRefused(t)
 	m.runUntil(t, "install the updates", playbook, "-e", "outage=true")
 	m.AwaitUnlocked(t)
 	m.run(t, playbook, "-e", "outage=true").Want(t, 0)

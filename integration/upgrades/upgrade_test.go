@@ -239,6 +239,7 @@ func rollBack(t *testing.T, u *upgradelab.Upgrade) {
 	u.SetVersion(t, u.From)
 	harness.Run(t, "major-upgrade-undo.yml", "-i", u.Inventory(), "--check").Want(t, harness.ExitWouldChange).
 		WantOutput(t, "everything written since")
+	harness.Run(t, u.Args("major-upgrade-undo.yml", harness.NoOutage)...).WantOutageRefused(t)
 	harness.Run(t, u.Args("major-upgrade-undo.yml")...).Want(t, 0)
 	u.AwaitMembers(t, 2*time.Minute)
 	checkServing(t, u, u.From, "0")

@@ -43,3 +43,12 @@ func (r Result) WantOutput(t *testing.T, text string) Result {
 // LabWarnings matches the warnings that are expected in containers, and for examples without alert receivers.
 var LabWarnings = regexp.MustCompile(
 	`has no watchdog|the clock is not synchronised|alerts are sent to nobody|has no TLS for`)
+
+// NoOutage is the limit that no outage meets.
+const NoOutage = "--max-outage=0"
+
+// WantOutageRefused checks that a run was refused for its outage.
+func (r Result) WantOutageRefused(t *testing.T) {
+	t.Helper()
+	r.Want(t, ExitRefused).WantMentions(t, "but --max-outage allows")
+}
