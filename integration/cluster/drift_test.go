@@ -128,17 +128,18 @@ const (
 func settingDrifts() []drift {
 	return []drift{
 		{name: "ALTER SYSTEM of a setting of the inventory", do: alterSystem("set wal_compression = off"),
-			output: "reverted: wal_compression", query: showSetting("wal_compression"), want: "lz4"},
+			output: "bypass Patroni: wal_compression", query: showSetting("wal_compression"), want: "lz4"},
 		{name: "ALTER SYSTEM on a replica", replica: true, do: alterSystem("set effective_cache_size = '8MB'"),
-			output: "reverted: effective_cache_size", query: showIfEqual("effective_cache_size", "8MB"), want: "other"},
+			output: "bypass Patroni: effective_cache_size", query: showIfEqual("effective_cache_size", "8MB"),
+			want: "other"},
 		{name: "ALTER SYSTEM that endangers the data", do: alterSystem("set fsync = off"),
-			output: "reverted: fsync = off", query: showSetting("fsync"), want: "on"},
+			output: "bypass Patroni: fsync = off", query: showSetting("fsync"), want: "on"},
 		{name: "ALTER SYSTEM of another setting", do: alterSystem("set enable_seqscan = off"),
 			output: "enable_seqscan = off in postgresql.auto.conf, which the inventory does not describe",
 			query:  showSetting("enable_seqscan"), want: "off", undo: alterSystem("reset enable_seqscan")},
 		{name: "ALTER SYSTEM, unmanaged: remove", do: alterSystem("set enable_seqscan = off"),
 			vars:   "patroni: {unmanaged: remove}",
-			output: "reverted: enable_seqscan = off", query: showSetting("enable_seqscan"), want: "on"},
+			output: "bypass Patroni: enable_seqscan = off", query: showSetting("enable_seqscan"), want: "on"},
 		{name: "postgresql.conf by hand", replica: true, do: shellDrift("echo 'enable_seqscan = off' >> " + dataDir +
 			"/postgresql.conf" + serverLoad),
 			vars: "patroni: {unmanaged: remove}", output: "enable_seqscan = off in postgresql.conf",
@@ -147,7 +148,7 @@ func settingDrifts() []drift {
 			dataDir + "/postgresql.conf" + serverLoad),
 			output: "wal_compression is off, and should be lz4", query: showSetting("wal_compression"), want: "lz4"},
 		{name: "edit-config of a setting of the inventory", do: editConfig("-p wal_compression=off"),
-			output: "differ: postgresql.parameters.wal_compression", query: showSetting("wal_compression"), want: "lz4"},
+			output: "cluster-wide settings: wal_compression", query: showSetting("wal_compression"), want: "lz4"},
 		{name: "edit-config of another setting", do: editConfig("-p autovacuum=off"),
 			output: "the settings in etcd have postgresql.parameters.autovacuum", query: showSetting("autovacuum"), want: "off",
 			undo: editConfig("-p autovacuum=null")},
@@ -228,7 +229,7 @@ func awaitValue(t *testing.T, want string, query func() string) {
 func inventoryChanges() []drift {
 	return []drift{
 		{name: "a setting is added to the inventory", vars: "postgres: {parameters: {work_mem: 24MB}}",
-			output: "postgresql.parameters.work_mem", query: showSetting("work_mem"), want: "24MB"},
+			output: "cluster-wide settings: work_mem", query: showSetting("work_mem"), want: "24MB"},
 		{name: "the setting is removed again", query: showSetting("work_mem"), want: "4MB"},
 		{name: "an invalid value", vars: "postgres: {parameters: {maintenance_work_mem: 1PB}}", fails: true,
 			output: "maintenance_work_mem", query: showIfEqual("maintenance_work_mem", "1PB"), want: "other"},

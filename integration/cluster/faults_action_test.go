@@ -62,8 +62,8 @@ func longTransaction(t *testing.T, c *faultLab) {
 	for _, args := range [][]string{{"restart.yml", "-t", "postgres", "-e", "force=true"}, {"rolling-upgrade.yml"},
 		{"switchover.yml"}} {
 		r := c.runPlaybook(t, args[0], append(args[1:], shorter...)...).Want(t, harness.ExitRefused)
-		r.WantOutput(t, fmt.Sprintf("a transaction of app in app (pid %d, ", pid)).WantOutput(t,
-			"wait for it, terminate it, or let this run terminate it")
+		r.WantOutput(t, fmt.Sprintf(`role "app" in database "app" (pid %d, `, pid)).WantOutput(t,
+			"let this run terminate it")
 		if changes := r.Changes(); len(changes) > 0 {
 			t.Errorf("%s changed %q", args[0], changes)
 		}

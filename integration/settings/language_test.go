@@ -60,7 +60,7 @@ func TestLanguage(t *testing.T) {
 	t.Run("rejected replica", func(t *testing.T) {
 		harness.SQL(t, leader, "SET synchronous_commit = local; ALTER ROLE replicator PASSWORD 'another'")
 		harness.SQL(t, leader, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
-		awaitStatus(t, "Passwort-Authentifizierung", "which sets the replication role")
+		awaitStatus(t, "Passwort-Authentifizierung", "set the replication role")
 		c.Site(t, "-i", german).Want(t, 0)
 	})
 	t.Run("removed WAL", func(t *testing.T) {

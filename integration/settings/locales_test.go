@@ -105,7 +105,7 @@ func localeByHand(t *testing.T, c *harness.Cluster, all string, leader, replica 
 	harness.SQL(t, leader, "CREATE DATABASE danish LOCALE_PROVIDER libc LOCALE 'da_DK.UTF-8' TEMPLATE template0")
 	awaitStatusCause(t, c, "lacks the locale da_DK.UTF-8")
 	harness.Exec(t, replica, "localedef", "-i", "da_DK", "-f", "UTF-8", "da_DK.UTF-8")
-	awaitStatusCause(t, c, "it was generated after the server started")
+	awaitStatusCause(t, c, "was generated after the server started")
 	c.Site(t, "-i", all).Want(t, 0)
 	awaitResult(t, replica, "danish", sorted, "Abzä")
 	harness.Exec(t, c.Host("backup1"), "test", "-d", "/usr/lib/locale/da_DK.utf8")

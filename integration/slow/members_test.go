@@ -120,7 +120,7 @@ func (m membersLab) copyBackup(t *testing.T) {
 	run := m.startReinit(t)
 	run.AwaitOutlasted(t, "copy of the backup")
 	run.Wait(t).Want(t, 0).WantMentions(t, "db2 is still cloning")
-	m.awaitStatus(t, "db2 is being copied (copy of the backup: ", " MB of ")
+	m.awaitStatus(t, "db2 is being copied", "copy of the backup: ", " MB of ")
 	slowlab.Freeze(t, m.replica, "pgbackrest.* restore")
 	m.startReinit(t).WantStandstill(t, 2, "copy of the backup made no progress", "a signal has stopped")
 }
@@ -198,7 +198,8 @@ func (m membersLab) recoverFromCrash(t *testing.T) {
 	lift := slowlab.Starve(t, m.leader, recovery, 60*time.Millisecond)
 	thaw()
 	run := m.startSite(t)
-	if status := m.awaitStatus(t, "db1 is recovering (crash recovery: "); strings.Contains(status.Output(), "is stopped") {
+	status := m.awaitStatus(t, "db1 is recovering", "crash recovery: ")
+	if strings.Contains(status.Output(), "is stopped") {
 		t.Error("the status calls the recovery stopped")
 	}
 	run.AwaitOutlasted(t, "crash recovery")

@@ -111,5 +111,5 @@ func (h *Host) jobError(ctx context.Context, unit, verb, result string, since ti
 		output += "\n" + string(journal.Stdout)
 	}
 	failed := &modules.ExitError{Argv: []string{"systemctl", verb, unit}, Code: 1, Stderr: modules.LastLines(output, 21)}
-	return modules.Hint(failed, "pgrun knows no cure for this; `systemctl status %s` on the host shows more", unit)
+	return modules.Hint(failed, "pgrun knows no fix for this; `systemctl status %s` on the host shows more", unit)
 }

@@ -16,7 +16,7 @@ import (
 func TestBackupFails(t *testing.T) {
 	const tried = "P00   WARN: unable to check pg-2\nP00  ERROR: [056]: unable to find primary cluster\nNo replica could give the data: the leader does.\n"
 	for _, x := range []struct{ journal, want, hint string }{
-		{"", "pgrun-backup@incr has logged no error", "pgrun knows no cure"},
+		{"", "pgrun-backup@incr has logged no error", "pgrun knows no fix"},
 		{tried + "2026-12-21 08:00:00.000 P00  ERROR: [082]: WAL segment 000000010000000000000009 was not archived\n            HINT: check archive_command\n",
 			"the backup failed: WAL segment 000000010000000000000009 was not archived",
 			"`pgrun logs -l backup1 --service pgbackrest` shows more"},

@@ -25,13 +25,13 @@ var someRefused = impact{writes: states{"partly"}, reads: states{"partly"}}
 var outlookRows = []Row{
 	{
 		name: "wraparound_near", source: tempTableSource, code: "xid-wraparound", onlyWarns: true,
-		facts:  []string{"14 million", "database app", `temporary table pg_temp_\d+\.forgotten of session \d+`},
+		facts:  []string{"14 million", `database "app"`, `temporary table pg_temp_\d+\.forgotten of session \d+`},
 		inject: func(s *scene) { s.ageTempTable(2_130_000_000) },
 		undo:   (*scene).dropTempTable,
 	},
 	{
 		name: "wraparound_stop", source: tempTableSource, code: "xid-wraparound", failsRun: true,
-		facts: []string{"writes are refused", "database app", "temporary table"}, impact: impact{writes: no},
+		facts: []string{"writes are refused", `database "app"`, "temporary table"}, impact: impact{writes: no},
 		inject: func(s *scene) {
 			s.ageTempTable(2_144_600_000)
 			s.awaitWriteFailure()
@@ -43,17 +43,18 @@ var outlookRows = []Row{
 	},
 	{
 		name: "password_expired", source: "https://thesev1database.com/cookbook/password-authentication-failed/",
-		code: "password-expired", facts: []string{"role app", "expired"}, impact: someRefused, onlyWarns: true,
+		code: "password-expired", facts: []string{`role "app"`, "expired"}, impact: someRefused, onlyWarns: true,
 		inject: (*scene).expirePassword, undo: (*scene).renewPassword,
 	},
 	{
-		name: "database_closed", code: "database-closed", facts: []string{"database app", "limit of 0"},
+		name: "database_closed", code: "database-closed", facts: []string{`database "app"`, "limit of 0"},
 		impact: someRefused, onlyWarns: true,
 		inject: func(s *scene) { harness.SQL(s.t, s.leader, "ALTER DATABASE app CONNECTION LIMIT 0") },
 		undo:   func(s *scene) { harness.SQL(s.t, s.leader, "ALTER DATABASE app CONNECTION LIMIT -1") },
 	},
 	{
-		name: "connections_not_allowed", code: "database-closed", facts: []string{"database app", "allows no connections"},
+		name: "connections_not_allowed", code: "database-closed",
+		facts:  []string{`database "app"`, "allows no connections"},
 		impact: someRefused, onlyWarns: true, unchecked: "extension plpgsql in app",
 		inject: func(s *scene) {
 			s.wantExtension()
@@ -69,7 +70,7 @@ var outlookRows = []Row{
 		undo:   func(s *scene) { s.Site(s.t).Want(s.t, 0) },
 	},
 	{
-		name: "certificate_and_password", code: "password-expired", facts: []string{"role app", "expired"},
+		name: "certificate_and_password", code: "password-expired", facts: []string{`role "app"`, "expired"},
 		second: &Row{code: "certificate-expired", facts: []string{"lb1", "pgbouncer"}}, impact: someRefused,
 		inject: func(s *scene) {
 			s.expirePassword()

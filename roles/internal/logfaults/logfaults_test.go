@@ -161,7 +161,7 @@ func TestPooler(t *testing.T) {
 	}{
 		{"SASL authentication failed", true, "logins-refused", `role "a@b" in database "shop" are refused: PgBouncer`},
 		{"SASL authentication failed", false, "", "from [fd00::9]"},
-		{noServer, true, "pooler-errors", "knows no cure"},
+		{noServer, true, "pooler-errors", "knows no fix"},
 		{noServer, false, "", "had 31 errors"}, // a failover has just ended
 		{"client_idle_timeout", true, "", "[]"},
 	} {
