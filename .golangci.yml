@@ -114,6 +114,7 @@ linters:
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/internal/dropin$
+            - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/modules$

@@ -51,6 +51,7 @@ func offering(name string, versions ...string) *fake.Host {
 func runChecks(ctx context.Context, t *testing.T, c roletest.Cluster, h modules.Host) (warnings string, err error) {
 	for _, role := range []string{"apt_repo", "pgbackrest", "etcd"} {
 		target, steps := c.Target(t, "db2", role, h, true)
+		target.Controller = consult.FromContext(ctx)
 		if err := c.Action(t, "db2", role, "check").Do(ctx, target); err != nil {
 			return warnings, err
 		}
@@ -121,6 +122,7 @@ func TestAHostThatIsSetUpAsksNoPeers(t *testing.T) {
 				h.Install(fake.Package{Name: name, Version: "1:98.0", Status: "hold ok installed"})
 			}
 			target, _ := c.Target(t, host.Name, "apt_repo", h, true)
+			target.Controller = consult.FromContext(ctx)
 			if err := c.Action(t, host.Name, "apt_repo", "check").Do(ctx, target); err != nil {
 				t.Errorf("%s, %s: %v", name, host.Name, err)
 			}

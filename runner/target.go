@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -60,6 +61,8 @@ type Observer struct {
 	// LeftMeanwhile, if set, returns the hosts that have left the run since the role started. Code that waits for other
 	// hosts should call AllLeft, which uses it.
 	LeftMeanwhile func() []string
+	// Controller lets the built-in roles query other hosts. If it is nil, every query fails.
+	Controller consult.Controller
 	// PartnerSide is the partner cluster's state at the start of the run, if the run reaches both clusters.
 	PartnerSide Side
 	// Installations returns the packages of the roles that this run applies to the host, or the first role's error.

@@ -13,7 +13,7 @@ const AwaitIdle = "await-idle"
 
 // ReadBackupGauge returns how far a running backup is, if a host reports one.
 func ReadBackupGauge(ctx context.Context) (reading gauge.Reading, isKnown bool) {
-	answers, _ := Hosts(ctx, BackupGauge) // there are none with --local
+	answers, _ := FromContext(ctx).Hosts(ctx, BackupGauge) // there are none with --local
 	for _, a := range answers {
 		if json.Unmarshal([]byte(a.Facts[BackupGauge]), &reading) == nil {
 			return reading, true

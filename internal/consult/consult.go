@@ -5,6 +5,7 @@ package consult
 import (
 	"context"
 	"encoding/json"
+	"errors"
 )
 
 // Kind is the kind of the worker's request. Its body is the action's name.
@@ -55,18 +56,25 @@ type Controller func(ctx context.Context, action string) ([]byte, error)
 
 type controllerKey struct{}
 
-// WithController returns a context in which Hosts asks c. The worker calls it.
+// WithController returns a context for FromContext. The worker calls it.
 func WithController(ctx context.Context, c Controller) context.Context {
 	return context.WithValue(ctx, controllerKey{}, c)
 }
 
-// Hosts returns the answers of the hosts that have the action, in inventory order. Outside a run there are none.
-func Hosts(ctx context.Context, action string) (answers []Answer, err error) {
-	ask, inRun := ctx.Value(controllerKey{}).(Controller)
-	if !inRun {
-		return nil, nil
+// FromContext returns the controller, or nil, for code that has no runner.Observer and can do without answers:
+// apt.Packages and progress gauges. A gate uses Observer.Controller.
+func FromContext(ctx context.Context) Controller {
+	c, _ := ctx.Value(controllerKey{}).(Controller)
+	return c
+}
+
+// Hosts returns the answers of the hosts that have the action, in inventory order. It fails if c is nil, since a gate
+// would take the lack of answers for a lack of objections.
+func (c Controller) Hosts(ctx context.Context, action string) (answers []Answer, err error) {
+	if c == nil {
+		return nil, errors.New("cannot query the other hosts without a controller")
 	}
-	body, err := ask(ctx, action)
+	body, err := c(ctx, action)
 	if err != nil {
 		return nil, err
 	}

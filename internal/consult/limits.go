@@ -25,8 +25,8 @@ type Limit struct {
 func (l Limit) String() string { return l.Host + ": " + l.What }
 
 // ListLimits returns the limits that may explain why pgrun's own client got no connection.
-func ListLimits(ctx context.Context) (limits []Limit) {
-	answers, _ := Hosts(ctx, Limits) // without an explanation, the client's own error stands
+func (c Controller) ListLimits(ctx context.Context) (limits []Limit) {
+	answers, _ := c.Hosts(ctx, Limits) // without an explanation, the client's own error stands
 	for _, a := range answers {
 		for _, kind := range []LimitKind{MemberLimit, BalancerLimit, PoolerLimit} {
 			if what := a.Facts[string(kind)]; what != "" {

@@ -21,10 +21,10 @@ type SlotRequest struct {
 }
 
 // Send returns an answer for each member of the source. Its facts are the states of the member's steps.
-func (r SlotRequest) Send(ctx context.Context) ([]Answer, error) {
+func (r SlotRequest) Send(ctx context.Context, c Controller) ([]Answer, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
-	return Hosts(ctx, SourceSlots+" "+string(body))
+	return c.Hosts(ctx, SourceSlots+" "+string(body))
 }

@@ -19,8 +19,8 @@ import (
 type Peers []consult.Answer
 
 // ReadPeers returns what the hosts had on hold when the first of them asked. With --local there are none.
-func ReadPeers(ctx context.Context) Peers {
-	answers, _ := consult.Hosts(ctx, consult.Versions) // it fails only with --local, or if the run has ended
+func ReadPeers(ctx context.Context, c consult.Controller) Peers {
+	answers, _ := c.Hosts(ctx, consult.Versions) // it fails only with --local, or outside a run
 	return answers
 }
 

@@ -78,7 +78,8 @@ func (s busyScene) run(t *testing.T) (request string, after time.Duration, err e
 	in.Given = map[string]string{"to": s.to, "force": s.force}
 	target, _ := in.Target(t, host, "patroni", m, false)
 	target.MaxOutage.IsSet, target.MaxOutage.Max = s.maxOutage > 0, s.maxOutage
-	ctx := withRoutes(t.Context(), consult.Answer{Host: s.unfit, Refusal: "it hangs"})
+	ctx := t.Context()
+	target.Controller = answerWith(consult.Answer{Host: s.unfit, Refusal: "it hangs"})
 	action := in.Action(t, host, "patroni", cmp.Or(s.action, "switchover"))
 	if err := action.Gate(ctx, target.Observer); err != nil {
 		t.Errorf("a lag of 0.4 s is refused: %v", err)

@@ -28,8 +28,8 @@ func newRoutes(balancer string, cut ...string) consult.Answer {
 	return a
 }
 
-func withRoutes(ctx context.Context, answers ...consult.Answer) context.Context {
-	return consult.WithController(ctx, func(context.Context, string) ([]byte, error) { return json.Marshal(answers) })
+func answerWith(answers ...consult.Answer) consult.Controller {
+	return func(context.Context, string) ([]byte, error) { return json.Marshal(answers) }
 }
 
 func TestSwitchoverAsksTheBalancers(t *testing.T) {
@@ -61,7 +61,8 @@ func TestSwitchoverAsksTheBalancers(t *testing.T) {
 				apply(t, in, "db1", m, false)
 				in.Given = map[string]string{"to": c.to}
 				target, steps := in.Target(t, "db1", "patroni", m, true)
-				err := in.Action(t, "db1", "patroni", "switchover").Do(withRoutes(t.Context(), c.routes...), target)
+				target.Controller = answerWith(c.routes...)
+				err := in.Action(t, "db1", "patroni", "switchover").Do(t.Context(), target)
 				if runner.IsRefused(err) != (c.refuses != "") || !strings.Contains(fmt.Sprint(err), c.refuses) {
 					t.Fatalf("%v, want the refusal %q", err, c.refuses)
 				}
@@ -83,9 +84,10 @@ func TestRunsRefuseEarlyWithoutASuccessor(t *testing.T) {
 		cut     []string
 		refused bool
 	}{{nil, false}, {[]string{"db2"}, false}, {[]string{"db2", "db3"}, true}, {[]string{"db1", "db2", "db3"}, false}} {
-		ctx := withRoutes(t.Context(), newRoutes("lb1", c.cut...))
+		o := in.Observer(t, "db1", "patroni", m)
+		o.Controller = answerWith(newRoutes("lb1", c.cut...))
 		for _, action := range []string{"restart", "upgrade"} {
-			err := in.Action(t, "db1", "patroni", action).Early(ctx, in.Observer(t, "db1", "patroni", m))
+			err := in.Action(t, "db1", "patroni", action).Early(t.Context(), o)
 			if runner.IsRefused(err) != c.refused || err != nil && !c.refused {
 				t.Errorf("%s without %v: %v", action, c.cut, err)
 			}
@@ -99,7 +101,8 @@ func TestDrillNeedsEveryCandidate(t *testing.T) {
 	for kill, refused := range map[string]bool{"leader": true, "replica": false} {
 		in.Given = map[string]string{"kill": kill}
 		target, _ := in.Target(t, "db1", "patroni", m, true)
-		err := in.Action(t, "db1", "patroni", "open-drill").Do(withRoutes(t.Context(), newRoutes("lb1", "db3")), target)
+		target.Controller = answerWith(newRoutes("lb1", "db3"))
+		err := in.Action(t, "db1", "patroni", "open-drill").Do(t.Context(), target)
 		if runner.IsRefused(err) != refused || err != nil && !strings.Contains(err.Error(), "db3 cannot be reached") {
 			t.Errorf("--kill %s: %v", kill, err)
 		}
@@ -221,10 +224,16 @@ func TestForcedResumeAsksALeaderThatOnlyTheControllerReaches(t *testing.T) {
 			m.Serve("GET", "http://10.0.0."+host+":8008/cluster", 200, `{"pause":true,"members":[{"name":"db2"}]}`)
 		}
 		target, steps := in.Target(t, "db2", "patroni", m, true)
-		err := in.Action(t, "db2", "patroni", "resume").Do(withRoutes(t.Context(), answer), target)
+		target.Controller = answerWith(answer)
+		err := in.Action(t, "db2", "patroni", "resume").Do(t.Context(), target)
 		if got := fmt.Sprint(err, steps.Warnings()); runner.IsRefused(err) != (answer.Refusal != "") ||
 			!strings.Contains(got, want) {
 			t.Errorf("with %+v: %s", answer, got)
+		}
+		target.Controller = nil
+		err = in.Action(t, "db2", "patroni", "resume").Do(t.Context(), target)
+		if !strings.Contains(fmt.Sprint(err), "without a controller") {
+			t.Errorf("without a controller: %v", err)
 		}
 	}
 }

@@ -55,14 +55,14 @@ func TestNewMemberThatLacksALibrary(t *testing.T) {
 		if x.file != "" {
 			h.Put(x.file, "17")
 		}
-		ctx := consult.WithController(t.Context(), func(_ context.Context, action string) ([]byte, error) {
+		target, steps := c.Target(t, "db2", "patroni", h, false)
+		target.Controller = func(_ context.Context, action string) ([]byte, error) {
 			if action == consult.Versions {
 				return json.Marshal([]consult.Answer{{Host: "db1", Facts: map[string]string{extension: "1-1"}}})
 			}
 			return json.Marshal([]consult.Answer{x.answer, {Host: "db2"}})
-		})
-		target, steps := c.Target(t, "db2", "patroni", h, false)
-		err := maintenance.RefuseMissingFiles(ctx, target)
+		}
+		err := maintenance.RefuseMissingFiles(t.Context(), target)
 		if runner.IsRefused(err) != (x.refusal != "") || !strings.Contains(fmt.Sprint(err), x.refusal) {
 			t.Errorf("%s: %v, want %q", x.name, err, x.refusal)
 		}

@@ -172,16 +172,16 @@ func TestProveAtAConnectionLimit(t *testing.T) {
 				}
 				return "", nil
 			}, "/usr/lib/postgresql/17/bin/psql")
-			ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
-				return fmt.Appendf(nil, `[{"host":%q,"facts":{%q:"full"}}]`, c.host, c.kind), nil
-			})
 			target, steps := in.Target(t, "db1", "patroni", m, false)
+			target.Controller = func(context.Context, string) ([]byte, error) {
+				return fmt.Appendf(nil, `[{"host":%q,"facts":{%q:"full"}}]`, c.host, c.kind), nil
+			}
 			role := runner.Section[*patroni.Role](target.View)
 			if recovered, _ := runner.ActionOf(role, "recovered"); c.isGate {
-				_ = recovered.Do(ctx, target) // only the write is of interest
+				_ = recovered.Do(t.Context(), target) // only the write is of interest
 			}
 			prove, _ := runner.ActionOf(role, "prove")
-			err := prove.Do(ctx, target)
+			err := prove.Do(t.Context(), target)
 			if (err == nil) != c.warns || c.warns && (len(steps.Warnings()) != 1 || steps.List()[0].State != runner.Skipped) {
 				t.Errorf("%s: %v, warnings %q\n%s", name, err, steps.Warnings(), steps)
 			}

@@ -278,7 +278,7 @@ func findSuccessor(ctx context.Context, t *runner.Target, former []archive.Repos
 		return next
 	}
 	next.Peer = hosts[i]
-	answers, _ := consult.Hosts(ctx, consult.Backups) // there are none with --local
+	answers, _ := t.Controller.Hosts(ctx, consult.Backups) // there are none with --local
 	for _, a := range answers {
 		if a.Host == next.Name {
 			count, _ := strconv.Atoi(a.Facts[factBackups])

@@ -209,8 +209,9 @@ func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
 			answerAsLeader(h, 1, 10)
 			h.Put("/var/lib/postgresql/17/orders/pg_wal/archive_status/"+x.archived+".done", "")
 		}
+		target, steps := c.Target(t, "db1", "pgbackrest", h, x.isCheck)
 		if !x.isLocal {
-			ctx = consult.WithController(ctx, func(ctx context.Context, action string) ([]byte, error) {
+			target.Controller = func(ctx context.Context, action string) ([]byte, error) {
 				if action != consult.Backups {
 					return []byte("[]"), nil
 				}
@@ -223,9 +224,8 @@ func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
 					answer.Facts[fact.Name] = fact.Value
 				}
 				return json.Marshal([]consult.Answer{answer})
-			})
+			}
 		}
-		target, steps := c.Target(t, "db1", "pgbackrest", h, x.isCheck)
 		if err := c.Role(t, "db1", "pgbackrest").Apply(ctx, target); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

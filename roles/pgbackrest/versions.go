@@ -97,7 +97,7 @@ func needsAlignment(ctx context.Context, o *runner.Observer) bool {
 	}
 	own, _ := apt.InstalledVersion(ctx, o, mainPackage) // the caller has just read it
 	users := runner.Names(slices.Concat(o.Group("postgres"), o.Group(group)))
-	return slices.ContainsFunc(versions.ReadPeers(ctx).Own(), func(a consult.Answer) bool {
+	return slices.ContainsFunc(versions.ReadPeers(ctx, o.Controller).Own(), func(a consult.Answer) bool {
 		return a.Unknown == "" && slices.Contains(users, a.Host) && apt.Upstream(a.Facts[mainPackage]) != apt.Upstream(own)
 	})
 }

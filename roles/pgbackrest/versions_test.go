@@ -31,11 +31,11 @@ func TestUnhealthyBackupsAndAnUpgrade(t *testing.T) {
 			h.Say("Normalized form: x\n Next elapse: Mon 2024-01-01 01:00:00 UTC\n Iter. #2: Tue 2024-01-02 01:00:00 UTC\n",
 				"systemd-analyze", "calendar")
 			h.Say(info, "pgbackrest", "info")
-			ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
-				return json.Marshal([]consult.Answer{x.peer})
-			})
 			target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
-			err := c.Action(t, "backup1", "pgbackrest", "ready").Do(ctx, target)
+			target.Controller = func(context.Context, string) ([]byte, error) {
+				return json.Marshal([]consult.Answer{x.peer})
+			}
+			err := c.Action(t, "backup1", "pgbackrest", "ready").Do(t.Context(), target)
 			if runner.IsRefused(err) != x.refused || !x.refused && (err != nil || len(steps.Warnings()) != 1) {
 				t.Errorf("%s, %s: %v, warnings %q", name, state, err, steps.Warnings())
 			}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -118,12 +117,12 @@ func TestAPoolerThatIsDownDoesNotReconnect(t *testing.T) {
 
 func TestAPoolerKeepsItsConnectionsToAFullServer(t *testing.T) {
 	for full, keeps := range map[string]bool{"db1": true, "db2": false} {
-		ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
-			return []byte(`[{"host":"` + full + `","facts":{"member":"full"}}]`), nil
-		})
 		c, p := newInventory("", ""), newPooling()
 		target, steps := c.Target(t, "db1", "pgbouncer", p.Host, false)
-		if err := c.Action(t, "db1", "pgbouncer", "reconnect").Do(ctx, target); err != nil {
+		target.Controller = func(context.Context, string) ([]byte, error) {
+			return []byte(`[{"host":"` + full + `","facts":{"member":"full"}}]`), nil
+		}
+		if err := c.Action(t, "db1", "pgbouncer", "reconnect").Do(t.Context(), target); err != nil {
 			t.Fatal(err)
 		}
 		if (len(p.reconnected) == 0) != keeps || (len(steps.Warnings()) == 1) != keeps {

@@ -183,7 +183,7 @@ func (r *Role) showLimits(ctx context.Context, o *runner.Observer) (status runne
 
 // findServerLimit returns the limit that keeps this pooler from opening server connections, or "".
 func findServerLimit(ctx context.Context, o *runner.Observer) string {
-	for _, l := range consult.ListLimits(ctx) {
+	for _, l := range o.Controller.ListLimits(ctx) {
 		if l.Kind == consult.BalancerLimit && l.Host == o.Host.Name ||
 			l.Kind == consult.MemberLimit && l.Host == findServer(ctx, o).Name {
 			return l.String()

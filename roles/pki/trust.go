@@ -19,7 +19,7 @@ func (r *Role) checkTrust(ctx context.Context, t *runner.Target) error {
 		if err != nil {
 			return err
 		}
-		if len(trusted) > 0 && !containsCert(trusted, wanted[0]) && isRejectedByEtcd(ctx) {
+		if len(trusted) > 0 && !containsCert(trusted, wanted[0]) && isRejectedByEtcd(ctx, t.Observer) {
 			return refuseOtherCA(t.View, trusted[0], wanted[0])
 		}
 	}
@@ -28,8 +28,8 @@ func (r *Role) checkTrust(ctx context.Context, t *runner.Target) error {
 
 // isRejectedByEtcd reports whether most etcd members do not trust the inventory's CA. By its own files, a host cannot
 // tell whether the inventory or the host has missed a rotation.
-func isRejectedByEtcd(ctx context.Context) bool {
-	answers, _ := consult.Hosts(ctx, consult.TrustsCA) // without answers, as with --local, each member refuses by itself
+func isRejectedByEtcd(ctx context.Context, o *runner.Observer) bool {
+	answers, _ := o.Controller.Hosts(ctx, consult.TrustsCA) // with --local, each member refuses by itself
 	balance := 0
 	for _, a := range answers {
 		switch a.Facts[consult.TrustsCA] {

@@ -15,13 +15,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// withVotes returns a context in which etcd's members report whether they trust the inventory's CA.
-func withVotes(ctx context.Context, votes string) context.Context {
+// answerVotes returns a controller to which etcd's members report whether they trust the inventory's CA.
+func answerVotes(votes string) consult.Controller {
 	var answers []consult.Answer
 	for vote := range strings.SplitSeq(votes, ",") {
 		answers = append(answers, consult.Answer{Facts: map[string]string{consult.TrustsCA: vote}})
 	}
-	return consult.WithController(ctx, func(context.Context, string) ([]byte, error) { return json.Marshal(answers) })
+	return func(context.Context, string) ([]byte, error) { return json.Marshal(answers) }
 }
 
 func beginFingerprint(certificate []byte) string {
@@ -50,7 +50,8 @@ func TestHostsThatTrustAnotherCA(t *testing.T) {
 		h.PutDir("/etc/ssl/pgrun", modules.Root(0o755))
 		h.Put(pki.AuthorityPath, x.trusted)
 		target, _ := c.Target(t, "db1", "pki", h, false)
-		err := c.Action(t, "db1", "pki", "check").Do(withVotes(t.Context(), x.votes), target)
+		target.Controller = answerVotes(x.votes)
+		err := c.Action(t, "db1", "pki", "check").Do(t.Context(), target)
 		if !x.isRefused {
 			if err != nil {
 				t.Errorf("%s: %v", name, err)

@@ -45,8 +45,8 @@ func (*consulter) Apply(context.Context, *runner.Target) error { return nil }
 func (c *consulter) Actions() []runner.Action {
 	return []runner.Action{{
 		Name: "roll", OneByOne: true, Do: func(context.Context, *runner.Target) error { return nil },
-		Early: func(ctx context.Context, _ *runner.Observer) error {
-			answers, err := consult.Hosts(ctx, c.action)
+		Early: func(ctx context.Context, o *runner.Observer) error {
+			answers, err := o.Controller.Hosts(ctx, c.action)
 			for _, a := range answers {
 				c.lab().note(a.Host + ": " + a.Facts["db1"] + a.Refusal + a.Unknown)
 			}

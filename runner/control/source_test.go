@@ -29,8 +29,8 @@ func (*slotted) Claims(v *runner.View) runner.Claims {
 }
 
 func (s *slotted) Actions() []runner.Action {
-	request := func(ctx context.Context, _ *runner.Target) error {
-		answers, err := s.request.Send(ctx)
+	request := func(ctx context.Context, t *runner.Target) error {
+		answers, err := s.request.Send(ctx, t.Controller)
 		for _, a := range answers {
 			s.lab().note(a.Host + ":" + a.Facts["slots"] + a.Unknown)
 		}
@@ -41,7 +41,7 @@ func (s *slotted) Actions() []runner.Action {
 			return errors.New("lacks its password or the request")
 		}
 		return t.Ensure(ctx, modules.Always("slots", modules.Change{Apply: func(ctx context.Context, _ modules.Host) error {
-			_, err := consult.Hosts(ctx, consult.Progress)
+			_, err := t.Controller.Hosts(ctx, consult.Progress)
 			return err
 		}}))
 	}

@@ -92,6 +92,7 @@ func (c Cluster) Observer(t testing.TB, host, role string, r modules.Reader) *ru
 		View: view, Reader: r, Facts: facts, Given: c.Given, Tagged: c.Tagged,
 		LeftOut: slices.Concat(c.LeftOut, c.Failed), Failed: c.Failed,
 		Completes: c.Completes, NoRestart: c.NoRestart, Unattended: c.Unattended,
+		Controller: func(context.Context, string) ([]byte, error) { return []byte("[]"), nil }, // no host answers
 		Footprints: func(ctx context.Context) ([]runner.Footprint, error) {
 			observer := func(role string) *runner.Observer { return c.Observer(t, host, role, r) }
 			return c.Registry.Footprints(ctx, c.decodeSections(t, c.findHost(t, host)), observer)

@@ -56,8 +56,9 @@ type session struct {
 	refused    bool          // work was refused here
 	isFinished bool          // see wire.Request.Finished
 
-	listed  walindex.Run
-	foreign error // the refusal for a host that was somebody else's at the setup
+	controller consult.Controller
+	listed     walindex.Run
+	foreign    error // the refusal for a host that was somebody else's at the setup
 }
 
 func newSession(w Worker, box *outbox) *session {
@@ -67,6 +68,7 @@ func newSession(w Worker, box *outbox) *session {
 	s.engine.Send = s.sendUnlessOvertaken
 	s.engine.Signer, s.engine.Reacher, s.engine.Holder, s.engine.Fetcher = s.requestCertificate, s.requestReach,
 		s.requestHold, s.fetchFile
+	s.controller = s.requestConsultation
 	return s
 }
 
@@ -85,7 +87,7 @@ func (s *session) close() {
 }
 
 func (s *session) handleRequest(ctx context.Context, r wire.Request) {
-	ctx = consult.WithController(runner.WithBegan(ctx, s.began), s.requestConsultation)
+	ctx = consult.WithController(runner.WithBegan(ctx, s.began), s.controller)
 	s.setParked(r.Parked)
 	s.partner, s.failed = r.Partner, r.Failed
 	if r.Tasks {
@@ -250,7 +252,7 @@ func (s *session) newObserver(name string) *runner.Observer {
 		LeftOut: slices.Concat(s.setup.LeftOut, s.failed), Failed: s.failed, Tagged: s.setup.Tagged, Local: s.setup.Wait,
 		WithoutOwner: s.setup.WithoutOwner, Completes: s.setup.Completes, NoRestart: s.setup.NoRestart,
 		Unattended: s.setup.Unattended, Operator: s.setup.User, PartnerSide: s.partner, LeftMeanwhile: s.leftMeanwhile,
-		Evacuations: s.listEvacuations, MaxOutage: s.setup.OutageLimit,
+		Evacuations: s.listEvacuations, MaxOutage: s.setup.OutageLimit, Controller: s.controller,
 		Footprints: func(ctx context.Context) ([]runner.Footprint, error) {
 			return s.worker.Registry.Footprints(ctx, s.roles, s.newObserver)
 		},

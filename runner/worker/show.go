@@ -19,6 +19,7 @@ func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Fail
 	w.Facts = func() runner.Facts { return s.facts }
 	fresh := newSession(w, s.box)
 	fresh.partner, fresh.failed = s.partner, r.Failed
+	fresh.controller = s.controller // only s receives the answers
 	fresh.peers = slices.DeleteFunc(slices.Clone(s.peers), func(p runner.Peer) bool {
 		return slices.Contains(r.Inspect.LeftOut, p.Name)
 	})

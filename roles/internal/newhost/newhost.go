@@ -28,7 +28,7 @@ func ListAwaited(ctx context.Context, o *runner.Observer, names ...string) ([]st
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	peers := versions.ReadPeers(ctx)
+	peers := versions.ReadPeers(ctx, o.Controller)
 	return slices.DeleteFunc(missing, func(name string) bool { return len(peers.Holding(name)) == 0 }), nil
 }
 
@@ -52,7 +52,7 @@ func PredictVersion(ctx context.Context, o *runner.Observer, name string, offere
 	if err != nil || len(awaited) == 0 {
 		return p, err
 	}
-	p.Peers = versions.ReadPeers(ctx)
+	p.Peers = versions.ReadPeers(ctx, o.Controller)
 	if p.Candidate, err = offered(ctx, o, name); err != nil {
 		return p, err
 	}

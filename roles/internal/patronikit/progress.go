@@ -181,7 +181,7 @@ func (c *consultation) report(ctx context.Context, isBusy map[string]bool) (caus
 	if time.Now().Before(c.next) {
 		return c.cause
 	}
-	answers, _ := consult.Hosts(ctx, consult.Progress) // without them, the wait stands still
+	answers, _ := consult.FromContext(ctx).Hosts(ctx, consult.Progress) // without them, the wait stands still
 	c.next, c.cause = time.Now().Add(gauge.Limit(ctx, minTimeout)/4), ""
 	for _, a := range answers {
 		var reading gauge.Reading

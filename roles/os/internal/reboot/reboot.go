@@ -98,7 +98,7 @@ func awaitGates(ctx context.Context, t *runner.Target) error {
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
 			err := checkReboot(ctx, t.Observer)
 			if err == nil {
-				err = checkIdle(ctx)
+				err = checkIdle(ctx, t.Observer)
 			}
 			if runner.IsRefused(err) && time.Now().Before(end) { // a refusal would end the wait
 				return err.Error(), nil
@@ -134,8 +134,8 @@ func warnOfOutage(ctx context.Context, t *runner.Target) error {
 
 // checkIdle refuses while work such as a backup is running. It may have begun since the controller looked, before the
 // installation and the handover.
-func checkIdle(ctx context.Context) error {
-	answers, err := consult.Hosts(ctx, runner.ActionIdle)
+func checkIdle(ctx context.Context, o *runner.Observer) error {
+	answers, err := o.Controller.Hosts(ctx, runner.ActionIdle)
 	for _, a := range answers {
 		if a.Refusal != "" {
 			return runner.Refuse("%s: %s", a.Host, a.Refusal)

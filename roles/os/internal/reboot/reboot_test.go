@@ -39,10 +39,10 @@ func TestBackupThatBeginsDuringTheHandover(t *testing.T) {
 			backup.Refusal = "a backup is running"
 			return nil
 		}})
-		ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
+		target.Controller = func(context.Context, string) ([]byte, error) {
 			return json.Marshal([]consult.Answer{backup})
-		})
-		err := Work{}.rebootHost(ctx, target, requested)
+		}
+		err := Work{}.rebootHost(t.Context(), target, requested)
 		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "backup1: a backup is running") {
 			t.Error(err)
 		}
@@ -57,7 +57,7 @@ func TestRebootWaitsWhileABackupMoves(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			target, _ := newTarget(t, fake.New(), false, runner.Evacuation{})
-			ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
+			target.Controller = func(context.Context, string) ([]byte, error) {
 				if time.Since(began) >= 6*time.Hour {
 					return []byte("[]"), nil
 				}
@@ -65,7 +65,8 @@ func TestRebootWaitsWhileABackupMoves(t *testing.T) {
 				return json.Marshal([]consult.Answer{
 					{Refusal: "a backup is running", Facts: map[string]string{consult.BackupGauge: reading}},
 				})
-			})
+			}
+			ctx := consult.WithController(t.Context(), target.Controller)
 			err := awaitGates(ctx, target)
 			if (err == nil) != isFinished {
 				t.Errorf("a backup that moves for %s: %v", moves, err)

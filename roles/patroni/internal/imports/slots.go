@@ -46,8 +46,8 @@ func releaseSourceSlots(ctx context.Context, t *runner.Target, p *importing.Plan
 }
 
 // isSourceManaged reports whether the source is another cluster of the inventory.
-func isSourceManaged(ctx context.Context, _ *runner.Target, s importer.Source) (bool, error) {
-	members, err := consult.SlotRequest{Hosts: s.Hosts, Ports: s.Ports}.Send(ctx)
+func isSourceManaged(ctx context.Context, t *runner.Target, s importer.Source) (bool, error) {
+	members, err := consult.SlotRequest{Hosts: s.Hosts, Ports: s.Ports}.Send(ctx, t.Controller)
 	return len(members) > 0, err
 }
 
@@ -63,7 +63,7 @@ func changeSourceSlots(ctx context.Context, t *runner.Target, p *importing.Plan,
 	send := func(ctx context.Context, _ modules.Host) (err error) {
 		answers, err = consult.SlotRequest{
 			Hosts: p.Source.Hosts, Ports: p.Source.Ports, Databases: p.Databases, IsRelease: isRelease,
-		}.Send(ctx)
+		}.Send(ctx, t.Controller)
 		return err
 	}
 	// Bounded: the source's own steps time out, and say why.

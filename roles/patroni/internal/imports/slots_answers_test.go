@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/importing"
@@ -26,11 +25,11 @@ func TestOnlyTheSourcesLeaderMustKeepTheSlots(t *testing.T) {
 		{dead + `{"host":"b"}`, "a: no route; b is not the primary"},
 		{dead + `{"host":"b","refusal":"paused"}`, "b, the source's leader, cannot update its slots: paused"},
 	} {
-		ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
-			return []byte("[" + x.answers + "]"), nil
-		})
 		target, steps := c.Target(t, "db1", "cluster", fake.New(), false)
-		err := keepSourceSlots(ctx, target, &importing.Plan{Databases: []string{"shop"}})
+		target.Controller = func(context.Context, string) ([]byte, error) {
+			return []byte("[" + x.answers + "]"), nil
+		}
+		err := keepSourceSlots(t.Context(), target, &importing.Plan{Databases: []string{"shop"}})
 		if got := fmt.Sprint(len(steps.Changed()), err); !strings.Contains(got, x.want) {
 			t.Errorf("%s: %s", x.answers, got)
 		}

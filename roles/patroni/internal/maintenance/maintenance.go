@@ -297,7 +297,7 @@ func proveUnlessFull(ctx context.Context, t *runner.Target, p *probe.Probe) erro
 		}
 		var reasons []string
 		others = slices.Clone(p.Endpoints)
-		for _, limit := range consult.ListLimits(ctx) {
+		for _, limit := range t.Controller.ListLimits(ctx) {
 			isBehind := func(e probe.Endpoint) bool { return isBehindLimit(t.View, e, limit) }
 			if slices.ContainsFunc(others, isBehind) {
 				others, reasons = slices.DeleteFunc(others, isBehind), append(reasons, limit.String())

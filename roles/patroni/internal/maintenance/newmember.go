@@ -83,7 +83,7 @@ func RefuseMissingFiles(ctx context.Context, t *runner.Target) error {
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	peers := versions.ReadPeers(ctx).Own()
+	peers := versions.ReadPeers(ctx, t.Controller).Own()
 	differing := slices.DeleteFunc(slices.Clone(section.Packages), func(name string) bool {
 		return !slices.ContainsFunc(peers.Differing(name, installed[name].Version), func(a consult.Answer) bool {
 			return a.Host == leader.Host
@@ -94,7 +94,7 @@ func RefuseMissingFiles(ctx context.Context, t *runner.Target) error {
 
 // findMissingFiles returns the leader's answer, and the files in it that this host lacks.
 func findMissingFiles(ctx context.Context, t *runner.Target) (leader consult.Answer, missing []string, err error) {
-	answers, err := consult.Hosts(ctx, consult.Files)
+	answers, err := t.Controller.Hosts(ctx, consult.Files)
 	if err != nil {
 		return leader, nil, err
 	}

@@ -175,7 +175,7 @@ func checkLeftOutMembers(ctx context.Context, o *runner.Observer, snapshot rest.
 	if hasWritableLeader(snapshot, o.Host.Name) || !slices.ContainsFunc(member.Names(o.View), isHidden) {
 		return nil
 	}
-	answers, err := consult.Hosts(ctx, consult.NoPrimary)
+	answers, err := o.Controller.Hosts(ctx, consult.NoPrimary)
 	for _, a := range answers {
 		switch {
 		case !isHidden(a.Host):

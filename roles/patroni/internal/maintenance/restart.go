@@ -137,7 +137,7 @@ func (w Work) untilNonePending(t *runner.Target) modules.Module {
 			if !n.PendingRestart {
 				return "", nil
 			}
-			now := &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts}
+			now := &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts, Controller: t.Controller}
 			if later, err := w.onlyAwaitsReplay(ctx, now, n, member.SortedNames(n.Reason)); err != nil || later {
 				return "", err
 			}

@@ -171,7 +171,7 @@ func (w Work) restartIfStale(ctx context.Context, t *runner.Target, out *outage.
 func untilUpToDate(t *runner.Target) modules.Module {
 	return modules.Until{Name: "the installed versions are running", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			s, err := readSoftware(ctx, &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts})
+			s, err := readSoftware(ctx, &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts, Controller: t.Controller})
 			if err != nil {
 				return "", err
 			}

@@ -23,7 +23,7 @@ func AskBalancers(ctx context.Context, o *runner.Observer) (Routes, error) {
 	if o.Local {
 		return Routes{{Host: "the balancers", Unknown: runner.ErrNobodyHolds.Error()}}, nil
 	}
-	return consult.Hosts(ctx, consult.Routes)
+	return o.Controller.Hosts(ctx, consult.Routes)
 }
 
 func reachesAnyMember(a consult.Answer) bool {

@@ -16,7 +16,7 @@ func ListUnfit(ctx context.Context, o *runner.Observer) (map[string]string, erro
 	if o.Local {
 		return unfit, nil
 	}
-	answers, err := consult.Hosts(ctx, consult.Fitness)
+	answers, err := o.Controller.Hosts(ctx, consult.Fitness)
 	for _, a := range answers {
 		if a.Refusal != "" {
 			unfit[a.Host] = a.Refusal

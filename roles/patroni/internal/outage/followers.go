@@ -54,7 +54,7 @@ func addIsolated(ctx context.Context, o *runner.Observer, c rest.Cluster, unreac
 			continue
 		}
 		if others == nil && !o.Local {
-			if others, err = consult.Hosts(ctx, consult.Peers); err != nil {
+			if others, err = o.Controller.Hosts(ctx, consult.Peers); err != nil {
 				return err
 			}
 		}

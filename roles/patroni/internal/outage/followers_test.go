@@ -27,11 +27,11 @@ func TestAMemberThatNobodyCouldFollowIsNoCandidate(t *testing.T) {
 	for seenByDB2, want := range map[string]string{
 		consult.Reachable: "map[]", "no": "map[db3:[any other member (port 5432 does not respond)]]",
 	} {
-		ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
+		o.Controller = func(context.Context, string) ([]byte, error) {
 			return json.Marshal([]consult.Answer{{Host: "db2", Facts: map[string]string{"db3": seenByDB2}}})
-		})
+		}
 		unreachable := map[string][]string{}
-		if err := addIsolated(ctx, o, c, unreachable); err != nil {
+		if err := addIsolated(t.Context(), o, c, unreachable); err != nil {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprint(unreachable); got != want {

@@ -348,10 +348,7 @@ func (w *world) reportSides(hosts []*worker) {
 
 func (w *world) runAction(hosts []*worker, name string) error {
 	errs := make([]error, len(hosts))
-	ctx := consult.WithController(w.t.Context(), func(context.Context, string) ([]byte, error) {
-		return json.Marshal(w.routes)
-	})
-	ctx, stop := context.WithCancel(ctx)
+	ctx, stop := context.WithCancel(w.t.Context())
 	defer stop()
 	if name == w.stopAt {
 		stop()
@@ -359,6 +356,7 @@ func (w *world) runAction(hosts []*worker, name string) error {
 	var group sync.WaitGroup
 	for i, h := range hosts {
 		action, _ := runner.ActionOf(h.role, name)
+		h.target.Controller = func(context.Context, string) ([]byte, error) { return json.Marshal(w.routes) }
 		group.Go(func() { errs[i] = action.Do(ctx, h.target) })
 	}
 	group.Wait()

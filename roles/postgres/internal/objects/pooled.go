@@ -23,7 +23,7 @@ func (w *Wanted) RefusePooledDrops(ctx context.Context, t *runner.Target, leader
 	if len(drops) == 0 {
 		return nil
 	}
-	poolers, err := consult.Hosts(ctx, consult.PooledClients)
+	poolers, err := t.Controller.Hosts(ctx, consult.PooledClients)
 	if err != nil { // with --local
 		t.Warn("not checked: whether the %s has idle clients at PgBouncer (%v)", drops[0], err)
 		return ctx.Err()
