@@ -137,19 +137,29 @@ func introduce(before, host, remark string) string {
 	if isAside && slices.Contains([]string{"", "or", "then"}, lead) {
 		lead += " run"
 	}
-	needsObject := remark != "" && !isPlace(host, remark)
+	needsObject := lacksObject(lead, host, remark)
 	switch {
 	case needsObject && hasColon && isAside:
 		lead += " with this command"
 	case needsObject && hasColon:
 		lead += ". This command"
-	case needsObject, lead == "", host != "" && strings.HasSuffix(lead, " with"):
+	case needsObject && strings.HasSuffix(lead, "see"):
+		lead += " the output of this command"
+	case needsObject, lead == "":
 		lead += " this command"
 	}
 	if host != "" {
 		lead += " on " + host
 	}
 	return capitalize(strings.TrimSpace(lead+remark)) + ":"
+}
+
+// transitiveEnd matches a last word that "on HOST" cannot follow.
+var transitiveEnd = regexp.MustCompile(`\b(with|use|see)$`)
+
+// lacksObject reports whether the sentence is incomplete once its command has moved to the next line.
+func lacksObject(lead, host, remark string) bool {
+	return !isPlace(host, remark) || host+remark != "" && transitiveEnd.MatchString(lead)
 }
 
 var place = regexp.MustCompile(`^( on( [^ ,]+){1,3}| t?here)?( \(.*\))?$`)
@@ -162,14 +172,19 @@ func isPlace(host, remark string) bool {
 
 var (
 	// firstWord does not match a name such as db1 or work_mem, nor a program before its flag.
-	firstWord = regexp.MustCompile(`^[a-z]+([,:]?\s[^-]|$)`)
+	firstWord = regexp.MustCompile(`^[a-z]+([,:]?\s[^-]|$)|^(add|omit|pass|raise|use|with|without) -`)
+	// bareSubject matches a subject without an article. Unless it is a commonWord, it may name a host or a cluster.
+	bareSubject = regexp.MustCompile(`^[a-z]+ (is|was|has|may|could|would|runs|lacks|sees|archives|logged|crashed) `)
+	commonWord  = regexp.MustCompile(`^(it|this|that|there|they|these|those|you|what|each|both|neither|one|none|` +
+		`(no|some)(thing|body)|clients|connections|members|queries) `)
 	lowerName = regexp.MustCompile(`^(pg[a-z]*|[a-z]*ctl|etcd|systemd|journald|keepalived|postgres|psql|sudo|sshd?|apt)\b`)
 	// openEnd matches an end that needs no period, or that would be copied with it: a flag, a variable or a path.
 	openEnd = regexp.MustCompile(`([.?!:]|[=/]\S*[^\s)"]| --?\w[\w-]*| -\w \S+)$`)
 )
 
 func capitalize(text string) string {
-	if !firstWord.MatchString(text) || lowerName.MatchString(text) {
+	isName := lowerName.MatchString(text) || bareSubject.MatchString(text) && !commonWord.MatchString(text)
+	if isName || !firstWord.MatchString(text) {
 		return text
 	}
 	return strings.ToUpper(text[:1]) + text[1:]

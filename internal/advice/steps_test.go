@@ -26,6 +26,9 @@ func TestListSteps(t *testing.T) {
 		"run this again with -e force=true":          "Run this again with -e force=true",
 		"repair it: `pgrun status` has the cause":    "Repair it. This command has the cause:|pgrun status",
 		"Wait. `pgrun logs` shows why.":              "Wait.|This command shows why:|pgrun logs",
+		"omit -e set=A; df -h shows it":              "Omit -e set=A|df -h shows it.",
+		"orders has taken over; it is down":          "orders has taken over.|It is down.",
+		"use `sudo a` on db1":                        "Use this command on db1:|sudo a",
 		"run `half":                                  "Run `half.",
 	} {
 		var lines []string
