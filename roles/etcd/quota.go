@@ -32,7 +32,7 @@ func (m *member) suggestQuotaMB(size int64) int64 {
 // quotaFindings reports a database that has reached its quota or is close to it.
 func (m *member) quotaFindings(s api.Status) []runner.Finding {
 	cure := advice.Say(fmt.Sprintf("raise etcd.quota_mb to %d, then ", m.suggestQuotaMB(s.Size))).Run("site.yml").
-		Say("; or delete the keys that fill etcd, compact and defragment it, and run site.yml with the present quota").
+		Say("; or delete the keys that fill etcd, compact and defragment etcd, and ").Run("site.yml").
 		Say("; to list the keys, ").RunOn(m.me.Name, "sudo "+api.Ctl(m.me.Client)+" get --prefix --keys-only /")
 	const text, detail = "etcd is full (alarm NOSPACE)", "It rejects writes, so no replica could take over."
 	full := runner.Finding{Code: fault.EtcdFull, Layer: runner.LayerEtcd, Kind: runner.FaultCause, Broken: true}

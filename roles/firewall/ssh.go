@@ -56,7 +56,7 @@ func findAccess(ctx context.Context, r modules.Reader) (sshAccess, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // no sshd, so no port is needed
 	case err != nil && len(found.ports) == 0:
-		return found, modules.Hint(fmt.Errorf("cannot determine sshd's ports: %w", err), "try `sshd -t` on the host")
+		return found, modules.Hint(fmt.Errorf("cannot determine sshd's ports: %w", err), "on that host, run `sshd -t`")
 	}
 	found.ports = append(found.ports, configured...)
 	slices.Sort(found.ports)

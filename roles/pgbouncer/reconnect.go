@@ -92,7 +92,7 @@ func reconnectStep(consoles []console, digest string) modules.Module {
 		}
 		change.Apply = func(ctx context.Context, h modules.Host) error {
 			if err := reconnectAll(ctx, h, consoles); err != nil {
-				return modules.Hint(err, "pooled connections may still use the old settings: run site.yml again")
+				return modules.Hint(err, "pooled connections may still use the old settings, so run `pgrun site.yml`")
 			}
 			return writeRunFile(ctx, h, modules.Content{Path: seenPath, Data: []byte(digest), Attributes: modules.Root(0o600)})
 		}

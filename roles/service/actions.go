@@ -91,7 +91,7 @@ func (s Service) checkReady(ctx context.Context, t *runner.Target) error {
 
 func (s Service) refuseUpgrade(t *runner.Target, err error) error {
 	return runner.Refusing("cannot upgrade %s on %s while it is unhealthy", s.Title, t.Host.Name).Because("%v", err).
-		Next("to see the cause, run `pgrun status`").Next("or run site.yml to repair it")
+		Next("to see the cause, run `pgrun status`").Next("or, to repair it, run `pgrun site.yml`")
 }
 
 // candidateVersions returns the package versions that an upgrade would install, so that the caller can check that all

@@ -273,7 +273,7 @@ func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 		return err
 	case apt.Older(version, s.Oldest): // site.yml never upgrades, even if a newer version is available
 		return runner.Refusing("%s on %s is %s, but pgrun needs %s or later", s.Title, o.Host.Name, version, s.Oldest).
-			Next("remove the package from that host with `apt-get remove --allow-change-held-packages %s`", name).
+			Next("to remove the package, run `apt-get remove --allow-change-held-packages %s` on %s", name, o.Host.Name).
 			Next("make sure that apt_repo names a source that has a newer version, such as pgdg")
 	case version != "":
 		return nil

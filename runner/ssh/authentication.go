@@ -146,7 +146,8 @@ func (o *keyOffer) refusedError(t *openssh.Target, cause error) *runner.FailureE
 		hint = "load the key into the agent with ssh-add, and make sure that SSH_AUTH_SOCK is set"
 	}
 	if len(o.signers) > 5 {
-		hint = "a server gives up after six keys: name the right one with --private-key or IdentityFile, and set IdentitiesOnly yes"
+		hint = "a server gives up after six keys; name the right key with --private-key or IdentityFile, " +
+			"and set IdentitiesOnly yes"
 	}
 	return unreachableError(hint, "%s: %w: %s", t, loginError(cause), text)
 }

@@ -101,7 +101,7 @@ func isSudoMessage(stderr string) bool {
 func (c *Client) explainSudoError(stderr string) *runner.FailureError {
 	const ask = "add -K (--ask-become-pass) or --become-password-file, or set ansible_become_password"
 	user := c.target.User
-	hint := fmt.Sprintf("pgrun needs root there: log in as root, or give %s a rule such as "+
+	hint := fmt.Sprintf("pgrun needs root there; log in as root, or give %s a rule such as "+
 		"\"%s ALL=(ALL) NOPASSWD: ALL\" in /etc/sudoers.d", user, user)
 	what := fmt.Errorf("%s: sudo does not work: %s", c.target, stderr)
 	switch {

@@ -190,8 +190,8 @@ func (s *session) runAction(ctx context.Context, a wire.Action) wire.Done {
 		modules.EndRound(ctx) // drop cached reads: a service interruption must be based on fresh data
 		keeper, _ := findRole[runner.TurnKeeper](s)
 		if keeper == nil {
-			return runner.Refuse("%s %s interrupts a service, so it needs the maintenance lock, but no role in this cluster "+
-				"provides one: add a role that does, such as etcd", a.Role, a.Name)
+			return runner.Refusing("%s %s interrupts a service, so it needs the maintenance lock", a.Role, a.Name).
+				Because("no role in this cluster provides one").Next("add a role that does, such as etcd")
 		}
 		queued := s.box.progress.begin(lockWaitTimeout)
 		held, turn, err := keeper.TakeTurn(ctx, target, s.worker.Host, a.Role+" "+a.Name, a.Rank)

@@ -30,7 +30,7 @@ func lockedError(f *os.File) error {
 
 func hintRoot(err error) error {
 	if errors.Is(err, os.ErrPermission) && os.Geteuid() != 0 {
-		return modules.Hint(err, "roles need root on this host: start pgrun as root, or as a user who may use sudo")
+		return modules.Hint(err, "roles need root on this host; start pgrun as root, or as a user who may use sudo")
 	}
 	return err
 }

@@ -161,8 +161,8 @@ func listProxies() []string {
 // Resolve fetches the package lists, and returns all that an empty system needs for each of the sets.
 func (w *Workspace) Resolve(ctx context.Context, sets []bundle.Needs) (bundle.Index, error) {
 	if _, err := w.runApt(ctx, "apt-get", "update"); err != nil {
-		return nil, modules.Hint(err, "this host must reach the package sources: choose another one with -l HOST, a "+
-			"spare machine with `-i ADDRESS, -l ADDRESS`, or this machine with --local; apt_repo.from says which sources")
+		return nil, modules.Hint(err, "this host must reach the package sources; choose another host with -l HOST, a "+
+			"spare machine with `-i ADDRESS, -l ADDRESS`, or this machine with --local; apt_repo.from names the sources")
 	}
 	var specs []string
 	for _, set := range sets {
@@ -173,7 +173,7 @@ func (w *Workspace) Resolve(ctx context.Context, sets []bundle.Needs) (bundle.In
 		args := slices.Concat([]string{"install", "--simulate", "--no-install-recommends", "--"}, set.Required, optional)
 		output, err := w.runApt(ctx, "apt-get", args...)
 		if err != nil {
-			return nil, modules.Hint(err, "the sources must offer all that the inventory needs for this host's release: "+
+			return nil, modules.Hint(err, "the sources must offer all that the inventory needs for this host's release; "+
 				"check apt_repo, cluster.postgres_version and postgres.packages")
 		}
 		specs = append(specs, bundle.ParseSimulation(output)...)
@@ -234,7 +234,7 @@ func (w *Workspace) Download(ctx context.Context, files bundle.Index) error {
 		return err
 	}
 	if _, err := w.runApt(ctx, "apt-get", args...); err != nil {
-		return modules.Hint(err, "run again to continue: what has arrived is kept in %s", w.Packages())
+		return modules.Hint(err, "run again to continue; the downloaded packages are kept in %s", w.Packages())
 	}
 	return nil
 }

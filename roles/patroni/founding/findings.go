@@ -91,7 +91,7 @@ func RefuseOtherCluster(v *runner.View, paths postgres.Paths, here, there string
 	}
 	return runner.Refusing("%s and etcd belong to two different clusters", paths.Data).
 		Because("the data has the system identifier %s, but the cluster %s in etcd has %s", here, v.Cluster, there).
-		Next("if this host's data is not needed, move %s away: run `%s` on %s", paths.Data, command, v.Host.Name).
+		Next("if this host's data is not needed, to move %s away, run `%s` on %s", paths.Data, command, v.Host.Name).
 		Next("then run `pgrun site.yml`").
 		Next("or, if etcd's entry is stale, give the cluster another name")
 }

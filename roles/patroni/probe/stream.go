@@ -214,7 +214,7 @@ func waitForWrites(ctx context.Context, streams []*stream) error {
 				return modules.Hint(fmt.Errorf("after %s, still no client could write through %s: %w",
 					time.Since(now).Round(time.Second),
 					s.Name, err),
-					"see the statistics page of HAProxy on %s and `pgrun status`", s.Name)
+					"see the statistics page of HAProxy on %s, and run `pgrun status`", s.Name)
 			}
 		}
 	}

@@ -230,7 +230,7 @@ func (t target) refuseGap(
 	}
 	return runner.Refusing("the archive lacks the segment %s, but has later ones", gap).
 		Because("the restored data would end at the gap, and all later writes would be lost").
-		Next("if the cluster works, run backup.yml and then run this again").
+		Next("if the cluster works, run `pgrun backup.yml`; then run this again").
 		Next("or, if a member is down, start that member, so that it archives any WAL that it still has").
 		Next("or, to restore only up to the gap, use -e latest=incomplete in place of latest=true")
 }

@@ -139,7 +139,7 @@ func (c *cloneJob) refuseContent(ctx context.Context) error {
 		if object != "" {
 			return runner.Refusing("%s is neither empty nor a clone, so its data is not replaced", c.Cluster).
 				Because("its database %q has %s", d.Name, object).
-				Next("check the direction: -e from names the source, and -l selects the hosts of the clone").
+				Next("check that -e from names the source, and that -l selects the hosts of the clone").
 				Next("or, if nobody needs the data of %s, drop it yourself and run this again", c.Cluster)
 		}
 	}

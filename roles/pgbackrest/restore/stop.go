@@ -259,7 +259,8 @@ func (j *job) stopSteps() []modules.Module {
 
 func newRunningRefusal(data string) *runner.Refusal {
 	return runner.Refusing("PostgreSQL is still running on the data in %s", data).
-		Next("stop it as postgres with `pg_ctl stop --mode=fast --pgdata=%s`", data).Next("then run the same command again")
+		Next("to stop it, run as postgres: `pg_ctl stop --mode=fast --pgdata=%s`", data).
+		Next("then run the same command again")
 }
 
 // refuseServing refuses to move the data of a running server, which would keep writing to it.

@@ -183,7 +183,7 @@ func (w Work) checkWritable(ctx context.Context, t *runner.Target) error {
 		}
 		return modules.Hint(health.Refuse(failed),
 			"to start HAProxy and let the role %s log in, run `pgrun site.yml`; if that does not help, "+
-				"see the statistics page of HAProxy and `pgrun status`", postgres.Probe)
+				"see the statistics page of HAProxy, and run `pgrun status`", postgres.Probe)
 	}))
 }
 

@@ -144,5 +144,5 @@ func explainMissingFiles(ctx context.Context, t *runner.Target, leader consult.A
 	for _, file := range missing[:min(len(missing), maxAdvisedFiles)] {
 		refusal = refusal.Next("%s", leader.Facts[file])
 	}
-	return refusal.Next("copy from %s what comes from no package", leader.Host).Next("then run `pgrun site.yml`")
+	return refusal.Next("copy from %s the files that no package has", leader.Host).Next("then run `pgrun site.yml`")
 }

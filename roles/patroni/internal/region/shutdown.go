@@ -44,7 +44,7 @@ func (j *job) refuseRunningSource(ctx context.Context, r modules.Reader) error {
 		Next("to stop the source cleanly and permanently on Debian, put \"manual\" in its start.conf, and stop its own "+
 			"unit (pg_lsclusters has the name, and the unit postgresql does not wait), as in `systemctl stop "+
 			"postgresql@%d-main`", member.Major(j.View)).
-		Next("or, under Patroni, use `patronictl pause --wait`, and then stop the leader before the replicas with "+
+		Next("or, under Patroni, run `patronictl pause --wait`; then, on the leader before the replicas, run "+
 			"`%s/pg_ctl stop -D DATA`", postgres.Wanted(j.View).Bin).Next("%s", j.checkpointAdvice())
 }
 

@@ -164,5 +164,5 @@ func (w *commitWatch) explain(v *runner.View) []runner.Finding {
 		"could then lose them, ").RunOn(v.Host.Name, health.Patronictl+" edit-config --force -s synchronous_mode=false").
 		Say("; after the repair, to turn synchronous replication on again, ").Run("site.yml")
 	return []runner.Finding{f.Cure(what, cure).
-		Explain("They wait since %s %s in %s.", names, failure, gauge.FormatDuration(pgcodes.LongWait))}
+		Explain("They wait because %s %s in %s.", names, failure, gauge.FormatDuration(pgcodes.LongWait))}
 }

@@ -174,7 +174,7 @@ func TestCommits(t *testing.T) {
 			func(time.Duration) sample { return sample{Sync: newSync(quorum, 90, 90)} }, []string{"flushed no WAL in 5 s"},
 		},
 		"one of two": {
-			func(time.Duration) sample { return sample{Sync: newSync("2 (db2,db3)", 100, 90)} }, []string{"since db3 flushed"},
+			func(time.Duration) sample { return sample{Sync: newSync("2 (db2,db3)", 100, 90)} }, []string{"because db3 flushed"},
 		},
 		"too few": {
 			func(time.Duration) sample { return sample{Sync: newSync("3 (*)", 100, 100)} }, []string{"streams again"},

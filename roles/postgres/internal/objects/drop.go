@@ -125,7 +125,7 @@ func (d Role) refuseSessions(live *liveRole) error {
 		return refusal.Because(poolerCloses).Next("if no client uses the role any more, run this again in a minute")
 	}
 	return refusal.Next("first set `nologin: true` on the role to block new sessions").
-		Next("end the sessions with `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '%s'`",
+		Next("to end the sessions, run `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '%s'`",
 			strings.ReplaceAll(d.Name, "'", "''")).
 		// Without application_name_add_host, the server cannot tell a pooler's sessions from others.
 		Next("or, if they are idle at PgBouncer, wait until it closes them, a minute after their last use")
@@ -200,7 +200,7 @@ func (d Database) checkDrop(live *liveDatabase) error {
 	case live.Sessions > 0:
 		return runner.Refusing("database %q has %d open sessions and cannot be dropped", d.Name, live.Sessions).
 			Next("stop its clients first").
-			Next("or, if they have stopped, wait: PgBouncer closes its own connections a minute after their last use")
+			Next("or, if they have stopped, wait until PgBouncer closes its own connections, a minute after their last use")
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ func (s Tablespace) createChange(ctx context.Context, r modules.Reader, t *runne
 		}
 		wait := modules.Until{Name: "all members have " + s.Location, Deadline: t.Patience, Met: met}
 		if err := modules.Wait(ctx, h, wait); err != nil {
-			return modules.Hint(err, "the tablespace was not created, since a replica without its directory would stop: give "+
+			return modules.Hint(err, "the tablespace was not created, since a replica without its directory would stop; give "+
 				"all database hosts the same postgres.tablespaces, and run site.yml on all of them")
 		}
 		return create(ctx, h)

@@ -123,7 +123,7 @@ func (f *debianCluster) refuseConflict(ctx context.Context, r modules.Reader, po
 	if !foreign.IsEmpty(ctx, r, at) {
 		return refusal.Next("or, " + foreign.Advice)
 	}
-	return refusal.Next("or, since it has no tables, remove it with `pg_dropcluster --stop %s %s`", f.version, f.name)
+	return refusal.Next("or, since it has no tables, remove it: `pg_dropcluster --stop %s %s`", f.version, f.name)
 }
 
 // lastValue returns the last value of a setting in conf, which is the value that takes effect.

@@ -256,7 +256,8 @@ func refuseOccupied(ctx context.Context, o *runner.Observer, data, dir string) e
 	return runner.Refusing("%s on %s is not empty (it has %q), and the data in %s does not use it",
 		dir, o.Host.Name, names[0], data).
 		Because("only this cluster may use the directory, since reinitializing a replica deletes everything in it").
-		Next("choose another directory").Next("or move it away with `mv %[1]s %[1]s.old`", dir).Next("then run again")
+		Next("choose another directory").
+		Next("or, to move the directory away, run `mv %[1]s %[1]s.old`", dir).Next("then run again")
 }
 
 // EnsureLocations creates the tablespace directories. Call [RefuseLocations] first.

@@ -20,7 +20,7 @@ func (s survey) explainTempFiles(ctx context.Context, u Usage, dir string) Usage
 	pid := s.findTempOwner(ctx, dir)
 	if owner := s.readSession(ctx, pid); owner.PID != 0 {
 		u.What, u.Query = u.What+", mostly from "+owner.String(), journal.Clean(owner.Query)
-		u.Cure = s.adviseEnd(owner).Say("; temp_file_limit in postgres.parameters limits them")
+		u.Cure = s.adviseEnd(owner).Say("; temp_file_limit in postgres.parameters limits such files")
 		return u
 	}
 	u.What += " in " + journal.Clean(dir)
