@@ -233,3 +233,18 @@ func TestCostsInPostgres(t *testing.T) {
 		}
 	}
 }
+
+func TestReadOnlyServerOrDatabaseIsAnEndlessOutage(t *testing.T) {
+	for _, x := range []struct{ scope, value, want string }{
+		{"parameters", "on", "makes clients' writes fail ENDLESS"},
+		{"parameters", "off", ""},
+		{"databases[app].settings", "true", "makes clients' writes fail ENDLESS"},
+		{"roles[report].settings", "on", "makes clients' writes fail"},
+	} {
+		key := "postgres." + x.scope + ".default_transaction_read_only"
+		got := estimate(t, fake.New(), "db1", "patroni", nil, runner.KeyChange{Key: key, New: x.value})
+		if strings.TrimPrefix(got, key+": ") != x.want {
+			t.Errorf("%+v: %q", x, got)
+		}
+	}
+}

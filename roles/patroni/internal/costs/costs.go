@@ -50,7 +50,8 @@ func ListServerRules(renderHBA func(*runner.View) []string) []cost.Rule {
 		cost.Clients(parameters+"ssl", cost.IsDisabled, "refuses clients that require TLS"),
 		cost.Clients(parameters+"ssl_min_protocol_version", cost.Becomes("tlsv1.3"), "refuses clients without TLS 1.3"),
 		cost.Clients(parameters+"wal_level", cost.Leaves("logical"), "ends logical replication"),
-		cost.Clients("postgres.*.default_transaction_read_only", cost.IsEnabled, "makes clients' writes fail"),
+		cost.Clients("postgres.roles[*."+readOnly, cost.IsEnabled, failsWrites),
+		markEndless(cost.Clients(parameters+readOnly+" postgres.databases[*."+readOnly, cost.IsEnabled, failsWrites)),
 		cost.Durability(parameters+"fsync "+parameters+"full_page_writes", cost.IsDisabled,
 			"a power failure can corrupt the data"),
 		cost.Durability(parameters+"zero_damaged_pages "+parameters+"ignore_checksum_failure "+
@@ -66,7 +67,22 @@ func ListServerRules(renderHBA func(*runner.View) []string) []cost.Rule {
 	}
 }
 
-const stopsArchiving = "stops archiving WAL, so later commits cannot be restored"
+const (
+	readOnly       = "default_transaction_read_only"
+	failsWrites    = "makes clients' writes fail"
+	stopsArchiving = "stops archiving WAL, so later commits cannot be restored"
+)
+
+// markEndless makes the costs of a rule outages that last until the change is undone.
+func markEndless(rule cost.Rule) cost.Rule {
+	return cost.Rule{Keys: rule.Keys, Kind: rule.Kind, Measure: func(ctx context.Context, e *cost.Estimate) error {
+		for _, item := range rule.Evaluate(ctx, e.Observer, e.Changes) {
+			item.IsEndless = true
+			e.Add(item)
+		}
+		return nil
+	}}
+}
 
 func isReplaced(before, after string) bool { return before != "" && after != "" }
 
