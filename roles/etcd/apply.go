@@ -220,7 +220,7 @@ func (m *member) refuseOtherData(ctx context.Context, t *runner.Target) error {
 	}
 	return runner.Refusing("etcd runs on %s, but not with the data in %s", m.me.Name, m.data).
 		Because("pgrun did not set up this etcd, or its data was removed while it ran").
-		Next("if that etcd is not needed, run `systemctl disable --now etcd` on %s", m.me.Name).
+		Next("if that etcd is not needed, run `sudo systemctl disable --now etcd` on %s", m.me.Name).
 		Next("then run pgrun again, which re-adds the member").
 		Next("or set etcd.data_dir to where its data is")
 }

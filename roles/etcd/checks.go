@@ -145,7 +145,7 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 	if slices.ContainsFunc(m.view.Peers(), func(p runner.Peer) bool { return p.Name == l.Name }) {
 		return refusal.Next("or, to take it out of etcd and keep its PostgreSQL running, "+
 			"run `pgrun remove-node.yml -t etcd -e host=%s`", memberArg(l)).
-			Next("then run `systemctl disable --now etcd` on %s", l.Name)
+			Next("then run `sudo systemctl disable --now etcd` on %s", l.Name)
 	}
 	return refusal.Next("or take it out of the cluster: %s", naming.Removal(memberArg(l)))
 }
@@ -233,9 +233,9 @@ func (m *member) adviseMove(moved *runner.Refusal, id uint64) error {
 	if len(m.otherMembers()) == 0 {
 		where = m.me.Name
 	}
-	stop := "run `systemctl stop etcd` on " + m.me.Name
+	stop := "run `sudo systemctl stop etcd` on " + m.me.Name
 	if m.view.Host.In("postgres") { // otherwise Patroni's check would fail next
-		stop = "(if the host is the leader, a replica takes over) run `systemctl stop patroni etcd` on " + m.me.Name
+		stop = "(if the host is the leader, a replica takes over) run `sudo systemctl stop patroni etcd` on " + m.me.Name
 	}
 	return moved.Next("restore the old address").
 		Next("or, for one host at a time and as root%s, run %s on %s", note, update, where).

@@ -76,7 +76,7 @@ func TestAllStepsOfAMoveAreReportedAtOnce(t *testing.T) {
 	}
 	for _, want := range []string{
 		"`etcdctl --endpoints=http://127.0.0.1:2389 member update ab --peer-urls=http://10.0.0.1:2380`",
-		"`systemctl stop patroni etcd` on db1",
+		"`sudo systemctl stop patroni etcd` on db1",
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("it does not say %s: %v", want, err)

@@ -150,7 +150,7 @@ func (p *templateData) keepHealthSocket(ctx context.Context, t *runner.Target) e
 	p.Health, p.HealthUser = virtual.Socket, former.User
 	t.Warn("%s still runs on %s, with an address that the inventory no longer has: add the address back to "+
 		"%[1]s.virtual_ips. Or, if no client uses the address any more, "+
-		"run `systemctl disable --now %[1]s` on all balancers", former.Role, t.Host.Name)
+		"run `sudo systemctl disable --now %[1]s` on all balancers", former.Role, t.Host.Name)
 	return nil
 }
 

@@ -206,10 +206,10 @@ func (own installedConfig) refuseFormerProxies(ctx context.Context, t *runner.Ta
 		unit, who, group, end string
 		port                  func() int
 	}{
-		{"haproxy", "postgres " + postgres.Probe, "balancers", "systemctl disable --now haproxy",
+		{"haproxy", "postgres " + postgres.Probe, "balancers", "sudo systemctl disable --now haproxy",
 			func() int { return writesPort(t.View) }},
-		{"pgbouncer", "postgres " + pgbouncer.Name, "poolers", "systemctl disable --now pgbouncer; " +
-			"systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
+		{"pgbouncer", "postgres " + pgbouncer.Name, "poolers", "sudo systemctl disable --now pgbouncer; " +
+			"sudo systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
 	} {
 		now := allowedNetworks(lines, proxy.who)
 		if proxy.unit == "haproxy" { // HAProxy's clients log in with their own roles

@@ -45,7 +45,8 @@ func TestCheckReportsRestarts(t *testing.T) {
 		{"ttl", "", "ttl: 40", "", 0, ""},
 		{"hba", "hba: [{type: host, database: all, user: all, address: 10.9.0.0/16, method: scram-sha-256}]", "", "", 0, ""},
 		{"max_connections up", "parameters: {max_connections: 300}", "", "max_connections", 2, "PostgreSQL restarted, after a switchover to db2"},
-		{"max_connections down", "parameters: {max_connections: 150}", "", "max_connections", -1, "PostgreSQL restarted: "},
+		{"max_connections down", "parameters: {max_connections: 150}", "", "max_connections", -1,
+			"PostgreSQL restarted: to apply max_connections"},
 		{"shared_buffers", "parameters: {shared_buffers: 1GB}", "", "shared_buffers", 2, "after a switchover to db2"},
 		{"port", "port: 5433", "", "port", 2, "after a switchover to db2"},
 	} {

@@ -55,8 +55,7 @@ func (r *Role) ensureArchive(ctx context.Context, t *runner.Target) error {
 // testArchive checks that WAL arrives, if that is due. It returns the digest of the configuration if it has tested it.
 func (r *Role) testArchive(ctx context.Context, t *runner.Target, created bool) (tested string, _ error) {
 	if gone := t.Unreached(t.Group("postgres")); len(gone) > 0 && !created {
-		t.Skip(ctx, archiveCheckName, "pgBackRest would query all members, and "+strings.Join(gone, ", ")+
-			" cannot be reached")
+		t.Skip(ctx, archiveCheckName, "pgBackRest would query all members, but "+t.ExplainLeftOut(gone...))
 		return "", nil
 	}
 	if err := t.Ensure(ctx, archiveCheckStep(t, created, &tested)); err != nil {

@@ -172,7 +172,8 @@ func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
 			return runner.Refusing("%s also keeps the backups of the cluster %s", t.Host.Name, cluster).
 				Because("the inventory does not list that cluster, so this run could break its WAL archiving").
 				Next("add that cluster to the inventory").
-				Next("or, if it no longer archives there, run `systemctl disable --now %s` on %s", guest.serverUnit(), t.Host.Name)
+				Next("or, if it no longer archives there, run `sudo systemctl disable --now %s` on %s",
+					guest.serverUnit(), t.Host.Name)
 		}
 	}
 	return nil

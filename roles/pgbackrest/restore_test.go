@@ -148,7 +148,7 @@ func TestRestoreReportsWhatIsLost(t *testing.T) {
 	c, _, h := restoreFixture(t, "")
 	makeLeader(h, 50*time.Hour)
 	c.Given = map[string]string{"time": time.Now().Add(-150 * time.Minute).UTC().Format(time.RFC3339)}
-	const want = "until the members stop: the last 2 h 30 min so far"
+	const want = "after that point (the last 2 h 30 min so far)"
 	target, steps := c.Target(t, "db1", "pgbackrest", h, true)
 	if err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target); err != nil || len(steps.Planned()) != 2 || !strings.Contains(steps.Planned()[0].Done, want) {
 		t.Errorf("%v, %v", err, steps.Planned())

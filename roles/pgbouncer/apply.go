@@ -248,7 +248,7 @@ func (r *Role) refuseMoved(ctx context.Context, t *runner.Target) error {
 		Because("clients behind the balancers would find no server while the port changes").
 		Next("set pgbouncer.port back to %s", found[1]).
 		Next("or, to change the port, plan an outage, and on all hosts of the group poolers " +
-			"run `systemctl stop 'pgbouncer*'`").
+			"run `sudo systemctl stop 'pgbouncer*'`").
 		Next("then run site.yml on all hosts")
 }
 

@@ -74,7 +74,7 @@ func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
 		if runs && m.Role != w.By.Role {
 			return runner.Refusing("%s still runs on %s and manages virtual IPs, which would conflict with %s", m.Role,
 				t.Host.Name, w.By.Role).
-				Next("on all balancers, run `systemctl disable --now %s`", m.Role).
+				Next("on all balancers, run `sudo systemctl disable --now %s`", m.Role).
 				Next("then run pgrun again (the virtual IPs are unreachable between these two steps)")
 		}
 	}
@@ -92,7 +92,7 @@ func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, uni
 		if published.Serves(ctx, t, address) {
 			return runner.Refusing("a balancer at %s still runs, but the inventory has no balancer at that address", address).
 				Because("that balancer would take %s too", published).Next("correct the address in the inventory").
-				Next("or, if the balancer has left, first run `systemctl disable --now %s haproxy` on %s", units, address)
+				Next("or, if the balancer has left, first run `sudo systemctl disable --now %s haproxy` on %s", units, address)
 		}
 	}
 	return nil

@@ -70,7 +70,8 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 		return runner.Refusing("%s holds data (system identifier %s) that etcd does not know", paths.Data, here).
 			Because("the cluster %s is being bootstrapped on another host, or its bootstrap was interrupted", t.Cluster).
 			Next("if this data is not needed, move it away and run again").
-			Next("or, if it is the cluster's data, stop Patroni on the other hosts, and run `systemctl start patroni` on %s",
+			Next("or, if it is the cluster's data, stop Patroni on the other hosts, and run "+
+				"`sudo systemctl start patroni` on %s",
 				t.Host.Name).
 			Next("then check that this host becomes the leader, and run again")
 	}
@@ -86,7 +87,8 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 // adviseLostEtcd adds advice for the case that a host holds data but etcd has no record of the cluster. The where
 // argument is inserted after "move it away" to say which hosts are meant.
 func adviseLostEtcd(r *runner.Refusal, where string) error {
-	return r.Next("if etcd's data was lost, log in to the host with the newest data, and run `systemctl start patroni`").
+	return r.Next("if etcd's data was lost, log in to the host with the newest data, and run "+
+		"`sudo systemctl start patroni`").
 		Next("then check that it becomes the leader, and run again").
 		Next("or, if this data is not needed, move it away%s and run again", where)
 }

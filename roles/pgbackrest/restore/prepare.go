@@ -103,8 +103,12 @@ func (j *job) createPlan() modules.Module {
 		}
 		plan := restoring.Plan{Host: j.Host.Name, Target: j.target.text, Began: time.Now(),
 			To: j.target.identicalUntil(j.from), Led: Leader(ctx, r, j.View) == j.Host.Name}
+		shown := plan.Target
+		if name, isNamed := strings.CutPrefix(shown, "name "); isNamed {
+			shown = `the restore point "` + name + `"`
+		}
 		return &modules.Change{
-			Label:   modules.VerbStart.Of("the restore to " + plan.Target).Because(j.describeLoss(plan.Began)),
+			Label:   modules.VerbStart.Of("the restore to " + shown).Because(j.describeLoss(plan.Began)),
 			Summary: "restore to " + plan.Target + ": " + j.describeLoss(plan.Began),
 			Apply: func(ctx context.Context, h modules.Host) error {
 				j.plan = &plan

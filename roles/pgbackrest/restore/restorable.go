@@ -280,7 +280,7 @@ func (j *job) describeLoss(now time.Time) string {
 	case j.target.kind != "immediate" && !since.Equal(j.target.at):
 		qualifier = "at most "
 	}
-	return fmt.Sprintf("the cluster loses everything written after that until the members stop: %sthe last %s so far",
+	return fmt.Sprintf("the cluster loses everything written after that point (%sthe last %s so far)",
 		qualifier, formatDuration(now.Sub(since)))
 }
 

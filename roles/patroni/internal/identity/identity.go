@@ -25,7 +25,7 @@ type Identity struct {
 }
 
 const (
-	stopAll = "on all hosts of the group postgres, the leader last, run `systemctl stop patroni`; " +
+	stopAll = "on all hosts of the group postgres, the leader last, run `sudo systemctl stop patroni`; " +
 		"then run site.yml on all hosts"
 	moveAll = "or, to change the port, plan an outage, and " + stopAll
 )
@@ -38,7 +38,7 @@ func Compare(observed, wanted Identity) error {
 			Because("%s. At its next start it would be a different member, or would not find its data", changes).
 			Next("revert the change").
 			Next("or, if the change is intended, switch over if this host is the leader, and run "+
-				"`systemctl stop patroni` on %s", wanted.Name).
+				"`sudo systemctl stop patroni` on %s", wanted.Name).
 			Next("then move any affected data, and run again")
 	case len(observed.EtcdHosts) > 0 && !shareAddress(observed.EtcdHosts, wanted.EtcdHosts):
 		return runner.Refusing("Patroni runs here with the etcd hosts %s, but none of them is left in the group etcd",
@@ -57,7 +57,7 @@ func Compare(observed, wanted Identity) error {
 			wanted.Address).
 			Because("the other members would no longer accept connections from %s", observed.Address).
 			Next("restore the old address").
-			Next("or, to move the host, first run `systemctl stop patroni` on %s", wanted.Name)
+			Next("or, to move the host, first run `sudo systemctl stop patroni` on %s", wanted.Name)
 	case hasChanged(observed.Rest.Scheme, wanted.Rest.Scheme):
 		return runner.Refusing("Patroni of %s listens at %s, which does not match pki.members", wanted.Name, observed.Rest).
 			Because("an existing cluster cannot turn TLS between its members on or off").

@@ -371,7 +371,7 @@ func WhereToLook(why string) string {
 		list = append(list, "check the network between the balancer and the members (a firewall), and the balancer itself")
 	}
 	if len(list) == 0 {
-		list = append(list, "see the statistics page of that balancer and `pgrun status`")
+		list = append(list, "see the statistics page of that balancer, and run `pgrun status`")
 	}
 	return strings.Join(list, "; ")
 }

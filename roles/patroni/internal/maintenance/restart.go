@@ -21,6 +21,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+const needsRestartFor = "PostgreSQL needs a restart for "
+
 func (w Work) restartDue(ctx context.Context, o *runner.Observer) (string, error) {
 	unit, err := o.Unit(ctx, conf.Unit)
 	if err != nil || unit.ActiveState == "inactive" {
@@ -55,9 +57,9 @@ func (w Work) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) 
 		return "", err
 	}
 	if len(names) == 0 {
-		return "PostgreSQL needs a restart for its settings", nil
+		return needsRestartFor + "its settings", nil
 	}
-	return "PostgreSQL needs a restart for " + strings.Join(names, ", "), nil
+	return needsRestartFor + strings.Join(names, ", "), nil
 }
 
 // restartRequested returns a reason if the operator requested a restart that is not otherwise due. If the "since"
@@ -114,7 +116,7 @@ func (w Work) runRestart(ctx context.Context, t *runner.Target, out *outage.Outa
 		if err != nil {
 			return err
 		}
-		return out.TellPlan(ctx, t, done, why, isLeader)
+		return out.TellPlan(ctx, t, done, strings.Replace(why, needsRestartFor, "to apply ", 1), isLeader)
 	}
 	*w.Restarted = true
 	warnOfRestarts(ctx, t)

@@ -125,9 +125,13 @@ func SortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Key
 // as printed in messages.
 func (m Member) Switchover(through runner.Peer, leader, shown string, candidates []string) *modules.Change {
 	to := strings.Join(candidates, " or ")
+	object := "from " + shown + " to " + to
+	if len(candidates) > 1 { // the label is fixed before the new leader is known
+		object = "from " + shown + " to a replica"
+	}
 	return &modules.Change{
 		Summary: "from " + shown + " to " + to, Deadline: 5 * time.Minute,
-		Label:  modules.Verb("switch over").Of("from " + shown + " to " + to),
+		Label:  modules.Verb("switch over").Of(object),
 		Before: []byte("leader: " + shown + "\n"), After: []byte("leader: " + to + "\n"),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			return m.API(through).Switchover(ctx, h, leader, candidates)

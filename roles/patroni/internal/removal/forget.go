@@ -118,7 +118,7 @@ func stillRuns(departing string, key member.Key) error {
 	return runner.Refusing("Patroni runs on %s and renews its key in etcd (%s, %s), but this run cannot stop it there",
 		naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State)).
 		Next("if the host can be reached, add it back to the inventory and run this again").
-		Next("or log in to the host, and run `systemctl disable --now patroni etcd`").
+		Next("or log in to the host, and run `sudo systemctl disable --now patroni etcd`").
 		Next("or, if it cannot be reached, switch it off")
 }
 

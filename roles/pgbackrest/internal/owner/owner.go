@@ -150,8 +150,8 @@ func takeoverRefusal(v *runner.View, sign string) *runner.Refusal {
 		Because("%s. The inventory's hosts would take over the repository, and a later restore of the running cluster "+
 			"would get the wrong data", sign).
 		Next("to create a second cluster, give it a name and a repository of its own, and fill it with clone.yml").
-		Next("or, if these hosts replace the old hosts, switch each old host off, or on each run `systemctl disable --now " +
-			"patroni pgbackrest`").
+		Next("or, if these hosts replace the old hosts, switch each old host off, or on each run " +
+			"`sudo systemctl disable --now patroni pgbackrest`").
 		Next("then run this again")
 }
 

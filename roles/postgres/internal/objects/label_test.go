@@ -12,7 +12,7 @@ func TestLabelSaysWhatHappensToARole(t *testing.T) {
 	for want, live := range map[modules.Label]*liveRole{
 		modules.VerbCreate.Of("role app"):  nil,
 		updated.Because("password"):        {Login: true, Limit: -1},
-		updated.Because("login, password"): {Limit: -1},
+		updated.Because("LOGIN, password"): {Limit: -1},
 	} {
 		if got := role.planSQL(live).label; got != want {
 			t.Errorf("%+v, want %+v", got, want)

@@ -96,11 +96,11 @@ func (d Role) planSQL(live *liveRole) rolePlan {
 	}
 	var reasons, changed []string
 	attributes := live.formatAttributes()
-	if others := diffAttributes(attributes, d.formatAttributes()); others != "" {
+	if others, values := diffAttributes(attributes, d.formatAttributes()); others != "" {
 		attributes = d.formatAttributes()
 		sql += "ALTER ROLE :\"name\" " + attributesSQL(attributes) + ";\n"
 		reasons = append(reasons, "different attributes: "+others)
-		changed = append(changed, others)
+		changed = append(changed, values)
 	}
 	other := d.Password.IsSet() && !Verifies(live.Password, d.Password.Reveal())
 	if other {
@@ -156,17 +156,17 @@ func attributesSQL(attributes string) string {
 	return strings.Join(words, " ")
 }
 
-// diffAttributes names the attributes that differ.
-func diffAttributes(live, wanted string) string {
-	var names []string
+// diffAttributes names the attributes that differ, and returns their wanted values as in SQL: NOLOGIN.
+func diffAttributes(live, wanted string) (nameList, valueList string) {
+	var names, values []string
 	others := strings.Split(wanted, "\n")
 	for i, line := range strings.Split(live, "\n") {
 		if line != others[i] {
 			name, _, _ := strings.Cut(line, ":")
-			names = append(names, name)
+			names, values = append(names, name), append(values, attributesSQL(others[i]))
 		}
 	}
-	return strings.Join(names, ", ")
+	return strings.Join(names, ", "), strings.Join(values, ", ")
 }
 
 func passwordLine(has bool) string {
