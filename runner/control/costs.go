@@ -62,6 +62,9 @@ func (p *Plan) listApplyingHosts(cluster string) []string {
 	})
 }
 
+// costPrefix precedes the key in a plan or a warning about its cost.
+const costPrefix = "changing "
+
 // admitCosts warns of costs, asks the operator, or stops the run. It is called after they were shown.
 func (r *run) admitCosts(_ context.Context, cluster string, costs []runner.Cost) {
 	hosts := r.plan.listApplyingHosts(cluster)
@@ -76,7 +79,7 @@ func (r *run) admitCosts(_ context.Context, cluster string, costs []runner.Cost)
 	for _, c := range costs {
 		role, _, _ := strings.Cut(c.Key, ".")
 		i := slices.IndexFunc(hosts, func(host string) bool { return slices.Contains(r.plan.applies[host], role) })
-		e := runner.Event{Host: hosts[max(i, 0)], Role: role, Why: "changing " + c.Key + ": " + c.Text}
+		e := runner.Event{Host: hosts[max(i, 0)], Role: role, Why: costPrefix + c.Key + ": " + c.Text}
 		switch {
 		case r.options.Check && c.Outage == runner.EndlessOutage:
 			e.Event, e.Endless = runner.EventPlan, true

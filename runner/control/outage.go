@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/playbooks"
@@ -66,7 +67,7 @@ func checkOutages(ctx context.Context, plan *Plan, operator Operator) Summary {
 	if refusal == nil || outageOf(longest) == 0 {
 		return summary
 	}
-	refusal = refusal.Because("nothing was changed. The plan for %s: %s", longest.Host, longest.Why)
+	refusal = refusal.Because("nothing was changed. %s", describeCause(longest))
 	action, _ := findAction(plan.options.Registry, playbooks.RoleEntry{Role: longest.Role, Action: longest.Action})
 	if action.Restarts && len(plan.applies) > 0 {
 		refusal = refusal.Next("or apply the changes now with --no-restart, and later run `pgrun restart.yml`")
@@ -79,6 +80,14 @@ func checkOutages(ctx context.Context, plan *Plan, operator Operator) Summary {
 	counts.Failed++
 	summary.Hosts[longest.Host], summary.Kinds[runner.KindRefused] = counts, true
 	return summary
+}
+
+// describeCause names the key or quotes the line of the plan that causes an outage. A key's cost belongs to no host.
+func describeCause(plan runner.Event) string {
+	if plan.Action == "" && strings.HasPrefix(plan.Why, costPrefix) {
+		return "The outage comes from " + plan.Why
+	}
+	return "The outage comes from this step on " + plan.Host + `: "` + plan.Why + `"`
 }
 
 func outageOf(plan runner.Event) time.Duration {
