@@ -42,7 +42,7 @@ var (
 	// secretName matches what config.SoundsSecret does not: keys, and commands, which often include a login.
 	secretName = regexp.MustCompile(`(?i)(?:keys?|salt|pepper|command|conninfo|dsn|licen[cs]e|authorization)$|webhook`)
 	// customSetting matches a setting of an extension or an application, which may hold anything.
-	customSetting  = regexp.MustCompile(`\.(?:parameters|settings)\.(\w+)\.\w+`)
+	customSetting  = regexp.MustCompile(`\.(?:parameters|settings|settings_in\.[^.]+)\.(\w+)\.\w+`)
 	knownExtension = regexp.MustCompile(`^(?:pg_stat_\w+|auto_explain|pgaudit|cron|pg_partman_bgw|timescaledb|hnsw)$`)
 	// token matches what may be generated, or the query of a URL.
 	token = regexp.MustCompile(`[A-Za-z0-9+=]{24}|://\S*\?`)

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/revision"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -228,6 +229,8 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 	setup.Standstill, _ = time.ParseDuration(os.Getenv(gauge.TestVariable)) // only tests set it
 	for _, role := range p.sectionsFor(m) {
 		section := m.host.Section(role)
+		secretSettings := revision.ListSecretSettings(o.Inventory.Files, role, section)
+		setup.SecretSettings = append(setup.SecretSettings, secretSettings...)
 		if sent := p.sentSection(m.host.Name, role); section == nil || sent != "" {
 			setup.Sections[role] = sent
 			continue

@@ -13,7 +13,7 @@ import (
 )
 
 // maskedDiff returns the diff of a change with secrets masked, or "" if the change has no content.
-func (e *Engine) maskedDiff(c *modules.Change) string {
+func (e *Engine) maskedDiff(c *modules.Change, settings SecretSettings) string {
 	if c.Before == nil && c.After == nil {
 		return ""
 	}
@@ -21,6 +21,7 @@ func (e *Engine) maskedDiff(c *modules.Change) string {
 	if strings.ContainsRune(before+after, 0) {
 		return "(binary)\n"
 	}
+	before, after = settings.hideInDiff(before, after)
 	return keepHead(udiff.Unified("before", "after", before, after), wire.MaxDiff)
 }
 

@@ -41,7 +41,7 @@ func TestDiffHidesSecretsOldAndNew(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			got := e.maskedDiff(&modules.Change{Before: []byte(c.before), After: []byte(c.after)})
+			got := e.Diff(&modules.Change{Before: []byte(c.before), After: []byte(c.after)})
 			if !strings.HasSuffix(got, c.want) || strings.Contains(got, "yesterday") || strings.Contains(got, "tomorrow") || strings.Contains(got, "today") {
 				t.Fatalf("got\n%swant\n%s", got, c.want)
 			}
@@ -72,7 +72,7 @@ func TestDiffHidesSecretsOfOthers(t *testing.T) {
 	for name, old := range olds {
 		for to, after := range map[string]string{"a secret": "# Written by pgrun.\npassword: tomorrow's\n", "none": "# Written by pgrun.\nport: 2\n", "nothing": ""} {
 			for from, before := range map[string]string{"theirs": old, "ours": "# Written by pgrun.\n" + old} {
-				if got := e.maskedDiff(&modules.Change{Before: []byte(before), After: []byte(after)}); strings.Contains(got,
+				if got := e.Diff(&modules.Change{Before: []byte(before), After: []byte(after)}); strings.Contains(got,
 					"yesterday") || !strings.Contains(got, "***") {
 					t.Errorf("%s, %s, to %s:\n%s", name, from, to, got)
 				}
@@ -80,7 +80,7 @@ func TestDiffHidesSecretsOfOthers(t *testing.T) {
 		}
 	}
 	// In a file that pgrun wrote, all but the secrets is shown.
-	got := e.maskedDiff(&modules.Change{
+	got := e.Diff(&modules.Change{
 		Before: []byte("# Written by pgrun.\nttl: 30\npassword: yesterday\npassword_encryption: md5\n"),
 		After:  []byte("# Written by pgrun.\nttl: 20\npassword: tomorrow's\npassword_encryption: scram-sha-256\n"),
 	})
@@ -91,7 +91,7 @@ func TestDiffHidesSecretsOfOthers(t *testing.T) {
 	}
 	// In a file that pgrun did not write nothing is shown, if the new text has a
 	// secret.
-	if got := e.maskedDiff(&modules.Change{Before: []byte("hunter2\nttl: 30\n"),
+	if got := e.Diff(&modules.Change{Before: []byte("hunter2\nttl: 30\n"),
 		After: []byte("password: tomorrow's\n")}); strings.Contains(got, "hunter2") || strings.Contains(got, "30") {
 		t.Error(got)
 	}

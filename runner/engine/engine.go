@@ -28,6 +28,8 @@ type Engine struct {
 	Preview *modules.Preview
 	// Mask holds the secret values that no event may show.
 	Mask config.Masker
+	// Settings are those whose values no diff or reason may show.
+	Settings SecretSettings
 	// Send receives every event, masked and truncated to fit a frame. It is called from several goroutines.
 	Send func(runner.Event)
 	// Begin, if set, is called before every operation with a timeout. The returned end is called afterwards.
@@ -98,7 +100,7 @@ func (e *Engine) Tell(event runner.Event) {
 	event.Diff = keepHead(event.Diff, wire.MaxDiff)
 	event.Step = keepHead(e.Masked(event.Step), wire.MaxStep)
 	event.Label.Object = keepHead(e.Masked(event.Label.Object), wire.MaxStep)
-	event.Label.Reason = keepHead(e.Masked(event.Label.Reason), wire.MaxWhy)
+	event.Label.Reason = keepHead(e.Settings.hideInLabel(e.Masked(event.Label.Reason)), wire.MaxWhy)
 	event.Finding = e.maskFinding(event.Finding)
 	event.Record = record.MapStrings(event.Record, e.Masked)
 	e.Send(event)
@@ -118,7 +120,7 @@ func (e *Engine) maskFinding(f runner.Finding) runner.Finding {
 
 // Masked returns a string with its secrets masked.
 func (e *Engine) Masked(text string) string {
-	return strings.ToValidUTF8(string(e.Mask.Mask([]byte(text))), "?")
+	return e.Settings.hideInMismatch(strings.ToValidUTF8(string(e.Mask.Mask([]byte(text))), "?"))
 }
 
 func (e *Engine) beginOperation(limit time.Duration) (end func()) {
@@ -132,7 +134,7 @@ func (e *Engine) beginOperation(limit time.Duration) (end func()) {
 const renewInterval = time.Minute
 
 // Diff returns the diff of a change, with secrets masked.
-func (e *Engine) Diff(c *modules.Change) string { return e.maskedDiff(c) }
+func (e *Engine) Diff(c *modules.Change) string { return e.maskedDiff(c, SecretSettings{}) }
 
 // Unbounded is called before a task that has no timeout. Call end afterwards.
 func (e *Engine) Unbounded() (end func()) {

@@ -129,7 +129,8 @@ func (s *steps) checkAndApply(ctx context.Context, m modules.Module, running *an
 		return s.wouldWait(change, labelChange(m, change)), nil
 	}
 	label := labelChange(m, change)
-	result := runner.Event{State: runner.Changed, Why: change.Summary, Label: label, Diff: s.maskedDiff(change)}
+	diff := s.maskedDiff(change, s.Settings.forRole(s.role))
+	result := runner.Event{State: runner.Changed, Why: change.Summary, Label: label, Diff: diff}
 	switch {
 	case check:
 		s.pending.add(s.role, change)

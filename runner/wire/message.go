@@ -80,6 +80,9 @@ type Setup struct {
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
 	LeftOut  []string          `json:"left_out,omitempty"` // hosts of the cluster that --limit excludes
 
+	// SecretSettings names the settings whose values diffs and reasons hide.
+	SecretSettings []string `json:"secret_settings,omitempty"`
+
 	// OutageLimit is --max-outage.
 	OutageLimit runner.OutageLimit `json:"outage_limit,omitzero"`
 	// Deprecated: Use OutageLimit.

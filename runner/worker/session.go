@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/revision"
 	"github.com/pgrun/pgrun/internal/walindex"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -183,6 +184,7 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 		s.engine.Mask.Add(config.SecretsIn(role)...)
 		s.roles[name] = role
 	}
+	s.engine.Settings = engine.SecretSettings{Names: setup.SecretSettings, MayHoldSecret: revision.SettingMayHoldSecret}
 	runner.Adapt(s.roles)
 	s.suffix = runner.NewView(setup.Cluster, s.findPeer(setup.Host), nil, nil, nil).Suffix()
 	if err := s.lockHost(ctx, setup); err != nil {
