@@ -136,6 +136,7 @@ linters:
             - github.com/pgrun/pgrun/internal/observed$
             - github.com/pgrun/pgrun/internal/record$
             - github.com/pgrun/pgrun/internal/revision$
+            - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/runner/internal/diagnosis$
             - github.com/pgrun/pgrun/runner/wire$
             - github.com/pgrun/pgrun/runner/report$

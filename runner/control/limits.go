@@ -170,11 +170,9 @@ func truncateReply(r *wire.Reply) int {
 		} {
 			limit(name, wire.MaxStep)
 		}
-		limit(&e.Why, wire.MaxWhy)
-		limit(&e.Label.Reason, wire.MaxWhy)
-		limit(&e.Finding.Detail, wire.MaxWhy)
-		limit(&e.Finding.What, wire.MaxWhy)
-		limit(&e.Finding.Query, wire.MaxWhy)
+		for _, text := range []*string{&e.Why, &e.Label.Reason, &e.Finding.Detail, &e.Finding.What, &e.Finding.Query} {
+			limit(text, wire.MaxWhy)
+		}
 		e.Finding.Advice = e.Finding.Advice.Truncate(wire.MaxWhy+len(wire.CutMark), wire.CutMark)
 		size += len(e.Finding.Advice.String())
 		limit(&e.Diff, wire.MaxDiff)

@@ -128,6 +128,20 @@ func (r *run) executePlan(ctx context.Context) {
 	r.guardSplitBrain(ctx)
 	r.guardProcedures(ctx)
 	reviews := r.reviewChanges(ctx)
+	r.runPlays(ctx, reviews)
+	r.reportHeldRefusals()
+	r.discardIfOvertaken(ctx)
+	r.warnOfOpenProcedure()
+	r.closeDelegates()
+	r.closeAssistants()
+	r.diagnoseClusters(ctx)
+	r.reportDiagnosis()
+	r.endRevisions(ctx, reviews)
+	r.announceEnd()
+	r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
+}
+
+func (r *run) runPlays(ctx context.Context, reviews []*review) {
 	plays := slices.DeleteFunc(slices.Clone(r.plan.Plays), func(p PlannedPlay) bool {
 		return len(p.Hosts) == 0 ||
 			len(r.splitPlay(p.Play)) == 0
@@ -155,16 +169,6 @@ func (r *run) executePlan(ctx context.Context) {
 			break
 		}
 	}
-	r.reportHeldRefusals()
-	r.discardIfOvertaken(ctx)
-	r.warnOfOpenProcedure()
-	r.closeDelegates()
-	r.closeAssistants()
-	r.diagnoseClusters(ctx)
-	r.reportDiagnosis()
-	r.endRevisions(ctx, reviews)
-	r.announceEnd()
-	r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
 }
 
 // announceEnd lets the hosts that log the run tell its end from a killed controller.

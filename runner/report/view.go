@@ -94,6 +94,18 @@ func (v *view) handleEvent(e runner.Event) string {
 			return v.formatRemark(e, "warning", yellow)
 		}
 		v.warnings.add(e) // shown at the end, where it is not lost among the steps
+	case runner.EventRecap:
+		return v.flushLines() + v.endPlay() + v.reportSection() + v.planSection() + v.dueSection() + v.warningsSection() +
+			v.diagnosisSection() + v.formatRecap(e)
+	default:
+		v.keepForRecap(e)
+	}
+	return ""
+}
+
+// keepForRecap adds an event to its section before the recap.
+func (v *view) keepForRecap(e runner.Event) {
+	switch e.Event {
 	case runner.EventStatus:
 		if e.Step == runner.StepDiagnosis {
 			v.faults.add(e)
@@ -104,11 +116,7 @@ func (v *view) handleEvent(e runner.Event) string {
 		v.plans.add(e)
 	case runner.EventDue:
 		v.dues.add(e)
-	case runner.EventRecap:
-		return v.flushLines() + v.endPlay() + v.reportSection() + v.planSection() + v.dueSection() + v.warningsSection() +
-			v.diagnosisSection() + v.formatRecap(e)
 	}
-	return ""
 }
 
 func (v *view) formatStep(e runner.Event) string {
