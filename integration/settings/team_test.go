@@ -109,6 +109,7 @@ func (c checkout) refuseOldCopy(t *testing.T) {
 	refused := old.run(t, "site.yml").Want(t, harness.ExitRefused).WantMentions(t, "is older", "revision 2", c.dir,
 		"keep_days 90 -> 14", "postgres.hba", "groups.backup", "secrets/app was last modified", "-e revert_revision=2")
 	t.Log(refused.Stdout)
+	old.run(t, "site.yml", "-t", "patroni").Want(t, harness.ExitRefused).WantMentions(t, "postgres.roles[app].password")
 	c.wantNothingToDo(t)
 	c.AwaitWritable(t, 10*time.Second)
 	all := harness.Result{Stdout: applied.Stdout + refused.Stdout}

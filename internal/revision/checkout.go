@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -100,14 +101,17 @@ func (c *Checkout) followLinks(files []string) (targets []string) {
 	return targets
 }
 
-func (c *Checkout) containsCommit(commit string) bool {
+func (c *Checkout) containsCommit(branch, commit string) bool {
 	isHash := commit != "" && strings.Trim(commit, "0123456789abcdef") == ""
-	return isHash && c.runGit("merge-base", "--is-ancestor", commit, "HEAD").isOK
+	return isHash && c.runGit("merge-base", "--is-ancestor", commit, branch).isOK
 }
 
 // proveOlder says why a file cannot know of a value that was applied at some time, or returns "". The value's commit,
 // if it has one, is not in the checkout's history.
 func (c *Checkout) proveOlder(file string, applied time.Time, value Commit) string {
+	if c.containsCommit("@{upstream}", value.Hash) || c.containsCommit("origin/HEAD", value.Hash) {
+		return fmt.Sprintf("%s lacks commit %.7s, which was fetched but not merged", file, value.Hash)
+	}
 	last, isCommitted := c.findLastCommit(file), c.isCommitted([]string{file})
 	if value.Hash != "" && isCommitted && c.runGit("rev-parse", "--is-shallow-repository").output == "true" {
 		// The value's commit may be an ancestor that was not fetched: a revert can wait in a queue behind its run.

@@ -26,6 +26,9 @@ var (
 
 // Keys are sections of an inventory, key by key.
 type Keys struct {
+	// InPart names the sections that the run applies with only some of their roles. Their changes stay due.
+	InPart []string
+
 	hostFile string // names the host
 	sections []string
 	leaves   map[string]leaf

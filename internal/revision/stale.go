@@ -22,7 +22,7 @@ func (c Comparison) FindReversals(run Origin, log Log, checkout *Checkout) (foun
 			continue
 		}
 		replaced, by, isReturn := c.findReplacement(key, run, log)
-		if by.ID == "" || checkout.containsCommit(replaced.Commit.Hash) {
+		if by.ID == "" || checkout.containsCommit("HEAD", replaced.Commit.Hash) {
 			continue
 		}
 		r := Reversal{Key: key, By: by, WasExtraVar: c.State.Values[key].File == extraVars}

@@ -165,7 +165,7 @@ func (c Comparison) Finish() State {
 	next := c.State
 	next.Pending = copyMap(next.Pending)
 	maps.DeleteFunc(next.Pending, func(key string, _ Value) bool {
-		return slices.Contains(c.Keys.sections, sectionOf(key))
+		return slices.Contains(c.Keys.sections, sectionOf(key)) && !slices.Contains(c.Keys.InPart, sectionOf(key))
 	})
 	if len(next.Pending) == 0 {
 		next.Open = ""

@@ -111,7 +111,7 @@ func (r *run) checkReversals(v *review) *runner.Refusal {
 	if len(stale) == 0 {
 		return nil
 	}
-	return refuseStale(v.cluster, stale, r.plan.overrides.revisions)
+	return refuseStale(v.cluster, stale, accepted)
 }
 
 // findReversals returns each key once for each revision that it reverts, the oldest revision first.
@@ -138,18 +138,19 @@ func (v *review) findReversals() (all []revision.Reversal) {
 // caKey is the key whose old value would also keep the run from reaching the services.
 const caKey = "pki.ca_certificate"
 
-func refuseStale(cluster string, stale []revision.Reversal, accepted []int) *runner.Refusal {
+func refuseStale(cluster string, stale, accepted []revision.Reversal) *runner.Refusal {
 	var proofs, numbers []string
 	why := describeReversals(stale)
 	for _, found := range stale {
-		proofs, accepted = append(proofs, found.Proofs...), append(slices.Clip(accepted), found.By.Number)
+		proofs = append(proofs, found.Proofs...)
 		if found.Key == caKey {
 			why += "\nThe hosts trust another CA than this inventory has."
 		}
 	}
-	for _, number := range slices.Compact(slices.Sorted(slices.Values(accepted))) {
-		numbers = append(numbers, strconv.Itoa(number))
+	for _, found := range slices.Concat(accepted, stale) {
+		numbers = append(numbers, strconv.Itoa(found.By.Number))
 	}
+	numbers = slices.Compact(numbers)
 	return runner.Refusing("this inventory is older than the one that was applied to cluster %q", cluster).
 		Because("%s\nThis run would revert those keys, but their files here are older:\n  %s", why,
 			strings.Join(slices.Compact(slices.Sorted(slices.Values(proofs))), ",\n  ")).

@@ -30,6 +30,18 @@ func (p *Plan) appliesAll(host string) bool {
 	return !p.setups[host].Tagged && slices.Contains(p.applies[host], clusterRole) && slices.ContainsFunc(p.Plays, isBuiltIn)
 }
 
+// listReaders returns the roles that apply a section to a host. Patroni applies most keys of postgres, for example.
+func (p *Plan) listReaders(m *member, section string) []string {
+	readers := []string{section}
+	for _, entry := range p.options.Registry {
+		if slices.Contains(entry.Reads, section) && entry.On(m.peer) &&
+			runner.Wants(m.roles[entry.Name], p.fleet.roleView(m, entry.Name)) {
+			readers = append(readers, entry.Name)
+		}
+	}
+	return readers
+}
+
 // keyLister lists the keys of hosts. It reads each section once, however many hosts share it.
 type keyLister struct {
 	revision.Inventory
@@ -46,9 +58,10 @@ type clusterRoleName struct{ cluster, role string }
 func (k keyLister) listSections(host string) (sections []sectionKey) {
 	p := k.plan
 	m, appliesAll := p.fleet.byName[host], p.appliesAll(host)
+	isApplied := func(role string) bool { return slices.Contains(p.applies[host], role) }
 	for _, entry := range p.options.Registry {
 		isOwn := entry.On(m.peer) && (entry.Guests || !m.peer.Guest())
-		if !isOwn || !appliesAll && !slices.Contains(p.applies[host], entry.Name) {
+		if !isOwn || !appliesAll && !slices.ContainsFunc(p.listReaders(m, entry.Name), isApplied) {
 			continue
 		}
 		usesRole := func(peer runner.Peer) bool {
@@ -117,6 +130,10 @@ func (k keyLister) listKeys(host string) revision.Keys {
 	keys := k.NewKeys(m.host.Pos())
 	for _, id := range k.listSections(host) {
 		keys.Add(k.sections[id])
+		isLeftOut := func(role string) bool { return !slices.Contains(k.plan.applies[host], role) }
+		if k.plan.setups[host].Tagged && slices.ContainsFunc(k.plan.listReaders(m, id.role), isLeftOut) {
+			keys.InPart = append(keys.InPart, id.role)
+		}
 	}
 	if inv.Dynamic() || !k.plan.appliesAll(host) { // a cloud's hosts come and go without a change of the inventory
 		return keys

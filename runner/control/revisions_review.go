@@ -65,6 +65,9 @@ func (r *run) reviewChanges(ctx context.Context) (reviews []*review) {
 		if len(v.keys) > 0 || v.isPartial || r.options.Check {
 			costs[v] = r.estimateCosts(ctx, v.clusterChanges)
 		}
+		if r.isStopped() { // the estimates were cut short
+			return nil
+		}
 		r.showChanges(v, costs[v])
 	}
 	r.refuseOlderRun(reviews)

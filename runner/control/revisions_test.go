@@ -84,6 +84,30 @@ func TestAnEditWithoutAPullIsRefused(t *testing.T) {
 	older.apply().wantRefusal("set: server.parameters.work_mem This run")
 }
 
+func TestACommitBehindItsUpstreamIsRefused(t *testing.T) {
+	newer := newCheckout(t, true)
+	older := newer.cloneShallow()
+	newer.edit("4MB", "16MB")
+	newer.commit(-time.Minute)
+	newer.apply().wantQuiet()
+	older.edit("10.2.", "10.3.")
+	older.commit(time.Minute)
+	older.runShell("git fetch -q")
+	older.apply().wantRefusal("fetched but not merged")
+}
+
+func TestTagsCoverTheSectionsThatARoleReads(t *testing.T) {
+	newer := newCheckout(t, false)
+	newer.more = append(newer.more, newer.more[0])
+	newer.more[1].Name, newer.more[1].Reads = "reader", []string{"server"}
+	newer.write("play.yml", "- {hosts: all, roles: [server, {role: reader, tags: [reader]}]}\n")
+	older, tagged := newer.copyAll(), Options{Tags: []string{"reader"}}
+	newer.edit("4MB", "16MB")
+	newer.runWith("play.yml", tagged).wantQuiet("4MB -> 16MB")
+	older.runWith("play.yml", tagged).wantRefusal("work_mem")
+	newer.apply().wantQuiet("left unfinished", "4MB -> 16MB")
+}
+
 func TestWantedRollbacksAreApplied(t *testing.T) {
 	for name, rollBack := range map[string]func(checkout){
 		"an old commit in the same directory": func(c checkout) {
