@@ -18,8 +18,8 @@ type OutageLimit struct {
 // LimitOutage returns a limit. A limit of 0 allows no outage at all.
 func LimitOutage(longest time.Duration) OutageLimit { return OutageLimit{IsSet: true, Max: longest} }
 
-// RefuseExcess returns the refusal of an outage that exceeds the limit, or nil. cause is the subject of a sentence, such
-// as "the switchover". The caller may add a reason, and further things to do.
+// RefuseExcess returns the refusal of an outage that exceeds the limit, or nil. cause is the subject of a sentence,
+// such as "the switchover". The caller may add a reason, and further things to do.
 func (l OutageLimit) RefuseExcess(cause string, outage time.Duration) *Refusal {
 	if !l.IsSet || outage <= l.Max && outage != EndlessOutage {
 		return nil

@@ -43,7 +43,9 @@ func (c *Checkout) runGit(args ...string) gitAnswer {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), gitTimeout)
 	defer cancel()
-	options := []string{"--no-optional-locks", "--literal-pathspecs", "-c", "core.fsmonitor=", "-c", "log.showSignature=no"}
+	options := []string{
+		"--no-optional-locks", "--literal-pathspecs", "-c", "core.fsmonitor=", "-c", "log.showSignature=no",
+	}
 	command := exec.CommandContext(ctx, "git", append(options, args...)...)
 	command.Dir, command.Env, command.WaitDelay = c.directory, append(os.Environ(), "GIT_NO_LAZY_FETCH=1"), time.Second
 	output, err := command.Output()

@@ -27,7 +27,8 @@ func appliesRoles(play playbooks.Play) bool {
 // appliesAll reports whether a host gets all that the inventory has for it, as from site.yml.
 func (p *Plan) appliesAll(host string) bool {
 	isBuiltIn := func(planned PlannedPlay) bool { return planned.Play.BuiltIn && appliesRoles(planned.Play) }
-	return !p.setups[host].Tagged && slices.Contains(p.applies[host], clusterRole) && slices.ContainsFunc(p.Plays, isBuiltIn)
+	return !p.setups[host].Tagged && slices.Contains(p.applies[host], clusterRole) &&
+		slices.ContainsFunc(p.Plays, isBuiltIn)
 }
 
 // listReaders returns the roles that apply a section to a host. Patroni applies most keys of postgres, for example.
