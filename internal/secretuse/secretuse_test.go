@@ -160,7 +160,7 @@ func isCalled(method types.Object, steps []runner.Step) bool {
 			return false
 		case "Objects": // only roles call it, and the graph has those calls
 			return false
-		case "Apply", "Installation":
+		case "Apply", "Installation", "CostRules":
 			return s.Action == ""
 		case "Sign":
 			return s.Action == "" || roles.Registry().Scope(s.Role, runner.Action{Name: s.Action})&runner.MaySign != 0
