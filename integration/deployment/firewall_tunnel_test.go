@@ -103,9 +103,15 @@ func (x tunnel) checkPeer(ctx context.Context) error {
 	return nil
 }
 
+// cutOffByAPush expects that the host which loads the rules first rolls them back, and that the other is spared.
 func cutOffByAPush(t *testing.T, x tunnel) {
-	x.Site(t, "-i", x.closed).Want(t, 2).WantOutput(t, "these were reachable from this host before, and no longer are: "+
-		"db1")
+	run := x.Site(t, "-i", x.closed).Want(t, 2)
+	first, spared := "db1", "lb1"
+	if run.Mentions("no longer are: db1") {
+		first, spared = spared, first
+	}
+	run.WantOutput(t, "these were reachable from this host before, and no longer are: "+spared)
+	run.WantOutput(t, "the firewall was not reloaded, because its reload failed on "+first)
 	for _, h := range x.Hosts {
 		if tables := harness.Exec(t, h, "nft", "list", "tables"); strings.Contains(tables, "pgrun") {
 			t.Errorf("%s keeps the rules", h.Name)
