@@ -33,6 +33,8 @@ func TestFirewallCutsOff(t *testing.T) {
 		{"rule removed", cutOffLocally},
 		{"rule removed and killed", cutOffAndKilled},
 		{"rule restored", func(t *testing.T, x tunnel) {
+			// Without an edit, this file is older than the run that has removed the rule, and is refused.
+			harness.WriteFile(t, x.open, string(harness.ReadFile(t, x.open)))
 			x.Site(t, "-i", x.open).Want(t, 0)
 			x.Site(t, "-i", x.open).WantUnchanged(t, len(x.Hosts))
 		}},
