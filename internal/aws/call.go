@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -81,7 +82,7 @@ func JSON[Answer, Input any](ctx context.Context, s *Session, call Call, input I
 		return answer, err
 	}
 	if json.Unmarshal(text, &answer) != nil { // the decoder's error could reveal part of a secret
-		return answer, fmt.Errorf("%s: the response is not the expected JSON", call)
+		return answer, &Unanswered{Call: call, Err: errors.New("the response is not the expected JSON")}
 	}
 	return answer, nil
 }
@@ -98,6 +99,12 @@ func (s *Session) sendWithRetry(ctx context.Context, r request) ([]byte, error) 
 	if err := CheckRegion(r.Region); err != nil {
 		return nil, err
 	}
+	if err := s.awaitCredentials(ctx); err != nil {
+		return nil, err
+	}
+	defer s.outages.announceWait(r.Call)()
+	ctx, renew, release := s.limitCall(ctx)
+	defer release()
 	pauses := retry.NewExponentialJitterBackoff(maxBackoff)
 	for attempt := 1; ; attempt++ {
 		text, err := s.sendOnce(ctx, r)
@@ -107,6 +114,9 @@ func (s *Session) sendWithRetry(ctx context.Context, r request) ([]byte, error) 
 		if attempt >= maxAttempts(err) {
 			return nil, err
 		}
+		if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.isThrottled() {
+			renew()
+		}
 		pause, _ := pauses.BackoffDelay(attempt-1, err) // fails only if no random source is available
 		select {
 		case <-ctx.Done():
@@ -114,6 +124,14 @@ func (s *Session) sendWithRetry(ctx context.Context, r request) ([]byte, error) 
 		case <-time.After(pause):
 		}
 	}
+}
+
+// awaitCredentials fetches the credentials beforehand, so that a slow login does not count against a region.
+func (s *Session) awaitCredentials(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	_, err := s.Credentials(ctx)
+	return err
 }
 
 func (s *Session) sendOnce(ctx context.Context, r request) ([]byte, error) {

@@ -50,8 +50,13 @@ func (r *Refusal) Denied() bool {
 
 // Passing reports whether the error is transient, so that the same call may succeed later.
 func (r *Refusal) Passing() bool {
-	_, throttled := retry.DefaultThrottleErrorCodes[r.Code]
-	return throttled || r.Status == http.StatusTooManyRequests || r.Status >= http.StatusInternalServerError
+	isInternal := slices.Contains([]string{"InternalServerError", "InternalServiceError", "InternalFailure"}, r.Code)
+	return r.isThrottled() || isInternal || r.Status >= http.StatusInternalServerError
+}
+
+func (r *Refusal) isThrottled() bool {
+	_, hasCode := retry.DefaultThrottleErrorCodes[r.Code]
+	return hasCode || r.Status == http.StatusTooManyRequests
 }
 
 // Code returns the AWS error code of a Refusal, and "" for any other error.

@@ -28,18 +28,26 @@ type Options struct {
 	Profile string
 	RoleARN string // a role to assume, using the profile's or the default credentials
 	Region  string // for STS, if the configuration has no region
+
+	Fallbacks []string // further regions for STS
+	Outages   *Outages // shared by the sessions of a command; it may be nil
 }
 
 // Session holds credentials for all regions. It is safe for concurrent use.
 type Session struct {
 	config sdk.Config // Region is empty unless the user has configured one
+
+	outages  *Outages
+	patience time.Duration // see WithPatience
 }
 
 // Open reads the configuration. It makes no network requests.
 func Open(ctx context.Context, o Options) (*Session, error) {
+	o.Outages = cmp.Or(o.Outages, &Outages{})
 	// The SDK needs a region to assume a profile's role.
 	c, err := config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(o.Profile), config.WithLogger(logging.Nop{}),
-		config.WithDefaultRegion(cmp.Or(o.Region, "us-east-1")))
+		config.WithDefaultRegion(cmp.Or(o.Region, "us-east-1")), config.WithAssumeRoleCredentialOptions(o.assumeInAnyRegion),
+		config.WithWebIdentityRoleCredentialOptions(o.assumeWebIdentityInAnyRegion))
 	if errors.Is(err, config.AssumeRoleTokenProviderNotSetError{}) {
 		return nil, fmt.Errorf("the AWS profile has mfa_serial, and pgrun cannot ask for the code: run "+
 			"`eval \"$(aws configure export-credentials --format env --profile %s)\"`, and name no profile in the inventory",
@@ -50,13 +58,13 @@ func Open(ctx context.Context, o Options) (*Session, error) {
 	}
 	if o.RoleARN != "" {
 		c.Credentials = sdk.NewCredentialsCache(stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c), o.RoleARN,
-			func(a *stscreds.AssumeRoleOptions) { a.RoleSessionName = "pgrun" }))
+			func(a *stscreds.AssumeRoleOptions) { a.RoleSessionName = "pgrun" }, o.assumeInAnyRegion))
 	}
 	if c.HTTPClient == nil { // already set if AWS_CA_BUNDLE is used
 		c.HTTPClient = transport.NewBuildableClient()
 	}
 	c.Region = findConfiguredRegion(c)
-	return &Session{config: c}, nil
+	return &Session{config: c, outages: o.Outages}, nil
 }
 
 // findConfiguredRegion returns the region of the environment or the profile, without the default for STS.

@@ -28,44 +28,92 @@ type Stores struct {
 	mu       sync.Mutex
 	session  *Session
 	region   string
-	fatalErr error // missing credentials or no response; cached so that later reads fail without waiting
+	fatalErr error // missing credentials; cached so that later reads fail without waiting
 }
 
 // Parameter returns a value of Parameter Store, by name or ARN.
 func (s *Stores) Parameter(ctx context.Context, name string) (string, error) {
-	return s.read(ctx, name, (*Session).Parameter)
+	return s.read(ctx, store{SSM(), (*Session).Parameter}, name)
 }
 
 // Secret returns a secret from Secrets Manager, by name or ARN. The suffix #key selects one value of a JSON secret.
 func (s *Stores) Secret(ctx context.Context, name string) (string, error) {
-	return s.read(ctx, name, (*Session).Secret)
+	return s.read(ctx, store{SecretsManager(), (*Session).Secret}, name)
 }
 
-type readFunc func(s *Session, ctx context.Context, region, name string) (string, error)
+// store is a service that keeps secrets.
+type store struct {
+	Service
+	read func(s *Session, ctx context.Context, region, name string) (string, error)
+}
 
-func (s *Stores) read(ctx context.Context, name string, read readFunc) (string, error) {
+func (s *Stores) read(ctx context.Context, from store, name string) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defaults := s.Defaults()
 	if s.session == nil && s.fatalErr == nil {
-		defaults := s.Defaults()
-		defaults.Region = cmp.Or(defaults.Region, cmp.Or(defaults.Regions...))
+		defaults.Region, defaults.Fallbacks = cmp.Or(defaults.Region, cmp.Or(defaults.Regions...)), defaults.Regions
 		s.session, s.fatalErr = Open(ctx, defaults.Options)
+	}
+	named, _ := ParseARN(name)
+	if named == "" && s.region == "" && s.fatalErr == nil {
+		s.region, s.fatalErr = s.session.defaultRegion(ctx, defaults)
 	}
 	if s.fatalErr != nil {
 		return "", s.fatalErr
 	}
-	region, _ := ParseARN(name)
-	if region == "" && s.region == "" {
-		if s.region, s.fatalErr = s.session.defaultRegion(ctx, s.Defaults()); s.fatalErr != nil {
-			return "", s.fatalErr
+	regions := withFirst(cmp.Or(named, s.region), defaults.Regions)
+	// Secrets Manager's replicas differ only in the region of their ARN. A parameter has no replicas.
+	if named != "" && from.Service == SSM() {
+		regions = regions[:1]
+	}
+	value, err := s.readInAny(ctx, from, name, regions)
+	if errors.Is(err, ErrNoCredentials) {
+		s.fatalErr = err
+	}
+	return value, err
+}
+
+// readInAny reads a secret in the first region. Only during an outage there does it look for a copy in the others.
+func (s *Stores) readInAny(ctx context.Context, from store, name string, regions []string) (string, error) {
+	value, outage := s.readIn(ctx, from, name, regions[0], len(regions) > 1)
+	if !IsOutage(outage) || len(regions) == 1 {
+		return value, outage
+	}
+	for _, region := range regions[1:] {
+		value, err := s.readIn(ctx, from, name, region, true)
+		switch {
+		case err == nil:
+			s.session.outages.reportOnce(s.session.outages.Warn, fmt.Sprintf("secrets are read in %s, because %s is "+
+				"unavailable: %v", region, regions[0], outage))
+			return value, nil
+		case IsOutage(err): // with two regions gone, this machine's network is the likelier cause
+			return "", fmt.Errorf("%w; %w", outage, err)
+		case !errors.Is(err, ErrNoParameter) && !errors.Is(err, errNoSecret):
+			return "", fmt.Errorf("%s is unavailable, and %w", regions[0], err)
 		}
 	}
-	if region == "" {
-		region = s.region
+	return "", fmt.Errorf("%s is unavailable, and no other region of the inventory has %s: replace it by !file with "+
+		"your own copy of the secret (%w)", regions[0], name, outage)
+}
+
+func (s *Stores) readIn(ctx context.Context, from store, name, region string, hasFallback bool) (string, error) {
+	session, outages := s.session, s.session.outages
+	if err := outages.findFailure(from.Service, region); err != nil {
+		return "", err
 	}
-	value, err := read(s.session, ctx, region, name)
-	if _, silent := errors.AsType[*Unanswered](err); silent || errors.Is(err, ErrNoCredentials) {
-		s.fatalErr = err
+	switch {
+	case hasFallback && outages.hasFailureIn(region):
+		session = session.WithPatience(suspectTimeout)
+	case hasFallback:
+		session = session.WithPatience(secretTimeout)
+	}
+	if named, _ := ParseARN(name); named != "" {
+		name = strings.Replace(name, ":"+named+":", ":"+region+":", 1)
+	}
+	value, err := from.read(session, ctx, region, name)
+	if IsOutage(err) {
+		outages.Add(from.Service, region, err)
 	}
 	return value, err
 }
@@ -150,12 +198,14 @@ func (s *Session) Secret(ctx context.Context, region, reference string) (string,
 	return jsonStringField(name, *got.SecretString, key)
 }
 
+var errNoSecret = errors.New("no such secret")
+
 func noSuchSecret(name, region string) error {
 	advice := ""
 	if named, _ := ParseARN(name); named == "" {
 		advice = "; if it is in another region, name it by its ARN"
 	}
-	return fmt.Errorf("%s in %s: Secrets Manager has no such secret, or it has no value yet%s", name, region, advice)
+	return fmt.Errorf("%s in %s: Secrets Manager has %w, or it has no value yet%s", name, region, errNoSecret, advice)
 }
 
 // jsonStringField returns a string value of a JSON object. It discards decoder errors, which could reveal part of the
