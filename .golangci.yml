@@ -178,6 +178,7 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/internal/ansible/tasks
+            - github.com/pgrun/pgrun/internal/aws/roster$
             - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/runner$

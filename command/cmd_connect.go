@@ -71,8 +71,7 @@ func (p *program) runConnect(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	problems := &config.Problems{}
-	inv := p.listHosts(c, paths, problems)
+	inv, problems := p.listHosts(c, paths)
 	if checkTrust(c, "", inv.Files, problems); problems.Err() != nil { // --exec runs the inventory's !command secrets
 		return problems.Err()
 	}

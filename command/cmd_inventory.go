@@ -57,13 +57,12 @@ func (p *program) runInventory(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	problems := &config.Problems{}
 	// Like Ansible, use the working directory as the playbook directory here.
 	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}
 	if c.Bool("list") {
 		options.Listing = inventory.Current
 	}
-	inv := loadInventory(c, options, problems)
+	inv, problems := p.loadInventory(c, options)
 	inv.Groups, inv.Sections = p.registry.Groups(), p.registry.Names()
 	inv.WarnStrays(problems)
 	p.printWarnings(problems)
@@ -75,20 +74,20 @@ func (p *program) runInventory(c *cli.Context) error {
 
 // listHosts loads the inventory. It prints warnings only for a dynamic inventory, whose list of instances may be stale
 // or incomplete, and if two inventories have become one cluster: that makes what follows misleading.
-func (p *program) listHosts(c *cli.Context, paths []string, problems *config.Problems) *inventory.Inventory {
+func (p *program) listHosts(c *cli.Context, paths []string) (*inventory.Inventory, *config.Problems) {
 	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}
 	options.Local = c.Bool("local")
-	inv := loadInventory(c, options, problems)
+	inv, problems := p.loadInventory(c, options)
 	if inv.Dynamic() {
 		p.printWarnings(problems)
-		return inv
+		return inv, problems
 	}
 	for _, warning := range problems.Warnings() {
 		if warning.Path == "cluster.name" {
 			fmt.Fprintf(p.stderr, "warning: %s\n", warning)
 		}
 	}
-	return inv
+	return inv, problems
 }
 
 func (p *program) showView(c *cli.Context, inv *inventory.Inventory) error {

@@ -172,15 +172,14 @@ func isListOnly(c *cli.Context) bool {
 // loadRunOptions reads the inventory and the playbook. The "more" arguments are extra variables, added to those from
 // -e. Errors in the files are collected in the Problems field of the result.
 func (p *program) loadRunOptions(c *cli.Context, name string, more ...string) (control.Options, error) {
-	problems := &config.Problems{}
 	paths, err := inventorySources(c)
 	if err != nil {
 		return control.Options{}, err
 	}
-	inv := loadInventory(c, inventory.Options{
+	inv, problems := p.loadInventory(c, inventory.Options{
 		Playbook: filepath.Dir(name), Paths: paths, Extra: append(c.StringSlice("extra-vars"), more...),
 		Local: c.Bool("local"), Vault: vaultOf(c), ConnectsLocally: c.String("connection") == "local",
-	}, problems)
+	})
 	o := control.Options{
 		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv,
 		Playbook: p.playbookOf(c, name, inv, problems),
@@ -276,7 +275,10 @@ func (p *program) newTransport(
 		}
 		_ = f.Close() // nothing was written
 	}
-	password, err := p.sudoPassword(c)
+	if p.sudoPasswordOnce == nil { // a command may connect twice, but asks once
+		p.sudoPasswordOnce = sync.OnceValues(func() (config.Secret, error) { return p.sudoPassword(c) })
+	}
+	password, err := p.sudoPasswordOnce()
 	if err != nil {
 		return control.Remote{}, err
 	}

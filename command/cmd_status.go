@@ -124,8 +124,7 @@ func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli
 	if err != nil {
 		return err
 	}
-	problems := &config.Problems{}
-	inv := p.listHosts(c, paths, problems)
+	inv, problems := p.listHosts(c, paths)
 	checkTrust(c, "", inv.Files, problems)
 	transport, err := p.newTransport(c, statusConnectTimeout, run.shown.forward)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -170,19 +169,6 @@ func trustsAll(c *cli.Context) bool {
 func checkTrust(c *cli.Context, playbook string, files *config.Files, problems *config.Problems) {
 	trust, chosen := trustOf(c, playbook)
 	files.CheckTrust(trust, chosen, problems)
-}
-
-// loadInventory loads the inventory given on the command line. As with other files, it refuses an inventory script that
-// other users could change.
-func loadInventory(c *cli.Context, o inventory.Options, problems *config.Problems) *inventory.Inventory {
-	o.Resolver = net.DefaultResolver
-	o.CheckScript = func(path string) error {
-		if trust, chosen := trustOf(c, ""); !chosen(path) {
-			return trust.CheckProgram(path)
-		}
-		return nil
-	}
-	return inventory.LoadWith(c.Context, o, problems)
 }
 
 // trustOf returns the policy that refuses files that other users could change. The second result reports whether a file

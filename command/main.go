@@ -45,6 +45,8 @@ type program struct {
 	self           worker.Self
 	registry       runner.Registry
 	stdout, stderr *os.File
+
+	sudoPasswordOnce func() (config.Secret, error)
 }
 
 // exitCode is an error that carries only an exit code, because its cause was already reported.

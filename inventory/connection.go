@@ -34,6 +34,9 @@ type Connection struct {
 	Password       config.Secret
 	Become         *bool         // ansible_become; if false, the worker may run without sudo
 	BecomePassword config.Secret // for sudo
+
+	// Unreachable says why the host must not be contacted, and counts as unreachable. It is usually empty.
+	Unreachable string
 }
 
 // maxRetries limits ansible_ssh_retries, because each retry may wait up to 10 s.
@@ -41,6 +44,9 @@ const maxRetries = 20
 
 // Connection decodes the connection variables of a host.
 func (i *Inventory) Connection(h *Host, p *config.Problems) Connection {
+	if h.machine.isRemembered { // what a host reports must not decide where this machine logs in, or its ProxyCommand
+		return Connection{Address: h.Name, Unreachable: "not contacted, because EC2 is unavailable in " + h.Instance.Region}
+	}
 	r := connReader{inv: i, host: h, problems: p}
 	c := Connection{
 		Address:        cmp.Or(r.readString("address", inNoAddress, "ansible_host", "ansible_ssh_host"), h.Name),
@@ -78,6 +84,9 @@ func (r connReader) readBecome() *bool {
 // ResolveConnection is like Connection, but also fetches the secrets, each only once. It does not repeat the problems
 // that Connection reports.
 func (i *Inventory) ResolveConnection(ctx context.Context, h *Host) (Connection, error) {
+	if h.machine.isRemembered {
+		return i.Connection(h, nil), nil
+	}
 	vars, known := newMapping(), connectionVars()
 	for key := range value.Pairs(h.Vars) {
 		if slices.Contains(known, key.Value) {

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/aws"
-	"github.com/pgrun/pgrun/inventory/internal/roster"
+	"github.com/pgrun/pgrun/internal/aws/roster"
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -20,10 +20,10 @@ var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)
 
 // sourceOf returns the inventory Source for a parsed YAML file. Like Ansible, it recognizes an aws_ec2 file by the file
 // name and the "plugin" key.
-func sourceOf(path string, root *yaml.Node) Source {
+func (l *loader) sourceOf(path string, root *yaml.Node) Source {
 	_, plugin := config.Get(root, "plugin")
 	if plugin != nil && ec2Suffix.MatchString(path) && strings.TrimPrefix(plugin.Value, "amazon.aws.") == "aws_ec2" {
-		return ec2Source{path: path, root: root}
+		return ec2Source{path: path, root: root, lookup: l.inv.lookup, outages: l.inv.outages}
 	}
 	return yamlSource{root}
 }

@@ -45,7 +45,7 @@ func (f *ec2File) buildGroups(hosts []ec2Host) (*yaml.Node, map[string]Machine) 
 	machines := map[string]Machine{}
 	for _, h := range hosts {
 		c := groupBuilder{ec2File: f, host: h, root: root, scopes: []*yaml.Node{f.instanceFacts(h)}}
-		m := Machine{Instance: h.instance, Facts: c.scopes[0], Tags: f.decisiveTags(h)}
+		m := Machine{Instance: h.instance, Facts: c.scopes[0], Tags: f.decisiveTags(h), isRemembered: h.isRemembered}
 		if h.record.Address.IsValid() {
 			m.Defaults = f.withPos(nestedMapping(jinja.Text(h.record.Address.String()), "address"), f.Plugin)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/aws/roster"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/inventory/internal/roster"
 )
 
 // hostname is an entry of hostnames.
@@ -172,6 +172,8 @@ type ec2Host struct {
 	name     string
 	record   roster.Record
 	instance Instance
+
+	isRemembered bool
 }
 
 // selectHosts returns the instances that become inventory hosts. They are sorted by instance ID if listing is Current,
@@ -181,7 +183,7 @@ func (f *ec2File) selectHosts(regions []ec2Region, listing Listing) []ec2Host {
 	for _, region := range regions {
 		for _, r := range region.Records {
 			instance := Instance{ID: r.ID, Region: region.name, State: r.State, Absent: r.Absent != ""}
-			all = append(all, ec2Host{name: f.nameOf(r.Instance), record: r, instance: instance})
+			all = append(all, ec2Host{name: f.nameOf(r.Instance), record: r, instance: instance, isRemembered: region.isGap})
 		}
 	}
 	slices.SortFunc(all, func(a, b ec2Host) int { return cmp.Compare(a.record.ID, b.record.ID) })

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws"
-	"github.com/pgrun/pgrun/inventory/internal/roster"
+	"github.com/pgrun/pgrun/internal/aws/roster"
 	"gopkg.in/yaml.v3"
 )
 
@@ -18,8 +18,10 @@ const ec2Timeout = 9 * time.Second
 
 // ec2Source is the source of an aws_ec2 file.
 type ec2Source struct {
-	path string
-	root *yaml.Node
+	path    string
+	root    *yaml.Node
+	lookup  *roster.Lookup // nil: every region must be listed
+	outages *aws.Outages
 }
 
 func (s ec2Source) Read(ctx context.Context, listing Listing, files *config.Files, p *config.Problems) Yield {
@@ -28,7 +30,7 @@ func (s ec2Source) Read(ctx context.Context, listing Listing, files *config.File
 	y := Yield{Dynamic: true, Regions: f.regions, Login: Login{Profile: f.Profile, RoleARN: f.RoleARN}}
 	var regions []ec2Region
 	if f.problems.Count() == 0 && listing != Unlisted {
-		regions = f.listRegions(ctx, s.path, listing)
+		regions = f.listRegions(ctx, s, listing)
 		y.Regions = f.regions
 	}
 	if f.problems.Count() == 0 {
@@ -37,7 +39,7 @@ func (s ec2Source) Read(ctx context.Context, listing Listing, files *config.File
 	}
 	if f.problems.Count() > 0 {
 		y.Groups = nil
-	} else if len(y.Machines) == 0 && listing != Unlisted {
+	} else if len(y.Machines) == 0 && listing != Unlisted && len(s.lookup.Gaps()) == 0 {
 		f.addWarning(f.Filters, "", "EC2 lists no instance for this file: check the \"regions\" and \"filters\" options, "+
 			"and the AWS account")
 	}
@@ -51,12 +53,14 @@ type ec2Region struct {
 	name string
 	roster.Answer
 	stale bool
+	isGap bool // the answer, if there is one, comes from the surviving hosts
 	err   error
 }
 
 // lister lists the instances in the regions of a file.
 type lister struct {
 	*ec2File
+	source   ec2Source
 	listing  Listing
 	roster   roster.Roster
 	cache    roster.Cache
@@ -64,11 +68,14 @@ type lister struct {
 }
 
 // listRegions queries all regions concurrently.
-func (f *ec2File) listRegions(ctx context.Context, path string, listing Listing) []ec2Region {
-	options := aws.Options{Profile: f.Profile, RoleARN: f.RoleARN, Region: append(slices.Clone(f.regions), f.Region)[0]}
+func (f *ec2File) listRegions(ctx context.Context, source ec2Source, listing Listing) []ec2Region {
+	options := aws.Options{
+		Profile: f.Profile, RoleARN: f.RoleARN, Region: append(slices.Clone(f.regions), f.Region)[0],
+		Fallbacks: f.regions, Outages: source.outages,
+	}
 	l := lister{
-		ec2File: f, listing: listing, roster: roster.Roster{Query: f.query, Name: f.validName},
-		cache: roster.NewCache(path, options), deadline: time.Now().Add(ec2Timeout),
+		ec2File: f, source: source, listing: listing, roster: roster.Roster{Query: f.query, Name: f.validName},
+		cache: roster.NewCache(source.path, options), deadline: time.Now().Add(ec2Timeout),
 	}
 	var err error
 	if listing != Offline {
@@ -130,6 +137,11 @@ func (l lister) listRegion(ctx context.Context, name string) ec2Region {
 		answer, err := l.roster.Current(ctx, name)
 		return ec2Region{name: name, Answer: answer, err: l.unlessSkipped(err, roster.Answer{})}
 	}
+	for _, gap := range l.source.lookup.Gaps() {
+		if gap.Key == l.roster.Key(name) {
+			return l.fillGap(gap)
+		}
+	}
 	last, err := l.cache.Read(name)
 	if err != nil {
 		l.addWarning(nil, "", "the cached EC2 answer cannot be read, "+
@@ -150,8 +162,13 @@ func (l lister) queryRegion(ctx context.Context, name string, last roster.Answer
 		var cancel context.CancelFunc
 		deadlineCtx, cancel = context.WithDeadline(ctx, l.deadline)
 		defer cancel()
+	} else if l.source.lookup != nil { // no deadline: a large account has many pages
+		l.roster.Session = l.roster.Session.WithPatience(aws.ListTimeout)
 	}
 	answer, err := l.roster.Next(deadlineCtx, name, last)
+	if aws.IsOutage(err) {
+		l.source.outages.Add(aws.EC2(), name, err)
+	}
 	switch {
 	case ctx.Err() != nil:
 		return ec2Region{name: name, err: ctx.Err()}
@@ -159,14 +176,31 @@ func (l lister) queryRegion(ctx context.Context, name string, last roster.Answer
 		l.addWarning(l.regionAt[name], "", "the hosts in %s come from the cached EC2 answer, which is %s old: %v",
 			name, time.Since(last.Asked).Round(time.Second), err)
 		return ec2Region{name: name, Answer: last, stale: true}
+	case l.source.lookup != nil && aws.IsOutage(err):
+		l.source.lookup.AddGap(l.roster.Key(name), err)
+		return l.fillGap(roster.Gap{Key: l.roster.Key(name), Err: err})
 	case err != nil:
 		return ec2Region{name: name, err: l.unlessSkipped(err, last)}
 	}
+	l.source.lookup.AddAnswer(name, answer)
 	if err := l.cache.Write(name, answer); err != nil {
 		l.addWarning(nil, "", "EC2's answer cannot be cached: %v. Set XDG_CACHE_HOME to a writable directory; "+
 			"pgrun needs the cache to work during EC2 outages and to detect missing instances", err)
 	}
 	return ec2Region{name: name, Answer: answer}
+}
+
+// fillGap returns a region that neither EC2 nor the cache could list, as far as the surviving hosts remember it.
+func (l lister) fillGap(gap roster.Gap) ec2Region {
+	answer := l.roster.MergeCopies(gap)
+	if len(gap.Copies) == 0 {
+		l.addWarning(l.regionAt[gap.Region], "", "the hosts in %s are left out, because EC2 cannot list them: %v",
+			gap.Region, gap.Err)
+	} else {
+		l.addWarning(l.regionAt[gap.Region], "", "the hosts in %s count as unreachable. They come from the other hosts' "+
+			"copy of EC2's answer, which is %s old: %v", gap.Region, time.Since(answer.Asked).Round(time.Second), gap.Err)
+	}
+	return ec2Region{name: gap.Region, Answer: answer, stale: true, isGap: true}
 }
 
 // unlessSkipped returns err, or nil if the region can be skipped with a warning. A region is skipped if access was

@@ -8,6 +8,8 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/aws/roster"
 )
 
 // Conventional returns the groups that the roles used in the first release.
@@ -84,6 +86,8 @@ type Inventory struct {
 	local          bool
 	localDefault   bool // see Options.ConnectsLocally
 	login          Login
+	lookup         *roster.Lookup // nil: every region must be listed
+	outages        *aws.Outages
 	unlisted       bool // a cloud source exists but was not queried
 	regions        []string
 	spare          []layer // if the cloud was not queried: variables of groups and hosts that may exist there
@@ -160,6 +164,9 @@ type Options struct {
 	ConnectsLocally bool // the default of ansible_connection is local
 
 	Vault config.Vault // decrypts files and !vault values; nil: there is no password
+
+	// Lookup is for pgrun's own commands. With it, a region that cannot be listed is no error.
+	Lookup *roster.Lookup
 }
 
 // LoadWith is like LoadBeside, with more options and a context for the sources that query a cloud.
@@ -170,6 +177,9 @@ func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
 	}
 	l.inv.local, l.inv.localDefault = o.Local, o.ConnectsLocally
 	l.inv.Files.UseVault(o.Vault)
+	if l.inv.lookup = o.Lookup; o.Lookup != nil {
+		l.inv.outages = &o.Lookup.Outages
+	}
 	if len(o.Paths)+len(o.Sources) == 0 {
 		p.Add(config.Pos{}, "", "no inventory is given: name it with -i inventory.yml")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
+	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
@@ -36,6 +37,7 @@ func newLoader(paths []string, p *config.Problems) *loader {
 	inv := &Inventory{Files: &config.Files{}, Paths: paths, byName: map[string]*group{}, hosts: map[string]*Host{}}
 	inv.templates, inv.dns.answers = newTemplates(), map[string]*answer{}
 	inv.working, _ = os.Getwd() // without it, paths stay relative
+	inv.outages = &aws.Outages{Warn: func(text string) { p.Warn(config.Pos{}, "", "%s", text) }}
 	inv.useStores()
 	l := &loader{inv: inv, problems: p, merged: config.Merger{}}
 	l.checkScript = func(path string) error { return config.NewTrust().CheckProgram(path) }
@@ -87,7 +89,7 @@ func (l *loader) addFile(path string, info os.FileInfo, named bool) {
 	}
 	const holds = "an inventory is a mapping of groups, all: {hosts: ..., children: ..., vars: ...}; pgrun init writes one to begin with"
 	if root := l.inv.Files.LoadWith(path, holds, l.problems); root != nil {
-		l.sources = append(l.sources, sourceOf(path, root))
+		l.sources = append(l.sources, l.sourceOf(path, root))
 		return
 	}
 	l.markBroken()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/aws/roster"
 )
 
 // Listing controls how a cloud source finds its hosts.
@@ -52,6 +53,8 @@ type Machine struct {
 	Facts    *yaml.Node // variables that are shown, but that no role reads
 	Defaults *yaml.Node // variables with the lowest precedence; Ansible does not have these
 	Tags     string     // the tags that determine its groups, for messages
+
+	isRemembered bool // only another host knows of it, because its region cannot be listed
 }
 
 // yamlSource is the source for a YAML inventory.
@@ -66,6 +69,9 @@ func (i *Inventory) Dynamic() bool { return i.dynamic }
 
 // Stale reports whether some hosts come from the cache, because a cloud did not respond.
 func (i *Inventory) Stale() bool { return i.stale }
+
+// Lookup returns Options.Lookup.
+func (i *Inventory) Lookup() *roster.Lookup { return i.lookup }
 
 // Regions returns the regions of the aws_ec2 files, in order. A file without a "regions" option contributes all regions
 // that EC2 returned. In Unlisted mode, EC2 is not queried and such a file contributes none.
@@ -92,6 +98,11 @@ func (l *loader) readSources(ctx context.Context, listing Listing) {
 			continue
 		}
 		l.addYield(y)
+	}
+	if gaps := l.inv.lookup.Gaps(); len(gaps) > 0 && len(l.inv.hosts) == 0 {
+		l.problems.Add(config.Pos{}, "", "the inventory has no hosts while EC2 is unavailable in %s: run this on a machine "+
+			"that has a cached answer, or list the hosts in a file", gaps[0].Region)
+		l.markBroken()
 	}
 	l.inv.unlisted = l.inv.dynamic && listing == Unlisted
 }
@@ -159,7 +170,8 @@ func (i *Inventory) forgetReused() {
 func (i *Inventory) useStores() {
 	stores := &aws.Stores{Defaults: func() aws.Defaults {
 		return aws.Defaults{
-			Options: aws.Options{Profile: i.login.Profile, RoleARN: i.login.RoleARN}, Regions: i.regions, OnInstance: i.local,
+			Options: aws.Options{Profile: i.login.Profile, RoleARN: i.login.RoleARN, Outages: i.outages},
+			Regions: i.regions, OnInstance: i.local,
 		}
 	}}
 	i.Files.UseStores(func(ctx context.Context, tag, name string) (string, error) {

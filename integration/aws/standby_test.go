@@ -18,7 +18,7 @@ import (
 const awsStandby = "main-dr"
 
 // TestStandbyFromUserData boots a cluster and its standby cluster from the same user data, switches over, and checks
-// that the timers do not undo that.
+// that the timers do not undo that. Then the first region is lost.
 func TestStandbyFromUserData(t *testing.T) {
 	t.Parallel()
 	a := awslab.Open(t, cloud.Config{Name: "standby", Regions: []string{awslab.Ireland, awslab.Frankfurt}})
@@ -36,6 +36,10 @@ func TestStandbyFromUserData(t *testing.T) {
 		{"the archive in S3 is the fallback", checkS3Fallback},
 		{"timers keep a switchover", checkTimersKeepSwitchover},
 		{"status", awaitHealthyStatus},
+		{"a new SSH key", replaceSSHKey},
+		{"the first region is primary again", switchBack},
+		{"only its API is lost", loseRegionAPI},
+		{"its hosts are lost too", loseRegionHosts},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, a) }) {
 			return

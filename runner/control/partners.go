@@ -94,6 +94,7 @@ func (f *fleet) reportInvalidPartner(v *runner.View, of map[string]string) {
 		v.Problem(standbyKey, "%s already has the standby cluster %s and can have only one: for more copies, add members "+
 			"to the existing standby cluster",
 			source, f.partners[source])
+	case len(f.inventory.Lookup().Gaps()) > 0: // the source may be in that region; see validateLostRegions
 	default:
 		v.Problem(standbyKey, "the inventory has no cluster %q%s: use the cluster.name of another cluster, or "+
 			"postgresql://HOST:PORT for a server that pgrun does not manage", source,

@@ -142,6 +142,7 @@ func (p *Plan) validate() {
 	}
 	p.validateActions()
 	p.validatePartners()
+	p.validateLostRegions()
 	p.checkConnections()
 	p.validateReboots()
 }

@@ -138,6 +138,7 @@ func (r *run) executePlan(ctx context.Context) {
 	r.diagnoseClusters(ctx)
 	r.reportDiagnosis()
 	r.endRevisions(ctx, reviews)
+	r.writeInstanceLists(ctx, reviews)
 	r.announceEnd()
 	r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
 }

@@ -23,6 +23,7 @@ func (r *run) collectStatus(ctx context.Context) {
 	r.reportLayouts()
 	r.querySides(ctx)
 	r.reportSplitBrain()
+	r.reportUnknownRegions()
 	readers := r.stateReaders()
 	r.forEach(r.activeLinks(r.plan.Hosts), func(l *link) {
 		request := wire.Request{Journal: slices.Contains(readers, l)}

@@ -42,6 +42,9 @@ func (r Remote) OpenTunnel(ctx context.Context, c inventory.Connection, host str
 }
 
 func (r Remote) startBinary(ctx context.Context, c inventory.Connection, host, subcommand string) (Stream, error) {
+	if c.Unreachable != "" {
+		return nil, &runner.FailureError{Kind: runner.KindUnreachable, Err: errors.New(c.Unreachable)}
+	}
 	if !c.Local {
 		r.Dialer.HashAhead(r.Self)
 	}

@@ -41,6 +41,10 @@ type Request struct {
 	// ReadRevisions is answered by Done, with the host's revision.Record as the body. WriteRevisions has one as its Body.
 	ReadRevisions  bool `json:"read_revisions,omitempty"`
 	WriteRevisions bool `json:"write_revisions,omitempty"`
+	// ReadInstances has roster.Keys as its Body, and is answered by Done, with the host's roster.Copies as the body.
+	// WriteInstances has such copies as its Body.
+	ReadInstances  bool `json:"read_instances,omitempty"`
+	WriteInstances bool `json:"write_instances,omitempty"`
 	// Finished says that the run has come to its end, and was not interrupted. It has no answer.
 	Finished bool `json:"finished,omitempty"`
 

@@ -107,6 +107,8 @@ func (s *session) handleRequest(ctx context.Context, r wire.Request) {
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("received work before the setup"))}})
 	case r.ReadRevisions || r.WriteRevisions:
 		s.box.send(s.serveRevisions(ctx, r))
+	case r.ReadInstances || r.WriteInstances:
+		s.box.send(s.serveInstances(ctx, r))
 	case r.Finished:
 		s.isFinished = true
 	default:

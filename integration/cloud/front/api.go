@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-var credential = regexp.MustCompile(`Credential=([^/]+)/\d+/[^/]+/([^/]+)/aws4_request`)
+var credential = regexp.MustCompile(`Credential=([^/]+)/\d+/([^/]+)/([^/]+)/aws4_request`)
 
 // instancePermissions are the only actions that the instance role allows.
 var instancePermissions = []string{
@@ -21,14 +21,14 @@ var instancePermissions = []string{
 
 // request describes a call in the terms of an IAM policy.
 type request struct {
-	key, service, action string
-	form                 url.Values
+	key, region, service, action string
+	form                         url.Values
 }
 
 func parseRequest(r *http.Request, body []byte) request {
 	q := request{service: "s3"} // only S3 requests may be unsigned
 	if found := credential.FindStringSubmatch(r.Header.Get("Authorization")); found != nil {
-		q.key, q.service = found[1], found[2]
+		q.key, q.region, q.service = found[1], found[2], found[3]
 	}
 	_, name, isJSON := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
 	switch {
@@ -52,6 +52,10 @@ func (s *Server) handleCall(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	q := parseRequest(r, body)
+	if q.region != "" && q.region == s.currentState().Faults.Silent {
+		<-r.Context().Done()
+		return
+	}
 	// Only moto knows the secrets of assumed roles.
 	if (q.key == OperatorKey || q.key == InstanceKey) && !hasValidSignature(r, q.service, body) {
 		refuseEC2(w, http.StatusForbidden, "SignatureDoesNotMatch", "The request's signature is wrong.")

@@ -37,6 +37,7 @@ type Faults struct {
 	Throttled  int      // number of DescribeInstances calls to fail with RequestLimitExceeded
 	EmptyPages bool     // return pages of two instances, each preceded by an empty page
 	Outage     bool     // EC2 is unavailable
+	Silent     string   // a region in which no service responds
 	Denied     []string // prefixes of actions to deny to everyone, such as ssm:GetParameter
 }
 

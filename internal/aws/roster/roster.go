@@ -142,9 +142,5 @@ func (r Roster) newAnswer(records map[string]Record, gone []Tombstone) Answer {
 // Outage reports whether an error is a failure of EC2 or the network, as opposed to a mistake that the user can fix.
 // ctx is the context of the failed call.
 func Outage(ctx context.Context, err error) bool {
-	if refusal, ok := errors.AsType[*aws.Refusal](err); ok {
-		return refusal.Passing()
-	}
-	_, unanswered := errors.AsType[*aws.Unanswered](err)
-	return unanswered || err != nil && ctx.Err() != nil
+	return aws.IsOutage(err) || err != nil && aws.Code(err) == "" && ctx.Err() != nil
 }

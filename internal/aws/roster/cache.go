@@ -24,7 +24,7 @@ type Cache struct {
 func NewCache(file string, o aws.Options) Cache {
 	dir, err := os.UserCacheDir()
 	if err != nil && os.Geteuid() == 0 { // a systemd unit has no HOME
-		dir, err = "/var/cache", nil
+		dir, err = filepath.Dir(instanceCache), nil
 	}
 	file, noPath := filepath.Abs(file)
 	key := fmt.Sprintf("%q", []string{file, cmp.Or(o.Profile, os.Getenv("AWS_PROFILE")), o.RoleARN})
