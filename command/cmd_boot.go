@@ -83,7 +83,7 @@ func (p *program) runLogged(c *cli.Context, event string, attempt func(*cli.Cont
 func bootInstance(c *cli.Context, i *instance) error {
 	// A failed download is fatal here, because the fallback, the inventory in the user data, may be years old.
 	for end := time.Now().Add(bootTimeout); ; time.Sleep(pollInterval) {
-		if err := i.fetchUpdate(c.Context, func(*archive.Archive) error { return nil }); err != nil {
+		if err := i.fetchUpdateAtBoot(c.Context); err != nil {
 			return err
 		}
 		snap, err := i.takeSnapshot(c.Context)

@@ -92,12 +92,28 @@ func (i *instance) fetchUpdate(ctx context.Context, validate func(*archive.Archi
 		return nil
 	}
 	if err == nil {
-		err = i.dir.Offer(packed, validate)
+		err = i.dir.Offer(packed, func(offered *archive.Archive) error {
+			if offered.Changed == 0 {
+				i.logProgress("warning: the inventory at " + i.updates + " has no dates, and may undo newer changes: " +
+					"pack it with pgrun 0.7.0 or later")
+			}
+			return validate(offered)
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("the inventory at %s was not applied: %w", object, err)
 	}
 	return nil
+}
+
+// fetchUpdateAtBoot keeps the inventory of the user data if that in S3 is older. The timer reports it afterwards.
+func (i *instance) fetchUpdateAtBoot(ctx context.Context) error {
+	err := i.fetchUpdate(ctx, func(*archive.Archive) error { return nil })
+	if errors.Is(err, archive.ErrOlder) {
+		i.logProgress("warning: " + err.Error())
+		return nil
+	}
+	return err
 }
 
 // validateArchive returns an error if site.yml could not start now with the archive's inventory.

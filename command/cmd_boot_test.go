@@ -16,10 +16,12 @@ import (
 	"github.com/pgrun/pgrun/command/internal/archive"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws/awstest"
+	"github.com/pgrun/pgrun/internal/revision"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/preflight"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/report"
 )
 
 // booted is the instance i-1, rooted in a test directory.
@@ -255,10 +257,36 @@ func TestAGoodArchiveIsApplied(t *testing.T) {
 		program: &program{registry: runner.Registry{
 			{Name: cluster.Name, New: cluster.New}, {Name: "idle", New: func() runner.Role { return &idle{} }},
 		}},
-		dir: archive.Folder(b.root + "/etc/pgrun"), updates: "s3://files/all",
+		dir: archive.Folder(b.root + "/etc/pgrun"), updates: "s3://files/all", log: report.Multi(),
 	}
 	noError(t, i.fetchUpdate(t.Context(), func(a *archive.Archive) error { return i.validateArchive(t.Context(), a) }))
 	if !due(t.Context()) {
 		t.Error("no run is due")
+	}
+}
+
+func TestAnOlderArchiveFailsTheTimerButNoBoot(t *testing.T) {
+	const name = "inventory/group_vars/all.yml"
+	packAt := func(changed int64, hosts int) []byte {
+		a, err := archive.Read(archiveExpecting(t, hosts))
+		noError(t, err)
+		a.Changed, a.Ages = changed, map[string]revision.Age{name: {Changed: changed}}
+		packed, err := a.Pack()
+		noError(t, err)
+		return packed
+	}
+	b := newBooted(t)
+	noError(t, os.WriteFile(b.root+"/etc/pgrun/"+archive.Name, packAt(2000, 2), 0o600))
+	due := b.recordRun(t)
+	b.updates.Store(new(packAt(1000, 1)))
+	if code, last := b.runConverge(t); code == 0 || !strings.Contains(last.Why, name+" was last changed at") {
+		t.Errorf("exit %d, %+v", code, last)
+	}
+	i := &instance{
+		program: &program{stdout: os.Stdout}, log: report.Multi(),
+		dir: archive.Folder(b.root + "/etc/pgrun"), updates: "s3://files/all",
+	}
+	if noError(t, i.fetchUpdateAtBoot(t.Context())); due(t.Context()) {
+		t.Error("the inventory has changed")
 	}
 }

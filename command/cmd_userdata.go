@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"text/template"
@@ -35,7 +36,8 @@ EC2, or with --updates, a timer keeps them up to date. AWS is not contacted.
       --updates URL        s3://BUCKET/KEY, where instances look for a newer
                            inventory
       --archive FILE       also write the inventory to this file, for you to
-                           upload to the --updates URL`
+                           upload to the --updates URL, and its checksums to
+                           FILE.json`
 
 //go:embed user-data.tmpl
 var userDataText string
@@ -80,6 +82,17 @@ func (p *program) userData(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	previous, err := readPreviousArchive(c.String("archive"))
+	if err != nil {
+		return err
+	}
+	if data.Updates != "" || c.IsSet("archive") {
+		inv.AddAges(previous)
+	}
+	return p.writeUserData(data, inv, c.String("archive"))
+}
+
+func (p *program) writeUserData(data userData, inv inventoryBundle, archivePath string) error {
 	whole, err := inv.Pack()
 	if err != nil {
 		return err
@@ -93,7 +106,13 @@ func (p *program) userData(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return p.writeUserData(text, whole, c.String("archive"))
+	if archivePath != "" {
+		if err := writeArchive(inv.Archive, whole, archivePath); err != nil {
+			return usagef("--archive: %v", err)
+		}
+	}
+	_, err = p.stdout.Write(text)
+	return err
 }
 
 func (p *program) renderUserData(data userData) ([]byte, error) {
@@ -123,19 +142,31 @@ func (p *program) renderUserData(data userData) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-func (p *program) writeUserData(text, packed []byte, archivePath string) error {
-	if archivePath != "" {
-		if present, _ := os.ReadFile(archivePath); len(present) > 0 { // usually the file does not exist
-			if _, err := archive.Read(present); err != nil {
-				return usagef("--archive: refused to overwrite %s: %v", archivePath, err)
-			}
-		}
-		if err := os.WriteFile(archivePath, packed, 0o644); err != nil {
-			return usagef("--archive: %v", err)
-		}
+// readPreviousArchive returns the archive that --archive replaces, or an empty one.
+func readPreviousArchive(path string) (*archive.Archive, error) {
+	packed, _ := os.ReadFile(path) // often the file does not exist
+	if len(packed) == 0 {
+		return &archive.Archive{}, nil
 	}
-	_, err := p.stdout.Write(text)
-	return err
+	previous, err := archive.Read(packed)
+	if err != nil {
+		return nil, usagef("--archive: refused to overwrite %s: %v", path, err)
+	}
+	return previous, nil
+}
+
+func writeArchive(a *archive.Archive, packed []byte, path string) error {
+	if err := os.WriteFile(path, packed, 0o644); err != nil {
+		return err
+	}
+	if info, _ := os.Stat(path); info == nil || !info.Mode().IsRegular() { // such as /dev/null
+		return nil
+	}
+	sums, err := a.EncodeChecksums(packed, filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path+archive.ChecksumsSuffix, sums, 0o644)
 }
 
 func gzipBase64(text []byte) string {
@@ -179,7 +210,7 @@ func (p *program) resolveBinaries(c *cli.Context) (list []binary, bucket string,
 		return nil, "", usageError{lacking}
 	}
 	if lacking != nil {
-		fmt.Fprintf(p.stderr, "note: this user data is for %s instances only: %v\n", list[0].Arch, lacking)
+		fmt.Fprintf(p.stderr, "note: this user data is for %s instances\n", list[0].Arch)
 	}
 	return list, bucket, nil
 }

@@ -103,6 +103,10 @@ func (c *Checkout) followLinks(files []string) (targets []string) {
 	return targets
 }
 
+func (c *Checkout) isShallow() bool {
+	return c.runGit("rev-parse", "--is-shallow-repository").output == "true"
+}
+
 func (c *Checkout) containsCommit(branch, commit string) bool {
 	isHash := commit != "" && strings.Trim(commit, "0123456789abcdef") == ""
 	return isHash && c.runGit("merge-base", "--is-ancestor", commit, branch).isOK
@@ -115,7 +119,7 @@ func (c *Checkout) proveOlder(file string, applied time.Time, value Commit) stri
 		return fmt.Sprintf("%s lacks commit %.7s, which was fetched but not merged", file, value.Hash)
 	}
 	last, isCommitted := c.findLastCommit(file), c.isCommitted([]string{file})
-	if value.Hash != "" && isCommitted && c.runGit("rev-parse", "--is-shallow-repository").output == "true" {
+	if value.Hash != "" && isCommitted && c.isShallow() {
 		// The value's commit may be an ancestor that was not fetched: a revert can wait in a queue behind its run.
 		applied = value.Time
 	}
@@ -144,7 +148,6 @@ func (c *Checkout) proveOlderByTime(file string, limit time.Time) string {
 	if err != nil {
 		return ""
 	}
-	const firstRealYear = 2001 // archives and images that are reproducible give all files an earlier time
 	if at := info.ModTime(); at.Year() >= firstRealYear && at.Before(limit) {
 		return fact + formatTime(at)
 	}

@@ -13,6 +13,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/pgrun/pgrun/internal/revision"
 )
 
 const (
@@ -26,12 +28,18 @@ type Manifest struct {
 	Format   int      `json:"format"`
 	Sources  []string `json:"sources"`            // the values of -i
 	Playbook string   `json:"playbook,omitempty"` // the playbook directory, whose group_vars take precedence
+
+	// Ages dates each file, and Changed the last change of any file, or the deletion of one. Before 0.7.0 both are missing.
+	Ages    map[string]revision.Age `json:"ages,omitempty"`
+	Changed int64                   `json:"changed,omitempty"`
 }
 
 // Archive is an inventory with all its files.
 type Archive struct {
 	Manifest
 	Files map[string][]byte // by path
+
+	root string // the directory that Collect has read
 }
 
 // Collect reads files into an archive. Its root is the deepest directory that contains all files and sources.
@@ -41,6 +49,7 @@ func Collect(sources, files []string, playbook string) (*Archive, error) {
 		return nil, err
 	}
 	a := &Archive{Manifest: Manifest{Format: format, Playbook: relativePath(top, playbook)}, Files: map[string][]byte{}}
+	a.root = top
 	for _, source := range sources {
 		a.Sources = append(a.Sources, relativePath(top, source))
 	}
@@ -85,7 +94,7 @@ func relativePath(dir, path string) string {
 	return relative
 }
 
-// Pack returns a .tar.gz. The same files give the same bytes, so that OpenTofu sees no change.
+// Pack returns a .tar.gz. The same files of the same age give the same bytes, so that OpenTofu sees no change.
 func (a *Archive) Pack() ([]byte, error) {
 	manifest, err := json.Marshal(a.Manifest)
 	if err != nil {

@@ -22,7 +22,7 @@ type Folder string
 
 func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
 
-// Offer makes "packed" the current archive if validate accepts it.
+// Offer makes "packed" the current archive if it is not older than that, and validate accepts it.
 func (f Folder) Offer(packed []byte, validate func(*Archive) error) error {
 	// Unpack before validating: the inventory may need files that are already in this directory, such as the EC2 cache or
 	// files from the machine image.
@@ -39,6 +39,9 @@ func (f Folder) Offer(packed []byte, validate func(*Archive) error) error {
 	}
 	if text, _ := os.ReadFile(f.path(Name)); bytes.Equal(text, packed) {
 		return nil
+	}
+	if err := next.refuseIfOlder(present); err != nil {
+		return err
 	}
 	if err := writeFile(f.path(nextName), packed); err != nil {
 		return err
