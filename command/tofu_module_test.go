@@ -2,11 +2,16 @@ package command
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
+	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/hcl/v2"
@@ -23,7 +28,7 @@ import (
 )
 
 // tofuModule evaluates the OpenTofu code of a directory as a plan does, but without a provider: all that is known
-// of a resource is the keys of its instances.
+// of a resource is the keys of its instances, unless an account answers for it.
 type tofuModule struct {
 	t      *testing.T
 	folder string
@@ -31,6 +36,8 @@ type tofuModule struct {
 	named  map[string]func() cty.Value // var.x, local.x, TYPE.NAME and data.TYPE.NAME
 	values map[string]cty.Value        // of those that something refers to
 	unmet  []string                    // the messages of conditions
+
+	account *tofuAccount // nil: nothing is known
 }
 
 func parseTofu(t *testing.T, path string) *hclsyntax.Body {
@@ -109,11 +116,15 @@ func (m *tofuModule) variable(b *hclsyntax.Block, given *hclsyntax.Attribute) ct
 	if given == nil {
 		m.t.Fatalf("var.%s has no value", b.Labels[0])
 	}
-	kind, _, problems := typeexpr.TypeConstraintWithDefaults(b.Body.Attributes["type"].Expr)
+	kind, defaults, problems := typeexpr.TypeConstraintWithDefaults(b.Body.Attributes["type"].Expr)
 	if problems.HasErrors() {
 		m.t.Fatal(problems)
 	}
-	value, err := convert.Convert(m.eval(given.Expr, nil), kind)
+	value := m.eval(given.Expr, nil)
+	if defaults != nil {
+		value = defaults.Apply(value)
+	}
+	value, err := convert.Convert(value, kind)
 	if err != nil {
 		m.t.Fatalf("var.%s: %v", b.Labels[0], err)
 	}
@@ -127,12 +138,12 @@ func (m *tofuModule) resource(b *hclsyntax.Block) cty.Value {
 	}
 	if each := b.Body.Attributes["for_each"]; each != nil {
 		instances := map[string]cty.Value{}
-		for key := range m.eval(each.Expr, nil).Elements() {
-			instances[key.AsString()] = cty.DynamicVal
+		for key, value := range m.eval(each.Expr, nil).Elements() {
+			instances[key.AsString()] = m.askAccount(b, eachScope(key, value))
 		}
 		return cty.ObjectVal(instances)
 	}
-	return cty.DynamicVal
+	return m.askAccount(b, nil)
 }
 
 // eval evaluates an expression. scope has each, and the names of dynamic blocks.
@@ -229,16 +240,56 @@ func tofuFunction(f func(first cty.Value) cty.Value) function.Function {
 	})
 }
 
+func stringFunction(f func(args ...string) (cty.Value, error)) function.Function {
+	return function.New(&function.Spec{
+		VarParam: &function.Parameter{Type: cty.String},
+		Type:     function.StaticReturnType(cty.DynamicPseudoType),
+		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+			var texts []string
+			for _, arg := range args {
+				texts = append(texts, arg.AsString())
+			}
+			return f(texts...)
+		},
+	})
+}
+
+func fileFunction(encode func([]byte) string) function.Function {
+	return stringFunction(func(args ...string) (cty.Value, error) {
+		text, err := os.ReadFile(args[0])
+		return cty.StringVal(encode(text)), err
+	})
+}
+
+// listFileSet is fileset for a pattern that ends in /**.
+func listFileSet(args ...string) (cty.Value, error) {
+	var names []cty.Value
+	add := func(path string, entry fs.DirEntry, err error) error {
+		if entry != nil && !entry.IsDir() {
+			names = append(names, cty.StringVal(path))
+		}
+		return err
+	}
+	err := fs.WalkDir(os.DirFS(args[0]), strings.TrimSuffix(args[1], "/**"), add)
+	return cty.SetVal(names), err
+}
+
 func (m *tofuModule) functions() map[string]function.Function {
 	unknown := tofuFunction(func(cty.Value) cty.Value { return cty.DynamicVal })
-	file := tofuFunction(func(path cty.Value) cty.Value { return cty.StringVal(readText(m.t, path.AsString())) })
 	return map[string]function.Function{
-		"base64gzip": unknown, "cidrsubnet": unknown, "filesha256": unknown, "yamlencode": unknown,
+		"base64gzip": unknown, "cidrsubnet": unknown, "yamlencode": unknown,
 		"coalesce": stdlib.CoalesceFunc, "concat": stdlib.ConcatFunc, "contains": stdlib.ContainsFunc,
 		"flatten": stdlib.FlattenFunc, "join": stdlib.JoinFunc, "jsonencode": stdlib.JSONEncodeFunc,
 		"keys": stdlib.KeysFunc, "length": stdlib.LengthFunc, "merge": stdlib.MergeFunc,
 		"replace": stdlib.ReplaceFunc, "sort": stdlib.SortFunc, "toset": stdlib.MakeToFunc(cty.Set(cty.String)),
-		"try": tryfunc.TryFunc, "file": file, "yamldecode": tofuFunction(m.decodeYAML),
+		"try": tryfunc.TryFunc, "jsondecode": stdlib.JSONDecodeFunc, "yamldecode": tofuFunction(m.decodeYAML),
+		"file":       fileFunction(func(text []byte) string { return string(text) }),
+		"filebase64": fileFunction(base64.StdEncoding.EncodeToString),
+		"filesha256": fileFunction(func(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }),
+		"fileset":    stringFunction(listFileSet),
+		"strcontains": stringFunction(func(args ...string) (cty.Value, error) {
+			return cty.BoolVal(strings.Contains(args[0], args[1])), nil
+		}),
 		"alltrue": tofuFunction(func(list cty.Value) cty.Value {
 			return cty.BoolVal(!slices.ContainsFunc(list.AsValueSlice(), cty.Value.False))
 		}),

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -43,11 +44,24 @@ func awsDir(t *testing.T, regions string) (string, scaffold.AWSCluster) {
 		t.Fatal(err)
 	}
 	replaceIn(t, dir, "cluster.auto.tfvars", "# ssh_keys", "github_repository = \"acme/db\"\n\nssh_keys")
-	userData := "#cloud-config\nwrite_files: [{path: /etc/pgrun/x, content: x}]\nruncmd: [start]\n"
-	if err := os.WriteFile(filepath.Join(dir, "user-data.yml"), []byte(userData), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, os.WriteFile(filepath.Join(dir, "pgrun-linux-amd64"), []byte("a program"), 0o755))
+	packInventory(t, dir)
 	return dir, cluster
+}
+
+// packInventory writes the files of pgrun user-data, for the binary in the directory.
+func packInventory(t *testing.T, dir string) {
+	t.Helper()
+	out, err := os.Create(filepath.Join(dir, "user-data.yml"))
+	noError(t, err)
+	defer out.Close()
+	p := &program{stdout: out, stderr: os.Stderr}
+	inv := inventory.LoadWith(t.Context(), unlistedOptions([]string{dir + "/inventory"}), &config.Problems{})
+	bundle, err := p.collectFiles(inv, true)
+	noError(t, err)
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(readText(t, dir+"/pgrun-linux-amd64"))))
+	data := userData{Binaries: []binary{{Arch: "amd64", Sum: sum}}, Updates: "s3://boot/inventory.tar.gz"}
+	noError(t, p.writeUserData(data, bundle, dir+"/inventory.tar.gz"))
 }
 
 func replaceIn(t *testing.T, dir, name, old, with string) {
@@ -110,6 +124,7 @@ func TestOpenTofuRefusesAnInventoryThatDisagrees(t *testing.T) {
 		dir, _ := awsDir(t, threeRegions)
 		replaceIn(t, dir, c.file, c.old, c.with)
 		replaceIn(t, dir, "cluster.auto.tfvars", "github_repository", "# github_repository")
+		packInventory(t, dir)
 		m := openTofu(t, dir)
 		if m.plan(); len(m.unmet) != 1 || !strings.Contains(m.unmet[0], c.want) {
 			t.Errorf("%q for %q: %q", c.with, c.old, m.unmet)

@@ -23,3 +23,27 @@ jobs:
           name: events
           path: bin/test
           retention-days: 14
+  tofu:
+    if: github.event_name == 'push' || github.event.pull_request.head.repo.full_name != github.repository
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/go
+      - uses: opentofu/setup-opentofu@v1
+        with:
+          tofu_wrapper: false
+      # The code reads the files that these commands write. None of them contacts AWS.
+      - run: |
+          make build
+          bin/pgrun init --topology aws --regions eu-west-1,eu-central-1 --name orders "$RUNNER_TEMP/orders"
+          cp -r examples/aws/. "$RUNNER_TEMP/orders"
+          cp bin/pgrun "$RUNNER_TEMP/orders/pgrun-linux-amd64"
+          cd "$RUNNER_TEMP/orders"
+          ./pgrun-linux-amd64 user-data -i inventory --binary 's3://boot/pgrun-linux-{arch}' \
+            --updates s3://boot/inventory.tar.gz --archive inventory.tar.gz > user-data.yml
+          tofu fmt -check -diff
+          tofu init -backend=false -input=false
+          tofu validate

@@ -44,5 +44,5 @@ resource "aws_s3_object" "boot" {
   key         = each.key
   source      = "${path.module}/${each.key}"
   source_hash = filesha256("${path.module}/${each.key}")
-  depends_on  = [terraform_data.agreement]
+  depends_on  = [terraform_data.agreement, terraform_data.packed, terraform_data.same_cluster]
 }

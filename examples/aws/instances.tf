@@ -14,7 +14,7 @@ resource "aws_instance" "member" {
   for_each               = local.instances
   region                 = each.value.region
   ami                    = data.aws_ami.debian[each.value.region].id
-  instance_type          = coalesce(each.value.type, each.value.database ? var.postgres_type : var.other_type)
+  instance_type          = each.value.type
   subnet_id              = aws_subnet.private[each.value.place].id
   vpc_security_group_ids = [for g in each.value.groups : aws_security_group.group["${each.value.region}/${g}"].id]
   iam_instance_profile   = aws_iam_instance_profile.instance.name
@@ -41,6 +41,6 @@ resource "aws_instance" "member" {
   }
   depends_on = [
     terraform_data.agreement, aws_iam_role_policy.instance, aws_iam_role_policy.backups, aws_s3_object.boot,
-    aws_route.nat, aws_route.peer, aws_route_table_association.private, aws_vpc_endpoint.s3,
+    aws_route.nat, aws_route.peer, aws_route_table_association.private, aws_vpc_endpoint.s3, terraform_data.no_outage,
   ]
 }

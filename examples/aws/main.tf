@@ -41,6 +41,7 @@ locals {
       for region, r in var.regions : [
         for name, i in r.instances : merge(i, {
           name = name, region = region, place = "${region}/${i.zone}", database = contains(i.groups, "postgres")
+          type = coalesce(i.type, contains(i.groups, "postgres") ? var.postgres_type : var.other_type)
         })
       ]
     ]) : instance.name => instance

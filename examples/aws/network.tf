@@ -1,8 +1,12 @@
-# A VPC in each region. Each zone that has instances gets a private subnet for them, and a NAT gateway
-# of its own, by which they reach apt and the APIs of AWS. From x.x.8.0 on, the VPC is free for clients.
+# A VPC in each region. Each zone that is listed or has instances gets a private subnet, and a NAT gateway
+# of its own, by which instances reach apt and the APIs of AWS. From x.x.8.0 on, the VPC is free for clients.
 
 locals {
-  places = merge([for i in local.instances : { (i.place) = { region = i.region, zone = i.zone } }]...)
+  places = merge(flatten([
+    for region, r in var.regions : [
+      for zone in concat(r.zones, [for i in r.instances : i.zone]) : { "${region}/${zone}" = { region = region, zone = zone } }
+    ]
+  ])...)
   # The first four /24 of each VPC.
   member_networks = [for r in var.regions : cidrsubnet(r.network, 6, 0)]
 }
@@ -33,6 +37,8 @@ resource "aws_subnet" "private" {
   tags              = { Name = "${local.name}-members-${each.value.zone}" }
   lifecycle {
     ignore_changes = [availability_zone] # the list of zones can change
+    # The provider replaces an NLB that loses a subnet. Keep the zone in the region's list of zones.
+    prevent_destroy = true
   }
 }
 

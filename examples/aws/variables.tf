@@ -4,6 +4,7 @@ variable "regions" {
   description = "Each region's VPC (a /16) and its instances by name. Zones are counted from 0 to 3."
   type = map(object({
     network = string
+    zones   = optional(list(number), []) # these keep their subnets, also without an instance
     instances = map(object({
       zone   = number
       groups = list(string)
@@ -11,7 +12,9 @@ variable "regions" {
     }))
   }))
   validation {
-    condition     = alltrue(flatten([for r in var.regions : [for i in r.instances : contains([0, 1, 2, 3], i.zone)]]))
+    condition = alltrue(flatten([
+      for r in var.regions : [for zone in concat(r.zones, [for i in r.instances : i.zone]) : contains([0, 1, 2, 3], zone)]
+    ]))
     error_message = "A zone is 0, 1, 2 or 3."
   }
 }
@@ -60,6 +63,12 @@ variable "other_type" {
   default     = "c7i.large"
 }
 
+variable "resize_all_at_once" {
+  description = "Lets one apply change the type of several instances, which stops them together. Give it with -var."
+  type        = bool
+  default     = false
+}
+
 variable "data_gib" {
   description = "The size of each data volume."
   type        = number
@@ -67,7 +76,7 @@ variable "data_gib" {
 }
 
 variable "ssh_keys" {
-  description = "Public keys for the user admin of new instances, for `pgrun status` and pushes."
+  description = "Public keys for the user admin of new instances, for `pgrun status` and pushes. For running instances, see docs/aws.md."
   type        = list(string)
   validation {
     condition     = length(var.ssh_keys) > 0

@@ -99,6 +99,15 @@ func (c AWSCluster) WithStandby(name string) (AWSCluster, error) {
 	return c, checkName("--standby", name)
 }
 
+// Zones returns the zones that have instances.
+func (r awsRegion) Zones() (zones []string) {
+	for _, instance := range r.Instances {
+		zones = append(zones, fmt.Sprint(instance.Zone))
+	}
+	slices.Sort(zones)
+	return slices.Compact(zones)
+}
+
 // Count returns how many instances are in a group.
 func (r awsRegion) Count(group string) (n int) {
 	for _, instance := range r.Instances {

@@ -1,7 +1,7 @@
 # Plans on pull requests, and applies what is merged into main. It needs these variables of the repository:
 #   AWS_PLAN_ROLE, AWS_APPLY_ROLE  from `tofu output workflow_roles`
 #   AWS_REGION, BOOT_BUCKET        bucket_region and boot_bucket of cluster.auto.tfvars
-#   PGRUN_URL, PGRUN_SHA256        of pgrun-linux-amd64, in the version that the instances have
+#   PGRUN_URL, PGRUN_SHA256        of pgrun-linux-amd64, 0.7.0 or later, which new instances get too
 name: tofu
 on:
   pull_request:
@@ -16,6 +16,7 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
+        with: {fetch-depth: 0} # the archive dates each file by its last commit
       - uses: opentofu/setup-opentofu@v1
         with: {tofu_wrapper: false}
       - name: Pack the inventory

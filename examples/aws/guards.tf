@@ -1,0 +1,106 @@
+# Plans that would take the cluster down fail here. The upload of the inventory must not depend on the data sources,
+# so that it works while a region is lost.
+
+# The values of the first apply.
+resource "terraform_data" "identity" {
+  input = { name = local.name, architecture = var.architecture }
+  lifecycle {
+    ignore_changes = [input]
+  }
+}
+
+resource "terraform_data" "same_cluster" {
+  lifecycle {
+    precondition {
+      condition     = terraform_data.identity.output.name == local.name
+      error_message = <<-EOT
+        cluster.name has changed, which would replace the DNS zone, the IAM roles and the log. A cluster cannot be renamed.
+        Put back the name that `tofu state show terraform_data.identity` prints. For another name, build a second cluster
+        in a new directory, and import the data.
+      EOT
+    }
+    precondition {
+      condition     = terraform_data.identity.output.architecture == var.architecture
+      error_message = <<-EOT
+        var.architecture has changed, which would terminate all instances, and etcd's data with them. Put it back.
+        For another architecture, build a second cluster in a new directory, and import the data.
+        If no instance exists yet, add -replace=terraform_data.identity.
+      EOT
+    }
+  }
+}
+
+data "aws_instances" "existing" {
+  for_each             = local.instances
+  region               = each.value.region
+  instance_tags        = { Name = each.key, "pgrun:cluster" = local.name }
+  instance_state_names = local.live_states
+}
+
+data "aws_instances" "of_planned_type" {
+  for_each             = local.instances
+  region               = each.value.region
+  instance_tags        = { Name = each.key, "pgrun:cluster" = local.name }
+  instance_state_names = local.live_states
+  filter {
+    name   = "instance-type"
+    values = [each.value.type]
+  }
+}
+
+data "aws_ec2_instance_type" "planned" {
+  for_each      = local.instances
+  region        = each.value.region
+  instance_type = each.value.type
+}
+
+data "aws_subnets" "of_unlisted_zone" {
+  for_each = merge([
+    for region in keys(var.regions) : {
+      for zone in [0, 1, 2, 3] : "zone ${zone} of ${region}" => { region = region, zone = zone }
+      if !contains(keys(local.places), "${region}/${zone}")
+    }
+  ]...)
+  region = each.value.region
+  tags   = { Name = "${local.name}-members-${each.value.zone}", "pgrun:cluster" = local.name }
+}
+
+locals {
+  live_states = ["pending", "running", "stopping", "stopped"]
+  resized = [
+    for name, found in data.aws_instances.existing : name
+    if length(found.ids) > 0 && length(data.aws_instances.of_planned_type[name].ids) == 0
+  ]
+  of_other_architecture = [
+    for name, found in data.aws_ec2_instance_type.planned : "${name} (${local.instances[name].type})"
+    if !contains(found.supported_architectures, replace(var.architecture, "amd64", "x86_64"))
+  ]
+  dropped_zones = [for zone, found in data.aws_subnets.of_unlisted_zone : zone if length(found.ids) > 0]
+}
+
+resource "terraform_data" "no_outage" {
+  lifecycle {
+    precondition {
+      condition     = length(local.resized) <= 1 || var.resize_all_at_once
+      error_message = <<-EOT
+        This would stop ${join(", ", local.resized)} at the same time, to change their type.
+        Set `type` of one instance in var.regions, apply, and wait until `pgrun status` is healthy. Then take the next.
+        To accept the outage, add -var resize_all_at_once=true.
+      EOT
+    }
+    precondition {
+      condition     = length(local.of_other_architecture) == 0
+      error_message = <<-EOT
+        The type of ${join(", ", local.of_other_architecture)} cannot run an image for ${var.architecture}.
+        An existing instance would be terminated, and its successor would not start. Choose a type for ${var.architecture}.
+      EOT
+    }
+    precondition {
+      condition     = length(local.dropped_zones) == 0
+      error_message = <<-EOT
+        This would delete the subnets of ${join(", ", local.dropped_zones)}, and so replace the load balancer.
+        List all zones that the region has ever used beside its network in var.regions, such as: zones = [0, 1, 2]
+      EOT
+    }
+  }
+}
