@@ -79,6 +79,7 @@ func loseRegionHosts(t *testing.T, a *awslab.Account) {
 	for _, h := range a.ClusterIn(awslab.Ireland).Hosts {
 		harness.Must(t, h.Kill(t.Context()))
 	}
+	runOnSurvivors(t, a, "rm -f /run/pgrun/converged; systemctl start pgrun-converge.service") // its hourly run is due
 	runWithoutCache(t, a, "status", "--accept-new-host-keys").Want(t, 6).WantOutput(t, "db1").
 		WantOutput(t, "waiting for AWS")
 	runWithoutCache(t, a, "region-failover.yml", "-e", "to="+awsStandby, "--check").WantOutput(t, "may be lost")

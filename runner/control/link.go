@@ -274,6 +274,9 @@ func (l *link) sendSetup(ctx context.Context, peers [][]runner.Peer, setup wire.
 	}
 	if setup.Wait { // another run may hold the lock for a long time
 		bounded = ctx
+	} else if setup.Timer != "" {
+		bounded, cancel = context.WithTimeoutCause(ctx, helloTimeout+wire.TimerTimeout, errHelloTimeout)
+		defer cancel()
 	}
 	if err := l.send(wire.Request{Setup: &setup}); err != nil {
 		return l.unreachableError(l.explainError(err))

@@ -153,3 +153,14 @@ func (r *run) reportUnknownRegions() {
 		}
 	}
 }
+
+// chooseTimerRule lets a run that deals with lost hosts go before an instance's timer, which may be waiting for them.
+func (p *Plan) chooseTimerRule(host *inventory.Host) wire.TimerRule {
+	switch {
+	case host.Instance == nil || p.options.Local || p.options.Shows:
+		return ""
+	case p.survivor != "" || p.removedHost != "" || p.hasScope(runner.RemovesLost):
+		return wire.InterruptTimer
+	}
+	return wire.AwaitTimer
+}

@@ -227,6 +227,7 @@ func (p *Plan) buildSetup(ctx context.Context, m *member) {
 		Tagged: len(o.Tags)+len(o.SkipTags) > 0, WithoutOwner: m.peer.Guest() && len(p.applies[m.peer.GuestOf]) == 0,
 		TasksOnly: len(p.rolesOf[m.host.Name]) == 0,
 		Completes: p.completes[m.host.Name], NoRestart: o.NoRestart, Unattended: o.Unattended,
+		Timer: p.chooseTimerRule(m.host),
 	}
 	setup.Standstill, _ = time.ParseDuration(os.Getenv(gauge.TestVariable)) // only tests set it
 	for _, role := range p.sectionsFor(m) {

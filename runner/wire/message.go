@@ -117,6 +117,8 @@ type Setup struct {
 
 	// Bundle is set for a host that installs from a bundle of packages, or makes one.
 	Bundle *bundle.Setup `json:"bundle,omitempty"`
+
+	Timer TimerRule `json:"timer,omitempty"`
 }
 
 // Apply asks the worker to apply roles in order.

@@ -206,9 +206,12 @@ func (s *session) lockHost(ctx context.Context, setup *wire.Setup) (err error) {
 	case setup.Shows, setup.Unlocked:
 	case setup.TasksOnly && s.worker.LockPath == LockPath && os.Geteuid() != 0:
 		// Only root can take the lock. Without root, tasks cannot change anything that roles manage.
+	case setup.Check && setup.Timer == wire.InterruptTimer: // the timer would overtake it, and the real run checks again
 	case setup.Check:
+		awaitTimer(ctx, path, setup.Timer)
 		s.watch, err = watchLock(ctx, path, setup.Wait)
 	default:
+		awaitTimer(ctx, path, setup.Timer)
 		s.lock, err = takeLock(ctx, path, setup.Owner, setup.Wait)
 	}
 	return err
