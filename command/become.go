@@ -23,6 +23,9 @@ const (
                            read it from a file, a script, or - for standard
                            input; also --become-pass-file
 `
+	hostKeysHelp = `      --accept-new-host-keys
+                           remember the keys of hosts seen for the first time
+`
 	becomeHelp = `  -b, --become             run tasks as root, unless a task overrides it
       --become-user USER   run tasks as this user (default: root)
   -c, --connection TYPE    local: run tasks on this machine (default: ssh)
@@ -55,11 +58,11 @@ func becomeFlags() []cli.Flag {
 	)
 }
 
-// withSudo adds sudoFlags to a subcommand, and lists them in its help after --private-key.
+// withSudo adds the flags for logging in to a subcommand, and lists them in its help after --private-key.
 func withSudo(cmd *cli.Command) *cli.Command {
 	const keyHelp = "log in with this key\n"
-	cmd.Flags = append(cmd.Flags, sudoFlags()...)
-	cmd.Description = strings.Replace(cmd.Description, keyHelp, keyHelp+sudoHelp, 1)
+	cmd.Flags = append(cmd.Flags, flagsOf("accept-new-host-keys", sudoFlags()...)...)
+	cmd.Description = strings.Replace(cmd.Description, keyHelp, keyHelp+sudoHelp+hostKeysHelp, 1)
 	return cmd
 }
 

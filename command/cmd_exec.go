@@ -26,9 +26,8 @@ const execHelp = `Hosts with the same output are shown together, and failures la
       --list-hosts         list the hosts and exit
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
-` + sudoHelp + becomeHelp + `      --accept-new-host-keys
-                           remember the keys of hosts seen for the first time
-  -f, --forks N            connect to at most N hosts at a time (50)
+` + sudoHelp + becomeHelp + hostKeysHelp +
+	`  -f, --forks N            connect to at most N hosts at a time (50)
   -D, --diff               show what changes in files
   -v, --verbose            show the steps and the recap, as for a playbook
       --output text|json   json: one event per line; step events have the output

@@ -81,9 +81,8 @@ How to run
 How to connect (the inventory's ansible_* variables and ~/.ssh/config apply)
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
-` + sudoHelp + becomeHelp + `      --accept-new-host-keys
-                           remember the keys of hosts seen for the first time
-  -f, --forks N            connect to at most N hosts at a time (50)
+` + sudoHelp + becomeHelp + hostKeysHelp +
+	`  -f, --forks N            connect to at most N hosts at a time (50)
 
 What to show
   -D, --diff               show what changes in files
