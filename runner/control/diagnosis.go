@@ -97,6 +97,7 @@ func (r *run) describeEnd(summary Summary) diagnosis.Run {
 	for _, host := range candidates {
 		switch {
 		case !p.isMemberOf(host, clusters), r.isStartedLater(host):
+		case r.canSkipHost(host) && ended.Failed && !ended.Changed: // a refused rescue has given up nobody
 		case r.canSkipHost(host) || !ended.Failed && p.isGivenUp(host):
 			ended.Removed = append(ended.Removed, host)
 		default:
