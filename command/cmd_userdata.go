@@ -150,7 +150,7 @@ func readPreviousArchive(path string) (*archive.Archive, error) {
 	}
 	previous, err := archive.Read(packed)
 	if err != nil {
-		return nil, usagef("--archive: refused to overwrite %s: %v", path, err)
+		return nil, usagef("--archive: refused to overwrite %s: %v; delete it, or name another file", path, err)
 	}
 	return previous, nil
 }

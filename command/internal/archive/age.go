@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/revision"
 )
@@ -14,6 +15,9 @@ import (
 // AddAges dates the files of a collected archive. previous is the last archive of the same directory, or an empty one.
 // Whoever goes back from that one wants to, so the result is never older.
 func (a *Archive) AddAges(previous *Archive) {
+	if previous.Changed > time.Now().Unix() { // a wrong time must not outlive its file
+		previous = &Archive{}
+	}
 	checkout, places := revision.OpenCheckout(a.root), slices.Clone(a.Sources)
 	a.Ages, a.Changed = map[string]revision.Age{}, previous.Changed
 	for name, content := range a.Files {
