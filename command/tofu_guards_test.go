@@ -66,7 +66,9 @@ func (m *tofuModule) askAccount(b *hclsyntax.Block, scope map[string]cty.Value) 
 	case kind == "aws_instances":
 		found := m.account.types[m.locate(b, "instance_tags", scope)]
 		for _, filter := range b.Body.Blocks {
-			if m.eval(filter.Body.Attributes["values"].Expr, scope).AsValueSlice()[0].AsString() != found {
+			has := map[string]string{"instance-type": found, "architecture": "x86_64"}
+			name, values := filter.Body.Attributes["name"].Expr, filter.Body.Attributes["values"].Expr
+			if m.eval(values, scope).AsValueSlice()[0].AsString() != has[m.eval(name, scope).AsString()] {
 				found = ""
 			}
 		}

@@ -1,9 +1,9 @@
 # Plans that would take the cluster down fail here. The upload of the inventory must not depend on the data sources,
 # so that it works while a region is lost.
 
-# The values of the first apply.
+# The name at the first apply.
 resource "terraform_data" "identity" {
-  input = { name = local.name, architecture = var.architecture }
+  input = { name = local.name }
   lifecycle {
     ignore_changes = [input]
   }
@@ -17,14 +17,6 @@ resource "terraform_data" "same_cluster" {
         cluster.name has changed, which would replace the DNS zone, the IAM roles and the log. A cluster cannot be renamed.
         Put back the name that `tofu state show terraform_data.identity` prints. For another name, build a second cluster
         in a new directory, and import the data.
-      EOT
-    }
-    precondition {
-      condition     = terraform_data.identity.output.architecture == var.architecture
-      error_message = <<-EOT
-        var.architecture has changed, which would terminate all instances, and etcd's data with them. Put it back.
-        For another architecture, build a second cluster in a new directory, and import the data.
-        If no instance exists yet, add -replace=terraform_data.identity.
       EOT
     }
   }
@@ -45,6 +37,17 @@ data "aws_instances" "of_planned_type" {
   filter {
     name   = "instance-type"
     values = [each.value.type]
+  }
+}
+
+data "aws_instances" "of_other_architecture" {
+  for_each             = local.instances
+  region               = each.value.region
+  instance_tags        = { Name = each.key, "pgrun:cluster" = local.name }
+  instance_state_names = local.live_states
+  filter {
+    name   = "architecture"
+    values = [var.architecture == "amd64" ? "arm64" : "x86_64"]
   }
 }
 
@@ -93,6 +96,13 @@ resource "terraform_data" "no_outage" {
       error_message = <<-EOT
         The type of ${join(", ", local.of_other_architecture)} cannot run an image for ${var.architecture}.
         An existing instance would be terminated, and its successor would not start. Choose a type for ${var.architecture}.
+      EOT
+    }
+    precondition {
+      condition     = alltrue([for found in data.aws_instances.of_other_architecture : length(found.ids) == 0])
+      error_message = <<-EOT
+        var.architecture has changed, which would terminate all instances, and etcd's data with them. Put it back.
+        For another architecture, build a second cluster in a new directory, and import the data.
       EOT
     }
     precondition {
