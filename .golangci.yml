@@ -69,7 +69,7 @@ linters:
         config:
           list-mode: lax
           files: ["${base-path}/config/**"]
-          allow: [github.com/pgrun/pgrun/config, github.com/pgrun/pgrun/internal/lazy, github.com/pgrun/pgrun/internal/ansible/vault]
+          allow: [github.com/pgrun/pgrun/config, github.com/pgrun/pgrun/internal/base/regexp, github.com/pgrun/pgrun/internal/ansible/vault]
           deny: &ours
             - pkg: github.com/pgrun/pgrun
               desc: the arrows of the packages forbid it
@@ -94,51 +94,51 @@ linters:
           list-mode: lax
           files: ["${base-path}/modules/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/pgtls$
+            - github.com/pgrun/pgrun/internal/pg/pgtls$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/quote$
+            - github.com/pgrun/pgrun/internal/base/quote$
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/lazy
-            - github.com/pgrun/pgrun/internal/bundle$
+            - github.com/pgrun/pgrun/internal/base/regexp
+            - github.com/pgrun/pgrun/internal/packages/bundle$
             - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/versions$
+            - github.com/pgrun/pgrun/internal/packages/versions$
             - github.com/pgrun/pgrun/modules
           deny: *ours
         contract:
           list-mode: lax
           files: ["${base-path}/runner/*.go", "!$test"]
           allow:
-            - github.com/pgrun/pgrun/internal/quote$
+            - github.com/pgrun/pgrun/internal/base/quote$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/dropin$
+            - github.com/pgrun/pgrun/internal/host/dropin$
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/lazy
+            - github.com/pgrun/pgrun/internal/base/regexp
             - github.com/pgrun/pgrun/modules$
           deny: *ours
         wire:
           list-mode: lax
           files: ["${base-path}/runner/wire/**", "${base-path}/runner/report/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/cost$
-            - github.com/pgrun/pgrun/internal/quote$
+            - github.com/pgrun/pgrun/internal/change/cost$
+            - github.com/pgrun/pgrun/internal/base/quote$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/bundle$
-            - github.com/pgrun/pgrun/internal/override$
+            - github.com/pgrun/pgrun/internal/packages/bundle$
+            - github.com/pgrun/pgrun/internal/guard/override$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
-            - github.com/pgrun/pgrun/internal/observed$
-            - github.com/pgrun/pgrun/internal/record$
-            - github.com/pgrun/pgrun/internal/revision$
-            - github.com/pgrun/pgrun/internal/lazy
-            - github.com/pgrun/pgrun/runner/internal/diagnosis$
+            - github.com/pgrun/pgrun/internal/status/observed$
+            - github.com/pgrun/pgrun/internal/status/record$
+            - github.com/pgrun/pgrun/internal/change/revision$
+            - github.com/pgrun/pgrun/internal/base/regexp
+            - github.com/pgrun/pgrun/internal/status/diagnosis$
             - github.com/pgrun/pgrun/runner/wire$
             - github.com/pgrun/pgrun/runner/report$
           deny: *ours
@@ -150,8 +150,8 @@ linters:
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/gauge$
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/lazy
-            - github.com/pgrun/pgrun/internal/record$
+            - github.com/pgrun/pgrun/internal/base/regexp
+            - github.com/pgrun/pgrun/internal/status/record$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/wire$
@@ -160,23 +160,23 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/worker/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/cost$
-            - github.com/pgrun/pgrun/internal/foreign$
+            - github.com/pgrun/pgrun/internal/change/cost$
+            - github.com/pgrun/pgrun/internal/guard/foreign$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/walindex$
-            - github.com/pgrun/pgrun/internal/observed$
-            - github.com/pgrun/pgrun/internal/record$
-            - github.com/pgrun/pgrun/internal/history$
-            - github.com/pgrun/pgrun/internal/release$
-            - github.com/pgrun/pgrun/internal/revision$
-            - github.com/pgrun/pgrun/internal/bundle
+            - github.com/pgrun/pgrun/internal/pg/walindex$
+            - github.com/pgrun/pgrun/internal/status/observed$
+            - github.com/pgrun/pgrun/internal/status/record$
+            - github.com/pgrun/pgrun/internal/logs/history$
+            - github.com/pgrun/pgrun/internal/host/release$
+            - github.com/pgrun/pgrun/internal/change/revision$
+            - github.com/pgrun/pgrun/internal/packages/bundle
             - github.com/pgrun/pgrun/internal/consult$
             - github.com/pgrun/pgrun/internal/groups$
-            - github.com/pgrun/pgrun/internal/override$
+            - github.com/pgrun/pgrun/internal/guard/override$
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/lazy
+            - github.com/pgrun/pgrun/internal/base/regexp
             - github.com/pgrun/pgrun/internal/ansible/tasks
             - github.com/pgrun/pgrun/internal/aws/roster$
             - github.com/pgrun/pgrun/internal/hostcmd
@@ -190,9 +190,9 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/ssh/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/quote$
+            - github.com/pgrun/pgrun/internal/base/quote$
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/lazy
+            - github.com/pgrun/pgrun/internal/base/regexp
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
@@ -214,38 +214,38 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**", "!$test"]
           allow:
-            - github.com/pgrun/pgrun/internal/pgtls$
-            - github.com/pgrun/pgrun/internal/cost$
+            - github.com/pgrun/pgrun/internal/pg/pgtls$
+            - github.com/pgrun/pgrun/internal/change/cost$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
-            - github.com/pgrun/pgrun/internal/foreign$
+            - github.com/pgrun/pgrun/internal/guard/foreign$
             - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/walindex$
-            - github.com/pgrun/pgrun/internal/wal$
+            - github.com/pgrun/pgrun/internal/pg/walindex$
+            - github.com/pgrun/pgrun/internal/pg/wal$
             - github.com/pgrun/pgrun/internal/parallelism$
-            - github.com/pgrun/pgrun/internal/diskfree$
-            - github.com/pgrun/pgrun/internal/quote$
-            - github.com/pgrun/pgrun/internal/partner$
-            - github.com/pgrun/pgrun/internal/bundle
+            - github.com/pgrun/pgrun/internal/host/diskfree$
+            - github.com/pgrun/pgrun/internal/base/quote$
+            - github.com/pgrun/pgrun/internal/guard/partner$
+            - github.com/pgrun/pgrun/internal/packages/bundle
             - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/pgextension$
+            - github.com/pgrun/pgrun/internal/pg/pgextension$
             - github.com/pgrun/pgrun/internal/groups$
-            - github.com/pgrun/pgrun/internal/versions$
-            - github.com/pgrun/pgrun/internal/override$
+            - github.com/pgrun/pgrun/internal/packages/versions$
+            - github.com/pgrun/pgrun/internal/guard/override$
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/lazy
+            - github.com/pgrun/pgrun/internal/base/regexp
             - github.com/pgrun/pgrun/internal/hostcmd
-            - github.com/pgrun/pgrun/internal/audit$
-            - github.com/pgrun/pgrun/internal/details$
-            - github.com/pgrun/pgrun/internal/history$
-            - github.com/pgrun/pgrun/internal/observed$
-            - github.com/pgrun/pgrun/internal/pguri$
-            - github.com/pgrun/pgrun/internal/record$
-            - github.com/pgrun/pgrun/internal/controldata$
-            - github.com/pgrun/pgrun/internal/scram$
-            - github.com/pgrun/pgrun/internal/release$
-            - github.com/pgrun/pgrun/internal/hostlog$
-            - github.com/pgrun/pgrun/internal/pgcodes$
+            - github.com/pgrun/pgrun/internal/status/audit$
+            - github.com/pgrun/pgrun/internal/status/details$
+            - github.com/pgrun/pgrun/internal/logs/history$
+            - github.com/pgrun/pgrun/internal/status/observed$
+            - github.com/pgrun/pgrun/internal/pg/pguri$
+            - github.com/pgrun/pgrun/internal/status/record$
+            - github.com/pgrun/pgrun/internal/host/controldata$
+            - github.com/pgrun/pgrun/internal/pg/scram$
+            - github.com/pgrun/pgrun/internal/host/release$
+            - github.com/pgrun/pgrun/internal/logs/hostlog$
+            - github.com/pgrun/pgrun/internal/status/pgcodes$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/modules/apt$
             - github.com/pgrun/pgrun/roles
@@ -255,28 +255,28 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**/*_test.go"]
           allow:
-            - github.com/pgrun/pgrun/internal/pgtls$
-            - github.com/pgrun/pgrun/internal/scram$
-            - github.com/pgrun/pgrun/internal/cost$
+            - github.com/pgrun/pgrun/internal/pg/pgtls$
+            - github.com/pgrun/pgrun/internal/pg/scram$
+            - github.com/pgrun/pgrun/internal/change/cost$
             - github.com/pgrun/pgrun/internal/advice$
             - github.com/pgrun/pgrun/internal/fault$
             - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/walindex$
-            - github.com/pgrun/pgrun/internal/wal$
+            - github.com/pgrun/pgrun/internal/pg/walindex$
+            - github.com/pgrun/pgrun/internal/pg/wal$
             - github.com/pgrun/pgrun/internal/parallelism$
-            - github.com/pgrun/pgrun/internal/bundle
+            - github.com/pgrun/pgrun/internal/packages/bundle
             - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/override$
+            - github.com/pgrun/pgrun/internal/guard/override$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/hostcmd
-            - github.com/pgrun/pgrun/internal/audit$
-            - github.com/pgrun/pgrun/internal/details$
-            - github.com/pgrun/pgrun/internal/history$
-            - github.com/pgrun/pgrun/internal/observed$
-            - github.com/pgrun/pgrun/internal/record$
-            - github.com/pgrun/pgrun/internal/controldata$
-            - github.com/pgrun/pgrun/internal/hostlog$
-            - github.com/pgrun/pgrun/internal/pgcodes$
+            - github.com/pgrun/pgrun/internal/status/audit$
+            - github.com/pgrun/pgrun/internal/status/details$
+            - github.com/pgrun/pgrun/internal/logs/history$
+            - github.com/pgrun/pgrun/internal/status/observed$
+            - github.com/pgrun/pgrun/internal/status/record$
+            - github.com/pgrun/pgrun/internal/host/controldata$
+            - github.com/pgrun/pgrun/internal/logs/hostlog$
+            - github.com/pgrun/pgrun/internal/status/pgcodes$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/roles
             - github.com/pgrun/pgrun/runner$
@@ -312,7 +312,7 @@ linters:
       - path: ^(integration|runner/roletest|modules/fake)/
         linters: [gochecknoglobals]
       # Tables of patterns, which must be compiled outside of functions.
-      - path: ^internal/history/signs\.go$
+      - path: ^internal/logs/history/signs\.go$
         linters: [gochecknoglobals]
       # Types are constants that Go cannot write as such.
       - source: 'reflect\.TypeFor\['

@@ -73,7 +73,7 @@ demo-down: demo-aws-down
 # is a test's, and its cluster stays.
 demo-aws: docker bin/pgrun demo-aws-down
 	PGRUN_DEMO="$(CURDIR)/.lab/aws" $(GO) test -v -count 1 -timeout 1h -tags integration \
-	  -run '^TestTwoRegions$$' ./integration/aws
+	  -run '^TestTwoRegions$$' ./integration/tests/aws
 	@echo "The cluster runs until make demo-aws-down. To look at it:"
 	@echo '  env -i $$(cat .lab/aws/env) bin/pgrun status -i .lab/aws/inventory'
 
@@ -129,7 +129,7 @@ ifeq ($(GROUP),)
 	@# A missed budget must not hide the later figures.
 	@status=0; \
 	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./runner/report || status=1; \
-	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration/bench || status=1; \
+	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration/tests/bench || status=1; \
 	$(MAKE) --no-print-directory bench GROUP="gate subscribers pooled bench" || status=1; \
 	exit $$status
 else

@@ -6,7 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/command/internal/auditreport"
-	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/status/audit"
 )
 
 const auditHelp = `Each finding has what was seen, and how to mend it. cluster.hardening: cis mends

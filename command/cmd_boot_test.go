@@ -16,7 +16,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/archive"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws/awstest"
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/preflight"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/command/internal/window"
-	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/runner/control"
 	"github.com/pgrun/pgrun/runner/report"
 )

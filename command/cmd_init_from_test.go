@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/pgclient/pgtest"
+	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
 	"github.com/pgrun/pgrun/runner/report"
 )
 

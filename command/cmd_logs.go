@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/logmerge"
 	"github.com/pgrun/pgrun/command/internal/window"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/hostlog"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 	"github.com/pgrun/pgrun/runner/report"

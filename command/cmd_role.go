@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/docs"
-	"github.com/pgrun/pgrun/internal/release"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 )

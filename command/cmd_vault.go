@@ -16,7 +16,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/shell"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
-	"github.com/pgrun/pgrun/internal/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/atomicfile"
 )
 
 const vaultHelp = `The format is the same as ansible-vault's. ACTION is one of:

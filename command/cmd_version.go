@@ -11,7 +11,7 @@ import (
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/semver"
 
-	"github.com/pgrun/pgrun/internal/release"
+	"github.com/pgrun/pgrun/internal/host/release"
 )
 
 func (p *program) versionCommand() *cli.Command {

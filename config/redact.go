@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pgrun/pgrun/config/internal/syntax"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 var (

@@ -3,7 +3,7 @@
 //
 //	make test                                                         # the gate
 //	make test-all GROUP=cluster                                       # a group of groups.txt
-//	go test -tags integration -run TestCluster ./integration/cluster  # one cluster, its steps in order
+//	go test -tags integration -run TestCluster ./integration/tests/cluster  # one cluster, its steps in order
 //
 // The directories:
 //

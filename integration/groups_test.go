@@ -77,7 +77,7 @@ func TestEveryTestIsInOneGroup(t *testing.T) {
 		}
 	}
 	for _, g := range readGroupings(t) {
-		i := slices.Index(tests, filepath.Join(g.Dir, g.Name))
+		i := slices.Index(tests, filepath.Join("tests", g.Dir, g.Name))
 		if i < 0 {
 			t.Errorf("groups.txt: %s has %s, which is not a test in %s", g.Group, g.Name, g.Dir)
 			continue
@@ -111,7 +111,7 @@ func TestEveryBuildTagIsVetted(t *testing.T) {
 			continue
 		}
 		tag := "integration"
-		if filepath.Dir(path) == "../integration/bench" {
+		if filepath.Dir(path) == "../integration/tests/bench" {
 			tag = "bench"
 		}
 		if !strings.HasPrefix(path, "../integration/") || !builtWith(expr, tag) {

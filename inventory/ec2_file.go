@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/aws/roster"
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // CheckKeys reports likely typos in the names of variables, groups and variable files. The "known" argument lists the

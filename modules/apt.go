@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/bundle"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
 )
 
 // The files apt*.go implement package apt. They live here because release 0.1.0 exported their names from this package,

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/bundle"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
 )
 
 // If the context has a bundle, the bundle's index takes the place of apt's sources and lists, and the controller that

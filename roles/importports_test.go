@@ -12,11 +12,11 @@ import (
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
-	"github.com/pgrun/pgrun/roles/internal/cloning"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
-	"github.com/pgrun/pgrun/roles/internal/importing"
+	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
+	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -58,7 +58,7 @@ func runImportRoute(t *testing.T, c roletest.Cluster, h *fake.Host) (actors, cha
 	t.Helper()
 	for _, role := range []string{"patroni", "pgbouncer", "haproxy"} {
 		target, steps := c.Target(t, "a", role, h, false)
-		if action := c.Action(t, "a", role, importing.Route); action.Wanted(target.View) {
+		if action := c.Action(t, "a", role, importstate.Route); action.Wanted(target.View) {
 			if err := action.Do(t.Context(), target); err != nil {
 				t.Fatal(err)
 			}
@@ -119,11 +119,11 @@ func TestSiteKeepsThePortsTimerAsLongAsTheImport(t *testing.T) {
 func TestOtherProceduresRefuseWithTheAdviceOfAnImport(t *testing.T) {
 	c, h := newImportCluster("postgres", "postgres")
 	c.Given = map[string]string{"latest": "true"}
-	_, err := cloning.Read(t.Context(), c.Observer(t, "a", "patroni", h))
+	_, err := clone.Read(t.Context(), c.Observer(t, "a", "patroni", h))
 	results := map[string]error{"clone": err}
 	for action, role := range map[string]string{
-		"archive-stopped": "pgbackrest", "restorable": "pgbackrest", upgrading.Return: "patroni",
-		upgrading.Rehearse: "patroni", "region-switchable": "patroni", "region-rejoinable": "patroni",
+		"archive-stopped": "pgbackrest", "restorable": "pgbackrest", upgradestate.Return: "patroni",
+		upgradestate.Rehearse: "patroni", "region-switchable": "patroni", "region-rejoinable": "patroni",
 	} {
 		target, _ := c.Target(t, "a", role, h, false)
 		results[action] = c.Action(t, "a", role, action).Do(t.Context(), target)

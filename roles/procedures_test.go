@@ -7,7 +7,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles"
-	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 )
@@ -46,7 +46,7 @@ func TestRunsThatAnOpenRestoreAdmits(t *testing.T) {
 		"backup-verify.yml", "backup.yml", "reinit.yml", "restore-copy.yml", "restore-undo.yml", "restore.yml",
 		"resume.yml", "switchover.yml",
 	}
-	p := restoring.Procedure()
+	p := restorestate.Procedure()
 	db, vote := []runner.Peer{{Groups: []string{"etcd", "postgres"}}}, []runner.Peer{{Groups: []string{"etcd"}}}
 	for _, name := range playbooks.BuiltIns() {
 		if got := p.Admits(stepsOf(name), db); got != slices.Contains(admitted, name) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/dropin"
+	"github.com/pgrun/pgrun/internal/host/dropin"
 	"github.com/pgrun/pgrun/modules"
 )
 

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // Procedure is a multi-step operation on several hosts, such as a restore. A playbook orders the steps, and each step

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // element is any element of EC2's XML.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // Defaults select the identity and region used to read secrets.

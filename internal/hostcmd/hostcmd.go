@@ -15,11 +15,12 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
-	"github.com/pgrun/pgrun/internal/hostcmd/clone"
+	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/ldapwatch"
+	"github.com/pgrun/pgrun/internal/hostcmd/logstream"
 	"github.com/pgrun/pgrun/internal/hostcmd/memory"
 	"github.com/pgrun/pgrun/internal/hostcmd/metrics"
 	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
@@ -29,7 +30,6 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/internal/hostcmd/upkeep"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
-	"github.com/pgrun/pgrun/internal/logstream"
 )
 
 // exitUnknown is the exit code for a call that this release does not understand. It equals the shell's "command not
@@ -38,7 +38,7 @@ const exitUnknown = 127
 
 func allCommands() []helper.Command {
 	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs(),
-		region.Verbs(), walscan.Verbs(), clone.Verbs(), ldapwatch.Verbs(),
+		region.Verbs(), walscan.Verbs(), clonesource.Verbs(), ldapwatch.Verbs(),
 		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command(),
 			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(),
 			importer.Inspect(), importer.Work(), importer.Observe(), pooler.Reconnect()})

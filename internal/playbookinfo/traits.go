@@ -3,7 +3,7 @@ package playbookinfo
 import (
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/bundle"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )

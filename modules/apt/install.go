@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
-	"github.com/pgrun/pgrun/internal/versions"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 )
 

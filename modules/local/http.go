@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/pgtls"
+	"github.com/pgrun/pgrun/internal/pg/pgtls"
 	"github.com/pgrun/pgrun/modules"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/roles/internal/lifecycle"
+	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -70,5 +70,5 @@ func (r *Role) checkAction() runner.Action {
 
 // Actions returns the check of cluster.expected, and the steps that stop, start and destroy all roles of a host.
 func (r *Role) Actions() []runner.Action {
-	return append([]runner.Action{r.checkAction()}, lifecycle.Actions()...)
+	return append([]runner.Action{r.checkAction()}, stopstart.Actions()...)
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/pguri"
+	"github.com/pgrun/pgrun/internal/pg/pguri"
 	"github.com/pgrun/pgrun/runner"
 )
 

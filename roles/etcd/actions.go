@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/expiredca"
-	"github.com/pgrun/pgrun/roles/internal/observe"
-	"github.com/pgrun/pgrun/roles/internal/regions"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
@@ -39,7 +39,7 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "leave", Takes: naming.Departs(), Unanimous: true, Do: r.leaveCluster},
 		r.strikeAction(), r.startableAction(), runner.Action{Name: audit.Action, Show: r.auditTLS},
 		runner.Action{Name: "stop-follower", Do: r.stopFollower},
-		runner.Action{Name: regions.Refound, Do: r.recoverQuorum},
+		runner.Action{Name: regionstate.Refound, Do: r.recoverQuorum},
 	)
 }
 

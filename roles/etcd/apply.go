@@ -16,7 +16,7 @@ import (
 	section "github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -169,7 +169,7 @@ func (m *member) startWithoutData(ctx context.Context, t *runner.Target, initial
 		m.configFile(initial),
 		s.DropInFile(t.Observer),
 		s.Running(),
-		modules.Until{Name: "etcd has created its data", Met: m.explainNoData, Failed: journal.CrashLoop(m.me.Name, unit)},
+		modules.Until{Name: "etcd has created its data", Met: m.explainNoData, Failed: journald.CrashLoop(m.me.Name, unit)},
 		m.removeStartPermit(),
 	)
 }
@@ -368,7 +368,7 @@ func (m *member) untilServing(name string, timeout time.Duration) modules.Until 
 			return "etcd exited with: " + message + "; " + missing, nil
 		}
 		return "", modules.Hopeless(modules.Hint(fmt.Errorf("etcd does not start; it logged: %s", message),
-			"%s", cmp.Or(m.adviseRepair(ctx, r, message).String(), journal.NoCure(m.me.Name, unit).String())))
+			"%s", cmp.Or(m.adviseRepair(ctx, r, message).String(), journald.NoCure(m.me.Name, unit).String())))
 	}}
 }
 
@@ -376,7 +376,7 @@ func (m *member) untilServing(name string, timeout time.Duration) modules.Until 
 func fatalMessage(ctx context.Context, r modules.Reader) string {
 	// systemd restarts a failed etcd after two seconds, so a recurring error is in the last ten seconds of the log.
 	message := ""
-	for _, line := range journal.Read(ctx, r, unit, time.Now().Add(-10*time.Second)) {
+	for _, line := range journald.Read(ctx, r, unit, time.Now().Add(-10*time.Second)) {
 		var entry struct{ Level, Msg, Error string }
 		if json.Unmarshal([]byte(line), &entry) != nil || entry.Level != "fatal" && entry.Level != "panic" {
 			continue

@@ -1,7 +1,7 @@
 package etcd
 
 import (
-	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/runner"
 )
 

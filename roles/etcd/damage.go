@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -37,8 +37,8 @@ func readExit(ctx context.Context, r modules.Reader) []string {
 	if u.ActiveState == "failed" {
 		since = u.Started.Add(-time.Minute)
 	}
-	_, last := journal.Deaths(journal.Read(ctx, r, unit, since), unit)
-	return journal.Errors(last)
+	_, last := journald.Deaths(journald.Read(ctx, r, unit, since), unit)
+	return journald.Errors(last)
 }
 
 // adviseRepair returns the cure for a member that exits because of its own files, or nil for another cause.

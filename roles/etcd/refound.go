@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
-	"github.com/pgrun/pgrun/roles/internal/regions"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -27,7 +27,7 @@ const (
 // with force-new-cluster, unless the cluster still has a quorum.
 func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
 	left := slices.DeleteFunc(t.Group(Name), func(p runner.Peer) bool { return p.Site != t.Given["to"] })
-	if t.Check || !regions.SiteTakesOver(t.View) || len(left) == 0 || left[0].Name != t.Host.Name {
+	if t.Check || !regionstate.SiteTakesOver(t.View) || len(left) == 0 || left[0].Name != t.Host.Name {
 		return nil
 	}
 	return newMember(r, t.View).forceQuorum(ctx, t, maxElectionTime)

@@ -1,7 +1,7 @@
 package etcd
 
 import (
-	"github.com/pgrun/pgrun/roles/internal/startcheck"
+	"github.com/pgrun/pgrun/roles/internal/status/startcheck"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -9,14 +9,14 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/observe"
-	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/status/observe"
+	"github.com/pgrun/pgrun/roles/internal/status/reach"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -122,7 +122,7 @@ func (m *member) explainNoLeader(
 			cure := advice.Say("if its data is an old copy (a disk restored from an image), stop etcd and move " + m.data +
 				" away; then, to add the member again, ").Run("site.yml")
 			return []runner.Finding{f.Cure("etcd on "+m.me.Name+" is not part of the quorum that the other members have", cure).
-				Explain("%s", journal.Quote(ctx, o, unit, journal.Recently()))}
+				Explain("%s", journald.Quote(ctx, o, unit, journald.Recently()))}
 		}
 		if states = append(states, other.Name+" "+e.String()); len(e.Listed) == 0 {
 			silent = append(silent, other.Name)

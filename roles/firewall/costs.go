@@ -1,7 +1,7 @@
 package firewall
 
 import (
-	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/internal/change/cost"
 )
 
 // CostRules declares to the engine what a change of each key costs.

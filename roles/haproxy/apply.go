@@ -11,19 +11,19 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/bundle"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
-	"github.com/pgrun/pgrun/roles/internal/observe"
-	"github.com/pgrun/pgrun/roles/internal/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/internal/quorum"
 	"github.com/pgrun/pgrun/roles/internal/reload"
+	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -198,7 +198,7 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 func (r *Role) Actions() []runner.Action {
 	common := r.addStallCheck(observe.WithStatus(service.Actions(r.serviceSpec), r.observeRoutes))
 	return append(common, service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction(),
-		quorum.WitnessAction(), runner.Action{Name: consult.Routes, Show: r.showRoutes},
+		recoverquorum.WitnessAction(), runner.Action{Name: consult.Routes, Show: r.showRoutes},
 		runner.Action{Name: consult.Limits, Show: r.showLimits}, r.startableAction(),
 		endpoints.ImportAction("balancers", nil))
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/roles/internal/observe"
-	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/roles/internal/status/observe"
+	"github.com/pgrun/pgrun/roles/internal/status/reach"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
-	"github.com/pgrun/pgrun/roles/internal/regions"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -71,7 +71,7 @@ func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromo
 
 // routeAction returns the action that opens and closes the balancers' ports during a region switchover or failover.
 func (r *Role) routeAction() runner.Action {
-	return runner.Action{Name: regions.Route, Wanted: cluster.Replicates,
+	return runner.Action{Name: regionstate.Route, Wanted: cluster.Replicates,
 		Do: func(ctx context.Context, t *runner.Target) error {
 			installed, err := modules.Lookup(ctx, t, endpoints.SettingsPath)
 			if err != nil {

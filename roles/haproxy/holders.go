@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/cost"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -32,7 +32,7 @@ func (r *Role) describeHolders(ctx context.Context, o *runner.Observer, port sta
 	members := o.Group("postgres")
 	if at := slices.Index(runner.Names(members), h.Host); at >= 0 {
 		detail += fmt.Sprintf("On %s, role %q has %d with the application name %q, of which %d are idle.", h.Host,
-			journal.Clean(h.Role), h.Count, journal.Clean(h.Application), h.Idle)
+			journald.Clean(h.Role), h.Count, journald.Clean(h.Application), h.Idle)
 		if !h.IsPooled && 2*h.Idle > h.Count {
 			cure = psql.Sessions{Server: members[at], Role: h.Role}.AdviseEnd().Say("; or, ").Add(cure)
 		}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/reach"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/status/reach"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -105,5 +105,5 @@ func describeTLSError(ctx context.Context, o *runner.Observer, p runner.Peer) ru
 	}
 	what := fmt.Sprintf("HAProxy on %s fails in the TLS handshake with Patroni of %s", o.Host.Name, p.Name)
 	return f.Cure(what, advice.Say("to renew the certificates, ").Run("site.yml")).
-		Explain("HAProxy sends no clients to %s. %s", p.Name, journal.Quote(ctx, o, unit, journal.Recently()))
+		Explain("HAProxy sends no clients to %s. %s", p.Name, journald.Quote(ctx, o, unit, journald.Recently()))
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 )
 
@@ -18,7 +18,7 @@ func (r *Role) queryReload(ctx context.Context, h modules.Host, a reload.Attempt
 	case a.IsStart, a.Log.Has("Loading success."):
 		return reload.Result{Outcome: reload.Accepted}
 	case a.Log.Has("Loading failure!", "Failed to load worker"): // the second since 3.1
-		return reload.Reject(journal.Errors(a.Log)...)
+		return reload.Reject(journald.Errors(a.Log)...)
 	}
 	// journald drops lines of a busy balancer.
 	metrics, _ := r.fetchStatsAs(ctx, h, "/metrics?scope=global", "") // the old worker may have another port or password

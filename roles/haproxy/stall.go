@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/stall"
+	"github.com/pgrun/pgrun/roles/internal/status/stall"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/cost"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/virtual"
 )
@@ -14,7 +14,7 @@ import (
 // ready. keepalived rejects a configuration by exiting.
 func queryReload(ctx context.Context, h modules.Host, a reload.Attempt) reload.Result {
 	if i := slices.IndexFunc(a.Log, isPermanentError); i >= 0 {
-		return reload.Reject(quoteCause(append(journal.ReadTagged(ctx, h, "Keepalived_vrrp", a.Since), a.Log[i]))...)
+		return reload.Reject(quoteCause(append(journald.ReadTagged(ctx, h, "Keepalived_vrrp", a.Since), a.Log[i]))...)
 	}
 	unit, err := h.Unit(ctx, virtual.Keepalived().Unit)
 	hasBegun := a.IsStart || slices.Contains(a.Log, "Reloading")
@@ -27,7 +27,7 @@ func isPermanentError(line string) bool { return reload.Log{line}.Has("exited wi
 func quoteCause(log reload.Log) (messages []string) {
 	for _, line := range log {
 		if !(reload.Log{line}).Has("Reload", "Stopped", "CPU usage", "onfiguration file") {
-			messages = append(messages, journal.Clean(line))
+			messages = append(messages, journald.Clean(line))
 		}
 	}
 	return messages[max(0, len(messages)-4):]

@@ -1,7 +1,7 @@
 package logging
 
 import (
-	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/runner"
 )
 

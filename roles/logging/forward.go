@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -170,8 +170,8 @@ var configError = regexp.MustCompile(`^rsyslogd: (error during parsing|could not
 func queryStart(ctx context.Context, h modules.Host, a reload.Attempt) reload.Result {
 	_ = reload.FlushLog(ctx, h) // journald seldom lags
 	// rsyslog works after other errors, such as a log directory that does not exist yet.
-	if log := reload.Log(journal.Read(ctx, h, unit, a.Since)); log.Has("could not interpret master config") {
-		return reload.Reject(journal.ExplainExit(journal.Matching(log, configError, 2))...)
+	if log := reload.Log(journald.Read(ctx, h, unit, a.Since)); log.Has("could not interpret master config") {
+		return reload.Reject(journald.ExplainExit(journald.Matching(log, configError, 2))...)
 	}
 	return reload.Result{Outcome: reload.Accepted}
 }
@@ -182,7 +182,7 @@ func (p templateData) newGuard() reload.Guard {
 
 // guardJournald restarts journald at once, since services keep their connections to it across a restart.
 func guardJournald(config string) reload.Guard {
-	unit := modules.Service{Name: journald, Restart: []string{config}, RestartAtOnce: true}
+	unit := modules.Service{Name: journaldUnit, Restart: []string{config}, RestartAtOnce: true}
 	return reload.Guard{Title: "journald", Unit: unit}
 }
 

@@ -13,7 +13,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -87,8 +87,8 @@ func (r *Role) Actions() []runner.Action {
 }
 
 const (
-	journald   = "systemd-journald.service"
-	journalDir = "/etc/systemd/journald.conf.d"
+	journaldUnit = "systemd-journald.service"
+	journalDir   = "/etc/systemd/journald.conf.d"
 )
 
 // Apply limits journald's disk usage, has log files rotated, and forwards the logs if logging.forward is set.

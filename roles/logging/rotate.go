@@ -3,7 +3,7 @@ package logging
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/bundle"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"

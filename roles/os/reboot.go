@@ -3,8 +3,8 @@ package os
 import (
 	"time"
 
-	"github.com/pgrun/pgrun/roles/os/internal/reboot"
-	"github.com/pgrun/pgrun/roles/os/internal/updates"
+	"github.com/pgrun/pgrun/roles/internal/procedure/reboot"
+	"github.com/pgrun/pgrun/roles/internal/procedure/reboot/updates"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -2,7 +2,7 @@ package pacemaker
 
 import (
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/startcheck"
+	"github.com/pgrun/pgrun/roles/internal/status/startcheck"
 	"github.com/pgrun/pgrun/runner"
 )
 

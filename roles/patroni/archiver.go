@@ -12,11 +12,11 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/reach"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/status/reach"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
@@ -64,7 +64,7 @@ func (s serverState) archiverFindings(ctx context.Context, o *runner.Observer) [
 	} else if message := member.Logs(o.View).LastArchiveError(ctx, o); message != "" {
 		logged = "pgBackRest logged: " + message
 	}
-	cure := journal.NoCure(o.Host.Name, journal.Server).Say("; once archiving is repaired, ").Run("site.yml")
+	cure := journald.NoCure(o.Host.Name, journald.Server).Say("; once archiving is repaired, ").Run("site.yml")
 	return append(findings, f.Cure(what, cure).
 		Explain("%s The backups lack all later writes, and the unarchived WAL fills the disk. %s.", detail, logged))
 }
@@ -84,7 +84,7 @@ func (s serverState) commandFindings(v *runner.View) []runner.Finding {
 	}
 	cure := advice.Say("to set archive_command again, ").Run("site.yml").Say("; then ").Run("backup.yml")
 	return []runner.Finding{f.Cure("archive_command on "+v.Host.Name+" does not run pgBackRest", cure).
-		Explain("It is %s, so the backups get no WAL.", journal.Clean(s.Command))}
+		Explain("It is %s, so the backups get no WAL.", journald.Clean(s.Command))}
 }
 
 // tailTimeout is how long the status waits for the repositories.

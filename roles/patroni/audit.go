@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/roles/patroni/internal/cis"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"

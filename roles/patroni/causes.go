@@ -10,21 +10,21 @@ import (
 	"sync"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/hostlog"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/memberwatch"
-	"github.com/pgrun/pgrun/roles/internal/reach"
-	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/status/progress"
+	"github.com/pgrun/pgrun/roles/internal/status/reach"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -47,10 +47,10 @@ func (r *Role) explainSilence(ctx context.Context, o *runner.Observer) []runner.
 func (r *Role) findForeignData(ctx context.Context, o *runner.Observer) []runner.Finding {
 	foreign := founding.Guard{Namespace: r.Namespace}.FindForeignData(ctx, o, member.Paths(o.View))
 	// During a restore or a major upgrade, the data and etcd differ on purpose.
-	if len(foreign) == 0 || len(explainStop(fault.ProcedureUnfinished, restoring.Look(ctx, o.Get, o.View))) > 0 {
+	if len(foreign) == 0 || len(explainStop(fault.ProcedureUnfinished, restorestate.Look(ctx, o.Get, o.View))) > 0 {
 		return nil
 	}
-	if upgrading.Unfinished(ctx, o.Get, o.View) != nil {
+	if upgradestate.Unfinished(ctx, o.Get, o.View) != nil {
 		return nil
 	}
 	return foreign
@@ -167,7 +167,7 @@ func explainDelay(
 	if busy := work.Findings(o.Host.Name); len(busy) > 0 {
 		return busy
 	}
-	cure := advice.Say("wait; if this lasts, ").Add(journal.NoCure(o.Host.Name, conf.Unit))
+	cure := advice.Say("wait; if this lasts, ").Add(journald.NoCure(o.Host.Name, conf.Unit))
 	detail := "%s has logged no persistent failure."
 	if node.State == "stopped" { // Patroni logs some failures at the level INFO
 		detail = "In the log of %s, pgrun recognizes no persistent failure."
@@ -183,7 +183,7 @@ func explainMemberDown(ctx context.Context, o *runner.Observer, findings []runne
 			continue
 		}
 		if f = f.Split(); len(f.Advice) == 0 {
-			f.Advice = advice.Say("if this lasts, ").Run("site.yml").Say("; ").Add(journal.More(f.Object, journal.Server))
+			f.Advice = advice.Say("if this lasts, ").Run("site.yml").Say("; ").Add(journald.More(f.Object, journald.Server))
 		}
 		if f.Object == o.Host.Name {
 			f.Detail = strings.TrimSpace(f.Detail + " " + quote())
@@ -278,7 +278,7 @@ func explainNoStream(ctx context.Context, o *runner.Observer, leader string) []r
 	case slices.ContainsFunc(logged, memberwatch.IsDamage):
 		f.Code, cure = fault.MemberDamaged, cure.Add(memberwatch.AdviseReinit(o.Host.Name))
 	default:
-		f.Kind, cure = runner.FaultSymptom, cure.Add(journal.NoCure(o.Host.Name, conf.Unit))
+		f.Kind, cure = runner.FaultSymptom, cure.Add(journald.NoCure(o.Host.Name, conf.Unit))
 	}
 	return []runner.Finding{f.Cure(what, cure).Explain("%s", text)}
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
-	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
-	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sorting"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/patroni/watchdog"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -143,7 +143,7 @@ func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 	if err != nil || !known {
 		return err
 	}
-	if err := restoring.Refuse(ctx, t.Get, t.View); err != nil {
+	if err := restorestate.Refuse(ctx, t.Get, t.View); err != nil {
 		return err
 	}
 	if err := refuseExtraMembers(t.Observer, keys); err != nil {

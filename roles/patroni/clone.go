@@ -1,15 +1,15 @@
 package patroni
 
 import (
-	"github.com/pgrun/pgrun/roles/internal/cloning"
-	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
+	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/runner"
 )
 
 var _ runner.SourceReader = (*Role)(nil)
 
 // Tunnels implements runner.SourceReader, for clone.yml.
-func (*Role) Tunnels(v *runner.View) []runner.Tunnel { return cloning.Tunnels(v) }
+func (*Role) Tunnels(v *runner.View) []runner.Tunnel { return clone.Tunnels(v) }
 
 // cloneActions returns the actions of clone.yml. They are not pgbackrest's, since a clone may have no backups.
 func cloneActions() []runner.Action { return restore.CloneActions() }

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/status/record"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -26,7 +26,7 @@ func (r *Role) showHistory(ctx context.Context, o *runner.Observer, _ history.Pe
 			Number: end.Timeline + 1, Time: end.Time, Leader: end.Leader, HasTarget: end.Reason != promotionReason,
 		})
 	}
-	restores, _ := restoring.ReadPast(ctx, o.Get, o.View)
+	restores, _ := restorestate.ReadPast(ctx, o.Get, o.View)
 	for _, past := range restores {
 		known.Restores = append(known.Restores, history.Restore{Began: past.Began, At: past.At, To: past.To})
 	}

@@ -9,17 +9,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
+	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/procedure/reinit"
+	"github.com/pgrun/pgrun/roles/internal/status/progress"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
-	"github.com/pgrun/pgrun/roles/patroni/internal/copyplan"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
-	"github.com/pgrun/pgrun/roles/patroni/internal/wipe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -161,7 +161,7 @@ func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
 	if err := r.asMember().RequireReconnection(ctx, o, o.Host.Name); err != nil {
 		return err
 	}
-	if wipe.IsNeeded(ctx, o, o.View) {
+	if reinit.IsNeeded(ctx, o, o.View) {
 		_, err := r.asReplica(o.View).Prepare(ctx, o)
 		return err
 	}
@@ -187,7 +187,7 @@ func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
 // runReinit implements the "reinit" action, in which Patroni replaces this replica's data with a new copy.
 // pgrun does not wait for the clone of a large database, which continues in the background.
 func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
-	if wipe.IsNeeded(ctx, t, t.View) {
+	if reinit.IsNeeded(ctx, t, t.View) {
 		return r.reinitWithoutPatroni(ctx, t)
 	}
 	if err := r.planReinit(ctx, t); err != nil {
@@ -239,8 +239,8 @@ func (r *Role) planReinit(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-func (r *Role) asReplica(v *runner.View) wipe.Replica {
-	return wipe.Replica{Member: r.asMember(), View: v, Locations: postgresSection(v).Locations()}
+func (r *Role) asReplica(v *runner.View) reinit.Replica {
+	return reinit.Replica{Member: r.asMember(), View: v, Locations: postgresSection(v).Locations()}
 }
 
 // reinitWithoutPatroni deletes the data itself, and starts Patroni, which then makes a copy. Each step can be
@@ -292,7 +292,7 @@ func (r *Role) requestDelta(ctx context.Context, t *runner.Target) error {
 		return "", err
 	}
 	return t.Ensure(ctx, modules.Until{
-		Name: "Patroni responds", Met: met, Every: 250 * time.Millisecond, Failed: journal.CrashLoop(t.Host.Name, conf.Unit),
+		Name: "Patroni responds", Met: met, Every: 250 * time.Millisecond, Failed: journald.CrashLoop(t.Host.Name, conf.Unit),
 	}, r.requestCopy(t))
 }
 
@@ -391,5 +391,5 @@ func isHalfRewound(ctx context.Context, r modules.Reader, data string) (bool, er
 	if err != nil || version == nil {
 		return false, err
 	}
-	return noSpace.MatchString(journal.FindLast(ctx, r, conf.Unit, version.Changed, rewindOrCopy)), nil
+	return noSpace.MatchString(journald.FindLast(ctx, r, conf.Unit, version.Changed, rewindOrCopy)), nil
 }

@@ -14,14 +14,14 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -117,8 +117,8 @@ func explainLeadership(ctx context.Context, o *runner.Observer, node rest.Node, 
 
 // adviseFromLog returns a finding for which pgrun has only Patroni's own words.
 func adviseFromLog(ctx context.Context, o *runner.Observer, f runner.Finding, what string) runner.Finding {
-	logged := journal.Quote(ctx, o, conf.Unit, journal.Recently())
-	return f.Cure(what, journal.NoCure(o.Host.Name, conf.Unit)).Explain("%s", journal.Capitalize(logged))
+	logged := journald.Quote(ctx, o, conf.Unit, journald.Recently())
+	return f.Cure(what, journald.NoCure(o.Host.Name, conf.Unit)).Explain("%s", journald.Capitalize(logged))
 }
 
 // electionReason matches the lines in which Patroni explains why it does not promote its server.
@@ -131,14 +131,14 @@ func findStuckElection(ctx context.Context, o *runner.Observer, s rest.Snapshot)
 	const stuckLoops = 4
 	var loops int
 	var reasons []string
-	for _, line := range slices.Backward(journal.Read(ctx, o, conf.Unit, time.Now().Add(-2*time.Minute))) {
+	for _, line := range slices.Backward(journald.Read(ctx, o, conf.Unit, time.Now().Add(-2*time.Minute))) {
 		if strings.Contains(line, "no action. I am") {
 			break
 		}
 		if strings.Contains(line, "following a different leader because") {
 			loops++
 		}
-		if reason := journal.Clean(electionReason.FindString(line)); reason != "" && !slices.Contains(reasons, reason) {
+		if reason := journald.Clean(electionReason.FindString(line)); reason != "" && !slices.Contains(reasons, reason) {
 			reasons = append(reasons, reason)
 		}
 	}
@@ -185,7 +185,7 @@ func (*Role) Leads(ctx context.Context, r modules.Reader) (bool, error) {
 		return false, nil
 	}
 	unknown := fmt.Errorf("cannot determine whether this host is the leader: %w", apiErr)
-	return false, modules.Hint(journal.WithQuote(ctx, r, conf.Unit, unknown), "for the cause, see `pgrun status`")
+	return false, modules.Hint(journald.WithQuote(ctx, r, conf.Unit, unknown), "for the cause, see `pgrun status`")
 }
 
 // configuredAPI returns the REST API specified in the host's configuration file.

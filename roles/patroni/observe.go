@@ -8,13 +8,13 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/status/failover"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
-	"github.com/pgrun/pgrun/roles/patroni/internal/failover"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -81,12 +81,12 @@ const hangWindow = 15 * time.Second
 func (r *Role) observeSilence(
 	ctx context.Context, o *runner.Observer, silence failover.Silence, status *runner.Status,
 ) {
-	logged := journal.Quote(ctx, o, conf.Unit, time.Now().Add(-hangWindow))
+	logged := journald.Quote(ctx, o, conf.Unit, time.Now().Add(-hangWindow))
 	cure := advice.Say("if this lasts, ").RunOn(o.Host.Name, "sudo systemctl restart patroni").
 		Say(fmt.Sprintf("; or, if a firewall blocks port %d, open it; list the rules with ", r.RestPort)).
 		CommandOn(o.Host.Name, "sudo nft list ruleset")
 	status.AddFindings(ownFault(fault.ServiceHangs, runner.FaultDown).Cure("Patroni runs, but does not respond", cure).
-		Explain("The request failed: %v. %s", silence.Err, journal.Capitalize(logged)))
+		Explain("The request failed: %v. %s", silence.Err, journald.Capitalize(logged)))
 	if unit, _ := o.Unit(ctx, conf.Unit); unit != nil {
 		silence.Started = unit.Started
 	}

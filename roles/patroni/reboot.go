@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgrun/pgrun/roles/patroni/internal/reconnection"
+	"github.com/pgrun/pgrun/roles/internal/status/reconnection"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )

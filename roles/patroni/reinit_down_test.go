@@ -10,7 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -203,7 +203,7 @@ func TestReinitWithoutPatroniRefuses(t *testing.T) {
 			d.etcd.put("/pgrun/orders/restore", `{"journal":{"procedure":"restore","what":"a restore began"}}`, "")
 		}, "a restore began"},
 		"the rollback replica": {func(d *downReplica) {
-			d.etcd.put("/pgrun/orders/restore", `{"journal":{"procedure":"`+upgrading.Name+`","parked":["db2"]}}`, "")
+			d.etcd.put("/pgrun/orders/restore", `{"journal":{"procedure":"`+upgradestate.Name+`","parked":["db2"]}}`, "")
 		}, "may need its data"},
 	} {
 		d := newDownReplica(t)

@@ -14,31 +14,31 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/consult"
-	"github.com/pgrun/pgrun/internal/details"
-	"github.com/pgrun/pgrun/internal/history"
-	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/status/audit"
+	"github.com/pgrun/pgrun/internal/status/details"
+	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
-	"github.com/pgrun/pgrun/roles/internal/importing"
-	"github.com/pgrun/pgrun/roles/internal/quorum"
-	"github.com/pgrun/pgrun/roles/internal/regions"
-	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/procedure/drill"
+	"github.com/pgrun/pgrun/roles/internal/procedure/imports"
+	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode"
+	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart/shutdown"
+	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
+	"github.com/pgrun/pgrun/roles/internal/status/sessions"
+	"github.com/pgrun/pgrun/roles/internal/status/startup"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
-	"github.com/pgrun/pgrun/roles/patroni/internal/drill"
-	"github.com/pgrun/pgrun/roles/patroni/internal/imports"
-	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
-	"github.com/pgrun/pgrun/roles/patroni/internal/major"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/memberlogin"
 	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
-	"github.com/pgrun/pgrun/roles/patroni/internal/region"
-	"github.com/pgrun/pgrun/roles/patroni/internal/removal"
-	"github.com/pgrun/pgrun/roles/patroni/internal/sessions"
-	"github.com/pgrun/pgrun/roles/patroni/internal/shutdown"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sorting"
-	"github.com/pgrun/pgrun/roles/patroni/internal/startup"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -173,7 +173,7 @@ type Role struct {
 	undecided       bool         // a member was unreachable when synchronous_mode: auto was resolved
 	before          []string     // lower-case names of this member's local settings at the start of the run
 	drilled         drill.Result // this host's measurements from a drill
-	upgrade         major.Run
+	upgrade         majorupgrade.Run
 	change          region.Run
 	imported        imports.Run
 	admission       admission
@@ -270,8 +270,8 @@ func (r *Role) resolveTiming() member.Timing {
 // Procedures returns Patroni's multi-step operations: the region procedures, major upgrade, switchover and drill.
 // Switchover and drill do not record their progress, because each of their steps leaves the cluster healthy.
 func (*Role) Procedures() []runner.Procedure {
-	return append(regions.Procedures(), []runner.Procedure{upgrading.Procedure(), quorum.Procedure(),
-		importing.Procedure(), importing.Switchover(), {
+	return append(regionstate.Procedures(), []runner.Procedure{upgradestate.Procedure(), recoverquorum.Procedure(),
+		importstate.Procedure(), importstate.Switchover(), {
 			Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,
 			Steps: []runner.Step{{Role: Name, Action: "switchover"}},
 		}, {
@@ -286,11 +286,11 @@ func (*Role) Procedures() []runner.Procedure {
 func (r *Role) Actions() []runner.Action {
 	work := r.maintenanceWork()
 	drills := drill.Drill{Member: work.Member, Watchdog: r.watchdogSpec(), Unused: work.Unused, Result: &r.drilled}
-	removals := removal.Removal{Member: work.Member, Unused: work.Unused}
+	removals := removenode.Removal{Member: work.Member, Unused: work.Unused}
 	if r.SynchronousModeStrict {
 		removals.Strict = max(r.SynchronousNodeCount, 1)
 	}
-	upgrade := major.Upgrade{
+	upgrade := majorupgrade.Upgrade{
 		Member: work.Member, Strict: removals.Strict, LongestTransaction: r.LongestTransaction, Configure: r.rewriteConfig,
 		Slots: member.SortedNames(r.Slots), LoseSlots: work.LoseSlots, Run: &r.upgrade,
 	}

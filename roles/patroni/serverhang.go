@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/memberwatch"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/psql"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
-	"github.com/pgrun/pgrun/roles/patroni/internal/sessions"
+	"github.com/pgrun/pgrun/roles/internal/status/progress"
+	"github.com/pgrun/pgrun/roles/internal/status/sessions"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -49,7 +49,7 @@ func readServer(ctx context.Context, o *runner.Observer, isPrimary bool) (s serv
 		when += "at the risk of a failover, "
 	}
 	f = f.Cure(what, advice.Say(when).RunOn(o.Host.Name, "sudo systemctl restart patroni"))
-	return s, []runner.Finding{f.Explain("%s", journal.Capitalize(logs.Quote(ctx, o)))}, nil
+	return s, []runner.Finding{f.Explain("%s", journald.Capitalize(logs.Quote(ctx, o)))}, nil
 }
 
 // replayState is what a replica reports about its startup process.
@@ -100,7 +100,7 @@ func (s replayState) explain(ctx context.Context, o *runner.Observer) (why strin
 				Add(psql.Command(o.Host, "SELECT pid, usename, xact_start, query FROM pg_catalog.pg_stat_activity ORDER BY 3"))
 	}
 	return fmt.Sprintf("Its startup process waits for %s, and %s.", cmp.Or(s.Waits, "nothing"),
-		member.Logs(o.View).Quote(ctx, o)), journal.NoCure(o.Host.Name, journal.Server)
+		member.Logs(o.View).Quote(ctx, o)), journald.NoCure(o.Host.Name, journald.Server)
 }
 
 // refuseSuspendedServer ends a run whose first query would wait until its timeout.

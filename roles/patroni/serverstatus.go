@@ -9,14 +9,14 @@ import (
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/psql"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/memberlogin"
+	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
+	"github.com/pgrun/pgrun/roles/internal/status/outlook"
+	"github.com/pgrun/pgrun/roles/internal/status/sessions"
+	"github.com/pgrun/pgrun/roles/internal/status/startup"
 	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
-	"github.com/pgrun/pgrun/roles/patroni/internal/outlook"
-	"github.com/pgrun/pgrun/roles/patroni/internal/sessions"
-	"github.com/pgrun/pgrun/roles/patroni/internal/startup"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -208,7 +208,7 @@ func (s serverState) connectionFindings(login psql.Login) []runner.Finding {
 	f = f.Cure(what,
 		psql.Sessions{Server: login.Server, AsWALSender: login.AsWALSender, Role: s.Holder.Role}.AdviseEnd().
 			Say("; or raise max_connections in postgres.parameters"))
-	return []runner.Finding{f.Explain("The role %q has %d of them.", journal.Clean(s.Holder.Role), s.Holder.Sessions)}
+	return []runner.Finding{f.Explain("The role %q has %d of them.", journald.Clean(s.Holder.Role), s.Holder.Sessions)}
 }
 
 // showLimits is the action consult.Limits.

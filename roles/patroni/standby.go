@@ -7,13 +7,13 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
+	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/internal/copyplan"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/region"
-	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -130,10 +130,10 @@ func (r *Role) newCopyMethod(command helper.Command, paths postgres.Paths, reaso
 // makes a major upgrade warn about its effect on a standby cluster.
 func requirePrimary(actions []runner.Action) []runner.Action {
 	for i, a := range actions {
-		if slices.Contains([]string{"open-drill", upgrading.Rehearse}, a.Name) {
+		if slices.Contains([]string{"open-drill", upgradestate.Rehearse}, a.Name) {
 			actions[i].Do = inOrder(func(ctx context.Context, t *runner.Target) error {
 				err := rest.RefuseStandby(ctx, t.Observer)
-				if err == nil && a.Name == upgrading.Rehearse {
+				if err == nil && a.Name == upgradestate.Rehearse {
 					warnOfStandby(t)
 				}
 				return err

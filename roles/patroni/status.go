@@ -11,30 +11,30 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/status/details"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	etcdjournal "github.com/pgrun/pgrun/roles/etcd/journal"
-	"github.com/pgrun/pgrun/roles/internal/logfaults"
-	"github.com/pgrun/pgrun/roles/internal/observe"
-	"github.com/pgrun/pgrun/roles/internal/pggauge"
-	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/procedure/imports"
+	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/status/failover"
+	"github.com/pgrun/pgrun/roles/internal/status/logfaults"
+	"github.com/pgrun/pgrun/roles/internal/status/observe"
+	"github.com/pgrun/pgrun/roles/internal/status/outlook"
+	"github.com/pgrun/pgrun/roles/internal/status/progress"
+	"github.com/pgrun/pgrun/roles/internal/status/reconnection"
+	"github.com/pgrun/pgrun/roles/internal/status/sessions"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
-	"github.com/pgrun/pgrun/roles/patroni/internal/failover"
-	"github.com/pgrun/pgrun/roles/patroni/internal/imports"
-	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/outlook"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
-	"github.com/pgrun/pgrun/roles/patroni/internal/progress"
-	"github.com/pgrun/pgrun/roles/patroni/internal/reconnection"
-	"github.com/pgrun/pgrun/roles/patroni/internal/region"
-	"github.com/pgrun/pgrun/roles/patroni/internal/sessions"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -64,7 +64,7 @@ func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool
 		status, err = service.DownAs(ctx, o, "Patroni", conf.Unit, ownFault(fault.ServiceDown, runner.FaultDown))
 		if down = err != nil || len(status.Faults) > 0; down {
 			status.AddFindings(r.explainSilence(ctx, o)...)
-			if open := upgrading.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
+			if open := upgradestate.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
 				withdrawFaults(&status)
 				status.AddFindings(observe.FromError(stoppedBy(fault.ProcedureUnfinished), open))
 			}
@@ -221,7 +221,7 @@ func addFacts(status *runner.Status, host string, node rest.Node, snapshot rest.
 
 // restoreFaults returns a fault if a restore is unfinished.
 func restoreFaults(o *runner.Observer, j *runner.Journal) []runner.Finding {
-	if restore := restoring.Procedure(); j != nil && j.Procedure == restore.Name {
+	if restore := restorestate.Procedure(); j != nil && j.Procedure == restore.Name {
 		if refusal := restore.Refusal(o.View, *j); refusal != nil {
 			return explainStop(fault.ProcedureUnfinished, refusal)
 		}

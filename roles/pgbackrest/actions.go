@@ -3,15 +3,15 @@ package pgbackrest
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/audit"
 	"github.com/pgrun/pgrun/internal/consult"
-	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/status/audit"
+	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/cloning"
-	"github.com/pgrun/pgrun/roles/internal/regions"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
+	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -34,7 +34,7 @@ func (r *Role) Actions() []runner.Action {
 		}
 		actions[i].Wanted = wanted
 	}
-	actions = append(actions, status.StartableAction(r.serviceSpec, r.Wanted))
+	actions = append(actions, backupstatus.StartableAction(r.serviceSpec, r.Wanted))
 	return append(append(actions, service.Reload(r.serviceSpec),
 		runner.Action{Name: "check", Wanted: r.Wanted, Unanimous: true, Do: r.runPreflight},
 		runner.Action{Name: runner.ActionIdle, Wanted: r.takesBackups, Do: r.refuseRebootDuringBackup},
@@ -46,8 +46,8 @@ func (r *Role) Actions() []runner.Action {
 			{Name: "type", Form: "full|diff|incr", Valid: validateBackupType,
 				What: "the type of backup; the default is incr, which copies the changes since the last backup"},
 		}},
-		runner.Action{Name: regions.Archive, Wanted: r.Wanted, Do: r.archiveAfterFailover},
-		runner.Action{Name: cloning.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},
+		runner.Action{Name: regionstate.Archive, Wanted: r.Wanted, Do: r.archiveAfterFailover},
+		runner.Action{Name: clone.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},
 		runner.Action{Name: "begin-backup", Wanted: r.takesBackups, Do: r.backupAction(false)},
 		runner.Action{Name: details.Action, Wanted: r.takesBackups, Show: r.showTimelines},
 		runner.Action{Name: consult.Backups, Wanted: isBackupHost, Show: r.showStoredBackups},

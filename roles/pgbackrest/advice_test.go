@@ -13,7 +13,9 @@ import (
 // From 2.59 on, pgBackRest refuses to run as root except for a restore, so advice with a command must name the user.
 func TestAdviceNamesTheUser(t *testing.T) {
 	command := regexp.MustCompile("`pgbackrest (--|info|check|expire|backup|verify|start|stanza|archive|repo)")
-	for _, pattern := range []string{"*.go", "*/*.go", "internal/*/*.go", "../../internal/hostcmd/backup/*.go"} {
+	for _, pattern := range []string{
+		"*.go", "*/*.go", "../internal/*/*/*.go", "../../internal/hostcmd/backup/*.go",
+	} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

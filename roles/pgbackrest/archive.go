@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
-	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -141,12 +141,12 @@ func (r *Role) stanzaStep(t *runner.Target, p repository, created *bool) modules
 				return nil, modules.Hint(fmt.Errorf("%s: %s", p, state.Status.Message),
 					"to see more, run `sudo -u postgres pgbackrest info --stanza=%s` on %s", t.Cluster, t.Host.Name)
 			}
-			members := status.Members(ctx, reader, t.View)
+			members := backupstatus.Members(ctx, reader, t.View)
 			if change := standbyStanzaUpgrade(t, has, p, members); change != nil {
 				*created = true
 				return change, nil
 			}
-			return nil, status.RefuseOtherCluster(t.View, members, p, has.Current(p.number))
+			return nil, backupstatus.RefuseOtherCluster(t.View, members, p, has.Current(p.number))
 		}
 		if err := r.refuseVanished(ctx, reader, t.View, p); err != nil {
 			return nil, err
@@ -223,7 +223,7 @@ func (r *Role) checkArchivable(ctx context.Context, t *runner.Target) error {
 	for _, p := range r.backupTargets(t.View) {
 		var err error
 		if system := has.Current(p.number); system != "" {
-			err = status.RefuseOtherCluster(t.View, status.Members(ctx, t, t.View), p, system)
+			err = backupstatus.RefuseOtherCluster(t.View, backupstatus.Members(ctx, t, t.View), p, system)
 		} else if has.Of(p.number).Empty() {
 			err = refusePartialRun(ctx, t, p)
 		}
@@ -254,7 +254,7 @@ func reachesLeader(ctx context.Context, o *runner.Observer) bool {
 	if len(missing) == 0 {
 		return true
 	}
-	leader, _ := status.Leader(status.Members(ctx, o, o.View))
+	leader, _ := backupstatus.Leader(backupstatus.Members(ctx, o, o.View))
 	return leader != "" && !slices.Contains(missing, leader)
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/job"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -125,7 +125,7 @@ func (r *Role) reportBackup(ctx context.Context, t *runner.Target, kind string) 
 		t.Report(fmt.Sprintf("%s backup %s of %s", last.Type, last.Label, repo.Size(last.Info.Size)), 0)
 	}
 	if last.Error {
-		damage := status.DescribeDamage(ctx, t.Observer, has, last)
+		damage := backupstatus.DescribeDamage(ctx, t.Observer, has, last)
 		t.Warn("the backup has damaged pages with wrong checksums%s; %s", damage.Where, damage.Repair)
 	}
 	return err
@@ -151,7 +151,7 @@ func newBackupJob(t *runner.Target, kind string, before repo.Stanza) *job.Job {
 	}
 	return &job.Job{
 		Unit: unit, Name: "the backup is complete", What: "the backup", Advice: adviseOnJob(t.View, unit),
-		Gauge: status.GaugeOf(unit), Outcome: outcome,
+		Gauge: backupstatus.GaugeOf(unit), Outcome: outcome,
 	}
 }
 
@@ -159,15 +159,15 @@ func newBackupJob(t *runner.Target, kind string, before repo.Stanza) *job.Job {
 func backupError(ctx context.Context, r modules.Reader, t *runner.Target, kind string, began time.Time) error {
 	unit := layoutOf(t.View).backupUnit(kind)
 	began = began.Truncate(time.Second)
-	why := repo.Failure(strings.Join(journal.Read(ctx, r, unit, began), "\n"))
+	why := repo.Failure(strings.Join(journald.Read(ctx, r, unit, began), "\n"))
 	if why == nil {
-		why = errors.New(journal.Quote(ctx, r, unit, began))
+		why = errors.New(journald.Quote(ctx, r, unit, began))
 	}
 	failed := fmt.Errorf("the backup failed: %w", why)
 	if runner.IsRefused(why) {
 		return failed
 	}
-	advice := journal.NoCure(t.Host.Name, unit).String()
+	advice := journald.NoCure(t.Host.Name, unit).String()
 	if cure, hasCure := errors.AsType[*modules.HintError](why); hasCure {
 		advice = cure.Hint
 	} else if lost := findLostRepo(ctx, r, t.View); lost != nil {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/cloning"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
+	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -14,7 +14,7 @@ import (
 // adoptClone makes the clone's own repositories accept its new system identifier. Earlier backups stay until they
 // expire. The first step of clone.yml has checked that they are this cluster's.
 func (r *Role) adoptClone(ctx context.Context, t *runner.Target) error {
-	if err := cloning.RefuseTags(t.Observer); err != nil {
+	if err := clone.RefuseTags(t.Observer); err != nil {
 		return err
 	}
 	if takesBackups, err := r.takesBackupsNow(ctx, t); !takesBackups {
@@ -25,8 +25,8 @@ func (r *Role) adoptClone(ctx context.Context, t *runner.Target) error {
 		if err != nil {
 			return nil, err
 		}
-		members := status.Members(ctx, reader, t.View)
-		leader, _ := status.Leader(members)
+		members := backupstatus.Members(ctx, reader, t.View)
+		leader, _ := backupstatus.Leader(members)
 		if !slices.ContainsFunc(r.backupTargets(t.View), func(p repository) bool {
 			return !has.Of(p.number).Empty() && has.Current(p.number) != members.Nodes[leader].System
 		}) {

@@ -14,11 +14,11 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/job"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
-	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -26,9 +26,9 @@ import (
 
 func (r *Role) copyDir() string { return r.Folder + "/copy" }
 
-func (r *Role) copyOn(v *runner.View) status.Copy {
+func (r *Role) copyOn(v *runner.View) backupstatus.Copy {
 	unit := layoutOf(v).copyUnit()
-	return status.Copy{Folder: r.copyDir(), Unit: unit, UnitFile: unitDir + unit}
+	return backupstatus.Copy{Folder: r.copyDir(), Unit: unit, UnitFile: unitDir + unit}
 }
 
 // copyService returns the systemd unit that runs a point-in-time copy of the cluster. The unit does not start at boot,
@@ -107,13 +107,13 @@ func (r *Role) startCopy(ctx context.Context, t *runner.Target) error {
 }
 
 // joinCopy follows the copy that an earlier run has begun. It refuses one of another target, or that has stopped.
-func (r *Role) joinCopy(ctx context.Context, t *runner.Target, there *status.Copied) error {
+func (r *Role) joinCopy(ctx context.Context, t *runner.Target, there *backupstatus.Copied) error {
 	c, err := restore.DescribeCopy(t.Observer)
 	if err != nil {
 		return err
 	}
 	if !there.IsOf(c.Moment, t.Given["set"], t.Given["timeline"]) {
-		return runner.Refusing("%s", there).Next("%s", status.AdviseEndCopy())
+		return runner.Refusing("%s", there).Next("%s", backupstatus.AdviseEndCopy())
 	}
 	t.Warn("%s, so no new copy is made", there)
 	c.From.Label = there.FindOption("set")
@@ -145,11 +145,11 @@ func newCopyJob(v *runner.View, c restore.Copy) *job.Job {
 			return modules.Hint(fmt.Errorf("the archive ended before %s", c.Moment), "%s", c.Unreached)
 		}
 		return modules.Hint(fmt.Errorf("the copy did not finish: %s", quoteEnd(end)),
-			"the same command starts it again; %s", journal.More(v.Host.Name, unit))
+			"the same command starts it again; %s", journald.More(v.Host.Name, unit))
 	}
 	return &job.Job{
-		Unit: unit, Name: "the copy is ready", What: "the copy", IsServer: true, Gauge: status.GaugeOf(unit),
-		Advice: "the same command follows it again; " + status.AdviseEndCopy().String(), Outcome: outcome,
+		Unit: unit, Name: "the copy is ready", What: "the copy", IsServer: true, Gauge: backupstatus.GaugeOf(unit),
+		Advice: "the same command follows it again; " + backupstatus.AdviseEndCopy().String(), Outcome: outcome,
 	}
 }
 
@@ -201,7 +201,7 @@ func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy)
 	for _, line := range r.tableRestoreCommands(t, major, restore.Leader(ctx, pki.FolderOf(t.View).Reader(t), t.View)) {
 		t.Report(line, 0)
 	}
-	t.Report("finally, "+status.AdviseEndCopy().String(), 0)
+	t.Report("finally, "+backupstatus.AdviseEndCopy().String(), 0)
 	return nil
 }
 
@@ -238,7 +238,7 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 		rm := modules.Command{Argv: []string{"rm", "-rf", c.Folder}}
-		if err := expire.RunDeletion(ctx, h, "deletion of the copy", rm); err != nil {
+		if err := backupexpire.RunDeletion(ctx, h, "deletion of the copy", rm); err != nil {
 			return err
 		}
 		if err := h.Remove(ctx, c.UnitFile); err != nil {
@@ -268,6 +268,6 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 
 // stopCopy stops the copy's unit, which deletes an unfinished copy.
 func stopCopy(ctx context.Context, h modules.Host, unit string) error {
-	read := func(ctx context.Context) (gauge.Reading, error) { return status.GaugeOf(unit)(ctx, h) }
+	read := func(ctx context.Context) (gauge.Reading, error) { return backupstatus.GaugeOf(unit)(ctx, h) }
 	return gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error { return job.Stop(ctx, h, unit) })
 }

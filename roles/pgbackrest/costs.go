@@ -3,8 +3,8 @@ package pgbackrest
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/cost"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
+	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -29,7 +29,7 @@ func (r *Role) measureLostBackups(ctx context.Context, e *cost.Estimate) error {
 		return err
 	}
 	if present != "" {
-		expire.MeasureLoss(ctx, e, present, r.renderConfig(e.View, sizing{}))
+		backupexpire.MeasureLoss(ctx, e, present, r.renderConfig(e.View, sizing{}))
 	}
 	return nil
 }

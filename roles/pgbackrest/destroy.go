@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/controldata"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/lifecycle"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
+	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
+	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -28,7 +28,7 @@ func (r *Role) destroyCheckAction() runner.Action {
 func (r *Role) destroyBackupsAction() runner.Action {
 	return runner.Action{
 		Name: "destroy-backups", Wanted: r.Wanted, Takes: []runner.Variable{runner.Consent()},
-		Do: lifecycle.During(lifecycle.Destroying, r.destroyBackups),
+		Do: stopstart.During(stopstart.Destroying, r.destroyBackups),
 	}
 }
 
@@ -55,14 +55,14 @@ func (r *Role) describeBackups(o *runner.Observer) string {
 	switch {
 	case len(places) == 0:
 		return ""
-	case lifecycle.DeletesBackups(o):
+	case stopstart.DeletesBackups(o):
 		return "DELETES the backups of " + o.Cluster + " in " + strings.Join(places, ", ")
 	}
 	return "keeps the backups in " + strings.Join(places, ", ")
 }
 
 // destroyBackups deletes the cluster's backups, or sets them aside so that a new cluster can have its name.
-func (r *Role) destroyBackups(ctx context.Context, t *runner.Target, record lifecycle.Record) error {
+func (r *Role) destroyBackups(ctx context.Context, t *runner.Target, record stopstart.Record) error {
 	if ours, err := isSetUp(ctx, t.Observer); !ours {
 		return err
 	}
@@ -80,13 +80,13 @@ func (r *Role) destroyBackups(ctx context.Context, t *runner.Target, record life
 // vacateDirectory takes the cluster's stanza out of a repository, and leaves those of other clusters.
 func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began time.Time) error {
 	parts := []string{"/backup/" + t.Cluster, "/archive/" + t.Cluster}
-	if lifecycle.DeletesBackups(t.Observer) {
-		return t.Ensure(ctx, lifecycle.Delete("delete the backups in "+dir, dir+parts[0], dir+parts[1]))
+	if stopstart.DeletesBackups(t.Observer) {
+		return t.Ensure(ctx, stopstart.Delete("delete the backups in "+dir, dir+parts[0], dir+parts[1]))
 	}
 	aside := dir + "/destroyed-" + began.Format("20060102-150405")
 	var commands [][]string
 	for _, part := range parts {
-		content, err := lifecycle.ListPrefixed(ctx, t, dir+part, "")
+		content, err := stopstart.ListPrefixed(ctx, t, dir+part, "")
 		if err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began ti
 	move := func(ctx context.Context, h modules.Host) error {
 		for _, argv := range commands {
 			command := modules.Command{Argv: argv, User: layoutOf(t.View).User()} // mv copies if it crosses a mount
-			if err := expire.RunDeletion(ctx, h, "move of the backups", command); err != nil {
+			if err := backupexpire.RunDeletion(ctx, h, "move of the backups", command); err != nil {
 				return err
 			}
 		}
@@ -117,7 +117,7 @@ func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began ti
 // vacateSharedRepo handles a bucket or a shared directory. Any cluster of the same name can write to those, so the
 // member's data must show that the backups are its own.
 func (r *Role) vacateSharedRepo(ctx context.Context, t *runner.Target, p repository, began time.Time) error {
-	place, deletes := r.repoLocation(p), lifecycle.DeletesBackups(t.Observer)
+	place, deletes := r.repoLocation(p), stopstart.DeletesBackups(t.Observer)
 	if p.s3 && !deletes {
 		t.Warn("the backups stay in %s. A new cluster named %s either restores them, or needs another "+
 			"pgbackrest.s3.folder", place, t.Cluster)
@@ -149,7 +149,7 @@ func leaveSharedRepo(t *runner.Target, place string, why error) error {
 	if t.Place("postgres", t.Host.Name) < t.Size("postgres")-1 {
 		return nil
 	}
-	if lifecycle.DeletesBackups(t.Observer) {
+	if stopstart.DeletesBackups(t.Observer) {
 		return runner.Refusing("the backups in %s are not deleted", place).Because("%v", why).
 			Next("to leave them there, run `pgrun destroy.yml -e consent=%s`", t.Cluster)
 	}
@@ -189,7 +189,7 @@ func deleteStanza(ctx context.Context, h modules.Host, c repo.Client, number int
 	if _, err := h.Exec(ctx, c.Command(time.Minute, "stop", "--force")); err != nil {
 		return repo.Explain(err)
 	}
-	err := expire.RunDeletion(ctx, h, "deletion of the backups",
+	err := backupexpire.RunDeletion(ctx, h, "deletion of the backups",
 		c.Command(gauge.Deadline, "stanza-delete", fmt.Sprint("--repo=", number), "--force"))
 	_, cleanup := h.Exec(ctx, c.Command(time.Minute, "start")) // the stop file would keep a new cluster from archiving
 	return errors.Join(repo.Explain(err), cleanup)

@@ -3,7 +3,7 @@ package pgbackrest
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/controldata"
+	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 

@@ -3,10 +3,10 @@ package pgbackrest
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
+	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -21,7 +21,7 @@ func expireProcedure() runner.Procedure {
 
 // expireActions returns the actions of backup-expire.yml.
 func (r *Role) expireActions() []runner.Action {
-	takes := expire.Variables(func(v *runner.View) (names []string) {
+	takes := backupexpire.Variables(func(v *runner.View) (names []string) {
 		// The controller takes variables from a role with default settings, so r is not the host's section.
 		for _, p := range runner.Section[*Role](v).allRepos(v) {
 			names = append(names, p.stableName())
@@ -36,9 +36,9 @@ func (r *Role) expireActions() []runner.Action {
 }
 
 // expireHost describes this host to the expire package.
-func (r *Role) expireHost(v *runner.View) (h expire.Host) {
+func (r *Role) expireHost(v *runner.View) (h backupexpire.Host) {
 	for _, p := range r.backupTargets(v) {
-		described := expire.Repository{Number: p.number, Name: p.stableName(), Title: p.String()}
+		described := backupexpire.Repository{Number: p.number, Name: p.stableName(), Title: p.String()}
 		if !p.s3 {
 			described.Dir = r.repoLocation(p)
 		}

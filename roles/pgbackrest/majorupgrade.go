@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -14,15 +14,15 @@ import (
 func (r *Role) upgradeActions() []runner.Action {
 	member := func(v *runner.View) bool { return v.Host.In("postgres") && r.Wanted(v) }
 	return []runner.Action{
-		{Name: upgrading.Repoint, Wanted: member, Do: r.switchDataPath},
-		{Name: upgrading.Stanza, Wanted: r.takesBackups, Do: r.upgradeStanza},
+		{Name: upgradestate.Repoint, Wanted: member, Do: r.switchDataPath},
+		{Name: upgradestate.Stanza, Wanted: r.takesBackups, Do: r.upgradeStanza},
 	}
 }
 
 // switchDataPath points pgBackRest at the data directory of the target major version. It must run before a server
 // starts there; otherwise pgBackRest would archive WAL files of the same name from the old directory.
 func (r *Role) switchDataPath(ctx context.Context, t *runner.Target) error {
-	plan, err := upgrading.Read(ctx, t.Get, t.View)
+	plan, err := upgradestate.Read(ctx, t.Get, t.View)
 	if err != nil {
 		return err
 	}
@@ -36,11 +36,11 @@ func (r *Role) switchDataPath(ctx context.Context, t *runner.Target) error {
 // upgradeStanza switches the repositories to the major version that now runs on the leader. The other version's backups
 // are kept.
 func (r *Role) upgradeStanza(ctx context.Context, t *runner.Target) error {
-	plan, err := upgrading.Read(ctx, t.Get, t.View)
+	plan, err := upgradestate.Read(ctx, t.Get, t.View)
 	if err != nil {
 		return err
 	}
-	if plan == nil || !plan.Serves() || plan.Phase == upgrading.Committed && slices.Contains(t.Failed, plan.Leader) {
+	if plan == nil || !plan.Serves() || plan.Phase == upgradestate.Committed && slices.Contains(t.Failed, plan.Leader) {
 		return nil
 	}
 	if takesBackups, err := r.takesBackupsNow(ctx, t); !takesBackups {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
 )
 
 // A member that dropped out of the run could not roll back to the old version.
@@ -20,7 +20,7 @@ func TestFailedRepointRollsBackUpgrade(t *testing.T) {
 		c, store, h := restoreFixture(t, `{"journal":{"procedure":"major-upgrade"},"converted":"0/1",`+x.plan+`}`)
 		h.Put("/etc/pgbackrest", "a file where the folder belongs")
 		target, _ := c.Target(t, "db1", "pgbackrest", h, false)
-		err := c.Action(t, "db1", "pgbackrest", upgrading.Repoint).Do(t.Context(), target)
+		err := c.Action(t, "db1", "pgbackrest", upgradestate.Repoint).Do(t.Context(), target)
 		if (err != nil) != x.fails {
 			t.Errorf("%s: %v", x.name, err)
 		}

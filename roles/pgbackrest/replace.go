@@ -12,14 +12,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
-	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -69,8 +69,8 @@ func (r *Role) mayLackWAL(ctx context.Context, t *runner.Target) bool {
 	if slices.ContainsFunc(restore.Targets(), func(v runner.Variable) bool { return t.Given[v.Name] != "" }) {
 		return false // a restore takes a backup anyway, and does not wait for it
 	}
-	members := status.Members(ctx, t, t.View)
-	leader, timeline := status.Leader(members)
+	members := backupstatus.Members(ctx, t, t.View)
+	leader, timeline := backupstatus.Leader(members)
 	if leader == "" {
 		return false
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/patroni"
-	plans "github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -198,7 +198,7 @@ func TestRestoreThatLacksItsBackup(t *testing.T) {
 	}
 	do("finish")
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
-	if err := plans.Refuse(t.Context(), h.Send, target.View); err != nil || !strings.Contains(store.Value(planKey), "followed") {
+	if err := restorestate.Refuse(t.Context(), h.Send, target.View); err != nil || !strings.Contains(store.Value(planKey), "followed") {
 		t.Errorf("%v, %s", err, store.Value(planKey))
 	}
 	h.ClearLog()

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pgrun/pgrun/modules"
-	plans "github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -108,7 +108,7 @@ func TestUndoReportsWritesToRestoredData(t *testing.T) {
 func TestUndoIsAdvisedWithoutTheHost(t *testing.T) {
 	c, _, h := restoreFixture(t, `{"host":"db9","target":"all that was archived","replaced":true}`)
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
-	if err := plans.Look(t.Context(), h.Send, target.View); !runner.IsRefused(err) || !strings.Contains(err.Error(), "restore-undo.yml") {
+	if err := restorestate.Look(t.Context(), h.Send, target.View); !runner.IsRefused(err) || !strings.Contains(err.Error(), "restore-undo.yml") {
 		t.Error(err)
 	}
 }

@@ -1,16 +1,16 @@
 package pgbackrest
 
 import (
-	"github.com/pgrun/pgrun/roles/internal/cloning"
-	plans "github.com/pgrun/pgrun/roles/patroni/restoring"
-	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
+	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // Procedures returns the restore, the deletion of backups, the point-in-time copy and the pgBackRest upgrade. Clusters
 // that share a machine are upgraded together, since a machine has only one pgBackRest version.
 func (*Role) Procedures() []runner.Procedure {
-	return []runner.Procedure{plans.Procedure(), cloning.Procedure(), expireProcedure(), {
+	return []runner.Procedure{restorestate.Procedure(), clone.Procedure(), expireProcedure(), {
 		Name: "restore-copy", Playbook: "restore-copy.yml", Scope: runner.OneCluster | runner.AllHosts,
 		Steps: []runner.Step{{Role: Name, Action: "copy"}},
 	}, {

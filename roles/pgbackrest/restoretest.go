@@ -11,11 +11,11 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/job"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -24,7 +24,7 @@ import (
 // fault of the backup.
 func renderJobSettings(unit, dir string) string {
 	return `ExecStopPost=-` + program.Line(backup.Clean(), dir) + `
-RuntimeDirectory=` + status.RuntimeDir(unit) + `
+RuntimeDirectory=` + backupstatus.RuntimeDir(unit) + `
 KillMode=mixed
 TimeoutStartSec=infinity
 TimeoutStopSec=infinity
@@ -114,24 +114,24 @@ func (r *Role) runRestoreTest(ctx context.Context, t *runner.Target) error {
 func (r *Role) newRestoreTestJob(v *runner.View) *job.Job {
 	name := layoutOf(v).restoreTestName()
 	outcome := func(ctx context.Context, reader modules.Reader, end job.End) error {
-		if why := status.ExplainUnfinished(ctx, reader, r.reportPath()); why != "" {
+		if why := backupstatus.ExplainUnfinished(ctx, reader, r.reportPath()); why != "" {
 			return modules.Hint(fmt.Errorf("the restore test did not finish, which says nothing about the backup: %s", why),
-				"the same command starts it again; %s", journal.More(v.Host.Name, name))
+				"the same command starts it again; %s", journald.More(v.Host.Name, name))
 		}
 		if end.Unit.ActiveState != "failed" {
 			return nil
 		}
-		return cmp.Or(status.ExplainRejected(ctx, reader, r.reportPath(), end.Unit),
-			modules.Hint(fmt.Errorf("the restore test failed: %s", quoteEnd(end)), "%s", journal.NoCure(v.Host.Name, name)))
+		return cmp.Or(backupstatus.ExplainRejected(ctx, reader, r.reportPath(), end.Unit),
+			modules.Hint(fmt.Errorf("the restore test failed: %s", quoteEnd(end)), "%s", journald.NoCure(v.Host.Name, name)))
 	}
 	return &job.Job{
 		Unit: name + ".service", Name: "the backup is restored and checked", What: "the restore test",
-		Advice: adviseOnJob(v, name), Gauge: status.GaugeOf(name), Outcome: outcome,
+		Advice: adviseOnJob(v, name), Gauge: backupstatus.GaugeOf(name), Outcome: outcome,
 	}
 }
 
 func (r *Role) reportRestoreTest(ctx context.Context, t *runner.Target) error {
-	last, err := status.LastTrial(ctx, t, r.reportPath())
+	last, err := backupstatus.LastTrial(ctx, t, r.reportPath())
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -30,7 +30,7 @@ Type=oneshot
 	}
 	return text + `ExecStart=` + l.scriptPath(backup.Take()) + ` %i
 ExecStopPost=+-` + l.scriptPath(backup.Metrics()) + ` backup
-RuntimeDirectory=` + status.RuntimeDir(l.backupUnit("%i")) + `
+RuntimeDirectory=` + backupstatus.RuntimeDir(l.backupUnit("%i")) + `
 TimeoutStartSec=infinity
 Nice=10
 IOSchedulingClass=best-effort

@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -163,7 +163,7 @@ func standbyStanzaUpgrade(t *runner.Target, has repo.Stanza, p repository, membe
 
 // archiveAfterFailover runs the "archive" action on a standby cluster that a failover has promoted.
 func (r *Role) archiveAfterFailover(ctx context.Context, t *runner.Target) error {
-	if t.Check || regions.SiteTakesOver(t.View) || t.Given["to"] != t.Cluster {
+	if t.Check || regionstate.SiteTakesOver(t.View) || t.Given["to"] != t.Cluster {
 		return nil
 	}
 	return withLocales(r.ensureArchive)(ctx, t)

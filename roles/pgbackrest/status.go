@@ -3,7 +3,7 @@ package pgbackrest
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -24,18 +24,18 @@ func (r *Role) auditBackups(ctx context.Context, o *runner.Observer) (runner.Sta
 }
 
 // statusHost describes this host to the status package.
-func (r *Role) statusHost(v *runner.View) status.Host {
+func (r *Role) statusHost(v *runner.View) backupstatus.Host {
 	l := layoutOf(v)
-	described := func(repositories []repository) (list []status.Repository) {
+	described := func(repositories []repository) (list []backupstatus.Repository) {
 		for _, p := range repositories {
 			gone := func(ctx context.Context, o *runner.Observer) error { return r.refuseVanished(ctx, o, o.View, p) }
-			list = append(list, status.Repository{
+			list = append(list, backupstatus.Repository{
 				Number: p.number, Name: p.stableName(), Title: p.String(), Host: p.host.Name, RefuseGone: gone,
 			})
 		}
 		return list
 	}
-	h := status.Host{
+	h := backupstatus.Host{
 		Served: r.runsTLSServer(v), Repositories: described(r.allRepos(v)), Filled: described(r.backupTargets(v)),
 		Calendars: r.Schedule.backupCalendars(), Report: r.reportPath(), Dropped: droppedFile(v), Copy: r.copyOn(v),
 		Locks: l.lockPath(), User: l.User(),
@@ -50,7 +50,7 @@ func (r *Role) statusHost(v *runner.View) status.Host {
 		}
 	}
 	for _, kind := range backupTypes() {
-		h.Units = append(h.Units, status.Unit{Kind: kind, Name: l.backupUnit(kind)})
+		h.Units = append(h.Units, backupstatus.Unit{Kind: kind, Name: l.backupUnit(kind)})
 	}
 	if v.Host.In(group) && r.Schedule.Trial != "" {
 		h.Trial = l.restoreTestName()

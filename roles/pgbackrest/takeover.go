@@ -9,10 +9,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/owner"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
+	"github.com/pgrun/pgrun/roles/internal/backups/owner"
+	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -56,7 +56,7 @@ func hasArchivedData(ctx context.Context, t *runner.Target) bool {
 	if err != nil {
 		return false
 	}
-	for _, n := range status.Members(ctx, t, t.View).Nodes {
+	for _, n := range backupstatus.Members(ctx, t, t.View).Nodes {
 		if slices.ContainsFunc(has.Repositories, func(s repo.State) bool {
 			return n.System != "" && n.System == has.Current(s.Number)
 		}) {

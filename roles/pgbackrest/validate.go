@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/pgbackrest/internal/expire"
+	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -61,7 +61,7 @@ func (r *Role) validateRetention(v *runner.View) {
 	if r.KeepDays < 1 {
 		v.Problem("keep_days", "%d would keep no backup; use 1 or more", r.KeepDays)
 	}
-	if r.KeepFull < 0 || r.KeepFull > expire.MaxCount {
+	if r.KeepFull < 0 || r.KeepFull > backupexpire.MaxCount {
 		v.Problem("keep_full", "%d is not a number of full backups; use 1 or more", r.KeepFull)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/consult"
-	"github.com/pgrun/pgrun/internal/versions"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
 	"github.com/pgrun/pgrun/roles/internal/newhost"

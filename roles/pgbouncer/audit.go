@@ -6,7 +6,7 @@ import (
 	"encoding/csv"
 	"fmt"
 
-	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/pgrun/pgrun/internal/cost"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -94,7 +94,7 @@ func (r *Role) causeLookup(ctx context.Context, h modules.Host, v *runner.View, 
 		}
 		if time.Now().After(end) {
 			failure := errors.New("PgBouncer cannot log in to look up passwords, so it rejects new clients")
-			return modules.Hint(journal.WithQuote(ctx, h, allUnits, failure), "run site.yml without --tags")
+			return modules.Hint(journald.WithQuote(ctx, h, allUnits, failure), "run site.yml without --tags")
 		}
 		if err := modules.Pause(ctx, 200*time.Millisecond); err != nil {
 			return err

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
-	"github.com/pgrun/pgrun/roles/internal/logfaults"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
+	"github.com/pgrun/pgrun/roles/internal/status/logfaults"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -105,7 +105,7 @@ func reconnectAll(ctx context.Context, h modules.Host, consoles []console) error
 	for _, c := range consoles {
 		argv := program.ArgvNow(ctx, h, pooler.Reconnect(), c.Sockets(), strconv.Itoa(c.port))
 		if _, err := h.Exec(ctx, modules.Command{Argv: argv}); err != nil {
-			return journal.WithQuote(ctx, h, allUnits, err)
+			return journald.WithQuote(ctx, h, allUnits, err)
 		}
 	}
 	return nil

@@ -3,9 +3,9 @@ package pgbouncer
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -42,14 +42,14 @@ func (r *Role) queryReload(ctx context.Context, h modules.Host, v *runner.View, 
 	a reload.Attempt) reload.Result {
 	log := a.Log
 	if p != first {
-		log = journal.Read(ctx, h, p.Unit(), a.Since)
+		log = journald.Read(ctx, h, p.Unit(), a.Since)
 	}
 	if result := judgeLog(log); result.Outcome != reload.Accepted {
 		return result
 	}
 	_, _ = h.Query(ctx, r.consoleCommand(v, p, "SHOW VERSION")) // a rejected login is a response too
 	_ = reload.FlushLog(ctx, h)                                 // journald seldom lags by as long as psql takes
-	return judgeLog(append(log, journal.Read(ctx, h, p.Unit(), a.Since)...))
+	return judgeLog(append(log, journald.Read(ctx, h, p.Unit(), a.Since)...))
 }
 
 // reloadMessage matches the errors and warnings that are not about a connection.
@@ -62,7 +62,7 @@ func judgeLog(log reload.Log) reload.Result {
 	case log.Has(`could not load file "` + first.Config() + `": No such file`):
 		return reload.Result{Outcome: reload.Unknown}
 	case log.Has("config file loading failed", "TLS configuration could not be reloaded"):
-		return reload.Reject(journal.ExplainExit(journal.Matching(log, reloadMessage, 4))...)
+		return reload.Reject(journald.ExplainExit(journald.Matching(log, reloadMessage, 4))...)
 	}
 	return reload.AcceptIf(log.Has("got SIGHUP"))
 }

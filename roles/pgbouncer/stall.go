@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/pgrun/pgrun/roles/internal/stall"
+	"github.com/pgrun/pgrun/roles/internal/status/stall"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/startcheck"
+	"github.com/pgrun/pgrun/roles/internal/status/startcheck"
 	"github.com/pgrun/pgrun/roles/pgbouncer/internal/ini"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"

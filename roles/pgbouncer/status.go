@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/hostlog"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/logfaults"
-	"github.com/pgrun/pgrun/roles/internal/observe"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/status/logfaults"
+	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -133,7 +133,7 @@ func (r *Role) findFailedLookups(ctx context.Context, o *runner.Observer) []runn
 		if !r.isLookupPoolEmpty(ctx, o, p) {
 			continue
 		}
-		lines := journal.Read(ctx, o, unitNames([]process{p})[0], time.Now().Add(-lookupWindow))
+		lines := journald.Read(ctx, o, unitNames([]process{p})[0], time.Now().Add(-lookupWindow))
 		if last := findLastFailedLookup(lines); last != "" {
 			f := runner.Finding{
 				Code: fault.PoolerLookupFailed, Layer: runner.LayerClients, Kind: runner.FaultCause, Settles: lookupWindow,
@@ -141,7 +141,7 @@ func (r *Role) findFailedLookups(ctx context.Context, o *runner.Observer) []runn
 			}
 			cure := advice.Say("to set up PgBouncer's role and function, ").Run("site.yml")
 			return []runner.Finding{f.Cure("PgBouncer cannot look up passwords", cure).
-				Explain("No client can log in. PgBouncer logged: %s", journal.Clean(last))}
+				Explain("No client can log in. PgBouncer logged: %s", journald.Clean(last))}
 		}
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -117,8 +117,8 @@ func (q queue) describeWait() string {
 
 // explainNoServer describes clients that wait although no other client holds a connection to a running server.
 func (q queue) explainNoServer(ctx context.Context, o *runner.Observer, f runner.Finding) runner.Finding {
-	f = f.Cure("PgBouncer gets no connection to PostgreSQL", journal.NoCure(o.Host.Name, allUnits)).
-		Explain("%s. %s", q.describeWait(), journal.Quote(ctx, o, allUnits, time.Now().Add(-lookupWindow)))
+	f = f.Cure("PgBouncer gets no connection to PostgreSQL", journald.NoCure(o.Host.Name, allUnits)).
+		Explain("%s. %s", q.describeWait(), journald.Quote(ctx, o, allUnits, time.Now().Add(-lookupWindow)))
 	f.Code, f.Settles = fault.PoolerNoServer, 10*time.Second
 	return f
 }
@@ -132,11 +132,11 @@ func (r *Role) explainFullPool(v *runner.View, q queue, server runner.Peer, f ru
 	sessions := psql.Sessions{
 		Server: server, Role: role, Database: database, InTransaction: r.PoolModeOf(database) != sessionMode,
 	}
-	f.Object = journal.Clean(q.database)
-	f.Harm = fmt.Sprintf("clients of database %q wait for a connection", journal.Clean(database))
-	return f.Cure(fmt.Sprintf("the pool of database %q is full", journal.Clean(database)),
+	f.Object = journald.Clean(q.database)
+	f.Harm = fmt.Sprintf("clients of database %q wait for a connection", journald.Clean(database))
+	return f.Cure(fmt.Sprintf("the pool of database %q is full", journald.Clean(database)),
 		sessions.AdviseEnd().Say("; or, if all of them are busy, raise pgbouncer.pool_size")).
-		Explain("%s. Role %q holds %d connections.", q.describeWait(), journal.Clean(role), q.held[role])
+		Explain("%s. Role %q holds %d connections.", q.describeWait(), journald.Clean(role), q.held[role])
 }
 
 // findClientLimit reports a process that rejects clients, or is about to.
@@ -161,7 +161,7 @@ func (r *Role) findClientLimit(ctx context.Context, o *runner.Observer) []runner
 		}
 		cure := advice.Say("end the clients that are not needed; or raise pgbouncer.max_clients")
 		return []runner.Finding{f.Cure(what, cure).Explain("Role %q has %d clients in database %q.",
-			journal.Clean(most["user"]), countClients(most), journal.Clean(most["database"]))}
+			journald.Clean(most["user"]), countClients(most), journald.Clean(most["database"]))}
 	}
 	return nil
 }

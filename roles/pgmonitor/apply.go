@@ -11,7 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
@@ -90,7 +90,7 @@ func (r *Role) runExporters(ctx context.Context, t *runner.Target) error {
 		return "", nil
 	}
 	return t.Ensure(ctx,
-		modules.Until{Name: "the exporters respond", Met: met, Failed: journal.CrashLoop(t.Host.Name, units...)})
+		modules.Until{Name: "the exporters respond", Met: met, Failed: journald.CrashLoop(t.Host.Name, units...)})
 }
 
 func (e exporter) installAndStart(ctx context.Context, t *runner.Target, proof *reload.Proof) error {

@@ -1,7 +1,7 @@
 package pgmonitor
 
 import (
-	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/runner"
 )
 

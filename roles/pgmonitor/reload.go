@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -21,8 +21,8 @@ var (
 // monitorProof queries Prometheus or Alertmanager on its port.
 func monitorProof(port int) *reload.Proof {
 	return &reload.Proof{Query: func(ctx context.Context, h modules.Host, a reload.Attempt) reload.Result {
-		if lines := journal.Matching(a.Log, reloadError, 3); len(lines) > 0 {
-			return reload.Reject(journal.ExplainExit(lines)...)
+		if lines := journald.Matching(a.Log, reloadError, 3); len(lines) > 0 {
+			return reload.Reject(journald.ExplainExit(lines)...)
 		}
 		answer, err := h.Get(ctx, modules.Request{URL: fmt.Sprintf("http://127.0.0.1:%d/metrics", port)})
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/runner"

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/diskfree"
+	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/status/diskuse"
 	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
-	"github.com/pgrun/pgrun/roles/preflight/internal/diskuse"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/internal/status/details"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/resize"
 	"github.com/pgrun/pgrun/runner"
@@ -125,8 +125,8 @@ var diskError = regexp.MustCompile(
 func explainReadOnly(ctx context.Context, o *runner.Observer, f runner.Finding, disk filesystem) runner.Finding {
 	what := fmt.Sprintf("%s on %s is mounted read-only", disk, o.Host.Name)
 	logged := "The kernel has logged no disk error."
-	if lines := journal.Matching(journal.ReadKernel(ctx, o), diskError, 2); len(lines) > 0 {
-		logged = "The kernel logged: " + journal.Clean(strings.Join(lines, "; "))
+	if lines := journald.Matching(journald.ReadKernel(ctx, o), diskError, 2); len(lines) > 0 {
+		logged = "The kernel logged: " + journald.Clean(strings.Join(lines, "; "))
 	}
 	return f.Cure(what, advice.Say("once the disk is repaired, remount it for writing, then ").Run("site.yml")).
 		Explain("%s", logged)

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -226,7 +226,7 @@ func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
 			}, nil
 		},
 	}, modules.Until{
-		Name: "the installed version runs", Met: s.versionMismatch, Failed: journal.CrashLoop(t.Host.Name, s.Unit.Name),
+		Name: "the installed version runs", Met: s.versionMismatch, Failed: journald.CrashLoop(t.Host.Name, s.Unit.Name),
 	})
 }
 

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/status/details"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/observe"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -159,7 +159,7 @@ func DownAs(
 	default:
 		f = f.Cure(what, advice.Say("to start it, ").Run("site.yml"))
 		if logged := quoteLastExit(ctx, o, u, unit); logged != "" {
-			f = f.Cure(what, f.Advice.Say("; ").Add(journal.More(o.Host.Name, unit))).Explain("It logged: %s", logged)
+			f = f.Cure(what, f.Advice.Say("; ").Add(journald.More(o.Host.Name, unit))).Explain("It logged: %s", logged)
 		}
 	}
 	if u.Running() { // it is starting
@@ -185,8 +185,8 @@ func quoteLastExit(ctx context.Context, r modules.Reader, u *modules.Unit, unit 
 	if u.ActiveState == "inactive" {
 		return ""
 	}
-	_, last := journal.Deaths(journal.Read(ctx, r, unit, u.Started.Add(-time.Minute)), modules.UnitName(unit))
-	return strings.Join(journal.ExplainExit(last), "; ")
+	_, last := journald.Deaths(journald.Read(ctx, r, unit, u.Started.Add(-time.Minute)), modules.UnitName(unit))
+	return strings.Join(journald.ExplainExit(last), "; ")
 }
 
 // RefuseForeign refuses to overwrite a configuration file that is neither pgrun's nor the package's default, since

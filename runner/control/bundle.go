@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/bundle"
-	bundlestore "github.com/pgrun/pgrun/internal/bundle/store"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
+	bundlestore "github.com/pgrun/pgrun/internal/packages/bundle/store"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/cost"
+	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )

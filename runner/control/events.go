@@ -4,12 +4,12 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/status/diagnosis"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/internal/diagnosis"
 )
 
 // forwardEvent passes a worker's event to the operator. A worker could forge its host or play name, so the controller

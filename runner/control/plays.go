@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/override"
+	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"

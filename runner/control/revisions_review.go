@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/release"
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/playbooks"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/release"
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/modules"
 )
 

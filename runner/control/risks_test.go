@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/override"
+	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -10,7 +10,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/secretuse"
+	"github.com/pgrun/pgrun/internal/change/secretuse"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
-	"github.com/pgrun/pgrun/internal/versions"
+	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/status/diagnosis"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/internal/diagnosis"
 	"github.com/pgrun/pgrun/runner/wire"
 )
 

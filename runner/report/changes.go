@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/runner"
 )
 

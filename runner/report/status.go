@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/observed"
+	"github.com/pgrun/pgrun/internal/status/diagnosis"
+	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/internal/diagnosis"
 )
 
 // Status returns a reporter for a read-only run. On Close it prints each cluster's health, impact and faults, then a

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/internal/diagnosis"
 )
 
 // diagnose returns the faults of a cluster, one for each cause, and their impact.

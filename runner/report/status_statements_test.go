@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner/report"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/internal/diagnosis"
 )
 
 func TestARejectionIsQuotedOnce(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/bundle"
-	"github.com/pgrun/pgrun/internal/cost"
-	"github.com/pgrun/pgrun/internal/override"
+	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/foreign"
+	"github.com/pgrun/pgrun/internal/guard/foreign"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
 )

@@ -3,8 +3,8 @@ package worker
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
-	"github.com/pgrun/pgrun/internal/release"
+	"github.com/pgrun/pgrun/internal/host/release"
+	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
 )

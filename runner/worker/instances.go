@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/pgrun/pgrun/internal/aws/roster"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"os"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"
 	"github.com/pgrun/pgrun/runner/wire"

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/pgclient"
-	"github.com/pgrun/pgrun/internal/pgextension"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/pgextension"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 

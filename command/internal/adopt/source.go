@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
-	"github.com/pgrun/pgrun/internal/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/postgres"
 )

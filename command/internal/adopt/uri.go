@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/pgclient"
-	"github.com/pgrun/pgrun/internal/pguri"
+	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/pguri"
 	"github.com/pgrun/pgrun/roles/cluster"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
 )
 
 // AddAges dates the files of a collected archive. previous is the last archive of the same directory, or an empty one.

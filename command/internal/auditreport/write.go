@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/status/audit"
 )
 
 const howToClose = `Merge the lines into the inventory and run site.yml. To accept a finding instead:

@@ -4,7 +4,7 @@ package helptext
 import (
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // Block is a paragraph or a list entry, such as a flag, a subcommand or an exit code.

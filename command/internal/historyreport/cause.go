@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/logs/history"
 )
 
 // Cause is why a leader was lost.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/logs/history"
 )
 
 const (

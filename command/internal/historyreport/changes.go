@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/logs/history"
 )
 
 // change is a promotion, from the new leader's log, from Patroni's history, or from both.

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
-	"github.com/pgrun/pgrun/internal/record"
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
 )

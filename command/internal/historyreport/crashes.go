@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/logs/history"
 )
 
 // listCrashes returns an entry for each series of crashes of a server that kept its role.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/logs/history"
 )
 
 // Report is the history of one cluster.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/revision"
+	"github.com/pgrun/pgrun/internal/change/revision"
 )
 
 // listRevisions joins the hosts' copies of the revisions.

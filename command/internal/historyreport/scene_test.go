@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
-	"github.com/pgrun/pgrun/internal/hostlog"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/history"
+	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/runner"
 )
 

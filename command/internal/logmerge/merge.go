@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/command/internal/window"
-	"github.com/pgrun/pgrun/internal/hostlog"
-	"github.com/pgrun/pgrun/internal/logstream"
+	"github.com/pgrun/pgrun/internal/hostcmd/logstream"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
 )
 
 // Host is a host whose logs are read.

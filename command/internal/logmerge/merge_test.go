@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/command/internal/window"
-	"github.com/pgrun/pgrun/internal/hostlog"
-	"github.com/pgrun/pgrun/internal/logstream"
+	"github.com/pgrun/pgrun/internal/hostcmd/logstream"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/playbookhelp"
 	"github.com/urfave/cli/v2"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 //go:embed pgrun.1.tmpl

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/internal/aws"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // AWSCluster describes a new cluster on EC2. It is the input of the templates in aws/.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/inventory"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/docs"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // roleReference holds the explanations in a role's reference. The binary carries that for `pgrun role`, and it is

@@ -33,7 +33,7 @@ func compileSchema(t *testing.T, registry runner.Registry, fragment string) sche
 
 func TestExamplesAreValid(t *testing.T) {
 	s := compileSchema(t, roles.Registry(), "")
-	paths, err := filepath.Glob("../../../testdata/releases/*/examples/*.yml")
+	paths, err := filepath.Glob("../../../internal/selfcheck/testdata/releases/*/examples/*.yml")
 	if err != nil || len(paths) == 0 {
 		t.Fatal("no examples of former releases: ", err)
 	}

@@ -4,7 +4,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // Line is a command line that is being typed, without the program's name.

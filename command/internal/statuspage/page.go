@@ -15,8 +15,8 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/auditreport"
 	"github.com/pgrun/pgrun/command/internal/historyreport"
-	"github.com/pgrun/pgrun/internal/audit"
-	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/status/audit"
+	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
 )

@@ -13,12 +13,12 @@ import (
 	"github.com/pgrun/pgrun/command/internal/auditreport"
 	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/audit"
-	"github.com/pgrun/pgrun/internal/details"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/history"
-	"github.com/pgrun/pgrun/internal/observed"
-	"github.com/pgrun/pgrun/internal/record"
+	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/status/audit"
+	"github.com/pgrun/pgrun/internal/status/details"
+	"github.com/pgrun/pgrun/internal/status/observed"
+	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
 )
 

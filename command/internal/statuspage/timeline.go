@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/details"
+	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/runner"
 )
 

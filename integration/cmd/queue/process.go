@@ -22,7 +22,7 @@ import (
 func (q *queue) compileTests(ctx context.Context, tests []suite.Test) error {
 	args := []string{"test", "-c", "-vet=off", "-tags", "integration", "-ldflags", "-s -w", "-o", q.binaries + "/"}
 	for _, test := range tests {
-		if dir := "./integration/" + test.Dir; !slices.Contains(args, dir) {
+		if dir := "./integration/tests/" + test.Dir; !slices.Contains(args, dir) {
 			args = append(args, dir)
 		}
 	}
@@ -44,7 +44,7 @@ func (q *queue) runTest(ctx context.Context, test suite.Test) (result, string, e
 	// A test has one slot, so its parallel subtests take turns.
 	cmd := exec.CommandContext(ctx, filepath.Join(q.binaries, test.Dir+".test"),
 		"-test.v", "-test.parallel=1", "-test.timeout="+q.timeout.String(), "-test.run=^"+test.Name+"$")
-	cmd.Dir, cmd.Stdout, cmd.Stderr = filepath.Join("integration", test.Dir), log, log
+	cmd.Dir, cmd.Stdout, cmd.Stderr = filepath.Join("integration", "tests", test.Dir), log, log
 	cmd.Env = append(cmd.Environ(), lab.OwnerVariable+"="+test.Name)
 	if os.Getenv("PGRUN_BENCH") == "" { // a measurement must include the disk
 		cmd.Env = append(cmd.Env, lab.NoSyncVariable+"=1")
@@ -85,7 +85,7 @@ func judgeRun(test suite.Test, exit error, output string) error {
 	case skipLine.MatchString(output):
 		return errors.New("a skipped test is a failure: give it what it needs")
 	case !strings.Contains(output, "--- PASS: "+test.Name+" ("):
-		return fmt.Errorf("no such test ran in integration/%s", test.Dir)
+		return fmt.Errorf("no such test ran in integration/tests/%s", test.Dir)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func enterSampleRepository(t *testing.T, tests string) {
 	writeFile(t, "go.mod", "module sample\n")
 	writeFile(t, ".gitignore", "/bin/\n")
 	writeFile(t, "integration/groups.txt", "sample sample "+tests)
-	writeFile(t, "integration/sample/sample_test.go", sampleTests)
+	writeFile(t, "integration/tests/sample/sample_test.go", sampleTests)
 	commitAll(t)
 }
 
@@ -122,7 +122,7 @@ func cancelAtHang(t *testing.T) context.Context {
 	t.Cleanup(stop)
 	go func() {
 		for tick := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-tick {
-			if _, err := os.Stat("integration/sample/hanging"); err == nil {
+			if _, err := os.Stat("integration/tests/sample/hanging"); err == nil {
 				stop()
 			}
 		}

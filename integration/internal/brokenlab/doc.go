@@ -5,7 +5,7 @@
 // PGRUN_LAB=DIR keeps the lab after the test, with its inventory in DIR, and a later test with the same DIR reuses it.
 // The lab is named after the last element of DIR:
 //
-//	PGRUN_LAB=/tmp/mine go test -v -parallel 1 -tags integration -run 'TestBroken/slot_lost' ./integration/broken
+//	PGRUN_LAB=/tmp/mine go test -v -parallel 1 -tags integration -run 'TestBroken/slot_lost' ./integration/tests/broken
 //	go run ./integration/cmd/lab -name mine -dir /tmp/mine down
 //
 // With PGRUN_STATUS_ONLY=1 a row checks only status, and then undoes its fault. That takes about half the time.

@@ -151,8 +151,8 @@ until sql "SELECT pid FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(29)'"
 
 // CheckErrorCodes fails for an SQLSTATE of the server that is not in the list against which pgcodes is tested.
 func CheckErrorCodes(t *testing.T, c *harness.Cluster) {
-	const list = "../../internal/pgcodes/testdata/errcodes.txt"
-	known, err := os.ReadFile(list)
+	const list = "internal/status/pgcodes/testdata/errcodes.txt"
+	known, err := os.ReadFile(harness.RepoPath(t, list))
 	harness.Must(t, err)
 	states := harness.Exec(t, c.Leader(t), "sh", "-c", "grep -ohE '^[0-9A-Z]{5} ' /usr/share/postgresql/*/errcodes.txt")
 	for state := range strings.FieldsSeq(states) {

@@ -189,8 +189,8 @@ func (s *scene) startClients(e client.Endpoint, count int, statement string) {
 
 // CheckWaitEvents compares the server's wait events with the list against which their table is tested.
 func CheckWaitEvents(t *testing.T, c *harness.Cluster) {
-	const list = "../../internal/pgcodes/testdata/wait_events.txt"
-	text, err := os.ReadFile(list)
+	const list = "internal/status/pgcodes/testdata/wait_events.txt"
+	text, err := os.ReadFile(harness.RepoPath(t, list))
 	harness.Must(t, err)
 	known := map[string][]string{}
 	for line := range strings.Lines(string(text)) {

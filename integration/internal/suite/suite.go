@@ -20,7 +20,7 @@ const (
 // Test is a top-level test function.
 type Test struct {
 	Name, Group string
-	Dir         string // below integration
+	Dir         string // below integration/tests
 	Minutes     int    // an estimate, which orders the queue and balances the shards
 	Alone       bool   // no other test may run beside it
 }

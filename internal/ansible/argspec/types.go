@@ -9,7 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 var size = regexp.MustCompile(`(?i)^\d*\.?\d+\s*([KMGTPEZY]?B?|[a-z]*(byte|bit))\s*$`)

@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // kind is the type of a syntax node. The comments below list each kind's args; args omitted in the source are nil.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/pyregexp"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // In an inventory, a replacement may write a group reference with a doubled backslash.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/pyregexp"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // tagDuration is Python's timedelta. As with a datetime, the node's value is its str().

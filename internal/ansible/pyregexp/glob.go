@@ -3,7 +3,7 @@ package pyregexp
 import (
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 var (

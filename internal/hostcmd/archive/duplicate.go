@@ -10,7 +10,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // exitDuplicate is the exit code of pgBackRest's archive-push for a segment that is archived with another checksum.

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pgrun/pgrun/internal/diskfree"
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/host/diskfree"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // In this package, times are whole seconds. Paths are relative to the data directory, where PostgreSQL runs its

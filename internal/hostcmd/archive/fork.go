@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // missedPath has the segment that the archive lacked at a recovery's last request. A recovery asks for a history file

@@ -14,7 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // isReachable reports whether the repository accepts a connection. Checking first avoids pgBackRest's long retries.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // archiveInherited makes a new leader archive all the WAL that it still has from earlier timelines. The old leader may

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // A server that was promoted while another member is the leader must not archive its timeline. Every server that starts

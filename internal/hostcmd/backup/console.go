@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // verboseOption makes pgBackRest log its phases and each file. Unlike `pgbackrest info`, that has bytes in all

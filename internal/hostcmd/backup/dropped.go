@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var droppedLine = regexp.MustCompile(`^([\d-]+ [\d:]+)\.\d+ P\d+ +` + droppedWords)

@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/walindex"
+	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 

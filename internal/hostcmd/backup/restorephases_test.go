@@ -3,7 +3,7 @@ package backup
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 func TestBuffersFollowTheWALToReplay(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // carryAll brings what replication does not. It runs before the outage too, so that little is left for it, and nothing

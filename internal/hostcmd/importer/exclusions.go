@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Exclusions are what the operator leaves out of an import. They are stored in etcd.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // pgrun 0.6.0 built all indexes on empty tables, gave the objects of the source's postgres to the superuser and those

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/pgclient/pgtest"
+	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
 )
 
 // linkToFake returns a link whose database has a table, and a flag that is set once a query has the word.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/pgclient/pgtest"
+	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
 )
 
 // fakePair is a source and a new cluster with a verified copy of the database app.

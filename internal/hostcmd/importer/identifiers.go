@@ -3,7 +3,7 @@ package importer
 import (
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // quotedName matches a quoted identifier, and plainName one that needs its quotes only if it is a keyword.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/pgclient/pgtest"
+	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
 )
 
 // startObserved returns the port of a primary that has one reply. Without a reply it never responds.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 const sharedOwnerManual = "docs/import-sources.md#an-owner-that-cannot-be-granted"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // rightsTransfer is a comparison with the sessions that act on it.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // clusterSuperuser is the role as which Patroni and pgrun work.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // selectUnwritable returns the extension, if any, by the privileges that the session lacks to write a relation's data.

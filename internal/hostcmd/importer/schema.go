@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
-	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // selectContent lists some of what users have put into a database. Extensions do not count.

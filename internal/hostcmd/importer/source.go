@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/pguri"
+	"github.com/pgrun/pgrun/internal/pg/pguri"
 )
 
 // Source says where a server is, and as whom to log in. It is stored in etcd.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // oldestSource is the first version that prints floats exactly, which the checksums need.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
-	"github.com/pgrun/pgrun/internal/quote"
 )
 
 // Database is a database of the source, with what it needs on the new hosts.

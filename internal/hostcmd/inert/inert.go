@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // Settings maps the names of server settings to their values.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
 )
 
 func TestReconnectWaitsForAPendingLogin(t *testing.T) {

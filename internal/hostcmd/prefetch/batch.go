@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 const (

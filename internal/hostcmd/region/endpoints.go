@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // EndpointsTable is the nftables table that rejects connections to the closed ports.

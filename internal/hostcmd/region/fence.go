@@ -9,9 +9,9 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/partner"
 )
 
 // Fencing is the JSON file that Fence and Superseded take. It is a stored format.

@@ -13,8 +13,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/partner"
 )
 
 // Verbs lists the helper commands of this package.

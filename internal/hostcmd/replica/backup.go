@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/diskfree"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/diskfree"
 )
 
 // readDisk returns the disk that holds or will hold a directory, or the zero value if that is unknown.

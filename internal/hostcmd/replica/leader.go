@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // buildQuery returns the psql that sends replication commands. pg_hba.conf allows this login no SQL.

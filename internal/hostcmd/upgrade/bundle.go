@@ -17,8 +17,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // The bundle is a tar archive. A file that pg_upgrade has linked is stored as a hard link to its name in the old data.

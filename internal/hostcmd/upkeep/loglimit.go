@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/hostlog"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/hostlog"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
 )
 
 // Command returns the command `postgres-upkeep LOG_MAX_MB`. 0 stands for a quarter of the log's file system. It prints

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/hostlog"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
 )
 
 func must(t *testing.T, err error) {

@@ -11,7 +11,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // archive reads WAL through restore_command and pg_waldump.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // ErrUnreached means that the archive ends too early to determine the last record before the target time.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/wal"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // The fake archive's segments are text: the lines that pg_waldump prints of the records which end in each.

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/runner"
@@ -180,8 +180,8 @@ func Faults(ctx context.Context, o *runner.Observer) ([]runner.Finding, error) {
 		return nil, err
 	}
 	if service.ActiveState == "failed" {
-		return []runner.Finding{f.Cure(unit+".service has failed", journal.NoCure(o.Host.Name, unit)).
-			Explain(effect+" On %s, %s", o.Host.Name, journal.Quote(ctx, o, unit, service.Started))}, nil
+		return []runner.Finding{f.Cure(unit+".service has failed", journald.NoCure(o.Host.Name, unit)).
+			Explain(effect+" On %s, %s", o.Host.Name, journald.Quote(ctx, o, unit, service.Started))}, nil
 	}
 	return nil, nil
 }

@@ -7,8 +7,8 @@ import (
 
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/importing"
-	"github.com/pgrun/pgrun/roles/internal/lifecycle"
+	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -46,7 +46,7 @@ WantedBy=multi-user.target
 
 // ImportFootprint returns what ImportAction installs. It keeps running in a stopped cluster, which so starts closed.
 func ImportFootprint() runner.Footprint {
-	f := lifecycle.Timer(importUnit, unitDir+rulesUnit, importPoolerPath, importSavedPath, importSettingsPath)
+	f := stopstart.Timer(importUnit, unitDir+rulesUnit, importPoolerPath, importSavedPath, importSettingsPath)
 	f.Proof, f.Stage, f.Units = importSettingsPath, runner.StageMachine, append([]string{rulesUnit}, f.Units...)
 	return f
 }
@@ -58,13 +58,13 @@ func ImportAction(group string, describe func(*runner.View) hostcmd.Pooler) runn
 		groups := []string{"poolers", "balancers", "postgres"}
 		return slices.IndexFunc(groups, v.Host.In) == slices.Index(groups, group) && len(listImportPorts(v).Ports) > 0
 	}
-	return runner.Action{Name: importing.Route, Wanted: isWanted, Do: func(ctx context.Context, t *runner.Target) error {
+	return runner.Action{Name: importstate.Route, Wanted: isWanted, Do: func(ctx context.Context, t *runner.Target) error {
 		return followImport(ctx, t, describe)
 	}}
 }
 
 func followImport(ctx context.Context, t *runner.Target, describe func(*runner.View) hostcmd.Pooler) error {
-	plan, err := importing.Read(ctx, t.Get, t.View)
+	plan, err := importstate.Read(ctx, t.Get, t.View)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func KeepImport(ctx context.Context, t *runner.Target, describe func(*runner.Vie
 	if len(listImportPorts(t.View).Ports) == 0 {
 		return removeImport(ctx, t)
 	}
-	plan, isKnown := importing.Glance(ctx, t.Observer)
+	plan, isKnown := importstate.Glance(ctx, t.Observer)
 	if !isKnown {
 		return nil
 	}
@@ -105,7 +105,7 @@ func listImportPorts(v *runner.View) (p hostcmd.ImportPorts) {
 
 // Bounded: see updateImportPorts.
 func routeImport(
-	ctx context.Context, t *runner.Target, plan *importing.Plan, describe func(*runner.View) hostcmd.Pooler,
+	ctx context.Context, t *runner.Target, plan *importstate.Plan, describe func(*runner.View) hostcmd.Pooler,
 ) error {
 	if plan == nil {
 		return removeImport(ctx, t)

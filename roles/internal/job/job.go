@@ -11,8 +11,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -138,7 +138,7 @@ func (j *Job) Await(ctx context.Context, h modules.Host) error {
 	if err != nil {
 		return err
 	}
-	return j.Outcome(ctx, h, End{Unit: unit, Began: j.began, Log: journal.Read(ctx, h, j.Unit, j.began)})
+	return j.Outcome(ctx, h, End{Unit: unit, Began: j.began, Log: journald.Read(ctx, h, j.Unit, j.began)})
 }
 
 // Read returns the job's gauge. If that cannot be read, the unit's I/O still shows whether the work moves.
@@ -167,7 +167,7 @@ func (j *Job) hasProcess(ctx context.Context, r modules.Reader, p pggauge.Proces
 func (j *Job) explainStandstill(ctx context.Context, r modules.Reader, err error) error {
 	cause := pggauge.ExplainStandstill(ctx, r, func(p pggauge.Process) bool { return j.hasProcess(ctx, r, p) })
 	if cause == "" {
-		cause = journal.Quote(ctx, r, j.Unit, j.began)
+		cause = journald.Quote(ctx, r, j.Unit, j.began)
 	}
 	err = fmt.Errorf("%w: %s", err, cause)
 	if j.Advice == "" {

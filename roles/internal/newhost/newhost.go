@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/bundle"
 	"github.com/pgrun/pgrun/internal/consult"
-	"github.com/pgrun/pgrun/internal/versions"
+	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
 )

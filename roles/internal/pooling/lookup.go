@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/hostlog"
+	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/modules"
 )
 

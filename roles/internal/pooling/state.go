@@ -2,7 +2,7 @@ package pooling
 
 import (
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/pgcodes"
+	"github.com/pgrun/pgrun/internal/status/pgcodes"
 )
 
 // UseDirect is the lasting remedy for a client that needs its session.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/release"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

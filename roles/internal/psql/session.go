@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -99,7 +99,7 @@ func (g Guard) loadOrRollBack(ctx context.Context, t *runner.Target, h modules.H
 	case result.Outcome == Rejected:
 		cause := modules.Hint(fmt.Errorf("%s failed to %s: %s", g.Title, verb, result.Message),
 			"correct the cause in the inventory or on the host, and run the same command again; %s",
-			journal.More(t.Host.Name, g.Unit.Name))
+			journald.More(t.Host.Name, g.Unit.Name))
 		return g.rollBack(ctx, h, rollback{cause: cause, copies: copies, wasLoaded: true, isLate: !first.isThisHost})
 	case result.Outcome == Pending:
 		t.Warn("%s on %s has neither confirmed its %s nor reported an error within %s. To check it, run `pgrun status`",

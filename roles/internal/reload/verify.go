@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 )
 
 // Outcome is what a service has done with its files.
@@ -127,10 +127,10 @@ func (g Guard) queryService(ctx context.Context, h modules.Host, a Attempt) Resu
 		return Result{Outcome: Accepted}
 	}
 	unit := modules.UnitName(g.Unit.Name)
-	if a.Log = journal.Read(ctx, h, unit, a.Since); len(a.Log) == 0 && a.hasJob {
+	if a.Log = journald.Read(ctx, h, unit, a.Since); len(a.Log) == 0 && a.hasJob {
 		// systemd logs every job, so journald either lags or stores nothing.
 		_ = FlushLog(ctx, h)
-		if a.Log = journal.Read(ctx, h, unit, a.Since); len(a.Log) == 0 {
+		if a.Log = journald.Read(ctx, h, unit, a.Since); len(a.Log) == 0 {
 			return Result{Outcome: Unknown}
 		}
 	}
@@ -147,11 +147,11 @@ func FlushLog(ctx context.Context, h modules.Host) error {
 func (g Guard) quoteExit(ctx context.Context, h modules.Host, a Attempt, fallback string) Result {
 	_ = FlushLog(ctx, h) // the quotation is only shorter without it
 	unit := modules.UnitName(g.Unit.Name)
-	lines := slices.DeleteFunc(journal.Read(ctx, h, unit, a.Since), func(line string) bool {
+	lines := slices.DeleteFunc(journald.Read(ctx, h, unit, a.Since), func(line string) bool {
 		return strings.Contains(line, unit) && !strings.Contains(line, "Failed at step") // systemd's own
 	})
 	if len(lines) == 0 {
 		return Reject(fallback)
 	}
-	return Reject(journal.ExplainExit(lines)...)
+	return Reject(journald.ExplainExit(lines)...)
 }

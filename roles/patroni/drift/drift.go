@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
-	"github.com/pgrun/pgrun/roles/internal/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/internal/memberlogin"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -286,7 +286,7 @@ func (x memberState) settingErrors(ctx context.Context, reader modules.Reader) [
 			list = append(list, "PostgreSQL reports for "+e.Name+": "+e.Error)
 		}
 	}
-	for _, line := range journal.Matching(journal.Read(ctx, reader, conf.Unit, runner.Began(ctx)), settingFailure, 3) {
+	for _, line := range journald.Matching(journald.Read(ctx, reader, conf.Unit, runner.Began(ctx)), settingFailure, 3) {
 		list = append(list, "Patroni logged: "+line)
 	}
 	return list

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -233,9 +233,9 @@ func (a Asked) Verify(ctx context.Context, t *runner.Target, timeout time.Durati
 var refusalLine = regexp.MustCompile(`^(WARNING|ERROR): .*(?i:watchdog)`)
 
 func quoteRefusal(ctx context.Context, r modules.Reader) string {
-	found := journal.Matching(journal.Read(ctx, r, conf.Unit, time.Time{}), refusalLine, 1)
+	found := journald.Matching(journald.Read(ctx, r, conf.Unit, time.Time{}), refusalLine, 1)
 	if len(found) == 0 {
 		return "has logged no reason"
 	}
-	return "logged: " + journal.Clean(found[0])
+	return "logged: " + journald.Clean(found[0])
 }

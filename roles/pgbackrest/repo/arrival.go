@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/wal"
-	"github.com/pgrun/pgrun/internal/walindex"
+	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/modules"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/wal"
-	"github.com/pgrun/pgrun/internal/walindex"
+	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/modules"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/pgrun/pgrun/internal/wal"
-	"github.com/pgrun/pgrun/internal/walindex"
+	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/internal/pg/walindex"
 )
 
 const defaultSegmentBits = 24

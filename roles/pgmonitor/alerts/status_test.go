@@ -14,13 +14,13 @@ import (
 // A cluster may have no monitor host, so status must know all that needs none.
 func TestStatusKnowsEveryAlert(t *testing.T) {
 	notes := map[string]struct{ file, words string }{
-		"WatchdogNotArmed":     {"patroni/internal/outlook/server.go", "runs without its watchdog"},
-		"SlotRetainsWAL":       {"patroni/internal/outlook/server.go", "gone or far behind"},
-		"ClockOff":             {"patroni/internal/outlook/server.go", "the clocks of"},
+		"WatchdogNotArmed":     {"internal/status/outlook/server.go", "runs without its watchdog"},
+		"SlotRetainsWAL":       {"internal/status/outlook/server.go", "gone or far behind"},
+		"ClockOff":             {"internal/status/outlook/server.go", "the clocks of"},
 		"ClockNotSynchronized": {"preflight/notes.go", "no time server"},
 		"OlderKernel":          {"preflight/notes.go", "runs the kernel"},
 		"RestartPending":       {"patroni/status.go", "FactRestartDue"},
-		"BackupNotVerified":    {"pgbackrest/internal/status/backups.go", "none has passed"},
+		"BackupNotVerified":    {"internal/status/backupstatus/backups.go", "none has passed"},
 	}
 	reasons := map[string]string{
 		"RestoreGap":            "it compares with yesterday; a gap after the last backup is archive-gap",

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/postgresql"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"gopkg.in/yaml.v3"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/pgclient/pgtest"
+	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
 )
 
 // serveFakePostgres returns one row for SELECT, fails on FAIL, and echoes any other query as its command tag.

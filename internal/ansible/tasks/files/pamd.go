@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // pamdMark starts the second line of an edited file. It is the same as Ansible's, so that a file has only one.

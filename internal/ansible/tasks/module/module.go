@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
 

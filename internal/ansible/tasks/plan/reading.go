@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // taskScan follows the templates of one task through all variables and files that they reference.

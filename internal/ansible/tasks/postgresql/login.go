@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
-	"github.com/pgrun/pgrun/internal/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
 )
 
 // Login holds the PostgreSQL connection parameters.

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/pgclient"
-	"github.com/pgrun/pgrun/internal/scram"
+	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/scram"
 )
 
 var hashedPassword = regexp.MustCompile(`^(md5[0-9a-f]{32}|SCRAM-SHA-256\$\d+:[\w+/=]+\$[\w+/=]+:[\w+/=]+)$`)

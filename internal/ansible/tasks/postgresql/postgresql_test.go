@@ -8,7 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
 )
 
 // fakeServer returns one row for every query, and records all other statements.

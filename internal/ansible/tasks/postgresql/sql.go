@@ -3,7 +3,7 @@ package postgresql
 import (
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/quote"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // QuoteName formats an identifier.

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // maxIncludeDepth limits recursive includes.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/files"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
 

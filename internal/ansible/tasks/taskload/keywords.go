@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)

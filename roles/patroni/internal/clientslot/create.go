@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -48,7 +48,7 @@ func slotFailed() func(context.Context, modules.Reader) error {
 		if first.IsZero() {
 			first = time.Now()
 		}
-		lines := slices.DeleteFunc(journal.Read(ctx, r, conf.Unit, first), func(line string) bool {
+		lines := slices.DeleteFunc(journald.Read(ctx, r, conf.Unit, first), func(line string) bool {
 			return !slotFailure.MatchString(line)
 		})
 		if len(lines) == 0 || !slices.Contains(lines[:len(lines)-1], lines[len(lines)-1]) {

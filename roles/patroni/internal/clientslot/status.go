@@ -7,11 +7,11 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -33,7 +33,7 @@ func FindBroken(names []string, live member.LiveSlots, shared settings.Map) (fau
 				Run("site.yml", "-e", "{patroni: {lose_slots: ["+slot.Name+"]}}")
 			faults = append(faults, f.Cure("the client of the slot "+slot.Name+" may have missed changes", cure).
 				Explain("After %s, the slot does not continue where its client left off. The client gets no error.",
-					journal.Clean(cause)))
+					journald.Clean(cause)))
 		}
 	}
 	return faults
@@ -60,11 +60,11 @@ func FindUncopied(host string, names []string, live member.LiveSlots, shared set
 		case slot.Lost:
 			faults = append(faults, f.Cure("the copy of the slot "+name+" on "+host+" has lost its WAL",
 				advice.Say("let the slot's client catch up, after which Patroni copies the slot again; ").
-					Add(journal.More(host, conf.Unit))).
+					Add(journald.More(host, conf.Unit))).
 				Explain("After a failover to %s, the slot's client could not continue.", host))
 		case slot.Name == "" && live.UptimeSeconds >= copyTime.Seconds():
 			faults = append(faults, f.Cure(host+" has no copy of the logical slot "+name,
-				advice.Run("site.yml").Say("; ").Add(journal.More(host, conf.Unit))).
+				advice.Run("site.yml").Say("; ").Add(journald.More(host, conf.Unit))).
 				Explain("After a failover to %s, the slot's client would miss changes without an error.", host))
 		}
 	}

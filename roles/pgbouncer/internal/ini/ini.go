@@ -14,7 +14,7 @@ import (
 	"unicode"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // Setting is a valid line of the file.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/scram"
+	"github.com/pgrun/pgrun/internal/pg/scram"
 )
 
 // ErrPasswordCharacters is the error for a password that is not [Encodable].

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/audit"
+	"github.com/pgrun/pgrun/internal/status/audit"
 )
 
 // Hardened returns the parameters with those of cluster.hardening, where they do not set or remove them. Its

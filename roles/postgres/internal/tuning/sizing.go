@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/diskfree"
+	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/internal/hostcmd/memory"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/resize"

@@ -1,0 +1,224 @@
+// Package imports has the actions of import.yml, import-switchover.yml and import-undo.yml. They decide the phases;
+// package importer does the work in the databases. See docs/import.md.
+package imports
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Import holds what an import needs from the patroni section.
+type Import struct {
+	maintenance.Work
+	// OwnObjects creates the roles and functions that pgrun and PgBouncer need to log in.
+	OwnObjects func(context.Context, *runner.Target) error
+	Run        *Run
+}
+
+// Run is the state that a host keeps between plays.
+type Run struct {
+	lacks       error             // what is in the way on this replica
+	surveyed    *importstate.Plan // a new import that has passed its checks
+	isReviewed  bool              // the next step has passed its checks on this host
+	warned      []string          // what this run has shown already
+	revision    int64             // of the procedure state on which that step was decided
+	hasWork     bool
+	hasRollback bool
+	barred      time.Time // when clients lost their server
+}
+
+// The values of -e ignore that this package looks at.
+const (
+	ignoreSchema  = "schema"
+	ignoreRights  = "rights"
+	ignoreRows    = "rows"
+	ignoreSource  = "source"
+	ignorePatroni = "patroni"
+)
+
+// newChoice returns a variable whose value is some of the choices, joined by commas.
+func newChoice(name, what string, choices ...string) runner.Variable {
+	valid := func(_ *runner.View, value string) error {
+		for word := range strings.SplitSeq(value, ",") {
+			if !slices.Contains(choices, word) {
+				return fmt.Errorf("%.40q is not one of %s", word, strings.Join(choices, ", "))
+			}
+		}
+		return nil
+	}
+	return runner.Variable{Name: name, What: what, Form: strings.Join(choices, "|"), Valid: valid}
+}
+
+// Actions returns the actions of the three playbooks, but for that of the ports.
+func (i Import) Actions() []runner.Action {
+	const risks = "the risks to accept, as a refusal names them"
+	keyless := newChoice("keyless", "for tables without a key: REPLICA IDENTITY FULL, or a copy during the outage",
+		"full", "copy")
+	recopy := newChoice("recopy", "true, to copy the tables again whose checksums differ", "true", "false")
+	ifNew := runner.OptionalConsent()
+	ifNew.When, ifNew.Unless = "from", "rehearse"
+	return []runner.Action{
+		{Name: importstate.Check, Unanimous: true, Do: i.newAction((*part).checkImport), Takes: []runner.Variable{
+			{Name: "from", Form: "URI", What: "the source, as postgresql://ROLE@HOST:PORT", Valid: validSource},
+			{Name: "databases", Form: "NAMES", What: "the databases to import, with commas; by default all"},
+			{Name: "exclude_schemas", Form: "NAMES", What: "the schemas to leave out, with commas"},
+			{Name: "exclude_extensions", Form: "NAMES", What: "the extensions to leave out, with commas"},
+			newChoice("rehearse", "true, to only try the import on a scratch server", "true"),
+			keyless, recopy, ifNew,
+			newChoice("ignore", risks, "passwords", "jobs", "mappings", "publications", "disk", ignorePatroni, ignoreSchema,
+				ignoreRights, importer.IgnoreObjects, importer.IgnoreSamples),
+		}},
+		{Name: importstate.Members, Unanimous: true, Do: i.checkReplica},
+		{Name: importstate.Begin, Do: i.newAction(unlessCheck(onLeader((*part).beginImport)))},
+		{Name: importstate.Copy, Do: i.newAction(unlessCheck(onLeader((*part).copySource)))},
+		{Name: importstate.Switchable, Unanimous: true, Do: i.newAction(onLeader((*part).checkSwitchover)),
+			Takes: []runner.Variable{
+				newChoice("finish", "true, to end reverse replication after the switchover", "true", "false"), keyless, recopy,
+				newChoice("ignore", risks, ignoreSchema, "passwords", "databases", importer.IgnoreRollback, ignoreSource,
+					ignoreRights),
+				runner.Consent(),
+			}},
+		{Name: importstate.Switch, Do: i.newAction(unlessCheck(onLeader((*part).switchClients)))},
+		{Name: importstate.Undoable, Unanimous: true, Do: i.newAction(onLeader((*part).checkUndo)), Takes: []runner.Variable{
+			keyless, recopy, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource, ignoreRights,
+				importer.IgnoreChecksums),
+			runner.Consent(),
+		}},
+		{Name: importstate.Undo, Do: i.newAction(unlessCheck((*part).undoImport))},
+		{Name: importstate.Clean, Do: i.newAction(unlessCheck(onLeader((*part).cleanUp)))},
+	}
+}
+
+func validSource(v *runner.View, uri string) error {
+	source, err := importer.ParseSource(uri)
+	if err != nil {
+		return err
+	}
+	if cluster.Replicates(v) {
+		return errors.New("a standby cluster and its source cannot import: add the standby cluster afterwards")
+	}
+	isSource := func(p runner.Peer) bool { return slices.Contains(source.Hosts, p.Address.String()) }
+	port := strconv.Itoa(runner.Section[*postgres.Role](v).Port)
+	if slices.ContainsFunc(v.Group("postgres"), isSource) && slices.Contains(source.Ports, port) {
+		return fmt.Errorf("is a member of %s itself: run the playbook on the new cluster", v.Cluster)
+	}
+	if source.User != postgres.Superuser && !slices.ContainsFunc(runner.Section[*postgres.Role](v).Roles,
+		func(r postgres.DatabaseRole) bool { return r.Name == source.User }) {
+		return fmt.Errorf("the password of %q is unknown: add that role to postgres.roles, with its password on the "+
+			"source", source.User)
+	}
+	return nil
+}
+
+// part is a host's part in an action.
+type part struct {
+	*runner.Target
+	imp      Import
+	run      *Run
+	plan     *importstate.Plan // nil if no import is open
+	isLeader bool
+}
+
+type partStep func(*part, context.Context) error
+
+func (i Import) newAction(do partStep) func(context.Context, *runner.Target) error {
+	return func(ctx context.Context, t *runner.Target) error {
+
+		open, err := journal.Read(ctx, api.Of(t.View, t.Get), t.View)
+		if err != nil {
+			return fmt.Errorf("cannot read the procedure state in etcd, which site.yml sets up: %w", err)
+		}
+		if open != nil && open.Procedure != importstate.Name {
+			return runner.Refusing("%s is unfinished", open.Procedure).Because("%s", open.What).
+				Next("complete that procedure first")
+		}
+		p := &part{Target: t, imp: i, run: i.Run}
+		p.plan, err = importstate.Decode(open)
+		if err != nil {
+			return err
+		}
+		leader, err := findLeader(ctx, t)
+		if err != nil {
+			return err
+		}
+		p.isLeader = leader == t.Host.Name
+		err = do(p, ctx)
+		p.run.revision = p.plan.Revision()
+		return err
+	}
+}
+
+// findLeader also works on a member whose own Patroni is down.
+func findLeader(ctx context.Context, t *runner.Target) (string, error) {
+	for _, peer := range append([]runner.Peer{t.Host}, t.Group("postgres")...) {
+		if slices.Contains(t.LeftOut, peer.Name) {
+			continue
+		}
+		if c, _ := rest.Of(peer).Cluster(ctx, t); c.Leader() != "" && !slices.Contains(t.LeftOut, c.Leader()) {
+			return c.Leader(), nil
+		}
+	}
+	return "", runner.Refusing("%s has no leader that this run can reach", t.Cluster).
+		Next("run this again once the cluster has a leader").Next("to check for one, run `pgrun status`")
+}
+
+var errLeaderChanged = errors.New("the leader has changed during this run: run it again")
+
+func onLeader(do partStep) partStep {
+	return func(p *part, ctx context.Context) error {
+		if !p.isLeader {
+			return nil
+		}
+		return do(p, ctx)
+	}
+}
+
+// unlessCheck is for the plays after the one that shows the plan. Each reads the procedure state again, and goes on
+// only if that is still the one which the plan was made for.
+func unlessCheck(do partStep) partStep {
+	return func(p *part, ctx context.Context) error {
+		if p.Check {
+			return nil
+		}
+		if p.run.isReviewed && p.plan.Revision() != p.run.revision {
+			return runner.Refusing("another run has changed the import of %s since this run made its plan", p.Cluster).
+				Next("to see the state of the import, run `pgrun status`").Next("run this again if it is still needed")
+		}
+		return do(p, ctx)
+	}
+}
+
+// isIn reports whether an import is open, and in one of the phases.
+func (p *part) isIn(phases ...importstate.Phase) bool {
+	return p.plan != nil && slices.Contains(phases, p.plan.Phase)
+}
+
+func ignoring(value string) override.Option { return override.Option{Variable: "ignore", Value: value} }
+
+func (p *part) ignores(value string) bool { return ignoring(value).IsGiven(p.Observer) }
+
+// savePlan stores the plan as a step. It fails if another run has changed the state.
+func (p *part) savePlan(ctx context.Context) error { return p.enterPhase(ctx, p.plan.Phase) }
+
+func (p *part) enterPhase(ctx context.Context, phase importstate.Phase) error {
+	return p.Ensure(ctx, procedure.SaveState("procedure state: "+string(phase),
+		func(ctx context.Context, h modules.Host) error { return p.plan.Enter(ctx, h, p.Observer, phase) }))
+}

@@ -1,0 +1,302 @@
+package imports
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/job"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/patroni/probe"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+const (
+	copyUnit = "pgrun-import"
+	// The unit and the steps of a run each have a directory for the files of the helper command.
+	copyDir = "/run/" + copyUnit
+	stepDir = copyDir + "-step"
+)
+
+// direction is which way the rows of an operation go.
+type direction bool
+
+const (
+	forward  direction = false
+	backward direction = true
+)
+
+func (p *part) newRequest(operation importer.Operation, way direction) importer.Request {
+	section := runner.Section[*postgres.Role](p.View)
+	r := importer.Request{
+		Operation: operation, IsBack: way == backward, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut,
+		Excluded: p.plan.Excluded,
+		ID:       p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
+		HasRollback: p.plan.HasRollback && !p.plan.IsForced, Keyless: cmp.Or(p.Given["keyless"], p.plan.Keyless),
+		Recopies: p.Given["recopy"] == "true", IgnoresSchema: p.ignores(ignoreSchema), IgnoresSource: p.ignores(ignoreSource),
+		Bin: member.Server(p.View).Bin, Major: member.Major(p.View), IgnoresRights: p.ignores(ignoreRights),
+		Local: importer.Source{Hosts: []string{"/var/run/postgresql"}, Ports: []string{strconv.Itoa(section.Port)},
+			User: postgres.Superuser, SSLMode: "disable"},
+		Members:         importer.Source{User: importer.Forward, SSLMode: "prefer"},
+		MembersPassword: probe.Password(p.imp.SuperuserPassword, "import "+p.plan.ID).Reveal(),
+	}
+	r.IgnoresChecksums, r.WasDrained = p.ignores(importer.IgnoreChecksums), !p.plan.IsForced
+	r.Inventory = describeInventory(p.View)
+	p.Hide(r.MembersPassword)
+	for peer := range p.Each("postgres") {
+		published, _ := rest.PublishedBy(peer)
+		r.Members.Hosts = append(r.Members.Hosts, peer.Address.String())
+		r.Members.Ports = append(r.Members.Ports, strconv.Itoa(published.PostgresPort))
+	}
+	if r.Source.User == postgres.Superuser {
+		r.SourcePassword = p.imp.SuperuserPassword.Reveal()
+	}
+	for _, role := range section.Roles {
+		if role.Password.Reveal() != "" {
+			r.HasPassword = append(r.HasPassword, role.Name)
+		}
+		if role.Name == r.Source.User {
+			r.SourcePassword = role.Password.Reveal()
+		}
+	}
+	return r
+}
+
+// inspect runs an operation that changes nothing.
+//
+// Bounded: it reads catalogs only, and waits for no lock for more than a minute.
+func (p *part) inspect(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
+	input, err := json.Marshal(request)
+	if err != nil {
+		return reply, err
+	}
+	result, err := p.Query(ctx, modules.Command{Argv: program.ArgvNow(ctx, p, importer.Inspect()), Stdin: input,
+		User: postgres.Superuser, Deadline: time.Hour})
+	if err != nil {
+		return reply, err
+	}
+	err = json.Unmarshal(result.Stdout, &reply)
+	return reply, err
+}
+
+// judge shows a reply's warnings, and returns all its obstacles as one refusal.
+func (p *part) judge(reply importer.Reply) error {
+	for _, warning := range reply.Warnings {
+		if !slices.Contains(p.run.warned, warning) {
+			p.Warn("%s", warning)
+			p.run.warned = append(p.run.warned, warning)
+		}
+	}
+	var risks override.Risks
+	var open []importer.Obstacle
+	for _, o := range reply.Obstacles {
+		if o.Ignore != "" {
+			risks.Add(p.Observer, ignoring(o.Ignore), runner.Refusing("%s", o.What).Next("%s", o.Cure))
+		}
+		if o.Ignore == "" || !p.ignores(o.Ignore) {
+			open = append(open, o)
+		}
+	}
+	err := risks.Settle(p.Target)
+	if slices.ContainsFunc(open, func(o importer.Obstacle) bool { return o.Ignore == "" }) {
+		err = listObstacles(open)
+	}
+	if reply.Failure != "" {
+		return errors.Join(err, errors.New(reply.Failure))
+	}
+	return err
+}
+
+// listObstacles gives each obstacle the number of its cure.
+func listObstacles(all []importer.Obstacle) error {
+	var lines, cures []string
+	for _, o := range all {
+		if !slices.Contains(cures, o.Cure) {
+			cures = append(cures, o.Cure)
+		}
+		if slices.ContainsFunc(all, func(other importer.Obstacle) bool { return other.Cure != o.Cure }) {
+			o.What = fmt.Sprintf("(%d) %s", slices.Index(cures, o.Cure)+1, o.What)
+		}
+		lines = append(lines, o.What)
+	}
+	return &runner.Refusal{What: errors.New(strings.Join(lines, "\n")), Steps: cures}
+}
+
+// announce is judge for a check, whose notes are the plan.
+func (p *part) announce(reply importer.Reply) error {
+	if err := p.judge(reply); err != nil {
+		return err
+	}
+	for _, note := range reply.Notes {
+		p.Plan(0, "%s", note)
+	}
+	return nil
+}
+
+func writeRequest(ctx context.Context, h modules.Host, dir string, request importer.Request) error {
+	text, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	own := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o700}
+	if err := h.MakeDir(ctx, dir, own); err != nil {
+		return err
+	}
+	own.Mode = 0o600
+	for _, file := range []modules.Content{ // the last operation's outcome must not count
+		{Path: dir + importer.ReplyFile}, {Path: dir + importer.ProgressFile}, {Path: dir + importer.RequestFile, Data: text},
+	} {
+		file.Attributes = own
+		if err := h.WriteFile(ctx, file); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readResult[T importer.Reply | importer.Stall | gauge.Reading](ctx context.Context, r modules.Reader, file string,
+) (T, error) {
+	var value T
+	text, err := r.ReadFile(ctx, file, 0)
+	if err != nil {
+		return value, err
+	}
+	err = json.Unmarshal(text, &value)
+	return value, err
+}
+
+// execute runs an operation within a step.
+//
+// Gauge: the operation's own.
+func (p *part) execute(ctx context.Context, h modules.Host, request importer.Request) (importer.Reply, error) {
+	request.MaxOutage, request.Barred = p.MaxOutage.Max, p.run.barred
+	if err := writeRequest(ctx, h, stepDir, request); err != nil {
+		return importer.Reply{}, err
+	}
+	read := func(ctx context.Context) (gauge.Reading, error) {
+		reading, _ := readResult[gauge.Reading](ctx, h, stepDir+importer.ProgressFile) // there may be none yet
+		reading.What = cmp.Or(reading.What, "import: "+string(request.Operation))
+		return reading, nil
+	}
+	err := gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
+		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, importer.Work(), stepDir),
+			User: postgres.Superuser, Deadline: gauge.Deadline})
+		return err
+	})
+	if err != nil {
+		return importer.Reply{}, err
+	}
+	return readResult[importer.Reply](ctx, h, stepDir+importer.ReplyFile)
+}
+
+// operate is like execute, and reports the outcome.
+func (p *part) operate(ctx context.Context, h modules.Host, operation importer.Operation, way direction) error {
+	reply, err := p.execute(ctx, h, p.newRequest(operation, way))
+	if err != nil {
+		return err
+	}
+	if operation == importer.Drain {
+		p.run.barred = reply.Barred
+	}
+	if operation == importer.Unsubscribe && way == backward && reply.Failure != "" {
+		return modules.Hint(p.conclude(ctx, reply), "if the source is gone for good, add -e ignore=source")
+	}
+	return p.conclude(ctx, reply)
+}
+
+// conclude is judge for work, whose notes are the report.
+func (p *part) conclude(ctx context.Context, reply importer.Reply) error {
+	if reply.FailingDatabase != "" {
+		reply.Failure += explainFailing(ctx, p.Observer, reply.FailingDatabase)
+	}
+	for _, note := range reply.Notes {
+		p.Report(note, 0)
+	}
+	return p.judge(reply)
+}
+
+// perform runs an operation as a step whose name is its label.
+func (p *part) perform(ctx context.Context, imperative string, operation importer.Operation, way direction) error {
+	return p.performAs(ctx, imperative, procedure.ParseLabel(imperative), operation, way)
+}
+
+func (p *part) performAs(
+	ctx context.Context, name string, label modules.Label, operation importer.Operation, way direction,
+) error {
+	isOnSource := operation == importer.Unsubscribe && way == backward || operation == importer.Unpublish && way == forward
+	if isOnSource && p.ignores(ignoreSource) {
+		p.Skip(ctx, name, "the source is ignored")
+		return nil
+	}
+	return p.Ensure(ctx, procedure.Step(name, label, func(ctx context.Context, h modules.Host) error {
+		return p.operate(ctx, h, operation, way)
+	}))
+}
+
+// runCopy runs the operation Copy as a job. It first lets one end that an earlier run has started.
+//
+// Gauge: the job's.
+func (p *part) runCopy(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
+	copying := job.Job{
+		Unit: copyUnit, Name: "the copy is complete and verified", What: "the copy",
+		Advice: "the same command joins it; to stop it before a switchover, run `pgrun import-undo.yml`",
+		Command: append([]string{"systemd-run", "--no-block", "--quiet", "--collect", "--unit=" + copyUnit,
+			"--description=pgrun imports databases", "--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser,
+			"--property=Type=oneshot"}, program.ArgvNow(ctx, p, importer.Work(), copyDir)...),
+		Gauge: func(ctx context.Context, r modules.Reader) (gauge.Reading, error) {
+			return readResult[gauge.Reading](ctx, r, copyDir+importer.ProgressFile)
+		},
+		HasIdleIO: true,
+		Outcome: func(ctx context.Context, r modules.Reader, end job.End) (err error) {
+			if reply, err = readResult[importer.Reply](ctx, r, copyDir+importer.ReplyFile); err != nil {
+				return fmt.Errorf("the copy has ended without a result: %s", strings.Join(end.Log, "; "))
+			}
+			return nil
+		},
+	}
+	isRunning, err := copying.IsRunning(ctx, p)
+	if err != nil {
+		return reply, err
+	}
+	if isRunning {
+		if err := copying.Follow(ctx, p.Target); err != nil {
+			return reply, err
+		}
+	}
+	// An earlier job's warnings would be lost, since its work is not repeated.
+	earlier, _ := readResult[importer.Reply](ctx, p, copyDir+importer.ReplyFile)
+	start := modules.Change{Summary: "rows are missing", Waits: !p.run.hasWork, Label: modules.VerbStart.Of("the copy"),
+		Apply: func(ctx context.Context, h modules.Host) error {
+			if err := writeRequest(ctx, h, copyDir, request); err != nil {
+				return err
+			}
+			return copying.Start(ctx, h)
+		}}
+	if start.Waits {
+		start.Summary, start.Label = "it only verifies", modules.VerbWait.Of("for the verification to start")
+	}
+	if err := p.Ensure(ctx, modules.Always("start the copy", start)); err != nil {
+		return reply, err
+	}
+	if err := copying.Follow(ctx, p.Target); err != nil {
+		return reply, err
+	}
+	if !request.IsCopied && earlier.ID == request.ID {
+		reply.Warnings = append(earlier.Warnings, reply.Warnings...)
+	}
+	return reply, p.conclude(ctx, reply)
+}

@@ -1,0 +1,203 @@
+package imports
+
+import (
+	"context"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// checkUndo is the first play of import-undo.yml.
+func (p *part) checkUndo(ctx context.Context) error {
+	if p.ignores(ignoreSource) && p.isIn(importstate.Opening, importstate.Switched, importstate.Returning) {
+		return runner.Refusing("clients cannot go back to a source that is ignored").Next("leave out -e ignore=source").
+			Next("or, to stay with %s, run `pgrun import-switchover.yml -e ignore=source`", p.Cluster)
+	}
+	if err := p.settleInterrupted(ctx); err != nil {
+		return err
+	}
+	p.run.isReviewed = true
+	switch {
+	case p.plan == nil:
+		p.Warn("no import is open in %s, so nothing is rolled back", p.Cluster)
+		return nil
+	case p.isIn(importstate.Finishing):
+		return p.plan.Refuse("reverse replication has ended, so there is no rollback")
+	case p.isIn(importstate.Switched):
+		if err := p.reviewReturn(ctx); err != nil {
+			return err
+		}
+	case !p.canAbandon():
+		return nil
+	case p.ignores(ignoreSource):
+		p.Plan(0, "%s is not contacted; %s keeps its copy, and is closed to clients", p.plan.Source, p.Cluster)
+		return procedure.WouldChange(ctx, p.Target, "the rollback")
+	}
+	p.Plan(0, "pgrun's slots and objects are dropped on %s; %s keeps its copy, and is closed to clients", p.plan.Source,
+		p.Cluster)
+	return procedure.WouldChange(ctx, p.Target, "the rollback")
+}
+
+// canAbandon reports whether a rollback has work to do, but no rows to bring back.
+func (p *part) canAbandon() bool {
+	if p.ignores(ignoreSource) {
+		return p.isIn(importstate.Following, importstate.Undoing, importstate.Switching)
+	}
+	return p.isIn(importstate.Following, importstate.Undoing) || p.isIn(importstate.Undone) && p.plan.HasLeftovers
+}
+
+func (p *part) reviewReturn(ctx context.Context) error {
+	isLost, err := p.checkLostSwitch(ctx, ignoreRows)
+	if err != nil {
+		return err
+	}
+	if p.plan.HasRollback && !p.plan.IsForced && !p.ignores(ignoreRows) {
+		_, err := p.reviewHandover(ctx, backward, p.Cluster, p.plan.Source.String())
+		return err
+	}
+	var risks override.Risks
+	risks.Add(p.Observer, ignoring(ignoreRows), runner.Refusing("there is no reverse replication to the source").
+		Because("the rollback loses what was written since the switchover, and leaves the source's sequences behind").
+		Next("to stay with %s, run `pgrun import-switchover.yml -e finish=true`", p.Cluster))
+	if err := risks.Settle(p.Target); err != nil {
+		return err
+	}
+	outage := baseOutage
+	if isLost { // clients cannot write on either side
+		outage = 0
+	}
+	return p.planOutage(outage, "%s is closed to clients, and %s is opened as it is", p.Cluster, p.plan.Source)
+}
+
+// undoImport gives the clients back to the source. A former leader may still run a copy.
+func (p *part) undoImport(ctx context.Context) error {
+	if !p.isIn(importstate.Switched) && !p.canAbandon() {
+		return nil
+	}
+	if err := p.stopCopy(ctx); err != nil {
+		return err
+	}
+	switch {
+	case !p.isLeader:
+		return nil
+	case !p.run.isReviewed:
+		return errLeaderChanged
+	}
+	if err := p.savePlan(ctx); err != nil { // no other run has changed the phase
+		return err
+	}
+	if !p.isIn(importstate.Switched) || p.ignores(ignoreRows) {
+		return p.handOver(ctx, "the source accepts writes", modules.Verb("open").
+			Of("the source to clients"), handover.abandon)
+	}
+	if err := p.removeForward(ctx); err != nil {
+		return err
+	}
+	if err := p.prepareHandover(ctx, backward); err != nil {
+		return err
+	}
+	return p.handOver(ctx, "bar the new cluster, and open the source",
+		modules.Verb("switch").Of("clients back to the source"), handover.switchBack)
+}
+
+// cleanUp runs once clients write again.
+func (p *part) cleanUp(ctx context.Context) error {
+	if !p.run.isReviewed {
+		return errLeaderChanged
+	}
+	if !p.run.barred.IsZero() {
+		p.Report("the clients have moved, with all rows", time.Since(p.run.barred))
+	}
+	switch {
+	case p.isIn(importstate.Switched) && p.plan.IsForced:
+		if err := p.removeBoth(ctx); err != nil {
+			return err
+		}
+	case p.isIn(importstate.Switched) && !p.plan.IsClean:
+		if err := p.removeForward(ctx); err != nil {
+			return err
+		}
+	case p.isIn(importstate.Undoing):
+		if err := p.removeAll(ctx); err != nil {
+			return err
+		}
+		if err := p.enterPhase(ctx, importstate.Undone); err != nil {
+			return err
+		}
+	default:
+		return nil
+	}
+	p.Report(p.plan.Describe(), 0)
+	return nil
+}
+
+// removeForward ends the replication into this cluster.
+func (p *part) removeForward(ctx context.Context) error {
+	if p.plan.IsClean && (!p.plan.HasLeftovers || p.ignores(ignoreSource)) {
+		return nil
+	}
+	if err := p.perform(ctx, "drop the subscriptions", importer.Unsubscribe, forward); err != nil {
+		return err
+	}
+	if !p.ignores(ignoreSource) {
+		if err := releaseSourceSlots(ctx, p.Target, p.plan); err != nil {
+			return err
+		}
+	}
+	if err := p.perform(ctx, "drop the source's slots and publications", importer.Unpublish, forward); err != nil {
+		return err
+	}
+	p.plan.IsClean, p.plan.HasLeftovers = true, p.ignores(ignoreSource)
+	return p.savePlan(ctx)
+}
+
+// removeRollback ends the replication back.
+func (p *part) removeRollback(ctx context.Context) error {
+	if !p.plan.HasRollback {
+		return nil
+	}
+	if err := p.perform(ctx, "drop the source's subscriptions", importer.Unsubscribe, backward); err != nil {
+		return err
+	}
+	if err := releaseOwnSlots(ctx, p.Target, p.imp.Work, p.plan); err != nil {
+		return err
+	}
+	if err := p.perform(ctx, "drop the slots and publications", importer.Unpublish, backward); err != nil {
+		return err
+	}
+	p.plan.HasRollback = false
+	return p.savePlan(ctx)
+}
+
+func (p *part) removeBoth(ctx context.Context) error {
+	if err := p.removeForward(ctx); err != nil {
+		return err
+	}
+	return p.removeRollback(ctx)
+}
+
+func (p *part) removeAll(ctx context.Context) error {
+	if p.ignores(ignoreSource) {
+		cure := "`pgrun import-undo.yml` drops them"
+		if p.isIn(importstate.Finishing) {
+			cure = "keep clients away from it, and drop its slots pgrun_import_*, which keep WAL"
+		}
+		p.plan.HasLeftovers = true
+		p.Warn("accepted by -e ignore=source: %s keeps pgrun's slots and objects. Should it come back, %s", p.plan.Source,
+			cure)
+	}
+	if p.plan.IsClean { // a failover may have brought them back
+		if err := p.perform(ctx, "drop the subscriptions", importer.Unsubscribe, forward); err != nil {
+			return err
+		}
+	}
+	if err := p.removeBoth(ctx); err != nil {
+		return err
+	}
+	return p.perform(ctx, "drop pgrun's other objects", importer.Remove, forward)
+}

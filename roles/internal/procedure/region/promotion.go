@@ -1,0 +1,167 @@
+package region
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// replayTimeout is how long the replay of the last WAL may stand still. No cluster accepts writes meanwhile.
+const replayTimeout = 30 * time.Second
+
+// promoteStandby promotes the standby cluster, if it has all WAL.
+func (j *job) promoteStandby(ctx context.Context) error {
+	if !j.isTakingOver() {
+		return j.disconnectClients(ctx)
+	}
+	isLeader, err := j.holdsLock(ctx)
+	if err != nil {
+		return err
+	}
+	if !isLeader {
+		return nil
+	}
+	var source rest.Region
+	decide := func(ctx context.Context, h modules.Host) error {
+		var failure error
+		if source, failure = j.awaitLastWAL(ctx, h); failure == nil {
+			failure = j.recordFinalState(ctx, h)
+		}
+		if failure == nil {
+			return j.commitPromotion(ctx, h, source.Epoch)
+		}
+		if source.Stopped != "" {
+			if err := j.kit().PatchConfig(ctx, h,
+				recordPatch(j.View, settings.Map{"declined": source.Stopped})); err != nil {
+				return err
+			}
+		}
+		return j.recordFailure(ctx, h, failure)
+	}
+	if j.needsSwitch() {
+		// The step also succeeds if it declines the promotion.
+		name := "promotion, after the last WAL of " + partnerName(j.View)
+		if err := j.Ensure(ctx, procedure.Step(name, modules.Verb("decide").Of("on the "+name), decide)); err != nil {
+			return err
+		}
+		if j.plan.Failure != "" {
+			return nil
+		}
+	}
+	if err := j.Ensure(ctx, j.region.WakeSelfWhileWaiting(j.View, j.untilWritable())); err != nil {
+		return member.Logs(j.View).WithQuote(ctx, j, err)
+	}
+	j.region.Run.promoted, j.region.Run.source = true, source
+	return j.finishPromotion(ctx)
+}
+
+// reportSwitchover reports the result of the switchover. Call it after the load balancers have opened their ports.
+func (j *job) reportSwitchover(ctx context.Context) error {
+	if !j.region.Run.promoted {
+		return nil
+	}
+	if err := j.Ensure(ctx, j.measureOutage(j.region.Run.source)); err != nil {
+		return err
+	}
+	return j.awaitSubscriptions(ctx)
+}
+
+// commitPromotion tells Patroni to promote this standby cluster and to add a replication slot for the former source.
+// The promotion cannot be undone.
+func (j *job) commitPromotion(ctx context.Context, h modules.Host, epoch int64) error {
+	promoted := settings.Map{"promoted": time.Now().Unix(), "epoch": max(epoch, j.side.Own.Epoch)}
+	patch := settings.Map{standbyKey: nil}.With(partnerSlotPatch(j.View)).With(recordPatch(j.View, promoted))
+	return j.kit().PatchConfig(ctx, h, patch)
+}
+
+// awaitLastWAL waits until this server has replayed the source's shutdown checkpoint, and returns the source's record.
+//
+// Gauge: the WAL that is left to replay.
+func (j *job) awaitLastWAL(ctx context.Context, h modules.Host) (source rest.Region, err error) {
+	if _, replay := Foreign(j.View); replay {
+		return source, j.awaitForeignShutdown(ctx, h)
+	}
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		if source.Stopped == "" {
+			all := rest.OtherSide(ctx, r, j.View)
+			reply, stopped := all.Find(func(t rest.Told) bool { return t.Side.Standby() && t.Side.Own.Stopped != "" })
+			if !stopped || !all.Standby() {
+				return "the source has not recorded its shutdown", nil
+			}
+			source = reply.Side.Own.Region
+		}
+		if source.Stopped == j.side.Own.Declined {
+			return "", modules.Hopeless(errors.New("an earlier run did not receive the last WAL in time"))
+		}
+		replay, err := readReplay(ctx, r, j.View)
+		if err != nil {
+			return "", err
+		}
+		if past := replay.Replayed - parsePosition(source.Stopped); past <= 0 || past > maxCheckpointBytes {
+			replay.reportLastWAL(ctx, parsePosition(source.Stopped))
+			return fmt.Sprintf("the source stopped at %s, but replay is at %s", source.Stopped, formatLSN(replay.Replayed)), nil
+		}
+		return "", nil
+	}
+	lastWAL := "the last WAL of " + partnerName(j.View)
+	err = modules.Wait(ctx, h, modules.Until{Name: lastWAL, For: lastWAL, Met: met, Every: fastPoll,
+		Deadline: replayTimeout, Failed: j.kit().ReportServer().AsFailed()})
+	return source, err
+}
+
+// maxCheckpointBytes exceeds the size of a checkpoint record, even one that spans a page header.
+const maxCheckpointBytes = 200
+
+// parsePosition parses a WAL location. For invalid input it returns 0, which matches no replay position.
+func parsePosition(text string) int64 {
+	location, _ := wal.ParseLSN(text)
+	return int64(location)
+}
+
+func formatLSN(position int64) string { return wal.LSN(position).String() }
+
+func (j *job) untilWritable() modules.Until {
+	wait := j.kit().Among(j.Host).UntilLeader(j.Cluster+" accepts writes", patronikit.IsPrimary)
+	wait.Every = fastPoll
+	return wait
+}
+
+// measureOutage reports the time from the source's shutdown until a write has succeeded through every load balancer.
+func (j *job) measureOutage(source rest.Region) modules.Module {
+	return procedure.Do("measure the write outage", func(ctx context.Context, h modules.Host) error {
+		done := fmt.Sprintf("switched over from %s to %s, with all WAL", partnerName(j.View), j.Cluster)
+		if source.StoppedMS == 0 { // the operator or an earlier run stopped the source
+			j.Report(done, 0)
+			return nil
+		}
+		if err := j.region.probeWrite(ctx, h, j.Target); err != nil {
+			j.Warn("%s, but %v", done, err)
+			return nil
+		}
+		j.Report(done, time.Since(time.UnixMilli(source.StoppedMS)))
+		return nil
+	})
+}
+
+// probeWrite waits until a write has succeeded through every load balancer.
+func (g Region) probeWrite(ctx context.Context, h modules.Host, t *runner.Target) error {
+	through := g.Probe(t).Everywhere(runner.HoldLimit, func(failed []string) error {
+		return errors.New(strings.Join(failed, "; "))
+	})
+	change, err := through.Check(ctx, h)
+	if err != nil {
+		return err
+	}
+	return change.Apply(ctx, h)
+}

@@ -1,0 +1,302 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/host/diskfree"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/status/observe"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// refuseMount refuses a data directory that is a mount point, since it cannot be renamed.
+func (j *job) refuseMount(ctx context.Context) error {
+	disk, err := postgres.MountedAt(ctx, j, j.server.Data)
+	if err != nil || disk == "" {
+		return err
+	}
+	return runner.Refusing("a disk is mounted at %s itself, so the data cannot be moved aside", j.server.Data).
+		Next("mount the disk at a parent directory, or use `pgbackrest restore` by hand")
+}
+
+// checkExternalDirs refuses WAL and tablespace directories that cannot be created or renamed.
+func (j *job) checkExternalDirs(ctx context.Context) error {
+	dirs, err := j.externalDirs(ctx, j, j.server.Data)
+	if err != nil {
+		return err
+	}
+	spaces, err := repo.Tablespaces(ctx, j, j.repoClient(), j.from)
+	if err != nil {
+		return err
+	}
+	for _, s := range spaces {
+		if _, err := j.Lstat(ctx, s.Location); errors.Is(err, fs.ErrNotExist) && j.source == "" {
+			j.Warn("the backup has a tablespace in %[1]s, but %[2]s has no such directory and needs it to run as a replica. "+
+				"To create the directory, run `install -d -o postgres -g postgres -m 0700 %[1]s` on %[2]s", s.Location, j.Host.Name)
+		}
+		dirs = append(dirs, s.Location)
+	}
+	for _, dir := range dirs {
+		why, err := j.whyNotReplaceable(ctx, dir)
+		if err != nil {
+			return err
+		}
+		if why != "" {
+			return runner.Refusing("%s on %s cannot be restored", dir, j.Host.Name).Because("%s", why).
+				Next("correct the directory, and run this again").Next("or use `pgbackrest restore` by hand, with --tablespace-map")
+		}
+	}
+	return nil
+}
+
+// whyNotReplaceable returns why a directory outside the data directory cannot be replaced, or "" if it can.
+func (j *job) whyNotReplaceable(ctx context.Context, dir string) (string, error) {
+	if strings.HasPrefix(dir, j.server.Data+"/") {
+		return "it is inside the data directory", nil
+	}
+	if why, err := modules.Unmounted(ctx, j, dir); err != nil || why != "" {
+		return why, err
+	}
+	if why, err := postgres.Immovable(ctx, j, dir); err != nil || why != "" {
+		return why, err
+	}
+	// The path is untrusted: root moves and creates these directories, but postgres can change the links that point to
+	// them.
+	owner, err := modules.SomebodyElses(ctx, j, dir, postgres.Superuser)
+	if err != nil || owner != "" {
+		return "it belongs to " + owner, err
+	}
+	if stat, err := modules.Lookup(ctx, j, dir); err != nil || stat != nil && stat.Owner == postgres.Superuser {
+		return "", err
+	}
+	return modules.SystemFolder(dir), nil
+}
+
+// refuseDeletion refuses to delete the replicas' data while there is no leader, since a replica may have the newest
+// data.
+func (j *job) refuseDeletion(ctx context.Context) error {
+	if j.Given["keep"] != "leader" || j.plan != nil || Leader(ctx, j, j.View) != "" {
+		return nil
+	}
+	return runner.Refusing("-e keep=leader cannot be used while there is no leader").
+		Because("any replica may have the newest data, and -e keep=leader would delete that data").
+		Next("omit -e keep=leader, and make room or attach bigger disks")
+}
+
+// refuseFull refuses if a disk has no room for both the old and the restored data.
+func (j *job) refuseFull(ctx context.Context) error {
+	if j.plan != nil {
+		return nil // an earlier run has already put its copy on the disk
+	}
+	err := j.checkRoom(ctx)
+	full, isFull := errors.AsType[*runner.Refusal](err)
+	if !isFull {
+		return err
+	}
+	const advice = "make room, or attach a bigger disk"
+	switch host, err := j.restoringHost(ctx); {
+	case err != nil:
+		return err
+	case host == j.Host.Name:
+		return full.Next(advice)
+	case j.Given["keep"] == "leader":
+		return nil
+	}
+	return full.Next(advice).Next("or, to delete the replicas' old data, add -e keep=leader")
+}
+
+// checkRoom returns a refusal without advice for the first disk that is too small.
+func (j *job) checkRoom(ctx context.Context) error {
+	parent := path.Dir(j.server.Data)
+	if stat, err := modules.Lookup(ctx, j, parent); stat == nil {
+		return err
+	}
+	disks, err := j.spaceNeeded(ctx, parent)
+	if err != nil {
+		return err
+	}
+	for _, d := range disks {
+		free, err := freeBytesAt(ctx, j, d.dir)
+		if err != nil {
+			return err
+		}
+		if need := d.bytes + d.bytes/10 + 1<<30; free < need {
+			return runner.Refusing("%s has too little disk space for the restore", j.Host.Name).
+				Because("%s on %s needs %s for the restored data next to the old data, but only %s are free", d.dir, j.Host.Name,
+					repo.Size(need), repo.Size(free))
+		}
+	}
+	return nil
+}
+
+func isDiskFull(err error) bool {
+	exit, hasExited := errors.AsType[*modules.ExitError](err)
+	return hasExited && strings.Contains(exit.Stderr, "No space left on device") || errors.Is(err, syscall.ENOSPC)
+}
+
+func (j *job) explainFullDisk(err error) error {
+	return modules.Hint(fmt.Errorf("a disk of %s is full: %w", j.Host.Name, err), "make room now, since the running "+
+		"server may need it too; then run this again, which keeps the files in %s", j.restoredDir())
+}
+
+// diskUsage is how much a restore writes to one file system, identified by a directory on it.
+type diskUsage struct {
+	dir, device string
+	bytes       int64
+}
+
+// spaceNeeded splits the backup's size across the disks, with the data directory's disk first. Each disk also needs
+// room for WAL or growth.
+func (j *job) spaceNeeded(ctx context.Context, parent string) ([]diskUsage, error) {
+	disks := []diskUsage{{dir: parent, bytes: j.from.Info.Size}}
+	sizes, err := j.tablespaceSizes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if j.wal != "" {
+		sizes[j.wal] = 0
+	}
+	if len(sizes) == 0 {
+		return disks, nil
+	}
+	if disks[0], err = diskAt(ctx, j, parent); err != nil {
+		return nil, err
+	}
+	disks[0].bytes = j.from.Info.Size
+	for _, dir := range slices.Sorted(maps.Keys(sizes)) {
+		on, err := diskAt(ctx, j, dir)
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(disks, func(d diskUsage) bool { return d.device == on.device })
+		if i < 0 {
+			i, disks = len(disks), append(disks, on)
+		}
+		disks[0].bytes -= sizes[dir]
+		disks[i].bytes += sizes[dir]
+	}
+	return disks, nil
+}
+
+// tablespaceSizes estimates the bytes in each tablespace of the backup, by directory. pgBackRest does not report them,
+// so it uses the current sizes. Without a running server, it assumes that the data directory and all tablespaces are
+// equally large.
+func (j *job) tablespaceSizes(ctx context.Context) (map[string]int64, error) {
+	spaces, err := repo.Tablespaces(ctx, j, j.repoClient(), j.from)
+	sizes, now := map[string]int64{}, map[string]int64{}
+	if err != nil || len(spaces) == 0 {
+		return sizes, err
+	}
+	const query = `SELECT pg_catalog.json_object_agg(pg_catalog.pg_tablespace_location(oid),
+  pg_catalog.pg_tablespace_size(oid)) FROM pg_catalog.pg_tablespace;`
+	_ = j.server.Query(ctx, j, "postgres", query, nil, &now) // the server may be down
+	left := j.from.Info.Size
+	for _, s := range spaces {
+		size, known := now[s.Location]
+		if !known {
+			size = j.from.Info.Size / int64(len(spaces)+1)
+		}
+		sizes[s.Location] = min(size, left)
+		left -= sizes[s.Location]
+	}
+	return sizes, nil
+}
+
+// diskAt returns the file system that holds, or will hold, a directory.
+func diskAt(ctx context.Context, r modules.Reader, dir string) (diskUsage, error) {
+	for ; dir != "/"; dir = path.Dir(dir) {
+		if _, err := r.Lstat(ctx, dir); err == nil {
+			break
+		}
+	}
+	result, err := r.Query(ctx, modules.Command{Argv: []string{"stat", "--dereference", "--format=%d", dir}})
+	if err != nil {
+		return diskUsage{}, err
+	}
+	return diskUsage{dir: dir, device: strings.TrimSpace(string(result.Stdout))}, nil
+}
+
+// freeBytesAt returns the free space on the disk that holds a directory.
+func freeBytesAt(ctx context.Context, r modules.Reader, dir string) (int64, error) {
+	df := diskfree.Of(dir, diskfree.Free)
+	result, err := r.Query(ctx, modules.Command{Argv: df.Argv()})
+	if err != nil {
+		return 0, err
+	}
+	disks, err := df.Parse(string(result.Stdout))
+	if err != nil {
+		return 0, err
+	}
+	return disks[0].Free, nil
+}
+
+// maxOldDataAge is the age at which the old data that a restore moved aside has probably been forgotten.
+const maxOldDataAge = 7 * 24 * time.Hour
+
+// Leftovers reports directories that restores have left on this host and that take up disk space.
+func Leftovers(ctx context.Context, o *runner.Observer) (faults []string, err error) {
+	findings, err := FindLeftovers(ctx, o)
+	return observe.ListTexts(findings), err
+}
+
+// FindLeftovers is Leftovers for the status.
+func FindLeftovers(ctx context.Context, o *runner.Observer) (faults []runner.Finding, err error) {
+	pg, major := runner.Section[*postgres.Role](o.View), runner.Section[*cluster.Role](o.View).PostgresVersion
+	paths := pg.Paths(major, o.Cluster)
+	used, err := postgres.TablespacesOf(ctx, o, paths.Data)
+	if err != nil {
+		return nil, err
+	}
+	dirs := slices.Concat([]string{paths.Data, paths.WAL}, pg.Locations(), used)
+	slices.Sort(dirs)
+	for _, dir := range slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool { return dir == "" }) {
+		found, err := leftoversOf(ctx, o, dir)
+		if err != nil {
+			return nil, err
+		}
+		faults = append(faults, found...)
+	}
+	return faults, nil
+}
+
+func leftoversOf(ctx context.Context, o *runner.Observer, data string) (faults []runner.Finding, err error) {
+	names, err := o.ReadDir(ctx, path.Dir(data))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		began, former := strings.CutPrefix(name, path.Base(data)+".before-")
+		at, err := time.Parse("20060102-150405", began)
+		dir := path.Join(path.Dir(data), name)
+		f := runner.Finding{Code: fault.RestoreLeftover, Object: dir}
+		switch {
+		case former && err == nil && time.Since(at) > maxOldDataAge:
+			faults = append(faults, f.Cure("the old data from before a restore still takes up disk space",
+				advice.Say("delete the directory when it is no longer needed")).
+				Explain("The directory %s has the data from before the restore of %s.", dir, at.Format(time.DateOnly)))
+		// If etcd is unreachable, a restore may still need this directory.
+		case dir == data+".restored" && restorestate.Look(ctx, o.Get, o.View) == nil:
+			faults = append(faults, f.Cure(dir+" is left over from an abandoned restore",
+				advice.Say("to delete the directory, ").Run("restore-undo.yml")))
+		}
+	}
+	return faults, nil
+}

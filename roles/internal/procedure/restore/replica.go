@@ -1,0 +1,392 @@
+package restore
+
+// A replica restores the same backup next to its data while the restoring host does. Each server on that copy has a
+// target at which it shuts down, so it never begins a timeline. When the restored leader serves, the copy replays the
+// first record of the new timeline, which PostgreSQL refuses for data that is not in its history. Only then does it
+// replace the replica's data. A copy that fails is deleted, and Patroni creates the replica.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
+	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	jobs "github.com/pgrun/pgrun/roles/internal/job"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+)
+
+const (
+	// replicaMarker names the restore and the backup that the other markers of a replica belong to.
+	replicaMarker = "replica"
+	forkedMarker  = "forked"
+	// verifiedMarker records that the copy may replace the replica's data.
+	verifiedMarker = "verified"
+	// guideTimeout is for a failover at the start of a run, after which no host may take itself for the restoring one.
+	guideTimeout = time.Hour
+)
+
+// replicaCopy is a restore on a host other than the restoring one.
+type replicaCopy struct {
+	*job
+	guide guide
+}
+
+func (c *replicaCopy) loadGuide(ctx context.Context) (err error) {
+	if c.plan == nil {
+		if c.plan, err = readPlan(ctx, c.Observer); err != nil {
+			return err
+		}
+	}
+	g, err := c.readGuide(ctx, c)
+	if err != nil {
+		return err
+	}
+	c.guide, c.from, c.archives, c.isOtherCluster = g, g.Backup, g.Archives, g.IsOtherCluster
+	c.target.timeline = g.Timeline
+	return nil
+}
+
+// whyNoCopy returns why this replica makes no copy in any case, or "".
+func (c *replicaCopy) whyNoCopy() string {
+	switch {
+	case c.replicasCopyAfter():
+		return "-e replicas=after"
+	case rest.Delay(c.Host) > 0: // no commit waits for it, so it leaves the repository to the others
+		return "it is a delayed replica"
+	}
+	return ""
+}
+
+// prepare copies and replays until the restoring host is ready. The unit that then runs goes on.
+func (c *replicaCopy) prepare(ctx context.Context) error {
+	if c.Check {
+		return nil
+	}
+	if c.whyNoCopy() != "" {
+		return runInOrder(ctx, c.discard, c.answerUnable)
+	}
+	const awaited = "the restoring host to choose a backup"
+	began := time.Now()
+	if err := c.awaitPeers(ctx, "the backup is chosen", awaited, func(ctx context.Context) (bool, error) {
+		err := c.loadGuide(ctx)
+		return c.guide.Phase >= preparing || time.Since(began) > guideTimeout, err
+	}); err != nil {
+		return err
+	}
+	failure := c.claim(ctx)
+	if failure == nil {
+		failure = c.keepUp(ctx, prepared)
+	}
+	if failure == nil {
+		return nil
+	}
+	if ctx.Err() != nil {
+		return failure
+	}
+	c.Warn("the copy of this replica is postponed until the restored leader serves, or the next run: %v", failure)
+	if isDiskFull(failure) { // its server needs the room, for as long as the restoring host works
+		return runInOrder(ctx, c.discard, c.answerUnable)
+	}
+	return c.answerUnable(ctx)
+}
+
+// accompanyRecovery replays while the restoring host does so after the members have stopped.
+func (c *replicaCopy) accompanyRecovery(ctx context.Context) {
+	if hasCopy, _ := c.hasCopy(ctx); hasCopy && !c.Check {
+		_ = c.keepUp(ctx, recovered) // it must not prolong the outage, and crossFork tries again
+	}
+}
+
+func claimPrefix(plan *restorestate.Plan) string {
+	return plan.Began.UTC().Format(time.RFC3339Nano) + " "
+}
+
+// hasCopy reports whether this host has begun a copy for this restore.
+func (c *replicaCopy) hasCopy(ctx context.Context) (bool, error) {
+	claim, err := readIfExists(ctx, c, c.markerPath(replicaMarker))
+	if !strings.HasPrefix(claim, claimPrefix(c.plan)) {
+		return false, err
+	}
+	err = c.loadGuide(ctx)
+	return c.guide.Phase >= preparing, err
+}
+
+// claim starts over, unless the copy is of this restore and its backup.
+func (c *replicaCopy) claim(ctx context.Context) error {
+	if c.guide.Phase < preparing {
+		return errors.New("no backup was chosen within an hour")
+	}
+	claim, err := readIfExists(ctx, c, c.markerPath(replicaMarker))
+	if err != nil {
+		return err
+	}
+	hasBegun, err := hasEntries(ctx, c, c.restoredDir())
+	if err != nil {
+		return err
+	}
+	wanted := claimPrefix(c.plan) + c.from.Label
+	if hasBegun && (claim == wanted || c.plan.Halted && strings.HasPrefix(claim, claimPrefix(c.plan))) {
+		return nil
+	}
+	if !hasBegun {
+		if err := c.checkRoom(ctx); err != nil {
+			return err
+		}
+	}
+	return c.Ensure(ctx, append(c.removeMarkers(), program.Install(), c.setMarker(replicaMarker, wanted))...)
+}
+
+// keepUp does what the guide allows, until the restoring host has reached a phase.
+func (c *replicaCopy) keepUp(ctx context.Context, until phase) error {
+	for {
+		s, err := c.startNext(ctx, until == prepared)
+		switch {
+		case err != nil:
+			return err
+		case c.guide.Phase >= until:
+			return nil
+		case s != nil:
+			err = c.awaitStage(ctx, s, until)
+		case until == recovered:
+			return nil
+		default:
+			err = c.awaitGuide(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		_ = c.loadGuide(ctx) // the next wait reads it again
+	}
+}
+
+// awaitGuide waits for more to do.
+func (c *replicaCopy) awaitGuide(ctx context.Context) error {
+	stop := c.guide.Stop
+	if stop != 0 || !c.target.needsStop() {
+		answer := ready
+		if own, _ := conf.Read(ctx, c); rest.On(own.Tags["nosync"]) {
+			answer = unable
+		}
+		if err := c.answer(ctx, answer); err != nil {
+			return err
+		}
+	}
+	return c.awaitPeers(ctx, "the restoring host goes on", "the restoring host", func(ctx context.Context) (bool, error) {
+		err := c.loadGuide(ctx)
+		return c.guide.Stop != stop || c.guide.Phase >= prepared, err
+	})
+}
+
+func (c *replicaCopy) answerUnable(ctx context.Context) error { return c.answer(ctx, unable) }
+
+func (c *replicaCopy) answer(ctx context.Context, answer readiness) error {
+	return c.Ensure(ctx, modules.Always(guideStep, modules.Change{
+		Label:   modules.VerbUpdate.Of(guideStep).Because("this host is " + string(answer)).Internal(),
+		Summary: "this host is " + string(answer),
+		Apply: func(ctx context.Context, h modules.Host) error {
+			_, err := api.Of(c.View, h.Send).Put(ctx, []byte(readinessPrefix(c.View)+c.Host.Name), []byte(answer), 0)
+			return err
+		},
+	}))
+}
+
+// asReplica gives a stage its own names, and drops the advice for the restoring host.
+func (c *replicaCopy) asReplica(s *stage, what string) *stage {
+	work, read := s.Job, s.Gauge
+	work.Name, work.What = "the "+what+" has ended", "the "+what
+	work.Gauge = func(ctx context.Context, r modules.Reader) (gauge.Reading, error) {
+		reading, err := read(ctx, r)
+		reading.What = what
+		return reading, err
+	}
+	return c.newStage(work, s.marker, dropRoutineLines)
+}
+
+func (c *replicaCopy) newReplicaReplay(marker string) *stage {
+	return c.asReplica(c.newReplay(marker), "replica's replay")
+}
+
+// startCopy returns the copy if it runs, or nil if it is done.
+func (c *replicaCopy) startCopy(ctx context.Context, mayLaunch bool) (*stage, error) {
+	s := c.asReplica(c.newCopy(), "replica's copy")
+	if isRunning, _ := s.IsRunning(ctx, c); isRunning { // a launch reports systemd's failure
+		return s, nil
+	}
+	if isDone, err := c.hasMarker(ctx, c, s.marker); isDone {
+		return nil, err
+	}
+	if !mayLaunch {
+		return nil, errors.New("the copy has not finished")
+	}
+	return s, c.attempt(ctx, modules.Always("replica's copy in "+c.restoredDir(), c.describeCopy(s)))
+}
+
+// startNext returns the stage that runs, or nil if there is nothing to do.
+func (c *replicaCopy) startNext(ctx context.Context, mayCopy bool) (*stage, error) {
+	s, err := c.startCopy(ctx, mayCopy)
+	if err != nil {
+		return nil, err
+	}
+	if s != nil {
+		return s, nil
+	}
+	s = c.newReplicaReplay(c.target.replayMarker())
+	if isRunning, _ := s.IsRunning(ctx, c); isRunning {
+		return s, nil
+	}
+	options, stop := []string{"-c", "recovery_target_action=shutdown"}, c.guide.Stop
+	text, err := readIfExists(ctx, c, c.markerPath(s.marker))
+	if err != nil {
+		return nil, err
+	}
+	isDone := text != ""
+	if c.target.needsStop() {
+		reached, _ := wal.ParseLSN(text) // 0 before the first replay
+		isDone, options = reached >= stop, append(options, walscan.StopBefore(stop)...)
+	}
+	if isDone {
+		return nil, nil
+	}
+	// Only the tablespaces that this host knows can be hidden from the replay.
+	own, _ := listTablespaces(ctx, c, c.server.Data)
+	if slices.ContainsFunc(c.guide.Tablespaces, func(oid string) bool { return !slices.Contains(own, oid) }) {
+		return nil, errors.New("its server lacks a tablespace of the leader, and might create it during the replay")
+	}
+	return s, c.startReplay(ctx, s, "up to "+c.target.text, stop, options)
+}
+
+func (c *replicaCopy) startReplay(ctx context.Context, s *stage, summary string, end wal.LSN, options []string) error {
+	return c.attempt(ctx, modules.Always("WAL of the replica's copy", modules.Change{
+		Label:   modules.VerbStart.Of("replaying WAL on the replica's copy, " + summary),
+		Summary: summary, Deadline: gauge.Deadline, Apply: func(ctx context.Context, h modules.Host) error {
+			return c.launchReplay(ctx, h, s, end, end.String(), options)
+		},
+	}))
+}
+
+// awaitStage leaves the stage running when the restoring host reaches a phase. With 0, it waits for the end.
+//
+// Gauge: the stage's.
+func (c *replicaCopy) awaitStage(ctx context.Context, s *stage, until phase) error {
+	apply := func(ctx context.Context, h modules.Host) error {
+		waiting, leave := context.WithCancel(ctx)
+		defer leave()
+		if until != 0 {
+			defer runBeside(ctx, func(ctx context.Context) {
+				defer leave()
+				_ = pollEtcd(ctx, func(ctx context.Context) (bool, error) {
+					g, err := c.readGuide(ctx, h)
+					return g.Phase >= until, err
+				})
+			})()
+		}
+		err := s.Await(waiting, h)
+		switch {
+		case waiting.Err() != nil:
+			return ctx.Err()
+		case Unreached(err) && s.marker == caughtUpMarker: // at a gap, or at the end of an older timeline
+			return c.writeMarker(ctx, h, s.marker, c.guide.Stop.String())
+		}
+		return err
+	}
+	return c.attempt(ctx, modules.Always(s.Name, modules.Change{
+		Label:   modules.VerbWait.Of("for " + s.What + " to finish"),
+		Summary: "it runs in " + s.Unit, Waits: true, Deadline: gauge.Deadline, Apply: apply,
+	}))
+}
+
+// crossFork completes the copy, and brings it onto the restored leader's timeline.
+func (c *replicaCopy) crossFork(ctx context.Context) error {
+	f := c.guide.Fork
+	s, err := c.startCopy(ctx, true)
+	if err != nil {
+		return err
+	}
+	if s != nil {
+		if err := c.awaitStage(ctx, s, 0); err != nil {
+			return err
+		}
+	}
+	s = c.newReplicaReplay(c.target.replayMarker())
+	if isRunning, _ := s.IsRunning(ctx, c); isRunning {
+		s.Outcome = func(context.Context, modules.Reader, jobs.End) error { return nil } // the next replay decides
+		if err := c.awaitStage(ctx, s, 0); err != nil {
+			return err
+		}
+	}
+	if !c.hasCrossed(ctx, c.restoredDir()) {
+		s = c.newReplicaReplay(forkedMarker)
+		options := append([]string{"-c", fmt.Sprint("recovery_target_timeline=", f.Timeline),
+			"-c", "recovery_target_inclusive=on"}, stopAtOptions(f.At.String())...)
+		summary := fmt.Sprintf("up to %s, where timeline %d begins", f.At, f.Timeline)
+		if err := runInOrder(ctx, c.awaitForkArchived,
+			func(ctx context.Context) error { return c.startReplay(ctx, s, summary, f.At, options) },
+			func(ctx context.Context) error { return c.awaitStage(ctx, s, 0) }); err != nil {
+			return err
+		}
+	}
+	return c.attempt(ctx, procedure.Step("the replica's copy is on the leader's timeline",
+		modules.Verb("verify").Of("that the replica's copy is on the leader's timeline"), c.verify))
+}
+
+// awaitForkArchived keeps PostgreSQL from reading the old timeline's segment in place of the new one.
+//
+// Bounded: only the WAL that the leader has inherited is archived before. A larger copy is worth a longer wait.
+func (c *replicaCopy) awaitForkArchived(ctx context.Context) error {
+	f := c.guide.Fork
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		has, err := repo.Read(ctx, r, c.repoClient())
+		if err != nil {
+			return "", err
+		}
+		c.archives = listReadable(has, f.System)
+		lacking, err := has.Lacking(ctx, r, c.repoClient(), f.System, f.Files)
+		if len(lacking) > 0 {
+			return "the archive lacks " + strings.Join(lacking, ", "), err
+		}
+		return "", err
+	}
+	timeout := c.Patience + min(time.Duration(c.from.Info.Size/100e6)*time.Second, 30*time.Minute)
+	return c.attempt(ctx, modules.Until{Name: "the archive has the new timeline", Deadline: timeout, Met: met})
+}
+
+// hasCrossed reports whether a data directory is that of a replica on the restored timeline, or on a later one.
+func (c *replicaCopy) hasCrossed(ctx context.Context, data string) bool {
+	f := c.guide.Fork
+	control, _ := c.readControlData(ctx, c, data) // what cannot be read does not match
+	start, _ := c.readTimelineStart(ctx, c, data, f.Timeline)
+	return control.System == f.System && start == f.At && control.MinRecoveryTimeline >= f.Timeline
+}
+
+// verify makes the copy a standby, if it may become this replica's data.
+func (c *replicaCopy) verify(ctx context.Context, h modules.Host) error {
+	data := c.restoredDir()
+	if err := refuseServing(ctx, h, data); err != nil {
+		return err
+	}
+	if !c.hasCrossed(ctx, data) {
+		return fmt.Errorf("it has not reached timeline %d at %s", c.guide.Fork.Timeline, c.guide.Fork.At)
+	}
+	if err := dropTablespacesExcept(ctx, h, data, c.guide.Tablespaces); err != nil {
+		return err
+	}
+	if err := c.writeIntoCopy(ctx, h, "/standby.signal", ""); err != nil {
+		return err
+	}
+	if err := h.Remove(ctx, data+"/recovery.signal"); err != nil {
+		return err
+	}
+	return c.writeMarker(ctx, h, verifiedMarker, "")
+}

@@ -1,0 +1,330 @@
+package shutdown
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/pgbouncer"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// session is a row of pg_stat_activity.
+type session struct {
+	User        string     `json:"usename"`
+	Application string     `json:"application_name"`
+	Address     netip.Addr `json:"client_addr"` // zero for the Unix socket
+	State       string     `json:"state"`
+	Type        string     `json:"backend_type"`
+}
+
+// sessionsQuery watches for three seconds, since many clients connect for each request. A pooler's idle session counts
+// as active if it was used meanwhile. pgrun's own short sessions, as postgres on the Unix socket, are left out.
+const sessionsQuery = `DO $$ DECLARE
+  seen pg_catalog.jsonb[] DEFAULT '{}';
+  deadline pg_catalog.timestamptz DEFAULT pg_catalog.now() OPERATOR(pg_catalog.+) interval '3 s';
+BEGIN
+  WHILE pg_catalog.clock_timestamp() OPERATOR(pg_catalog.<) deadline LOOP
+    SELECT ARRAY(SELECT pg_catalog.unnest(seen) UNION SELECT pg_catalog.to_jsonb(s) FROM (
+      SELECT usename, application_name, client_addr, backend_type,
+        CASE WHEN state_change OPERATOR(pg_catalog.>) pg_catalog.now() THEN 'active' ELSE state END AS state
+      FROM pg_catalog.pg_stat_activity WHERE pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()
+        AND (backend_start OPERATOR(pg_catalog.<) pg_catalog.now() OR client_addr IS NOT NULL
+          OR usename OPERATOR(pg_catalog.<>) current_user)) s) INTO seen;
+    PERFORM pg_catalog.pg_stat_clear_snapshot(), pg_catalog.pg_sleep(0.001);
+  END LOOP;
+  PERFORM pg_catalog.set_config('pgrun.sessions', pg_catalog.to_jsonb(seen)::pg_catalog.text, false);
+END $$;
+SHOW pgrun.sessions;`
+
+// isClient reports whether a session is not one of the cluster's own.
+func (s session) isClient(v *runner.View) bool {
+	isFrom := func(match func(runner.Peer) bool) bool {
+		return slices.ContainsFunc(v.Peers(), func(p runner.Peer) bool { return p.Address == s.Address && match(p) })
+	}
+	own := []string{"", postgres.Monitor, postgres.Probe, postgres.Replicator, postgres.RewindUser, pgbouncer.Name}
+	program, _, _ := strings.Cut(s.Application, " ")
+	switch {
+	case s.Type == "walsender": // a standby cluster or a subscriber is a client
+		return s.Address.IsValid() && !isFrom(func(p runner.Peer) bool { return p.In("postgres") })
+	case s.Type != "client backend", slices.Contains(own, s.User),
+		slices.Contains([]string{"Patroni", "pgBackRest", "pg_cron", "pgrun"}, program):
+		return false
+	case s.State != "idle":
+		return true
+	case s.Address.IsValid(): // a pooler keeps idle connections after its clients have left
+		return !isFrom(stopstart.HasFrontPooler)
+	}
+	return !v.Host.In("poolers") || s.User == postgres.Superuser
+}
+
+func checkDestroy(ctx context.Context, t *runner.Target) error {
+	record, err := stopstart.Read(ctx, t, t.Cluster)
+	if err != nil {
+		return err
+	}
+	if procedure.IsJournalWriter(t) {
+		announceImport(ctx, t)
+	}
+	planEndlessOutage(ctx, t, "is the leader; all sessions end, and nobody can connect again")
+	var risks override.Risks
+	clients, err := listClients(ctx, t)
+	risks.Add(t.Observer, override.Force(), stopstart.DescribeClients(t.View, clients, err))
+	if record.Phase == stopstart.Destroying || t.Host.Archive() == nil || stopstart.DeletesBackups(t.Observer) {
+		return risks.Preview(t)
+	}
+	risk, err := findUnarchivedWAL(ctx, t)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if err != nil {
+		risk = runner.Refusing("cannot tell whether the WAL of %s is archived: %w", t.Host.Name, err)
+	}
+	if risk == nil {
+		return risks.Preview(t)
+	}
+	loss := "the backups that are kept lack " + describeUnarchived(ctx, t.Observer) + ", and their only copy is deleted"
+	risks.Add(t.Observer, override.Force(), risk.Because("%s", loss))
+	if err := risks.Preview(t); err != nil {
+		return err
+	}
+	return announceLoss(ctx, t, loss)
+}
+
+// describeUnarchived returns the commits that the archive lacks, with their time if that can be read.
+func describeUnarchived(ctx context.Context, o *runner.Observer) string {
+	i, _ := patronikit.FindInstallation(ctx, o) // findUnarchivedWAL has reported both errors
+	backlog, _ := pggauge.ReadArchiveBacklog(ctx, o, i.Data)
+	until := backlog.ReadLastArchived(ctx, o, i.Data)
+	if until.IsZero() && backlog.Files > 0 {
+		until = backlog.ReadFirstCommit(ctx, o, i.Paths)
+	}
+	if until.IsZero() {
+		return "the last commits"
+	}
+	return "the commits after " + until.UTC().Format("2006-01-02 15:04:05Z")
+}
+
+// announceLoss shows an accepted loss as a step, since warnings come only after the deletion.
+func announceLoss(ctx context.Context, t *runner.Target, loss string) error {
+	if !override.Force().IsGiven(t.Observer) {
+		return nil
+	}
+	return t.Ensure(ctx, modules.Always("accept the loss of commits",
+		modules.Change{Summary: loss,
+			Label: modules.Verb("accept").Of("the loss of commits").
+				Because(loss), Apply: func(context.Context, modules.Host) error { return nil }}))
+}
+
+// findUnarchivedWAL returns a risk if this member has the only copy of the last commits.
+func findUnarchivedWAL(ctx context.Context, t *runner.Target) (*runner.Refusal, error) {
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
+	if err != nil {
+		return nil, err
+	}
+	wal, err := modules.Lookup(ctx, t, i.Data+"/pg_wal")
+	if wal == nil {
+		return nil, err
+	}
+	follows, err := isInRecovery(ctx, t, i)
+	if err != nil {
+		return nil, err
+	}
+	if follows {
+		return nil, nil
+	}
+	port, err := patronikit.ListensOn(ctx, t, i.Data)
+	if err != nil {
+		return nil, err
+	}
+	if port != "" && !t.Check {
+		return testArchive(ctx, t, i)
+	}
+	if port == "" {
+		if err := warnOfCrash(ctx, t, i); err != nil {
+			return nil, err
+		}
+	}
+	queued, err := stopstart.ListPrefixed(ctx, t, pggauge.FindWALDir(ctx, t, i.Data)+"/archive_status", "")
+	if err != nil {
+		return nil, err
+	}
+	queued = slices.DeleteFunc(queued, func(name string) bool { return !strings.HasSuffix(name, ".ready") })
+	if len(queued) == 0 {
+		return nil, nil
+	}
+	return runner.Refusing("the WAL of %s from %.24s on is not archived", t.Host.Name, path.Base(slices.Min(queued))).
+		Next("start the cluster if it is stopped, repair the archive, and run this again"), nil
+}
+
+// warnOfCrash does not refuse, because a cluster that cannot start any more must be removable.
+func warnOfCrash(ctx context.Context, t *runner.Target, i postgres.Installation) error {
+	control, _ := controldata.Read(ctx, t, i.Bin, i.Data) // data without a control file has not shut down either
+	if control.State == controldata.ShutDown {
+		return nil
+	}
+	loss := fmt.Sprintf("PostgreSQL on %s did not shut down cleanly, so the backups that are kept lack the commits in "+
+		"its last WAL segment; destroying it loses %s", t.Host.Name, describeUnarchived(ctx, t.Observer))
+	t.Warn("%s", loss)
+	return announceLoss(ctx, t, loss)
+}
+
+// listClients returns the sessions of clients on this member's server.
+func listClients(ctx context.Context, t *runner.Target) (clients []string, _ error) {
+	i, err := patronikit.FindInstallation(ctx, t.Observer)
+	if err != nil {
+		return nil, err
+	}
+	port, err := patronikit.ListensOn(ctx, t, i.Data)
+	if port == "" {
+		return nil, err
+	}
+	var sessions []session
+	if err := i.Server().Query(ctx, t, "postgres", sessionsQuery, nil, &sessions); err != nil {
+		if isStartingOrStopping(ctx, t, i) {
+			return nil, nil
+		}
+		return nil, err // it may have too many clients
+	}
+	for _, s := range sessions {
+		from := "the Unix socket"
+		if s.Address.IsValid() {
+			from = s.Address.String()
+		}
+		if s.isClient(t.View) {
+			clients = append(clients, fmt.Sprintf("%s from %s (%s)", s.User, from, cmp.Or(s.Application, s.Type)))
+		}
+	}
+	return clients, nil
+}
+
+func isStartingOrStopping(ctx context.Context, r modules.Reader, i postgres.Installation) bool {
+	_, err := r.Query(ctx, modules.Command{
+		Argv: []string{i.Bin + "/pg_isready", "--host=" + i.Socket, "--port=" + strconv.Itoa(i.Port)},
+	})
+	exit, ended := errors.AsType[*modules.ExitError](err)
+	return ended && exit.Code == 1
+}
+
+// listInstallations returns the cluster's places for all versions: a major upgrade leaves data in two.
+func listInstallations(v *runner.View) (list []postgres.Installation) {
+	for major := cluster.OldestPostgres; major <= cluster.NewestPostgres; major++ {
+		paths := runner.Section[*postgres.Role](v).Paths(major, v.Cluster)
+		list = append(list, postgres.Installation{Major: major, Paths: paths})
+	}
+	return list
+}
+
+func stopForGood(ctx context.Context, t *runner.Target, record stopstart.Record) error {
+	if !record.HasMember() {
+		return nil
+	}
+	steps := []modules.Module{patronikit.StopPatroni(postgres.Wanted(t.View))}
+	for _, i := range listInstallations(t.View) {
+		for _, f := range record.Footprints {
+			for _, dir := range f.Data {
+				// Somebody may have started a server on data that was set aside.
+				if suffix, isOwn := strings.CutPrefix(dir, i.Data); isOwn && copySuffix.MatchString(suffix) {
+					server := i
+					server.Data = dir
+					steps = append(steps, patronikit.Stop(server))
+				}
+			}
+		}
+	}
+	return t.Ensure(ctx, steps...)
+}
+
+// FindData returns the directories with the cluster's data, WAL and tablespaces on this host.
+func FindData(ctx context.Context, o *runner.Observer) (dirs []string, _ error) {
+	for _, i := range listInstallations(o.View) {
+		foreign, err := isDebianCluster(ctx, o, i)
+		if err != nil {
+			return nil, err
+		}
+		if foreign {
+			continue
+		}
+		data, err := withCopies(ctx, o, i.Data)
+		if err != nil {
+			return nil, err
+		}
+		wal, err := withCopies(ctx, o, i.WAL)
+		if err != nil {
+			return nil, err
+		}
+		spaces, err := findTablespaces(ctx, o, i.Major, data)
+		if err != nil {
+			return nil, err
+		}
+		markers, err := stopstart.ListPrefixed(ctx, o, path.Dir(i.Data), o.Cluster+".restored.") // of an unfinished restore
+		if err != nil {
+			return nil, err
+		}
+		dirs = slices.Concat(dirs, data, wal, spaces, markers)
+	}
+	return dirs, nil
+}
+
+// isDebianCluster reports whether the data is that of pg_createcluster, which uses the same path for the name "main".
+func isDebianCluster(ctx context.Context, o *runner.Observer, i postgres.Installation) (bool, error) {
+	config, err := modules.Lookup(ctx, o, fmt.Sprintf("/etc/postgresql/%d/%s", i.Major, o.Cluster))
+	if config == nil {
+		return false, err
+	}
+	ours, err := modules.Lookup(ctx, o, i.Data+"/patroni.dynamic.json")
+	return ours == nil, err
+}
+
+// copySuffix matches what restores, upgrades and rejoins append to a directory. An operator's own copy stays.
+var copySuffix = regexp.MustCompile(`^(\.(restored|upgrade|before-\d{8}-\d{6}|diverged-\d{8}T\d{6}Z))?$`)
+
+// withCopies returns a directory, if it exists, and pgrun's copies of it.
+func withCopies(ctx context.Context, r modules.Reader, dir string) ([]string, error) {
+	if dir == "" {
+		return nil, nil
+	}
+	all, err := stopstart.ListPrefixed(ctx, r, path.Dir(dir), path.Base(dir))
+	isOther := func(name string) bool { return !copySuffix.MatchString(strings.TrimPrefix(name, dir)) }
+	return slices.DeleteFunc(all, isOther), err
+}
+
+// findTablespaces returns only the version's subdirectory of each location, which may hold other things too.
+func findTablespaces(ctx context.Context, o *runner.Observer, major int, data []string) (dirs []string, _ error) {
+	var locations []string
+	if major == member.Major(o.View) { // the links may be lost with the data directory
+		locations = runner.Section[*postgres.Role](o.View).Locations()
+	}
+	for _, dir := range data {
+		linked, err := postgres.TablespacesOf(ctx, o, dir)
+		if err != nil {
+			return nil, err
+		}
+		locations = append(locations, linked...)
+	}
+	for _, location := range locations {
+		own, err := stopstart.ListPrefixed(ctx, o, location, fmt.Sprintf("PG_%d_", major))
+		if err != nil {
+			return nil, err
+		}
+		dirs = append(dirs, own...)
+	}
+	return dirs, nil
+}
