@@ -66,13 +66,96 @@ linters:
       # Each rule denies what is pgrun's and allows what the arrows allow; a
       # name that ends with $ is that package alone.
       rules:
-        config:
+        # internal has four floors. The leaves import only each other.
+        leaves:
           list-mode: lax
-          files: ["${base-path}/config/**"]
-          allow: [github.com/pgrun/pgrun/config, github.com/pgrun/pgrun/internal/base/regexp, github.com/pgrun/pgrun/internal/ansible/vault]
+          files:
+            - "${base-path}/internal/advice/**"
+            - "${base-path}/internal/base/**"
+            - "${base-path}/internal/consult/**"
+            - "${base-path}/internal/fault/**"
+            - "${base-path}/internal/gauge/**"
+            - "${base-path}/internal/pg/**"
+          allow:
+            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/fault
+            - github.com/pgrun/pgrun/internal/gauge
+            - github.com/pgrun/pgrun/internal/pg/
           deny: &ours
             - pkg: github.com/pgrun/pgrun
               desc: the arrows of the packages forbid it
+        # The second floor reads a machine through modules.
+        machine:
+          list-mode: lax
+          files: ["${base-path}/internal/host/**", "${base-path}/internal/packages/**", "!$test"]
+          allow:
+            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/fault
+            - github.com/pgrun/pgrun/internal/gauge
+            - github.com/pgrun/pgrun/internal/pg/
+            - github.com/pgrun/pgrun/internal/host/
+            - github.com/pgrun/pgrun/internal/packages
+            - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/modules$
+          deny: *ours
+        # The third has what roles and the engine share. It knows the contract, but neither a role nor the engine.
+        shared:
+          list-mode: lax
+          files:
+            - "${base-path}/internal/change/**"
+            - "${base-path}/internal/guard/**"
+            - "${base-path}/internal/logs/**"
+            - "${base-path}/internal/status/**"
+            - "!$test"
+          allow:
+            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/fault
+            - github.com/pgrun/pgrun/internal/gauge
+            - github.com/pgrun/pgrun/internal/pg/
+            - github.com/pgrun/pgrun/internal/host/
+            - github.com/pgrun/pgrun/internal/packages
+            - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/change
+            - github.com/pgrun/pgrun/internal/guard
+            - github.com/pgrun/pgrun/internal/logs
+            - github.com/pgrun/pgrun/internal/status
+            - github.com/pgrun/pgrun/modules$
+            - github.com/pgrun/pgrun/runner$
+          deny: *ours
+        # The top floor has whole subjects. It knows neither the controller nor the command line.
+        helpers:
+          list-mode: lax
+          files:
+            - "${base-path}/internal/ansible/**"
+            - "${base-path}/internal/aws/**"
+            - "${base-path}/internal/hostcmd/**"
+            - "${base-path}/internal/playbookinfo/**"
+            - "!$test"
+          allow:
+            - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal
+            - github.com/pgrun/pgrun/inventory$
+            - github.com/pgrun/pgrun/modules
+            - github.com/pgrun/pgrun/playbooks$
+            - github.com/pgrun/pgrun/roles/pgbackrest/repo$
+            - github.com/pgrun/pgrun/runner$
+            - github.com/pgrun/pgrun/runner/engine$
+            - github.com/pgrun/pgrun/runner/wire$
+          deny: *ours
+        config:
+          list-mode: lax
+          files: ["${base-path}/config/**"]
+          allow:
+            - github.com/pgrun/pgrun/config
+            - github.com/pgrun/pgrun/internal/ansible/vault
+            - github.com/pgrun/pgrun/internal/base
+          deny: *ours
         inventory:
           list-mode: lax
           files: ["${base-path}/inventory/**"]
@@ -94,92 +177,60 @@ linters:
           list-mode: lax
           files: ["${base-path}/modules/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/pg/pgtls$
-            - github.com/pgrun/pgrun/internal/advice$
-            - github.com/pgrun/pgrun/internal/fault$
-            - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/base/quote$
+            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/fault
+            - github.com/pgrun/pgrun/internal/gauge
+            - github.com/pgrun/pgrun/internal/pg/
+            - github.com/pgrun/pgrun/internal/host/
+            - github.com/pgrun/pgrun/internal/packages
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/base/regexp
-            - github.com/pgrun/pgrun/internal/packages/bundle$
-            - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/packages/versions$
             - github.com/pgrun/pgrun/modules
           deny: *ours
         contract:
           list-mode: lax
           files: ["${base-path}/runner/*.go", "!$test"]
           allow:
-            - github.com/pgrun/pgrun/internal/base/quote$
-            - github.com/pgrun/pgrun/internal/advice$
-            - github.com/pgrun/pgrun/internal/fault$
-            - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/host/dropin$
-            - github.com/pgrun/pgrun/internal/consult$
+            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/fault
+            - github.com/pgrun/pgrun/internal/gauge
+            - github.com/pgrun/pgrun/internal/pg/
+            - github.com/pgrun/pgrun/internal/host/
+            - github.com/pgrun/pgrun/internal/packages
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/base/regexp
             - github.com/pgrun/pgrun/modules$
           deny: *ours
         wire:
           list-mode: lax
-          files: ["${base-path}/runner/wire/**", "${base-path}/runner/report/**"]
+          files: ["${base-path}/runner/wire/**", "${base-path}/runner/report/**", "${base-path}/runner/engine/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/change/cost$
-            - github.com/pgrun/pgrun/internal/base/quote$
-            - github.com/pgrun/pgrun/internal/advice$
-            - github.com/pgrun/pgrun/internal/fault$
-            - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/packages/bundle$
-            - github.com/pgrun/pgrun/internal/guard/override$
+            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/fault
+            - github.com/pgrun/pgrun/internal/gauge
+            - github.com/pgrun/pgrun/internal/pg/
+            - github.com/pgrun/pgrun/internal/host/
+            - github.com/pgrun/pgrun/internal/packages
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/change
+            - github.com/pgrun/pgrun/internal/guard
+            - github.com/pgrun/pgrun/internal/logs
+            - github.com/pgrun/pgrun/internal/status
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
-            - github.com/pgrun/pgrun/internal/status/observed$
-            - github.com/pgrun/pgrun/internal/status/record$
-            - github.com/pgrun/pgrun/internal/change/revision$
-            - github.com/pgrun/pgrun/internal/base/regexp
-            - github.com/pgrun/pgrun/internal/status/diagnosis$
-            - github.com/pgrun/pgrun/runner/wire$
             - github.com/pgrun/pgrun/runner/report$
-          deny: *ours
-        engine:
-          list-mode: lax
-          files: ["${base-path}/runner/engine/**"]
-          allow:
-            - github.com/pgrun/pgrun/internal/advice$
-            - github.com/pgrun/pgrun/internal/fault$
-            - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/base/regexp
-            - github.com/pgrun/pgrun/internal/status/record$
-            - github.com/pgrun/pgrun/modules$
-            - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/wire$
           deny: *ours
         worker:
           list-mode: lax
           files: ["${base-path}/runner/worker/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/change/cost$
-            - github.com/pgrun/pgrun/internal/guard/foreign$
-            - github.com/pgrun/pgrun/internal/advice$
-            - github.com/pgrun/pgrun/internal/fault$
-            - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/pg/walindex$
-            - github.com/pgrun/pgrun/internal/status/observed$
-            - github.com/pgrun/pgrun/internal/status/record$
-            - github.com/pgrun/pgrun/internal/logs/history$
-            - github.com/pgrun/pgrun/internal/host/release$
-            - github.com/pgrun/pgrun/internal/change/revision$
-            - github.com/pgrun/pgrun/internal/packages/bundle
-            - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/groups$
-            - github.com/pgrun/pgrun/internal/guard/override$
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/base/regexp
-            - github.com/pgrun/pgrun/internal/ansible/tasks
-            - github.com/pgrun/pgrun/internal/aws/roster$
-            - github.com/pgrun/pgrun/internal/hostcmd
+            - github.com/pgrun/pgrun/internal
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/engine$
@@ -190,14 +241,13 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/ssh/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/base/quote$
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/base/regexp
+            - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
-            - github.com/pgrun/pgrun/runner/wire$
             - github.com/pgrun/pgrun/runner/ssh
+            - github.com/pgrun/pgrun/runner/wire$
           deny: *ours
         control:
           list-mode: lax
@@ -214,38 +264,20 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**", "!$test"]
           allow:
-            - github.com/pgrun/pgrun/internal/pg/pgtls$
-            - github.com/pgrun/pgrun/internal/change/cost$
-            - github.com/pgrun/pgrun/internal/advice$
-            - github.com/pgrun/pgrun/internal/fault$
-            - github.com/pgrun/pgrun/internal/guard/foreign$
-            - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/pg/walindex$
-            - github.com/pgrun/pgrun/internal/pg/wal$
-            - github.com/pgrun/pgrun/internal/parallelism$
-            - github.com/pgrun/pgrun/internal/host/diskfree$
-            - github.com/pgrun/pgrun/internal/base/quote$
-            - github.com/pgrun/pgrun/internal/guard/partner$
-            - github.com/pgrun/pgrun/internal/packages/bundle
-            - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/pg/pgextension$
-            - github.com/pgrun/pgrun/internal/groups$
-            - github.com/pgrun/pgrun/internal/packages/versions$
-            - github.com/pgrun/pgrun/internal/guard/override$
+            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/fault
+            - github.com/pgrun/pgrun/internal/gauge
+            - github.com/pgrun/pgrun/internal/pg/
+            - github.com/pgrun/pgrun/internal/host/
+            - github.com/pgrun/pgrun/internal/packages
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/base/regexp
+            - github.com/pgrun/pgrun/internal/change
+            - github.com/pgrun/pgrun/internal/guard
+            - github.com/pgrun/pgrun/internal/logs
+            - github.com/pgrun/pgrun/internal/status
             - github.com/pgrun/pgrun/internal/hostcmd
-            - github.com/pgrun/pgrun/internal/status/audit$
-            - github.com/pgrun/pgrun/internal/status/details$
-            - github.com/pgrun/pgrun/internal/logs/history$
-            - github.com/pgrun/pgrun/internal/status/observed$
-            - github.com/pgrun/pgrun/internal/pg/pguri$
-            - github.com/pgrun/pgrun/internal/status/record$
-            - github.com/pgrun/pgrun/internal/host/controldata$
-            - github.com/pgrun/pgrun/internal/pg/scram$
-            - github.com/pgrun/pgrun/internal/host/release$
-            - github.com/pgrun/pgrun/internal/logs/hostlog$
-            - github.com/pgrun/pgrun/internal/status/pgcodes$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/modules/apt$
             - github.com/pgrun/pgrun/roles
@@ -255,42 +287,26 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**/*_test.go"]
           allow:
-            - github.com/pgrun/pgrun/internal/pg/pgtls$
-            - github.com/pgrun/pgrun/internal/pg/scram$
-            - github.com/pgrun/pgrun/internal/change/cost$
-            - github.com/pgrun/pgrun/internal/advice$
-            - github.com/pgrun/pgrun/internal/fault$
-            - github.com/pgrun/pgrun/internal/gauge$
-            - github.com/pgrun/pgrun/internal/pg/walindex$
-            - github.com/pgrun/pgrun/internal/pg/wal$
-            - github.com/pgrun/pgrun/internal/parallelism$
-            - github.com/pgrun/pgrun/internal/packages/bundle
-            - github.com/pgrun/pgrun/internal/consult$
-            - github.com/pgrun/pgrun/internal/guard/override$
+            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/fault
+            - github.com/pgrun/pgrun/internal/gauge
+            - github.com/pgrun/pgrun/internal/pg/
+            - github.com/pgrun/pgrun/internal/host/
+            - github.com/pgrun/pgrun/internal/packages
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/change
+            - github.com/pgrun/pgrun/internal/guard
+            - github.com/pgrun/pgrun/internal/logs
+            - github.com/pgrun/pgrun/internal/status
             - github.com/pgrun/pgrun/internal/hostcmd
-            - github.com/pgrun/pgrun/internal/status/audit$
-            - github.com/pgrun/pgrun/internal/status/details$
-            - github.com/pgrun/pgrun/internal/logs/history$
-            - github.com/pgrun/pgrun/internal/status/observed$
-            - github.com/pgrun/pgrun/internal/status/record$
-            - github.com/pgrun/pgrun/internal/host/controldata$
-            - github.com/pgrun/pgrun/internal/logs/hostlog$
-            - github.com/pgrun/pgrun/internal/status/pgcodes$
+            - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules
+            - github.com/pgrun/pgrun/playbooks$
             - github.com/pgrun/pgrun/roles
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/roletest$
-            - github.com/pgrun/pgrun/inventory$
-            - github.com/pgrun/pgrun/playbooks$
-          deny: *ours
-        hostcmd:
-          list-mode: lax
-          files: ["${base-path}/internal/hostcmd/**", "!$test"]
-          allow:
-            - github.com/pgrun/pgrun/internal
-            - github.com/pgrun/pgrun/modules$
-            - github.com/pgrun/pgrun/roles/pgbackrest/repo$
           deny: *ours
         integration:
           list-mode: lax
