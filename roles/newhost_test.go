@@ -2,7 +2,6 @@ package roles_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -24,8 +23,8 @@ const growingCluster = `all:
 
 // withPeers returns a context in which the controller gives these answers.
 func withPeers(t *testing.T, answers ...consult.Answer) context.Context {
-	return consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
-		return json.Marshal(answers)
+	return consult.WithController(t.Context(), func(context.Context, consult.Request) ([]consult.Answer, error) {
+		return answers, nil
 	})
 }
 
@@ -112,7 +111,7 @@ func TestChecksOfANewHost(t *testing.T) {
 func TestAHostThatIsSetUpAsksNoPeers(t *testing.T) {
 	for name, text := range listTopologies(t) {
 		c := parseTopology(t, text)
-		ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
+		ctx := consult.WithController(t.Context(), func(context.Context, consult.Request) ([]consult.Answer, error) {
 			t.Errorf("%s: a host asks its peers", name)
 			return nil, nil
 		})

@@ -1,46 +1,16 @@
-// Package consult lets a gate have a read-only action run on other hosts of its cluster, for what only they can see.
-// The controller asks them whatever the tags and --limit select, since the gate's step affects them anyway.
+// Package consult carries a step's requests to the controller. Most have a read-only action run on the other hosts of
+// the cluster, for what only they can see. The controller asks them whatever the tags and --limit select, since the
+// step affects them anyway. Only a SlotRequest changes anything.
 package consult
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
+	"slices"
 )
 
-// Kind is the kind of the worker's request. Its body is the action's name.
+// Kind is the kind of the worker's request. Its body is a Request, and that of the response a list of Answer.
 const Kind = "consult"
-
-// Routes is the action of a balancer that reports a fact for each member that it knows: Reachable, or why it could not
-// send clients there. A balancer that is not running reports none.
-const Routes = "routes"
-
-// Peers is like Routes, for a member: whether it could replicate from each of the others.
-const Peers = "peers"
-
-// NoPrimary is the action of a member that refuses if its PostgreSQL may accept writes.
-const NoPrimary = "no-primary"
-
-// Versions is the action that reports a fact for each package on hold: its version. The controller runs it once in a
-// run, and repeats the answers.
-const Versions = "versions"
-
-// Files is the action of the leader that reports a fact for each file outside its data directory that a database uses:
-// what needs the file, and how to install it.
-const Files = "needed-files"
-
-// Fitness is the action of a member that refuses if its status denies a failover to it.
-const Fitness = "can-take-over"
-
-// BackupGauge is the action that reports a fact of the same name while a backup runs: its gauge.Reading, as JSON.
-const BackupGauge = "backup-progress"
-
-// Progress is the action of a member that reports how far its server's copy, recovery or shutdown is. A wait may ask
-// for it for as long as that work moves.
-const Progress = "progress"
-
-// Reachable is the value of a fact of Routes and Peers.
-const Reachable = "reachable"
 
 // Answer is the result of the action on one host.
 type Answer struct {
@@ -49,10 +19,18 @@ type Answer struct {
 	Refusal string            `json:"refusal,omitempty"`
 	Unknown string            `json:"unknown,omitempty"` // why the host gave no result
 	Foreign bool              `json:"foreign,omitempty"` // the host belongs to another cluster
+	Reload  ReloadState       `json:"reload,omitempty"`  // for a ReloadRequest
 }
 
-// Controller sends the request for an action, and returns a list of Answer as JSON.
-type Controller func(ctx context.Context, action string) ([]byte, error)
+// Request has exactly one of its fields set.
+type Request struct {
+	Action string         `json:"action,omitempty"` // a read-only action
+	Slots  *SlotRequest   `json:"slots,omitempty"`
+	Reload *ReloadRequest `json:"reload,omitempty"`
+}
+
+// Controller sends a request, and returns the answers.
+type Controller func(ctx context.Context, request Request) ([]Answer, error)
 
 type controllerKey struct{}
 
@@ -68,16 +46,31 @@ func FromContext(ctx context.Context) Controller {
 	return c
 }
 
-// Hosts returns the answers of the hosts that have the action, in inventory order. It fails if c is nil, since a gate
-// would take the lack of answers for a lack of objections.
-func (c Controller) Hosts(ctx context.Context, action string) (answers []Answer, err error) {
+// Send fails if c is nil, since a gate would take the lack of answers for a lack of objections.
+func (c Controller) Send(ctx context.Context, request Request) ([]Answer, error) {
 	if c == nil {
 		return nil, errors.New("cannot query the other hosts without a controller")
 	}
-	body, err := c(ctx, action)
+	return c(ctx, request)
+}
+
+// Hosts returns the answers of the hosts that have the action, in inventory order.
+func (c Controller) Hosts(ctx context.Context, action string) ([]Answer, error) {
+	return c.Send(ctx, Request{Action: action})
+}
+
+// Each returns an answer for each of these hosts. A host whose answer is missing counts as one that has failed.
+func (c Controller) Each(ctx context.Context, action string, hosts []string) (each []Answer, err error) {
+	answers, err := c.Hosts(ctx, action)
 	if err != nil {
 		return nil, err
 	}
-	err = json.Unmarshal(body, &answers)
-	return answers, err
+	for _, host := range hosts {
+		answer := Answer{Host: host, Unknown: "it gave no answer"}
+		if i := slices.IndexFunc(answers, func(a Answer) bool { return a.Host == host }); i >= 0 {
+			answer = answers[i]
+		}
+		each = append(each, answer)
+	}
+	return each, nil
 }

@@ -2,10 +2,11 @@ package consult
 
 import "context"
 
-// Reload is no action: the controller answers it itself, so that one host of a cluster reloads a service before the
-// others do. It is followed by a ReloadState and the service's name, separated by spaces. The answer has a fact of the
-// same name.
-const Reload = "reload-order"
+// ReloadRequest lets one host of a cluster reload a service before the others do. The controller answers it itself.
+type ReloadRequest struct {
+	Service string      `json:"service"`
+	State   ReloadState `json:"state"`
+}
 
 // ReloadState is how far the first reload of a service in a play is.
 type ReloadState string
@@ -24,14 +25,14 @@ func (c Controller) AwaitReload(ctx context.Context, service string) (state Relo
 	if c == nil {
 		return ReloadWanted, "", nil
 	}
-	answers, err := c.Hosts(ctx, Reload+" "+string(ReloadWanted)+" "+service)
+	answers, err := c(ctx, Request{Reload: &ReloadRequest{service, ReloadWanted}})
 	if err != nil || len(answers) == 0 {
 		return ReloadWanted, "", err
 	}
-	return ReloadState(answers[0].Facts[Reload]), answers[0].Host, nil
+	return answers[0].Reload, answers[0].Host, nil
 }
 
 // ReportReload passes the first host's result on to the others.
 func (c Controller) ReportReload(ctx context.Context, service string, state ReloadState) {
-	_, _ = c.Hosts(ctx, Reload+" "+string(state)+" "+service) // the controller notices a lost connection itself
+	_, _ = c.Send(ctx, Request{Reload: &ReloadRequest{service, state}}) // the controller notices a lost connection
 }

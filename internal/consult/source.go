@@ -1,16 +1,12 @@
 package consult
 
-import (
-	"context"
-	"encoding/json"
-)
-
 // SourceSlots is the action with which a cluster keeps or releases the slots of an import from it. Unlike the others,
 // it changes something, and in another cluster. So only the members in an import's playbook may request it. The action
 // finds its SlotRequest in Observer.Given, under its own name.
 const SourceSlots = "source-slots"
 
-// SlotRequest asks for SourceSlots. The source must not trust it.
+// SlotRequest asks for SourceSlots. The source must not trust it. Each member of the source answers with the states of
+// its steps as facts.
 type SlotRequest struct {
 	// Hosts and Ports select the other clusters of the inventory that have one of these endpoints.
 	Hosts []string `json:"hosts"`
@@ -18,13 +14,4 @@ type SlotRequest struct {
 	// Without Databases no host is contacted, and the answers only name the members.
 	Databases []string `json:"databases,omitempty"`
 	IsRelease bool     `json:"is_release,omitempty"`
-}
-
-// Send returns an answer for each member of the source. Its facts are the states of the member's steps.
-func (r SlotRequest) Send(ctx context.Context, c Controller) ([]Answer, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, err
-	}
-	return c.Hosts(ctx, SourceSlots+" "+string(body))
 }

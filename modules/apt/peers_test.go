@@ -2,7 +2,6 @@ package apt_test
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 	"testing"
 
@@ -31,12 +30,12 @@ client:
 
 func TestMissingPackagesGetThePeersVersions(t *testing.T) {
 	const old = "17.11-1+b1"
-	ctx := consult.WithController(t.Context(), func(context.Context, string) ([]byte, error) {
-		return json.Marshal([]consult.Answer{
+	ctx := consult.WithController(t.Context(), func(context.Context, consult.Request) ([]consult.Answer, error) {
+		return []consult.Answer{
 			{Host: "source1", Foreign: true, Facts: map[string]string{"server": "17.12-1", "client": "17.12-1"}},
 			{Host: "lb1", Facts: map[string]string{"client": "17.12-1"}},
 			{Host: "db1", Facts: map[string]string{"server": old, "client": old}},
-		})
+		}, nil
 	})
 	names := []string{"server", "client"}
 	h := fake.New()

@@ -2,7 +2,6 @@ package patroni_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -29,7 +28,7 @@ func newRoutes(balancer string, cut ...string) consult.Answer {
 }
 
 func answerWith(answers ...consult.Answer) consult.Controller {
-	return func(context.Context, string) ([]byte, error) { return json.Marshal(answers) }
+	return func(context.Context, consult.Request) ([]consult.Answer, error) { return answers, nil }
 }
 
 func TestSwitchoverAsksTheBalancers(t *testing.T) {

@@ -2,7 +2,6 @@ package patroni_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -56,11 +55,11 @@ func TestNewMemberThatLacksALibrary(t *testing.T) {
 			h.Put(x.file, "17")
 		}
 		target, steps := c.Target(t, "db2", "patroni", h, false)
-		target.Controller = func(_ context.Context, action string) ([]byte, error) {
-			if action == consult.Versions {
-				return json.Marshal([]consult.Answer{{Host: "db1", Facts: map[string]string{extension: "1-1"}}})
+		target.Controller = func(_ context.Context, r consult.Request) ([]consult.Answer, error) {
+			if r.Action == consult.Versions {
+				return []consult.Answer{{Host: "db1", Facts: map[string]string{extension: "1-1"}}}, nil
 			}
-			return json.Marshal([]consult.Answer{x.answer, {Host: "db2"}})
+			return []consult.Answer{x.answer, {Host: "db2"}}, nil
 		}
 		err := maintenance.RefuseMissingFiles(t.Context(), target)
 		if runner.IsRefused(err) != (x.refusal != "") || !strings.Contains(fmt.Sprint(err), x.refusal) {

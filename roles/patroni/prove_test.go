@@ -3,7 +3,6 @@ package patroni_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -173,8 +172,8 @@ func TestProveAtAConnectionLimit(t *testing.T) {
 				return "", nil
 			}, "/usr/lib/postgresql/17/bin/psql")
 			target, steps := in.Target(t, "db1", "patroni", m, false)
-			target.Controller = func(context.Context, string) ([]byte, error) {
-				return fmt.Appendf(nil, `[{"host":%q,"facts":{%q:"full"}}]`, c.host, c.kind), nil
+			target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
+				return []consult.Answer{{Host: c.host, Facts: map[string]string{string(c.kind): "full"}}}, nil
 			}
 			role := runner.Section[*patroni.Role](target.View)
 			if recovered, _ := runner.ActionOf(role, "recovered"); c.isGate {

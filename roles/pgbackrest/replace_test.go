@@ -2,7 +2,6 @@ package pgbackrest_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -211,11 +210,11 @@ func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
 		}
 		target, steps := c.Target(t, "db1", "pgbackrest", h, x.isCheck)
 		if !x.isLocal {
-			target.Controller = func(ctx context.Context, action string) ([]byte, error) {
-				if action != consult.Backups {
-					return []byte("[]"), nil
+			target.Controller = func(ctx context.Context, r consult.Request) ([]consult.Answer, error) {
+				if r.Action != consult.Backups {
+					return nil, nil
 				}
-				s, err := c.Action(t, "backup1", "pgbackrest", action).Show(ctx, c.Observer(t, "backup1", "pgbackrest", next))
+				s, err := c.Action(t, "backup1", "pgbackrest", r.Action).Show(ctx, c.Observer(t, "backup1", "pgbackrest", next))
 				if err != nil {
 					return nil, err
 				}
@@ -223,7 +222,7 @@ func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
 				for _, fact := range s.Facts {
 					answer.Facts[fact.Name] = fact.Value
 				}
-				return json.Marshal([]consult.Answer{answer})
+				return []consult.Answer{answer}, nil
 			}
 		}
 		if err := c.Role(t, "db1", "pgbackrest").Apply(ctx, target); err != nil {

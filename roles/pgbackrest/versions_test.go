@@ -2,7 +2,6 @@ package pgbackrest_test
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 	"testing"
 
@@ -32,8 +31,8 @@ func TestUnhealthyBackupsAndAnUpgrade(t *testing.T) {
 				"systemd-analyze", "calendar")
 			h.Say(info, "pgbackrest", "info")
 			target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
-			target.Controller = func(context.Context, string) ([]byte, error) {
-				return json.Marshal([]consult.Answer{x.peer})
+			target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
+				return []consult.Answer{x.peer}, nil
 			}
 			err := c.Action(t, "backup1", "pgbackrest", "ready").Do(t.Context(), target)
 			if runner.IsRefused(err) != x.refused || !x.refused && (err != nil || len(steps.Warnings()) != 1) {

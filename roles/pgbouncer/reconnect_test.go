@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -119,8 +120,8 @@ func TestAPoolerKeepsItsConnectionsToAFullServer(t *testing.T) {
 	for full, keeps := range map[string]bool{"db1": true, "db2": false} {
 		c, p := newInventory("", ""), newPooling()
 		target, steps := c.Target(t, "db1", "pgbouncer", p.Host, false)
-		target.Controller = func(context.Context, string) ([]byte, error) {
-			return []byte(`[{"host":"` + full + `","facts":{"member":"full"}}]`), nil
+		target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
+			return []consult.Answer{{Host: full, Facts: map[string]string{"member": "full"}}}, nil
 		}
 		if err := c.Action(t, "db1", "pgbouncer", "reconnect").Do(t.Context(), target); err != nil {
 			t.Fatal(err)

@@ -3,7 +3,6 @@ package pki_test
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"strings"
@@ -21,7 +20,7 @@ func answerVotes(votes string) consult.Controller {
 	for vote := range strings.SplitSeq(votes, ",") {
 		answers = append(answers, consult.Answer{Facts: map[string]string{consult.TrustsCA: vote}})
 	}
-	return func(context.Context, string) ([]byte, error) { return json.Marshal(answers) }
+	return func(context.Context, consult.Request) ([]consult.Answer, error) { return answers, nil }
 }
 
 func beginFingerprint(certificate []byte) string {

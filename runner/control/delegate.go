@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
@@ -215,23 +214,28 @@ const maxConsultations = 2000
 func (r *run) consultResponder(from string) responder {
 	asked := 0
 	return func(body []byte) (response, error) {
-		action, request, _ := strings.Cut(string(body), " ")
+		var request consult.Request
+		if err := json.Unmarshal(body, &request); err != nil {
+			return nil, protocolError("a malformed request to consult other hosts")
+		}
+		action := request.Action
 		known := []string{
 			consult.Routes, consult.Peers, consult.NoPrimary, consult.Versions, consult.Files, consult.Backups,
-			consult.Fitness, consult.BackupGauge, consult.Progress, consult.Limits, consult.SourceSlots, runner.ActionIdle,
+			consult.Fitness, consult.BackupGauge, consult.Progress, consult.Limits, runner.ActionIdle,
 			consult.PooledClients, consult.TrustsCA, consult.Lockouts, consult.Holders,
 		}
-		if !slices.Contains(known, action) {
+		if request.Slots == nil && !slices.Contains(known, action) {
 			return nil, protocolError("a request to run %.20q on other hosts", action)
 		}
-		if action != consult.Progress && action != consult.BackupGauge { // gauges are read for as long as work lasts
+		// Gauges are read for as long as work lasts.
+		if request.Slots != nil || action != consult.Progress && action != consult.BackupGauge {
 			asked++
 		}
 		if asked > maxConsultations {
 			return nil, protocolError("more than %d requests to consult other hosts", maxConsultations)
 		}
-		if action == consult.SourceSlots {
-			return r.handleSlotRequest(from, request)
+		if request.Slots != nil {
+			return r.handleSlotRequest(from, *request.Slots)
 		}
 		if r.options.Local {
 			return respondNoOtherHost, nil

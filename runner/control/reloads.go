@@ -3,7 +3,6 @@ package control
 import (
 	"encoding/json"
 	"errors"
-	"strings"
 	"sync"
 
 	"github.com/pgrun/pgrun/internal/consult"
@@ -29,30 +28,31 @@ type firstReload struct {
 	ended chan struct{}
 }
 
-// newResponder answers consult.Reload, and leaves other consultations to next, which may be nil.
+// newResponder answers a consult.ReloadRequest, and leaves other consultations to next, which may be nil.
 func (q *reloadQueue) newResponder(l *link, cluster string, next responder) responder {
 	asked := 0
 	return func(body []byte) (response, error) {
-		request, isReload := strings.CutPrefix(string(body), consult.Reload+" ")
+		var request consult.Request
+		isReload := json.Unmarshal(body, &request) == nil && request.Reload != nil
 		if !isReload && next == nil {
 			return nil, protocolError("a request for %q", consult.Kind)
 		}
 		if !isReload {
 			return next(body)
 		}
-		word, service, _ := strings.Cut(request, " ")
+		state, service := request.Reload.State, request.Reload.Service
 		if asked++; asked > maxReloadRequests || len(service) > maxServiceName {
 			return nil, protocolError("too many or too long requests to reload")
 		}
 		key := reloadKey{cluster, valueOrZero(l.play.Load()), service}
-		switch state := consult.ReloadState(word); state {
+		switch state {
 		case consult.ReloadWanted:
 			return func() ([]byte, error) { return q.awaitFirst(key, l) }, nil
 		case consult.ReloadAccepted, consult.ReloadRejected, consult.ReloadAbandoned:
 			q.endFirst(key, l, state)
 			return func() ([]byte, error) { return json.Marshal([]consult.Answer{}) }, nil
 		}
-		return nil, protocolError("a reload in state %.20q", word)
+		return nil, protocolError("a reload in state %.20q", state)
 	}
 }
 
@@ -71,8 +71,7 @@ func (q *reloadQueue) awaitFirst(key reloadKey, l *link) ([]byte, error) {
 			return nil, errors.New("the host has left the run")
 		}
 		if first.state != consult.ReloadAbandoned {
-			facts := map[string]string{consult.Reload: string(first.state)}
-			return json.Marshal([]consult.Answer{{Host: first.by.host, Facts: facts}})
+			return json.Marshal([]consult.Answer{{Host: first.by.host, Reload: first.state}})
 		}
 	}
 }

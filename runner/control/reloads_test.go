@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"testing"
 	"testing/synctest"
 
@@ -11,12 +12,17 @@ import (
 func joinReloads(q *reloadQueue, cluster, host string) (*link, consult.Controller) {
 	l := &link{host: host, closed: make(chan struct{})}
 	take := q.newResponder(l, cluster, nil)
-	return l, func(_ context.Context, request string) ([]byte, error) {
-		respond, err := take([]byte(request))
+	return l, func(_ context.Context, request consult.Request) (answers []consult.Answer, err error) {
+		body, _ := json.Marshal(request)
+		respond, err := take(body)
 		if err != nil {
 			return nil, err
 		}
-		return respond()
+		if body, err = respond(); err != nil {
+			return nil, err
+		}
+		err = json.Unmarshal(body, &answers)
+		return answers, err
 	}
 }
 

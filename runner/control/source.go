@@ -187,11 +187,7 @@ func joinTunnel(server, client *tunnelEnd) (closeTunnel func()) {
 }
 
 // handleSlotRequest answers a consult.SlotRequest, which is the only way in which an import reaches its source's hosts.
-func (r *run) handleSlotRequest(from, body string) (response, error) {
-	var request consult.SlotRequest
-	if err := json.Unmarshal([]byte(body), &request); err != nil {
-		return nil, protocolError("a malformed request for slots")
-	}
+func (r *run) handleSlotRequest(from string, request consult.SlotRequest) (response, error) {
 	role, isImporting := r.plan.findImportingRole(from)
 	isChange := len(request.Databases) > 0
 	if !isImporting || len(request.Hosts) != len(request.Ports) || isChange && r.options.Check {
@@ -210,7 +206,7 @@ func (r *run) handleSlotRequest(from, body string) (response, error) {
 			}
 			answer := &consult.Answer{Host: m.host.Name, Facts: map[string]string{}}
 			if answers = append(answers, answer); isChange {
-				group.Go(func() { r.changeSlots(role.Name, body, answer) })
+				group.Go(func() { r.changeSlots(role.Name, request, answer) })
 			}
 		}
 		group.Wait()
@@ -248,8 +244,9 @@ func (p *Plan) findClustersAt(request consult.SlotRequest) map[string]bool {
 }
 
 // changeSlots runs consult.SourceSlots on answer.Host.
-func (r *run) changeSlots(role, request string, answer *consult.Answer) {
-	l, err := r.openAssistant(r.connecting, answer.Host, role, map[string]string{consult.SourceSlots: request})
+func (r *run) changeSlots(role string, request consult.SlotRequest, answer *consult.Answer) {
+	given, _ := json.Marshal(request) // strings always have an encoding
+	l, err := r.openAssistant(r.connecting, answer.Host, role, map[string]string{consult.SourceSlots: string(given)})
 	if err != nil {
 		answer.Unknown = err.Error()
 		return

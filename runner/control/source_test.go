@@ -30,7 +30,7 @@ func (*slotted) Claims(v *runner.View) runner.Claims {
 
 func (s *slotted) Actions() []runner.Action {
 	request := func(ctx context.Context, t *runner.Target) error {
-		answers, err := s.request.Send(ctx, t.Controller)
+		answers, err := t.Controller.Send(ctx, consult.Request{Slots: &s.request})
 		for _, a := range answers {
 			s.lab().note(a.Host + ":" + a.Facts["slots"] + a.Unknown)
 		}

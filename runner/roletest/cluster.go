@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -92,7 +93,7 @@ func (c Cluster) Observer(t testing.TB, host, role string, r modules.Reader) *ru
 		View: view, Reader: r, Facts: facts, Given: c.Given, Tagged: c.Tagged,
 		LeftOut: slices.Concat(c.LeftOut, c.Failed), Failed: c.Failed,
 		Completes: c.Completes, NoRestart: c.NoRestart, Unattended: c.Unattended,
-		Controller: func(context.Context, string) ([]byte, error) { return []byte("[]"), nil }, // no host answers
+		Controller: func(context.Context, consult.Request) ([]consult.Answer, error) { return nil, nil }, // no other host
 		Footprints: func(ctx context.Context) ([]runner.Footprint, error) {
 			observer := func(role string) *runner.Observer { return c.Observer(t, host, role, r) }
 			return c.Registry.Footprints(ctx, c.decodeSections(t, c.findHost(t, host)), observer)

@@ -77,9 +77,17 @@ func (s *session) requestHold(ctx context.Context, action string) error {
 	return err
 }
 
-// requestConsultation requests a read-only action on the other hosts of the cluster.
-func (s *session) requestConsultation(ctx context.Context, action string) ([]byte, error) {
-	return s.askController(ctx, consult.Kind, []byte(action), errNoOtherHost)
+// requestConsultation is the worker's consult.Controller.
+func (s *session) requestConsultation(ctx context.Context, r consult.Request) (answers []consult.Answer, err error) {
+	body, err := json.Marshal(r)
+	if err != nil {
+		return nil, err
+	}
+	if body, err = s.askController(ctx, consult.Kind, body, errNoOtherHost); err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(body, &answers)
+	return answers, err
 }
 
 // newBundleClient returns the access to the host's bundle of packages, or nil if it has none.

@@ -2,7 +2,6 @@ package reload_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -70,12 +69,12 @@ func (d *demo) query(context.Context, modules.Host, reload.Attempt) reload.Resul
 	return reload.AcceptIf(d.Content(configPath) != "slow")
 }
 
-func (d *demo) answer(_ context.Context, request string) ([]byte, error) {
-	d.requests = append(d.requests, strings.Fields(request)[1])
+func (d *demo) answer(_ context.Context, request consult.Request) ([]consult.Answer, error) {
+	d.requests = append(d.requests, string(request.Reload.State))
 	if d.first == "" {
-		return []byte("[]"), nil
+		return nil, nil
 	}
-	return json.Marshal([]consult.Answer{{Host: "lb1", Facts: map[string]string{consult.Reload: string(d.first)}}})
+	return []consult.Answer{{Host: "lb1", Reload: d.first}}, nil
 }
 
 func newFile(path, text string) modules.Module {

@@ -2,7 +2,6 @@ package outage
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"testing"
@@ -27,8 +26,8 @@ func TestAMemberThatNobodyCouldFollowIsNoCandidate(t *testing.T) {
 	for seenByDB2, want := range map[string]string{
 		consult.Reachable: "map[]", "no": "map[db3:[any other member (port 5432 does not respond)]]",
 	} {
-		o.Controller = func(context.Context, string) ([]byte, error) {
-			return json.Marshal([]consult.Answer{{Host: "db2", Facts: map[string]string{"db3": seenByDB2}}})
+		o.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
+			return []consult.Answer{{Host: "db2", Facts: map[string]string{"db3": seenByDB2}}}, nil
 		}
 		unreachable := map[string][]string{}
 		if err := addIsolated(t.Context(), o, c, unreachable); err != nil {

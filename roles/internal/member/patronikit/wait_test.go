@@ -77,10 +77,10 @@ func newKit(t *testing.T, db1, db2 course) (patronikit.Kit, *runner.Target, *fak
 // withRecovery returns a context in which db2 reports a recovery that moves for some time.
 func withRecovery(ctx context.Context, moves time.Duration) context.Context {
 	began := time.Now()
-	return consult.WithController(ctx, func(context.Context, string) ([]byte, error) {
+	return consult.WithController(ctx, func(context.Context, consult.Request) ([]consult.Answer, error) {
 		done := int64(min(time.Since(began), moves))
 		work, _ := json.Marshal(gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: done})
-		return json.Marshal([]consult.Answer{{Host: "db2", Facts: map[string]string{"work": string(work), "cause": "disk"}}})
+		return []consult.Answer{{Host: "db2", Facts: map[string]string{"work": string(work), "cause": "disk"}}}, nil
 	})
 }
 

@@ -47,7 +47,7 @@ func releaseSourceSlots(ctx context.Context, t *runner.Target, p *importstate.Pl
 
 // isSourceManaged reports whether the source is another cluster of the inventory.
 func isSourceManaged(ctx context.Context, t *runner.Target, s importer.Source) (bool, error) {
-	members, err := consult.SlotRequest{Hosts: s.Hosts, Ports: s.Ports}.Send(ctx, t.Controller)
+	members, err := t.Controller.Send(ctx, consult.Request{Slots: &consult.SlotRequest{Hosts: s.Hosts, Ports: s.Ports}})
 	return len(members) > 0, err
 }
 
@@ -61,9 +61,9 @@ func changeSourceSlots(ctx context.Context, t *runner.Target, p *importstate.Pla
 	}
 	var answers []consult.Answer
 	send := func(ctx context.Context, _ modules.Host) (err error) {
-		answers, err = consult.SlotRequest{
+		answers, err = t.Controller.Send(ctx, consult.Request{Slots: &consult.SlotRequest{
 			Hosts: p.Source.Hosts, Ports: p.Source.Ports, Databases: p.Databases, IsRelease: isRelease,
-		}.Send(ctx, t.Controller)
+		}})
 		return err
 	}
 	// Bounded: the source's own steps time out, and say why.

@@ -2,10 +2,12 @@ package imports
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
@@ -26,8 +28,9 @@ func TestOnlyTheSourcesLeaderMustKeepTheSlots(t *testing.T) {
 		{dead + `{"host":"b","refusal":"paused"}`, "b, the source's leader, cannot update its slots: paused"},
 	} {
 		target, steps := c.Target(t, "db1", "cluster", fake.New(), false)
-		target.Controller = func(context.Context, string) ([]byte, error) {
-			return []byte("[" + x.answers + "]"), nil
+		target.Controller = func(context.Context, consult.Request) (answers []consult.Answer, err error) {
+			err = json.Unmarshal([]byte("["+x.answers+"]"), &answers)
+			return answers, err
 		}
 		err := keepSourceSlots(t.Context(), target, &importstate.Plan{Databases: []string{"shop"}})
 		if got := fmt.Sprint(len(steps.Changed()), err); !strings.Contains(got, x.want) {

@@ -168,17 +168,16 @@ func refuseOtherPrimary(ctx context.Context, o *runner.Observer, snapshot rest.S
 // checkLeftOutMembers asks the hosts outside the run whose Patroni is silent, since the controller may reach what the
 // members cannot. One that nobody reaches is a risk of its own.
 func checkLeftOutMembers(ctx context.Context, o *runner.Observer, snapshot rest.Snapshot, risks *override.Risks) error {
-	isHidden := func(name string) bool {
+	hidden := slices.DeleteFunc(member.Names(o.View), func(name string) bool {
 		_, responds := snapshot.Nodes[name]
-		return !responds && slices.Contains(o.LeftOut, name)
-	}
-	if hasWritableLeader(snapshot, o.Host.Name) || !slices.ContainsFunc(member.Names(o.View), isHidden) {
+		return responds || !slices.Contains(o.LeftOut, name)
+	})
+	if hasWritableLeader(snapshot, o.Host.Name) || len(hidden) == 0 {
 		return nil
 	}
-	answers, err := o.Controller.Hosts(ctx, consult.NoPrimary)
+	answers, err := o.Controller.Each(ctx, consult.NoPrimary, hidden)
 	for _, a := range answers {
 		switch {
-		case !isHidden(a.Host):
 		case a.Refusal != "":
 			return refuseSecondPrimary(a.Host, "may accept writes, but the other members cannot reach it")
 		case a.Unknown != "":

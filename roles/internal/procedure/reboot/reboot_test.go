@@ -2,7 +2,6 @@ package reboot
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -39,8 +38,8 @@ func TestBackupThatBeginsDuringTheHandover(t *testing.T) {
 			backup.Refusal = "a backup is running"
 			return nil
 		}})
-		target.Controller = func(context.Context, string) ([]byte, error) {
-			return json.Marshal([]consult.Answer{backup})
+		target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
+			return []consult.Answer{backup}, nil
 		}
 		err := Work{}.rebootHost(t.Context(), target, requested)
 		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "backup1: a backup is running") {
@@ -57,14 +56,14 @@ func TestRebootWaitsWhileABackupMoves(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			target, _ := newTarget(t, fake.New(), false, runner.Evacuation{})
-			target.Controller = func(context.Context, string) ([]byte, error) {
+			target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
 				if time.Since(began) >= 6*time.Hour {
-					return []byte("[]"), nil
+					return nil, nil
 				}
 				reading := fmt.Sprintf(`{"What": "backup", "Done": %d}`, min(time.Since(began), moves))
-				return json.Marshal([]consult.Answer{
+				return []consult.Answer{
 					{Refusal: "a backup is running", Facts: map[string]string{consult.BackupGauge: reading}},
-				})
+				}, nil
 			}
 			ctx := consult.WithController(t.Context(), target.Controller)
 			err := awaitGates(ctx, target)

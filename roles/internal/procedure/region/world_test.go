@@ -356,7 +356,7 @@ func (w *world) runAction(hosts []*worker, name string) error {
 	var group sync.WaitGroup
 	for i, h := range hosts {
 		action, _ := runner.ActionOf(h.role, name)
-		h.target.Controller = func(context.Context, string) ([]byte, error) { return json.Marshal(w.routes) }
+		h.target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) { return w.routes, nil }
 		group.Go(func() { errs[i] = action.Do(ctx, h.target) })
 	}
 	group.Wait()

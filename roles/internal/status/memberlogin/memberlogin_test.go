@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/pg/scram"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -77,9 +78,11 @@ func TestReport(t *testing.T) {
 
 func TestARuleCountsOnlyOnAServerThatStays(t *testing.T) {
 	o := newObserver(t, "")
-	o.Controller = func(context.Context, string) ([]byte, error) {
-		return []byte(`[{"host": "db1", "facts": {"role": "a", "rule": "b"}}, {"host": "db2", "facts": {"role": "a"}},
-{"host": "db3", "unknown": "down"}]`), nil
+	o.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
+		return []consult.Answer{
+			{Host: "db1", Facts: map[string]string{"role": "a", "rule": "b"}},
+			{Host: "db2", Facts: map[string]string{"role": "a"}}, {Host: "db3", Unknown: "down"},
+		}, nil
 	}
 	for first, want := range []int{2, 1} {
 		if found := memberlogin.FindLockouts(t.Context(), o, o.Group("postgres")[first:]); len(found) != want {
