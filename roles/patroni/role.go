@@ -143,7 +143,8 @@ type Role struct {
 	Slots map[string]Slot `yaml:"slots"`
 	// Non-permanent logical slots that planned maintenance is allowed to lose. pgrun refuses to switch over, restart or
 	// upgrade a leader that has such a slot unless the slot is listed here. For one run: -e '{patroni: {lose_slots:
-	// [cdc]}}'. For a permanent slot, site.yml accepts the gap that a restore or a rollback has left.
+	// [cdc]}}'. For a permanent slot, site.yml accepts the gap that a restore or a rollback has left. In the inventory,
+	// the name would therefore accept every later gap too.
 	LoseSlots []string `yaml:"lose_slots"`
 	// Makes this host a delayed replica, which replays each commit after this delay, such as 1h. It implies the tags
 	// nofailover, noloadbalance and nosync, and synchronous_mode auto does not count the host. Set it for one host. See

@@ -211,3 +211,21 @@ func TestAGapStaysUntilTheOperatorActs(t *testing.T) {
 		})
 	}
 }
+
+func TestASwitchoverRecordsTheGapOfALostSlot(t *testing.T) {
+	for _, isLost := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			m, in := newMachine(t, "db1"), withSlots("slots: {cdc: {database: app}}")
+			apply(t, withSlots(""), "db1", m, false)
+			m.slots = fmt.Sprintf(`{"slots":[{"name":"cdc","type":"logical","lost":%t}]}`, isLost)
+			target, _ := in.Target(t, "db1", "patroni", m, false)
+			target.Controller = answerWith(newRoutes("lb1", "db2", "db3")) // the record precedes the choice of a successor
+			if err := in.Action(t, "db1", "patroni", "switchover").Do(t.Context(), target); !runner.IsRefused(err) {
+				t.Fatalf("got %v, want a refusal", err)
+			}
+			if got := fmt.Sprint(m.settings["pgrun"]); strings.Contains(got, "cdc:the loss of its WAL") != isLost {
+				t.Errorf("lost is %t, and etcd has %s", isLost, got)
+			}
+		})
+	}
+}

@@ -35,6 +35,9 @@ func FindCause(live Config, slot string) string {
 // Forget returns the patch that removes a slot's record.
 func Forget(slot string) Config { return Config{ownKey: Config{gapsKey: Config{slot: nil}}} }
 
+// Note returns the patch that records an event for one slot.
+func Note(slot, event string) Config { return Config{ownKey: Config{gapsKey: Config{slot: event}}} }
+
 // Record notes an event, such as "the restore", for all logical slots of the inventory. Call it before clients can
 // connect. It writes to etcd, below the cluster's prefix, since Patroni may be stopped.
 func Record(ctx context.Context, h modules.Host, v *runner.View, prefix, event string) error {
