@@ -105,8 +105,11 @@ func FindLockouts(ctx context.Context, o *runner.Observer, servers []runner.Peer
 	}
 	answers, _ := o.Controller.Hosts(ctx, consult.Lockouts) // there are none with --local
 	for _, a := range answers {
-		reasons = append(reasons, a.Facts[consult.RoleLockout])
-		if slices.Contains(runner.Names(servers), a.Host) {
+		isServer := slices.Contains(runner.Names(servers), a.Host)
+		if isServer || a.Host != o.Host.Name { // a replica that is about to be reinitialized may have an outdated catalog
+			reasons = append(reasons, a.Facts[consult.RoleLockout])
+		}
+		if isServer {
 			reasons = append(reasons, a.Facts[consult.RuleLockout])
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,6 +89,17 @@ func TestARuleCountsOnlyOnAServerThatStays(t *testing.T) {
 		if found := memberlogin.FindLockouts(t.Context(), o, o.Group("postgres")[first:]); len(found) != want {
 			t.Errorf("%+v, want %d", found, want)
 		}
+	}
+}
+
+func TestAReplicaDoesNotBlockItsOwnReinitialization(t *testing.T) {
+	o := newObserver(t, "")
+	o.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
+		return []consult.Answer{{Host: o.Host.Name, Facts: map[string]string{consult.RoleLockout: "NOLOGIN"}}}, nil
+	}
+	others := slices.DeleteFunc(o.Group("postgres"), func(p runner.Peer) bool { return p.Name == o.Host.Name })
+	if found := memberlogin.FindLockouts(t.Context(), o, others); len(found) > 0 {
+		t.Errorf("the replica's own catalog counts: %+v", found)
 	}
 }
 
