@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,6 +38,7 @@ func TestExpiredCertificates(t *testing.T) {
 	t.Run("another pki.members", c.checkOtherTransport)
 	t.Run("servers", c.checkExpiredServers)
 	t.Run("all", c.checkAllExpired)
+	t.Run("servers, and a lost key", c.checkLostKey)
 	c.run(t, "switchover.yml").Want(t, 0)
 	c.AwaitMembers(t, time.Minute)
 	c.run(t, "site.yml", "--check").Want(t, 0)
@@ -145,6 +147,19 @@ func (c expiryLab) checkExpiredServers(t *testing.T) {
 		c.run(t, "site.yml").Want(t, 0)
 		c.run(t, "status").Want(t, 0)
 	})
+}
+
+// checkLostKey has replicas that reject the leader, and no key with which site.yml could renew its certificate.
+func (c expiryLab) checkLostKey(t *testing.T) {
+	c.expire(t, "postgres")
+	harness.SQL(t, c.Leader(t), "SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
+	harness.Must(t, os.Remove(filepath.Join(c.dir, "secrets", "ca.key")))
+	harness.Run(t, "init", "--next", filepath.Join(c.dir, "inventory.yml")).Want(t, 0)
+	c.setSigner(t, "next_certificate: !file next.crt, next_key: !file secrets/next.key")
+	c.run(t, "rotate-ca.yml").Want(t, 0)
+	harness.Must(t, os.Rename(filepath.Join(c.dir, "next.crt"), filepath.Join(c.dir, "ca.crt")))
+	c.setSigner(t, "ca_key: !file secrets/next.key")
+	c.run(t, "status").Want(t, 0)
 }
 
 // checkAllExpired allows for failed writes: the balancers' health checks reject all members.

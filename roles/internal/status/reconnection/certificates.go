@@ -26,6 +26,11 @@ import (
 // handshakeTimeout allows for a lost SYN, and for a busy server's fork.
 const handshakeTimeout = 5 * time.Second
 
+// HasRejectedCertificate reports whether this host's replication would reject the certificate of any member.
+func HasRejectedCertificate(ctx context.Context, o *runner.Observer) bool {
+	return len(findRejectedCertificates(ctx, o, o.Group("postgres"))) > 0
+}
+
 // findRejectedCertificates verifies what each server presents, with the CAs that this host's replication trusts.
 func findRejectedCertificates(ctx context.Context, o *runner.Observer, servers []runner.Peer) []runner.Finding {
 	trusted := readTrustedPath(ctx, o)
