@@ -101,6 +101,24 @@ func TestAHiddenSecondKeyIsRefused(t *testing.T) {
 	}
 }
 
+// go-crypto reads these, but apt may split them differently, or compute another fingerprint.
+func TestAnAmbiguousPacketIsRefused(t *testing.T) {
+	whole := secondKey()
+	if _, err := apt.ParseSigningKey(whole); err != nil {
+		t.Fatal(err)
+	}
+	for name, file := range map[string][]byte{
+		"indeterminate length": slices.Concat(whole, []byte("\xb7name")),
+		"partial length":       slices.Concat(whole, []byte("\xcd\xe1na\x02me")),
+		"truncated":            slices.Concat(whole, []byte("\xcd\x05name")),
+		"bytes after the key":  slices.Concat([]byte{whole[0], whole[1] + 1}, whole[2:], []byte{0}),
+	} {
+		if _, err := apt.ParseSigningKey(file); fmt.Sprint(err) != "it is not an OpenPGP key" {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 // Earlier versions of pgrun wrote the key file verbatim. The new content replaces it in one rename, and the source
 // still refers to the same file.
 func TestAnEarlierKeyFileIsReplacedInItsPlace(t *testing.T) {

@@ -1,52 +1,39 @@
 package openpgp
 
-import "strings"
+import (
+	"bytes"
+
+	"github.com/ProtonMail/go-crypto/openpgp/packet"
+)
 
 // Fingerprints returns the fingerprints of all primary keys in a key file, armoured or binary.
 func Fingerprints(file []byte) ([]string, error) {
-	rest, err := allPackets(file)
-	if err != nil {
-		return nil, err
-	}
 	var list []string
-	for len(rest) > 0 {
-		kind, body, after, err := splitPacket(rest)
+	add := func(p *packet.OpaquePacket) error {
+		switch p.Tag {
+		case packetSecretKey, packetSecretSubkey:
+			return errSecret
+		case packetPublicKey:
+			found, err := readFingerprint(p)
+			list = append(list, found)
+			return err
+		}
+		return nil
+	}
+	for block := range bytes.SplitAfterSeq(file, []byte(armorEnd)) {
+		if len(bytes.TrimSpace(block)) == 0 {
+			continue
+		}
+		data, err := decodeArmor(block)
 		if err != nil {
 			return nil, err
 		}
-		switch kind {
-		case packetSecretKey, packetSecretSubkey:
-			return nil, errSecret
-		case packetPublicKey:
-			found, err := computeFingerprint(body)
-			if err != nil {
-				return nil, err
-			}
-			list = append(list, found)
+		if err := visitPackets(data, add); err != nil {
+			return nil, err
 		}
-		rest = after
 	}
 	if len(list) == 0 {
 		return nil, errNoKey
 	}
 	return list, nil
-}
-
-// allPackets decodes every armoured block of a file.
-func allPackets(file []byte) ([]byte, error) {
-	if !isArmoured(file) {
-		return file, nil
-	}
-	var all []byte
-	for block := range strings.SplitAfterSeq(string(file), armorEnd) {
-		if strings.TrimSpace(block) == "" {
-			continue
-		}
-		packets, err := decodeKeyFile(block)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, packets...)
-	}
-	return all, nil
 }
