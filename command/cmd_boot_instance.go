@@ -292,7 +292,7 @@ func (i *instance) runSite(ctx context.Context, snap snapshot, timeout time.Dura
 		return err
 	}
 	shown := report.Multi(report.Plain(i.stdout, report.Options{}), runLog{i})
-	if err := i.executePlan(ctx, o, plan, shown); err != nil {
+	if err := i.executePlan(ctx, plan, shown); err != nil {
 		return err
 	}
 	return writeMarker(i.record, snap.digest)

@@ -88,7 +88,7 @@ func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
 	}
 	shown.reporter = p.completeAdvice(c, plan, shown.reporter)
 	noteBuiltIn(c, options.Playbook, shown.reporter)
-	return p.executePlan(c.Context, options, plan, shown.reporter)
+	return p.executePlan(c.Context, plan, shown.reporter)
 }
 
 // noteBuiltIn tells the user that a built-in playbook is being used. It does so only with --verbose or JSON output.
@@ -205,15 +205,10 @@ func (p *program) loadRunOptions(c *cli.Context, name string, more ...string) (c
 }
 
 // executePlan runs the plan, reports its events, and returns its exit code as an error.
-func (p *program) executePlan(ctx context.Context, o control.Options, plan *control.Plan, shown report.Reporter) error {
+func (p *program) executePlan(ctx context.Context, plan *control.Plan, shown report.Reporter) error {
 	stop := make(chan struct{})
 	ctx, release := handleSignals(ctx, stop, shown.Event)
 	defer release()
-	if !o.Local {
-		before := runtime.GOMAXPROCS(0)
-		runtime.GOMAXPROCS(processorCount(len(plan.Hosts), before))
-		defer runtime.GOMAXPROCS(before)
-	}
 	summary := control.Run(ctx, plan, control.Operator{Report: shown.Event, Stop: stop})
 	shown.Event(summary.Recap())
 	if err := shown.Close(); err != nil {
@@ -224,13 +219,6 @@ func (p *program) executePlan(ctx context.Context, o control.Options, plan *cont
 		return exitCode(code)
 	}
 	return nil
-}
-
-// processorCount returns how many CPU cores to use for a run on the given number of hosts.
-func processorCount(hosts, available int) int {
-	// Use few cores: waking an idle core for a network packet costs more than processing the packet.
-	const each = 16 // hosts per additional core
-	return min(available, 1+hosts/each)
 }
 
 // playbookOf loads the named playbook. For exec it builds one from the flags.

@@ -126,10 +126,6 @@ func packFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("cannot compress the binary: %w", err)
 	}
 	members := make([][]byte, min(runtime.NumCPU(), 4))
-	if before := runtime.GOMAXPROCS(0); before < len(members) { // a run on few hosts is otherwise limited to one core
-		runtime.GOMAXPROCS(len(members))
-		defer runtime.GOMAXPROCS(before)
-	}
 	size := info.Size()/int64(len(members)) + 1
 	var group errgroup.Group
 	for i := range members {
