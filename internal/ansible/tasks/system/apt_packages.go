@@ -177,7 +177,8 @@ func (m *aptTask) installArg(ctx context.Context, c *module.Call, spec packageSp
 	}
 	switch {
 	case !known: // apt-get would treat the name as a regular expression
-		return "", modules.Hint(fmt.Errorf("%s '%s' is available", "No package matching", spec.name),
+		//nolint:revive,staticcheck // Ansible's wording
+		return "", modules.Hint(fmt.Errorf("No package matching '%s' is available", spec.name),
 			"check the name, or fetch the package lists with update_cache: true")
 	case spec.relation == "=":
 		return spec.name + "=" + spec.version, nil

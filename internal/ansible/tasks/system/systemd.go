@@ -94,8 +94,8 @@ func (m *systemd) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 		return nil, err
 	}
 	if r.Status.LoadState == "not-found" && (m.Enabled != nil || m.State != "") {
-		// Playbooks match this wording in failed_when.
-		return nil, modules.Hint(fmt.Errorf("%s the requested service %s: host", "Could not find", m.Name),
+		//nolint:revive,staticcheck // playbooks match Ansible's wording in failed_when
+		return nil, modules.Hint(fmt.Errorf("Could not find the requested service %s: host", m.Name),
 			"check the name; with --check, a unit that an earlier task would install does not exist yet")
 	}
 	if err := m.ensureEnabled(ctx, c, r, unit); err != nil {

@@ -61,7 +61,8 @@ func (m *user) resolveGroups(groups []modules.AccountGroup) (primary int, others
 		switch {
 		case name == "":
 		case at < 0:
-			return 0, nil, modules.Hint(fmt.Errorf("%s %s does not exist", "Group", name),
+			//nolint:revive,staticcheck // Ansible's wording
+			return 0, nil, modules.Hint(fmt.Errorf("Group %s does not exist", name),
 				"create the group first with the group module")
 		case i == 0:
 			primary = groups[at].GID
