@@ -1,59 +1,64 @@
 package control
 
 import (
-	"os"
-	"path/filepath"
-	"regexp"
+	"context"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
+// verboseRole uses each way in which a role reports to the operator.
+type verboseRole struct{}
+
+func (*verboseRole) Validate(*runner.View) {}
+
+func (*verboseRole) Apply(ctx context.Context, t *runner.Target) error {
+	t.Warn("a warning")
+	t.Plan(time.Second, "an outage")
+	t.Report("a result", 0)
+	return t.Ensure(ctx, modules.Always("a slow step", modules.Change{
+		Apply: func(ctx context.Context, _ modules.Host) error { return modules.Pause(ctx, 10*time.Second) },
+	}))
+}
+
+func (*verboseRole) Actions() []runner.Action {
+	return []runner.Action{{Name: "status", Show: func(context.Context, *runner.Observer) (runner.Status, error) {
+		return runner.Status{
+			Facts: []runner.Fact{{Name: "size", Value: "a fact"}}, Notes: []runner.Note{{Text: "a note"}},
+			Faults: []string{"a fault"}, Records: []runner.Record{{Type: "a record", Data: []byte("1")}},
+		}, nil
+	}}}
+}
+
 // The controller must accept every kind of event that a worker sends. Otherwise it would treat the host as compromised.
 func TestEveryEventOfAWorkerIsAdmitted(t *testing.T) {
-	kinds := map[string]string{}
-	text, err := os.ReadFile("../event.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, found := range regexp.MustCompile(`(Event[A-Z]\w*)\s*= "(\w+)"`).FindAllStringSubmatch(string(text), -1) {
-		kinds[found[1]] = found[2]
-	}
-	var files []string
-	for _, dir := range []string{"worker", "engine"} {
-		found, err := filepath.Glob("../" + dir + "/*.go")
-		if err != nil {
-			t.Fatal(err)
+	inSynctest(t, func(t *testing.T, l *lab) {
+		l.more = runner.Registry{{Name: "verbose", New: func() runner.Role { return &verboseRole{} }}}
+		const play = "- {name: mine, hosts: all, roles: [verbose, {role: verbose, action: status}]}\n"
+		for _, isCheck := range []bool{false, true} {
+			if _, problems := l.run(oneHost, play, func(o *Options) { o.Check = isCheck }); problems != "" {
+				t.Fatal(problems)
+			}
 		}
-		files = append(files, found...)
-	}
-	reported := map[string]bool{}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
+		for text, kind := range map[string]string{
+			"a warning": runner.EventWarning, "an outage": runner.EventPlan, "a result": runner.EventReport,
+			"a slow step": runner.EventStart, string(runner.Changed): runner.EventStep, "a note": runner.EventNote,
+			"a fact": runner.EventStatus, "a fault": runner.EventStatus, "a record": runner.EventRecord,
+		} {
+			if !slices.ContainsFunc(l.events, func(e runner.Event) bool {
+				return e.Event == kind && slices.Contains([]string{e.Why, e.Step, string(e.State), e.Record.Type}, text)
+			}) {
+				t.Errorf("the operator got no %s event with %q", kind, text)
+			}
 		}
-		for _, found := range regexp.MustCompile(`runner\.(Event[A-Z]\w*)`).FindAllStringSubmatch(string(text), -1) {
-			reported[found[1]] = !strings.HasSuffix(file, "_test.go") || reported[found[1]]
-		}
-	}
-	for name, is := range reported {
-		event := runner.Event{Event: kinds[name]}
-		if event.Event == runner.EventStep {
-			event.State = runner.Changed
-		}
-		if err := (&replyValidator{}).validateEvent(&event); is && err != nil {
-			t.Errorf("%s (%q): %v", name, event.Event, err)
-		}
-	}
-	if len(reported) < 5 {
-		t.Errorf("a worker tells only %v", reported)
-	}
+	})
 }
 
 func TestPartsOfARefusalAreLimited(t *testing.T) {
