@@ -1,4 +1,5 @@
-# make build | release | demo | demo-down | demo-aws | demo-aws-down | unit | test | test-all | groups | bench | lint | vuln | generate | picture
+# make build | release | demo | demo-down | demo-aws | demo-aws-down | unit | cover | test | test-all | groups
+#    | bench | lint | vuln | generate | picture
 
 GO      ?= go
 VULN    := golang.org/x/vuln/cmd/govulncheck@v1.1.4
@@ -27,7 +28,7 @@ RESULTS ?= bin/test
 export CGO_ENABLED := 0
 export GOFLAGS     := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: build release demo demo-down unit race test test-all bench lint linter vet api vuln generate
+.PHONY: build release demo demo-down unit cover race test test-all bench lint linter vet api vuln generate
 .PHONY: demo-aws demo-aws-down docker image images cc checks picture groups
 
 build: bin/pgrun
@@ -99,6 +100,17 @@ images: image
 # The unit tests alone: no root, no docker, and Go's cache makes a second run quick.
 unit:
 	$(GO) test ./...
+
+# A statement counts whichever package's test runs it, since procedures are mostly tested from their roles.
+# PKG limits both the tests and the packages. For the lines: go tool cover -html bin/cover.out
+PKG     ?= ./...
+COVERED  = $(shell $(GO) list $(PKG) | grep -Ev '/(integration|docs|selfcheck|fake)(/|$$)|test$$')
+cover:
+	rm -rf bin/cover && mkdir -p bin/cover
+	@$(GO) test -timeout 30m -coverpkg "$$(echo $(COVERED) | tr ' ' ,)" $(PKG) \
+	  -args -test.gocoverdir="$(CURDIR)/bin/cover" > bin/cover.log || { cat bin/cover.log; exit 1; }
+	$(GO) tool covdata textfmt -i bin/cover -o bin/cover.out
+	$(GO) tool covdata percent -i bin/cover
 
 race: cc $(GOTESTSUM)
 	CGO_ENABLED=1 $(GOTEST) race testname -count 1 -timeout 10m -race ./runner/...
