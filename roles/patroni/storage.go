@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -236,27 +236,8 @@ func clearPartialClone(ctx context.Context, t *runner.Target, locations []string
 }
 
 func deleteLeftovers(paths []string) modules.Change {
-	// not as root, because postgres could have placed symlinks in these directories
-	rm := modules.Command{
-		Argv: append([]string{"rm", "--recursive", "--force"}, paths...), User: postgres.Superuser, Deadline: gauge.Deadline,
-	}
-	dirs := map[string]bool{}
-	for _, name := range paths {
-		dirs[path.Dir(name)] = true
-	}
 	remove := func(ctx context.Context, h modules.Host) error {
-		read := func(ctx context.Context) (gauge.Reading, error) {
-			reading := gauge.Reading{What: "deletion"}
-			for dir := range dirs {
-				size, _ := pggauge.ReadSize(ctx, h, dir) // the others may still give a pulse
-				reading.Pulse += size
-			}
-			return reading, nil
-		}
-		return gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
-			_, err := h.Exec(ctx, rm)
-			return err
-		})
+		return deletion.Job{User: postgres.Superuser}.Delete(ctx, h, paths...)
 	}
 	return modules.Change{Summary: "deleted", Deadline: gauge.Deadline, Apply: remove,
 		Label: modules.Verb("delete").Of("leftover WAL and tablespaces")}

@@ -71,7 +71,8 @@ finally, to stop and delete the copy, run ` + "`pgrun restore-copy.yml -e end=tr
 		t.Errorf("a second copy: %v", err)
 	}
 	c.Given = map[string]string{"end": "true"}
-	if steps, err := do(); err != nil || h.Content("/etc/systemd/system/"+copyUnit) != "" || !strings.Contains(h.Log(), "rm -rf "+copyFolder) {
+	if steps, err := do(); err != nil || h.Content("/etc/systemd/system/"+copyUnit) != "" ||
+		!strings.Contains(h.Log(), "rm -rf --one-file-system -- "+copyFolder) {
 		t.Errorf("%v\n%s\n%s", err, steps, h.Log())
 	}
 	if steps, err := do(); err != nil || len(steps.Changed()) > 0 {

@@ -13,9 +13,10 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/journald"
-	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -237,8 +238,9 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 		if err := stopCopy(ctx, h, c.Unit); err != nil {
 			return err
 		}
-		rm := modules.Command{Argv: []string{"rm", "-rf", c.Folder}}
-		if err := backupexpire.RunDeletion(ctx, h, "deletion of the copy", rm); err != nil {
+		activity := pggauge.Activity{What: "deletion of the copy"}
+		files := deletion.Job{User: layoutOf(t.View).User(), RootFinishes: true, Exec: activity.Exec}
+		if err := files.Delete(ctx, h, c.Folder); err != nil {
 			return err
 		}
 		if err := h.Remove(ctx, c.UnitFile); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -101,7 +101,7 @@ func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began ti
 	move := func(ctx context.Context, h modules.Host) error {
 		for _, argv := range commands {
 			command := modules.Command{Argv: argv, User: layoutOf(t.View).User()} // mv copies if it crosses a mount
-			if err := backupexpire.RunDeletion(ctx, h, "move of the backups", command); err != nil {
+			if _, err := (pggauge.Activity{What: "move of the backups"}).Exec(ctx, h, command); err != nil {
 				return err
 			}
 		}
@@ -189,7 +189,7 @@ func deleteStanza(ctx context.Context, h modules.Host, c repo.Client, number int
 	if _, err := h.Exec(ctx, c.Command(time.Minute, "stop", "--force")); err != nil {
 		return repo.Explain(err)
 	}
-	err := backupexpire.RunDeletion(ctx, h, "deletion of the backups",
+	_, err := pggauge.Activity{What: "deletion of the backups"}.Exec(ctx, h,
 		c.Command(gauge.Deadline, "stanza-delete", fmt.Sprint("--repo=", number), "--force"))
 	_, cleanup := h.Exec(ctx, c.Command(time.Minute, "start")) // the stop file would keep a new cluster from archiving
 	return errors.Join(repo.Explain(err), cleanup)

@@ -55,7 +55,7 @@ func TestRestoreJoinsItsCopy(t *testing.T) {
 
 // A host that was unreachable during an undo may still copy for another target.
 func TestAbandonedCopyStopsBeforeItsDataChanges(t *testing.T) {
-	for action, change := range map[string]string{"prepare": "pgbackrest restore", "undo": "rm --recursive"} {
+	for action, change := range map[string]string{"prepare": "pgbackrest restore", "undo": "rm -rf"} {
 		c, _, h := restoreFixture(t, "")
 		leaveCopyRunning(h)
 		target, _ := c.Target(t, "db1", "pgbackrest", h, false)
@@ -76,7 +76,7 @@ func TestRestoreStartsOverWhatPgBackRestCannotResume(t *testing.T) {
 		h.Say("", "rm")
 		target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 		err := c.Action(t, "db1", "pgbackrest", "prepare").Do(t.Context(), target)
-		if err != nil || strings.Contains(h.Log(), "--force "+restoredData) != isDeleted {
+		if err != nil || strings.Contains(h.Log(), "--one-file-system -- "+restoredData) != isDeleted {
 			t.Errorf("%s: %v\n%s", file, err, h.Log())
 		}
 	}

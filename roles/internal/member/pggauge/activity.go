@@ -54,6 +54,16 @@ func (a Activity) Watch(ctx context.Context, r modules.Reader, work func(context
 	return AddCause(gauge.Watch(ctx, cmp.Or(a.Timeout, gauge.Standstill), read, work), func() string { return cause })
 }
 
+// Exec runs a command for as long as it, or another process of the activity, works. Its step needs gauge.Deadline.
+func (a Activity) Exec(ctx context.Context, h modules.Host, c modules.Command) (result *modules.Result, err error) {
+	a.Argv, c.Deadline = c.Argv, gauge.Deadline
+	err = a.Watch(ctx, h, func(ctx context.Context) (err error) {
+		result, err = h.Exec(ctx, c)
+		return err
+	})
+	return result, err
+}
+
 // AddCause adds what explain returns to the error of a standstill. Other errors stay as they are.
 func AddCause(err error, explain func() string) error {
 	if _, isStill := errors.AsType[*gauge.StandstillError](err); !isStill {

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/backups/checksums"
+	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
@@ -261,20 +262,21 @@ func (p plan) deleteBackups(ctx context.Context, h modules.Host, r request) erro
 	// The disk of the log may be full too.
 	options := slices.Concat(r.renderOptions(p.Number, p.selection), despiteDamage, []string{"--log-level-file=off"})
 	expire := p.client.Command(gauge.Deadline, "expire", options...)
-	const what = "deletion of backups"
-	err = RunDeletion(ctx, h, what, expire)
+	activity := pggauge.Activity{What: "deletion of backups"}
+	_, err = activity.Exec(ctx, h, expire)
 	if p.Dir == "" || !isDiskFull(err) {
 		return repo.Explain(err)
 	}
 	// pgBackRest deletes the manifests, then saves its list of backups, and only then deletes their files. If there is no
 	// room for the list, delete the files first. It drops such backups from the list, and goes on with the WAL.
+	job := deletion.Job{User: p.client.User(), Exec: activity.Exec}
 	for _, b := range slices.Backward(p.deleted) {
-		remove := []string{"rm", "-rf", "--one-file-system", p.Dir + "/backup/" + p.client.Stanza + "/" + b.Label}
-		if err := RunDeletion(ctx, h, what, modules.Command{Argv: remove, User: p.client.User()}); err != nil {
+		if err := job.Delete(ctx, h, p.Dir+"/backup/"+p.client.Stanza+"/"+b.Label); err != nil {
 			return err
 		}
 	}
-	return repo.Explain(RunDeletion(ctx, h, what, expire))
+	_, err = activity.Exec(ctx, h, expire)
+	return repo.Explain(err)
 }
 
 func isDiskFull(err error) bool {
@@ -309,13 +311,4 @@ func (p plan) verify(ctx context.Context, o *runner.Observer) error {
 			formatTime(lost[0].From), formatTime(lost[0].Until)), "run `pgrun backup.yml -e type=full`")
 	}
 	return nil
-}
-
-// RunDeletion runs a command that deletes or moves files, for as long as it works. Its step needs gauge.Deadline.
-func RunDeletion(ctx context.Context, h modules.Host, what string, c modules.Command) error {
-	c.Deadline = gauge.Deadline
-	return pggauge.Activity{What: what, Argv: c.Argv}.Watch(ctx, h, func(ctx context.Context) error {
-		_, err := h.Exec(ctx, c)
-		return err
-	})
 }

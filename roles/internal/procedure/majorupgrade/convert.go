@@ -224,7 +224,7 @@ func (j *job) verifyAndOffer(ctx context.Context, h modules.Host, stopped shutdo
 func (j *job) dropSlots(ctx context.Context, h modules.Host) error {
 	for _, slot := range j.upgrade.Run.rehearsed.census.Slots {
 		if j.plan.From >= 17 && slices.Contains(j.upgrade.LoseSlots, slot.Name) {
-			if err := runAsPostgres(ctx, h, "rm", "-rf", j.old.Data+"/pg_replslot/"+slot.Name); err != nil {
+			if err := deleteTree(ctx, h, j.old.Data+"/pg_replslot/"+slot.Name); err != nil {
 				return err
 			}
 		}
@@ -248,7 +248,7 @@ func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgre
 	if slices.Contains(more, "--check") {
 		activity = s.newActivity("pg_upgrade --check")
 	}
-	result, err := runWatched(ctx, h, activity, c)
+	result, err := activity.Exec(ctx, h, c)
 	if _, failed := errors.AsType[*modules.ExitError](err); !failed || result == nil {
 		return j.abortIfStuck(ctx, h, err, from, to)
 	}

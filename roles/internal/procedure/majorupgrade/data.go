@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
@@ -33,8 +34,12 @@ func privateAttributes() modules.Attributes {
 }
 
 func runAsPostgres(ctx context.Context, h modules.Host, argv ...string) error {
-	_, err := runWatched(ctx, h, pggauge.Activity{What: path.Base(argv[0]), Port: sparePort}, postgresCommand(argv...))
+	_, err := pggauge.Activity{What: path.Base(argv[0]), Port: sparePort}.Exec(ctx, h, postgresCommand(argv...))
 	return err
+}
+
+func deleteTree(ctx context.Context, h modules.Host, dir string) error {
+	return deletion.Job{User: postgres.Superuser, Exec: pggauge.Activity{What: "rm"}.Exec}.Delete(ctx, h, dir)
 }
 
 func postgresCommand(argv ...string) modules.Command {
@@ -85,7 +90,7 @@ func (j *job) removeWorkDir(ctx context.Context, h modules.Host) error {
 			return err
 		}
 	}
-	return runAsPostgres(ctx, h, "rm", "-rf", "--one-file-system", j.workDir())
+	return deleteTree(ctx, h, j.workDir())
 }
 
 // makeWorkDir creates a fresh work directory that contains only the pg_hba.conf of the offline servers.

@@ -258,7 +258,7 @@ func (j *job) unpackBundle(ctx context.Context, h modules.Host) error {
 	}
 	argv := program.ArgvNow(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir())
 	activity := withRelations(pggauge.Activity{What: "linking of files"}, h, j.old, j.new)
-	if _, err := runWatched(ctx, h, activity, postgresCommand(argv...)); err != nil {
+	if _, err := activity.Exec(ctx, h, postgresCommand(argv...)); err != nil {
 		return err
 	}
 	return j.copyLocalConfig(ctx, h)

@@ -16,20 +16,9 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// runWatched runs a program for as long as it, or another process of the activity, works.
-func runWatched(ctx context.Context, h modules.Host, a pggauge.Activity, c modules.Command,
-) (result *modules.Result, err error) {
-	a.Argv = c.Argv
-	err = a.Watch(ctx, h, func(ctx context.Context) (err error) {
-		result, err = h.Exec(ctx, c)
-		return err
-	})
-	return result, err
-}
-
 // runHelper runs one of pgrun's helper commands as postgres.
 func runHelper(ctx context.Context, h modules.Host, c helper.Command, args ...string) (*modules.Result, error) {
-	return runWatched(ctx, h, pggauge.Activity{What: c.Name}, postgresCommand(program.ArgvNow(ctx, h, c, args...)...))
+	return pggauge.Activity{What: c.Name}.Exec(ctx, h, postgresCommand(program.ArgvNow(ctx, h, c, args...)...))
 }
 
 // newActivity returns the activity of a client program, whose work is mostly done by servers.

@@ -261,14 +261,14 @@ func (j *job) copySchema(ctx context.Context, h modules.Host, s *source, scratch
 		"--clean", "--if-exists", "--no-tablespaces", "--no-subscriptions", "--no-role-passwords",
 		"--lock-wait-timeout=30000", "--role="+s.Bootstrap.Name, "--host="+j.old.Socket,
 		"--port="+strconv.Itoa(j.old.Port), "--file="+dump)
-	if _, err := runWatched(ctx, h, s.newActivity("dump of the schema"), c); err != nil {
+	if _, err := s.newActivity("dump of the schema").Exec(ctx, h, c); err != nil {
 		return fmt.Errorf("the schema cannot be dumped: %w", err)
 	}
 	return j.withOffline(ctx, h, scratch, func() error {
 		c := clientCommand(scratch.Major, scratch.Bin+"/psql", "--no-psqlrc", "--quiet",
 			"--set=VERBOSITY=verbose", "--output=/dev/null", "--host="+scratch.Socket, "--port="+sparePort,
 			"--username="+s.Bootstrap.Name, "--dbname=postgres", "--file="+dump)
-		result, err := runWatched(ctx, h, s.newActivity("restore of the schema"), c)
+		result, err := s.newActivity("restore of the schema").Exec(ctx, h, c)
 		if err != nil {
 			return fmt.Errorf("the schema cannot be restored: %w", err)
 		}

@@ -23,7 +23,7 @@ func TestOnlyLostSlotsAreDroppedAndNoneAfterAFailure(t *testing.T) {
 			if strings.Contains(line, failsAt) {
 				return "", fake.Exit(1, "broken")
 			}
-			if strings.HasPrefix(line, "rm -rf /old/pg_replslot/") {
+			if strings.HasPrefix(line, "rm -rf --one-file-system -- /old/pg_replslot/") {
 				dropped = append(dropped, path.Base(line))
 			}
 			return "Database system identifier: 7\nDatabase cluster state: shut down\nLatest checkpoint location: 0/28\n", nil

@@ -15,9 +15,9 @@ import (
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -200,8 +200,7 @@ func (w Replica) stopAndDelete(ctx context.Context, h modules.Host) error {
 	if plan.KeepsTables { // a later run keeps them too. On a full disk it may not, which only takes longer
 		_ = runAsPostgres(ctx, h, "touch", plan.data+"/"+replica.Manifest)
 	}
-	rm := modules.Command{Argv: []string{"rm", "--recursive", "--force"}, User: postgres.Superuser}
-	return stopstart.RunDeletion(ctx, h, rm, plan.entries)
+	return deletion.Job{User: postgres.Superuser}.Delete(ctx, h, plan.entries...)
 }
 
 // runAsPostgres avoids root, because postgres could have placed links in its directories.

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -207,7 +208,7 @@ func (j *job) readWALEnd(ctx context.Context, h modules.Host) (end restorestate.
 func (j *job) lastReceivedLSN(ctx context.Context, h modules.Host, timeline int, replayed wal.LSN) (uint64,
 	error) {
 	// pg_waldump always fails at the end of the WAL, so its exit code is ignored.
-	result, err := execWhileMoving(ctx, h, "search for the end of the WAL", modules.Command{Argv: []string{
+	result, err := pggauge.Activity{What: "search for the end of the WAL"}.Exec(ctx, h, modules.Command{Argv: []string{
 		"sh", "-c", `"$@" | tail -n 1`, "sh", j.server.Bin + "/pg_waldump",
 		"--path=" + j.server.Data + "/pg_wal", "--timeline=" + strconv.Itoa(timeline), "--start=" + replayed.String(),
 	}, User: postgres.Superuser})

@@ -16,6 +16,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/deletion"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -80,10 +82,10 @@ func hasEntries(ctx context.Context, r modules.Reader, dir string) (bool, error)
 	return len(names) > 0, err
 }
 
+// removeAll needs root at the end: the parent of a tablespace's directory may belong to root.
 func removeAll(ctx context.Context, h modules.Host, dirs ...string) error {
-	argv := append([]string{"rm", "--recursive", "--force"}, dirs...)
-	_, err := execWhileMoving(ctx, h, "deletion of "+strings.Join(dirs, ", "), modules.Command{Argv: argv})
-	return err
+	activity := pggauge.Activity{What: "deletion of " + strings.Join(dirs, ", ")}
+	return deletion.Job{User: postgres.Superuser, RootFinishes: true, Exec: activity.Exec}.Delete(ctx, h, dirs...)
 }
 
 // retargetLink points a link to a new target. pgBackRest and pg_rewind require postgres to own the link.

@@ -63,7 +63,7 @@ func twoClusters(t *testing.T) *disks {
 			if d.left--; d.left == -1 {
 				return "", errCut
 			}
-			do(slices.DeleteFunc(slices.Clone(c.Argv[1:]), func(arg string) bool { return strings.HasPrefix(arg, "--") }))
+			do(slices.DeleteFunc(slices.Clone(c.Argv[1:]), func(arg string) bool { return strings.HasPrefix(arg, "-") }))
 			return "", nil
 		}, name)
 	}

@@ -125,17 +125,6 @@ func (j *job) installationIn(data string) postgres.Installation {
 	return postgres.Installation{Paths: postgres.Paths{Bin: j.server.Bin, Data: data}}
 }
 
-// execWhileMoving runs a command for as long as it works.
-func execWhileMoving(ctx context.Context, h modules.Host, what string, c modules.Command) (*modules.Result, error) {
-	c.Deadline = gauge.Deadline
-	var result *modules.Result
-	err := pggauge.Activity{What: what, Argv: c.Argv}.Watch(ctx, h, func(ctx context.Context) (err error) {
-		result, err = h.Exec(ctx, c)
-		return err
-	})
-	return result, err
-}
-
 // AddProgress adds the copy or replay of a restore or clone on this host to a status.
 func AddProgress(ctx context.Context, o *runner.Observer, status *runner.Status) {
 	server := postgres.Wanted(o.View)

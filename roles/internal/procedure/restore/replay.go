@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
+	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -181,7 +182,7 @@ func (j *job) findStop(ctx context.Context, h modules.Host) (wal.LSN, error) {
 		FirstSegment: j.from.Archive.Start, BackupEnd: wal.LSN(repo.Position(j.from.LSN.Stop)),
 		Timeline: timeline, Time: j.target.at,
 	}
-	result, err := execWhileMoving(ctx, h, "search in the archive", modules.Command{
+	result, err := pggauge.Activity{What: "search in the archive"}.Exec(ctx, h, modules.Command{
 		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: postgres.Superuser, Env: j.repoClient().Env(),
 	})
 	if Unreached(err) && j.hasSkippedArchiving {

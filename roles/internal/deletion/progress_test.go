@@ -1,4 +1,4 @@
-package stopstart_test
+package deletion_test
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/deletion"
 )
 
 // slowHost takes longer for a command than it may stand still.
@@ -32,7 +32,7 @@ func TestADeletionLastsWhileItMoves(t *testing.T) {
 				h.Put("/proc/7/stat", fmt.Sprint("7 (rm) D ", c.works*time.Now().Unix()))
 				return fmt.Sprint("Avail\n", c.frees*time.Now().Unix()), nil
 			}, "df")
-			err := stopstart.RunDeletion(t.Context(), h, modules.Command{Argv: []string{"rm"}}, []string{"/data/base"})
+			err := deletion.Job{User: "postgres"}.Delete(t.Context(), h, "/data/base")
 			if !strings.Contains(fmt.Sprint(err), c.want) {
 				t.Errorf("%+v: %v", c, err)
 			}
