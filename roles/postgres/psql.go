@@ -1,13 +1,14 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"strconv"
-	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 )
@@ -32,16 +33,9 @@ func (s Server) Script(ctx context.Context, r modules.Reader, database, text str
 // from the configured port until the next restart. Without that file, currentPort returns the configured port, and psql
 // reports the error.
 func (s Server) currentPort(ctx context.Context, r modules.Reader) int {
-	text, err := r.ReadFile(ctx, s.Data+"/postmaster.pid", 0)
-	lines := strings.Split(string(text), "\n")
-	if err != nil || len(lines) < 5 {
-		return s.Port
-	}
-	port, err := strconv.Atoi(strings.TrimSpace(lines[3]))
-	if err != nil || port == 0 {
-		return s.Port
-	}
-	return port
+	file, _ := postmaster.Read(ctx, r, s.Data)
+	port, _ := strconv.Atoi(file.Port)
+	return cmp.Or(port, s.Port)
 }
 
 // Read runs a script in a read-only session and returns its output, in which bytes that are not UTF-8 are

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgrun/pgrun/internal/host/diskfree"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
@@ -55,8 +56,7 @@ func appendTo(path, text string) error {
 
 // stoppingSince returns when the server began to shut down, or 0 if it is not shutting down.
 func stoppingSince() int64 {
-	text, _ := os.ReadFile("postmaster.pid")
-	if !strings.Contains("\n"+string(text), "\nstopping") {
+	if file, _ := postmaster.ReadLocal("."); file.Status != "stopping" {
 		return 0
 	}
 	return modTime("postmaster.pid")

@@ -24,7 +24,7 @@ func TestAServerThatStopsTriesOnce(t *testing.T) {
 	} {
 		earlier := time.Now().Add(-time.Minute)
 		_ = os.Chtimes(s.Locks+"-failed", earlier, earlier) // if it is there
-		s.writeFile("postmaster.pid", "1\n/data\n"+x.state+"\n")
+		s.writeFile("postmaster.pid", "1\n/data\n\n\n\n\n\n"+x.state+"\n")
 		s.writeFile("tries", "")
 		if x.room {
 			s.writeFile("room", "")
@@ -43,7 +43,8 @@ func TestAServerThatStopsTriesOnce(t *testing.T) {
 func TestAServerThatStopsEndsATryThatHangs(t *testing.T) {
 	s := newServer(t, 1)
 	s.Longest = 1
-	s.fakeProgram("pgbackrest", "echo stopping >postmaster.pid; exec sleep 900") // longer than go test waits
+	s.fakeProgram("pgbackrest", // sleeps longer than go test waits
+		`printf '1\n\n\n\n\n\n\nstopping\n' >postmaster.pid; exec sleep 900`)
 	if out, code := s.runHelper("wal", "push", "pg_wal/"+segmentName(1, 0, 7)); code != 1 {
 		t.Errorf("%d %s", code, out)
 	}
@@ -53,7 +54,7 @@ func TestAServerThatStopsDoesNotAskARepositoryThatIsGone(t *testing.T) {
 	s := newServer(t, 1)
 	s.Repositories[0].Port = closedPort(t)
 	s.fakeProgram("pgbackrest", "")
-	s.writeFile("postmaster.pid", "1\n/data\nstopping\n")
+	s.writeFile("postmaster.pid", "1\n/data\n\n\n\n\n\nstopping\n")
 	if out, code := s.runHelper("wal", "push", "pg_wal/x"); code != 1 ||
 		!strings.Contains(out, "does not accept the WAL") {
 		t.Errorf("%d %s", code, out)

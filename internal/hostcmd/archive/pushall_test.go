@@ -72,11 +72,11 @@ func TestSeveralRepositories(t *testing.T) {
 	s.expectPush("one is gone", false, "backup1:3")
 	another(4)
 	s.expectPush("the next segment", false, "backup1:1")
-	s.writeFile("postmaster.pid", "1\n/data\nstopping\n")
+	s.writeFile("postmaster.pid", "1\n/data\n\n\n\n\n\nstopping\n")
 	another(5)
 	s.expectPush("the server stops, and its last segment must be somewhere", false, "backup1:1")
 	s.expectLogged("for backup2: this server stops")
-	s.writeFile("postmaster.pid", "1\n/data\nready\n")
+	s.writeFile("postmaster.pid", "1\n/data\n\n\n\n\n\nready\n")
 	s.queueSegments(3)
 	if done, archived := s.pushSegment(s.dir + "/pg_wal/" + segmentName(0, 0, 1)); done || archived != "backup1:3" {
 		t.Errorf("Patroni archives for a former leader: %t, %q", done, archived)
@@ -122,7 +122,7 @@ func TestSeveralRepositories(t *testing.T) {
 func TestAServerThatStopsTriesEachRepositoryOnce(t *testing.T) {
 	s := newServer(t, 2)
 	s.fakeProgram("pgbackrest", "case $1 in *backup2*) echo >>tries; exit 104 ;; esac")
-	s.writeFile("postmaster.pid", "1\n/data\nstopping\n")
+	s.writeFile("postmaster.pid", "1\n/data\n\n\n\n\n\nstopping\n")
 	s.queueSegments(1)
 	for range 3 {
 		s.expectPush("one is full", false, "")

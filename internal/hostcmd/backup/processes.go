@@ -6,13 +6,14 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/pgrun/pgrun/internal/host/procfs"
 )
 
 // process is a process of this host.
 type process struct {
-	pid, parent int
-	name, state string
-	ticks       int64 // of CPU time
+	procfs.Stat
+	pid int
 }
 
 // listTrees returns processes with their descendants. It omits what cannot be read, since a process may end any time.
@@ -25,7 +26,7 @@ func listTrees(roots ...int) (trees []process) {
 		case slices.Contains(roots, p.pid):
 			trees = append(trees, p)
 		default:
-			children[p.parent] = append(children[p.parent], p)
+			children[p.Parent] = append(children[p.Parent], p)
 		}
 	}
 	for i := 0; i < len(trees); i++ {
@@ -35,17 +36,9 @@ func listTrees(roots ...int) (trees []process) {
 }
 
 func readProcess(pid int) (p process, isRunning bool) {
-	const userTicks, systemTicks = 11, 12
 	p.pid = pid
-	stat := p.readFile("stat")
-	open, end := strings.IndexByte(stat, '('), strings.LastIndexByte(stat, ')')
-	fields := strings.Fields(stat[end+1:])
-	if open < 0 || end < open || len(fields) <= systemTicks {
-		return p, false
-	}
-	p.name, p.state, p.parent = stat[open+1:end], fields[0], int(parseNumber(fields[1]))
-	p.ticks = parseNumber(fields[userTicks]) + parseNumber(fields[systemTicks])
-	return p, p.state != "Z"
+	p.Stat, isRunning = procfs.ParseStat(p.readFile("stat"))
+	return p, isRunning
 }
 
 func (p process) readFile(name string) string {
@@ -88,15 +81,15 @@ func (a *activity) sample(postmaster int) {
 	marks := map[int]ioMark{}
 	a.processes, a.cpuPulse, a.ioPulse = listTrees(os.Getpid(), postmaster), 1, max(a.ioPulse, 1)
 	for _, p := range a.processes {
-		if p.pid == os.Getpid() || p.pid == postmaster || p.name == "pg_ctl" { // these poll
+		if p.pid == os.Getpid() || p.pid == postmaster || p.Name == "pg_ctl" { // these poll
 			continue
 		}
-		a.cpuPulse += p.ticks + parseCounter(p.readFile("status"), "voluntary_ctxt_switches")
+		a.cpuPulse += p.CPU + parseCounter(p.readFile("status"), "voluntary_ctxt_switches")
 		counters, mark := p.readFile("io"), a.marks[p.pid]
 		read := max(parseCounter(counters, "rchar"), parseCounter(counters, "read_bytes")) // rchar omits io_uring
 		all := read + parseCounter(counters, "wchar")
 		if counters == "" { // the kernel does not count I/O
-			all = p.ticks * minPulseBytes
+			all = p.CPU * minPulseBytes
 		}
 		if all-mark.all >= minPulseBytes {
 			a.ioPulse, a.bytesRead, mark = a.ioPulse+1, a.bytesRead+read-mark.read, ioMark{read, all}
@@ -109,11 +102,11 @@ func (a *activity) sample(postmaster int) {
 // findCause returns what held up a process at the last sample, or "".
 func (a *activity) findCause() (cause string) {
 	for _, p := range a.processes {
-		switch p.state {
+		switch p.State {
 		case "T", "t":
-			return fmt.Sprintf("a signal has stopped process %d (%s)", p.pid, p.name)
+			return fmt.Sprintf("a signal has stopped process %d (%s)", p.pid, p.Name)
 		case "D":
-			cause = fmt.Sprintf("process %d (%s) waits for its disk", p.pid, p.name)
+			cause = fmt.Sprintf("process %d (%s) waits for its disk", p.pid, p.Name)
 		}
 	}
 	return cause

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/pg/wal"
@@ -40,10 +41,8 @@ func (t *restoreTest) watched(name string, read phaseGauge, steps ...step) step 
 // readPIDFile returns the postmaster, or 0, and whether it is known to be in recovery. A connection would show that
 // too, but its I/O would pass for progress.
 func (t *restoreTest) readPIDFile() (pid int, isRecovering bool) {
-	const statusLine = 7
-	text, _ := os.ReadFile(t.dataDir() + "/postmaster.pid")
-	lines := strings.Split(string(text), "\n")
-	return int(parseNumber(lines[0])), len(lines) > statusLine && strings.TrimSpace(lines[statusLine]) != "ready"
+	file, _ := postmaster.ReadLocal(t.dataDir())
+	return file.PID, file.Status != "" && file.Status != "ready"
 }
 
 // lastSegmentName matches the segment in the startup process's title, or in the arguments of a program that fetches it.

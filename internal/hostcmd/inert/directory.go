@@ -8,11 +8,11 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -34,7 +34,11 @@ func makeInert(data string) error {
 	if err != nil {
 		return fmt.Errorf("%s is not a data directory that this user can read: %w", data, err)
 	}
-	if isServing(data) {
+	file, err := postmaster.ReadLocal(data)
+	if err != nil {
+		return err
+	}
+	if isServing(file, data) {
 		return fmt.Errorf("a server is running on %s, so nothing was changed: name a copy, or stop that server", data)
 	}
 	settings := For(major)
@@ -58,14 +62,11 @@ func makeInert(data string) error {
 }
 
 // isServing ignores a postmaster.pid that a killed server has left, or that was copied from another directory.
-func isServing(data string) bool {
-	text, _ := os.ReadFile(data + "/postmaster.pid")
-	lines := strings.Split(string(text), "\n")
-	pid, _ := strconv.Atoi(lines[0])
-	if pid <= 0 || len(lines) < 2 || errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
+func isServing(file postmaster.PIDFile, data string) bool {
+	if file.PID == 0 || errors.Is(syscall.Kill(file.PID, 0), syscall.ESRCH) {
 		return false
 	}
-	named, _ := os.Stat(lines[1])
+	named, _ := os.Stat(file.DataDir)
 	given, _ := os.Stat(data)
 	return os.SameFile(named, given)
 }

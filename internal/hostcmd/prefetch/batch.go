@@ -7,12 +7,12 @@ import (
 	"os/exec"
 	"os/signal"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
@@ -27,15 +27,14 @@ const (
 // IdentifyRecovery returns a string that only this run of PostgreSQL's startup process has, or "" if it has ended.
 // That process leads the session in which restore_command runs.
 func IdentifyRecovery() string {
-	const stateField, startField = 0, 19 // after the program's name
 	session, _ := unix.Getsid(0)
 	stat, _ := os.ReadFile(fmt.Sprint("/proc/", session, "/stat"))
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	if len(boot) == 0 || len(fields) <= startField || fields[stateField] == "Z" {
+	process, isRunning := procfs.ParseStat(string(stat))
+	if len(boot) == 0 || !isRunning {
 		return ""
 	}
-	return fmt.Sprintf("%s %d %s", boot, session, fields[startField])
+	return fmt.Sprintf("%s %d %d", boot, session, process.Started)
 }
 
 // startBatch fetches segments in the background. pgBackRest stops at the first one that is missing.

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
@@ -214,10 +215,8 @@ func (r *restore) prepareDelta() {
 	if !fileExists(r.Data+"/PG_VERSION") && !fileExists(r.Data+"/"+Manifest) {
 		_ = os.WriteFile(r.Data+"/"+Manifest, nil, 0o600)
 	}
-	var pid int
-	text, _ := os.ReadFile(r.Data + "/postmaster.pid")
-	_, _ = fmt.Sscan(string(text), &pid)
-	if pid == 0 || syscall.Kill(max(pid, -pid), 0) != nil { // a single-user server writes a negative number
+	file, _ := postmaster.ReadLocal(r.Data) // one that cannot be read stays
+	if file.Exists && (file.PID == 0 || syscall.Kill(file.PID, 0) != nil) {
 		_ = os.Remove(r.Data + "/postmaster.pid")
 	}
 }

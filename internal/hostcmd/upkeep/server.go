@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/postmaster"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -28,28 +30,24 @@ type process struct {
 	pid   int
 	title string
 	state string // "S" if it sleeps, "D" if it waits for a disk
-	ticks string // its CPU time
+	ticks int64  // its CPU time
 }
 
 // findPostmaster returns 0 if no server runs.
 func (s server) findPostmaster() (pid int, isStopping bool) {
-	const statusLine = 7
-	text, _ := os.ReadFile(path.Join(s.data, "postmaster.pid"))
-	lines := strings.Split(string(text), "\n")
-	if len(lines) <= statusLine {
+	file, _ := postmaster.ReadLocal(s.data)
+	if file.PID == 0 || file.IsSingleUser {
 		return 0, false
 	}
 	data, _ := os.Stat(s.data)
-	directory, _ := os.Stat(path.Join(s.proc, lines[0], "cwd"))
+	directory, _ := os.Stat(path.Join(s.proc, strconv.Itoa(file.PID), "cwd"))
 	if !os.SameFile(data, directory) { // the file is stale, and the PID may be another server's
 		return 0, false
 	}
-	pid, _ = strconv.Atoi(lines[0])
-	return pid, strings.TrimSpace(lines[statusLine]) == "stopping"
+	return file.PID, file.Status == "stopping"
 }
 
-func (s server) listChildren(postmaster int) (children []process) {
-	const state, parent, userTime, systemTime = 0, 1, 11, 12
+func (s server) listChildren(parent int) (children []process) {
 	entries, _ := os.ReadDir(s.proc)
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
@@ -57,12 +55,10 @@ func (s server) listChildren(postmaster int) (children []process) {
 			continue
 		}
 		stat, _ := os.ReadFile(path.Join(s.proc, entry.Name(), "stat")) // it may have exited
-		_, rest, _ := strings.Cut(string(stat), "(postgres) ")
-		if f := strings.Fields(rest); len(f) > systemTime && f[parent] == strconv.Itoa(postmaster) {
+		if p, _ := procfs.ParseStat(string(stat)); p.Name == "postgres" && p.Parent == parent {
 			title, _ := os.ReadFile(path.Join(s.proc, entry.Name(), "cmdline"))
 			children = append(children, process{
-				pid: pid, title: strings.TrimRight(string(title), "\x00 "), state: f[state],
-				ticks: f[userTime] + "+" + f[systemTime],
+				pid: pid, title: strings.TrimRight(string(title), "\x00 "), state: p.State, ticks: p.CPU,
 			})
 		}
 	}
@@ -73,11 +69,11 @@ func (p process) isLogger() bool { return strings.HasSuffix(p.title, ": logger")
 
 // reopenLog signals the logger itself. `pg_ctl logrotate` would have to create a file, on a disk that may be full.
 func (s server) reopenLog() error {
-	postmaster, _ := s.findPostmaster()
-	if postmaster == 0 {
+	pid, _ := s.findPostmaster()
+	if pid == 0 {
 		return nil
 	}
-	children := s.listChildren(postmaster)
+	children := s.listChildren(pid)
 	if i := slices.IndexFunc(children, process.isLogger); i >= 0 {
 		return s.signal(children[i].pid, syscall.SIGUSR1)
 	}
@@ -92,11 +88,11 @@ const idleTime = 10 * time.Second
 //
 // Bounded: it watches for idleTime.
 func (s server) endStuckShutdown(ctx context.Context, out io.Writer) error {
-	postmaster, isStopping := s.findPostmaster()
+	pid, isStopping := s.findPostmaster()
 	if !isStopping {
 		return nil
 	}
-	lasting := slices.DeleteFunc(s.listChildren(postmaster), func(p process) bool {
+	lasting := slices.DeleteFunc(s.listChildren(pid), func(p process) bool {
 		return p.isLogger() || strings.Contains(p.title, ": io worker ")
 	})
 	i := slices.IndexFunc(lasting, func(p process) bool { return strings.HasSuffix(p.title, ": checkpointer") })
@@ -108,7 +104,7 @@ func (s server) endStuckShutdown(ctx context.Context, out io.Writer) error {
 		if err := modules.Pause(ctx, idleTime/20); err != nil {
 			return err
 		}
-		now := s.listChildren(postmaster)
+		now := s.listChildren(pid)
 		if !slices.Contains(now, checkpointer) { // it has worked, or exited
 			return nil
 		}
@@ -121,5 +117,5 @@ func (s server) endStuckShutdown(ctx context.Context, out io.Writer) error {
 		}
 	}
 	fmt.Fprintln(out, "PostgreSQL waits for a checkpointer that will never exit: requesting an immediate shutdown")
-	return s.signal(postmaster, syscall.SIGQUIT)
+	return s.signal(pid, syscall.SIGQUIT)
 }

@@ -3,19 +3,19 @@ package memberwatch
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
 )
 
 // Postmaster returns the ID of the server's main process, or 0 if it is not known.
 func (m Member) Postmaster(ctx context.Context, r modules.Reader) int {
-	text, _ := r.ReadFile(ctx, m.Data+"/postmaster.pid", 0)
-	first, _, _ := strings.Cut(string(text), "\n")
-	pid, _ := strconv.Atoi(first)
-	return max(pid, 0)
+	if file, _ := postmaster.Read(ctx, r, m.Data); !file.IsSingleUser {
+		return file.PID
+	}
+	return 0
 }
 
 // IsSuspended reports whether a signal such as SIGSTOP has stopped one of the server's processes.

@@ -47,8 +47,12 @@ func (k Kit) StartPrimary(before func(context.Context, modules.Host) error) modu
 		if !due {
 			return nil, err
 		}
-		if port, err := ListensOn(ctx, r, k.server.Data); port != "" { // a restart would begin its recovery again
+		port, err := ListensOn(ctx, r, k.server.Data)
+		if err != nil {
 			return nil, err
+		}
+		if port != "" { // a restart would begin its recovery again
+			return nil, nil
 		}
 		return &modules.Change{Summary: "as the primary", Deadline: gauge.Deadline, Apply: apply,
 			Label: modules.VerbStart.Of("PostgreSQL as the primary")}, nil

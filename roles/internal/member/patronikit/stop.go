@@ -3,12 +3,9 @@ package patronikit
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
-	"strconv"
-	"strings"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -16,19 +13,14 @@ import (
 
 // ListensOn returns the port of the server that runs on a data directory, or "" if none does.
 func ListensOn(ctx context.Context, r modules.Reader, data string) (string, error) {
-	text, err := r.ReadFile(ctx, data+"/postmaster.pid", 0)
-	if errors.Is(err, fs.ErrNotExist) {
+	server, err := postmaster.Find(ctx, r, data)
+	if errors.Is(err, postmaster.ErrNoPID) { // left by a crash
 		return "", nil
 	}
-	if err != nil {
+	if server == nil || server.IsSingleUser {
 		return "", err
 	}
-	lines := append(strings.Split(string(text), "\n"), "", "", "")
-	pid, _ := strconv.Atoi(lines[0])
-	if name, _ := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/comm", pid), 0); !strings.HasPrefix(string(name), "postgres") {
-		return "", nil // a stale file, left by a crash
-	}
-	return lines[3], nil
+	return server.Port, nil
 }
 
 // StopPatroni returns the step that stops Patroni, which stops PostgreSQL unless it is paused. It also disables the

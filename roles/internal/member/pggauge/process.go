@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -59,22 +60,14 @@ func listProcesses(ctx context.Context, r modules.Reader) (all processes) {
 }
 
 func readProcess(ctx context.Context, r modules.Reader, pid int) (p Process, runs bool) {
-	const startField, tick = 19, 10 * time.Millisecond
+	const tick = 10 * time.Millisecond
 	p.PID = pid
-	stat := p.readFile(ctx, r, "stat")
-	open, end := strings.IndexByte(stat, '('), strings.LastIndexByte(stat, ')')
-	fields := strings.Fields(stat[end+1:])
-	if open < 0 || end < open || len(fields) <= startField || fields[0] == "Z" {
+	stat, runs := procfs.ParseStat(p.readFile(ctx, r, "stat"))
+	if !runs {
 		return Process{}, false
 	}
-	p.Name, p.State = stat[open+1:end], fields[0]
-	p.Parent, _ = strconv.Atoi(fields[1])
-	ticks, _ := strconv.ParseInt(fields[startField], 10, 64)
-	p.started = time.Duration(ticks) * tick
-	for _, field := range fields[11:15] { // utime to cstime
-		used, _ := strconv.ParseInt(field, 10, 64)
-		p.cpu += used
-	}
+	p.Name, p.State, p.Parent = stat.Name, stat.State, stat.Parent
+	p.started, p.cpu = time.Duration(stat.Started)*tick, stat.CPU+stat.ChildCPU
 	p.Args = strings.Split(strings.TrimRight(p.readFile(ctx, r, "cmdline"), "\x00 "), "\x00")
 	return p, true
 }

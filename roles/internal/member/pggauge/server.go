@@ -7,12 +7,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -72,17 +72,15 @@ type snapshot struct {
 }
 
 func (s *Server) takeSnapshot(ctx context.Context, r modules.Reader) snapshot {
-	const statusLine = 7
 	now := snapshot{all: listProcesses(ctx, r)}
-	text, _ := r.ReadFile(ctx, s.data+"/postmaster.pid", 0) // missing while no server runs
-	lines := append(strings.Split(string(text), "\n"), make([]string, statusLine)...)
-	pid, _ := strconv.Atoi(lines[0])
+	file, _ := postmaster.Read(ctx, r, s.data) // a gauge omits what it cannot read
 	for _, p := range now.all.keep(Named("postgres")) {
-		if slices.Contains(p.Args, "--single") && (p.PID == -pid || slices.Contains(p.Args, s.data)) {
+		isNamed := p.PID == file.PID
+		if slices.Contains(p.Args, "--single") && (isNamed && file.IsSingleUser || slices.Contains(p.Args, s.data)) {
 			return snapshot{all: now.all, main: p, isSingle: true} // it may not have written postmaster.pid yet
 		}
-		if p.PID == pid {
-			now.main, now.status = p, strings.TrimSpace(lines[statusLine])
+		if isNamed && !file.IsSingleUser {
+			now.main, now.status = p, file.Status
 		}
 	}
 	return now

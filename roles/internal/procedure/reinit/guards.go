@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
@@ -149,29 +148,14 @@ func describeUnfit(name string, n rest.Node, err error, cluster, system string) 
 	return ""
 }
 
-// refuseRunningServer refuses while PostgreSQL has a process on the data. A backend can outlive the postmaster and
-// its pid file, but keeps the data directory as its working directory.
+// refuseRunningServer refuses while PostgreSQL has a process on the data.
 func (w Replica) refuseRunningServer(ctx context.Context, r modules.Reader) error {
 	paths := member.Paths(w.View)
-	text, err := readProcessFile(ctx, r, paths.Data+"/postmaster.pid")
-	if err != nil {
+	pid, err := postmaster.FindProcess(ctx, r, paths.Data)
+	if pid == 0 {
 		return err
 	}
-	postmaster, _, _ := strings.Cut(text, "\n")
-	// The kernel has resolved the links in the path, so only its end is compared: the major version and the cluster.
-	end := "/" + path.Base(path.Dir(paths.Data)) + "/" + path.Base(paths.Data)
-	pid, err := findProcess(ctx, r, func(pid string) (bool, error) {
-		name, err := readProcessFile(ctx, r, "/proc/"+pid+"/comm")
-		if !strings.HasPrefix(name, "postgres") && !strings.HasPrefix(name, "postmaster") {
-			return false, err
-		}
-		cwd, err := modules.Lookup(ctx, r, "/proc/"+pid+"/cwd")
-		return pid == postmaster || cwd != nil && strings.HasSuffix(cwd.Target, end), err
-	})
-	if pid == "" {
-		return err
-	}
-	return runner.Refusing("PostgreSQL still runs on %s (pid %s), although its Patroni does not respond", paths.Data, pid).
+	return runner.Refusing("PostgreSQL still runs on %s (pid %d), although its Patroni does not respond", paths.Data, pid).
 		Because("its data is not deleted under a running server").
 		Next("run `sudo systemctl stop patroni; sudo -u postgres %s/pg_ctl stop -D %s` on %s", paths.Bin, paths.Data,
 			w.View.Host.Name).
@@ -181,48 +165,15 @@ func (w Replica) refuseRunningServer(ctx context.Context, r modules.Reader) erro
 // refuseLeftovers refuses while Patroni's stopped unit has a process. A pg_basebackup, for one, outlives a killed
 // Patroni, and would go on writing.
 func refuseLeftovers(ctx context.Context, r modules.Reader) error {
-	pid, err := findProcess(ctx, r, func(pid string) (bool, error) {
-		groups, err := readProcessFile(ctx, r, "/proc/"+pid+"/cgroup")
+	pid, err := procfs.Find(ctx, r, func(pid int) (bool, error) {
+		groups, err := procfs.ReadFile(ctx, r, pid, "cgroup")
 		return strings.Contains(groups, "/"+conf.Unit+"\n"), err
 	})
-	if pid == "" {
+	if pid == 0 {
 		return err
 	}
-	return runner.Refusing("Patroni is stopped, but has left the process %s", pid).Because("it may write to the data").
+	return runner.Refusing("Patroni is stopped, but has left the process %d", pid).Because("it may write to the data").
 		Next("end each process that is listed by `systemctl status patroni`").Next("then run this again")
-}
-
-// findProcess returns the first process that matches, or "".
-func findProcess(ctx context.Context, r modules.Reader, matches func(pid string) (bool, error)) (string, error) {
-	names, err := r.ReadDir(ctx, "/proc")
-	if err != nil {
-		return "", err
-	}
-	for _, pid := range names {
-		if _, err := strconv.Atoi(pid); err != nil {
-			continue
-		}
-		found, err := matches(pid)
-		if err != nil {
-			if left, _ := r.ReadDir(ctx, "/proc/"+pid); len(left) == 0 { // it has just exited
-				continue
-			}
-			return "", fmt.Errorf("cannot determine whether a process uses the data: %w", err)
-		}
-		if found {
-			return pid, nil
-		}
-	}
-	return "", nil
-}
-
-// readProcessFile reads a file that goes with its process. It returns "" if that is gone.
-func readProcessFile(ctx context.Context, r modules.Reader, file string) (string, error) {
-	text, err := r.ReadFile(ctx, file, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(text), err
 }
 
 // refuseUnmounted refuses a directory whose disk is missing: its data is not lost, and the copy would fill another.

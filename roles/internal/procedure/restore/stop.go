@@ -3,18 +3,13 @@ package restore
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io/fs"
-	"strconv"
-	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
@@ -218,25 +213,8 @@ func withoutPause(settings []byte) (without []byte, paused bool) {
 
 // isServerRunning reports whether PostgreSQL is running on a data directory.
 func isServerRunning(ctx context.Context, r modules.Reader, data string) (bool, error) {
-	path := data + "/postmaster.pid"
-	text, err := r.ReadFile(ctx, path, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	line, _, _ := strings.Cut(string(text), "\n")
-	pid, err := strconv.Atoi(strings.TrimSpace(line))
-	if err != nil {
-		return false, fmt.Errorf("%s contains no valid PID: remove it if PostgreSQL is not running there", path)
-	}
-	// Check the process itself: the server can outlive Patroni's unit, and a killed server leaves a stale PID file.
-	name, err := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/comm", max(pid, -pid)), 0)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) { // the process has just exited
-		return false, nil
-	}
-	return strings.TrimSpace(string(name)) == "postgres", err
+	server, err := postmaster.Find(ctx, r, data)
+	return server != nil, err
 }
 
 // stopSteps stop Patroni, and wait until no server is running on the member's data.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/status/startcheck"
@@ -73,7 +74,9 @@ func (s server) Check(ctx context.Context, o *runner.Observer, depth startcheck.
 	if p.IsMissing(ctx, s.Data+"/global/pg_control") { // a copy writes it last
 		return startcheck.Result{}
 	}
-	result := startcheck.Result{Title: "PostgreSQL", Unit: "postgresql", IsRunning: s.isRunning(ctx, o)}
+	running, _ := postmaster.Find(ctx, o, s.Data) // in doubt, the checks for a stopped server run too
+	isRunning := running != nil && !running.IsSingleUser
+	result := startcheck.Result{Title: "PostgreSQL", Unit: "postgresql", IsRunning: isRunning}
 	ownsData := s.checkOwners(ctx, p)
 	for _, program := range []string{"postgres", "pg_ctl", "pg_controldata"} {
 		p.RequireProgram(ctx, s.Bin+"/"+program, s.packageName())
@@ -90,16 +93,6 @@ func (s server) Check(ctx context.Context, o *runner.Observer, depth startcheck.
 	}
 	result.Obstacles = p.Obstacles
 	return result
-}
-
-func (s server) isRunning(ctx context.Context, r modules.Reader) bool {
-	text, _ := r.ReadFile(ctx, s.Data+"/postmaster.pid", 0)
-	var pid int
-	if _, err := fmt.Sscan(string(text), &pid); err != nil {
-		return false
-	}
-	name, _ := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/comm", pid), 0)
-	return string(name) == "postgres\n"
 }
 
 // checkOwners reports whether the server can use its data. It takes samples, since there may be millions of files.
