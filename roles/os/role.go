@@ -9,9 +9,9 @@ import (
 	"io/fs"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/mounts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -165,17 +165,9 @@ func hostsBlock(cluster string, peers []runner.Peer) modules.BlockInFile {
 // isMountPoint reports whether something is mounted exactly at a path, as container runtimes do with /etc/hosts. Such a
 // file cannot be replaced by a rename.
 func isMountPoint(ctx context.Context, r modules.Reader, path string) (bool, error) {
-	mounts, err := r.ReadFile(ctx, "/proc/self/mountinfo", 4<<20)
+	table, err := mounts.Read(ctx, r)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	if err != nil {
-		return false, err
-	}
-	for line := range strings.Lines(string(mounts)) {
-		if fields := strings.Fields(line); len(fields) > 4 && fields[4] == path {
-			return true, nil
-		}
-	}
-	return false, nil
+	return table.Has(path), err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/host/mounts"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -54,9 +55,9 @@ func (r *Role) refuseUnfit(ctx context.Context, t *runner.Target) error {
 const filling = 0.8
 
 func (r *Role) readDiskStatus(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
-	readOnly := readMounts(ctx, o)
+	table, _ := mounts.Read(ctx, o) // df still reports the space
 	var more []string
-	if _, mounted := readOnly[logDir]; mounted {
+	if table.Has(logDir) {
 		more = []string{logDir}
 	}
 	disks, err := listFilesystems(ctx, o, more...)
@@ -64,7 +65,7 @@ func (r *Role) readDiskStatus(ctx context.Context, o *runner.Observer) (status r
 		f, what := machineFault(fault.DiskFull), fmt.Sprintf("%s on %s %s", disk, o.Host.Name, r.nearlyFull(disk))
 		f.Object = disk.mount
 		switch {
-		case readOnly[disk.mount]:
+		case table[disk.mount].IsReadOnly:
 			f.Code, f.Stops = fault.DiskReadOnly, dependentAbilities(o.View, disk, disks)
 			f.Harm = describeLoss(f.Stops)
 			status.AddFindings(explainReadOnly(ctx, o, f, disk))
@@ -130,18 +131,6 @@ func explainReadOnly(ctx context.Context, o *runner.Observer, f runner.Finding, 
 	}
 	return f.Cure(what, advice.Say("once the disk is repaired, remount it for writing, then ").Run("site.yml")).
 		Explain("%s", logged)
-}
-
-// readMounts returns, for each mount point, whether it is read-only.
-func readMounts(ctx context.Context, o *runner.Observer) map[string]bool {
-	text, _ := o.ReadFile(ctx, "/proc/self/mounts", 16<<20) // df still reports the space
-	readOnly := map[string]bool{}
-	for line := range strings.Lines(string(text)) {
-		if fields := strings.Fields(line); len(fields) > 3 {
-			readOnly[fields[1]] = slices.Contains(strings.Split(fields[3], ","), "ro")
-		}
-	}
-	return readOnly
 }
 
 // describeDisks reports the size of each file system that the services use.

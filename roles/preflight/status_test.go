@@ -17,7 +17,7 @@ func TestStatusOfADiskWithFreeSpace(t *testing.T) {
 	} {
 		h, in := healthyHost(), inventory(trixieFacts())
 		h.Answer(func(run modules.Command) (string, error) { return df(run, roomy, c.inodes+" /"), nil }, "df")
-		h.Put("/proc/self/mounts", "/dev/sda1 / ext4 "+c.options+" 0 0\n")
+		h.Put("/proc/self/mountinfo", "21 1 8:1 / / rw - ext4 /dev/sda1 "+c.options+"\n")
 		s, err := in.Action(t, "db1", Name, "status").Show(t.Context(), in.Observer(t, "db1", Name, h))
 		if got := fmt.Sprint(s.Causes, err); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %s", c, got)
@@ -40,7 +40,7 @@ func TestAnotherProcessOfAStoppedServiceMayKeepItsPort(t *testing.T) {
 func TestReadOnlyDiskQuotesTheKernel(t *testing.T) {
 	h, in := healthyHost(), inventory(trixieFacts())
 	h.Answer(func(run modules.Command) (string, error) { return df(run, roomy, "5% /"), nil }, "df")
-	h.Put("/proc/self/mounts", "/dev/sda1 / ext4 ro 0 0\n")
+	h.Put("/proc/self/mountinfo", "21 1 8:1 / / ro - ext4 /dev/sda1 rw\n")
 	h.Say("eth0: link up\nEXT4-fs (sda1): Remounting filesystem read-only\n", "journalctl")
 	s, err := in.Action(t, "db1", Name, "status").Show(t.Context(), in.Observer(t, "db1", Name, h))
 	if got := fmt.Sprint(s.Causes, err); !strings.Contains(got, "kernel logged: EXT4-fs (sda1): Remounting") {

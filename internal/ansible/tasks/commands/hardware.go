@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/host/mounts"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -60,9 +61,9 @@ func (f facts) gatherMounts(ctx context.Context, timeout time.Duration) {
 		return
 	}
 	f.appendTo("mounts")
-	uuids, mounts := f.readUUIDs(ctx), parseMountInfo(f.read("/proc/self/mountinfo"))
+	uuids, table := f.readUUIDs(ctx), mounts.Parse(f.read("/proc/self/mountinfo"))
 	for _, fields := range parseMounts(f.read("/proc/mounts")) {
-		if source := mounts[fields[1]]; source.dir != "" && source.dir != "/" { // as Ansible marks them
+		if root := table[mounts.Unescape(fields[1])].Root; root != "" && root != "/" { // as Ansible marks them
 			fields[3] += ",bind"
 		}
 		dir := strings.ReplaceAll(fields[1], `\040`, " ")
@@ -86,16 +87,16 @@ func (f facts) gatherMounts(ctx context.Context, timeout time.Duration) {
 
 // parseMounts returns the fields of the lines for gatherMounts. A mount hides earlier ones on the same directory.
 func parseMounts(text string) [][]string {
-	var mounts [][]string
+	var lines [][]string
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
 		if len(fields) < 6 || fields[2] == "none" || fields[0][0] != '/' && !strings.Contains(fields[0], ":/") {
 			continue
 		}
-		mounts = slices.DeleteFunc(mounts, func(earlier []string) bool { return earlier[1] == fields[1] })
-		mounts = append(mounts, fields)
+		lines = slices.DeleteFunc(lines, func(earlier []string) bool { return earlier[1] == fields[1] })
+		lines = append(lines, fields)
 	}
-	return mounts
+	return lines
 }
 
 // readUUIDs returns the UUIDs of file systems by the kernel's names of their devices.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/host/mounts"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -30,8 +31,9 @@ func (f facts) gatherKernel() {
 		f.addObject("apparmor").setString("status", "enabled")
 	}
 	// In a chroot, something else than for init is mounted at /, or nothing.
-	own, init := f.read("/proc/self/mountinfo"), f.read("/proc/1/mountinfo")
-	f.set("is_chroot", value.Bool(init != "" && parseMountInfo(own)["/"] != parseMountInfo(init)["/"]))
+	own, init := mounts.Parse(f.read("/proc/self/mountinfo")), mounts.Parse(f.read("/proc/1/mountinfo"))
+	isSame := own["/"].Device == init["/"].Device && own["/"].Root == init["/"].Root
+	f.set("is_chroot", value.Bool(len(init) > 0 && !isSame))
 	if loads := strings.Fields(f.read("/proc/loadavg")); len(loads) > 2 {
 		o := f.addObject("loadavg")
 		for at, name := range []string{"1m", "5m", "15m"} {
@@ -51,20 +53,6 @@ func (f facts) gatherKernel() {
 		}
 		last.set(name, n)
 	}
-}
-
-// mountSource is the directory of a file system that is mounted somewhere.
-type mountSource struct{ device, dir string }
-
-// parseMountInfo returns the sources by their mount points.
-func parseMountInfo(mountinfo string) map[string]mountSource {
-	sources := map[string]mountSource{}
-	for line := range strings.Lines(mountinfo) {
-		if fields := strings.Fields(line); len(fields) > 4 {
-			sources[fields[4]] = mountSource{fields[2], fields[3]}
-		}
-	}
-	return sources
 }
 
 // parseSetting splits a word into a name and a value, which is true if the word has none.

@@ -144,7 +144,7 @@ func TestACountThatTimesOutSaysSo(t *testing.T) {
 	h.disk.HasNoInodes, h.crowded = true, "/var/spool/mail"
 	h.Put(h.crowded+"/1", "")
 	h.check(t, "very many inodes of other files, mostly in /var/spool/mail", "du -x --inodes /")
-	h.Put("/proc/self/mounts", "/dev/sdb /var/spool ext4 rw 0 0\n")
+	h.Put("/proc/self/mountinfo", "22 21 8:16 / /var/spool rw - ext4 /dev/sdb rw\n")
 	h.check(t, "files that pgrun could not count")
 }
 

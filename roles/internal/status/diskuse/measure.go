@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/mounts"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -80,10 +81,10 @@ func (s survey) findCrowdedDirs(ctx context.Context, counted []entry) (crowded [
 	const minCrowded = 10_000
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	mounts, _ := s.ReadFile(ctx, "/proc/self/mounts", 16<<20)
+	table, _ := mounts.Read(ctx, s)
 	skipped := map[string]bool{}
-	for field := range strings.FieldsSeq(string(mounts)) {
-		skipped[field] = field != s.disk.Mount
+	for dir := range table {
+		skipped[dir] = dir != s.disk.Mount
 	}
 	for _, e := range counted {
 		skipped[e.path] = true

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/mounts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -245,17 +246,8 @@ func (d device) refuseNonEmpty(ctx context.Context, r modules.Reader, name strin
 
 // MountedAt returns the number of the device that is mounted at a directory, or "".
 func MountedAt(ctx context.Context, r modules.Reader, dir string) (string, error) {
-	text, err := r.ReadFile(ctx, "/proc/self/mountinfo", 4<<20)
-	if err != nil {
-		return "", err
-	}
-	number := ""
-	for line := range strings.Lines(string(text)) {
-		if fields := strings.Fields(line); len(fields) > 4 && fields[4] == dir {
-			number = fields[2] // the last mount hides the earlier ones
-		}
-	}
-	return number, nil
+	table, err := mounts.Read(ctx, r)
+	return table[dir].Device, err
 }
 
 // mountAndPersist mounts the disk and then adds it to fstab. In the opposite order, an interrupted run could leave the
