@@ -9,8 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/config"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/duration"
 )
 
 // hasKeys reports whether a type is a struct that is written as a mapping.
@@ -77,8 +79,8 @@ func defaultText(v reflect.Value) string {
 	if err != nil || short == "null" {
 		return "none"
 	}
-	if v.Type() == reflect.TypeFor[time.Duration]() { // 1h, not 1h0m0s
-		short = strings.Replace(strings.Replace(short, "m0s", "m", 1), "h0m", "h", 1)
+	if d, ok := v.Interface().(time.Duration); ok {
+		short = duration.Setting(d)
 	}
 	return "`" + short + "`"
 }

@@ -2,9 +2,10 @@ package gauge
 
 import (
 	"fmt"
-	"math"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/base/duration"
 )
 
 // String returns "copy of the backup: 135 MB of 208 MB, 3.1 MB/s, 24 s left".
@@ -27,7 +28,7 @@ func (p Progress) Describe() string {
 		text += ", " + p.Unit.FormatRate(p.Rate)
 	}
 	if left, isKnown := p.TimeLeft(); isKnown && left > 0 {
-		text += ", " + FormatDuration(left) + " left"
+		text += ", " + duration.Rounded(left) + " left"
 	}
 	return text
 }
@@ -77,17 +78,8 @@ func formatNumber(value float64) string {
 	return fmt.Sprintf("%.0f", value)
 }
 
-// FormatDuration returns an estimate or an age: "40 s", "12 min", "5 h 03 min".
-func FormatDuration(d time.Duration) string {
-	minutes := int(d.Round(time.Minute).Minutes())
-	switch {
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%.0f s", math.Ceil(d.Seconds()))
-	case minutes < 120:
-		return fmt.Sprintf("%d min", minutes)
-	}
-	return fmt.Sprintf("%d h %02d min", minutes/60, minutes%60)
-}
+// FormatDuration is duration.Rounded.
+func FormatDuration(d time.Duration) string { return duration.Rounded(d) }
 
 // Subject is that of the notes with which a status reports work in progress.
 const Subject = "in progress"

@@ -6,10 +6,10 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -63,7 +63,7 @@ func (r *Role) validateDelay(v *runner.View) {
 	switch d := r.RecoveryMinApplyDelay; {
 	case d == 0:
 	case d < time.Second || d > maxDelay:
-		v.Problem(delayKey, "%s is out of range: use a value from 1s to 596h, or remove the key", formatDelay(d))
+		v.Problem(delayKey, "%s is out of range: use a value from 1s to 596h, or remove the key", duration.Setting(d))
 	case rest.Undelayed(v) == 0:
 		v.Problem(delayKey, "is set on all database hosts, but a delayed replica never becomes the leader: set it for "+
 			"one host only")
@@ -105,7 +105,7 @@ func (r *Role) delayStatus(
 	if err != nil {
 		return false, err
 	}
-	status.Add(details.FactDelay, formatDelay(time.Duration(is.Delay)*time.Millisecond))
+	status.Add(details.FactDelay, duration.Setting(time.Duration(is.Delay)*time.Millisecond))
 	status.Add("replayed until", is.Until)
 	status.AddFindings(replayFaults(is, o.Host, r.RecoveryMinApplyDelay, streams)...)
 	return !is.Starved, nil
@@ -115,7 +115,8 @@ func replayFaults(p member.Replay, host runner.Peer, wanted time.Duration, strea
 	if p.Delay != wanted.Milliseconds() {
 		f := runner.Finding{Code: fault.MemberSettingDiffers, Object: host.Name + "/" + delayKey}
 		faults = append(faults, f.Cure(fmt.Sprintf("%s runs with a delay of %s, but the inventory specifies %s",
-			host.Name, formatDelay(time.Duration(p.Delay)*time.Millisecond), formatDelay(wanted)), advice.Run("site.yml")))
+			host.Name, duration.Setting(time.Duration(p.Delay)*time.Millisecond), duration.Setting(wanted)),
+			advice.Run("site.yml")))
 	}
 	if p.Paused {
 		f := runner.Finding{Code: fault.ReplayPaused}
@@ -132,15 +133,4 @@ func replayFaults(p member.Replay, host runner.Peer, wanted time.Duration, strea
 			Explain("It has replayed all its WAL."))
 	}
 	return faults
-}
-
-// formatDelay formats a duration as in an inventory: 1h, not 1h0m0s.
-func formatDelay(d time.Duration) string {
-	text := d.String()
-	for _, end := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(text, end) {
-			text = text[:len(text)-2]
-		}
-	}
-	return text
 }

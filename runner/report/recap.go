@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -116,7 +117,7 @@ func (v *view) closingLine(e runner.Event, check bool) string {
 			bad++
 		}
 	}
-	end := " in " + formatDuration(v.Now().Sub(v.began))
+	end := " in " + duration.Measured(v.Now().Sub(v.began))
 	notOK := e.OK != nil && !*e.OK
 	switch {
 	case bad > 0:

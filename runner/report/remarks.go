@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -131,7 +132,7 @@ func (v *view) reportSection() string {
 	text := v.formatSection(plain, "REPORT", v.reports, func(e runner.Event) string { return e.Why })
 	if longest := v.reports.longest; longest.MS > 0 {
 		text += fmt.Sprintf("  longest gap between two writes: %s, during the step on %s\n",
-			v.colorize(bold, formatDuration(fromMillis(longest.MS))), longest.Host)
+			v.colorize(bold, duration.Measured(fromMillis(longest.MS))), longest.Host)
 	}
 	return text
 }
@@ -150,7 +151,7 @@ func (v *view) planSection() string {
 			if e.MS == 0 {
 				return e.Why
 			}
-			return e.Why + fmt.Sprintf(" (about %s without writes)", formatDuration(fromMillis(e.MS)))
+			return e.Why + fmt.Sprintf(" (about %s without writes)", duration.Measured(fromMillis(e.MS)))
 		})
 }
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 )
@@ -87,5 +87,5 @@ func formatStatementTime(seconds float64) string {
 	case seconds < 60:
 		return fmt.Sprintf("%.1f s", seconds)
 	}
-	return gauge.FormatDuration(time.Duration(seconds * float64(time.Second)))
+	return duration.Rounded(time.Duration(seconds * float64(time.Second)))
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -77,7 +78,7 @@ func (p *plainView) tick() {
 	p.write(p.view.readyLines())
 	now := p.view.Now()
 	for i, a := range p.view.live.dueHeartbeats(now) {
-		end := formatDuration(now.Sub(a.since))
+		end := duration.Measured(now.Sub(a.since))
 		if hosts := p.view.live.formatHostCounts(); i == 0 && hosts != "" {
 			end += ", " + hosts
 		}
@@ -171,7 +172,7 @@ func (t *terminal) bottomLines(columns, rows int) []string {
 	list := t.view.live.groupActivities()
 	var lines []string
 	if progress := t.view.live.formatProgress(); progress != "" {
-		lines = append(lines, t.liveLine("  ", progress, formatDuration(now.Sub(t.view.began)), columns))
+		lines = append(lines, t.liveLine("  ", progress, duration.Measured(now.Sub(t.view.began)), columns))
 	}
 	shown := len(list)
 	limit := max(1, rows/2-len(lines))
@@ -183,7 +184,7 @@ func (t *terminal) bottomLines(columns, rows int) []string {
 	for _, a := range list[:shown] {
 		left, clock := "  "+padRight(truncateTo(formatHosts(a.hosts), maxWidth), min(t.view.indent, maxWidth))+"  ", ""
 		if !a.since.IsZero() {
-			clock = formatDuration(now.Sub(a.since))
+			clock = duration.Measured(now.Sub(a.since))
 		}
 		if a.figures == nil || spare <= 0 {
 			lines = append(lines, t.liveLine(left, a.text(), clock, columns))

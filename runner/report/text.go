@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"time"
 	"unicode"
 
 	eastasian "golang.org/x/text/width"
 
-	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -149,19 +148,7 @@ func formatElapsed(ms int64) string {
 	if ms < 1000 {
 		return ""
 	}
-	return formatDuration(fromMillis(ms))
-}
-
-func formatDuration(d time.Duration) string {
-	switch {
-	case d < 10*time.Second:
-		return fmt.Sprintf("%.1f s", d.Seconds())
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%d s", int(d.Seconds()))
-	case d >= 2*time.Hour:
-		return gauge.FormatDuration(d)
-	}
-	return fmt.Sprintf("%d min %02d s", int(d.Minutes()), int(d.Seconds())%60)
+	return duration.Measured(fromMillis(ms))
 }
 
 // Count formats a count with its noun: 1 host, 2 hosts.

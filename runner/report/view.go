@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -249,7 +250,7 @@ func (v *view) endPlay() string {
 	case skipped > 0:
 		sum += fmt.Sprintf(", %d skipped", skipped)
 	}
-	sum += fmt.Sprintf(" on %s  (%s)", Count(len(v.hosts), "host"), formatDuration(v.Now().Sub(v.since)))
+	sum += fmt.Sprintf(" on %s  (%s)", Count(len(v.hosts), "host"), duration.Measured(v.Now().Sub(v.since)))
 	return "  " + v.colorize(green, sum) + "\n"
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/logs/history"
 )
 
@@ -30,7 +31,7 @@ func describeCrashes(host string, series []history.Crash) Entry {
 	first, last := series[0], series[len(series)-1]
 	e := Entry{Time: first.Time, Kind: KindCrash, Host: host, Text: "PostgreSQL on " + host + " crashed"}
 	if len(series) > 1 {
-		e.Text += fmt.Sprintf(" %d times in %s", len(series), formatDuration(last.Time.Sub(first.Time)))
+		e.Text += fmt.Sprintf(" %d times in %s", len(series), duration.Measured(last.Time.Sub(first.Time)))
 	}
 	switch first.Cause {
 	case history.OutOfMemory:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/logs/history"
 )
@@ -162,7 +163,7 @@ func (c *cluster) listHostEntries(runs []Entry) (entries []Entry) {
 		for _, b := range h.boots {
 			e := Entry{Time: b.Time, Kind: KindBoot, Host: h.name, Text: h.name + " booted"}
 			if isFound(b.Shutdown) {
-				e.Text += ", " + formatDuration(b.Time.Sub(b.Shutdown.Time)) + " after its shutdown began"
+				e.Text += ", " + duration.Measured(b.Time.Sub(b.Shutdown.Time)) + " after its shutdown began"
 				e.During = describeRun(c.findRun(runs, h.name, b.Shutdown.Time))
 			} else if !b.IsFirst {
 				e.Text += "; no shutdown was logged before"
@@ -249,7 +250,7 @@ func (c *cluster) listWarnings() (warnings []Warning) {
 			direction := map[bool]string{true: "ahead of", false: "behind"}[h.ahead > 0]
 			warnings = append(warnings, Warning{Host: h.name, Why: fmt.Sprintf(
 				"its clock is %s %s this machine's; its times are shown as it has logged them",
-				formatDuration(h.ahead.Abs()), direction)})
+				duration.Measured(h.ahead.Abs()), direction)})
 		}
 	}
 	patroni := c.findPatroni()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/runner/report"
 )
 
@@ -35,7 +36,7 @@ func (e Entry) describeChange() string {
 	switch gap := e.WithoutLeader; {
 	case gap != nil:
 		qualifier := map[Precision]string{AtMost: "at most ", About: "about "}[gap.Precision]
-		text += ", " + qualifier + formatDuration(time.Duration(gap.MS)*time.Millisecond) + " without a leader"
+		text += ", " + qualifier + duration.Measured(time.Duration(gap.MS)*time.Millisecond) + " without a leader"
 	case e.Cause != "" || e.Kind == KindSwitchover:
 		text += "; the time without a leader is not known"
 	}
@@ -54,26 +55,14 @@ func (e Entry) describeRun() string {
 	if r.Ended.IsZero() {
 		return text + ": changes on " + hosts + "; it still runs, or was cut off"
 	}
-	text += fmt.Sprintf(": %s on %s in %s", report.Count(r.Changed, "change"), hosts, formatDuration(r.Ended.Sub(e.Time)))
+	text += fmt.Sprintf(": %s on %s in %s", report.Count(r.Changed, "change"), hosts,
+		duration.Measured(r.Ended.Sub(e.Time)))
 	if r.Failed {
 		text += "; it failed"
 	} else if r.IsInterrupted {
 		text += "; it was interrupted"
 	}
 	return text
-}
-
-func formatDuration(d time.Duration) string {
-	switch seconds := int(d.Round(time.Second).Seconds()); {
-	case d < 10*time.Second:
-		return fmt.Sprintf("%.1f s", d.Seconds())
-	case seconds < 120:
-		return fmt.Sprintf("%d s", seconds)
-	case seconds < 3600:
-		return fmt.Sprintf("%d min %d s", seconds/60, seconds%60)
-	default:
-		return fmt.Sprintf("%d h %d min", seconds/3600, seconds/60%60)
-	}
 }
 
 // ListRemarks returns the sentences that follow the entry's text.

@@ -12,6 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/duration"
 )
 
 // The strings that config.Decode accepts for other types. The patterns may accept more, but never less.
@@ -177,8 +178,8 @@ func encodeDefault(v reflect.Value) json.RawMessage {
 	switch typed := value.(type) {
 	case config.Secret, *config.Secret:
 		return nil
-	case time.Duration: // 1h, not 1h0m0s
-		value = strings.Replace(strings.Replace(typed.String(), "m0s", "m", 1), "h0m", "h", 1)
+	case time.Duration:
+		value = duration.Setting(typed)
 	}
 	var written yaml.Node
 	if err := written.Encode(value); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -336,7 +337,7 @@ func describeBacklog(a observed.Archiver) string {
 		return ""
 	}
 	return fmt.Sprintf("; %s of WAL wait to be archived, the oldest for %s", gauge.Bytes.Format(a.Bytes),
-		gauge.FormatDuration(a.Age))
+		duration.Rounded(a.Age))
 }
 
 // explainNoRepository does not say "no" for a backup host that is down: its repository may be in S3.

@@ -143,7 +143,7 @@ func TestRootStopsAtAMountPoint(t *testing.T) {
 	}
 }
 
-// newTree returns a real directory that everyone can write to. It has old/sub/file, live/file, and a link in old to live.
+// newTree returns a real, world-writable directory with old/sub/file, live/file, and a link in old to live.
 func newTree(t *testing.T) string {
 	dir := t.TempDir()
 	must(t, os.Chmod(dir, 0o777))

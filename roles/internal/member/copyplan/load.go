@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -80,6 +81,6 @@ func (l Load) DescribeExcess(server string, maxRateMB int) string {
 	}
 	return fmt.Sprintf("a copy of %s takes about %s at %s, in which %s writes about %s of WAL. That outlasts %s. "+
 		"Raise the limit for the copy if the WAL's disk has room, or copy at a quieter time", gauge.Bytes.Format(l.Size),
-		gauge.FormatDuration(time.Duration(seconds)*time.Second), gauge.Bytes.FormatRate(rate), server,
+		duration.Rounded(time.Duration(seconds)*time.Second), gauge.Bytes.FormatRate(rate), server,
 		gauge.Bytes.Format(written), strings.Join(limits, "; and "))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/modules"
@@ -108,7 +109,7 @@ func (j *job) planStop(ctx context.Context, writing time.Duration, backlogs []ha
 	}
 	expected := usualOutage + max(writing+outlooks[0].Rest-usualWork, 0).Round(time.Second)
 	if refusal := j.MaxOutage.RefuseExcess("the switchover", expected); refusal != nil && !j.Check {
-		return refusal.Because("a checkpoint takes %s", gauge.FormatDuration(writing)).
+		return refusal.Because("a checkpoint takes %s", duration.Rounded(writing)).
 			Next("or run this again when clients write less")
 	}
 	for _, outlook := range outlooks {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
@@ -44,7 +45,7 @@ func (j *job) estimateOutage(ctx context.Context) (outage time.Duration, parts s
 		copying := j.estimateTransfer(j.from.Info.Size * int64(len(j.Group("postgres"))-1)) // they share the leader
 		outage += copying
 		parts += "; commits wait until a replica has copied " + repo.Size(j.from.Info.Size) +
-			" (patroni.synchronous_mode_strict): about " + gauge.FormatDuration(copying) + " at the speed of the last " +
+			" (patroni.synchronous_mode_strict): about " + duration.Rounded(copying) + " at the speed of the last " +
 			"full backup"
 	}
 	return outage, parts

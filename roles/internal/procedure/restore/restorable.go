@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
@@ -281,19 +282,5 @@ func (j *job) describeLoss(now time.Time) string {
 		qualifier = "at most "
 	}
 	return fmt.Sprintf("the cluster loses everything written after that point (%sthe last %s so far)",
-		qualifier, formatDuration(now.Sub(since)))
-}
-
-// formatDuration formats a duration in human-readable form.
-func formatDuration(d time.Duration) string {
-	hours := int(d.Hours())
-	switch {
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%d s", int(d.Seconds()))
-	case hours == 0:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	case hours < 48:
-		return fmt.Sprintf("%d h %d min", hours, int(d.Minutes())%60)
-	}
-	return fmt.Sprintf("%d days %d h", hours/24, hours%24)
+		qualifier, duration.Long(now.Sub(since)))
 }

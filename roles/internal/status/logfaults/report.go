@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/modules"
@@ -128,9 +129,7 @@ func clean(text string) string { return journald.Clean(hostlog.MaskPasswords(tex
 
 func isOwnRole(name string) bool { return name == "pgbouncer" || strings.HasPrefix(name, "pgrun_") }
 
+// formatSpan never returns "0 s": a log may have whole seconds, and its clock may be ahead.
 func formatSpan(d time.Duration) string {
-	if d >= 2*time.Minute {
-		return fmt.Sprintf("%.0f min", d.Minutes())
-	}
-	return fmt.Sprintf("%.0f s", max(d.Seconds(), 1))
+	return duration.Rounded(max(d.Round(time.Second), time.Second))
 }

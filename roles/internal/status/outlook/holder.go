@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -52,7 +52,7 @@ func (r *report) explainHolder(h holder) (name string, end advice.Advice) {
 	switch h.Kind {
 	case byPrepared:
 		gid := psql.Literal(h.Name)
-		return "the transaction " + journald.Clean(h.Name) + ", prepared " + gauge.FormatDuration(h.duration()) + " ago",
+		return "the transaction " + journald.Clean(h.Name) + ", prepared " + duration.Rounded(h.duration()) + " ago",
 			advice.Say("ask its coordinator whether it needs COMMIT PREPARED; if not, ").
 				Add(psql.RunIn(r.Host, h.Database, "ROLLBACK PREPARED "+gid))
 	case byFeedback:
@@ -61,7 +61,7 @@ func (r *report) explainHolder(h holder) (name string, end advice.Advice) {
 		return r.explainSlot(h)
 	case bySession:
 	}
-	return h.describeSession() + ", whose transaction began " + gauge.FormatDuration(h.duration()) + " ago", r.adviseEnd(h)
+	return h.describeSession() + ", whose transaction began " + duration.Rounded(h.duration()) + " ago", r.adviseEnd(h)
 }
 
 func (r *report) explainSlot(h holder) (name string, end advice.Advice) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
@@ -124,7 +125,7 @@ func LagFindings(host string, lag gauge.Progress) []runner.Finding {
 			f.Settles = health.CatchUpTime / 2
 		}
 		f = f.Cure(host+" is catching up", advice.Say("wait, since it needs no repair"))
-		detail += " About " + gauge.FormatDuration(left) + " left."
+		detail += " About " + duration.Rounded(left) + " left."
 	case lag.IsFallingBehind() && behind >= lag.Growth*maxBurst.Seconds():
 		f.Code, f.Broken, f.Settles = fault.ReplicaFallingBehind, true, maxBurst
 		f = f.Cure(host+" falls further behind",

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -164,5 +164,5 @@ func (w *commitWatch) explain(v *runner.View) []runner.Finding {
 		"could then lose them, ").RunOn(v.Host.Name, health.Patronictl+" edit-config --force -s synchronous_mode=false").
 		Say("; after the repair, to turn synchronous replication on again, ").Run("site.yml")
 	return []runner.Finding{f.Cure(what, cure).
-		Explain("They wait because %s %s in %s.", names, failure, gauge.FormatDuration(pgcodes.LongWait))}
+		Explain("They wait because %s %s in %s.", names, failure, duration.Rounded(pgcodes.LongWait))}
 }

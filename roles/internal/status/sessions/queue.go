@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -132,7 +132,7 @@ WHERE pg_catalog.pg_relation_filepath(c.oid) OPERATOR(pg_catalog.=) pg_catalog.s
 
 func (q queue) describeHead() string {
 	head := q.head
-	age := func(since time.Time) string { return gauge.FormatDuration(max(q.now.Sub(since), 0)) }
+	age := func(since time.Time) string { return duration.Rounded(max(q.now.Sub(since), 0)) }
 	switch {
 	case head.prepared != nil:
 		return fmt.Sprintf("the prepared transaction %s (role %s, prepared %s ago)", journald.Clean(head.prepared.GID),

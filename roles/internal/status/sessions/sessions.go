@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -172,7 +172,7 @@ func (s sample) mayHaveQueue() bool {
 // formatWaiting returns, for example, "3 sessions have waited up to 9 s".
 func formatWaiting(count int, longest time.Duration) string {
 	if count == 1 {
-		return "1 session has waited " + gauge.FormatDuration(longest)
+		return "1 session has waited " + duration.Rounded(longest)
 	}
-	return fmt.Sprintf("%d sessions have waited up to %s", count, gauge.FormatDuration(longest))
+	return fmt.Sprintf("%d sessions have waited up to %s", count, duration.Rounded(longest))
 }

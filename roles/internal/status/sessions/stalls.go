@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -163,7 +163,7 @@ func (w *stallWatch) explainStuck(ctx context.Context, s *Server, stuck []sessio
 		who = "1 session waits"
 	}
 	return f.Cure(who+" "+cause, cure).Explain("PID %d is at the wait event %s %s, in a statement that has run for %s.",
-		main.PID, main.Type, journald.Clean(main.Event), gauge.FormatDuration(w.now.Sub(main.Since)))
+		main.PID, main.Type, journald.Clean(main.Event), duration.Rounded(w.now.Sub(main.Since)))
 }
 
 // findCommonest returns the first session with the commonest wait event.
