@@ -35,6 +35,7 @@ type Import struct {
 
 // Run is the state that a host keeps between plays.
 type Run struct {
+	given       variables
 	lacks       error             // what is in the way on this replica
 	surveyed    *importstate.Plan // a new import that has passed its checks
 	isReviewed  bool              // the next step has passed its checks on this host
@@ -53,6 +54,40 @@ const (
 	ignoreSource  = "source"
 	ignorePatroni = "patroni"
 )
+
+// variables are the -e variables of the three playbooks. Package override reads -e ignore.
+type variables struct {
+	source                                       *importer.Source // nil without -e from
+	databases, excludeSchemas, excludeExtensions nameList
+	keyless                                      string
+	isRehearsal, recopies, finishes, hasConsent  bool
+}
+
+func parseVariables(given map[string]string) (variables, error) {
+	v := variables{
+		databases: nameList(given["databases"]), keyless: given["keyless"],
+		excludeSchemas: nameList(given["exclude_schemas"]), excludeExtensions: nameList(given["exclude_extensions"]),
+		isRehearsal: given["rehearse"] != "", hasConsent: given["consent"] != "",
+		recopies: given["recopy"] == "true", finishes: given["finish"] == "true",
+	}
+	if given["from"] == "" {
+		return v, nil
+	}
+	source, err := importer.ParseSource(given["from"])
+	v.source = &source
+	return v, err
+}
+
+// nameList is names joined by commas, or "" if the variable is not given.
+type nameList string
+
+func (l nameList) sorted() []string {
+	return slices.Sorted(strings.FieldsFuncSeq(string(l), func(r rune) bool { return r == ',' }))
+}
+
+func (l nameList) contradicts(stored []string) bool {
+	return l != "" && !slices.Equal(l.sorted(), slices.Sorted(slices.Values(stored)))
+}
 
 // newChoice returns a variable whose value is some of the choices, joined by commas.
 func newChoice(name, what string, choices ...string) runner.Variable {
@@ -140,8 +175,10 @@ type part struct {
 type partStep func(*part, context.Context) error
 
 func (i Import) newAction(do partStep) func(context.Context, *runner.Target) error {
-	return func(ctx context.Context, t *runner.Target) error {
-
+	return func(ctx context.Context, t *runner.Target) (err error) {
+		if i.Run.given, err = parseVariables(t.Given); err != nil {
+			return err
+		}
 		open, err := journal.Read(ctx, api.Of(t.View, t.Get), t.View)
 		if err != nil {
 			return fmt.Errorf("cannot read the procedure state in etcd, which site.yml sets up: %w", err)

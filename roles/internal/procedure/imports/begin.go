@@ -28,7 +28,7 @@ func (p *part) checkImport(ctx context.Context) error {
 	if !p.isLeader {
 		return nil
 	}
-	if isRehearsal(p.Target) {
+	if p.run.given.isRehearsal {
 		return p.plan.Refuse("cannot rehearse while an import is open")
 	}
 	if !p.isIn(importstate.Following) {
@@ -37,7 +37,7 @@ func (p *part) checkImport(ctx context.Context) error {
 	if err := p.refuseOtherImport(); err != nil {
 		return err
 	}
-	p.run.isReviewed, p.run.hasWork = true, !p.plan.IsCopied || p.Given["recopy"] == "true"
+	p.run.isReviewed, p.run.hasWork = true, !p.plan.IsCopied || p.run.given.recopies
 	if p.plan.IsCopied {
 		reply, err := p.review(ctx, p.newRequest(importer.Review, forward))
 		if err != nil {
@@ -60,23 +60,15 @@ func (p *part) review(ctx context.Context, request importer.Request) (importer.R
 	return reply, p.announce(reply)
 }
 
-func (p *part) listGiven(variable string) []string {
-	return slices.Sorted(strings.FieldsFuncSeq(p.Given[variable], func(r rune) bool { return r == ',' }))
-}
-
 func (p *part) refuseOtherImport() error {
-	given, _ := importer.ParseSource(p.Given["from"]) // it is valid or missing
-	open, excluded := p.plan.Source, p.plan.Excluded
-	agrees := func(variable string, stored []string) bool {
-		return p.Given[variable] == "" || slices.Equal(p.listGiven(variable), slices.Sorted(slices.Values(stored)))
-	}
-	if !agrees("exclude_schemas", excluded.Schemas) || !agrees("exclude_extensions", excluded.Extensions) {
+	given, open, excluded := p.run.given, p.plan.Source, p.plan.Excluded
+	if given.excludeSchemas.contradicts(excluded.Schemas) || given.excludeExtensions.contradicts(excluded.Extensions) {
 		return runner.Refusing("the open import leaves out other schemas or extensions").
 			Next("to change them, run `pgrun import-undo.yml`").Next("then begin again with -e from")
 	}
-	isSame := p.Given["from"] == "" || given.User == open.User && slices.Equal(given.Hosts, open.Hosts) &&
-		slices.Equal(given.Ports, open.Ports)
-	if isSame && agrees("databases", p.plan.Databases) {
+	isSame := given.source == nil || given.source.User == open.User && slices.Equal(given.source.Hosts, open.Hosts) &&
+		slices.Equal(given.source.Ports, open.Ports)
+	if isSame && !given.databases.contradicts(p.plan.Databases) {
 		return nil
 	}
 	return runner.Refusing("%s already imports %s from %s@%s", p.Cluster, strings.Join(p.plan.Databases, ", "), open.User,
@@ -86,14 +78,14 @@ func (p *part) refuseOtherImport() error {
 
 // draftPlan returns the plan of a new import. After a rollback, the variables default to the earlier ones.
 func (p *part) draftPlan() (*importstate.Plan, error) {
-	plan := &importstate.Plan{Phase: importstate.Following, ID: rand.Text(), Databases: p.listGiven("databases"),
-		Keyless: p.Given["keyless"]}
-	plan.Excluded.Schemas, plan.Excluded.Extensions = p.listGiven("exclude_schemas"), p.listGiven("exclude_extensions")
+	given := p.run.given
+	plan := &importstate.Plan{Phase: importstate.Following, ID: rand.Text(), Databases: given.databases.sorted(),
+		Keyless: given.keyless}
+	plan.Excluded.Schemas, plan.Excluded.Extensions = given.excludeSchemas.sorted(), given.excludeExtensions.sorted()
 	plan.Replace(p.plan)
-	if uri := p.Given["from"]; uri != "" {
-		var err error
-		plan.Source, err = importer.ParseSource(uri)
-		return plan, err
+	if given.source != nil {
+		plan.Source = *given.source
+		return plan, nil
 	}
 	if p.plan == nil {
 		return nil, runner.Refusing("no import has begun in %s", p.Cluster).
@@ -108,8 +100,6 @@ func (p *part) draftPlan() (*importstate.Plan, error) {
 	}
 	return plan, nil
 }
-
-func isRehearsal(t *runner.Target) bool { return t.Given["rehearse"] != "" }
 
 // runSurvey includes the rehearsal on the leader. Check mode may not start its scratch server.
 func (p *part) runSurvey(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
@@ -184,7 +174,7 @@ func (i Import) checkReplica(ctx context.Context, t *runner.Target) error {
 	if i.Run.surveyed == nil {
 		return i.Run.lacks
 	}
-	if isRehearsal(t) && !t.Check {
+	if i.Run.given.isRehearsal && !t.Check {
 		t.EndRun()
 		t.Report("the rehearsal has passed, and has changed neither the source nor the cluster", 0)
 	}
@@ -194,7 +184,7 @@ func (i Import) checkReplica(ctx context.Context, t *runner.Target) error {
 func (p *part) addDeletion(reply *importer.Reply) {
 	const what = "the copy of the earlier import is deleted, with any rows that were not replicated to the source"
 	reply.Notes = append(reply.Notes, what)
-	if !p.Check && !isRehearsal(p.Target) && p.Given["consent"] == "" {
+	if !p.Check && !p.run.given.isRehearsal && !p.run.given.hasConsent {
 		reply.Obstacles = append(reply.Obstacles, importer.Obstacle{What: what, Cure: "add -e consent=" + p.Cluster})
 	}
 }
@@ -260,7 +250,7 @@ func (p *part) findMissingFiles(ctx context.Context, all []importer.Database) (l
 
 // beginImport opens the procedure, and has the ports closed.
 func (p *part) beginImport(ctx context.Context) error {
-	switch keyless := p.Given["keyless"]; {
+	switch keyless := p.run.given.keyless; {
 	case !p.run.isReviewed:
 		return errLeaderChanged
 	case p.run.surveyed != nil:

@@ -35,7 +35,7 @@ func (p *part) openWithoutSource(ctx context.Context) error {
 	}
 	p.run.isReviewed = true
 	p.Plan(0, "%s is opened as it is, without %s", p.Cluster, p.plan.Source)
-	if p.isFinishing() {
+	if p.run.given.finishes {
 		p.planFinish()
 	}
 	if request.HasAllRows {

@@ -212,7 +212,7 @@ func (p *part) planOutage(outage time.Duration, format string, args ...any) erro
 
 // prepareHandover brings the receiving side up to date while clients still write.
 func (p *part) prepareHandover(ctx context.Context, way direction) error {
-	p.plan.Keyless = cmp.Or(p.Given["keyless"], p.plan.Keyless)
+	p.plan.Keyless = cmp.Or(p.run.given.keyless, p.plan.Keyless)
 	request := p.newRequest(importer.Copy, way)
 	request.IsHandover = true
 	_, err := p.runCopy(ctx, request)

@@ -11,8 +11,6 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (p *part) isFinishing() bool { return p.Given["finish"] == "true" }
-
 // checkSwitchover is the first play of import-switchover.yml.
 func (p *part) checkSwitchover(ctx context.Context) error {
 	isLost, err := p.checkLostSwitch(ctx, ignoreSource)
@@ -31,17 +29,17 @@ func (p *part) checkSwitchover(ctx context.Context) error {
 func (p *part) checkSettled(ctx context.Context) error {
 	p.run.isReviewed = true
 	switch {
-	case p.plan == nil && p.isFinishing(), p.isIn(importstate.Switching, importstate.Opening, importstate.Returning):
+	case p.plan == nil && p.run.given.finishes, p.isIn(importstate.Switching, importstate.Opening, importstate.Returning):
 		return nil
 	case p.plan == nil:
 		return runner.Refusing("no import is open in %s", p.Cluster).Next("begin one with import.yml")
 	case p.isIn(importstate.Switched, importstate.Finishing):
-		if !p.isFinishing() {
+		if !p.run.given.finishes {
 			return nil
 		}
 		p.planFinish()
 		return procedure.WouldDo(ctx, p.Target, "the end of the import", modules.Verb("finish").Of("the import"))
-	case !p.isIn(importstate.Following) || !p.plan.IsCopied || p.isFinishing():
+	case !p.isIn(importstate.Following) || !p.plan.IsCopied || p.run.given.finishes:
 		return p.plan.Refuse("the import is not ready for this step")
 	}
 	return p.reviewSwitchover(ctx)
@@ -76,7 +74,7 @@ func (p *part) switchClients(ctx context.Context) error {
 	switch {
 	case !p.run.isReviewed:
 		return errLeaderChanged
-	case p.isFinishing() && p.isIn(importstate.Switched, importstate.Finishing):
+	case p.run.given.finishes && p.isIn(importstate.Switched, importstate.Finishing):
 		return p.finishImport(ctx)
 	case !p.isIn(importstate.Following):
 		return nil
