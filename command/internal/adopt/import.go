@@ -47,14 +47,9 @@ func (s *Source) classifyRoles() {
 	s.vendorRoles, s.newNames = importer.ListVendorRoles(names), importer.MapRoleNames(names, superusers)
 }
 
-// isOwnRole reports whether the new cluster has a role for itself. A member of postgres would become a superuser.
-func isOwnRole(name string) bool {
-	return name == superuser || slices.Contains(ownRoles(), name) || strings.HasPrefix(name, "pgrun_")
-}
-
 // isReserved reports whether no client can log in to the new cluster under a name.
 func (s *Source) isReserved(name string) bool {
-	return isOwnRole(name) || slices.Contains(s.vendorRoles, name)
+	return importer.IsOwnRole(name) || slices.Contains(s.vendorRoles, name)
 }
 
 func (s *Source) importRole() string {
@@ -81,7 +76,7 @@ func (s *Source) importedName(name string) string { return cmp.Or(s.newNames[nam
 // importedGroups returns the role's member_of. The import itself copies the memberships that this key cannot express.
 func (s *Source) importedGroups(r role) (groups []string) {
 	for _, group := range r.MemberOf {
-		if name := s.importedName(group); !r.NoInherit && !isOwnRole(name) {
+		if name := s.importedName(group); !r.NoInherit && !importer.IsOwnRole(name) { // postgres would make it a superuser
 			groups = append(groups, name)
 		}
 	}
@@ -91,9 +86,9 @@ func (s *Source) importedGroups(r role) (groups []string) {
 // importedRoles describes the roles as the import creates them, so that site.yml changes none.
 func (s *Source) importedRoles() (described []role) {
 	for _, r := range s.Roles {
-		isForClients := !isOwnRole(r.Name) || r.Name == superuser // unlike the role of the source's pooler
+		isForClients := !importer.IsOwnRole(r.Name) || r.Name == superuser // unlike the role of the source's pooler
 		r.Name, r.MemberOf = s.importedName(r.Name), s.importedGroups(r)
-		if isOwnRole(r.Name) || strings.HasPrefix(r.Name, "pg_") {
+		if importer.IsOwnRole(r.Name) || strings.HasPrefix(r.Name, "pg_") {
 			continue
 		}
 		if slices.Contains(s.vendorRoles, r.Name) {

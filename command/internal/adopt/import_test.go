@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/playbooks"
 )
 
@@ -90,6 +91,14 @@ func TestImportURIKeepsWhatWasDemanded(t *testing.T) {
 		address, err := Parse("postgres://db/shop?" + given)
 		if got := address.formatImportURI("a"); got != "postgresql://a@db:5432/shop"+want {
 			t.Errorf("%s: got %s, %v", given, got, err)
+		}
+	}
+}
+
+func TestAnImportKnowsEachRoleThatTheClusterCreates(t *testing.T) {
+	for _, name := range append(ownRoles(), superuser) {
+		if !importer.IsOwnRole(name) {
+			t.Errorf("an import would let the source change %s", name)
 		}
 	}
 }

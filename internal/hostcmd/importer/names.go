@@ -84,8 +84,8 @@ func IsVendorDatabase(name string) bool {
 		"azure_sys", "_aiven", "_dodb", "_supabase"}, name)
 }
 
-// isOwnRole reports whether the new cluster has a role for itself, so that the source must not change it.
-func isOwnRole(name string) bool {
+// IsOwnRole reports whether the new cluster has a role for itself, so that the source must not change it.
+func IsOwnRole(name string) bool {
 	return strings.HasPrefix(name, "pgrun_") ||
 		slices.Contains([]string{"postgres", "replicator", "rewind_user", "pgbouncer"}, name)
 }

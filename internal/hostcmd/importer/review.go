@@ -132,7 +132,7 @@ func (l *link) reviewOutage(ctx context.Context) error {
 		return err
 	}
 	l.warnNamed("clients use "+l.database+" as roles that the new cluster reserves, so they need other ones",
-		filter(listClientRoles(filter(clients, func(c client) bool { return !c.IsPassing })), isOwnRole))
+		filter(listClientRoles(filter(clients, func(c client) bool { return !c.IsPassing })), IsOwnRole))
 	return nil
 }
 

@@ -32,7 +32,7 @@ func listRoleNames(roles []role) (names []string) {
 
 // isReserved reports whether a role of the new cluster belongs to Patroni, to pgrun or to one of its services.
 func (t *task) isReserved(name string) bool {
-	return isOwnRole(name) || slices.Contains(t.Inventory.ServiceRoles, name)
+	return IsOwnRole(name) || slices.Contains(t.Inventory.ServiceRoles, name)
 }
 
 // listVendorRoles chooses among the source's roles. One with a password in the inventory only resembles a vendor's.
