@@ -131,8 +131,8 @@ func isKeyword(name string) bool {
 }
 
 // hbaRejects converts the reject rules in the source server's pg_hba.conf to postgres.hba rules. It warns about
-// restrictions that it cannot carry over.
-func (s *Source) hbaRejects() (carried []reject) {
+// restrictions that it cannot copy.
+func (s *Source) hbaRejects() (copied []reject) {
 	if !s.Superuser {
 		s.addWarning([]string{s.address.login.User}, "%s cannot read the source's pg_hba.conf. pgrun lets any role that "+
 			"has a password connect to every database from cluster.networks, with TLS: restrict that in postgres.hba")
@@ -147,8 +147,8 @@ func (s *Source) hbaRejects() (carried []reject) {
 		same := r.isLikeOurs()
 		if r.Method == methodReject {
 			var rules []reject
-			rules, same = s.carryReject(r, admitting)
-			carried = append(carried, rules...)
+			rules, same = s.copyReject(r, admitting)
+			copied = append(copied, rules...)
 		} else {
 			admitting = append(admitting, r)
 		}
@@ -164,12 +164,12 @@ func (s *Source) hbaRejects() (carried []reject) {
 	}
 	s.addWarning(s.newlyAdmitted(admitting), "the new cluster will allow remote logins that the source's pg_hba.conf "+
 		"does not allow, for these role:database pairs: %s. To block them, add rules with `method: reject` to postgres.hba")
-	return carried
+	return copied
 }
 
-// carryReject converts the reject rule r to postgres.hba rules, and reports whether they are equivalent to r. If
+// copyReject converts the reject rule r to postgres.hba rules, and reports whether they are equivalent to r. If
 // earlier rules admit some of the logins that r matches, the returned rules reject only the remaining logins.
-func (s *Source) carryReject(r rule, earlier []rule) (rules []reject, same bool) {
+func (s *Source) copyReject(r rule, earlier []rule) (rules []reject, same bool) {
 	if r.isGeneral() || r.hasPattern() { // a rule for all databases and users would also reject the balancers
 		return nil, false
 	}

@@ -29,12 +29,12 @@ func sourceWith(lines ...string) *Source {
 	return s
 }
 
-func TestRulesThatRestrictAreCarriedOrNamed(t *testing.T) {
+func TestRulesThatRestrictAreCopiedOrNamed(t *testing.T) {
 	const open = "host all all 0.0.0.0/0 md5"
 	for name, c := range map[string]struct {
-		lines   []string
-		carried string
-		named   []string
+		lines  []string
+		copied string
+		named  []string
 	}{
 		"nothing restricts": {[]string{"local all all - peer", "host replication bob all trust", open}, "[]", nil},
 		"a rejected role": {
@@ -64,8 +64,8 @@ func TestRulesThatRestrictAreCarriedOrNamed(t *testing.T) {
 		},
 	} {
 		s := sourceWith(c.lines...)
-		if got := fmt.Sprint(s.hbaRejects()); got != c.carried {
-			t.Errorf("%s: carried %s, want %s", name, got, c.carried)
+		if got := fmt.Sprint(s.hbaRejects()); got != c.copied {
+			t.Errorf("%s: carried %s, want %s", name, got, c.copied)
 		}
 		warnings := strings.Join(s.warnings, "\n")
 		if c.named == nil && warnings != "" {

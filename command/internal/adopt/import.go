@@ -174,7 +174,7 @@ func (s *Source) adaptSettings() {
 	}
 }
 
-// admitSource adds the source to cluster.networks, for the replication back.
+// admitSource adds the source to cluster.networks, for reverse replication.
 func (s *Source) admitSource(text string) string {
 	var more strings.Builder
 	for _, address := range slices.DeleteFunc(slices.Clone(s.addresses), netip.Addr.IsLoopback) {

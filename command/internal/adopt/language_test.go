@@ -10,9 +10,9 @@ func TestTheLanguageOfMessagesIsNotCopied(t *testing.T) {
 		s := Source{Settings: []setting{
 			{Name: "lc_messages", Category: "Client Connection Defaults", Type: "string", Value: value, Set: true},
 		}}
-		carried, _ := s.copiedParameters()
-		if len(carried) > 0 || strings.Contains(strings.Join(s.warnings, ""), "lc_messages") != warns {
-			t.Errorf("%q: copies %v, warns %q", value, carried, s.warnings)
+		copied, _ := s.copiedParameters()
+		if len(copied) > 0 || strings.Contains(strings.Join(s.warnings, ""), "lc_messages") != warns {
+			t.Errorf("%q: copies %v, warns %q", value, copied, s.warnings)
 		}
 	}
 }

@@ -89,9 +89,9 @@ func (s setting) shouldCopy() bool {
 }
 
 // copiedParameters returns the settings to copy, and the libraries that the source loads.
-func (s *Source) copiedParameters() (carried map[string]string, libraries []string) {
+func (s *Source) copiedParameters() (copied map[string]string, libraries []string) {
 	defaults, _ := (&postgres.Role{}).Settings()
-	carried = map[string]string{}
+	copied = map[string]string{}
 	var left []string
 	for _, one := range s.Settings {
 		if strings.HasSuffix(one.Name, "_preload_libraries") {
@@ -99,9 +99,9 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 		}
 		switch {
 		case standbyMinimums.MatchString(one.Name):
-			carried[one.Name] = s.chooseMinimum(one, defaults[one.Name])
+			copied[one.Name] = s.chooseMinimum(one, defaults[one.Name])
 		case one.Name == "shared_preload_libraries":
-			carried[one.Name] = withLibrary(librariesOf(one.Value), defaults[one.Name])
+			copied[one.Name] = withLibrary(librariesOf(one.Value), defaults[one.Name])
 		case one.Name == "lc_messages":
 			if one.Set && !english.MatchString(one.Value) {
 				s.addWarning([]string{one.Value}, "the source has lc_messages = %s, and the new cluster will have its "+
@@ -109,10 +109,10 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 					"lc_messages to postgres.parameters")
 			}
 		case one.Name == "wal_level" && one.Running == "logical":
-			carried[one.Name] = one.Running
+			copied[one.Name] = one.Running
 		case one.Name == "idle_in_transaction_session_timeout", // pgrun's default would end sessions that the source allows
 			one.Set && one.shouldCopy():
-			carried[one.Name] = one.Value
+			copied[one.Name] = one.Value
 		case one.Set:
 			left = append(left, one.Name)
 		}
@@ -120,9 +120,9 @@ func (s *Source) copiedParameters() (carried map[string]string, libraries []stri
 	s.addWarning(left, "these settings of the source are not carried over, since they depend on its machine, "+
 		"are managed by pgrun, or may be secret: %s. Add the ones you need to postgres.parameters")
 	if slices.Contains(libraries, "pg_cron") {
-		runCronInWorkers(carried)
+		runCronInWorkers(copied)
 	}
-	return carried, libraries
+	return copied, libraries
 }
 
 // chooseMinimum returns the larger of the source's value and pgrun's default for versions up to 18.

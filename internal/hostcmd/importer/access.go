@@ -18,12 +18,12 @@ FROM pg_catalog.pg_class WHERE relname OPERATOR(pg_catalog.=) 'job'
   AND EXISTS (`+selectHasCron+")")
 }
 
-// carryAccess copies the roles, and the database's owner, privileges, settings and jobs. The database stays barred.
-func (l *link) carryAccess(ctx context.Context) error {
+// copyAccess copies the roles, and the database's owner, privileges, settings and jobs. The database stays blocked.
+func (l *link) copyAccess(ctx context.Context) error {
 	if err := l.copyRights(ctx, []*link{l}); err != nil {
 		return err
 	}
-	if l.IsBack {
+	if l.IsReverse {
 		return nil
 	}
 	if err := l.assignPublicSchema(ctx); err != nil {
@@ -62,7 +62,7 @@ FROM pg_catalog.pg_database, pg_catalog.pg_namespace WHERE datname OPERATOR(pg_c
 	return l.local.exec(ctx, unlessGone("ALTER SCHEMA public OWNER TO "+quoteGrantee(owner)))
 }
 
-// copyJobs copies pg_cron's jobs, which become active when the bar is lifted.
+// copyJobs copies pg_cron's jobs, which become active when the database is unblocked.
 func (l *link) copyJobs(ctx context.Context) error {
 	if has, err := l.local.queryBool(ctx, selectHasCron); !has {
 		return err

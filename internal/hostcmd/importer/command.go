@@ -20,26 +20,26 @@ type Operation string
 
 // The operations of Inspect.
 const (
-	Survey Operation = "survey" // finds what is in the way of a new import
-	Review Operation = "review" // finds what is in the way of the next step
+	Preflight Operation = "survey" // checks whether a new import can begin
+	CheckStep Operation = "review" // checks whether the next step of an open import can run
 )
 
-// Salvage prepares the copy for clients without the source. Inspect shows its plan, and Work does it.
-const Salvage Operation = "salvage"
+// PrepareTakeover prepares the copy for clients without the source. Inspect shows its plan, and Work does it.
+const PrepareTakeover Operation = "salvage"
 
 // The operations of Work.
 const (
-	Rehearse    Operation = "rehearse"    // is a Survey that also tries the import on a scratch server
-	Publish     Operation = "publish"     // creates the publications, which must be older than their slots
-	Copy        Operation = "copy"        // copies what is missing, and verifies it
-	Stage       Operation = "stage"       // prepares the replication back
-	Drain       Operation = "drain"       // bars the sending side, and brings its last changes
-	Reopen      Operation = "reopen"      // undoes Drain
-	Open        Operation = "open"        // lets clients into the receiving side
-	Retract     Operation = "retract"     // undoes an Open that has let no client in
-	Unsubscribe Operation = "unsubscribe" // ends the replication in one direction
-	Unpublish   Operation = "unpublish"   // drops its slots and publications
-	Remove      Operation = "remove"      // drops pgrun's other objects
+	Rehearse          Operation = "rehearse"    // is a Preflight that also tries the import on a scratch server
+	Publish           Operation = "publish"     // creates the publications, which must be older than their slots
+	Copy              Operation = "copy"        // copies what is missing, and verifies it
+	PrepareReverse    Operation = "stage"       // prepares reverse replication
+	Drain             Operation = "drain"       // blocks connections to the sender, and applies its last changes
+	UnblockSender     Operation = "reopen"      // undoes Drain
+	ActivateReceiver  Operation = "open"        // lets clients into the receiving side
+	ResumeReplication Operation = "retract"     // undoes an ActivateReceiver that has let no client in
+	Unsubscribe       Operation = "unsubscribe" // ends the replication in one direction
+	Unpublish         Operation = "unpublish"   // drops its slots and publications
+	Remove            Operation = "remove"      // drops pgrun's other objects
 )
 
 // Request is the input of an operation.
@@ -52,7 +52,7 @@ type Request struct {
 	Bin                             string // the directory of pg_dump
 	Major                           int    // of the new cluster
 	Databases                       []string
-	LeftOut                         []string // the databases that the survey has named as such
+	LeftOut                         []string // the databases that the preflight check has named as such
 	Excluded                        Exclusions
 	Keyless                         string
 	// HasPassword are the roles whose passwords the inventory sets.
@@ -62,7 +62,7 @@ type Request struct {
 	Replaces []string
 
 	IsLeader      bool
-	IsBack        bool // the new cluster is the sending side
+	IsReverse     bool `json:"IsBack"` // the new cluster is the sending side
 	IsHandover    bool // the operation prepares a switchover or a rollback
 	IsCopied      bool // the first copy has been verified
 	HasRollback   bool
@@ -74,15 +74,16 @@ type Request struct {
 	IgnoresChecksums bool
 	WasDrained       bool // a switchover has brought the source's last rows
 	HasAllRows       bool // the new cluster was the last side to accept writes
-	// MaxOutage ends a handover that has kept clients out for so long since Barred. 0 is no limit.
+	// MaxOutage ends a handover that has kept clients out for so long since BlockedAt. 0 is no limit.
 	MaxOutage time.Duration
-	Barred    time.Time
+	BlockedAt time.Time `json:"Barred"`
 }
 
 // Obstacle is a reason to refuse.
 type Obstacle struct {
-	What, Cure string
-	Ignore     string // the value of -e ignore that accepts it; "" if none does
+	What   string
+	Fix    string `json:"Cure"`
+	Ignore string // the value of -e ignore that accepts it; "" if none does
 }
 
 // Reply is the outcome of an operation.
@@ -92,15 +93,15 @@ type Reply struct {
 	Obstacles []Obstacle
 	Warnings  []string
 	Notes     []string // lines for the plan or the report
-	// Databases are those that a Survey has chosen.
-	Databases     []Database
-	LeftOut       []string
-	FailedObjects []Object // those of a rehearsal that can be left out
-	HasPatroni    bool     // on the source
-	HasNewTables  bool
-	CarriedBytes  int64 // what is compared during the outage
-	CopyTime      time.Duration
-	Barred        time.Time
+	// Databases are those that a Preflight has chosen.
+	Databases         []Database
+	LeftOut           []string
+	FailedObjects     []Object // those of a rehearsal that can be left out
+	HasPatroni        bool     // on the source
+	HasNewTables      bool
+	UnreplicatedBytes int64 `json:"CarriedBytes"` // compared during the outage, and copied if they differ
+	CopyTime          time.Duration
+	BlockedAt         time.Time `json:"Barred"`
 
 	// FailingDatabase is the one whose subscription in the new cluster has ended the operation.
 	FailingDatabase string
@@ -180,12 +181,14 @@ type step func(context.Context) error
 
 func (t *task) findStep() step {
 	if t.isReadOnly {
-		return map[Operation]step{Survey: t.survey, Review: t.review, Salvage: t.salvage}[t.Operation]
+		return map[Operation]step{Preflight: t.runPreflight, CheckStep: t.checkStep,
+			PrepareTakeover: t.prepareTakeover}[t.Operation]
 	}
 	return map[Operation]step{
 		Publish: t.forAll((*link).createPublication, (*link).awaitTransactions), Copy: t.copyAll,
-		Salvage: t.salvage, Stage: t.forAll((*link).stage), Rehearse: t.rehearse,
-		Drain: t.drain, Reopen: t.forAll((*link).reopen), Open: t.open, Retract: t.retract,
+		PrepareTakeover: t.prepareTakeover, PrepareReverse: t.forAll((*link).prepareReverse), Rehearse: t.rehearse,
+		Drain: t.drain, UnblockSender: t.forAll((*link).unblockSender),
+		ActivateReceiver: t.activateReceiver, ResumeReplication: t.resumeReplication,
 		Unsubscribe: t.forAll((*link).unsubscribe), Unpublish: t.forAll((*link).unpublish), Remove: t.remove,
 	}[t.Operation]
 }
@@ -228,18 +231,18 @@ func (t *task) forAll(steps ...func(*link, context.Context) error) step {
 	}
 }
 
-func (t *task) refuse(what, cure string) { t.refuseUnless("", what, cure) }
+func (t *task) refuse(what, fix string) { t.refuseUnless("", what, fix) }
 
-func (t *task) refuseUnless(ignore, what, cure string) {
-	if o := (Obstacle{What: what, Cure: cure, Ignore: ignore}); !slices.Contains(t.reply.Obstacles, o) {
+func (t *task) refuseUnless(ignore, what, fix string) {
+	if o := (Obstacle{What: what, Fix: fix, Ignore: ignore}); !slices.Contains(t.reply.Obstacles, o) {
 		t.reply.Obstacles = append(t.reply.Obstacles, o)
 	}
 }
 
 // refuseNamed refuses if there are names.
-func (t *task) refuseNamed(ignore, what string, names []string, cure string) {
+func (t *task) refuseNamed(ignore, what string, names []string, fix string) {
 	if len(names) > 0 {
-		t.refuseUnless(ignore, what+": "+joinNames(names), cure)
+		t.refuseUnless(ignore, what+": "+joinNames(names), fix)
 	}
 }
 
@@ -268,7 +271,7 @@ func joinNames(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// filter returns the elements that meet a condition.
+// filter returns the elements that satisfy a condition.
 func filter[T string | table | role | client](all []T, keeps func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(element T) bool { return !keeps(element) })
 }

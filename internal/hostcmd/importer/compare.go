@@ -173,7 +173,7 @@ func (l *link) compareSchemas(ctx context.Context) error {
 		return err
 	}
 	sent := source
-	if l.name == Backward {
+	if l.name == Reverse {
 		sent = local
 	}
 	var order, changes []string // in which the statements can be run
@@ -200,7 +200,7 @@ func (l *link) compareSchemas(ctx context.Context) error {
 func (l *link) adviseSchemaChange() string {
 	const onlyDDL = ". Do not repeat a migration's INSERT, UPDATE or DELETE, since those are replicated. If an " +
 		"event trigger writes rows, first run SET session_replication_role = replica"
-	if l.name == Backward {
+	if l.name == Reverse {
 		return "make the same change on the source, as " + l.Source.User +
 			" after SET default_transaction_read_only = off, and run this again" + onlyDDL
 	}

@@ -12,7 +12,7 @@ import (
 
 // copyAll brings the receiving side up to date, and verifies it.
 func (t *task) copyAll(ctx context.Context) error {
-	if !t.IsBack {
+	if !t.IsReverse {
 		if err := t.copyRoles(ctx); err != nil {
 			return err
 		}
@@ -28,8 +28,8 @@ func (t *task) copyAll(ctx context.Context) error {
 		return err
 	}
 	t.reply.CopyTime = time.Since(began)
-	return t.forAll((*link).verifyTables, (*link).carryAll, (*link).analyzeTables, (*link).refreshViews,
-		(*link).carryAccess, (*link).recordFingerprint)(ctx)
+	return t.forAll((*link).verifyTables, (*link).copyUnreplicated, (*link).analyzeTables, (*link).refreshViews,
+		(*link).copyAccess, (*link).recordFingerprint)(ctx)
 }
 
 // checkSchema reads the tables of both sides, and refuses if the schemas differ.
@@ -71,7 +71,7 @@ func (l *link) runEach(ctx context.Context, what string, statements []string) er
 
 // analyzeTables gives the planner statistics. Autovacuum would never analyze a partitioned table.
 func (l *link) analyzeTables(ctx context.Context) error {
-	if l.IsBack {
+	if l.IsReverse {
 		return nil
 	}
 	statements, err := l.to.queryList(ctx, "SELECT pg_catalog.format('ANALYZE %I.%I', nspname, relname) FROM "+

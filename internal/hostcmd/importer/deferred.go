@@ -72,7 +72,7 @@ func (l *link) prepareReload(ctx context.Context, tables []string) error {
 	if err != nil {
 		return err
 	}
-	if l.name == Backward { // the source can be opened at any time, so it must never lack a constraint
+	if l.name == Reverse { // the source can be opened at any time, so it must never lack a constraint
 		steps.DropConstraints, steps.AddConstraints = nil, nil
 	}
 	return l.to.exec(ctx, steps.formatStart())
@@ -87,7 +87,7 @@ func (l *link) completeCopy(ctx context.Context) error {
 	if len(work) == 0 {
 		return err
 	}
-	if err := l.carryTables(ctx); err != nil {
+	if err := l.reloadUnreplicatedTables(ctx); err != nil {
 		return err
 	}
 	// The subscription would wait for each build's lock, and lose its connection meanwhile.
@@ -219,7 +219,7 @@ func (r *restorer) buildIndexes(ctx context.Context, what string, builds dump.En
 // newSizer returns a function for the bytes that the build of an index reads. That is at least a page.
 func (r *restorer) newSizer() func(dump.Entry) int64 {
 	byOID, byID := map[string]int64{}, map[string]int64{}
-	for _, t := range slices.Concat(r.replicated, r.carried) {
+	for _, t := range slices.Concat(r.replicated, r.unreplicated) {
 		byOID[t.OID] = t.Bytes
 	}
 	for _, e := range r.all {

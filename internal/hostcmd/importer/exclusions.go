@@ -62,8 +62,8 @@ func (x Exclusions) removeFrom(database string, all dump.Entries) dump.Entries {
 	return all
 }
 
-// surveyExclusions refuses a name that no database has, since it is probably misspelled.
-func (t *task) surveyExclusions(ctx context.Context) error {
+// checkExclusions refuses a name that no database has, since it is probably misspelled.
+func (t *task) checkExclusions(ctx context.Context) error {
 	schemas, extensions := t.Excluded.Schemas, t.Excluded.Extensions
 	for _, l := range t.links {
 		found, err := queryRow[Exclusions](ctx, l.source,

@@ -51,7 +51,7 @@ WHERE installed_version IS NULL AND requires IS NULL AND schema OPERATOR(pg_cata
 // refuses if the import would lose rows by that.
 func (l *link) matchExtensionTables(ctx context.Context) error {
 	isMissing := func(t table) bool { return t.Extension != "" && l.received[t.Name].Name == "" }
-	for _, t := range filter(l.carried, isMissing) {
+	for _, t := range filter(l.unreplicated, isMissing) {
 		hasRows, err := l.from.queryBool(ctx, "SELECT EXISTS (SELECT FROM "+quoteRelation(t.Name)+" "+t.Condition+")")
 		if err != nil {
 			return err
@@ -66,13 +66,13 @@ func (l *link) matchExtensionTables(ctx context.Context) error {
 		case !hasRows:
 		case to[t.Extension] == "":
 			l.refuse(what, "the extension "+t.Extension+" must exist on both sides")
-		case l.name == Backward:
+		case l.name == Reverse:
 			l.warn(what)
 		default:
 			l.refuse(what+" in version "+to[t.Extension], adviseOnExtension(t.Extension))
 		}
 	}
-	l.carried = slices.DeleteFunc(l.carried, isMissing)
+	l.unreplicated = slices.DeleteFunc(l.unreplicated, isMissing)
 	return nil
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // selectFingerprint changes with the schema, and is quick enough for the outage. Temporary objects, pgrun's own,
-// TRUNCATE and VACUUM do not change it, nor does carryTable, which re-creates NOT VALID constraints. Those count by
+// TRUNCATE and VACUUM do not change it, nor does reloadTable, which re-creates NOT VALID constraints. Those count by
 // name, since PostgreSQL may print their expressions differently afterwards.
 const selectFingerprint = `WITH spaces AS (SELECT oid, xmin FROM pg_catalog.pg_namespace WHERE ` + isUserSchema + `
     AND nspname OPERATOR(pg_catalog.<>) 'pgbouncer'),
@@ -60,7 +60,7 @@ const selectTimeline = "SELECT pg_catalog.left(pg_catalog.pg_walfile_name(pg_cat
 
 // joinSides returns the same text in both directions.
 func (l *link) joinSides(from, to string) string {
-	if l.name == Backward {
+	if l.name == Reverse {
 		from, to = to, from
 	}
 	return from + " " + to

@@ -67,10 +67,10 @@ func (l *link) repairFormat6(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if l.IsBack || known[formatFact] == formatCurrent {
+	if l.IsReverse || known[formatFact] == formatCurrent {
 		return nil
 	}
-	steps, err := l.local.planReload(ctx, listNames(slices.Concat(l.replicated, l.carried)))
+	steps, err := l.local.planReload(ctx, listNames(slices.Concat(l.replicated, l.unreplicated)))
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // linkToFake returns a link whose database has a table, and a flag that is set once a query has the word.
-func linkToFake(t *testing.T, isBarred bool, word string) (*link, *atomic.Bool) {
+func linkToFake(t *testing.T, isBlocked bool, word string) (*link, *atomic.Bool) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -19,7 +19,7 @@ func linkToFake(t *testing.T, isBarred bool, word string) (*link, *atomic.Bool) 
 	}
 	t.Cleanup(func() { _ = listener.Close() })
 	settings, isSeen := "{}", &atomic.Bool{}
-	if isBarred {
+	if isBlocked {
 		settings = `{"settings": ["application_name=` + BarMark + `"]}`
 	}
 	answers := facts{"show transaction_read_only": "off", "AS needsWrites": settings, "datconnlimit": "t",
@@ -49,7 +49,7 @@ func linkToFake(t *testing.T, isBarred bool, word string) (*link, *atomic.Bool) 
 	return l, isSeen
 }
 
-func TestRowsAreGivenUpOnlyInABarredDatabase(t *testing.T) {
+func TestRowsAreDeletedOnlyInABlockedDatabase(t *testing.T) {
 	for word, do := range map[string]func(*link, context.Context) error{
 		"DROP DATABASE": func(l *link, ctx context.Context) error {
 			return l.replaceDatabase(ctx, l.local, nil)
@@ -59,14 +59,14 @@ func TestRowsAreGivenUpOnlyInABarredDatabase(t *testing.T) {
 			return l.replaceDatabase(ctx, l.local, nil)
 		},
 		"TRUNCATE":          (*link).emptyUnsubscribed,
-		"lo_get":            (*link).carryAll,
+		"lo_get":            (*link).copyUnreplicated,
 		"ALTER PUBLICATION": func(l *link, ctx context.Context) error { return l.reverse().setPublishing(ctx, false) },
 	} {
-		for _, isBarred := range []bool{false, true} {
-			l, isSeen := linkToFake(t, isBarred, word)
+		for _, isBlocked := range []bool{false, true} {
+			l, isSeen := linkToFake(t, isBlocked, word)
 			err := do(l, t.Context())
-			if isSeen.Load() != isBarred {
-				t.Errorf("%s, barred %t: ran %t: %v", word, isBarred, isSeen.Load(), err)
+			if isSeen.Load() != isBlocked {
+				t.Errorf("%s, barred %t: ran %t: %v", word, isBlocked, isSeen.Load(), err)
 			}
 		}
 	}

@@ -10,39 +10,39 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
-// drainStandstill is how long clients wait for a replication that does not move. It outlasts the restart of a worker.
-const drainStandstill = 15 * time.Second
+// drainStallTimeout is how long clients wait for a replication that does not move. It outlasts the restart of a worker.
+const drainStallTimeout = 15 * time.Second
 
-// drain leaves both sides barred and equal. After a failure, the caller reopens the sending side.
+// drain leaves both sides blocked and equal. After a failure, the caller unblocks the sending side.
 func (t *task) drain(ctx context.Context) error {
-	if err := t.connectRollback(ctx); err != nil {
+	if err := t.connectReverse(ctx); err != nil {
 		return err
 	}
 	// Clients still write. The sequences are read now so that the sessions have them cached.
-	err := t.forAll((*link).sortTables, (*link).matchTables, (*link).requireUnchanged, (*link).carrySequences,
-		(*link).catchUp, (*link).reviewWriters)(ctx)
+	err := t.forAll((*link).sortTables, (*link).matchTables, (*link).requireUnchanged, (*link).copySequences,
+		(*link).catchUp, (*link).checkWriters)(ctx)
 	if err != nil {
 		return err
 	}
-	t.Barred = time.Now()
-	t.reply.Barred = t.Barred
-	// The limit must not interrupt the bar, which could then commit after the caller has lifted it.
-	if err := t.forAll((*link).barSender)(ctx); err != nil {
+	t.BlockedAt = time.Now()
+	t.reply.BlockedAt = t.BlockedAt
+	// The limit must not interrupt blockSender, which could then commit after the caller has undone it.
+	if err := t.forAll((*link).blockSender)(ctx); err != nil {
 		return err
 	}
-	return t.limitOutage(ctx, t.drainBarred)
+	return t.limitOutage(ctx, t.drainBlocked)
 }
 
 // limitOutage ends a step once the outage has lasted as long as the operator allows.
 //
 // Bounded: only by --max-outage.
 func (t *task) limitOutage(ctx context.Context, do step) error {
-	if t.MaxOutage == 0 || t.Barred.IsZero() {
+	if t.MaxOutage == 0 || t.BlockedAt.IsZero() {
 		return do(ctx)
 	}
 	exceeded := fmt.Errorf("the outage has reached --max-outage (%s): raise it, or run this again when clients write less",
 		t.MaxOutage)
-	bounded, stop := context.WithDeadlineCause(ctx, t.Barred.Add(t.MaxOutage), exceeded)
+	bounded, stop := context.WithDeadlineCause(ctx, t.BlockedAt.Add(t.MaxOutage), exceeded)
 	defer stop()
 	if err := do(bounded); err != nil {
 		return cmp.Or(context.Cause(bounded), err)
@@ -50,25 +50,25 @@ func (t *task) limitOutage(ctx context.Context, do step) error {
 	return nil
 }
 
-func (t *task) drainBarred(ctx context.Context) error {
+func (t *task) drainBlocked(ctx context.Context) error {
 	if err := t.forAll((*link).endSessions, (*link).requireQuiet, (*link).awaitLastRows)(ctx); err != nil {
 		return err
 	}
 	if err := t.copyLastRights(ctx); err != nil {
 		return err
 	}
-	return t.forAll((*link).carryAll, (*link).requireUnchanged, (*link).requireQuiet)(ctx)
+	return t.forAll((*link).copyUnreplicated, (*link).requireUnchanged, (*link).requireQuiet)(ctx)
 }
 
-func (l *link) barSender(ctx context.Context) error { return l.from.bar(ctx) }
+func (l *link) blockSender(ctx context.Context) error { return l.from.blockConnections(ctx) }
 
 func (l *link) endSessions(ctx context.Context) error { return l.from.endSessions(ctx) }
 
-func (l *link) reopen(ctx context.Context) error { return l.from.admit(ctx) }
+func (l *link) unblockSender(ctx context.Context) error { return l.from.unblockConnections(ctx) }
 
 // Gauge: that of followMarker.
 func (l *link) awaitLastRows(ctx context.Context) error {
-	timeout := gauge.Limit(ctx, drainStandstill)
+	timeout := gauge.Limit(ctx, drainStallTimeout)
 	stalled := fmt.Errorf("the last rows have not arrived: the subscription has made no progress for %s, since it fails "+
 		"or waits for a lock on %s", timeout, l.to.name)
 	moving, stop := context.WithCancelCause(ctx)
@@ -82,7 +82,7 @@ func (l *link) awaitLastRows(ctx context.Context) error {
 	return err
 }
 
-// requireQuiet refuses if something can still commit in a barred database.
+// requireQuiet refuses if something can still commit in a blocked database.
 func (l *link) requireQuiet(ctx context.Context) error {
 	clients, err := l.from.listClients(ctx)
 	if err != nil {
@@ -114,48 +114,48 @@ func (l *link) setPublishing(ctx context.Context, isOn bool) error {
 	actions := ""
 	if isOn {
 		actions = "insert, update, delete, truncate"
-	} else if err := l.from.requireBarred(ctx); err != nil {
+	} else if err := l.from.requireBlocked(ctx); err != nil {
 		return err
 	}
 	option := "(publish = " + literal(actions) + ")"
 	return l.from.exec(ctx, "ALTER PUBLICATION "+l.name+" SET "+option)
 }
 
-// connectRollback starts the workers of the replication back, which takes seconds that the outage must not have.
-func (t *task) connectRollback(ctx context.Context) error {
-	if t.IsBack || !t.HasRollback {
+// connectReverse starts the workers of reverse replication, which takes seconds that the outage must not have.
+func (t *task) connectReverse(ctx context.Context) error {
+	if t.IsReverse || !t.HasRollback {
 		return nil
 	}
 	return t.forAll(func(l *link, ctx context.Context) error { return l.reverse().alterSubscription(ctx, "ENABLE") },
 		func(l *link, ctx context.Context) error { return l.reverse().awaitSlot(ctx) })(ctx)
 }
 
-// open lets clients into the receiving side. The procedure state says by now that it is the one to accept writes.
-func (t *task) open(ctx context.Context) error {
-	if t.IsBack { // also without a drain, the two sides never both accept writes
-		if err := t.forAll((*link).barIfCopied)(ctx); err != nil {
+// activateReceiver lets clients into the receiving side, which the procedure state has chosen to accept writes.
+func (t *task) activateReceiver(ctx context.Context) error {
+	if t.IsReverse { // also without a drain, the two sides never both accept writes
+		if err := t.forAll((*link).blockIfCopied)(ctx); err != nil {
 			return err
 		}
 	}
-	if t.IsBack && t.IgnoresSource {
+	if t.IsReverse && t.IgnoresSource {
 		return nil
 	}
 	if err := t.forAll((*link).stopReceiving)(ctx); err != nil {
 		return err
 	}
-	if t.HasRollback && !t.IsBack {
-		if err := t.startRollback(ctx); err != nil {
+	if t.HasRollback && !t.IsReverse {
+		if err := t.startReverse(ctx); err != nil {
 			return err
 		}
 	}
-	return t.admitClients(ctx)
+	return t.unblockReceiver(ctx)
 }
 
-func (l *link) barIfCopied(ctx context.Context) error {
+func (l *link) blockIfCopied(ctx context.Context) error {
 	if is, err := l.isSchemaCopied(ctx); !is {
 		return err
 	}
-	if err := l.local.bar(ctx); err != nil {
+	if err := l.local.blockConnections(ctx); err != nil {
 		return err
 	}
 	return l.local.endSessions(ctx)
@@ -168,8 +168,8 @@ func (l *link) stopReceiving(ctx context.Context) error {
 	return l.alterSubscription(ctx, "DISABLE")
 }
 
-// startRollback lets the new cluster's rows flow back, and proves that they do.
-func (t *task) startRollback(ctx context.Context) error {
+// startReverse lets the new cluster's rows flow back, and proves that they do.
+func (t *task) startReverse(ctx context.Context) error {
 	err := t.forAll(func(l *link, ctx context.Context) error { return l.reverse().setPublishing(ctx, true) })(ctx)
 	if err != nil {
 		return err
@@ -177,29 +177,29 @@ func (t *task) startRollback(ctx context.Context) error {
 	if t.IgnoresSource {
 		return nil
 	}
-	if is, err := t.areAllBarred(ctx); !is {
+	if is, err := t.areAllBlocked(ctx); !is {
 		return err // the switchover can no longer be aborted
 	}
 	return t.limitOutage(ctx,
 		t.forAll(func(l *link, ctx context.Context) error { return l.reverse().awaitLastRows(ctx) }))
 }
 
-func (t *task) areAllBarred(ctx context.Context) (bool, error) {
+func (t *task) areAllBlocked(ctx context.Context) (bool, error) {
 	for _, l := range t.links {
-		if is, err := l.local.isBarred(ctx); !is {
+		if is, err := l.local.isBlocked(ctx); !is {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-// retract makes the new cluster follow again. It refuses if a client could have written there.
-func (t *task) retract(ctx context.Context) error {
-	isBarred, err := t.areAllBarred(ctx)
+// resumeReplication makes the new cluster follow again. It refuses if a client could have written there.
+func (t *task) resumeReplication(ctx context.Context) error {
+	isBlocked, err := t.areAllBlocked(ctx)
 	if err != nil {
 		return err
 	}
-	if !isBarred || t.IgnoresSource {
+	if !isBlocked || t.IgnoresSource {
 		t.refuse("the switchover can no longer be aborted", "run import-switchover.yml again")
 		return errObstructed
 	}

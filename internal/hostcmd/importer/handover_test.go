@@ -23,10 +23,10 @@ type fakePair struct {
 }
 
 type fakeSide struct {
-	name     string
-	listener net.Listener
-	isBarred bool
-	// answers are by a part of the query. Those of inOutage come first while both sides are barred.
+	name      string
+	listener  net.Listener
+	isBlocked bool
+	// answers are by a part of the query. Those of inOutage come first while both sides are blocked.
 	answers, inOutage facts
 	arrival           time.Time // of the marker in the outage
 }
@@ -38,7 +38,7 @@ const (
 )
 
 func startFakePair(t *testing.T) *fakePair {
-	p := &fakePair{source: fakeSide{name: "source"}, local: fakeSide{name: "local", isBarred: true}}
+	p := &fakePair{source: fakeSide{name: "source"}, local: fakeSide{name: "local", isBlocked: true}}
 	p.request = Request{Source: p.serve(t, &p.source), Local: p.serve(t, &p.local), Databases: []string{"app"},
 		IgnoresRights: true}
 	return p
@@ -66,14 +66,14 @@ func (p *fakePair) answer(side *fakeSide, sql string) pgtest.Reply {
 	for part, event := range (facts{"SET application_name TO " + literal(BarMark): "bar", " ENABLE": "enable",
 		"publish = ''": "mute", "setval": "setval"}) {
 		if strings.Contains(sql, part) {
-			p.events, side.isBarred = append(p.events, side.name+" "+event), side.isBarred || event == "bar"
+			p.events, side.isBlocked = append(p.events, side.name+" "+event), side.isBlocked || event == "bar"
 		}
 	}
 	lists := []facts{side.answers, {askedMarker: "t"}}
-	if p.source.isBarred && p.local.isBarred {
+	if p.source.isBlocked && p.local.isBlocked {
 		lists = []facts{side.inOutage, side.answers, {askedMarker: fmt.Sprint(time.Now().After(side.arrival))[:1]}}
 	}
-	if side.isBarred {
+	if side.isBlocked {
 		lists = append(lists, facts{"AS needsWrites": `{"settings": ["application_name=` + BarMark + `"]}`})
 	}
 	for _, list := range lists {
@@ -84,7 +84,7 @@ func (p *fakePair) answer(side *fakeSide, sql string) pgtest.Reply {
 		}
 	}
 	if strings.HasSuffix(sql, "'schema') found") {
-		direction := map[bool]string{false: Forward, true: Backward}[p.request.IsBack]
+		direction := map[bool]string{false: Forward, true: Reverse}[p.request.IsReverse]
 		return slices.Concat(pgtest.Value(`{"name": "fingerprint", "value": "1 1"}`),
 			pgtest.Value(`{"name": "epoch", "value": "`+direction+` 1 1 0"}`))
 	}
@@ -124,40 +124,40 @@ func runPairCases(t *testing.T, operation Operation, cases map[string]pairCase) 
 }
 
 func TestDrain(t *testing.T) {
-	const barred = "source bar"
+	const blocked = "source bar"
 	slow := func(p *fakePair) {
 		p.local.arrival, p.local.inOutage = time.Now().Add(6*time.Second), facts{askedWorker: `{"pid": 1, "isWorking": true}`}
 	}
 	runPairCases(t, Drain, map[string]pairCase{
-		"forward": {func(*fakePair) {}, "", barred},
-		"backward": {func(p *fakePair) { p.request.IsBack, p.source.isBarred, p.local.isBarred = true, true, false },
+		"forward": {func(*fakePair) {}, "", blocked},
+		"backward": {func(p *fakePair) { p.request.IsReverse, p.source.isBlocked, p.local.isBlocked = true, true, false },
 			"", "local bar"},
-		"an open copy":    {func(p *fakePair) { p.local.isBarred = false }, "somebody has opened it", ""},
+		"an open copy":    {func(p *fakePair) { p.local.isBlocked = false }, "somebody has opened it", ""},
 		"a write before":  {func(p *fakePair) { p.local.answers[selectWriteState] = "1" }, "somebody has written", ""},
-		"a write during":  {func(p *fakePair) { p.local.inOutage = facts{selectWriteState: "1"} }, "has written", barred},
-		"an open write":   {func(p *fakePair) { p.local.inOutage = facts{"RowExclusiveLock": "77"} }, "IDs: 77", barred},
-		"a schema change": {func(p *fakePair) { p.source.inOutage = facts{selectFingerprint: "2"} }, "schema", barred},
+		"a write during":  {func(p *fakePair) { p.local.inOutage = facts{selectWriteState: "1"} }, "has written", blocked},
+		"an open write":   {func(p *fakePair) { p.local.inOutage = facts{"RowExclusiveLock": "77"} }, "IDs: 77", blocked},
+		"a schema change": {func(p *fakePair) { p.source.inOutage = facts{selectFingerprint: "2"} }, "schema", blocked},
 		"a superuser": {func(p *fakePair) { p.source.answers[askedClients] = `{"role": "dba", "isPrivileged": true}` },
 			"cannot be blocked", ""},
-		"prepared":          {func(p *fakePair) { p.source.inOutage = facts{"pg_prepared_xacts": "'x'"} }, "'x'", barred},
-		"slow but moving":   {slow, "", barred},
-		"beyond the outage": {func(p *fakePair) { slow(p); p.request.MaxOutage = time.Second }, "--max-outage", barred},
-		"stalled":           {func(p *fakePair) { p.local.inOutage = facts{askedMarker: "f"} }, "no progress", barred},
+		"prepared":          {func(p *fakePair) { p.source.inOutage = facts{"pg_prepared_xacts": "'x'"} }, "'x'", blocked},
+		"slow but moving":   {slow, "", blocked},
+		"beyond the outage": {func(p *fakePair) { slow(p); p.request.MaxOutage = time.Second }, "--max-outage", blocked},
+		"stalled":           {func(p *fakePair) { p.local.inOutage = facts{askedMarker: "f"} }, "no progress", blocked},
 	})
 }
 
-func TestRetract(t *testing.T) {
-	runPairCases(t, Retract, map[string]pairCase{
+func TestResumeReplication(t *testing.T) {
+	runPairCases(t, ResumeReplication, map[string]pairCase{
 		"barred":          {func(*fakePair) {}, "", "local enable"},
 		"with a rollback": {func(p *fakePair) { p.request.HasRollback = true }, "", "local mute, local enable"},
-		"clients are in": {func(p *fakePair) { p.request.HasRollback, p.local.isBarred = true, false },
+		"clients are in": {func(p *fakePair) { p.request.HasRollback, p.local.isBlocked = true, false },
 			"no longer be aborted", ""},
 		"an ignored source": {func(p *fakePair) { p.request.IgnoresSource = true }, "no longer be aborted", ""},
 		"a dead source":     {func(p *fakePair) { _ = p.source.listener.Close() }, "cannot log in to the source", ""},
 	})
 }
 
-func TestSalvageMakesNoSecondPrimary(t *testing.T) {
+func TestTakeoverMakesNoSecondPrimary(t *testing.T) {
 	with := func(arrange func(p *fakePair)) func(*fakePair) {
 		return func(p *fakePair) {
 			p.request.IgnoresSource, p.local.answers[selectSequences] = true, `{"name": "s", "step": 1, "max": 99}`
@@ -166,20 +166,20 @@ func TestSalvageMakesNoSecondPrimary(t *testing.T) {
 		}
 	}
 	const advanced = "local setval"
-	runPairCases(t, Salvage, map[string]pairCase{
+	runPairCases(t, PrepareTakeover, map[string]pairCase{
 		"open":   {with(func(*fakePair) {}), "a second primary", ""},
-		"barred": {with(func(p *fakePair) { p.source.isBarred = true }), "", advanced},
-		"barred with a session": {with(func(p *fakePair) { p.source.isBarred, p.source.answers[askedClients] = true, "{}" }),
+		"barred": {with(func(p *fakePair) { p.source.isBlocked = true }), "", advanced},
+		"barred with a session": {with(func(p *fakePair) { p.source.isBlocked, p.source.answers[askedClients] = true, "{}" }),
 			"a second primary", ""},
 		"dead":        {with(func(p *fakePair) { _ = p.source.listener.Close() }), "", advanced},
 		"cannot tell": {with(func(p *fakePair) { p.request.Source.SSLMode = "require" }), "may accept writes", ""},
-		"incomplete": {with(func(p *fakePair) { p.source.isBarred, p.local.answers[selectUnfinished] = true, "rows of t" }),
+		"incomplete": {with(func(p *fakePair) { p.source.isBlocked, p.local.answers[selectUnfinished] = true, "rows of t" }),
 			"lacks rows of t", ""},
-		"of another import": {with(func(p *fakePair) { p.source.isBarred, p.request.ID = true, "later" }),
+		"of another import": {with(func(p *fakePair) { p.source.isBlocked, p.request.ID = true, "later" }),
 			"lacks its schema", ""},
 		"still sending": {with(func(p *fakePair) { _, p.local.answers[askedWorker] = p.source.listener.Close(), "t" }),
 			"has sent changes", ""},
-		"in use": {with(func(p *fakePair) { p.source.isBarred, p.local.isBarred = true, false }), "", ""},
+		"in use": {with(func(p *fakePair) { p.source.isBlocked, p.local.isBlocked = true, false }), "", ""},
 	})
 }
 

@@ -77,7 +77,7 @@ func (l *link) listLargeObjects(ctx context.Context, s *session) (largeObjects, 
 	}
 }
 
-func (l *link) carryLargeObjects(ctx context.Context) error {
+func (l *link) copyLargeObjects(ctx context.Context) error {
 	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) (largeObjects, error) {
 		return l.listLargeObjects(ctx, s)
 	})
@@ -93,7 +93,7 @@ func (l *link) carryLargeObjects(ctx context.Context) error {
 	}
 	names := l.mapRoles(roles)
 	var merged roleMap // the roles of the receiving side that are one role on the other
-	if l.name == Backward {
+	if l.name == Reverse {
 		merged, names = names, names.invert()
 		maps.DeleteFunc(merged, func(_, name string) bool { return name != clusterSuperuser })
 	}

@@ -14,19 +14,19 @@ type link struct {
 	database      string
 	source, local *session
 	from, to      *session
-	name          string // Forward or Backward
-	// replicated and carried are the tables of the sending side, and received those of the other.
-	replicated, carried []table
-	received            tablesByName
-	surveyed            *dump.Schema // of the source, if a survey could read it
-	fingerprint         string       // of the schemas in which those were read
+	name          string // Forward or Reverse
+	// replicated and unreplicated are the tables of the sending side, and received those of the other.
+	replicated, unreplicated []table
+	received                 tablesByName
+	sourceSchema             *dump.Schema // nil unless a preflight check could read it
+	fingerprint              string       // of the schemas in which those were read
 }
 
 func (t *task) newLink(database string) *link {
 	l := &link{task: t, database: database, name: Forward}
 	l.source, l.local = t.keep(t.describeSource(database)), t.keep(t.describeLocal(database))
 	l.from, l.to = l.source, l.local
-	if t.IsBack {
+	if t.IsReverse {
 		return l.reverse()
 	}
 	return l
@@ -35,7 +35,7 @@ func (t *task) newLink(database string) *link {
 // reverse returns the link from the new cluster to the source.
 func (l *link) reverse() *link {
 	return &link{task: l.task, database: l.database, source: l.source, local: l.local,
-		from: l.local, to: l.source, name: Backward}
+		from: l.local, to: l.source, name: Reverse}
 }
 
 // readBoth reads the same thing on the sending and the receiving side.
@@ -79,7 +79,7 @@ const (
 	factVerified factKind = "verified" // the epoch in which a table was equal; "" while it is copied
 	factMismatch factKind = "mismatch" // how a table differs
 	factIdentity factKind = "identity" // the statement that restores a table's replica identity
-	factBar      factKind = "bar"      // the statements that lift the bar
+	factUnblock  factKind = "bar"      // the statements that unblock connections
 	factJobs     factKind = "jobs"     // the statements that activate pg_cron's jobs
 )
 

@@ -14,8 +14,8 @@ import (
 type Mismatch struct {
 	Table string `json:"table"`
 	Rows  string `json:"rows"` // some of those that differ
-	// Cure is set if another copy of the table would differ too.
-	Cure string `json:"cure,omitempty"`
+	// Fix is set if another copy of the table would differ too.
+	Fix string `json:"cure,omitempty"`
 }
 
 func (m Mismatch) String() string { return m.Table + " (" + m.Rows + ")" }
@@ -46,7 +46,7 @@ func (c *comparison) listSteadyBuckets() (steady []string) {
 	return steady
 }
 
-// readRows returns a value for each row that meets a condition, by its key, and the keys whose values differ.
+// readRows returns a value for each row that satisfies a condition, by its key, and the keys whose values differ.
 func (l *link) readRows(ctx context.Context, reader *link, t table, value, condition string) (from, to facts,
 	keys []string, err error) {
 	if err := l.takeSnapshots(ctx, reader); err != nil {
@@ -92,8 +92,8 @@ func (l *link) explainMismatch(ctx context.Context, reader *link, c *comparison)
 	if !isOnlyGenerated {
 		return Mismatch{Table: t.Name, Rows: rows}, nil
 	}
-	cure, err := l.adviseRecomputing(ctx, t)
-	return Mismatch{Table: t.Name, Rows: rows, Cure: "a generated column has outdated values, so " + cure}, err
+	fix, err := l.adviseRecomputing(ctx, t)
+	return Mismatch{Table: t.Name, Rows: rows, Fix: "a generated column has outdated values, so " + fix}, err
 }
 
 // describeRows takes the hashes of the columns, by the key of their row.
@@ -131,11 +131,11 @@ func (l *link) adviseAfterRecopy() string {
 
 func (l *link) refuseMismatches(all []Mismatch) {
 	for _, m := range all[:min(len(all), maxNames)] {
-		cure := m.Cure + "; then run this again"
-		if m.Cure == "" {
-			cure = "run this again with -e recopy=true, which empties such tables on " + l.to.name + " and copies them again"
+		fix := m.Fix + "; then run this again"
+		if m.Fix == "" {
+			fix = "run this again with -e recopy=true, which empties such tables on " + l.to.name + " and copies them again"
 		}
-		l.refuse("a table of "+l.database+" has other rows on "+l.to.name+" than on "+l.from.name+": "+m.String(), cure)
+		l.refuse("a table of "+l.database+" has other rows on "+l.to.name+" than on "+l.from.name+": "+m.String(), fix)
 	}
 	if len(all) > maxNames {
 		l.warn(fmt.Sprintf("%d more tables of %s differ", len(all)-maxNames, l.database))

@@ -18,10 +18,10 @@ const (
 	// Forward names the publication on the source, and the subscription in the new cluster. It is also the name of
 	// pgrun's schema in each database, of its sessions, and of the role as which the source logs in.
 	Forward = "pgrun_import"
-	// Backward names the publication in the new cluster, and the subscription on the source.
-	Backward = "pgrun_import_back"
-	// BarMark is the application_name that ALTER DATABASE gives a barred database, so that a shared catalog shows the
-	// bar. Only a superuser could store a custom setting.
+	// Reverse names the publication in the new cluster, and the subscription on the source.
+	Reverse = "pgrun_import_back"
+	// BarMark is the application_name that ALTER DATABASE gives a blocked database, so that a shared catalog shows the
+	// block. Only a superuser could store a custom setting.
 	BarMark = "barred by pgrun import"
 	// SupabaseAuthOwner owns the tables with an application's users, which its own tables refer to.
 	SupabaseAuthOwner = "supabase_auth_admin"
@@ -29,7 +29,7 @@ const (
 
 var notInSlotName = regexp.MustCompile(`[^a-z0-9_]`)
 
-// SlotName returns the slot of a database, in the direction Forward or Backward.
+// SlotName returns the slot of a database, in the direction Forward or Reverse.
 func SlotName(direction, database string) string {
 	plain := notInSlotName.ReplaceAllString(database, "_")
 	if plain == database && len(plain) <= 40 {

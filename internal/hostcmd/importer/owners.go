@@ -52,7 +52,7 @@ ORDER BY 1`
 
 // refuseOwners refuses what the role of the import could not publish or write back, and reports whether there is any.
 func (l *link) refuseOwners(ctx context.Context) (bool, error) {
-	if l.IsBack { // the owner could not connect to follow the advice
+	if l.IsReverse { // the owner could not connect to follow the advice
 		return false, nil
 	}
 	owners, err := queryRows[missingOwner](ctx, l.source, selectMissingOwners)
@@ -85,13 +85,13 @@ func (l *link) adviseOwners(owners []missingOwner, vendors []string) {
 	const others = "choose other databases with -e databases"
 	l.refuseNamed("", what, grantable, "on the source: GRANT "+joinNames(grantable)+" TO "+user+", which lets it act as "+
 		"they do, also as a superuser; or change the owners; or "+others)
-	cure := others
+	fix := others
 	if len(schemas) > 0 && !slices.Contains(schemas, "public") {
 		schemas = slices.Compact(slices.Sorted(slices.Values(append(schemas, l.Excluded.Schemas...))))
-		cure = "if the applications need nothing in those schemas, begin the import with -e " +
+		fix = "if the applications need nothing in those schemas, begin the import with -e " +
 			quote.ShellIfNeeded("exclude_schemas="+strings.Join(schemas, ",")) + "; or " + others
 	}
-	l.refuseNamed("", l.database+" has objects of the service's own roles, which no customer can publish", services, cure)
+	l.refuseNamed("", l.database+" has objects of the service's own roles, which no customer can publish", services, fix)
 }
 
 // adviseSharing gives each owner a role of its own, so that no other role gains a privilege.

@@ -19,7 +19,7 @@ func TestAdviceForOwnersCanBeFollowed(t *testing.T) {
 		l := &link{task: &task{}, database: "shop"}
 		owner.Quoted, owner.Shared = owner.Name, owner.Name+"_tables"
 		l.adviseOwners([]missingOwner{owner}, []string{"cloud_admin", "cloudsqlsuperuser"})
-		if got := l.reply.Obstacles; len(got) != 1 || !strings.Contains("^"+got[0].Cure, want) {
+		if got := l.reply.Obstacles; len(got) != 1 || !strings.Contains("^"+got[0].Fix, want) {
 			t.Errorf("got %v, want %s", got, want)
 		}
 	}

@@ -118,7 +118,7 @@ func (l *link) dumpBoth(ctx context.Context) (source, local dump.Entries, err er
 	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) (dump.Schema, error) {
 		return l.dumpSchema(ctx, s)
 	})
-	if l.name == Backward {
+	if l.name == Reverse {
 		from, to = to, from
 	}
 	return from.Objects, to.Objects, err

@@ -52,7 +52,7 @@ const selectIsBusy = `SELECT EXISTS (SELECT FROM pg_catalog.pg_stat_activity
 // Bounded: it ends with the operation.
 func (t *task) publishProgress(ctx context.Context, dir string, local, source *session) {
 	sender := source
-	if t.IsBack {
+	if t.IsReverse {
 		sender = local
 	}
 	var last, shown gauge.Reading

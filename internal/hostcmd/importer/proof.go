@@ -34,8 +34,8 @@ func (l *link) listUnverified(ctx context.Context) (due []table, epoch string, e
 	return filter(l.replicated, func(t table) bool { return verified[t.Name] != epoch || len(unwatched) > 0 }), epoch, err
 }
 
-// reviewProof says in the plan of a handover which tables it will read.
-func (l *link) reviewProof(ctx context.Context) error {
+// announceVerification says in the plan of a handover which tables it will read.
+func (l *link) announceVerification(ctx context.Context) error {
 	if l.IgnoresChecksums {
 		l.warn("accepted by -e ignore=" + IgnoreChecksums + ": the tables of " + l.database + " are not compared, so a " +
 			"write on " + l.to.name + " would go unnoticed")
@@ -50,7 +50,7 @@ func (l *link) reviewProof(ctx context.Context) error {
 	switch {
 	case len(due) == 0:
 		l.note(l.database + ": all tables are verified, and that result is still valid")
-	case l.IsBack:
+	case l.IsReverse:
 		l.note(work + "; -e ignore=" + IgnoreChecksums + " saves that time")
 	default:
 		l.note(work + "; `pgrun import.yml` does that ahead of the switchover")
@@ -110,14 +110,14 @@ func (l *link) verifyDue(ctx context.Context, recopied []string) ([]Mismatch, er
 		return nil, err
 	}
 	for _, m := range earlier {
-		if m.Cure == l.adviseAfterRecopy() {
+		if m.Fix == l.adviseAfterRecopy() {
 			recopied = append(recopied, m.Table)
 		}
 	}
 	err = l.compareTables(ctx, due, func(tables []table, mismatches []Mismatch) error {
 		for i, m := range mismatches {
-			if m.Cure == "" && slices.Contains(recopied, m.Table) {
-				mismatches[i].Cure = l.adviseAfterRecopy()
+			if m.Fix == "" && slices.Contains(recopied, m.Table) {
+				mismatches[i].Fix = l.adviseAfterRecopy()
 			}
 		}
 		return l.recordVerdicts(ctx, epoch, tables, mismatches)
@@ -152,7 +152,7 @@ func (l *link) recordVerdicts(ctx context.Context, epoch string, tables []table,
 
 // requireUnchanged refuses if the copy may have changed since its verification.
 func (l *link) requireUnchanged(ctx context.Context) error {
-	if err := l.to.requireBarred(ctx); err != nil {
+	if err := l.to.requireBlocked(ctx); err != nil {
 		return err
 	}
 	if err := l.refuseOpenWrites(ctx); err != nil { // first, so that a commit in between is in the epoch

@@ -13,11 +13,11 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
 
-// rehearse is a survey that also imports the schemas and some rows into a scratch server. It changes neither the
-// source nor the new cluster. It goes on after an obstacle, so that one run names all of them.
+// rehearse is a preflight check that also imports the schemas and some rows into a scratch server. It changes neither
+// the source nor the new cluster. It goes on after an obstacle, so that one run names all of them.
 func (t *task) rehearse(ctx context.Context) error {
 	t.isReadOnly = true
-	if err := t.survey(ctx); err != nil {
+	if err := t.runPreflight(ctx); err != nil {
 		return err
 	}
 	return t.withScratchServer(ctx, func(ctx context.Context) error {
@@ -29,14 +29,14 @@ func (t *task) rehearse(ctx context.Context) error {
 }
 
 func (l *link) rehearseDatabase(ctx context.Context) error {
-	if l.surveyed == nil {
+	if l.sourceSchema == nil {
 		l.warn(l.database + " was not rehearsed, since its schema could not be read: the next run may find more")
 		return nil
 	}
 	l.local = l.keep(l.describeLocal(l.database))
 	l.to = l.local
 	defer l.local.close(ctx)
-	err := l.createDatabase(ctx, l.surveyed.Database)
+	err := l.createDatabase(ctx, l.sourceSchema.Database)
 	if rejection := findRejection(err); rejection != nil {
 		l.refuse("the database "+l.database+" cannot be created: "+describeRejection(rejection),
 			"provide what it needs on the new hosts, or choose other databases with -e databases")
@@ -45,14 +45,14 @@ func (l *link) rehearseDatabase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r, deferred, err := l.restoreBeforeRows(ctx, l.surveyed.Objects)
+	r, deferred, err := l.restoreBeforeRows(ctx, l.sourceSchema.Objects)
 	if err != nil {
 		return err
 	}
 	defer r.reportFailures()
 	restoreDeferred := func(ctx context.Context) error { return r.restoreAll(ctx, deferred) }
 	for _, do := range []step{l.compareExtensions, l.copyBuiltIns, l.loadSamples, restoreDeferred, l.tryFunctions,
-		r.tryViews, l.tryPublishing, l.carryAccess} {
+		r.tryViews, l.tryPublishing, l.copyAccess} {
 		if err := do(ctx); err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func (l *link) rehearseDatabase(ctx context.Context) error {
 
 // tryPublishing runs the import's first statements on the source, where they fire its event triggers.
 func (l *link) tryPublishing(ctx context.Context) error {
-	if has, err := l.source.queryBool(ctx, selectHasSchema); has { // the survey has refused that
+	if has, err := l.source.queryBool(ctx, selectHasSchema); has { // the preflight check has refused that
 		return err
 	}
 	err := l.source.exec(ctx, "BEGIN READ WRITE", createSchema, "CREATE PUBLICATION "+l.name+" FOR TABLE "+l.markers(),
@@ -114,7 +114,7 @@ func (l *link) loadSamples(ctx context.Context) error {
 			Total: int64(len(tables))})
 		load := l.loadSample
 		if t.Extension != "" {
-			load = l.carryTable
+			load = l.reloadTable
 		}
 		err := load(ctx, t)
 		if rejection := findRejection(err); rejection != nil {
@@ -138,15 +138,15 @@ func dependsOnData(err *pgconn.PgError) bool {
 
 func (l *link) refuseRows(t table, err *pgconn.PgError) {
 	what := "the rows of " + t.Name + " in " + l.database + " cannot be loaded: " + describeRejection(err)
-	const cure = "change the rows or the table on the source"
+	const fix = "change the rows or the table on the source"
 	switch {
 	case t.Extension != "":
 		l.refuse(what, adviseOnExtension(t.Extension))
 	case dependsOnData(err):
-		l.refuseUnless(IgnoreSamples, what, cure+". A CHECK constraint that reads other tables, or that old rows violate, "+
+		l.refuseUnless(IgnoreSamples, what, fix+". A CHECK constraint that reads other tables, or that old rows violate, "+
 			"does not hold up the copy if you drop it and add it again as NOT VALID")
 	default:
-		l.refuse(what, adviseOnRejection(err, cure))
+		l.refuse(what, adviseOnRejection(err, fix))
 	}
 }
 
@@ -218,9 +218,9 @@ func (l *link) refuseColumns(ctx context.Context, t table, different []string) e
 	if len(generated) == 0 {
 		return nil
 	}
-	cure, err := l.adviseRecomputing(ctx, t)
+	fix, err := l.adviseRecomputing(ctx, t)
 	l.refuseNamed("", "generated "+columns+" would get other values, since their expressions give other results than "+
-		"when the rows were written", generated, cure)
+		"when the rows were written", generated, fix)
 	return err
 }
 
@@ -261,8 +261,8 @@ func (l *link) tryFunctions(ctx context.Context) error {
 		isReported := slices.ContainsFunc(l.reply.Obstacles, func(o Obstacle) bool {
 			return strings.Contains(o.What, " "+l.database+" ") && strings.HasSuffix(o.What, why)
 		})
-		if cure := adviseOnRejection(rejection, ""); isUndefined(rejection) && cure != "" && !isReported {
-			l.refuseUnless(IgnoreSamples, "new rows of "+l.database+" would stop the replication: "+why, cure)
+		if fix := adviseOnRejection(rejection, ""); isUndefined(rejection) && fix != "" && !isReported {
+			l.refuseUnless(IgnoreSamples, "new rows of "+l.database+" would stop the replication: "+why, fix)
 		}
 	}
 	return nil

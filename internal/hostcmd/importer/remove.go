@@ -69,7 +69,7 @@ func (l *link) dropSlot(ctx context.Context) error {
 
 // dropTableSlots drops the slots of unfinished tables that a subscription has left on an unreachable source.
 func (l *link) dropTableSlots(ctx context.Context) error {
-	if l.name == Backward {
+	if l.name == Reverse {
 		return nil
 	}
 	admin := l.describeLocal("postgres")
@@ -110,7 +110,7 @@ func (l *link) unpublish(ctx context.Context) error {
 	return l.from.exec(ctx, "DROP PUBLICATION IF EXISTS "+l.name)
 }
 
-// remove drops what is left of pgrun once both directions have ended. It lifts no bar.
+// remove drops what is left of pgrun once both directions have ended. It unblocks no database.
 func (t *task) remove(ctx context.Context) error {
 	err := t.forAll(func(l *link, ctx context.Context) error { return l.removeFrom(ctx, l.source) },
 		func(l *link, ctx context.Context) error { return l.removeFrom(ctx, l.local) })(ctx)
@@ -138,16 +138,16 @@ func (l *link) removeFrom(ctx context.Context, s *session) error {
 			return err
 		}
 	}
-	lift, err := s.listLiftStatements(ctx)
+	unblock, err := s.listUnblockStatements(ctx)
 	if err != nil {
 		return err
 	}
-	if len(lift) > 0 && s == l.local {
-		return nil // a later import lifts that bar
+	if len(unblock) > 0 && s == l.local {
+		return nil // a later import unblocks the database
 	}
-	if len(lift) > 0 {
+	if len(unblock) > 0 {
 		l.note(fmt.Sprintf("%s keeps blocking connections on %s. To open it, as %s: BEGIN READ WRITE; %s; COMMIT;",
-			l.database, s.name, s.server.User, strings.Join(lift, "; ")))
+			l.database, s.name, s.server.User, strings.Join(unblock, "; ")))
 	}
 	return s.exec(ctx, "DROP SCHEMA IF EXISTS pgrun_import CASCADE")
 }

@@ -91,7 +91,7 @@ func (l *link) publishTables(ctx context.Context) error {
 // formatPublisher returns the connection string of the subscription, as a literal.
 func (l *link) formatPublisher() string {
 	server, password := l.Source, l.SourcePassword
-	if l.name == Backward {
+	if l.name == Reverse {
 		server, password = l.Members, l.MembersPassword
 	}
 	return literal(server.formatConninfo(l.database) + formatKeyword("password", password) + keepalives +
@@ -128,8 +128,8 @@ func (l *link) subscribe(ctx context.Context) error {
 	if exists {
 		return l.resubscribe(ctx)
 	}
-	if l.name == Backward {
-		return errors.New("the source has no subscription " + Backward + ", so the new rows cannot be replicated to it")
+	if l.name == Reverse {
+		return errors.New("the source has no subscription " + Reverse + ", so the new rows cannot be replicated to it")
 	}
 	if err := l.publishTables(ctx); err != nil {
 		return err
@@ -183,7 +183,7 @@ func (l *link) refreshSubscription(ctx context.Context) error {
 
 // emptyUnsubscribed empties the tables that are about to be copied, or their rows would be doubled.
 func (l *link) emptyUnsubscribed(ctx context.Context) error {
-	if err := l.to.requireBarred(ctx); err != nil {
+	if err := l.to.requireBlocked(ctx); err != nil {
 		return err
 	}
 	subscribed, err := l.listSubscribed(ctx)
@@ -221,9 +221,9 @@ func (l *link) recopy(ctx context.Context, names []string) error {
 	return l.resubscribe(ctx)
 }
 
-// stage prepares a subscription that copies nothing, and is disabled. That takes time for each table, so it comes
-// before the outage.
-func (l *link) stage(ctx context.Context) error {
+// prepareReverse prepares a subscription that copies nothing, and is disabled. That takes time for each table, so it
+// comes before the outage.
+func (l *link) prepareReverse(ctx context.Context) error {
 	mute := func(ctx context.Context) error { return l.setPublishing(ctx, false) }
 	for _, do := range []step{l.unsubscribe, l.sortTables, l.readReceived, l.createPublication, mute, l.publishTables} {
 		if err := do(ctx); err != nil {

@@ -145,14 +145,14 @@ func (r *restorer) reportFailures() {
 		if names := listObjects(lost[1:]); len(names) > 0 {
 			what += "; these depend on it: " + joinNames(names)
 		}
-		ignore, cure := "", adviseOnRejection(f.err, "change or drop the object on the source")
+		ignore, fix := "", adviseOnRejection(f.err, "change or drop the object on the source")
 		if f.entry.Type == "EXTENSION" {
-			cure = "make the extension and its schema available, or leave it out with -e exclude_extensions"
+			fix = "make the extension and its schema available, or leave it out with -e exclude_extensions"
 		} else if r.Operation == Rehearse && !slices.ContainsFunc(lost, holdsData) {
-			ignore, cure = IgnoreObjects, cure+"; or leave the object out with -e ignore="+IgnoreObjects
+			ignore, fix = IgnoreObjects, fix+"; or leave the object out with -e ignore="+IgnoreObjects
 			r.reply.FailedObjects = append(r.reply.FailedObjects, Object{r.database, f.entry.String()})
 		}
-		r.refuseUnless(ignore, what, cure)
+		r.refuseUnless(ignore, what, fix)
 	}
 }
 

@@ -32,7 +32,7 @@ func (t *task) compareRights(ctx context.Context, links []*link, use func(*right
 	defer source.close(ctx)
 	defer local.close(ctx)
 	x := &rightsTransfer{rightsComparison: rightsComparison{task: t}, from: source, to: local}
-	if t.IsBack {
+	if t.IsReverse {
 		x.from, x.to = local, source
 	}
 	var there, here []*session
@@ -62,14 +62,14 @@ func (t *task) compareRights(ctx context.Context, links []*link, use func(*right
 // copyRights makes the receiving side's rights like the sending side's, and refuses what still differs.
 func (t *task) copyRights(ctx context.Context, links []*link) error {
 	return t.compareRights(ctx, links, func(x *rightsTransfer) error {
-		if t.IsBack {
-			return x.copyBackward(ctx, links)
+		if t.IsReverse {
+			return x.copyReverse(ctx, links)
 		}
 		return x.copyForward(ctx, links)
 	})
 }
 
-// copyLastRights runs during the outage, when both sides are barred.
+// copyLastRights runs during the outage, when both sides are blocked.
 func (t *task) copyLastRights(ctx context.Context) error {
 	if err := t.copyRights(ctx, t.links); err != nil {
 		return err
@@ -94,11 +94,11 @@ func (x *rightsTransfer) copyForward(ctx context.Context, links []*link) error {
 	return x.saveHistory(ctx, next)
 }
 
-func (x *rightsTransfer) copyBackward(ctx context.Context, links []*link) error {
+func (x *rightsTransfer) copyReverse(ctx context.Context, links []*link) error {
 	if x.history.Switched == nil {
 		return nil // the plan has said so
 	}
-	plan := x.planBackward()
+	plan := x.planReverse()
 	if _, err := x.applyPlan(ctx, plan, links); err != nil {
 		return err
 	}
@@ -178,11 +178,11 @@ func (x *rightsTransfer) applyChanges(ctx context.Context, changes []rightChange
 		x.progress.beat()
 	}
 	for _, l := range links {
-		isTouched := func(c rightChange) bool { return c.Object == l.database && x.to.isBehindBar(c.right) }
+		isTouched := func(c rightChange) bool { return c.Object == l.database && x.to.isOfBlockedDatabase(c.right) }
 		if x.isDryRun || !slices.ContainsFunc(changes, isTouched) {
 			continue
 		}
-		if err := l.to.replaceLift(ctx, x.to.lifts[l.database]); err != nil {
+		if err := l.to.replaceUnblock(ctx, x.to.unblocks[l.database]); err != nil {
 			return err
 		}
 	}
@@ -192,8 +192,8 @@ func (x *rightsTransfer) applyChanges(ctx context.Context, changes []rightChange
 func (x *rightsTransfer) applyBatch(ctx context.Context, changes []rightChange) (err error) {
 	for _, c := range changes {
 		format := x.to.formatChange
-		if x.to.isBehindBar(c.right) {
-			format = x.to.planBehindBar
+		if x.to.isOfBlockedDatabase(c.right) {
+			format = x.to.planWhileBlocked
 		}
 		x.outcomes[c.right], err = x.tryStatements(ctx, format(c))
 		if err != nil {
@@ -261,18 +261,18 @@ func (x *rightsTransfer) refuseRemaining(changes []rightChange, problems []strin
 		} else if i > maxNames {
 			break
 		}
-		o := Obstacle{What: "on " + x.to.name + ", pgrun cannot " + problem, Cure: x.adviseOnRights(),
+		o := Obstacle{What: "on " + x.to.name + ", pgrun cannot " + problem, Fix: x.adviseOnRights(),
 			Ignore: "rights"}
 		if x.IgnoresRights && !x.isReadOnly {
 			x.warnOfRights("accepted by -e ignore=rights: " + o.What)
 		} else if !slices.Contains(x.reply.Obstacles, o) {
-			x.refuseUnless(o.Ignore, o.What, o.Cure)
+			x.refuseUnless(o.Ignore, o.What, o.Fix)
 		}
 	}
 }
 
 func (t *task) adviseOnRights() string {
-	if !t.IsBack {
+	if !t.IsReverse {
 		return "change that on the source, or give the new cluster what it lacks; then run this again"
 	}
 	return "as the source's administrator, in a database that accepts connections, such as template1, make these " +

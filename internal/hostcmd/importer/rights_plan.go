@@ -182,9 +182,9 @@ func (c *rightsComparison) keepsPassword(r right, sent, present string) bool {
 		isSCRAM(present) && !isSCRAM(sent)
 }
 
-// planBackward repeats on the source what has changed in the new cluster since the switchover. All else stays, since
+// planReverse repeats on the source what has changed in the new cluster since the switchover. All else stays, since
 // the source has more than was copied, and may have changed too.
-func (c *rightsComparison) planBackward() rightsPlan {
+func (c *rightsComparison) planReverse() rightsPlan {
 	names := c.mapRoles(c.source.listRoles()).invert()
 	isForeign := func(r right) bool { return c.isUnmanaged(r) || c.isReserved(r.Role) }
 	// The import's role could lock itself out.

@@ -59,8 +59,8 @@ type rightsServer struct {
 	major          int
 	showsPasswords bool
 	isSource       bool
-	// lifts are the statements that lift the bar, by database.
-	lifts map[string]facts
+	// unblocks are the statements that unblock connections, by database.
+	unblocks map[string]facts
 	// grantors and spellings are from the last reading. RESET needs a custom setting's name in its stored case.
 	grantors  map[right][]string
 	spellings rights
@@ -75,11 +75,11 @@ func (s *rightsServer) attempt(ctx context.Context, statements ...string) (*pgco
 	return nil, s.fail(ctx, err)
 }
 
-// prepare finds out what the server has and shows, and reads the bars of the given databases.
+// prepare finds out what the server has and shows, and reads the unblock statements of the given databases.
 func (s *rightsServer) prepare(ctx context.Context, databases []*session) (err error) {
-	s.lifts = map[string]facts{}
+	s.unblocks = map[string]facts{}
 	for _, d := range databases {
-		s.lifts[d.database], err = d.readLift(ctx)
+		s.unblocks[d.database], err = d.readUnblock(ctx)
 		if err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ type rightRow struct {
 	Grantors []string `json:",omitempty"`
 }
 
-// read returns the rights as they are without pgrun's bar.
+// read returns the rights as they are without pgrun's block on connections.
 func (s *rightsServer) read(ctx context.Context) (rights, error) {
 	rows, err := queryRows[rightRow](ctx, s.session, s.formatQuery())
 	all := rights{}
@@ -136,8 +136,8 @@ func (s *rightsServer) read(ctx context.Context) (rights, error) {
 		}
 		all[r], s.grantors[r] = row.Value, row.Grantors
 	}
-	for database, lift := range s.lifts {
-		all.applyLift(database, lift)
+	for database, unblock := range s.unblocks {
+		all.applyUnblock(database, unblock)
 	}
 	return all, err
 }

@@ -157,38 +157,38 @@ func TestARollbackRepeatsOnlyWhatChangedSinceTheSwitchover(t *testing.T) {
 		}, "postgres SUPERUSER", "source_postgres CREATEROLE", "app", "ops LOGIN", "fresh", "importer"))
 	c.sourceMajor = 15
 	c.history.Switched = rolesWith(nil, "source_postgres CREATEROLE", "app LOGIN", "ops", "importer LOGIN")
-	plan := c.planBackward()
+	plan := c.planReverse()
 	wantPlanned(t, plan, "CREATE ROLE fresh", "ALTER ROLE app NOLOGIN", "GRANT CREATE ON DATABASE d TO postgres")
 	wantSameItems(t, plan.leftOut, "LOGIN of ops", "LOGIN of importer", "password of postgres")
 	wantSameItems(t, plan.impossible, "add membership of app in fresh (its options need PostgreSQL 16)")
 	c.LeftOut = []string{"crm"}
-	wantPlanned(t, c.planBackward(), "GRANT CREATE ON DATABASE d TO postgres")
+	wantPlanned(t, c.planReverse(), "GRANT CREATE ON DATABASE d TO postgres")
 }
 
-func TestRightsAreReadAndChangedBehindTheBar(t *testing.T) {
-	_, lift := access{Database: "d", Grants: []connectGrant{{Role: "PUBLIC"}, {"json", true}, {Role: `"a ""b"`}},
-		Exempt: []string{"importer"}, Settings: []string{"application_name=it's"}}.planBar()
+func TestRightsAreReadAndChangedWhileBlocked(t *testing.T) {
+	_, unblock := access{Database: "d", Grants: []connectGrant{{Role: "PUBLIC"}, {"json", true}, {Role: `"a ""b"`}},
+		Exempt: []string{"importer"}, Settings: []string{"application_name=it's"}}.planBlock()
 	readOnly, name := settingRight("", "d", "default_transaction_read_only"), settingRight("", "d", "application_name")
 	connect := func(role string) right { return databasePrivilege(role, "d", "CONNECT") }
 	read := func() rights {
 		all := rights{connect("importer"): "", readOnly: "'on'", name: literal(BarMark)}
-		all.applyLift("d", lift)
+		all.applyUnblock("d", unblock)
 		return all
 	}
 	before := rights{connect(""): "", connect("json"): withGrantOption, connect(`a "b`): "", name: "'it''s'"}
 	if !maps.Equal(read(), before) {
 		t.Fatalf("read %v", read())
 	}
-	s := &rightsServer{session: &session{}, lifts: map[string]facts{"d": lift}}
+	s := &rightsServer{session: &session{}, unblocks: map[string]facts{"d": unblock}}
 	wanted := rights{connect("json"): "", connect("PUBLIC"): "", readOnly: "'off'"}
 	for _, c := range diffRights(wanted, before) {
-		wantSameItems(t, s.planBehindBar(c))
+		wantSameItems(t, s.planWhileBlocked(c))
 	}
 	if !maps.Equal(read(), wanted) {
 		t.Errorf("read %v", read())
 	}
 	owner := rightChange{right: right{Kind: kindOwner, Class: classDatabase, Object: "d"}, value: "app"}
-	wantSameItems(t, s.planBehindBar(owner), `ALTER DATABASE "d" OWNER TO "app"`,
+	wantSameItems(t, s.planWhileBlocked(owner), `ALTER DATABASE "d" OWNER TO "app"`,
 		`REVOKE CONNECT ON DATABASE "d" FROM "app" CASCADE`)
 }
 

@@ -92,7 +92,7 @@ func (t *task) copyRoles(ctx context.Context) error {
 	if err := t.copyRights(ctx, nil); err != nil {
 		return err
 	}
-	if t.IsBack {
+	if t.IsReverse {
 		return nil
 	}
 	local := t.describeLocal("postgres")

@@ -26,12 +26,12 @@ func (s *session) tryStatement(ctx context.Context, statement string) (string, e
 	return "", err
 }
 
-// reviewRollbackRights tries on the source what a rollback does there.
-func (l *link) reviewRollbackRights(ctx context.Context) error {
+// checkRollbackRights tries on the source what a rollback does there.
+func (l *link) checkRollbackRights(ctx context.Context) error {
 	user := quote.Identifier(l.Source.User)
 	const options = "(connect = false)"
-	why, err := l.source.tryStatement(ctx, "CREATE SUBSCRIPTION "+Backward+"_test CONNECTION 'password=none' PUBLICATION "+
-		Backward+" WITH "+options)
+	why, err := l.source.tryStatement(ctx, "CREATE SUBSCRIPTION "+Reverse+"_test CONNECTION 'password=none' PUBLICATION "+
+		Reverse+" WITH "+options)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,8 @@ func (l *link) reviewRollbackRights(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if names := listNames(filter(l.carried, func(t table) bool { return t.HasTriggers })); why != "" && len(names) > 0 {
+	names := listNames(filter(l.unreplicated, func(t table) bool { return t.HasTriggers }))
+	if why != "" && len(names) > 0 {
 		l.warn("if rows change in " + joinNames(names) + " of " + l.database + ", a rollback must disable their " +
 			"triggers; it then needs on the source: GRANT SET ON PARAMETER session_replication_role TO " + user)
 	}
@@ -71,11 +72,11 @@ func joinStatements(statements []string) string {
 }
 
 // refuseRollback only warns before the switchover, since the copy does not depend on it.
-func (t *task) refuseRollback(why, cure string) {
+func (t *task) refuseRollback(why, fix string) {
 	if t.IsHandover {
-		t.refuseUnless(IgnoreRollback, "there is no rollback that keeps the new rows: "+why, cure)
+		t.refuseUnless(IgnoreRollback, "there is no rollback that keeps the new rows: "+why, fix)
 	} else {
-		t.warn("a rollback would not work yet, since " + why + "; " + cure)
+		t.warn("a rollback would not work yet, since " + why + "; " + fix)
 	}
 }
 

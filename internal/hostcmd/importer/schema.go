@@ -33,7 +33,7 @@ func (l *link) isSchemaCopied(ctx context.Context) (bool, error) {
 	return known["import"] == l.ID, err
 }
 
-// copySchema replaces the new cluster's database by a barred one with the source's schema, unless that is done.
+// copySchema replaces the new cluster's database by a blocked one with the source's schema, unless that is done.
 func (l *link) copySchema(ctx context.Context) error {
 	isCopied, err := l.isSchemaCopied(ctx)
 	if err != nil {
@@ -68,7 +68,7 @@ func (l *link) copySchema(ctx context.Context) error {
 	return l.local.exec(ctx, factSchema.formatStore(facts{"import": l.ID, formatFact: formatCurrent}))
 }
 
-// createDatabase leaves an empty, barred database with the source's owner and settings.
+// createDatabase leaves an empty, blocked database with the source's owner and settings.
 func (l *link) createDatabase(ctx context.Context, entries dump.Entries) error {
 	admin := l.describeLocal("postgres")
 	defer admin.close(ctx)
@@ -81,11 +81,11 @@ func (l *link) createDatabase(ctx context.Context, entries dump.Entries) error {
 	if err != nil {
 		return err
 	}
-	if err := l.local.bar(ctx); err != nil {
+	if err := l.local.blockConnections(ctx); err != nil {
 		return err
 	}
 	defer l.local.close(ctx) // the next session has the database's settings
-	return l.carryAccess(ctx)
+	return l.copyAccess(ctx)
 }
 
 func (t *task) renameRoles(ctx context.Context, entries dump.Entries) (dump.Entries, error) {
@@ -136,7 +136,7 @@ func (r *restorer) restoreWithBuiltIns(ctx context.Context, entries dump.Entries
 }
 
 // mayDelete reports whether a database of the new cluster can have nothing that a client has written.
-func mayDelete(content []string, isBarred bool) bool { return len(content) == 0 || isBarred }
+func mayDelete(content []string, isBlocked bool) bool { return len(content) == 0 || isBlocked }
 
 // selectClearing returns the statements that empty the database postgres, which cannot be dropped.
 const selectClearing = `SELECT pg_catalog.format('DROP SCHEMA IF EXISTS %I CASCADE', nspname) AS statement
@@ -155,11 +155,11 @@ func (l *link) replaceDatabase(ctx context.Context, admin *session, entries dump
 		if err != nil {
 			return err
 		}
-		isBarred, err := l.local.isBarred(ctx)
+		isBlocked, err := l.local.isBlocked(ctx)
 		if err != nil {
 			return err
 		}
-		if !mayDelete(content, isBarred) {
+		if !mayDelete(content, isBlocked) {
 			return errors.New("it is no longer empty in the new cluster: " + joinNames(content))
 		}
 	}

@@ -110,7 +110,7 @@ func (t *task) startScratch(ctx context.Context) (stop func(), err error) {
 	return stop, nil
 }
 
-// createScratchGlobals gives the server all tablespaces of the source. The survey names those that the cluster lacks.
+// createScratchGlobals creates all tablespaces of the source. The preflight check names those that the cluster lacks.
 func (t *task) createScratchGlobals(ctx context.Context, model scratchModel) error {
 	tablespaces, err := t.keep(t.describeSource("")).queryList(ctx, `SELECT pg_catalog.format(
   'CREATE TABLESPACE "%s" LOCATION %L', pg_catalog.replace(spcname, '"', '""'), '')

@@ -56,7 +56,7 @@ func (t *task) describeSource(database string) *session {
 		name: "the source", server: t.Source, database: cmp.Or(database, t.Source.Database, "postgres"),
 		password: t.SourcePassword, options: remoteOptions, isReadOnly: t.isReadOnly, isSkipped: t.IgnoresSource,
 		excluded:      t.Excluded,
-		skipsTriggers: t.IsBack || t.Operation == Unpublish,
+		skipsTriggers: t.IsReverse || t.Operation == Unpublish,
 	}
 }
 

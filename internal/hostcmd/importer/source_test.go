@@ -39,7 +39,7 @@ func TestParseSource(t *testing.T) {
 func TestEachDatabaseHasItsOwnSlot(t *testing.T) {
 	seen := map[string]bool{}
 	for _, database := range []string{"a_b", "a-b", "A_b", strings.Repeat("x", 63), strings.Repeat("x", 62)} {
-		name := SlotName(Backward, database)
+		name := SlotName(Reverse, database)
 		if seen[name] || len(name) > 63 || notInSlotName.MatchString(name) {
 			t.Errorf("%s has the slot %s", database, name)
 		}

@@ -29,8 +29,8 @@ func (b Blocker) String() string {
 	return name + " (role " + b.Role + ", database " + b.Database + age + ")"
 }
 
-// Cure says how to end the transaction.
-func (b Blocker) Cure() string {
+// Fix says how to end the transaction.
+func (b Blocker) Fix() string {
 	if b.PID == 0 {
 		return "end it in its database with COMMIT PREPARED " + b.GID + " or ROLLBACK PREPARED " + b.GID
 	}
@@ -84,7 +84,7 @@ type process struct {
 	IsWorking bool
 }
 
-// motion tells a link that works its way to a marker from one that stalls. The slot alone does not: it stands still
+// motion tells a link that works its way to a marker from one that stalls. The slot alone does not: it does not advance
 // for as long as one large transaction takes.
 type motion struct {
 	marker    int64 // a location just after the marker

@@ -137,18 +137,18 @@ type transfer int
 const (
 	refused transfer = iota
 	replicated
-	carried // during the outage
+	unreplicated // during the outage
 )
 
 // chooseTransfer never publishes a table whose updates would then fail.
 func chooseTransfer(t table, canCompareRows bool, keyless string) transfer {
 	switch {
 	case t.IsUnlogged || t.Extension != "" || t.IsOfService:
-		return carried
+		return unreplicated
 	case t.hasKey(), t.canUseIndex(), canCompareRows && (t.Identity == identityFull || strings.Contains(keyless, "full")):
 		return replicated
 	case strings.Contains(keyless, "copy"):
-		return carried
+		return unreplicated
 	}
 	return refused
 }
@@ -175,7 +175,7 @@ func (l *link) sortTables(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.replicated, l.carried = nil, nil
+	l.replicated, l.unreplicated = nil, nil
 	var keyless, incomparable []string
 	for _, t := range all {
 		canCompare, err := l.from.canCompareRows(ctx, t)
@@ -185,8 +185,8 @@ func (l *link) sortTables(ctx context.Context) error {
 		switch how := chooseTransfer(t, canCompare, l.Keyless); {
 		case how == replicated:
 			l.replicated = append(l.replicated, t)
-		case how == carried:
-			l.carried = append(l.carried, t)
+		case how == unreplicated:
+			l.unreplicated = append(l.unreplicated, t)
 		case canCompare:
 			keyless = append(keyless, t.Name)
 		default:
@@ -225,7 +225,7 @@ func (l *link) matchTables(ctx context.Context) error {
 	if err := l.matchExtensionTables(ctx); err != nil {
 		return err
 	}
-	different := filter(slices.Concat(l.replicated, l.carried), func(t table) bool {
+	different := filter(slices.Concat(l.replicated, l.unreplicated), func(t table) bool {
 		other, has := l.received[t.Name]
 		return !has || t.Extension == "" && (other.Types != t.Types || !slices.Equal(other.Columns, t.Columns))
 	})

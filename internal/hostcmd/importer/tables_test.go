@@ -12,13 +12,14 @@ func TestNoTableIsPublishedWithoutAnIdentity(t *testing.T) {
 		want       [4]transfer // without a choice, with full, with copy, with both
 	}{
 		"key":       {table{Key: key, Identity: "d"}, false, [4]transfer{replicated, replicated, replicated, replicated}},
-		"no key":    {table{Identity: "d"}, true, [4]transfer{refused, replicated, carried, replicated}},
-		"nothing":   {table{Key: key, Identity: "n"}, true, [4]transfer{refused, replicated, carried, replicated}},
+		"no key":    {table{Identity: "d"}, true, [4]transfer{refused, replicated, unreplicated, replicated}},
+		"nothing":   {table{Key: key, Identity: "n"}, true, [4]transfer{refused, replicated, unreplicated, replicated}},
 		"full":      {table{Identity: "f"}, true, [4]transfer{replicated, replicated, replicated, replicated}},
-		"full json": {table{Identity: "f"}, false, [4]transfer{refused, refused, carried, carried}},
+		"full json": {table{Identity: "f"}, false, [4]transfer{refused, refused, unreplicated, unreplicated}},
 		"unique": {table{Identity: "d", Index: uniqueIndex{IsUsable: true}}, false,
 			[4]transfer{replicated, replicated, replicated, replicated}},
-		"unlogged": {table{Key: key, IsUnlogged: true}, false, [4]transfer{carried, carried, carried, carried}},
+		"unlogged": {table{Key: key, IsUnlogged: true}, false,
+			[4]transfer{unreplicated, unreplicated, unreplicated, unreplicated}},
 	} {
 		for i, keyless := range []string{"", "full", "copy", "full,copy"} {
 			if got := chooseTransfer(c.table, c.canCompare, keyless); got != c.want[i] {

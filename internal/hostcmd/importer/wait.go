@@ -26,9 +26,9 @@ func (l *link) readSlot(ctx context.Context) (slotState, error) {
 FROM pg_catalog.pg_replication_slots WHERE slot_name OPERATOR(pg_catalog.=) `+l.slot())
 }
 
-func (l *link) describeLostSlot() (what, cure string) {
+func (l *link) describeLostSlot() (what, fix string) {
 	what = "the slot " + l.slot() + " is missing on " + l.from.name + ", or has lost its WAL"
-	if l.name == Backward {
+	if l.name == Reverse {
 		return what, "stay with the new cluster, or add -e ignore=rows to roll back without the rows that it has written"
 	}
 	return what, "run `pgrun import-undo.yml`; then begin again"
@@ -57,7 +57,7 @@ func (w *healthWatch) check(ctx context.Context, failure error) (slotState, erro
 			return slot, errObstructed
 		}
 	}
-	// A subscriber before version 15 lacks the view. Its wait ends on a standstill. Version 19 has renamed a column.
+	// A subscriber before version 15 lacks the view. Its wait ends when it stalls. Version 19 has renamed a column.
 	count, _ := l.to.queryValue(ctx, `SELECT pg_catalog.sum(value::pg_catalog.int8)
   FROM pg_catalog.pg_stat_subscription_stats s, pg_catalog.json_each_text(pg_catalog.to_json(s))
   WHERE key OPERATOR(pg_catalog.~) '_error_count$' AND subid OPERATOR(pg_catalog.=) `+l.subscription())
@@ -90,7 +90,7 @@ var errFailing = errors.New("its subscription keeps failing")
 
 // blameSubscription has the caller quote the new cluster's log. That of the source cannot be read.
 func (l *link) blameSubscription(failure error) error {
-	if l.name == Backward {
+	if l.name == Reverse {
 		return fmt.Errorf("%w; the log of %s has the table and the error, if there is one", failure, l.to.name)
 	}
 	l.reply.FailingDatabase = l.database

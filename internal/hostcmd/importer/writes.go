@@ -47,7 +47,7 @@ SELECT id::pg_catalog.regclass FROM wanted WHERE id IS NOT NULL AND NOT EXISTS (
 
 // watchWrites creates the missing triggers. Each has its own transaction, which cannot deadlock with the subscription.
 func (l *link) watchWrites(ctx context.Context) error {
-	if err := l.to.requireBarred(ctx); err != nil {
+	if err := l.to.requireBlocked(ctx); err != nil {
 		return err
 	}
 	body, err := l.to.queryValue(ctx, "SELECT prosrc FROM pg_catalog.pg_proc WHERE oid"+isWriteFunction)
@@ -137,10 +137,10 @@ func (l *link) unwatchWrites(ctx context.Context, hasTime func() bool) error {
 // maxUnwatchTime is what the triggers may add to the outage. Unsubscribe drops those that are left.
 const maxUnwatchTime = 200 * time.Millisecond
 
-// admitClients lifts the bar of the receiving side.
-func (t *task) admitClients(ctx context.Context) error {
+// unblockReceiver unblocks the receiving side.
+func (t *task) unblockReceiver(ctx context.Context) error {
 	began := time.Now()
 	hasTime := func() bool { return time.Since(began) < maxUnwatchTime }
 	return t.forAll(func(l *link, ctx context.Context) error { return l.unwatchWrites(ctx, hasTime) },
-		func(l *link, ctx context.Context) error { return l.to.admit(ctx) })(ctx)
+		func(l *link, ctx context.Context) error { return l.to.unblockConnections(ctx) })(ctx)
 }

@@ -10,7 +10,7 @@ type idSet map[string]bool
 
 func (s idSet) has(id string) bool { return s[id] }
 
-// Partition returns the entries that meet a condition, and the others.
+// Partition returns the entries that satisfy a condition, and the others.
 func (all Entries) Partition(isChosen func(Entry) bool) (chosen, others Entries) {
 	for _, e := range all {
 		if isChosen(e) {

@@ -37,13 +37,13 @@ type Import struct {
 type Run struct {
 	given       variables
 	lacks       error             // what is in the way on this replica
-	surveyed    *importstate.Plan // a new import that has passed its checks
-	isReviewed  bool              // the next step has passed its checks on this host
+	newPlan     *importstate.Plan // a new import that has passed its checks
+	isChecked   bool              // the next step has passed its checks on this host
 	warned      []string          // what this run has shown already
 	revision    int64             // of the procedure state on which that step was decided
 	hasWork     bool
 	hasRollback bool
-	barred      time.Time // when clients lost their server
+	blockedAt   time.Time // when clients lost their server
 }
 
 // The values of -e ignore that this package looks at.
@@ -111,7 +111,7 @@ func (i Import) Actions() []runner.Action {
 	ifNew := runner.OptionalConsent()
 	ifNew.When, ifNew.Unless = "from", "rehearse"
 	return []runner.Action{
-		{Name: importstate.Check, Unanimous: true, Do: i.newAction((*part).checkImport), Takes: []runner.Variable{
+		{Name: importstate.Check, Unanimous: true, Do: i.newAction((*participant).checkImport), Takes: []runner.Variable{
 			{Name: "from", Form: "URI", What: "the source, as postgresql://ROLE@HOST:PORT", Valid: validSource},
 			{Name: "databases", Form: "NAMES", What: "the databases to import, with commas; by default all"},
 			{Name: "exclude_schemas", Form: "NAMES", What: "the schemas to leave out, with commas"},
@@ -122,23 +122,24 @@ func (i Import) Actions() []runner.Action {
 				ignoreRights, importer.IgnoreObjects, importer.IgnoreSamples),
 		}},
 		{Name: importstate.Members, Unanimous: true, Do: i.checkReplica},
-		{Name: importstate.Begin, Do: i.newAction(unlessCheck(onLeader((*part).beginImport)))},
-		{Name: importstate.Copy, Do: i.newAction(unlessCheck(onLeader((*part).copySource)))},
-		{Name: importstate.Switchable, Unanimous: true, Do: i.newAction(onLeader((*part).checkSwitchover)),
+		{Name: importstate.Begin, Do: i.newAction(unlessCheck(onLeader((*participant).beginImport)))},
+		{Name: importstate.Copy, Do: i.newAction(unlessCheck(onLeader((*participant).copySource)))},
+		{Name: importstate.Switchable, Unanimous: true, Do: i.newAction(onLeader((*participant).checkSwitchover)),
 			Takes: []runner.Variable{
 				newChoice("finish", "true, to end reverse replication after the switchover", "true", "false"), keyless, recopy,
 				newChoice("ignore", risks, ignoreSchema, "passwords", "databases", importer.IgnoreRollback, ignoreSource,
 					ignoreRights),
 				runner.Consent(),
 			}},
-		{Name: importstate.Switch, Do: i.newAction(unlessCheck(onLeader((*part).switchClients)))},
-		{Name: importstate.Undoable, Unanimous: true, Do: i.newAction(onLeader((*part).checkUndo)), Takes: []runner.Variable{
-			keyless, recopy, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource, ignoreRights,
-				importer.IgnoreChecksums),
-			runner.Consent(),
-		}},
-		{Name: importstate.Undo, Do: i.newAction(unlessCheck((*part).undoImport))},
-		{Name: importstate.Clean, Do: i.newAction(unlessCheck(onLeader((*part).cleanUp)))},
+		{Name: importstate.Switch, Do: i.newAction(unlessCheck(onLeader((*participant).switchClients)))},
+		{Name: importstate.Undoable, Unanimous: true, Do: i.newAction(onLeader((*participant).checkUndo)),
+			Takes: []runner.Variable{
+				keyless, recopy, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource, ignoreRights,
+					importer.IgnoreChecksums),
+				runner.Consent(),
+			}},
+		{Name: importstate.Undo, Do: i.newAction(unlessCheck((*participant).undoImport))},
+		{Name: importstate.Clean, Do: i.newAction(unlessCheck(onLeader((*participant).cleanUp)))},
 	}
 }
 
@@ -163,8 +164,8 @@ func validSource(v *runner.View, uri string) error {
 	return nil
 }
 
-// part is a host's part in an action.
-type part struct {
+// participant is a host that runs an action.
+type participant struct {
 	*runner.Target
 	imp      Import
 	run      *Run
@@ -172,9 +173,9 @@ type part struct {
 	isLeader bool
 }
 
-type partStep func(*part, context.Context) error
+type participantStep func(*participant, context.Context) error
 
-func (i Import) newAction(do partStep) func(context.Context, *runner.Target) error {
+func (i Import) newAction(do participantStep) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) (err error) {
 		if i.Run.given, err = parseVariables(t.Given); err != nil {
 			return err
@@ -187,7 +188,7 @@ func (i Import) newAction(do partStep) func(context.Context, *runner.Target) err
 			return runner.Refusing("%s is unfinished", open.Procedure).Because("%s", open.What).
 				Next("complete that procedure first")
 		}
-		p := &part{Target: t, imp: i, run: i.Run}
+		p := &participant{Target: t, imp: i, run: i.Run}
 		p.plan, err = importstate.Decode(open)
 		if err != nil {
 			return err
@@ -219,8 +220,8 @@ func findLeader(ctx context.Context, t *runner.Target) (string, error) {
 
 var errLeaderChanged = errors.New("the leader has changed during this run: run it again")
 
-func onLeader(do partStep) partStep {
-	return func(p *part, ctx context.Context) error {
+func onLeader(do participantStep) participantStep {
+	return func(p *participant, ctx context.Context) error {
 		if !p.isLeader {
 			return nil
 		}
@@ -230,12 +231,12 @@ func onLeader(do partStep) partStep {
 
 // unlessCheck is for the plays after the one that shows the plan. Each reads the procedure state again, and goes on
 // only if that is still the one which the plan was made for.
-func unlessCheck(do partStep) partStep {
-	return func(p *part, ctx context.Context) error {
+func unlessCheck(do participantStep) participantStep {
+	return func(p *participant, ctx context.Context) error {
 		if p.Check {
 			return nil
 		}
-		if p.run.isReviewed && p.plan.Revision() != p.run.revision {
+		if p.run.isChecked && p.plan.Revision() != p.run.revision {
 			return runner.Refusing("another run has changed the import of %s since this run made its plan", p.Cluster).
 				Next("to see the state of the import, run `pgrun status`").Next("run this again if it is still needed")
 		}
@@ -244,18 +245,18 @@ func unlessCheck(do partStep) partStep {
 }
 
 // isIn reports whether an import is open, and in one of the phases.
-func (p *part) isIn(phases ...importstate.Phase) bool {
+func (p *participant) isIn(phases ...importstate.Phase) bool {
 	return p.plan != nil && slices.Contains(phases, p.plan.Phase)
 }
 
 func ignoring(value string) override.Option { return override.Option{Variable: "ignore", Value: value} }
 
-func (p *part) ignores(value string) bool { return ignoring(value).IsGiven(p.Observer) }
+func (p *participant) ignores(value string) bool { return ignoring(value).IsGiven(p.Observer) }
 
 // savePlan stores the plan as a step. It fails if another run has changed the state.
-func (p *part) savePlan(ctx context.Context) error { return p.enterPhase(ctx, p.plan.Phase) }
+func (p *participant) savePlan(ctx context.Context) error { return p.enterPhase(ctx, p.plan.Phase) }
 
-func (p *part) enterPhase(ctx context.Context, phase importstate.Phase) error {
+func (p *participant) enterPhase(ctx context.Context, phase importstate.Phase) error {
 	return p.Ensure(ctx, procedure.SaveState("procedure state: "+string(phase),
 		func(ctx context.Context, h modules.Host) error { return p.plan.Enter(ctx, h, p.Observer, phase) }))
 }

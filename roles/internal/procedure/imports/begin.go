@@ -21,9 +21,9 @@ import (
 )
 
 // checkImport is the first play of import.yml.
-func (p *part) checkImport(ctx context.Context) error {
+func (p *participant) checkImport(ctx context.Context) error {
 	if p.plan == nil || p.isIn(importstate.Undone) {
-		return p.surveySource(ctx)
+		return p.checkSource(ctx)
 	}
 	if !p.isLeader {
 		return nil
@@ -37,9 +37,9 @@ func (p *part) checkImport(ctx context.Context) error {
 	if err := p.refuseOtherImport(); err != nil {
 		return err
 	}
-	p.run.isReviewed, p.run.hasWork = true, !p.plan.IsCopied || p.run.given.recopies
+	p.run.isChecked, p.run.hasWork = true, !p.plan.IsCopied || p.run.given.recopies
 	if p.plan.IsCopied {
-		reply, err := p.review(ctx, p.newRequest(importer.Review, forward))
+		reply, err := p.runCheck(ctx, p.newRequest(importer.CheckStep, forward))
 		if err != nil {
 			return err
 		}
@@ -52,15 +52,15 @@ func (p *part) checkImport(ctx context.Context) error {
 	return procedure.WouldChange(ctx, p.Target, "the import")
 }
 
-func (p *part) review(ctx context.Context, request importer.Request) (importer.Reply, error) {
-	reply, err := p.inspect(ctx, request)
+func (p *participant) runCheck(ctx context.Context, request importer.Request) (importer.Reply, error) {
+	reply, err := p.runReadOnly(ctx, request)
 	if err != nil {
 		return reply, err
 	}
 	return reply, p.announce(reply)
 }
 
-func (p *part) refuseOtherImport() error {
+func (p *participant) refuseOtherImport() error {
 	given, open, excluded := p.run.given, p.plan.Source, p.plan.Excluded
 	if given.excludeSchemas.contradicts(excluded.Schemas) || given.excludeExtensions.contradicts(excluded.Extensions) {
 		return runner.Refusing("the open import leaves out other schemas or extensions").
@@ -77,7 +77,7 @@ func (p *part) refuseOtherImport() error {
 }
 
 // draftPlan returns the plan of a new import. After a rollback, the variables default to the earlier ones.
-func (p *part) draftPlan() (*importstate.Plan, error) {
+func (p *participant) draftPlan() (*importstate.Plan, error) {
 	given := p.run.given
 	plan := &importstate.Plan{Phase: importstate.Following, ID: rand.Text(), Databases: given.databases.sorted(),
 		Keyless: given.keyless}
@@ -101,10 +101,10 @@ func (p *part) draftPlan() (*importstate.Plan, error) {
 	return plan, nil
 }
 
-// runSurvey includes the rehearsal on the leader. Check mode may not start its scratch server.
-func (p *part) runSurvey(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
+// runPreflight includes the rehearsal on the leader. Check mode may not start its scratch server.
+func (p *participant) runPreflight(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
 	if !p.isLeader || p.Check {
-		reply, err = p.inspect(ctx, request)
+		reply, err = p.runReadOnly(ctx, request)
 		reply.Notes = append(reply.Notes, "the import is first rehearsed on a scratch server, which finds more than "+
 			"--check does; -e rehearse=true without --check runs only the rehearsal")
 		return reply, err
@@ -121,8 +121,8 @@ func (p *part) runSurvey(ctx context.Context, request importer.Request) (reply i
 	return reply, err
 }
 
-// surveySource runs on each member, since any of them may become the subscriber.
-func (p *part) surveySource(ctx context.Context) (err error) {
+// checkSource runs on each member, since any of them may become the subscriber.
+func (p *participant) checkSource(ctx context.Context) (err error) {
 	if len(p.LeftOut) > 0 {
 		return runner.Refusing("%s", p.ExplainLeftOut(p.LeftOut...)).Because("every host must close its ports").
 			Next("to find what must be repaired first, run `pgrun status`")
@@ -132,11 +132,11 @@ func (p *part) surveySource(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	request := p.newRequest(importer.Survey, forward)
+	request := p.newRequest(importer.Preflight, forward)
 	if earlier != nil {
 		request.Replaces = earlier.Databases
 	}
-	reply, err := p.runSurvey(ctx, request)
+	reply, err := p.runPreflight(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (p *part) surveySource(ctx context.Context) (err error) {
 	}
 	reply.Obstacles, p.plan.Databases = append(reply.Obstacles, missing...), nil
 	if !p.isLeader {
-		p.run.lacks = p.judge(reply)
+		p.run.lacks = p.refuseObstacles(reply)
 		return nil
 	}
 	// The plan is stored only if the operator has accepted each failed object.
@@ -163,15 +163,15 @@ func (p *part) surveySource(ctx context.Context) (err error) {
 	if err := p.announce(reply); err != nil {
 		return err
 	}
-	p.run.surveyed, p.run.isReviewed, p.run.hasWork = p.plan, true, true
+	p.run.newPlan, p.run.isChecked, p.run.hasWork = p.plan, true, true
 	p.Plan(0, "%s closes its ports, and follows %s. Each database there gets a publication, a slot and the schema %s",
 		p.Cluster, p.plan.Source, importer.Forward)
 	return nil
 }
 
-// checkReplica refuses what a replica's survey has found. In the same play, that would cut the leader's list short.
+// checkReplica refuses what a replica's check has found. In the same play, that would cut the leader's list short.
 func (i Import) checkReplica(ctx context.Context, t *runner.Target) error {
-	if i.Run.surveyed == nil {
+	if i.Run.newPlan == nil {
 		return i.Run.lacks
 	}
 	if i.Run.given.isRehearsal && !t.Check {
@@ -181,15 +181,15 @@ func (i Import) checkReplica(ctx context.Context, t *runner.Target) error {
 	return procedure.WouldChange(ctx, t, "the import")
 }
 
-func (p *part) addDeletion(reply *importer.Reply) {
+func (p *participant) addDeletion(reply *importer.Reply) {
 	const what = "the copy of the earlier import is deleted, with any rows that were not replicated to the source"
 	reply.Notes = append(reply.Notes, what)
 	if !p.Check && !p.run.given.isRehearsal && !p.run.given.hasConsent {
-		reply.Obstacles = append(reply.Obstacles, importer.Obstacle{What: what, Cure: "add -e consent=" + p.Cluster})
+		reply.Obstacles = append(reply.Obstacles, importer.Obstacle{What: what, Fix: "add -e consent=" + p.Cluster})
 	}
 }
 
-func (p *part) addPatroniRisk(ctx context.Context, reply *importer.Reply) error {
+func (p *participant) addPatroniRisk(ctx context.Context, reply *importer.Reply) error {
 	if !reply.HasPatroni {
 		return nil
 	}
@@ -208,7 +208,7 @@ func (p *part) addPatroniRisk(ctx context.Context, reply *importer.Reply) error 
 	}
 	reply.Obstacles = append(reply.Obstacles, importer.Obstacle{Ignore: ignorePatroni,
 		What: "the source runs under a Patroni outside this inventory, which drops slots that it does not know",
-		Cure: "with patronictl edit-config, add ignore_slots: [{type: logical, plugin: pgoutput}], and confirm that with " +
+		Fix: "with patronictl edit-config, add ignore_slots: [{type: logical, plugin: pgoutput}], and confirm that with " +
 			"-e ignore=patroni. To survive a failover of the source, add this once the copy has begun, and remove it " +
 			"before the switchover: " +
 			"slots: {" + strings.Join(slots, ", ") + "}"})
@@ -216,7 +216,8 @@ func (p *part) addPatroniRisk(ctx context.Context, reply *importer.Reply) error 
 }
 
 // findMissingFiles returns the extensions, libraries, dictionaries and locales that this host lacks.
-func (p *part) findMissingFiles(ctx context.Context, all []importer.Database) (list []importer.Obstacle, err error) {
+func (p *participant) findMissingFiles(ctx context.Context, all []importer.Database,
+) (list []importer.Obstacle, err error) {
 	var needs census.Census
 	for _, d := range all {
 		one := census.Database{Name: d.Name}
@@ -236,25 +237,25 @@ func (p *part) findMissingFiles(ctx context.Context, all []importer.Database) (l
 			}
 			if !has && d.Name != "postgres" {
 				list = append(list, importer.Obstacle{What: "the database " + d.Name + " needs the locale " + locale,
-					Cure: "to generate the locale, set it for a database in postgres.databases, and run `pgrun site.yml`"})
+					Fix: "to generate the locale, set it for a database in postgres.databases, and run `pgrun site.yml`"})
 			}
 		}
 	}
 	missing, err := needs.MissingFiles(ctx, p, member.Major(p.View))
 	for _, what := range missing {
-		list = append(list, importer.Obstacle{What: what, Cure: "after a change of the inventory, run `pgrun site.yml`; " +
+		list = append(list, importer.Obstacle{What: what, Fix: "after a change of the inventory, run `pgrun site.yml`; " +
 			"or leave out what you do not need with -e exclude_extensions and -e exclude_schemas"})
 	}
 	return list, err
 }
 
 // beginImport opens the procedure, and has the ports closed.
-func (p *part) beginImport(ctx context.Context) error {
+func (p *participant) beginImport(ctx context.Context) error {
 	switch keyless := p.run.given.keyless; {
-	case !p.run.isReviewed:
+	case !p.run.isChecked:
 		return errLeaderChanged
-	case p.run.surveyed != nil:
-		p.plan = p.run.surveyed
+	case p.run.newPlan != nil:
+		p.plan = p.run.newPlan
 	case keyless != "" && keyless != p.plan.Keyless:
 		p.plan.Keyless = keyless
 	case p.plan.IsCopied:
@@ -269,11 +270,11 @@ func (p *part) beginImport(ctx context.Context) error {
 }
 
 // copySource copies and verifies the databases.
-func (p *part) copySource(ctx context.Context) error {
-	if !p.run.isReviewed || !p.isIn(importstate.Following) {
+func (p *participant) copySource(ctx context.Context) error {
+	if !p.run.isChecked || !p.isIn(importstate.Following) {
 		return errLeaderChanged
 	}
-	if err := p.removeRollback(ctx); err != nil {
+	if err := p.removeReverse(ctx); err != nil {
 		return err
 	}
 	if p.plan.IsCopied {

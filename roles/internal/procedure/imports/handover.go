@@ -14,7 +14,7 @@ import (
 )
 
 // handover moves the clients from one side to the other. A side is opened only after a compare-and-swap of the phase
-// has given it the right to, and the other side is barred before that. So both never accept writes, whatever fails.
+// has given it the right to, and the other side is blocked before that. So both never accept writes, whatever fails.
 type handover struct {
 	record    func(importstate.Phase) error
 	operate   func(importer.Operation, direction) error
@@ -29,8 +29,8 @@ func (h handover) switchOver() error {
 	if err := h.drainAndRecord(forward, importstate.Opening); err != nil {
 		return explainAbort(err, h.abortSwitch(), "the source")
 	}
-	if err := h.operate(importer.Open, forward); err != nil {
-		return explainAbort(err, h.retractSwitch(), "the source")
+	if err := h.operate(importer.ActivateReceiver, forward); err != nil {
+		return explainAbort(err, h.abortOpening(), "the source")
 	}
 	return h.completeSwitch()
 }
@@ -47,14 +47,14 @@ func (h handover) abortSwitch() error {
 	if err := h.record(importstate.Switching); err != nil {
 		return err
 	}
-	if err := h.operate(importer.Reopen, forward); err != nil {
+	if err := h.operate(importer.UnblockSender, forward); err != nil {
 		return err
 	}
 	return h.record(importstate.Following)
 }
 
-func (h handover) retractSwitch() error {
-	if err := h.operate(importer.Retract, forward); err != nil {
+func (h handover) abortOpening() error {
+	if err := h.operate(importer.ResumeReplication, forward); err != nil {
 		return err
 	}
 	return h.abortSwitch()
@@ -65,14 +65,14 @@ func (h handover) settleOpening() error {
 	if err := h.record(importstate.Opening); err != nil {
 		return err
 	}
-	err := h.operate(importer.Retract, forward)
+	err := h.operate(importer.ResumeReplication, forward)
 	if err == nil {
 		return h.abortSwitch()
 	}
 	if !runner.IsRefused(err) {
 		return err
 	}
-	if err := h.operate(importer.Open, forward); err != nil {
+	if err := h.operate(importer.ActivateReceiver, forward); err != nil {
 		return err
 	}
 	return h.completeSwitch()
@@ -85,37 +85,37 @@ func (h handover) completeSwitch() error {
 	return h.record(importstate.Switched)
 }
 
-// takeOver goes from any phase to Switched, without the source. If it is interrupted, this cluster is still barred, as
+// takeOver goes from any phase to Switched, without the source. If it is interrupted, this cluster is still blocked, as
 // after a lost switchover.
 func (h handover) takeOver() error {
 	if err := h.record(importstate.Switched); err != nil {
 		return err
 	}
-	if err := h.operate(importer.Salvage, forward); err != nil {
+	if err := h.operate(importer.PrepareTakeover, forward); err != nil {
 		return err
 	}
 	if err := h.setClosed(false); err != nil {
 		return err
 	}
-	return h.operate(importer.Open, forward)
+	return h.operate(importer.ActivateReceiver, forward)
 }
 
 // switchBack goes from Switched to Undoing, or back to Switched.
 func (h handover) switchBack() error {
-	if err := h.record(importstate.Returning); err != nil {
+	if err := h.record(importstate.SwitchingBack); err != nil {
 		return err
 	}
-	if err := h.drainAndRecord(backward, importstate.Undoing); err != nil {
-		return explainAbort(err, h.abortReturn(), "the new cluster")
+	if err := h.drainAndRecord(reverse, importstate.Undoing); err != nil {
+		return explainAbort(err, h.abortSwitchBack(), "the new cluster")
 	}
-	return h.completeReturn()
+	return h.completeSwitchBack()
 }
 
-func (h handover) abortReturn() error {
-	if err := h.record(importstate.Returning); err != nil {
+func (h handover) abortSwitchBack() error {
+	if err := h.record(importstate.SwitchingBack); err != nil {
 		return err
 	}
-	if err := h.operate(importer.Reopen, backward); err != nil {
+	if err := h.operate(importer.UnblockSender, reverse); err != nil {
 		return err
 	}
 	return h.record(importstate.Switched)
@@ -123,20 +123,20 @@ func (h handover) abortReturn() error {
 
 // abandon goes to Undoing without any rows. Its first step fails if the source could not be opened.
 func (h handover) abandon() error {
-	if err := h.operate(importer.Unsubscribe, backward); err != nil {
+	if err := h.operate(importer.Unsubscribe, reverse); err != nil {
 		return err
 	}
 	if err := h.record(importstate.Undoing); err != nil {
 		return err
 	}
-	return h.completeReturn()
+	return h.completeSwitchBack()
 }
 
-func (h handover) completeReturn() error {
+func (h handover) completeSwitchBack() error {
 	if err := h.setClosed(true); err != nil {
 		return err
 	}
-	return h.operate(importer.Open, backward)
+	return h.operate(importer.ActivateReceiver, reverse)
 }
 
 // settle lets clients write again after an interrupted handover, by the shortest way.
@@ -146,8 +146,8 @@ func (h handover) settle(phase importstate.Phase) error {
 		return h.abortSwitch()
 	case importstate.Opening:
 		return h.settleOpening()
-	case importstate.Returning:
-		return h.abortReturn()
+	case importstate.SwitchingBack:
+		return h.abortSwitchBack()
 	}
 	return nil
 }
@@ -160,7 +160,8 @@ func explainAbort(cause, abort error, side string) error {
 }
 
 // handOver runs a sequence as one step, which the host finishes without the controller.
-func (p *part) handOver(ctx context.Context, name string, label modules.Label, sequence func(handover) error) error {
+func (p *participant) handOver(ctx context.Context, name string, label modules.Label, sequence func(handover) error,
+) error {
 	return p.Ensure(ctx, procedure.Step(name, label, func(ctx context.Context, h modules.Host) error {
 		return sequence(handover{
 			record:    func(phase importstate.Phase) error { return p.plan.Enter(ctx, h, p.Observer, phase) },
@@ -171,8 +172,8 @@ func (p *part) handOver(ctx context.Context, name string, label modules.Label, s
 }
 
 // settleInterrupted comes before any check that could refuse or take long, since clients are waiting.
-func (p *part) settleInterrupted(ctx context.Context) error {
-	if !p.isIn(importstate.Switching, importstate.Opening, importstate.Returning) || p.ignores(ignoreSource) {
+func (p *participant) settleInterrupted(ctx context.Context) error {
+	if !p.isIn(importstate.Switching, importstate.Opening, importstate.SwitchingBack) || p.ignores(ignoreSource) {
 		return nil
 	}
 	p.Plan(0, "an interrupted run may have blocked connections on both sides, so one side is opened before the checks")
@@ -181,28 +182,28 @@ func (p *part) settleInterrupted(ctx context.Context) error {
 		func(h handover) error { return h.settle(p.plan.Phase) })
 }
 
-// A handover takes baseOutage, plus the time for what replication does not carry.
+// A handover takes baseOutage, plus the time for what replication does not copy.
 const (
-	baseOutage            = 3 * time.Second
-	carriedBytesPerSecond = 20 << 20
+	baseOutage           = 3 * time.Second
+	reloadBytesPerSecond = 20 << 20
 )
 
-// reviewHandover checks a switchover or its rollback, and shows its plan.
-func (p *part) reviewHandover(ctx context.Context, way direction, from, to string) (importer.Reply, error) {
-	request := p.newRequest(importer.Review, way)
+// planHandover checks a switchover or its rollback, and shows its plan.
+func (p *participant) planHandover(ctx context.Context, way direction, from, to string) (importer.Reply, error) {
+	request := p.newRequest(importer.CheckStep, way)
 	request.IsHandover = true
-	reply, err := p.review(ctx, request)
+	reply, err := p.runCheck(ctx, request)
 	if err != nil {
 		return reply, err
 	}
-	outage := baseOutage + time.Duration(reply.CarriedBytes/carriedBytesPerSecond)*time.Second
+	outage := baseOutage + time.Duration(reply.UnreplicatedBytes/reloadBytesPerSecond)*time.Second
 	return reply, p.planOutage(outage, "%s is closed to clients, its sessions end, and %s takes over with all rows",
 		from, to)
 }
 
 // planOutage announces an outage. A real run checks --max-outage again, since the dry run does not get this far after
 // an interrupted handover.
-func (p *part) planOutage(outage time.Duration, format string, args ...any) error {
+func (p *participant) planOutage(outage time.Duration, format string, args ...any) error {
 	p.Plan(outage, format, args...)
 	if refusal := p.MaxOutage.RefuseExcess("the switchover", outage); refusal != nil && !p.Check {
 		return refusal
@@ -211,7 +212,7 @@ func (p *part) planOutage(outage time.Duration, format string, args ...any) erro
 }
 
 // prepareHandover brings the receiving side up to date while clients still write.
-func (p *part) prepareHandover(ctx context.Context, way direction) error {
+func (p *participant) prepareHandover(ctx context.Context, way direction) error {
 	p.plan.Keyless = cmp.Or(p.run.given.keyless, p.plan.Keyless)
 	request := p.newRequest(importer.Copy, way)
 	request.IsHandover = true

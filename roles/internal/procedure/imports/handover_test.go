@@ -29,7 +29,7 @@ func (w *world) call(effect func()) error {
 	if w.calls != w.failAt || w.takesEffect {
 		effect()
 	}
-	if w.isOpen[forward] && w.isOpen[backward] {
+	if w.isOpen[forward] && w.isOpen[reverse] {
 		w.t.Fatalf("both sides accept writes: %+v", w)
 	}
 	if w.calls == w.failAt {
@@ -56,16 +56,16 @@ func (w *world) newHandover() handover {
 		},
 		setClosed: func(isClosed bool) error { return w.call(func() { w.arePortsClosed = isClosed }) },
 		operate: func(operation importer.Operation, way direction) error {
-			if operation == importer.Retract && w.isOpen[backward] {
+			if operation == importer.ResumeReplication && w.isOpen[reverse] {
 				return runner.Refuse("it is open")
 			}
 			return w.call(func() {
 				switch operation {
 				case importer.Drain:
 					w.isOpen[way], w.hasAllRows[!way] = false, w.calls != w.failAt
-				case importer.Reopen:
+				case importer.UnblockSender:
 					w.open(way)
-				case importer.Open:
+				case importer.ActivateReceiver:
 					w.open(!way)
 				}
 			})
@@ -73,7 +73,7 @@ func (w *world) newHandover() handover {
 	}
 }
 
-// resume is the next run, which meets no fault. Afterwards clients must find exactly one side.
+// resume is the next run, which gets no error. Afterwards clients must find exactly one side.
 func (w *world) resume() {
 	w.failAt, w.isKilled = 0, false
 	h := w.newHandover()
@@ -85,7 +85,7 @@ func (w *world) resume() {
 		w.t.Fatal(err)
 	}
 	isHere := w.phase == importstate.Switched
-	if w.isOpen[backward] != isHere || w.isOpen[forward] == isHere || w.arePortsClosed == isHere {
+	if w.isOpen[reverse] != isHere || w.isOpen[forward] == isHere || w.arePortsClosed == isHere {
 		w.t.Errorf("clients find no server: %+v", w)
 	}
 }
@@ -97,7 +97,7 @@ func TestOneSideAcceptsWritesWhateverFails(t *testing.T) {
 		sequence func(handover) error
 	}{
 		{forward, importstate.Following, importstate.Switched, handover.switchOver},
-		{backward, importstate.Switched, importstate.Undoing, handover.switchBack},
+		{reverse, importstate.Switched, importstate.Undoing, handover.switchBack},
 		{forward, importstate.Following, importstate.Undoing, handover.abandon},
 	} {
 		for fault := range 4 * 8 {
@@ -113,7 +113,7 @@ func TestOneSideAcceptsWritesWhateverFails(t *testing.T) {
 	}
 }
 
-func TestAFailedDrainReopensTheSource(t *testing.T) {
+func TestAFailedDrainUnblocksTheSource(t *testing.T) {
 	w := &world{t: t, isOpen: map[direction]bool{forward: true}, hasAllRows: map[direction]bool{forward: true},
 		failAt: 2, takesEffect: true}
 	if err := w.newHandover().switchOver(); err == nil {
@@ -127,9 +127,9 @@ func TestAFailedDrainReopensTheSource(t *testing.T) {
 func TestATakeOverLetsClientsInLast(t *testing.T) {
 	for failAt := range 5 {
 		w := &world{t: t, phase: importstate.Following, arePortsClosed: true, failAt: failAt,
-			isOpen: map[direction]bool{}, hasAllRows: map[direction]bool{backward: true}}
+			isOpen: map[direction]bool{}, hasAllRows: map[direction]bool{reverse: true}}
 		hasFailed := w.newHandover().takeOver() != nil
-		if w.isOpen[backward] == hasFailed || !hasFailed && (w.arePortsClosed || w.phase != importstate.Switched) {
+		if w.isOpen[reverse] == hasFailed || !hasFailed && (w.arePortsClosed || w.phase != importstate.Switched) {
 			t.Errorf("failed: %t, with %+v", hasFailed, w)
 		}
 	}

@@ -36,14 +36,14 @@ const (
 type direction bool
 
 const (
-	forward  direction = false
-	backward direction = true
+	forward direction = false
+	reverse direction = true
 )
 
-func (p *part) newRequest(operation importer.Operation, way direction) importer.Request {
+func (p *participant) newRequest(operation importer.Operation, way direction) importer.Request {
 	section := runner.Section[*postgres.Role](p.View)
 	r := importer.Request{
-		Operation: operation, IsBack: way == backward, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut,
+		Operation: operation, IsReverse: way == reverse, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut,
 		Excluded: p.plan.Excluded,
 		ID:       p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
 		HasRollback: p.plan.HasRollback && !p.plan.IsForced, Keyless: cmp.Or(p.run.given.keyless, p.plan.Keyless),
@@ -76,10 +76,10 @@ func (p *part) newRequest(operation importer.Operation, way direction) importer.
 	return r
 }
 
-// inspect runs an operation that changes nothing.
+// runReadOnly runs an operation that changes nothing.
 //
 // Bounded: it reads catalogs only, and waits for no lock for more than a minute.
-func (p *part) inspect(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
+func (p *participant) runReadOnly(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
 	input, err := json.Marshal(request)
 	if err != nil {
 		return reply, err
@@ -93,8 +93,8 @@ func (p *part) inspect(ctx context.Context, request importer.Request) (reply imp
 	return reply, err
 }
 
-// judge shows a reply's warnings, and returns all its obstacles as one refusal.
-func (p *part) judge(reply importer.Reply) error {
+// refuseObstacles shows a reply's warnings, and returns all its obstacles as one refusal.
+func (p *participant) refuseObstacles(reply importer.Reply) error {
 	for _, warning := range reply.Warnings {
 		if !slices.Contains(p.run.warned, warning) {
 			p.Warn("%s", warning)
@@ -105,7 +105,7 @@ func (p *part) judge(reply importer.Reply) error {
 	var open []importer.Obstacle
 	for _, o := range reply.Obstacles {
 		if o.Ignore != "" {
-			risks.Add(p.Observer, ignoring(o.Ignore), runner.Refusing("%s", o.What).Next("%s", o.Cure))
+			risks.Add(p.Observer, ignoring(o.Ignore), runner.Refusing("%s", o.What).Next("%s", o.Fix))
 		}
 		if o.Ignore == "" || !p.ignores(o.Ignore) {
 			open = append(open, o)
@@ -121,24 +121,24 @@ func (p *part) judge(reply importer.Reply) error {
 	return err
 }
 
-// listObstacles gives each obstacle the number of its cure.
+// listObstacles gives each obstacle the number of its fix.
 func listObstacles(all []importer.Obstacle) error {
-	var lines, cures []string
+	var lines, fixes []string
 	for _, o := range all {
-		if !slices.Contains(cures, o.Cure) {
-			cures = append(cures, o.Cure)
+		if !slices.Contains(fixes, o.Fix) {
+			fixes = append(fixes, o.Fix)
 		}
-		if slices.ContainsFunc(all, func(other importer.Obstacle) bool { return other.Cure != o.Cure }) {
-			o.What = fmt.Sprintf("(%d) %s", slices.Index(cures, o.Cure)+1, o.What)
+		if slices.ContainsFunc(all, func(other importer.Obstacle) bool { return other.Fix != o.Fix }) {
+			o.What = fmt.Sprintf("(%d) %s", slices.Index(fixes, o.Fix)+1, o.What)
 		}
 		lines = append(lines, o.What)
 	}
-	return &runner.Refusal{What: errors.New(strings.Join(lines, "\n")), Steps: cures}
+	return &runner.Refusal{What: errors.New(strings.Join(lines, "\n")), Steps: fixes}
 }
 
-// announce is judge for a check, whose notes are the plan.
-func (p *part) announce(reply importer.Reply) error {
-	if err := p.judge(reply); err != nil {
+// announce is like refuseObstacles, and shows a check's notes as the plan.
+func (p *participant) announce(reply importer.Reply) error {
+	if err := p.refuseObstacles(reply); err != nil {
 		return err
 	}
 	for _, note := range reply.Notes {
@@ -182,8 +182,8 @@ func readResult[T importer.Reply | importer.Stall | gauge.Reading](ctx context.C
 // execute runs an operation within a step.
 //
 // Gauge: the operation's own.
-func (p *part) execute(ctx context.Context, h modules.Host, request importer.Request) (importer.Reply, error) {
-	request.MaxOutage, request.Barred = p.MaxOutage.Max, p.run.barred
+func (p *participant) execute(ctx context.Context, h modules.Host, request importer.Request) (importer.Reply, error) {
+	request.MaxOutage, request.BlockedAt = p.MaxOutage.Max, p.run.blockedAt
 	if err := writeRequest(ctx, h, stepDir, request); err != nil {
 		return importer.Reply{}, err
 	}
@@ -204,40 +204,41 @@ func (p *part) execute(ctx context.Context, h modules.Host, request importer.Req
 }
 
 // operate is like execute, and reports the outcome.
-func (p *part) operate(ctx context.Context, h modules.Host, operation importer.Operation, way direction) error {
+func (p *participant) operate(ctx context.Context, h modules.Host, operation importer.Operation, way direction) error {
 	reply, err := p.execute(ctx, h, p.newRequest(operation, way))
 	if err != nil {
 		return err
 	}
 	if operation == importer.Drain {
-		p.run.barred = reply.Barred
+		p.run.blockedAt = reply.BlockedAt
 	}
-	if operation == importer.Unsubscribe && way == backward && reply.Failure != "" {
-		return modules.Hint(p.conclude(ctx, reply), "if the source is gone for good, add -e ignore=source")
+	if operation == importer.Unsubscribe && way == reverse && reply.Failure != "" {
+		return modules.Hint(p.reportOutcome(ctx, reply), "if the source is gone for good, add -e ignore=source")
 	}
-	return p.conclude(ctx, reply)
+	return p.reportOutcome(ctx, reply)
 }
 
-// conclude is judge for work, whose notes are the report.
-func (p *part) conclude(ctx context.Context, reply importer.Reply) error {
+// reportOutcome is like refuseObstacles, and reports an operation's notes.
+func (p *participant) reportOutcome(ctx context.Context, reply importer.Reply) error {
 	if reply.FailingDatabase != "" {
 		reply.Failure += explainFailing(ctx, p.Observer, reply.FailingDatabase)
 	}
 	for _, note := range reply.Notes {
 		p.Report(note, 0)
 	}
-	return p.judge(reply)
+	return p.refuseObstacles(reply)
 }
 
 // perform runs an operation as a step whose name is its label.
-func (p *part) perform(ctx context.Context, imperative string, operation importer.Operation, way direction) error {
+func (p *participant) perform(ctx context.Context, imperative string, operation importer.Operation, way direction,
+) error {
 	return p.performAs(ctx, imperative, procedure.ParseLabel(imperative), operation, way)
 }
 
-func (p *part) performAs(
+func (p *participant) performAs(
 	ctx context.Context, name string, label modules.Label, operation importer.Operation, way direction,
 ) error {
-	isOnSource := operation == importer.Unsubscribe && way == backward || operation == importer.Unpublish && way == forward
+	isOnSource := operation == importer.Unsubscribe && way == reverse || operation == importer.Unpublish && way == forward
 	if isOnSource && p.ignores(ignoreSource) {
 		p.Skip(ctx, name, "the source is ignored")
 		return nil
@@ -250,7 +251,7 @@ func (p *part) performAs(
 // runCopy runs the operation Copy as a job. It first lets one end that an earlier run has started.
 //
 // Gauge: the job's.
-func (p *part) runCopy(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
+func (p *participant) runCopy(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
 	copying := job.Job{
 		Unit: copyUnit, Name: "the copy is complete and verified", What: "the copy",
 		Advice: "the same command joins it; to stop it before a switchover, run `pgrun import-undo.yml`",
@@ -298,5 +299,5 @@ func (p *part) runCopy(ctx context.Context, request importer.Request) (reply imp
 	if !request.IsCopied && earlier.ID == request.ID {
 		reply.Warnings = append(earlier.Warnings, reply.Warnings...)
 	}
-	return reply, p.conclude(ctx, reply)
+	return reply, p.reportOutcome(ctx, reply)
 }

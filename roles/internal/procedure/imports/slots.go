@@ -25,14 +25,14 @@ import (
 // permanentSlotsStep is a step that only a leader runs.
 const permanentSlotsStep = "the import's permanent slots"
 
-// keepOwnSlots creates the slots of the replication back, such that they survive a failover.
+// keepOwnSlots creates the slots of reverse replication, such that they survive a failover.
 func keepOwnSlots(ctx context.Context, t *runner.Target, work maintenance.Work, p *importstate.Plan) error {
-	return newSlotKeeper(t, work, importer.Backward, p.Databases).keep(ctx)
+	return newSlotKeeper(t, work, importer.Reverse, p.Databases).keep(ctx)
 }
 
 // releaseOwnSlots undoes keepOwnSlots. Patroni drops each slot once it is not in use.
 func releaseOwnSlots(ctx context.Context, t *runner.Target, work maintenance.Work, p *importstate.Plan) error {
-	return newSlotKeeper(t, work, importer.Backward, p.Databases).release(ctx)
+	return newSlotKeeper(t, work, importer.Reverse, p.Databases).release(ctx)
 }
 
 // keepSourceSlots is keepOwnSlots for a source in the inventory, which must have the publications.

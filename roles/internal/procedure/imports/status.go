@@ -26,12 +26,12 @@ type statusReport struct {
 	*runner.Observer
 	status *runner.Status
 	plan   *importstate.Plan
-	seen   importer.Observation
+	seen   importer.Status
 }
 
-// AddStatus reports the import of a procedure state, which may be nil, and the databases that any import has barred.
+// AddStatus reports the import of a procedure state, which may be nil, and the databases that any import has blocked.
 // Without an import it reads nothing.
-func AddStatus(ctx context.Context, o *runner.Observer, j *runner.Journal, isPrimary bool, barred []string,
+func AddStatus(ctx context.Context, o *runner.Observer, j *runner.Journal, isPrimary bool, blocked []string,
 	status *runner.Status,
 ) error {
 	p, err := importstate.Decode(j)
@@ -42,18 +42,18 @@ func AddStatus(ctx context.Context, o *runner.Observer, j *runner.Journal, isPri
 	if p != nil && p.Phase != importstate.Switched && p.Phase != importstate.Finishing {
 		record.Add(status,
 			observed.Closed{Why: "the import from " + p.Source.String() + " keeps clients out of this cluster"})
-	} else if isPrimary && len(barred) > 0 {
-		r.addBarred(barred)
+	} else if isPrimary && len(blocked) > 0 {
+		r.addBlocked(blocked)
 	}
 	if p == nil {
 		return nil
 	}
-	return r.addImport(ctx, isPrimary, barred)
+	return r.addImport(ctx, isPrimary, blocked)
 }
 
-func (r *statusReport) addImport(ctx context.Context, isPrimary bool, barred []string) error {
+func (r *statusReport) addImport(ctx context.Context, isPrimary bool, blocked []string) error {
 	p := r.plan
-	if what, detail := describeLostSwitch(p, barred); what != "" && isPrimary {
+	if what, detail := describeLostSwitch(p, blocked); what != "" && isPrimary {
 		r.status.AddFindings(newUnfinishedFinding().Cure(what, adviseOnLostSwitch()).Explain("%s", detail))
 		return nil
 	}
@@ -73,21 +73,21 @@ func (r *statusReport) addNote(text string, figures gauge.Figures) {
 	r.status.Notes = append(r.status.Notes, runner.Note{Subject: importstate.Name, Text: text, Figures: figures})
 }
 
-func (r *statusReport) addFault(code fault.Code, database, what, detail string, cure advice.Advice) {
+func (r *statusReport) addFault(code fault.Code, database, what, detail string, fix advice.Advice) {
 	f := runner.Finding{Code: code, Object: journald.Clean(database), Kind: runner.FaultCause}
 	if code == fault.ImportSubscriptionFailing || code == fault.ImportRollbackFailing {
 		f.Settles = 15 * time.Second // a subscription starts its worker every 5 s
 	}
-	r.status.AddFindings(f.Cure(what, cure).Explain("%s", detail))
+	r.status.AddFindings(f.Cure(what, fix).Explain("%s", detail))
 }
 
-func (r *statusReport) addBarred(barred []string) {
-	why := "an import has blocked connections to these databases: " + journald.Clean(strings.Join(barred, ", "))
-	isOpen := func(name string) bool { return !slices.Contains(barred, name) }
+func (r *statusReport) addBlocked(blocked []string) {
+	why := "an import has blocked connections to these databases: " + journald.Clean(strings.Join(blocked, ", "))
+	isOpen := func(name string) bool { return !slices.Contains(blocked, name) }
 	record.Add(r.status, observed.Closed{
 		Why: why, IsPartial: slices.ContainsFunc(runner.Section[*postgres.Role](r.View).DatabaseNames(), isOpen),
 	})
-	if lost, _ := describeLostSwitch(r.plan, barred); lost == "" {
+	if lost, _ := describeLostSwitch(r.plan, blocked); lost == "" {
 		r.addNote(why+"; their clients belong on the import's other side", nil)
 	}
 }
@@ -105,7 +105,7 @@ func (r *statusReport) addPhase() {
 	case p.Phase == importstate.Switching, p.Phase == importstate.Opening:
 		r.status.AddFindings(f.Cure("the switchover from "+source+" has not finished",
 			unless.Run("import-switchover.yml").Add(orElse)).Explain(outage))
-	case p.Phase == importstate.Returning, p.Phase == importstate.Undoing:
+	case p.Phase == importstate.SwitchingBack, p.Phase == importstate.Undoing:
 		r.status.AddFindings(f.Cure("the rollback to "+source+" has not finished",
 			unless.Run("import-undo.yml").Add(orElse)).Explain(outage))
 	case p.Phase == importstate.Switched && !p.IsClean:
@@ -118,7 +118,7 @@ func (r *statusReport) addPhase() {
 
 func (r *statusReport) addReplication(ctx context.Context) error {
 	var err error
-	if r.seen, err = observeImport(ctx, r.Observer); err != nil {
+	if r.seen, err = readStatus(ctx, r.Observer); err != nil {
 		return err
 	}
 	r.addMismatches()
@@ -148,9 +148,9 @@ func (r *statusReport) addForward(ctx context.Context, isCopying bool) {
 			"The import's slots keep WAL there. The error is: "+journald.Clean(r.seen.SourceError),
 			advice.Say("check that the source runs, and lets the role "+r.plan.Source.User+" in from all members; ").
 				Add(adviseWithoutSource(r.plan, r.isComplete())))
-		return // the cure of any other fault needs the source
+		return // the fix for any other fault needs the source
 	}
-	var slots []importer.ObservedSlot
+	var slots []importer.SlotStatus
 	for _, database := range r.plan.Databases {
 		sub := r.seen.Subscriptions[database]
 		name := fmt.Sprintf("the subscription of database %q", journald.Clean(database))
@@ -180,8 +180,8 @@ func (r *statusReport) addForward(ctx context.Context, isCopying bool) {
 }
 
 // addTableSlots counts the slots of the tables that are being copied. They keep WAL, but are no lag.
-func addTableSlots(slot importer.ObservedSlot, all importer.ObservedSlots, sub importer.ObservedSubscription,
-) importer.ObservedSlot {
+func addTableSlots(slot importer.SlotStatus, all importer.SlotsByName, sub importer.SubscriptionStatus,
+) importer.SlotStatus {
 	for name, other := range all {
 		if strings.HasPrefix(name, "pg_"+sub.OID+"_sync_") && other.Retained > slot.Retained {
 			slot.Retained, slot.Left = other.Retained, other.Left
@@ -203,10 +203,10 @@ func (r *statusReport) addBackward() {
 	source := r.plan.Source.String()
 	finish := advice.Say("to do without a rollback, ").Run("import-switchover.yml", "-e", "finish=true").
 		Say("; if the source is gone, add -e ignore=source")
-	var slots []importer.ObservedSlot
+	var slots []importer.SlotStatus
 	for _, database := range r.plan.Databases {
 		name := fmt.Sprintf("reverse replication of database %q to %s", journald.Clean(database), source)
-		slot, exists := r.seen.Slots[importer.SlotName(importer.Backward, database)]
+		slot, exists := r.seen.Slots[importer.SlotName(importer.Reverse, database)]
 		if !exists || slot.IsLost {
 			r.addFault(fault.ImportSlotLost, database, name+" has lost its slot", "A rollback would lose rows.", finish)
 			continue
@@ -221,7 +221,7 @@ func (r *statusReport) addBackward() {
 }
 
 // addLag reports the slowest slot, since all keep the same WAL.
-func (r *statusReport) addLag(subscriber, publisher string, slots []importer.ObservedSlot) {
+func (r *statusReport) addLag(subscriber, publisher string, slots []importer.SlotStatus) {
 	if len(slots) == 0 {
 		return
 	}

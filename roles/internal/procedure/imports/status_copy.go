@@ -24,7 +24,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func observeImport(ctx context.Context, o *runner.Observer) (seen importer.Observation, err error) {
+func readStatus(ctx context.Context, o *runner.Observer) (seen importer.Status, err error) {
 	server := member.Server(o.View)
 	argv := program.ArgvNow(ctx, o, importer.Observe(), server.Socket, strconv.Itoa(server.Port))
 	result, err := o.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
@@ -69,17 +69,17 @@ func (r *statusReport) addMismatches() {
 }
 
 func (r *statusReport) adviseOnMismatch(m importer.Mismatch) advice.Advice {
-	playbook, cure := "import.yml", advice.Say("")
+	playbook, fix := "import.yml", advice.Say("")
 	if r.plan.Phase == importstate.Switched {
-		playbook, cure = "import-undo.yml", advice.Say("to stay with this cluster, ").
+		playbook, fix = "import-undo.yml", advice.Say("to stay with this cluster, ").
 			Run("import-switchover.yml", "-e", "finish=true").Say("; to roll back, ")
 	} else if r.seen.SourceError != "" {
-		cure = advice.Say("once the source responds, ")
+		fix = advice.Say("once the source responds, ")
 	}
-	if m.Cure != "" {
-		return cure.Say(journald.Clean(m.Cure) + "; then ").Run(playbook)
+	if m.Fix != "" {
+		return fix.Say(journald.Clean(m.Fix) + "; then ").Run(playbook)
 	}
-	return cure.Run(playbook, "-e", "recopy=true").Say(", which copies the table again")
+	return fix.Run(playbook, "-e", "recopy=true").Say(", which copies the table again")
 }
 
 // addStall reports whether a transaction on the source holds up the copy. Before there is a subscription, only the
@@ -96,7 +96,7 @@ func (r *statusReport) addStall(ctx context.Context) bool {
 	}
 	if blocker != nil {
 		r.addFault(fault.ImportCopyStalled, "", "a transaction on "+r.plan.Source.String()+" blocks the copy",
-			"The copy waits for "+journald.Clean(blocker.String())+".", advice.Say(journald.Clean(blocker.Cure())))
+			"The copy waits for "+journald.Clean(blocker.String())+".", advice.Say(journald.Clean(blocker.Fix())))
 	}
 	return blocker != nil
 }
@@ -106,7 +106,7 @@ var applyContext = regexp.MustCompile(`\bpg_(\d+)\b.*\b([0-9A-F]+/[0-9A-F]+)`)
 
 // describeFailing returns how the subscription of a database fails, with the table and the logged error, or "".
 func describeFailing(
-	ctx context.Context, o *runner.Observer, seen importer.Observation, database string,
+	ctx context.Context, o *runner.Observer, seen importer.Status, database string,
 ) (what, logged string) {
 	const idle = "applies no changes"
 	sub := seen.Subscriptions[database]
@@ -159,7 +159,7 @@ func findCopiedTable(m hostlog.Message, copying []string) string {
 
 // explainFailing returns what a status would say about a subscription, as the end of a message.
 func explainFailing(ctx context.Context, o *runner.Observer, database string) string {
-	seen, err := observeImport(ctx, o)
+	seen, err := readStatus(ctx, o)
 	if err != nil {
 		return "; " + err.Error()
 	}

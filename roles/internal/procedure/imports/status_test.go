@@ -25,7 +25,7 @@ type statusCase struct {
 	modules.Reader
 	plan, seen, logged string // members of JSON objects
 	progress           string
-	barred             []string
+	blocked            []string
 	want               string // a regular expression for all lines
 }
 
@@ -57,7 +57,7 @@ func (c statusCase) check(t *testing.T) {
 		j, o.Reader = &runner.Journal{Procedure: "import", Data: []byte(data)}, c
 	}
 	var status runner.Status
-	if err := imports.AddStatus(t.Context(), o, j, true, c.barred, &status); err != nil {
+	if err := imports.AddStatus(t.Context(), o, j, true, c.blocked, &status); err != nil {
 		t.Fatal(err)
 	}
 	var got strings.Builder
@@ -120,13 +120,13 @@ func TestStatusOfOtherPhases(t *testing.T) {
 	const switched, slot = `"switched", "is_clean": true, "has_rollback": true`, `"slots": {"pgrun_import_back_shop": `
 	for name, c := range map[string]statusCase{
 		"no import": {want: `\[\]`},
-		"a source": {barred: []string{"crm", "shop"}, want: "closed partly=false .*blocked connections to these " +
+		"a source": {blocked: []string{"crm", "shop"}, want: "closed partly=false .*blocked connections to these " +
 			"databases: crm, shop"},
-		"a part of one": {barred: []string{"shop"}, want: "closed partly=true"},
+		"a part of one": {blocked: []string{"shop"}, want: "closed partly=true"},
 		"switching":     {plan: `"switching"`, want: "import-unfinished broken=true.*import-switchover.yml.*\nclosed"},
 		"returning":     {plan: `"returning"`, want: "import-unfinished broken=true.*import-undo.yml.*\nclosed"},
 		"not cleaned":   {plan: `"switched"`, want: `import-unfinished broken=false.*\n\[\]`},
-		"lost":          {plan: switched, barred: []string{"shop"}, want: "import-unfinished broken=true.*ignore=rows.*\n"},
+		"lost":          {plan: switched, blocked: []string{"shop"}, want: "import-unfinished broken=true.*ignore=rows.*\n"},
 		"undone":        {plan: `"undone"`, want: "closed partly=false .*rolled back"},
 		"flows back":    {plan: switched, seen: slot + `{"isactive": true, "lag": 2000}}`, want: `\[.*old is 2.0 kB behind`},
 		"does not flow": {plan: switched, seen: slot + "{}}", want: "import-rollback-failing broken=false.*\n"},

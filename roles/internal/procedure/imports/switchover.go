@@ -12,7 +12,7 @@ import (
 )
 
 // checkSwitchover is the first play of import-switchover.yml.
-func (p *part) checkSwitchover(ctx context.Context) error {
+func (p *participant) checkSwitchover(ctx context.Context) error {
 	isLost, err := p.checkLostSwitch(ctx, ignoreSource)
 	if err != nil {
 		return err
@@ -26,10 +26,11 @@ func (p *part) checkSwitchover(ctx context.Context) error {
 	return p.checkSettled(ctx)
 }
 
-func (p *part) checkSettled(ctx context.Context) error {
-	p.run.isReviewed = true
+func (p *participant) checkSettled(ctx context.Context) error {
+	p.run.isChecked = true
 	switch {
-	case p.plan == nil && p.run.given.finishes, p.isIn(importstate.Switching, importstate.Opening, importstate.Returning):
+	case p.plan == nil && p.run.given.finishes,
+		p.isIn(importstate.Switching, importstate.Opening, importstate.SwitchingBack):
 		return nil
 	case p.plan == nil:
 		return runner.Refusing("no import is open in %s", p.Cluster).Next("begin one with import.yml")
@@ -42,10 +43,10 @@ func (p *part) checkSettled(ctx context.Context) error {
 	case !p.isIn(importstate.Following) || !p.plan.IsCopied || p.run.given.finishes:
 		return p.plan.Refuse("the import is not ready for this step")
 	}
-	return p.reviewSwitchover(ctx)
+	return p.planSwitchover(ctx)
 }
 
-func (p *part) planFinish() {
+func (p *participant) planFinish() {
 	if p.plan.IsForced {
 		p.Plan(0, "the import ends; pgrun does not block connections to %s, so keep clients away from it", p.plan.Source)
 		return
@@ -54,8 +55,8 @@ func (p *part) planFinish() {
 		p.plan.Source)
 }
 
-func (p *part) reviewSwitchover(ctx context.Context) error {
-	reply, err := p.reviewHandover(ctx, forward, p.plan.Source.String(), p.Cluster)
+func (p *participant) planSwitchover(ctx context.Context) error {
+	reply, err := p.planHandover(ctx, forward, p.plan.Source.String(), p.Cluster)
 	if err != nil {
 		return err
 	}
@@ -70,9 +71,9 @@ func (p *part) reviewSwitchover(ctx context.Context) error {
 }
 
 // switchClients lets the new cluster take over, or ends the import.
-func (p *part) switchClients(ctx context.Context) error {
+func (p *participant) switchClients(ctx context.Context) error {
 	switch {
-	case !p.run.isReviewed:
+	case !p.run.isChecked:
 		return errLeaderChanged
 	case p.run.given.finishes && p.isIn(importstate.Switched, importstate.Finishing):
 		return p.finishImport(ctx)
@@ -82,7 +83,7 @@ func (p *part) switchClients(ctx context.Context) error {
 	if err := p.prepareHandover(ctx, forward); err != nil {
 		return err
 	}
-	if err := p.stageRollback(ctx); err != nil {
+	if err := p.prepareReverse(ctx); err != nil {
 		return err
 	}
 	err := p.handOver(ctx, "bar the source, and let clients in",
@@ -94,29 +95,29 @@ func (p *part) switchClients(ctx context.Context) error {
 	return err
 }
 
-// stageRollback prepares the replication back. The publications come before the slots.
-func (p *part) stageRollback(ctx context.Context) error {
+// prepareReverse prepares reverse replication. The publications come before the slots.
+func (p *participant) prepareReverse(ctx context.Context) error {
 	if !p.run.hasRollback {
-		return p.removeRollback(ctx)
+		return p.removeReverse(ctx)
 	}
 	p.plan.HasRollback = true
 	if err := p.savePlan(ctx); err != nil {
 		return err
 	}
 	label := modules.Verb("prepare").Of("reverse replication")
-	if err := p.performAs(ctx, "prepare the replication back", label, importer.Stage, backward); err != nil {
+	if err := p.performAs(ctx, "prepare the replication back", label, importer.PrepareReverse, reverse); err != nil {
 		return err
 	}
 	return keepOwnSlots(ctx, p.Target, p.imp.Work, p.plan)
 }
 
-func (p *part) finishImport(ctx context.Context) error {
+func (p *participant) finishImport(ctx context.Context) error {
 	if err := p.savePlan(ctx); err != nil { // no other run has begun a rollback
 		return err
 	}
 	// This fails while the source cannot be reached, and leaves the rollback possible.
 	label := modules.VerbStop.Of("reverse replication")
-	if err := p.performAs(ctx, "the source stops following", label, importer.Unsubscribe, backward); err != nil {
+	if err := p.performAs(ctx, "the source stops following", label, importer.Unsubscribe, reverse); err != nil {
 		return err
 	}
 	if err := p.enterPhase(ctx, importstate.Finishing); err != nil {

@@ -13,15 +13,15 @@ import (
 )
 
 // checkUndo is the first play of import-undo.yml.
-func (p *part) checkUndo(ctx context.Context) error {
-	if p.ignores(ignoreSource) && p.isIn(importstate.Opening, importstate.Switched, importstate.Returning) {
+func (p *participant) checkUndo(ctx context.Context) error {
+	if p.ignores(ignoreSource) && p.isIn(importstate.Opening, importstate.Switched, importstate.SwitchingBack) {
 		return runner.Refusing("clients cannot go back to a source that is ignored").Next("leave out -e ignore=source").
 			Next("or, to stay with %s, run `pgrun import-switchover.yml -e ignore=source`", p.Cluster)
 	}
 	if err := p.settleInterrupted(ctx); err != nil {
 		return err
 	}
-	p.run.isReviewed = true
+	p.run.isChecked = true
 	switch {
 	case p.plan == nil:
 		p.Warn("no import is open in %s, so nothing is rolled back", p.Cluster)
@@ -29,7 +29,7 @@ func (p *part) checkUndo(ctx context.Context) error {
 	case p.isIn(importstate.Finishing):
 		return p.plan.Refuse("reverse replication has ended, so there is no rollback")
 	case p.isIn(importstate.Switched):
-		if err := p.reviewReturn(ctx); err != nil {
+		if err := p.planRollback(ctx); err != nil {
 			return err
 		}
 	case !p.canAbandon():
@@ -44,20 +44,20 @@ func (p *part) checkUndo(ctx context.Context) error {
 }
 
 // canAbandon reports whether a rollback has work to do, but no rows to bring back.
-func (p *part) canAbandon() bool {
+func (p *participant) canAbandon() bool {
 	if p.ignores(ignoreSource) {
 		return p.isIn(importstate.Following, importstate.Undoing, importstate.Switching)
 	}
 	return p.isIn(importstate.Following, importstate.Undoing) || p.isIn(importstate.Undone) && p.plan.HasLeftovers
 }
 
-func (p *part) reviewReturn(ctx context.Context) error {
+func (p *participant) planRollback(ctx context.Context) error {
 	isLost, err := p.checkLostSwitch(ctx, ignoreRows)
 	if err != nil {
 		return err
 	}
 	if p.plan.HasRollback && !p.plan.IsForced && !p.ignores(ignoreRows) {
-		_, err := p.reviewHandover(ctx, backward, p.Cluster, p.plan.Source.String())
+		_, err := p.planHandover(ctx, reverse, p.Cluster, p.plan.Source.String())
 		return err
 	}
 	var risks override.Risks
@@ -75,7 +75,7 @@ func (p *part) reviewReturn(ctx context.Context) error {
 }
 
 // undoImport gives the clients back to the source. A former leader may still run a copy.
-func (p *part) undoImport(ctx context.Context) error {
+func (p *participant) undoImport(ctx context.Context) error {
 	if !p.isIn(importstate.Switched) && !p.canAbandon() {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (p *part) undoImport(ctx context.Context) error {
 	switch {
 	case !p.isLeader:
 		return nil
-	case !p.run.isReviewed:
+	case !p.run.isChecked:
 		return errLeaderChanged
 	}
 	if err := p.savePlan(ctx); err != nil { // no other run has changed the phase
@@ -98,7 +98,7 @@ func (p *part) undoImport(ctx context.Context) error {
 	if err := p.removeForward(ctx); err != nil {
 		return err
 	}
-	if err := p.prepareHandover(ctx, backward); err != nil {
+	if err := p.prepareHandover(ctx, reverse); err != nil {
 		return err
 	}
 	return p.handOver(ctx, "bar the new cluster, and open the source",
@@ -106,12 +106,12 @@ func (p *part) undoImport(ctx context.Context) error {
 }
 
 // cleanUp runs once clients write again.
-func (p *part) cleanUp(ctx context.Context) error {
-	if !p.run.isReviewed {
+func (p *participant) cleanUp(ctx context.Context) error {
+	if !p.run.isChecked {
 		return errLeaderChanged
 	}
-	if !p.run.barred.IsZero() {
-		p.Report("the clients have moved, with all rows", time.Since(p.run.barred))
+	if !p.run.blockedAt.IsZero() {
+		p.Report("the clients have moved, with all rows", time.Since(p.run.blockedAt))
 	}
 	switch {
 	case p.isIn(importstate.Switched) && p.plan.IsForced:
@@ -137,7 +137,7 @@ func (p *part) cleanUp(ctx context.Context) error {
 }
 
 // removeForward ends the replication into this cluster.
-func (p *part) removeForward(ctx context.Context) error {
+func (p *participant) removeForward(ctx context.Context) error {
 	if p.plan.IsClean && (!p.plan.HasLeftovers || p.ignores(ignoreSource)) {
 		return nil
 	}
@@ -156,40 +156,40 @@ func (p *part) removeForward(ctx context.Context) error {
 	return p.savePlan(ctx)
 }
 
-// removeRollback ends the replication back.
-func (p *part) removeRollback(ctx context.Context) error {
+// removeReverse ends reverse replication.
+func (p *participant) removeReverse(ctx context.Context) error {
 	if !p.plan.HasRollback {
 		return nil
 	}
-	if err := p.perform(ctx, "drop the source's subscriptions", importer.Unsubscribe, backward); err != nil {
+	if err := p.perform(ctx, "drop the source's subscriptions", importer.Unsubscribe, reverse); err != nil {
 		return err
 	}
 	if err := releaseOwnSlots(ctx, p.Target, p.imp.Work, p.plan); err != nil {
 		return err
 	}
-	if err := p.perform(ctx, "drop the slots and publications", importer.Unpublish, backward); err != nil {
+	if err := p.perform(ctx, "drop the slots and publications", importer.Unpublish, reverse); err != nil {
 		return err
 	}
 	p.plan.HasRollback = false
 	return p.savePlan(ctx)
 }
 
-func (p *part) removeBoth(ctx context.Context) error {
+func (p *participant) removeBoth(ctx context.Context) error {
 	if err := p.removeForward(ctx); err != nil {
 		return err
 	}
-	return p.removeRollback(ctx)
+	return p.removeReverse(ctx)
 }
 
-func (p *part) removeAll(ctx context.Context) error {
+func (p *participant) removeAll(ctx context.Context) error {
 	if p.ignores(ignoreSource) {
-		cure := "`pgrun import-undo.yml` drops them"
+		fix := "`pgrun import-undo.yml` drops them"
 		if p.isIn(importstate.Finishing) {
-			cure = "keep clients away from it, and drop its slots pgrun_import_*, which keep WAL"
+			fix = "keep clients away from it, and drop its slots pgrun_import_*, which keep WAL"
 		}
 		p.plan.HasLeftovers = true
 		p.Warn("accepted by -e ignore=source: %s keeps pgrun's slots and objects. Should it come back, %s", p.plan.Source,
-			cure)
+			fix)
 	}
 	if p.plan.IsClean { // a failover may have brought them back
 		if err := p.perform(ctx, "drop the subscriptions", importer.Unsubscribe, forward); err != nil {

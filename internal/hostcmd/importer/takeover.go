@@ -15,9 +15,9 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
-// salvage prepares the copy for clients without the source, and notes what it may lack. As an inspection, it only
-// refuses and notes.
-func (t *task) salvage(ctx context.Context) error {
+// prepareTakeover prepares the copy for clients without the source, and notes what it may lack. In read-only mode, it
+// only refuses and notes.
+func (t *task) prepareTakeover(ctx context.Context) error {
 	isSilent := true
 	for i, host := range t.Source.Hosts {
 		isSilent = !t.refuseOpenSource(ctx, host, t.Source.Ports[i]) && isSilent
@@ -39,7 +39,7 @@ func (t *task) salvage(ctx context.Context) error {
 	if len(t.reply.Obstacles) > 0 {
 		return errObstructed
 	}
-	return t.forAll((*link).salvageCopy)(ctx)
+	return t.forAll((*link).prepareCopyForClients)(ctx)
 }
 
 // isSilence reports whether a failed login has got no answer from a server.
@@ -55,11 +55,11 @@ func isSilence(err error) bool {
 		errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// refuseOpenSource refuses unless a host of the source is silent or barred. A replica counts, since it can be promoted.
+// refuseOpenSource refuses unless a host of the source is silent or blocked. A replica counts: it can be promoted.
 //
 // Bounded: it reads only catalogs.
 func (t *task) refuseOpenSource(ctx context.Context, host, port string) (responds bool) {
-	const cure = "run this again without -e ignore=source; or, if the source is of no use any more, shut it down first"
+	const fix = "run this again without -e ignore=source; or, if the source is of no use any more, shut it down first"
 	for _, database := range t.Databases {
 		s := t.describeSource(database)
 		s.server.Hosts, s.server.Ports = []string{host}, []string{port}
@@ -74,11 +74,11 @@ func (t *task) refuseOpenSource(ctx context.Context, host, port string) (respond
 			return false
 		case hasState(s.loginError, "3D000"): // the database was dropped
 		case err != nil:
-			t.refuse(fmt.Sprintf("the source responds on %s, and may accept writes (%v)", host, err), cure)
+			t.refuse(fmt.Sprintf("the source responds on %s, and may accept writes (%v)", host, err), fix)
 			return true
 		case !isClosed:
 			t.refuse("the source responds on "+host+", and "+database+" is open to clients there, so this cluster would be "+
-				"a second primary", cure)
+				"a second primary", fix)
 		default:
 			t.note(database + ": the source responds on " + host + ", and blocks connections; nothing more is copied from it")
 		}
@@ -99,7 +99,7 @@ func (t *task) refuseSendingSource(ctx context.Context) error {
 }
 
 func (s *session) isClosedToClients(ctx context.Context) (bool, error) {
-	if is, err := s.isBarred(ctx); !is {
+	if is, err := s.isBlocked(ctx); !is {
 		return false, err
 	}
 	clients, err := s.listClients(ctx)
@@ -127,7 +127,7 @@ SELECT coalesce((SELECT value FROM pgrun_import.facts WHERE kind OPERATOR(pg_cat
 const adviceToAbandon = "postgres can still dump what has arrived, until the next import. To abandon the copy, run " +
 	"`pgrun import-undo.yml -e ignore=source`"
 
-// findLacks asks the database, since the procedure state does not know of a copy that has ended without a controller.
+// findLacks queries the database, since the procedure state does not know of a copy that ended without a controller.
 func (l *link) findLacks(ctx context.Context) (string, error) {
 	isCopied, err := l.isSchemaCopied(ctx)
 	if err != nil {
@@ -143,7 +143,7 @@ func (l *link) requireComplete(ctx context.Context) error {
 	lacks, err := l.findLacks(ctx)
 	switch what := "the copy of " + l.database + " is incomplete, and lacks " + lacks; {
 	case lacks == "":
-	case l.WasDrained: // the source is barred, so there is nothing to go back to
+	case l.WasDrained: // the source is blocked, so there is nothing to go back to
 		l.warn(what)
 	default:
 		l.refuse(what, adviceToAbandon)
@@ -151,8 +151,8 @@ func (l *link) requireComplete(ctx context.Context) error {
 	return err
 }
 
-func (l *link) salvageCopy(ctx context.Context) error {
-	if is, err := l.local.isBarred(ctx); !is {
+func (l *link) prepareCopyForClients(ctx context.Context) error {
+	if is, err := l.local.isBlocked(ctx); !is {
 		return err // clients use it already
 	}
 	sequences, err := queryRows[sequence](ctx, l.local, selectSequences)
@@ -249,7 +249,7 @@ func (l *link) findLastApplied(ctx context.Context, known facts) string {
 
 // recordEnd keeps what only the subscription knows, before it is dropped.
 func (l *link) recordEnd(ctx context.Context) error {
-	if l.name == Backward {
+	if l.name == Reverse {
 		return nil
 	}
 	lacks, err := l.local.queryValue(ctx, selectUnfinished)

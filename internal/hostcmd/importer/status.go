@@ -12,54 +12,54 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Observation is the state of the replication in both directions, as the new cluster's leader sees it.
-type Observation struct {
-	Subscriptions      map[string]ObservedSubscription // by database
-	Slots, SourceSlots ObservedSlots
+// Status is the state of the replication in both directions, as the new cluster's leader sees it.
+type Status struct {
+	Subscriptions      map[string]SubscriptionStatus // by database
+	Slots, SourceSlots SlotsByName
 	SourceError        string
-	Blocker            *Blocker                // on the source
-	Copies             map[string]ObservedCopy // by database
+	Blocker            *Blocker              // on the source
+	Copies             map[string]CopyStatus // by database
 }
 
-// ObservedCopy is what a database of the new cluster knows about its tables.
-type ObservedCopy struct {
+// CopyStatus is what a database of the new cluster knows about its tables.
+type CopyStatus struct {
 	Mismatches []Mismatch
 	Copying    []string // the tables whose first copy has begun, without their schemas
 	Lacks      string   // "" for a complete copy
 }
 
-const observeCopy = `SELECT pg_catalog.json_build_object('mismatches', (` + selectMismatches + `),
+const selectCopyStatus = `SELECT pg_catalog.json_build_object('mismatches', (` + selectMismatches + `),
 'lacks', (` + selectUnfinished + `),
 'copying', ARRAY(SELECT relname FROM pg_catalog.pg_subscription_rel JOIN pg_catalog.pg_class c
   ON c.oid OPERATOR(pg_catalog.=) srrelid WHERE srsubstate OPERATOR(pg_catalog.=) ANY ('{d,f}')))`
 
-type observedSource struct {
-	Slots   ObservedSlots
+type sourceStatus struct {
+	Slots   SlotsByName
 	Blocker *Blocker
 }
 
-const observeSender = "SELECT pg_catalog.json_build_object('slots', " + observedSlots + ", 'blocker', (" +
+const selectSourceStatus = "SELECT pg_catalog.json_build_object('slots', " + selectSlotStatus + ", 'blocker', (" +
 	selectBlocker + "))"
 
-// ObservedSubscription is the subscription Forward of one database.
-type ObservedSubscription struct {
+// SubscriptionStatus is the subscription Forward of one database.
+type SubscriptionStatus struct {
 	OID                    string
 	IsEnabled, IsReceiving bool
 	Applied                uint64 // a location in the source's WAL
 }
 
-// ObservedSlots are the logical slots of a server, by name.
-type ObservedSlots map[string]ObservedSlot
+// SlotsByName are the logical slots of a server, by name.
+type SlotsByName map[string]SlotStatus
 
-// ObservedSlot is a logical slot. Its figures are bytes of WAL.
-type ObservedSlot struct {
+// SlotStatus is a logical slot. Its figures are bytes of WAL.
+type SlotStatus struct {
 	IsActive, IsLost bool
 	Lag, Retained    int64
 	Left             *int64 // until max_slot_wal_keep_size, if that is set
 }
 
-// observedSlots reads through JSON the columns that PostgreSQL 12 lacks.
-const observedSlots = `(SELECT coalesce(pg_catalog.json_object_agg(slot_name, pg_catalog.json_build_object(
+// selectSlotStatus reads through JSON the columns that PostgreSQL 12 lacks.
+const selectSlotStatus = `(SELECT coalesce(pg_catalog.json_object_agg(slot_name, pg_catalog.json_build_object(
   'isactive', active, 'islost', j OPERATOR(pg_catalog.->>) 'wal_status' OPERATOR(pg_catalog.=) 'lost'
     OR j OPERATOR(pg_catalog.->>) 'invalidation_reason' IS NOT NULL,
   'left', j OPERATOR(pg_catalog.->) 'safe_wal_size',
@@ -67,14 +67,14 @@ const observedSlots = `(SELECT coalesce(pg_catalog.json_object_agg(slot_name, pg
   'retained', pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_current_wal_lsn(), restart_lsn))), '{}')
 FROM pg_catalog.pg_replication_slots s, pg_catalog.to_json(s) j WHERE plugin IS NOT NULL)`
 
-const observeLeader = `WITH own AS (
+const selectLeaderStatus = `WITH own AS (
   SELECT s.* FROM pg_catalog.pg_subscription s WHERE subname OPERATOR(pg_catalog.=) '` + Forward + `')
 SELECT pg_catalog.json_build_object('conninfo', (SELECT pg_catalog.min(subconninfo) FROM own),
-'slots', ` + observedSlots + `,
+'slots', ` + selectSlotStatus + `,
 'databases', ARRAY(SELECT datname FROM own JOIN pg_catalog.pg_database d
     ON d.oid OPERATOR(pg_catalog.=) subdbid
   UNION SELECT database FROM pg_catalog.pg_replication_slots
-    WHERE slot_name OPERATOR(pg_catalog.~) '^` + Backward + `'),
+    WHERE slot_name OPERATOR(pg_catalog.~) '^` + Reverse + `'),
 'subscriptions', (SELECT pg_catalog.json_object_agg(datname, pg_catalog.json_build_object(
     'oid', s.oid::pg_catalog.text, 'isenabled', subenabled,
     'isreceiving', EXISTS (SELECT FROM pg_catalog.pg_stat_subscription
@@ -83,46 +83,46 @@ SELECT pg_catalog.json_build_object('conninfo', (SELECT pg_catalog.min(subconnin
       WHERE external_id OPERATOR(pg_catalog.=) pg_catalog.concat('pg_', s.oid))))
   FROM own s JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) subdbid))`
 
-// observeTimeout is what a server that does not respond adds to a status.
-const observeTimeout = 2500 * time.Millisecond
+// statusTimeout is what a server that does not respond adds to a status.
+const statusTimeout = 2500 * time.Millisecond
 
-// Observe returns the read-only command "import-observe SOCKET_DIRECTORY PORT", which prints an Observation. It logs in
+// Observe returns the read-only command "import-observe SOCKET_DIRECTORY PORT", which prints a Status. It logs in
 // to the source as the subscriptions do, so that a status needs no secret.
 func Observe() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		server := "user=postgres " + formatKeyword("host", args[0]) + formatKeyword("port", args[1])
-		local, err := observeServer[observedLeader](ctx, server+"dbname=postgres", observeLeader)
+		local, err := queryStatus[leaderStatus](ctx, server+"dbname=postgres", selectLeaderStatus)
 		if err != nil {
 			return 1, err
 		}
-		local.Copies = map[string]ObservedCopy{}
+		local.Copies = map[string]CopyStatus{}
 		for _, name := range local.Databases {
-			local.Copies[name], err = observeServer[ObservedCopy](ctx, server+formatKeyword("dbname", name), observeCopy)
+			local.Copies[name], err = queryStatus[CopyStatus](ctx, server+formatKeyword("dbname", name), selectCopyStatus)
 			if err != nil {
 				return 1, err
 			}
 		}
 		if local.Conninfo != "" {
-			if source, err := observeSource(ctx, local.Conninfo); err != nil {
+			if source, err := readSourceStatus(ctx, local.Conninfo); err != nil {
 				local.SourceError = err.Error()
 			} else {
 				local.SourceSlots, local.Blocker = source.Slots, source.Blocker
 			}
 		}
-		return 0, json.NewEncoder(std.Out).Encode(local.Observation)
+		return 0, json.NewEncoder(std.Out).Encode(local.Status)
 	}
 	return helper.Command{Name: "import-observe", Needs: 2, Run: run}
 }
 
-type observedLeader struct {
-	Observation
+type leaderStatus struct {
+	Status
 	Conninfo  string
 	Databases []string
 }
 
-// observeSource queries all hosts at once, so that a dead one does not use up the time of the primary.
-func observeSource(ctx context.Context, conninfo string) (*observedSource, error) {
-	config, err := parseObservedConninfo(conninfo)
+// readSourceStatus queries all hosts at once, so that a dead one does not use up the time of the primary.
+func readSourceStatus(ctx context.Context, conninfo string) (*sourceStatus, error) {
+	config, err := parseStatusConninfo(conninfo)
 	if err != nil {
 		return nil, err
 	}
@@ -130,10 +130,10 @@ func observeSource(ctx context.Context, conninfo string) (*observedSource, error
 	for _, h := range append(config.Fallbacks, &pgconn.FallbackConfig{Host: config.Host, Port: config.Port}) {
 		hosts[formatKeyword("host", h.Host)+formatKeyword("port", strconv.Itoa(int(h.Port)))] = true
 	}
-	found, failed := make(chan observedSource, len(hosts)), make(chan error, len(hosts))
+	found, failed := make(chan sourceStatus, len(hosts)), make(chan error, len(hosts))
 	for host := range hosts {
 		go func() {
-			if seen, err := observeServer[observedSource](ctx, conninfo+" "+host, observeSender); err != nil {
+			if seen, err := queryStatus[sourceStatus](ctx, conninfo+" "+host, selectSourceStatus); err != nil {
 				failed <- err
 			} else {
 				found <- seen
@@ -152,7 +152,7 @@ func observeSource(ctx context.Context, conninfo string) (*observedSource, error
 	return nil, errors.Join(failures...)
 }
 
-func parseObservedConninfo(conninfo string) (*pgconn.Config, error) {
+func parseStatusConninfo(conninfo string) (*pgconn.Config, error) {
 	config, err := pgconn.ParseConfig(conninfo + " target_session_attrs=primary")
 	if err != nil { // it may quote the password
 		return nil, errors.New("the subscription's connection string is invalid, or names a file that cannot be read")
@@ -166,11 +166,11 @@ func parseObservedConninfo(conninfo string) (*pgconn.Config, error) {
 	return config, nil
 }
 
-func observeServer[T observedLeader | observedSource | ObservedCopy](ctx context.Context, conninfo, sql string,
+func queryStatus[T leaderStatus | sourceStatus | CopyStatus](ctx context.Context, conninfo, sql string,
 ) (value T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	config, err := parseObservedConninfo(conninfo)
+	config, err := parseStatusConninfo(conninfo)
 	if err != nil {
 		return value, err
 	}

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-func TestABarIsLiftedToWhatWasBefore(t *testing.T) {
+func TestUnblockingRestoresTheEarlierAccess(t *testing.T) {
 	open := access{Database: "d", Grants: []connectGrant{{Role: "PUBLIC"}, {"app", true}},
 		Exempt: []string{"importer", Forward}, Settings: []string{"application_name=shop", "work_mem=1MB"}}
-	statements, lift := open.planBar()
+	statements, unblock := open.planBlock()
 	for _, want := range []string{"REVOKE CONNECT ON DATABASE d FROM PUBLIC CASCADE",
 		"REVOKE CONNECT ON DATABASE d FROM app CASCADE", "GRANT CONNECT ON DATABASE d TO importer",
 		"ALTER DATABASE d SET default_transaction_read_only TO 'on'"} {
@@ -19,15 +19,15 @@ func TestABarIsLiftedToWhatWasBefore(t *testing.T) {
 	want := []string{"REVOKE CONNECT ON DATABASE d FROM importer", "GRANT CONNECT ON DATABASE d TO PUBLIC",
 		"GRANT CONNECT ON DATABASE d TO app WITH GRANT OPTION", "ALTER DATABASE d SET application_name TO 'shop'",
 		"ALTER DATABASE d RESET default_transaction_read_only"}
-	if got := lift.listValues(); !slices.Equal(got, want) {
+	if got := unblock.listValues(); !slices.Equal(got, want) {
 		t.Errorf("lifted by %q", got)
 	}
 }
 
-func TestASecondBarDoesNotRecordTheFirst(t *testing.T) {
-	barred := access{Database: "d", Grants: []connectGrant{{Role: "importer"}}, Exempt: []string{"importer"},
+func TestASecondBlockDoesNotRecordTheFirst(t *testing.T) {
+	blocked := access{Database: "d", Grants: []connectGrant{{Role: "importer"}}, Exempt: []string{"importer"},
 		Settings: []string{"application_name=" + BarMark, "default_transaction_read_only=on"}}
-	if _, lift := barred.planBar(); len(lift) > 0 {
-		t.Errorf("lifted by %q", lift)
+	if _, unblock := blocked.planBlock(); len(unblock) > 0 {
+		t.Errorf("lifted by %q", unblock)
 	}
 }

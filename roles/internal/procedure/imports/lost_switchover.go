@@ -14,11 +14,11 @@ import (
 
 // describeLostSwitch returns "" unless etcd has a switchover that the leader lacks, after a failover to an asynchronous
 // replica. Each side may then have rows that the other lacks, so the operator chooses.
-func describeLostSwitch(plan *importstate.Plan, barred []string) (what, detail string) {
+func describeLostSwitch(plan *importstate.Plan, blocked []string) (what, detail string) {
 	if plan == nil || plan.Phase != importstate.Switched {
 		return "", ""
 	}
-	lost := slices.DeleteFunc(slices.Clone(barred), func(name string) bool {
+	lost := slices.DeleteFunc(slices.Clone(blocked), func(name string) bool {
 		return !slices.Contains(plan.Databases, name)
 	})
 	if len(lost) == 0 {
@@ -37,16 +37,16 @@ func adviseOnLostSwitch() advice.Advice {
 }
 
 // checkLostSwitch reports whether the switchover is lost, and refuses unless the run has that value of -e ignore.
-func (p *part) checkLostSwitch(ctx context.Context, choice string) (isLost bool, err error) {
+func (p *participant) checkLostSwitch(ctx context.Context, choice string) (isLost bool, err error) {
 	if !p.isIn(importstate.Switched) {
 		return false, nil
 	}
-	var barred []string
+	var blocked []string
 	const read = "SELECT pg_catalog.to_json(" + member.SelectBarred + ");\n"
-	if err := member.Server(p.View).Query(ctx, p, "postgres", read, nil, &barred); err != nil {
+	if err := member.Server(p.View).Query(ctx, p, "postgres", read, nil, &blocked); err != nil {
 		return false, err
 	}
-	what, detail := describeLostSwitch(p.plan, barred)
+	what, detail := describeLostSwitch(p.plan, blocked)
 	if what == "" {
 		return false, nil
 	}

@@ -81,9 +81,9 @@ func (t *task) listRollbackLacks(source server) []string {
 	return source.listSubscriberLacks(len(t.links))
 }
 
-// survey chooses the databases, and names all that is in the way of their import. A replica only learns what its host
-// needs, and that it can log in.
-func (t *task) survey(ctx context.Context) error {
+// runPreflight chooses the databases, and names all that is in the way of their import. A replica only learns what its
+// host needs, and that it can log in.
+func (t *task) runPreflight(ctx context.Context) error {
 	source := t.keep(t.describeSource(""))
 	if err := source.connect(ctx); err != nil {
 		t.refuse(err.Error(), "let every member connect to the source's primary as "+t.Source.User+
@@ -109,15 +109,15 @@ func (t *task) survey(ctx context.Context) error {
 	if !t.IsLeader {
 		return nil
 	}
-	if err := t.surveyServers(ctx, there); err != nil {
+	if err := t.checkServers(ctx, there); err != nil {
 		return err
 	}
-	for _, do := range []step{t.reviewRoles, t.refuseUsedCluster, t.surveyExclusions} {
+	for _, do := range []step{t.checkRoles, t.refuseUsedCluster, t.checkExclusions} {
 		if err := do(ctx); err != nil {
 			return err
 		}
 	}
-	return t.forAll((*link).surveyObjects, (*link).surveyProperties, (*link).reviewOutage)(ctx)
+	return t.forAll((*link).checkObjects, (*link).checkProperties, (*link).checkOutage)(ctx)
 }
 
 const selectDatabases = `SELECT datname FROM pg_catalog.pg_database
@@ -159,7 +159,7 @@ func (s *session) hasUserContent(ctx context.Context) (bool, error) {
 	return len(filter(owners, IsVendorRole)) < len(owners), err
 }
 
-func (t *task) surveyServers(ctx context.Context, there server) error {
+func (t *task) checkServers(ctx context.Context, there server) error {
 	here, err := t.keep(t.describeLocal("postgres")).readServer(ctx)
 	if err != nil {
 		return err
@@ -170,7 +170,7 @@ func (t *task) surveyServers(ctx context.Context, there server) error {
 	workers, _ := strconv.Atoi(here.Settings["max_logical_replication_workers"])
 	copies, _ := strconv.Atoi(here.Settings["max_sync_workers_per_subscription"])
 	streams := max(len(t.links)+1, min(workers, len(t.links)*(1+copies)))
-	t.surveyRestart(there, streams)
+	t.checkRestartSettings(there, streams)
 	t.refuseNamed("", "the new cluster's settings are too low", here.listSubscriberLacks(streams),
 		"change postgres.parameters"+inventory)
 	t.warnNamed("for a rollback, change postgres.parameters before the switchover", here.listPublisherLacks(len(t.links)))
@@ -202,8 +202,8 @@ func (t *task) surveyServers(ctx context.Context, there server) error {
 	return nil
 }
 
-// surveyRestart names in one list all settings that need a restart of the source, so that one restart is enough.
-func (t *task) surveyRestart(there server, streams int) {
+// checkRestartSettings names in one list all settings that need a restart of the source, so that one restart is enough.
+func (t *task) checkRestartSettings(there server, streams int) {
 	lacks, tables := there.listPublisherLacks(streams), 0
 	isRefused := len(lacks) > 0
 	for _, lack := range t.listRollbackLacks(there) {
@@ -259,15 +259,15 @@ func (t *task) refuseUsedCluster(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		isBarred, err := s.isBarred(ctx)
+		isBlocked, err := s.isBlocked(ctx)
 		if err != nil {
 			return err
 		}
 		s.close(ctx)
-		// After a rollback, the cluster has been closed since a survey found it empty.
-		if !mayDelete(content, isBarred && len(t.Replaces) > 0) {
+		// After a rollback, the cluster has been closed since a preflight check found it empty.
+		if !mayDelete(content, isBlocked && len(t.Replaces) > 0) {
 			t.refuseNamed("", name+" is not empty in this cluster", content, "import into a new cluster")
-		} else if isBarred && !slices.ContainsFunc(t.links, func(l *link) bool { return l.database == name }) {
+		} else if isBlocked && !slices.ContainsFunc(t.links, func(l *link) bool { return l.database == name }) {
 			t.warn(name + " is the copy of an earlier import, and stays closed to clients: drop it on the new leader")
 		}
 	}

@@ -57,8 +57,8 @@ func (l *link) readNeeds(ctx context.Context) error {
 	return err
 }
 
-// hindrances are what a database has that an import cannot carry as it is.
-type hindrances struct {
+// unsupportedObjects are what a database has that an import cannot copy as it is.
+type unsupportedObjects struct {
 	Unreadable []string
 	Invalid    []string // indexes
 	// Zoned are the indexes on a user's function, if a role has its own time zone.
@@ -67,7 +67,7 @@ type hindrances struct {
 	Leftovers []string // the statements that remove another import
 }
 
-const selectHindrances = `WITH relations AS (
+const selectUnsupported = `WITH relations AS (
   SELECT c.oid, relkind, relowner, relnamespace, extname FROM ` + userRelations + `
     AND relkind OPERATOR(pg_catalog.=) ANY ('{r,p,S,m}'))
 SELECT ARRAY(SELECT oid::pg_catalog.regclass FROM relations WHERE (extname IS NOT NULL
@@ -94,15 +94,16 @@ SELECT ARRAY(SELECT oid::pg_catalog.regclass FROM relations WHERE (extname IS NO
     UNION ALL SELECT 'DROP PUBLICATION IF EXISTS pgrun_import; DROP SCHEMA pgrun_import CASCADE'
       WHERE (` + selectHasSchema + `)) AS leftovers`
 
-// surveyObjects names what the database has that cannot be carried.
-func (l *link) surveyObjects(ctx context.Context) error {
+// checkObjects names what the database has that cannot be copied.
+func (l *link) checkObjects(ctx context.Context) error {
 	l.progress.set(gauge.Reading{What: "check of " + l.database})
 	extensions, err := l.source.queryList(ctx, selectExtensions)
 	if err != nil {
 		return err
 	}
 	vendors := filter(extensions, l.Excluded.HasExtension)
-	found, err := queryRow[hindrances](ctx, l.source, strings.ReplaceAll(selectHindrances, "$vendors", literals(vendors)))
+	found, err := queryRow[unsupportedObjects](ctx, l.source,
+		strings.ReplaceAll(selectUnsupported, "$vendors", literals(vendors)))
 	if err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func (l *link) surveyObjects(ctx context.Context) error {
 	l.warnOfIndexes(found)
 	if len(found.Leftovers) > 0 {
 		l.refuse("another import uses "+l.database+" on the source", "end it with import-undo.yml on its cluster; if "+
-			"that is gone, allow connections again (docs/import.md#the-switchover), drop any subscription "+Backward+
+			"that is gone, allow connections again (docs/import.md#the-switchover), drop any subscription "+Reverse+
 			", and run in that database: "+strings.Join(found.Leftovers, "; "))
 	}
 	cron, err := l.source.readCronAccess(ctx)
@@ -149,27 +150,27 @@ func (l *link) surveyObjects(ctx context.Context) error {
 	if lacksOwners || len(found.Unreadable) > 0 {
 		return nil
 	}
-	return l.surveySchema(ctx)
+	return l.checkSourceSchema(ctx)
 }
 
-func (l *link) warnOfIndexes(found hindrances) {
+func (l *link) warnOfIndexes(found unsupportedObjects) {
 	l.warnNamed("invalid indexes of "+l.database+" are left out", found.Invalid)
 	l.warnNamed("a role has its own time zone, but replication fills indexes in that of "+l.database+"; if the function "+
 		"of one of these depends on it, first run ALTER FUNCTION ... SET timezone on the source", found.Zoned)
 }
 
-func (l *link) surveySchema(ctx context.Context) error {
+func (l *link) checkSourceSchema(ctx context.Context) error {
 	schema, err := l.dumpSchema(ctx, l.source)
 	if err != nil {
 		l.refuse("the schema of "+l.database+" cannot be dumped: "+err.Error(), "repair that on the source")
 		return nil
 	}
-	l.surveyed = &schema
+	l.sourceSchema = &schema
 	triggers, _ := schema.Objects.Partition(func(e dump.Entry) bool { return e.Type == "EVENT TRIGGER" })
 	if len(triggers) > 0 {
 		l.note(l.database + ": these are copied with a superuser as their owner: " + joinNames(listObjects(triggers)))
 	}
-	return l.reviewRollbackRights(ctx)
+	return l.checkRollbackRights(ctx)
 }
 
 // selectUnpinned finds the functions that run for each applied row, and look names up then. A rehearsal sees only
@@ -186,13 +187,13 @@ WHERE (classid OPERATOR(pg_catalog.=) ANY ('{pg_class,pg_constraint}'::pg_catalo
   AND p.oid OPERATOR(pg_catalog.>=) 16384 AND prolang OPERATOR(pg_catalog.>) 13 AND proconfig IS NULL
   AND prosrc OPERATOR(pg_catalog.<>) ''`
 
-// surveyProperties looks at the database itself.
-func (l *link) surveyProperties(ctx context.Context) error {
-	isBarred, err := l.source.isBarred(ctx)
+// checkProperties looks at the database itself.
+func (l *link) checkProperties(ctx context.Context) error {
+	isBlocked, err := l.source.isBlocked(ctx)
 	if err != nil {
 		return err
 	}
-	if isBarred {
+	if isBlocked {
 		l.refuse("an import has blocked connections to "+l.database+" on the source, so it is stale",
 			"import from the server that took over")
 	}

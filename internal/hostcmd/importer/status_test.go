@@ -48,7 +48,7 @@ func TestObserveQueriesTheSourceAndKeepsItsPassword(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, took := out.String(), time.Since(began)
-		if !strings.Contains(got, want) || strings.Contains(got, "hush") || took > 2*observeTimeout {
+		if !strings.Contains(got, want) || strings.Contains(got, "hush") || took > 2*statusTimeout {
 			t.Errorf("%s: after %s, %s", keywords, took, got)
 		}
 	}

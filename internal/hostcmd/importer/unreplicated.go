@@ -12,10 +12,10 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
-// carryAll brings what replication does not. It runs before the outage too, so that little is left for it, and nothing
-// fails in it for the first time.
-func (l *link) carryAll(ctx context.Context) error {
-	for _, do := range []step{l.carryTables, l.carryLargeObjects, l.carrySequences} {
+// copyUnreplicated copies what logical replication leaves out. It also runs before the outage, so that the outage has
+// little left to copy, and errors show up early.
+func (l *link) copyUnreplicated(ctx context.Context) error {
+	for _, do := range []step{l.reloadUnreplicatedTables, l.copyLargeObjects, l.copySequences} {
 		if err := do(ctx); hasState(err, stateNoPrivilege) {
 			return fmt.Errorf("%w: on the source, grant that privilege to %s, and run this again", err, l.Source.User)
 		} else if err != nil {
@@ -25,13 +25,13 @@ func (l *link) carryAll(ctx context.Context) error {
 	return nil
 }
 
-func (l *link) carryTables(ctx context.Context) error {
-	if err := l.to.requireBarred(ctx); err != nil {
+func (l *link) reloadUnreplicatedTables(ctx context.Context) error {
+	if err := l.to.requireBlocked(ctx); err != nil {
 		return err
 	}
 	l.progress.set(gauge.Reading{What: "unreplicated data of " + l.database})
-	for _, t := range l.carried {
-		if err := l.carryTable(ctx, t); err != nil {
+	for _, t := range l.unreplicated {
+		if err := l.reloadTable(ctx, t); err != nil {
 			return fmt.Errorf("%s: %w", t.Name, err)
 		}
 	}
@@ -66,7 +66,7 @@ func (l *link) listSequences(ctx context.Context) (names []string, err error) {
 		case s.Extension != "" && (!s.IsReadable || !other.IsReadable):
 			l.warn("the value of " + s.Name + " in " + l.database + " is not copied; for that, run on the source: " +
 				"GRANT SELECT, UPDATE ON " + s.Name + " TO " + quote.Identifier(l.Source.User))
-		case !s.IsData && !s.IsWritable: // reviewRollbackRights sees only what the source's version dumps
+		case !s.IsData && !s.IsWritable: // checkRollbackRights sees only what the source's version dumps
 			l.warn("if " + s.Name + " in " + l.database + " is used, a rollback needs on the source: GRANT UPDATE ON " +
 				s.Name + " TO " + quote.Identifier(l.Source.User))
 			fallthrough
@@ -77,8 +77,8 @@ func (l *link) listSequences(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// carrySequences sets exact values, since a margin could overflow a column.
-func (l *link) carrySequences(ctx context.Context) error {
+// copySequences sets exact values, since a margin could overflow a column.
+func (l *link) copySequences(ctx context.Context) error {
 	names, err := l.listSequences(ctx)
 	if err != nil {
 		return err
@@ -104,8 +104,8 @@ func (l *link) carrySequences(ctx context.Context) error {
 	return err
 }
 
-// carryTable replaces the rows of a table if they differ.
-func (l *link) carryTable(ctx context.Context, sent table) error {
+// reloadTable replaces the rows of a table if they differ.
+func (l *link) reloadTable(ctx context.Context, sent table) error {
 	received := l.received[sent.Name]
 	// Another version of an extension may have other columns.
 	columns := intersect(sent.Writable, received.Writable)
@@ -133,7 +133,7 @@ func (l *link) carryTable(ctx context.Context, sent table) error {
 	return l.to.exec(ctx, slices.Concat(steps.AddConstraints, steps.Reindex, []string{"COMMIT"})...)
 }
 
-// streamRows adds the rows that meet a table's Condition to the receiving side. Both sessions are connected.
+// streamRows adds the rows that satisfy a table's Condition to the receiving side. Both sessions are connected.
 func (l *link) streamRows(ctx context.Context, t table, columns []string) error {
 	name, list := quoteRelation(t.Name), strings.Join(columns, ", ")
 	encoding := " ENCODING " + literal(l.from.conn.ParameterStatus("server_encoding")) // SQL_ASCII may not be UTF-8

@@ -34,7 +34,7 @@ const isServiceRole = `rolname OPERATOR(pg_catalog.=) ANY
 
 const selectCanSuspendJobs = selectHasCron + " AND pg_catalog.current_setting('is_superuser')::pg_catalog.bool"
 
-// selectIsCronDatabase does not look for the extension, since a copy is barred before its schema is restored.
+// selectIsCronDatabase does not look for the extension, since a copy is blocked before its schema is restored.
 const selectIsCronDatabase = `SELECT true FROM pg_catalog.pg_settings
 WHERE name OPERATOR(pg_catalog.=) 'cron.database_name'
   AND setting OPERATOR(pg_catalog.=) pg_catalog.current_database()
@@ -55,19 +55,19 @@ func (s *session) readAccess(ctx context.Context) (access, error) {
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()`)
 }
 
-func (a access) isBarred() bool { return slices.Contains(a.Settings, "application_name="+BarMark) }
+func (a access) isBlocked() bool { return slices.Contains(a.Settings, "application_name="+BarMark) }
 
-// The names of the facts that lift a bar begin with these.
+// The names of the facts that unblock a database begin with these.
 const (
 	grantFact   = "grant "   // lets a role connect again
-	exemptFact  = "exempt "  // revokes what the bar has granted
+	exemptFact  = "exempt "  // revokes what the block has granted
 	settingFact = "setting " // restores a default of the database
 )
 
-// planBar returns the statements that bar a database, and those that lift just that again. Any session can override a
+// planBlock returns the statements that block connections, and those that undo exactly that. Any session can override a
 // read-only default, so that only covers the roles that need no privilege to connect.
-func (a access) planBar() (statements []string, lift facts) {
-	lift = facts{}
+func (a access) planBlock() (statements []string, unblock facts) {
+	unblock = facts{}
 	connect := " CONNECT ON DATABASE " + a.Database
 	missing := a.Exempt
 	for _, g := range a.Grants {
@@ -75,18 +75,18 @@ func (a access) planBar() (statements []string, lift facts) {
 			continue
 		}
 		statements = append(statements, "REVOKE"+connect+" FROM "+g.Role+" CASCADE")
-		if lift[grantFact+g.Role] = "GRANT" + connect + " TO " + g.Role; g.IsGrantable {
-			lift[grantFact+g.Role] += " WITH GRANT OPTION"
+		if unblock[grantFact+g.Role] = "GRANT" + connect + " TO " + g.Role; g.IsGrantable {
+			unblock[grantFact+g.Role] += " WITH GRANT OPTION"
 		}
 	}
 	for _, name := range a.Exempt { // all of them, since CASCADE may have hit one
 		statements = append(statements, "GRANT"+connect+" TO "+name)
 	}
 	for _, name := range subtract(missing, []string{Forward}) { // the source logs in until the import ends
-		lift[exemptFact+name] = "REVOKE" + connect + " FROM " + name
+		unblock[exemptFact+name] = "REVOKE" + connect + " FROM " + name
 	}
-	if a.isBarred() {
-		return statements, lift
+	if a.isBlocked() {
+		return statements, unblock
 	}
 	settings := facts{"application_name": BarMark}
 	if !a.NeedsWrites {
@@ -95,24 +95,24 @@ func (a access) planBar() (statements []string, lift facts) {
 	alter := "ALTER DATABASE " + a.Database
 	for name, value := range settings {
 		statements = append(statements, alter+" SET "+name+" TO "+literal(value))
-		lift[settingFact+name] = alter + " RESET " + name
+		unblock[settingFact+name] = alter + " RESET " + name
 	}
 	for _, setting := range a.Settings {
 		if name, value, _ := strings.Cut(setting, "="); settings[name] != "" {
-			lift[settingFact+name] = alter + " SET " + name + " TO " + literal(value)
+			unblock[settingFact+name] = alter + " SET " + name + " TO " + literal(value)
 		}
 	}
-	return statements, lift
+	return statements, unblock
 }
 
-func (s *session) isBarred(ctx context.Context) (bool, error) {
+func (s *session) isBlocked(ctx context.Context) (bool, error) {
 	now, err := s.readAccess(ctx)
-	return now.isBarred(), err
+	return now.isBlocked(), err
 }
 
-// requireBarred guards each step that overwrites rows.
-func (s *session) requireBarred(ctx context.Context) error {
-	is, err := s.isBarred(ctx)
+// requireBlocked guards each step that overwrites rows.
+func (s *session) requireBlocked(ctx context.Context) error {
+	is, err := s.isBlocked(ctx)
 	if err != nil {
 		return err
 	}
@@ -122,13 +122,13 @@ func (s *session) requireBarred(ctx context.Context) error {
 	return nil
 }
 
-// bar keeps new sessions out. Jobs that it cannot suspend fail as any other client does.
-func (s *session) bar(ctx context.Context) error {
+// blockConnections keeps new sessions out. Jobs that it cannot suspend fail as any other client does.
+func (s *session) blockConnections(ctx context.Context) error {
 	before, err := s.readAccess(ctx)
 	if err != nil {
 		return err
 	}
-	statements, lift := before.planBar()
+	statements, unblock := before.planBlock()
 	canSuspend, err := s.queryBool(ctx, selectCanSuspendJobs)
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func (s *session) bar(ctx context.Context) error {
 	if canSuspend {
 		statements = append(statements, suspendJobs)
 	}
-	if err := s.exec(ctx, append(statements, factBar.formatStore(lift))...); err != nil {
+	if err := s.exec(ctx, append(statements, factUnblock.formatStore(unblock))...); err != nil {
 		return err
 	}
 	after, err := s.readAccess(ctx)
@@ -151,25 +151,25 @@ func (s *session) bar(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) listLiftStatements(ctx context.Context) ([]string, error) {
-	bar, err := s.readFacts(ctx, factBar)
+func (s *session) listUnblockStatements(ctx context.Context) ([]string, error) {
+	unblock, err := s.readFacts(ctx, factUnblock)
 	if err != nil {
 		return nil, err
 	}
 	jobs, err := s.readFacts(ctx, factJobs)
-	return append(bar.listValues(), jobs.listValues()...), err
+	return append(unblock.listValues(), jobs.listValues()...), err
 }
 
-// admit lifts the bar in one transaction.
-func (s *session) admit(ctx context.Context) error {
-	statements, err := s.listLiftStatements(ctx)
+// unblockConnections undoes blockConnections in one transaction.
+func (s *session) unblockConnections(ctx context.Context) error {
+	statements, err := s.listUnblockStatements(ctx)
 	if len(statements) == 0 {
 		return err
 	}
 	for i := range statements {
 		statements[i] = unlessGone(statements[i])
 	}
-	return s.exec(ctx, append(statements, factBar.formatDelete(), factJobs.formatDelete())...)
+	return s.exec(ctx, append(statements, factUnblock.formatDelete(), factJobs.formatDelete())...)
 }
 
 // client is a session that could write.
@@ -177,7 +177,7 @@ type client struct {
 	PID        string
 	Role       string
 	CanBeEnded bool
-	// IsPrivileged is set if the bar does not keep its role out.
+	// IsPrivileged is set if the block does not keep its role out.
 	IsPrivileged bool
 	// IsPassing is set for a short session of a pgrun cluster's own checks.
 	IsPassing bool
@@ -212,7 +212,7 @@ const selectLogins = `SELECT pid FROM pg_catalog.pg_locks
     WHERE classid OPERATOR(pg_catalog.=) 'pg_database'::pg_catalog.regclass
   AND objid OPERATOR(pg_catalog.=) ` + thisDatabase
 
-// endSessions returns once a barred database has no client left.
+// endSessions returns once a blocked database has no client left.
 //
 // Bounded: a backend exits at its next check for interrupts.
 func (s *session) endSessions(ctx context.Context) error {

@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// reviewRoles names the roles that could not log in, or are not in the new cluster what they are on the source.
-func (t *task) reviewRoles(ctx context.Context) error {
+// checkRoles names the roles that could not log in, or are not in the new cluster what they are on the source.
+func (t *task) checkRoles(ctx context.Context) error {
 	return t.compareRights(ctx, nil, func(x *rightsTransfer) error {
 		plan := x.planForward()
-		x.reviewPasswords(plan)
+		x.checkPasswords(plan)
 		x.announceRoles(plan)
-		if !t.IsHandover { // reviewSettings does so, with the databases
+		if !t.IsHandover { // checkSettings does so, with the databases
 			x.announceDifferences(plan)
 		}
 		return x.announcePasswordReaders(ctx)
@@ -32,7 +32,7 @@ func (x *rightsTransfer) announcePasswordReaders(ctx context.Context) error {
 	return err
 }
 
-func (c *rightsComparison) reviewPasswords(plan rightsPlan) {
+func (c *rightsComparison) checkPasswords(plan rightsPlan) {
 	renamed, digests := c.mapRoles(c.source.listRoles()).invert(), plan.sent.digestPasswords()
 	var lockedOut, changed []string
 	for _, name := range listRoleNames(plan.sent.listRoles()) {
@@ -93,15 +93,15 @@ func (c *rightsComparison) announceDifferences(plan rightsPlan) {
 	c.warnNamed("roles that neither the source nor postgres.roles has lose these rights in the new cluster", strangers)
 }
 
-// reviewSettings puts the rights that a handover copies into its plan. The first link does so for all databases, since
+// checkSettings puts the rights that a handover copies into its plan. The first link does so for all databases, since
 // they share the roles.
-func (l *link) reviewSettings(ctx context.Context) error {
+func (l *link) checkSettings(ctx context.Context) error {
 	if l.database != l.links[0].database {
 		return nil
 	}
 	return l.compareRights(ctx, l.links, func(x *rightsTransfer) error {
-		if l.IsBack {
-			return x.reviewBackward(ctx)
+		if l.IsReverse {
+			return x.checkReverseRights(ctx)
 		}
 		plan := x.planForward()
 		x.announceDifferences(plan)
@@ -122,14 +122,14 @@ func (x *rightsTransfer) announceChanges(plan rightsPlan) {
 	}
 }
 
-// reviewBackward tries the changes on the source, in a transaction that ends with the session.
-func (x *rightsTransfer) reviewBackward(ctx context.Context) error {
+// checkReverseRights tries the changes on the source, in a transaction that ends with the session.
+func (x *rightsTransfer) checkReverseRights(ctx context.Context) error {
 	if x.history.Switched == nil {
 		x.warnNamed("the switchover has not recorded the rights, so none are copied back; these differ",
 			x.listUnrecorded())
 		return nil
 	}
-	plan := x.planBackward()
+	plan := x.planReverse()
 	x.warnNamed("these have changed in the new cluster, and stay as they are on the source", plan.leftOut)
 	x.announceChanges(plan)
 	if err := x.to.exec(ctx, "BEGIN READ WRITE"); err != nil {

@@ -23,17 +23,17 @@ func adviseWithoutSource(plan *importstate.Plan, isComplete bool) advice.Advice 
 	return gone.Say("and you abandon the incomplete copy, ").Run("import-undo.yml", "-e", "ignore=source")
 }
 
-// openWithoutSource is the switchover with -e ignore=source, from any phase in which this cluster may be barred.
-func (p *part) openWithoutSource(ctx context.Context) error {
-	if !p.isIn(importstate.Opening, importstate.Switched, importstate.Returning) {
+// openWithoutSource is the switchover with -e ignore=source, from any phase in which this cluster may be blocked.
+func (p *participant) openWithoutSource(ctx context.Context) error {
+	if !p.isIn(importstate.Opening, importstate.Switched, importstate.SwitchingBack) {
 		p.plan.IsForced = true
 	}
-	request := p.newRequest(importer.Salvage, forward)
-	request.HasAllRows = p.isIn(importstate.Returning)
-	if _, err := p.review(ctx, request); err != nil {
+	request := p.newRequest(importer.PrepareTakeover, forward)
+	request.HasAllRows = p.isIn(importstate.SwitchingBack)
+	if _, err := p.runCheck(ctx, request); err != nil {
 		return err
 	}
-	p.run.isReviewed = true
+	p.run.isChecked = true
 	p.Plan(0, "%s is opened as it is, without %s", p.Cluster, p.plan.Source)
 	if p.run.given.finishes {
 		p.planFinish()
@@ -41,7 +41,7 @@ func (p *part) openWithoutSource(ctx context.Context) error {
 	if request.HasAllRows {
 		p.Warn("the rollback is given up, and %s lacks no row. If %s comes back, it still blocks connections", p.Cluster,
 			p.plan.Source)
-		return p.handOver(ctx, "let clients in", modules.Verb("open").Of("the cluster to clients"), handover.abortReturn)
+		return p.handOver(ctx, "let clients in", modules.Verb("open").Of("the cluster to clients"), handover.abortSwitchBack)
 	}
 	if p.plan.IsForced {
 		p.Warn("take %s out of the clients' connection strings now. If it comes back, it may accept writes, and no rows "+
@@ -64,7 +64,7 @@ func (p *part) openWithoutSource(ctx context.Context) error {
 		modules.Verb("open").Of("the cluster to clients, with advanced sequences"), handover.takeOver)
 }
 
-func (p *part) stopCopy(ctx context.Context) error {
+func (p *participant) stopCopy(ctx context.Context) error {
 	label := modules.VerbStop.Of("any running copy")
 	return p.Ensure(ctx, procedure.Step("no copy runs", label, func(ctx context.Context, h modules.Host) error {
 		return job.Stop(ctx, h, copyUnit)

@@ -36,7 +36,7 @@ const (
 )
 
 // Procedure describes the steps of an import. It blocks no repair: an import lasts for weeks, and other runs leave
-// barred databases alone.
+// blocked databases alone.
 func Procedure() runner.Procedure {
 	return runner.Procedure{
 		Name: Name, Playbook: "import.yml", UndoPlaybook: "import-undo.yml", Scope: scope, Occupies: "postgres",
@@ -66,14 +66,14 @@ type Phase string
 
 // The phases.
 const (
-	Following Phase = "following" // the source accepts writes
-	Switching Phase = "switching" // the source may be barred, and may be opened again
-	Opening   Phase = "opening"   // this cluster has all rows, and is being opened
-	Switched  Phase = "switched"  // this cluster accepts writes
-	Finishing Phase = "finishing" // the replication back is being removed
-	Returning Phase = "returning" // this cluster may be barred, and may be opened again
-	Undoing   Phase = "undoing"   // the source has all rows, and is being opened and cleaned
-	Undone    Phase = "undone"    // the source has nothing of pgrun, and this cluster a stale copy
+	Following     Phase = "following" // the source accepts writes
+	Switching     Phase = "switching" // the source may be blocked, and may be opened again
+	Opening       Phase = "opening"   // this cluster has all rows, and is being opened
+	Switched      Phase = "switched"  // this cluster accepts writes
+	Finishing     Phase = "finishing" // reverse replication is being removed
+	SwitchingBack Phase = "returning" // this cluster may be blocked, and may be opened again
+	Undoing       Phase = "undoing"   // the source has all rows, and is being opened and cleaned
+	Undone        Phase = "undone"    // the source has nothing of pgrun, and this cluster a stale copy
 )
 
 // Plan is the procedure state of an import. It has no secret.
@@ -89,7 +89,7 @@ type Plan struct {
 	Excluded importer.Exclusions `json:"excluded,omitzero"`
 	// IsCopied is set once the first copy has been verified.
 	IsCopied bool `json:"is_copied,omitempty"`
-	// HasRollback is set from the moment that the replication back is prepared.
+	// HasRollback is set from the moment that reverse replication is prepared.
 	HasRollback bool `json:"has_rollback,omitempty"`
 	// IsClean is set once the replication into this cluster has been removed after the switchover.
 	IsClean bool `json:"is_clean,omitempty"`
@@ -197,7 +197,7 @@ func (p *Plan) describeState() (state, next string) {
 		}
 		return "the cluster has taken over from " + source,
 			"to end the import, run `pgrun import-switchover.yml -e finish=true`"
-	case Returning, Undoing:
+	case SwitchingBack, Undoing:
 		return "the rollback to " + source + " has not finished", "to continue, run `pgrun import-undo.yml`"
 	}
 	return "the import from " + source + " was rolled back, and the cluster stays closed to clients",

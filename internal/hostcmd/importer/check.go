@@ -8,31 +8,31 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
-// review finds what is in the way of an import that has begun.
-func (t *task) review(ctx context.Context) error {
-	if t.IsHandover && !t.IsBack {
-		if err := t.reviewRoles(ctx); err != nil {
+// checkStep finds what is in the way of an import that has begun.
+func (t *task) checkStep(ctx context.Context) error {
+	if t.IsHandover && !t.IsReverse {
+		if err := t.checkRoles(ctx); err != nil {
 			return err
 		}
 	}
 	if !t.IsHandover {
-		return t.forAll((*link).reviewCopy)(ctx)
+		return t.forAll((*link).checkCopy)(ctx)
 	}
-	if err := t.forAll((*link).reviewCopy, (*link).reviewProof, (*link).reviewWriters, (*link).reviewOutage,
-		(*link).reviewSettings)(ctx); err != nil {
+	if err := t.forAll((*link).checkCopy, (*link).announceVerification, (*link).checkWriters, (*link).checkOutage,
+		(*link).checkSettings)(ctx); err != nil {
 		return err
 	}
-	if err := t.reviewDatabases(ctx); err != nil {
+	if err := t.checkNewDatabases(ctx); err != nil {
 		return err
 	}
-	if t.IsBack {
+	if t.IsReverse {
 		return nil
 	}
-	return t.reviewRollback(ctx)
+	return t.checkRollback(ctx)
 }
 
-// reviewDatabases refuses to leave behind a database that has got content since the import began.
-func (t *task) reviewDatabases(ctx context.Context) error {
+// checkNewDatabases refuses to leave behind a database that has got content since the import began.
+func (t *task) checkNewDatabases(ctx context.Context) error {
 	sender := t.links[0].from
 	all, err := sender.queryList(ctx, selectDatabases)
 	if err != nil {
@@ -50,7 +50,7 @@ func (t *task) reviewDatabases(ctx context.Context) error {
 	return nil
 }
 
-func (l *link) reviewCopy(ctx context.Context) error {
+func (l *link) checkCopy(ctx context.Context) error {
 	if err := l.checkSchema(ctx); err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ func (l *link) reviewCopy(ctx context.Context) error {
 	return nil
 }
 
-// reviewWriters refuses what would go on writing behind the bar.
-func (l *link) reviewWriters(ctx context.Context) error {
+// checkWriters refuses what would go on writing although connections are blocked.
+func (l *link) checkWriters(ctx context.Context) error {
 	clients, err := l.from.listClients(ctx)
 	if err != nil {
 		return err
@@ -98,22 +98,22 @@ const selectSubscriptions = `SELECT subname FROM pg_catalog.pg_subscription
     WHERE subname OPERATOR(pg_catalog.!~) '^pgrun_import'
   AND subdbid OPERATOR(pg_catalog.=) ` + thisDatabase
 
-// reviewOutage names what the outage has to copy, and what stays behind.
-func (l *link) reviewOutage(ctx context.Context) error {
+// checkOutage names what the outage has to copy, and what stays behind.
+func (l *link) checkOutage(ctx context.Context) error {
 	objects, err := queryRow[struct{ Count, Bytes int64 }](ctx, l.from, `SELECT pg_catalog.count(*),
   pg_catalog.pg_relation_size('pg_catalog.pg_largeobject') AS bytes FROM pg_catalog.pg_largeobject_metadata`)
 	if err != nil {
 		return err
 	}
 	if objects.Count > 0 {
-		l.reply.CarriedBytes += objects.Bytes
+		l.reply.UnreplicatedBytes += objects.Bytes
 		l.note(fmt.Sprintf("%s: large objects to compare and copy during the outage: %d (%s)", l.database,
 			objects.Count, gauge.Bytes.Format(objects.Bytes)))
 	}
-	if len(l.carried) > 0 {
-		l.reply.CarriedBytes += sumBytes(l.carried)
+	if len(l.unreplicated) > 0 {
+		l.reply.UnreplicatedBytes += sumBytes(l.unreplicated)
 		l.note(fmt.Sprintf("%s: these tables (%s) are compared and copied during the outage: %s", l.database,
-			gauge.Bytes.Format(sumBytes(l.carried)), joinNames(listNames(l.carried))))
+			gauge.Bytes.Format(sumBytes(l.unreplicated)), joinNames(listNames(l.unreplicated))))
 	}
 	subscriptions, err := l.from.queryList(ctx, selectSubscriptions)
 	if err != nil {
@@ -136,11 +136,11 @@ func (l *link) reviewOutage(ctx context.Context) error {
 	return nil
 }
 
-// IgnoreRollback is the value of -e ignore that accepts a switchover without a replication back.
+// IgnoreRollback is the value of -e ignore that accepts a switchover without reverse replication.
 const IgnoreRollback = "rollback"
 
-// reviewRollback has the source subscribe to the new cluster, in a transaction that is rolled back.
-func (t *task) reviewRollback(ctx context.Context) error {
+// checkRollback has the source subscribe to the new cluster, in a transaction that is rolled back.
+func (t *task) checkRollback(ctx context.Context) error {
 	back := t.links[0].reverse()
 	here, err := back.local.readServer(ctx)
 	if err != nil {
@@ -158,14 +158,14 @@ func (t *task) reviewRollback(ctx context.Context) error {
 	for _, lack := range t.listRollbackLacks(there) {
 		t.refuseUnless(IgnoreRollback, none+"the source "+lack, "set it on the source, which needs a restart")
 	}
-	if err := t.forAll((*link).reviewRollbackRights)(ctx); err != nil {
+	if err := t.forAll((*link).checkRollbackRights)(ctx); err != nil {
 		return err
 	}
 	defer back.source.close(ctx)
 	if err := back.source.exec(ctx, "BEGIN READ WRITE"); err != nil {
 		return err
 	}
-	switch err := back.createSubscription(ctx, Backward+"_test", false); {
+	switch err := back.createSubscription(ctx, Reverse+"_test", false); {
 	case hasState(err, stateNoPrivilege):
 		t.refuseSubscribing(findRejection(err).Message)
 	case err != nil:
