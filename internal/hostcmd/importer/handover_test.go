@@ -3,12 +3,15 @@ package importer
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
@@ -19,6 +22,7 @@ type fakePair struct {
 	mu            sync.Mutex
 	source, local fakeSide
 	events        []string // the statements that decide who accepts writes
+	watched       facts    // the name of each event, by a part of its statement
 	request       Request
 }
 
@@ -29,18 +33,26 @@ type fakeSide struct {
 	// answers are by a part of the query. Those of inOutage come first while both sides are blocked.
 	answers, inOutage facts
 	arrival           time.Time // of the marker in the outage
+	// failsOnce is a part of the statement that fails the first time, with the SQLSTATE failure.
+	failsOnce, failure string
 }
 
 const (
-	askedClients = "AS canBeEnded"
-	askedWorker  = "last_msg_receipt_time"
-	askedMarker  = "WHERE token"
+	askedClients    = "AS canBeEnded"
+	askedWorker     = "last_msg_receipt_time"
+	askedMarker     = "WHERE token"
+	askedExists     = "datconnlimit"
+	askedSubscribed = "SELECT true FROM pg_catalog.pg_subscription WHERE"
+	askedUnblock    = "'bar') found"
+	sendsMarker     = "INSERT INTO pgrun_import." + Reverse
 )
 
 func startFakePair(t *testing.T) *fakePair {
 	p := &fakePair{source: fakeSide{name: "source"}, local: fakeSide{name: "local", isBlocked: true}}
 	p.request = Request{Source: p.serve(t, &p.source), Local: p.serve(t, &p.local), Databases: []string{"app"},
 		IgnoresRights: true}
+	p.watched = facts{"SET application_name TO " + literal(BarMark): "block", " ENABLE": "enable",
+		"publish = ''": "mute", "setval": "setval"}
 	return p
 }
 
@@ -63,11 +75,14 @@ func (p *fakePair) serve(t *testing.T, side *fakeSide) Source {
 func (p *fakePair) answer(side *fakeSide, sql string) pgtest.Reply {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for part, event := range (facts{"SET application_name TO " + literal(BarMark): "bar", " ENABLE": "enable",
-		"publish = ''": "mute", "setval": "setval"}) {
+	for part, event := range p.watched {
 		if strings.Contains(sql, part) {
-			p.events, side.isBlocked = append(p.events, side.name+" "+event), side.isBlocked || event == "bar"
+			p.events, side.isBlocked = append(p.events, side.name+" "+event), side.isBlocked || event == "block"
 		}
+	}
+	if side.failsOnce != "" && strings.Contains(sql, side.failsOnce) {
+		side.failsOnce = ""
+		return pgtest.Reply{&pgproto3.ErrorResponse{Severity: "ERROR", Code: side.failure, Message: "injected"}}
 	}
 	lists := []facts{side.answers, {askedMarker: "t"}}
 	if p.source.isBlocked && p.local.isBlocked {
@@ -124,14 +139,14 @@ func runPairCases(t *testing.T, operation Operation, cases map[string]pairCase) 
 }
 
 func TestDrain(t *testing.T) {
-	const blocked = "source bar"
+	const blocked = "source block"
 	slow := func(p *fakePair) {
 		p.local.arrival, p.local.inOutage = time.Now().Add(6*time.Second), facts{askedWorker: `{"pid": 1, "isWorking": true}`}
 	}
 	runPairCases(t, Drain, map[string]pairCase{
 		"forward": {func(*fakePair) {}, "", blocked},
 		"backward": {func(p *fakePair) { p.request.IsReverse, p.source.isBlocked, p.local.isBlocked = true, true, false },
-			"", "local bar"},
+			"", "local block"},
 		"an open copy":    {func(p *fakePair) { p.local.isBlocked = false }, "somebody has opened it", ""},
 		"a write before":  {func(p *fakePair) { p.local.answers[selectWriteState] = "1" }, "somebody has written", ""},
 		"a write during":  {func(p *fakePair) { p.local.inOutage = facts{selectWriteState: "1"} }, "has written", blocked},
@@ -139,7 +154,18 @@ func TestDrain(t *testing.T) {
 		"a schema change": {func(p *fakePair) { p.source.inOutage = facts{selectFingerprint: "2"} }, "schema", blocked},
 		"a superuser": {func(p *fakePair) { p.source.answers[askedClients] = `{"role": "dba", "isPrivileged": true}` },
 			"cannot be blocked", ""},
-		"prepared":          {func(p *fakePair) { p.source.inOutage = facts{"pg_prepared_xacts": "'x'"} }, "'x'", blocked},
+		"prepared": {func(p *fakePair) { p.source.inOutage = facts{"pg_prepared_xacts": "'x'"} }, "'x'", blocked},
+		"a grant that stays": {func(p *fakePair) { p.source.answers["AS needsWrites"] = `{"grants": [{"role": "app"}]}` },
+			"cannot revoke CONNECT from app", blocked},
+		"a session that cannot be ended": {func(p *fakePair) {
+			p.source.inOutage = facts{askedClients: `{"pid": "7", "canBeEnded": true}`}
+			p.source.failsOnce, p.watched["pg_terminate_backend('7')"] = "pg_terminate_backend", "kill"
+		}, "injected", blocked + ", source kill"},
+		"with a rollback": {func(p *fakePair) {
+			p.request.HasRollback, p.local.answers["AS isActive"] = true, `{"isUsable": true, "isActive": true}`
+		}, "", "source enable, " + blocked},
+		"a rollback that cannot start": {func(p *fakePair) { p.request.HasRollback, p.source.failsOnce = true, " ENABLE" },
+			"injected", "source enable"},
 		"slow but moving":   {slow, "", blocked},
 		"beyond the outage": {func(p *fakePair) { slow(p); p.request.MaxOutage = time.Second }, "--max-outage", blocked},
 		"stalled":           {func(p *fakePair) { p.local.inOutage = facts{askedMarker: "f"} }, "no progress", blocked},
@@ -148,12 +174,65 @@ func TestDrain(t *testing.T) {
 
 func TestResumeReplication(t *testing.T) {
 	runPairCases(t, ResumeReplication, map[string]pairCase{
-		"barred":          {func(*fakePair) {}, "", "local enable"},
+		"blocked":         {func(*fakePair) {}, "", "local enable"},
 		"with a rollback": {func(p *fakePair) { p.request.HasRollback = true }, "", "local mute, local enable"},
 		"clients are in": {func(p *fakePair) { p.request.HasRollback, p.local.isBlocked = true, false },
 			"no longer be aborted", ""},
+		"a publication that stays on": {func(p *fakePair) { p.request.HasRollback, p.local.failsOnce = true, "publish =" },
+			"injected", "local mute"},
+		"an unknown state":  {func(p *fakePair) { p.local.failsOnce = "AS needsWrites" }, "injected", ""},
 		"an ignored source": {func(p *fakePair) { p.request.IgnoresSource = true }, "no longer be aborted", ""},
 		"a dead source":     {func(p *fakePair) { _ = p.source.listener.Close() }, "cannot log in to the source", ""},
+	})
+}
+
+// afterDrain arranges that both sides are blocked and subscribed, and watches what lets clients in or rows flow.
+func afterDrain(arrange func(p *fakePair)) func(*fakePair) {
+	return func(p *fakePair) {
+		for _, side := range []*fakeSide{&p.source, &p.local} {
+			side.isBlocked = true
+			maps.Copy(side.answers, facts{askedExists: "t", askedSubscribed: "t",
+				askedUnblock: `{"name": "grant app", "value": "GRANT CONNECT ON DATABASE app TO app"}`})
+		}
+		maps.Copy(p.watched, facts{"EXECUTE ''GRANT CONNECT": "unblock", " DISABLE": "disable",
+			"publish = 'insert": "publish", sendsMarker: "marker"})
+		arrange(p)
+	}
+}
+
+func TestClientsAreLetInLastAndOnOneSide(t *testing.T) {
+	runPairCases(t, ActivateReceiver, map[string]pairCase{
+		"forward": {afterDrain(func(*fakePair) {}), "", "local disable, local unblock"},
+		"a subscription that goes on": {afterDrain(func(p *fakePair) { p.local.failsOnce = " DISABLE" }),
+			"injected", "local disable"},
+		"with a rollback": {afterDrain(func(p *fakePair) { p.request.HasRollback = true }),
+			"", "local disable, local publish, local marker, local unblock"},
+		"a rollback that stalls": {afterDrain(func(p *fakePair) {
+			p.request.HasRollback, p.source.inOutage = true, facts{askedMarker: "f"}
+			delete(p.watched, sendsMarker) // it is repeated while none arrives
+		}), "no progress", "local disable, local publish"},
+		"a rollback without its source": {afterDrain(func(p *fakePair) {
+			p.request.HasRollback, p.request.IgnoresSource = true, true
+		}), "", "local disable, local publish, local unblock"},
+		"reverse without a drain": {afterDrain(func(p *fakePair) { p.request.IsReverse, p.local.isBlocked = true, false }),
+			"", "local block, source disable, source unblock"},
+		"reverse from a cluster that stays open": {afterDrain(func(p *fakePair) {
+			p.request.IsReverse, p.local.isBlocked, p.local.failsOnce = true, false, "AS needsWrites"
+		}), "injected", ""},
+		"reverse while sessions may be left": {afterDrain(func(p *fakePair) {
+			p.request.IsReverse, p.local.isBlocked, p.local.failsOnce = true, false, askedClients
+		}), "injected", "local block"},
+		"reverse to an ignored source": {afterDrain(func(p *fakePair) {
+			p.request.IsReverse, p.request.IgnoresSource, p.local.isBlocked = true, true, false
+		}), "", "local block"},
+	})
+}
+
+func TestOnlyTheSenderIsUnblocked(t *testing.T) {
+	runPairCases(t, UnblockSender, map[string]pairCase{
+		"forward":       {afterDrain(func(*fakePair) {}), "", "source unblock"},
+		"reverse":       {afterDrain(func(p *fakePair) { p.request.IsReverse = true }), "", "local unblock"},
+		"never blocked": {afterDrain(func(p *fakePair) { delete(p.source.answers, askedUnblock) }), "", ""},
 	})
 }
 
@@ -161,15 +240,15 @@ func TestTakeoverMakesNoSecondPrimary(t *testing.T) {
 	with := func(arrange func(p *fakePair)) func(*fakePair) {
 		return func(p *fakePair) {
 			p.request.IgnoresSource, p.local.answers[selectSequences] = true, `{"name": "s", "step": 1, "max": 99}`
-			p.local.answers["datconnlimit"] = "t"
+			p.local.answers[askedExists] = "t"
 			arrange(p)
 		}
 	}
 	const advanced = "local setval"
 	runPairCases(t, PrepareTakeover, map[string]pairCase{
-		"open":   {with(func(*fakePair) {}), "a second primary", ""},
-		"barred": {with(func(p *fakePair) { p.source.isBlocked = true }), "", advanced},
-		"barred with a session": {with(func(p *fakePair) { p.source.isBlocked, p.source.answers[askedClients] = true, "{}" }),
+		"open":    {with(func(*fakePair) {}), "a second primary", ""},
+		"blocked": {with(func(p *fakePair) { p.source.isBlocked = true }), "", advanced},
+		"blocked, but in use": {with(func(p *fakePair) { p.source.isBlocked, p.source.answers[askedClients] = true, "{}" }),
 			"a second primary", ""},
 		"dead":        {with(func(p *fakePair) { _ = p.source.listener.Close() }), "", advanced},
 		"cannot tell": {with(func(p *fakePair) { p.request.Source.SSLMode = "require" }), "may accept writes", ""},
