@@ -163,8 +163,11 @@ func (s *session) listUnblockStatements(ctx context.Context) ([]string, error) {
 // unblockConnections undoes blockConnections in one transaction.
 func (s *session) unblockConnections(ctx context.Context) error {
 	statements, err := s.listUnblockStatements(ctx)
-	if len(statements) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(statements) == 0 {
+		return nil
 	}
 	for i := range statements {
 		statements[i] = unlessGone(statements[i])

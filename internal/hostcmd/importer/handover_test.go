@@ -233,6 +233,7 @@ func TestOnlyTheSenderIsUnblocked(t *testing.T) {
 		"forward":       {afterDrain(func(*fakePair) {}), "", "source unblock"},
 		"reverse":       {afterDrain(func(p *fakePair) { p.request.IsReverse = true }), "", "local unblock"},
 		"never blocked": {afterDrain(func(p *fakePair) { delete(p.source.answers, askedUnblock) }), "", ""},
+		"unknown jobs":  {afterDrain(func(p *fakePair) { p.source.failsOnce = "'jobs') found" }), "injected", ""},
 	})
 }
 
