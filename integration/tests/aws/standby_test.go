@@ -76,6 +76,13 @@ func standbyBootsFirst(t *testing.T, a *awslab.Account) {
 		}
 		return nil
 	})
+	// An instance that has booted while EC2 listed only a part of the other cluster learns of the rest by its timer.
+	harness.Eventually(t, 3*time.Minute, func(context.Context) error {
+		if r := a.Run(t, "site.yml", "-i", "inventory", "--check"); r.Code != 0 {
+			return fmt.Errorf("the timers have left changes:\n%s", r.Output())
+		}
+		return nil
+	})
 	a.Run(t, "site.yml", "-i", "inventory", "--output", "json").WantUnchanged(t, len(a.Members))
 }
 
