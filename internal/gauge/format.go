@@ -3,7 +3,6 @@ package gauge
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/internal/base/duration"
 )
@@ -77,9 +76,6 @@ func formatNumber(value float64) string {
 	}
 	return fmt.Sprintf("%.0f", value)
 }
-
-// FormatDuration is duration.Rounded.
-func FormatDuration(d time.Duration) string { return duration.Rounded(d) }
 
 // Subject is that of the notes with which a status reports work in progress.
 const Subject = "in progress"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -24,7 +25,7 @@ func (b Blocker) String() string {
 		name = "the prepared transaction " + b.GID
 	}
 	if b.Seconds > 0 {
-		age = ", open for at least " + gauge.FormatDuration(time.Duration(b.Seconds)*time.Second)
+		age = ", open for at least " + duration.Rounded(time.Duration(b.Seconds)*time.Second)
 	}
 	return name + " (role " + b.Role + ", database " + b.Database + age + ")"
 }
