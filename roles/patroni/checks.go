@@ -23,7 +23,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
-	"github.com/pgrun/pgrun/roles/patroni/internal/sorting"
+	"github.com/pgrun/pgrun/roles/patroni/internal/sortorder"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/watchdog"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
@@ -95,7 +95,7 @@ func (r *Role) checkBeforeApply(ctx context.Context, t *runner.Target) error {
 		readInstalled(ctx, t).refuseLostArchive,
 		refuseNoArchive,
 		refuseLockingPoolersOut,
-		sorting.RefuseNewMember,
+		sortorder.RefuseNewMember,
 		maintenance.RefuseMissingFiles,
 	)(ctx, t)
 }

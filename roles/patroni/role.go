@@ -38,7 +38,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
-	"github.com/pgrun/pgrun/roles/patroni/internal/sorting"
+	"github.com/pgrun/pgrun/roles/patroni/internal/sortorder"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -297,7 +297,7 @@ func (r *Role) Actions() []runner.Action {
 	}
 	return slices.Concat([]runner.Action{
 		{Name: "check", Unanimous: true, Do: r.runChecks},
-		{Name: "locales", Unanimous: true, Do: inOrder(r.ensureServerLocales, sorting.Record)},
+		{Name: "locales", Unanimous: true, Do: inOrder(r.ensureServerLocales, sortorder.Record)},
 		{Name: "status", Show: r.collectStatus},
 		startup.Action(),
 		{Name: details.Action, Show: collectDetails},
@@ -318,7 +318,7 @@ func (r *Role) Actions() []runner.Action {
 		}},
 		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.awaitOtherSite, region.WarnOfSilence)},
 		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},
-		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sorting.Record)},
+		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sortorder.Record)},
 		{Name: "slots", Do: inOrder(memberslot.Renew, r.announceReinit)},
 		{Name: "reload", Do: r.runReload}, endpoints.ImportAction("postgres", nil),
 	}, work.Actions(), cloneActions(), shutdown.Actions(work.Member), []runner.Action{

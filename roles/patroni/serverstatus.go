@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
-	"github.com/pgrun/pgrun/roles/internal/status/outlook"
+	"github.com/pgrun/pgrun/roles/internal/status/serverlimits"
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
 	"github.com/pgrun/pgrun/roles/internal/status/startup"
 	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
@@ -34,7 +34,7 @@ type serverState struct {
 	Command   string   // archive_command in quotes, if archive_mode is on
 	DeadSlots []string
 	Replay    replayState
-	ReadOnly  []outlook.ReadOnlyScope
+	ReadOnly  []serverlimits.ReadOnlyScope
 	Barred    []string // databases, by an import
 	Limit     int      // max_connections
 	Holder    struct { // the role with the most sessions
@@ -63,7 +63,7 @@ SELECT pg_catalog.json_build_object(
   WHERE sourcefile OPERATOR(pg_catalog.~~) '%/postgresql.auto.conf'
   AND (name OPERATOR(pg_catalog.=) ANY ('{archive_command,archive_library}')
     OR name OPERATOR(pg_catalog.=) 'default_transaction_read_only' AND setting OPERATOR(pg_catalog.~*) '^(on|[ty1])')),
-'readonly', ` + outlook.SelectReadOnly + `,
+'readonly', ` + serverlimits.SelectReadOnly + `,
 'paused', CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END,
 'free', (SELECT n FROM usable) OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM clients
   WHERE pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()),
@@ -118,7 +118,7 @@ func (r *Role) serverFindings(ctx context.Context, server *sessions.Server, node
 	if measures {
 		lockouts, unchecked := memberlogin.Report(ctx, server.Observer)
 		others = append(others, startup.Confirm(ctx, server.Observer, s.Suspect)...)
-		coming, notes = outlook.Report(ctx, server.Observer, node, r.watchdogSpec())
+		coming, notes = serverlimits.Report(ctx, server.Observer, node, r.watchdogSpec())
 		coming, notes = append(coming, lockouts...), append(notes, unchecked...)
 	}
 	return slices.Concat(waits, connections, others, coming), notes, errors.Join(unwatched, err)
@@ -131,7 +131,7 @@ func (r *Role) judgeServer(ctx context.Context, o *runner.Observer, node rest.No
 	switch {
 	case node.TakesWrites():
 		all = slices.Concat(all, s.archiverFindings(ctx, o), s.commandFindings(o.View),
-			outlook.CheckReadOnly(ctx, o, s.ReadOnly, s.Barred))
+			serverlimits.CheckReadOnly(ctx, o, s.ReadOnly, s.Barred))
 		if !slices.ContainsFunc(all, func(f runner.Finding) bool { return f.Stops&runner.Restore != 0 }) {
 			all = append(all, s.lostTailFindings(ctx, o, node)...)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
-	"github.com/pgrun/pgrun/roles/patroni/internal/sorting"
+	"github.com/pgrun/pgrun/roles/patroni/internal/sortorder"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -40,15 +40,15 @@ func TestNewMemberThatSortsDifferently(t *testing.T) {
 			return providers, nil
 		}, psqlPath)
 		target, steps := c.Target(t, "db1", "patroni", leader, false)
-		if err := sorting.Record(t.Context(), target); err != nil || len(steps.Warnings()) > 0 {
+		if err := sortorder.Record(t.Context(), target); err != nil || len(steps.Warnings()) > 0 {
 			t.Fatal(err, steps.Warnings())
 		}
 		target, _ = c.Target(t, "db2", "patroni", newHost("2.36-9+deb12u10", "72"), false)
-		if err := sorting.RefuseNewMember(t.Context(), target); err != nil {
+		if err := sortorder.RefuseNewMember(t.Context(), target); err != nil {
 			t.Errorf("%s, the same release: %v", providers, err)
 		}
 		target, _ = c.Target(t, "db2", "patroni", newHost("2.41-12", "76"), false)
-		err := sorting.RefuseNewMember(t.Context(), target)
+		err := sortorder.RefuseNewMember(t.Context(), target)
 		if runner.IsRefused(err) != (want != "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %q", providers, err, want)
 		}

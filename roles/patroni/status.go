@@ -26,9 +26,9 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/status/failover"
 	"github.com/pgrun/pgrun/roles/internal/status/logfaults"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
-	"github.com/pgrun/pgrun/roles/internal/status/outlook"
 	"github.com/pgrun/pgrun/roles/internal/status/progress"
 	"github.com/pgrun/pgrun/roles/internal/status/reconnection"
+	"github.com/pgrun/pgrun/roles/internal/status/serverlimits"
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -171,7 +171,7 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 	status.AddFindings(ofServer...)
 	status.Notes = append(status.Notes, server.ExaminePoolSuspects(ctx, logged.PoolSuspects)...)
 	record.Add(status, server.ListSessionStates(node.HoldsLock())...)
-	outlook.ExamineSuspects(ctx, server, &logged, ofServer)
+	serverlimits.ExamineSuspects(ctx, server, &logged, ofServer)
 	logged.ExcuseBarred(server.Barred)
 	logged.AddTo(status)
 	return errors.Join(unanswered, unknownDelay, region.Status(ctx, o, node, status))

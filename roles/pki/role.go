@@ -25,7 +25,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/groups"
+	"github.com/pgrun/pgrun/internal/guard/groups"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/runner"

@@ -1,7 +1,7 @@
 package worker
 
 import (
-	"github.com/pgrun/pgrun/internal/groups"
+	"github.com/pgrun/pgrun/internal/guard/groups"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/parallelism"
 	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
-	"github.com/pgrun/pgrun/internal/parallelism"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/checksums"
 	"github.com/pgrun/pgrun/roles/internal/backups/options"

@@ -1,8 +1,8 @@
-// Package sorting keeps a host from joining a cluster whose text it would sort differently.
+// Package sortorder keeps a host from joining a cluster whose text it would sort differently.
 //
 // A new host has no server to query, and the leader may not be in its run. So the leader records in etcd which
 // libraries its databases depend on.
-package sorting
+package sortorder
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package outlook
+package serverlimits
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package outlook_test
+package serverlimits_test
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
-	"github.com/pgrun/pgrun/roles/internal/status/outlook"
+	"github.com/pgrun/pgrun/roles/internal/status/serverlimits"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/watchdog"
 	"github.com/pgrun/pgrun/runner"
@@ -60,7 +60,7 @@ func (s scenario) report(t *testing.T) (text string, scripts []string) {
 		node.Role = "replica"
 	}
 	o := newCluster(s.section).Observer(t, "db1", "patroni", h)
-	findings, notes := outlook.Report(t.Context(), o, node, watchdog.Asked{Device: "/dev/watchdog"})
+	findings, notes := serverlimits.Report(t.Context(), o, node, watchdog.Asked{Device: "/dev/watchdog"})
 	var lines []string
 	for _, f := range findings {
 		writes := "yes"

@@ -1,4 +1,4 @@
-package outlook
+package serverlimits
 
 import "github.com/pgrun/pgrun/roles/internal/member"
 

@@ -1,4 +1,4 @@
-package outlook_test
+package serverlimits_test
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/status/logfaults"
-	"github.com/pgrun/pgrun/roles/internal/status/outlook"
+	"github.com/pgrun/pgrun/roles/internal/status/serverlimits"
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
 )
 
@@ -35,7 +35,7 @@ func (b burst) examine(t *testing.T) (text string) {
 	server := sessions.NewServer(newCluster("roles: ["+b.sectionOfRole+"]").Observer(t, "db1", "patroni", h))
 	server.IsPrimary = true
 	logged := logfaults.ReadServer(t.Context(), server.Observer, true, server.NameDataFile)
-	outlook.ExamineSuspects(t.Context(), server, &logged, nil)
+	serverlimits.ExamineSuspects(t.Context(), server, &logged, nil)
 	for _, f := range logged.Findings {
 		text += fmt.Sprintf("%s: %s\n", f.Code, f.Text)
 	}

@@ -1,6 +1,6 @@
-// Package outlook reports what keeps clients out of a running server, or will stop it soon: wraparound, passwords,
+// Package serverlimits reports what keeps clients out of a running server, or will stop it soon: wraparound, passwords,
 // limits and sequences. It reads the catalog and the statistics, so it needs neither a login nor a monitor host.
-package outlook
+package serverlimits
 
 import (
 	"context"
