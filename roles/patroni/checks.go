@@ -22,7 +22,6 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
-	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sortorder"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/watchdog"
@@ -54,7 +53,7 @@ func inParallel(checks ...check) check {
 		for _, c := range checks {
 			calls = append(calls, func() error { return c(ctx, t) })
 		}
-		return parallel.Do(calls...)
+		return runInParallel(calls...)
 	}
 }
 

@@ -32,7 +32,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
-	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/service"
@@ -56,7 +55,7 @@ func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool
 	var down bool
 	server := sessions.NewServer(o)
 	o = server.Observer
-	err = parallel.Do(func() error {
+	err = runInParallel(func() error {
 		procedure, _ = etcdjournal.Glance(ctx, api.Of(o.View, o.Get), o.View) // the etcd hosts report their own faults
 		unfinished = append(restoreFaults(o, procedure), explainStop(fault.ClusterFenced, region.CheckFence(ctx, o))...)
 		return nil
@@ -130,7 +129,7 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 	var gate health.Gate
 	var snapshot rest.Snapshot
 	var ofFiles, ofServer []runner.Finding
-	unanswered := parallel.Do(func() error {
+	unanswered := runInParallel(func() error {
 		gate, snapshot = r.asMember().Inspect(ctx, o.Reader, o.View)
 		return nil
 	}, func() (err error) {

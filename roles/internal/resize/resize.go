@@ -14,7 +14,6 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/memory"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/dropins"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -51,7 +50,7 @@ func EnsureKernelDropIn(ctx context.Context, t *runner.Target) error {
 	const remove = "=-/bin/rm -f " + overrideFile + "\n"
 	text := header + "ExecStartPost" + remove + "ExecStopPost" + remove + renderCall(memory.FitKernel(), overrideFile)
 	return t.Ensure(ctx, modules.Directory{Path: path.Dir(kernelDropIn), Attributes: modules.Root(0o755)},
-		dropins.WithDaemonReload(newDropIn(ctx, t.Observer, kernelDropIn, text)))
+		WithDaemonReload(newDropIn(ctx, t.Observer, kernelDropIn, text)))
 }
 
 // NewPatroniDropIn returns the step that must follow the one that writes Patroni's configuration.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/dropins"
 	"github.com/pgrun/pgrun/roles/internal/logins"
+	"github.com/pgrun/pgrun/roles/internal/resize"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -67,7 +67,7 @@ TimeoutStopSec=infinity
 }
 
 // WithDaemonReload returns the module for a drop-in that takes effect without a restart.
-func WithDaemonReload(file modules.File) modules.Module { return dropins.WithDaemonReload(file) }
+func WithDaemonReload(file modules.File) modules.Module { return resize.WithDaemonReload(file) }
 
 const startTimeout = `# Patroni reports that it is ready only when etcd has a quorum.
 TimeoutStartSec=infinity

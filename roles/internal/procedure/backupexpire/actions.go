@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
-	"github.com/pgrun/pgrun/roles/internal/backups/checksums"
+	"github.com/pgrun/pgrun/roles/internal/backups/options"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
@@ -255,13 +255,13 @@ func (p plan) apply(ctx context.Context, t *runner.Target, r request) error {
 }
 
 func (p plan) deleteBackups(ctx context.Context, h modules.Host, r request) error {
-	despiteDamage, err := checksums.ChooseOptions(ctx, h, p.kept...) // findDamageRisk takes the place of that guard
+	despiteDamage, err := options.AllowDamage(ctx, h, p.kept...) // findDamageRisk takes the place of that guard
 	if err != nil {
 		return err
 	}
 	// The disk of the log may be full too.
-	options := slices.Concat(r.renderOptions(p.Number, p.selection), despiteDamage, []string{"--log-level-file=off"})
-	expire := p.client.Command(gauge.Deadline, "expire", options...)
+	args := slices.Concat(r.renderOptions(p.Number, p.selection), despiteDamage, []string{"--log-level-file=off"})
+	expire := p.client.Command(gauge.Deadline, "expire", args...)
 	activity := pggauge.Activity{What: "deletion of backups"}
 	_, err = activity.Exec(ctx, h, expire)
 	if p.Dir == "" || !isDiskFull(err) {

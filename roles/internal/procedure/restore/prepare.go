@@ -11,7 +11,6 @@ import (
 	"github.com/pgrun/pgrun/internal/host/parallelism"
 	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/backups/checksums"
 	"github.com/pgrun/pgrun/roles/internal/backups/options"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
@@ -182,7 +181,7 @@ func (j *job) chooseProcesses(ctx context.Context, r modules.Reader) int {
 }
 
 func (j *job) launchCopy(ctx context.Context, h modules.Host, s *stage) error {
-	checksumOptions, err := checksums.ChooseOptions(ctx, h, j.from)
+	checksumOptions, err := options.AllowDamage(ctx, h, j.from)
 	if err != nil {
 		return err
 	}

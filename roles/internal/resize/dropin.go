@@ -1,5 +1,4 @@
-// Package dropins writes the drop-ins of units that need no restart.
-package dropins
+package resize
 
 import (
 	"context"

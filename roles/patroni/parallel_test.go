@@ -1,4 +1,4 @@
-package parallel
+package patroni
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ func TestTheFirstErrorInOrderCounts(t *testing.T) {
 			return func() error { time.Sleep(d); return err }
 		}
 		slow, began := errors.New("slow"), time.Now()
-		err := Do(after(3*time.Second, nil), after(2*time.Second, slow), after(time.Second, errors.New("fast")))
+		err := runInParallel(after(3*time.Second, nil), after(2*time.Second, slow), after(time.Second, errors.New("fast")))
 		if took := time.Since(began); !errors.Is(err, slow) || took != 3*time.Second {
 			t.Errorf("%v after %s", err, took)
 		}
@@ -28,5 +28,5 @@ func TestAPanicReachesTheCaller(t *testing.T) {
 			t.Errorf("recovered %s", cause)
 		}
 	}()
-	_ = Do(func() error { return nil }, func() error { panic("broken") })
+	_ = runInParallel(func() error { return nil }, func() error { panic("broken") })
 }

@@ -1,5 +1,4 @@
-// Package parallel runs independent queries concurrently.
-package parallel
+package patroni
 
 import (
 	"cmp"
@@ -8,9 +7,9 @@ import (
 	"sync"
 )
 
-// Do runs all functions concurrently and waits for them. It returns the first error in argument order, regardless of
+// runInParallel runs all functions concurrently and waits for them. It returns the first error in argument order, regardless of
 // timing. A panic is re-raised in the caller's goroutine, where the engine reports it.
-func Do(calls ...func() error) error {
+func runInParallel(calls ...func() error) error {
 	errs, panics := make([]error, len(calls)), make([]string, len(calls))
 	var all sync.WaitGroup
 	for i, call := range calls {

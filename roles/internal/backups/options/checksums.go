@@ -1,5 +1,4 @@
-// Package checksums lets pgBackRest work with backups that have page checksum errors.
-package checksums
+package options
 
 import (
 	"context"
@@ -10,9 +9,9 @@ import (
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 
-// ChooseOptions returns the options with which pgBackRest restores these backups, or deletes those before them. From
+// AllowDamage returns the options with which pgBackRest restores these backups, or deletes those before them. From
 // 2.60 on, it refuses both after page checksum errors. Earlier versions reject the option.
-func ChooseOptions(ctx context.Context, r modules.Reader, backups ...repo.Backup) ([]string, error) {
+func AllowDamage(ctx context.Context, r modules.Reader, backups ...repo.Backup) ([]string, error) {
 	if !slices.ContainsFunc(backups, func(b repo.Backup) bool { return b.Error }) {
 		return nil, nil
 	}
