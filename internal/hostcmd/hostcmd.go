@@ -37,11 +37,11 @@ import (
 const exitUnknown = 127
 
 func allCommands() []helper.Command {
-	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs(),
-		region.Verbs(), walscan.Verbs(), clonesource.Verbs(), ldapwatch.Verbs(),
+	return slices.Concat(archive.Commands(), backup.Commands(), balancer.Commands(), metrics.Commands(), upgrade.Commands(),
+		region.Commands(), walscan.Commands(), clonesource.Commands(), ldapwatch.Commands(),
 		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command(),
 			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(),
-			importer.Inspect(), importer.Work(), importer.Observe(), pooler.Reconnect()})
+			importer.InspectCommand(), importer.WorkCommand(), importer.StatusCommand(), pooler.Reconnect()})
 }
 
 // Main runs the helper command named by the first argument, and returns its exit code.

@@ -74,7 +74,7 @@ SELECT pg_catalog.json_build_object(
     'waits', pg_catalog.concat_ws(' ', wait_event_type, wait_event))
   FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type OPERATOR(pg_catalog.=) 'startup'
   AND (SELECT pg_catalog.pg_is_in_recovery())),
-'barred', ` + member.SelectBarred + `,
+'barred', ` + member.SelectBlocked + `,
 'suspect', ` + startup.SelectSuspicion + `,
 'deadslots', ` + memberslot.SelectInvalidated + `,
 'limit', pg_catalog.current_setting('max_connections')::pg_catalog.int8,

@@ -92,7 +92,7 @@ func (r *Role) validateMargin(v *runner.View) {
 	if margin == -1 { // half of ttl
 		margin = times.TTL - times.TTL/2
 	}
-	if maxMargin := times.MostMargin(); margin < 0 || margin > maxMargin {
+	if maxMargin := times.MaxMargin(); margin < 0 || margin > maxMargin {
 		v.Problem("watchdog_safety_margin", "%d would let the watchdog restart a healthy leader, since one Patroni HA "+
 			"loop may take %d s; use a value from 0 to %d",
 			r.WatchdogSafetyMargin, times.LoopWait+times.RetryTimeout, maxMargin)
@@ -267,7 +267,7 @@ const safetyMargin = 5
 // retry_timeout leave no room for it.
 func (r *Role) effectiveMargin() int {
 	if r.WatchdogSafetyMargin == safetyMargin {
-		return min(safetyMargin, r.resolveTiming().MostMargin())
+		return min(safetyMargin, r.resolveTiming().MaxMargin())
 	}
 	return r.WatchdogSafetyMargin
 }

@@ -71,8 +71,8 @@ type archiver struct {
 	options     []string      // for archive-get
 }
 
-// Verbs lists the helper commands of this package.
-func Verbs() []helper.Command {
+// Commands lists the helper commands of this package.
+func Commands() []helper.Command {
 	return []helper.Command{WAL(), PushAll(), Inherited(), Vacant(), CopyReplica(), GetWAL(), SwitchWAL()}
 }
 

@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 
-// Verbs lists the helper commands of this package.
-func Verbs() []helper.Command {
+// Commands lists the helper commands of this package.
+func Commands() []helper.Command {
 	return []helper.Command{Take(), Try(), Metrics(), Missing(), Dropped(), Clean(), getUntil()}
 }
 

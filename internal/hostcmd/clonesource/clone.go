@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Verbs lists the helper commands of this package.
-func Verbs() []helper.Command { return []helper.Command{Serve(), Connect(), NewIdentifier()} }
+// Commands lists the helper commands of this package.
+func Commands() []helper.Command { return []helper.Command{Serve(), Connect(), NewIdentifier()} }
 
 // greeting is what Serve reports to Connect.
 type greeting struct {

@@ -55,7 +55,7 @@ func (s *session) readAccess(ctx context.Context) (access, error) {
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()`)
 }
 
-func (a access) isBlocked() bool { return slices.Contains(a.Settings, "application_name="+BarMark) }
+func (a access) isBlocked() bool { return slices.Contains(a.Settings, "application_name="+BlockMark) }
 
 // The names of the facts that unblock a database begin with these.
 const (
@@ -88,7 +88,7 @@ func (a access) planBlock() (statements []string, unblock facts) {
 	if a.isBlocked() {
 		return statements, unblock
 	}
-	settings := facts{"application_name": BarMark}
+	settings := facts{"application_name": BlockMark}
 	if !a.NeedsWrites {
 		settings["default_transaction_read_only"] = "on"
 	}

@@ -26,7 +26,7 @@ func TestUnblockingRestoresTheEarlierAccess(t *testing.T) {
 
 func TestASecondBlockDoesNotRecordTheFirst(t *testing.T) {
 	blocked := access{Database: "d", Grants: []connectGrant{{Role: "importer"}}, Exempt: []string{"importer"},
-		Settings: []string{"application_name=" + BarMark, "default_transaction_read_only=on"}}
+		Settings: []string{"application_name=" + BlockMark, "default_transaction_read_only=on"}}
 	if _, unblock := blocked.planBlock(); len(unblock) > 0 {
 		t.Errorf("lifted by %q", unblock)
 	}

@@ -18,16 +18,16 @@ import (
 // Operation is what the helper command does. The same binary writes the request, so it is no stored format.
 type Operation string
 
-// The operations of Inspect.
+// The operations of InspectCommand.
 const (
 	Preflight Operation = "survey" // checks whether a new import can begin
 	CheckStep Operation = "review" // checks whether the next step of an open import can run
 )
 
-// PrepareTakeover prepares the copy for clients without the source. Inspect shows its plan, and Work does it.
+// PrepareTakeover prepares the copy for clients without the source. InspectCommand shows its plan, and WorkCommand does it.
 const PrepareTakeover Operation = "salvage"
 
-// The operations of Work.
+// The operations of WorkCommand.
 const (
 	Rehearse          Operation = "rehearse"    // is a Preflight that also tries the import on a scratch server
 	Publish           Operation = "publish"     // creates the publications, which must be older than their slots
@@ -107,7 +107,7 @@ type Reply struct {
 	FailingDatabase string
 }
 
-// The files of Work, in the directory that it is given.
+// The files of WorkCommand, in the directory that it is given.
 const (
 	RequestFile  = "/request.json"
 	ReplyFile    = "/reply.json"
@@ -115,8 +115,8 @@ const (
 	StallFile    = "/stall.json"    // a Stall
 )
 
-// Inspect returns the command `import-inspect`, which changes nothing. It reads a Request, and prints a Reply.
-func Inspect() helper.Command {
+// InspectCommand returns the command `import-inspect`, which changes nothing. It reads a Request, and prints a Reply.
+func InspectCommand() helper.Command {
 	run := func(ctx context.Context, _ []string, std helper.Stdio) (int, error) {
 		t := &task{isReadOnly: true}
 		if err := json.NewDecoder(std.In).Decode(&t.Request); err != nil {
@@ -128,8 +128,8 @@ func Inspect() helper.Command {
 	return helper.Command{Name: "import-inspect", Run: run}
 }
 
-// Work returns the command `import-work DIRECTORY`. It uses files, since it may outlive the run that starts it.
-func Work() helper.Command {
+// WorkCommand returns the command `import-work DIRECTORY`. It uses files, since it may outlive the run that starts it.
+func WorkCommand() helper.Command {
 	run := func(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 		// The operation of a killed worker may still run, and must not open a side behind this one's back.
 		lock, err := os.Open(args[0])

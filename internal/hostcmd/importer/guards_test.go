@@ -20,7 +20,7 @@ func linkToFake(t *testing.T, isBlocked bool, word string) (*link, *atomic.Bool)
 	t.Cleanup(func() { _ = listener.Close() })
 	settings, isSeen := "{}", &atomic.Bool{}
 	if isBlocked {
-		settings = `{"settings": ["application_name=` + BarMark + `"]}`
+		settings = `{"settings": ["application_name=` + BlockMark + `"]}`
 	}
 	answers := facts{"show transaction_read_only": "off", "AS needsWrites": settings, "datconnlimit": "t",
 		"pg_describe_object": "table s.t", "pg_relation_size": "s.t"}

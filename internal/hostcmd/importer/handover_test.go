@@ -51,7 +51,7 @@ func startFakePair(t *testing.T) *fakePair {
 	p := &fakePair{source: fakeSide{name: "source"}, local: fakeSide{name: "local", isBlocked: true}}
 	p.request = Request{Source: p.serve(t, &p.source), Local: p.serve(t, &p.local), Databases: []string{"app"},
 		IgnoresRights: true}
-	p.watched = facts{"SET application_name TO " + literal(BarMark): "block", " ENABLE": "enable",
+	p.watched = facts{"SET application_name TO " + literal(BlockMark): "block", " ENABLE": "enable",
 		"publish = ''": "mute", "setval": "setval"}
 	return p
 }
@@ -89,7 +89,7 @@ func (p *fakePair) answer(side *fakeSide, sql string) pgtest.Reply {
 		lists = []facts{side.inOutage, side.answers, {askedMarker: fmt.Sprint(time.Now().After(side.arrival))[:1]}}
 	}
 	if side.isBlocked {
-		lists = append(lists, facts{"AS needsWrites": `{"settings": ["application_name=` + BarMark + `"]}`})
+		lists = append(lists, facts{"AS needsWrites": `{"settings": ["application_name=` + BlockMark + `"]}`})
 	}
 	for _, list := range lists {
 		for part, answer := range list {

@@ -20,9 +20,9 @@ const (
 	Forward = "pgrun_import"
 	// Reverse names the publication in the new cluster, and the subscription on the source.
 	Reverse = "pgrun_import_back"
-	// BarMark is the application_name that ALTER DATABASE gives a blocked database, so that a shared catalog shows the
+	// BlockMark is the application_name that ALTER DATABASE gives a blocked database, so that a shared catalog shows the
 	// block. Only a superuser could store a custom setting.
-	BarMark = "barred by pgrun import"
+	BlockMark = "barred by pgrun import"
 	// SupabaseAuthOwner owns the tables with an application's users, which its own tables refer to.
 	SupabaseAuthOwner = "supabase_auth_admin"
 )

@@ -171,7 +171,7 @@ func TestRightsAreReadAndChangedWhileBlocked(t *testing.T) {
 	readOnly, name := settingRight("", "d", "default_transaction_read_only"), settingRight("", "d", "application_name")
 	connect := func(role string) right { return databasePrivilege(role, "d", "CONNECT") }
 	read := func() rights {
-		all := rights{connect("importer"): "", readOnly: "'on'", name: literal(BarMark)}
+		all := rights{connect("importer"): "", readOnly: "'on'", name: literal(BlockMark)}
 		all.applyUnblock("d", unblock)
 		return all
 	}

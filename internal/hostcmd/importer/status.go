@@ -86,9 +86,9 @@ SELECT pg_catalog.json_build_object('conninfo', (SELECT pg_catalog.min(subconnin
 // statusTimeout is what a server that does not respond adds to a status.
 const statusTimeout = 2500 * time.Millisecond
 
-// Observe returns the read-only command "import-observe SOCKET_DIRECTORY PORT", which prints a Status. It logs in
+// StatusCommand returns the read-only command "import-observe SOCKET_DIRECTORY PORT", which prints a Status. It logs in
 // to the source as the subscriptions do, so that a status needs no secret.
-func Observe() helper.Command {
+func StatusCommand() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		server := "user=postgres " + formatKeyword("host", args[0]) + formatKeyword("port", args[1])
 		local, err := queryStatus[leaderStatus](ctx, server+"dbname=postgres", selectLeaderStatus)

@@ -44,7 +44,7 @@ func TestObserveQueriesTheSourceAndKeepsItsPassword(t *testing.T) {
 		leader := startObserved(t, fmt.Sprintf(`{"conninfo": "user=u password=hush keepalives_idle=5 %s"}`, keywords))
 		var out strings.Builder
 		began := time.Now()
-		if _, err := Observe().Run(t.Context(), []string{"127.0.0.1", leader}, helper.Stdio{Out: &out}); err != nil {
+		if _, err := StatusCommand().Run(t.Context(), []string{"127.0.0.1", leader}, helper.Stdio{Out: &out}); err != nil {
 			t.Fatal(err)
 		}
 		got, took := out.String(), time.Since(began)

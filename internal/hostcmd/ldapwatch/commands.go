@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Verbs returns the helper commands of this package.
-func Verbs() []helper.Command { return []helper.Command{WatchPooler(), WatchServer(), Probe()} }
+// Commands returns the helper commands of this package.
+func Commands() []helper.Command { return []helper.Command{WatchPooler(), WatchServer(), Probe()} }
 
 // WatchPooler runs until it is stopped. Its arguments are PgBouncer's system user and the LDAP servers' ports.
 func WatchPooler() helper.Command { return watchCommand("ldap-watch-pooler", (*watch).relievePooler) }

@@ -20,8 +20,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Verbs lists the helper commands of this package.
-func Verbs() []helper.Command { return []helper.Command{Kernel(), Databases()} }
+// Commands lists the helper commands of this package.
+func Commands() []helper.Command { return []helper.Command{Kernel(), Databases()} }
 
 // Kernel returns the command that writes a metric showing whether the host booted an outdated kernel although a newer
 // one was installed. Its arguments are the output directory and the running kernel's release.

@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Verbs lists the helper commands of this package.
-func Verbs() []helper.Command {
+// Commands lists the helper commands of this package.
+func Commands() []helper.Command {
 	return []helper.Command{Fence(), Superseded(), Primary(), CopySource(), UpdateEndpoints(), UpdateImportPorts()}
 }
 

@@ -16,8 +16,10 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Verbs lists the helper commands of this package.
-func Verbs() []helper.Command { return []helper.Command{Bundle(), Unbundle(), Discard(), LastChange()} }
+// Commands lists the helper commands of this package.
+func Commands() []helper.Command {
+	return []helper.Command{Bundle(), Unbundle(), Discard(), LastChange()}
+}
 
 // Bundle takes the arguments OLD NEW DIRECTORY SIZE, where OLD and NEW are the data directories of pg_upgrade. It packs
 // the files that a replica needs to build NEW. It writes the archive to DIRECTORY in parts of SIZE bytes (see [Part]),

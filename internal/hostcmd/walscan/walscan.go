@@ -32,8 +32,8 @@ type Search struct {
 	Time         time.Time
 }
 
-// Verbs lists the helper commands of this package.
-func Verbs() []helper.Command { return []helper.Command{FindStop()} }
+// Commands lists the helper commands of this package.
+func Commands() []helper.Command { return []helper.Command{FindStop()} }
 
 // FindStop returns the command `find-stop DATA PG_WALDUMP FIRST_SEGMENT BACKUP_END TIMELINE TIME GET...`. It prints the
 // LSN at which a recovery to TIME must stop; see [Search.Run].

@@ -9,7 +9,7 @@ import (
 
 // Pool lists the server processes that the reporting host's PgBouncer passes on after each transaction.
 type Pool struct {
-	// PIDs are the leader's, and are set on a balancer.
+	// PIDs are those of the backends on the leader. They are set if PgBouncer runs on a balancer.
 	PIDs []int
 	// Starts is set on a member, in whole seconds. Over a Unix socket, PgBouncer shows only the postmaster's PID.
 	Starts []time.Time

@@ -76,7 +76,7 @@ func KeepImport(ctx context.Context, t *runner.Target, describe func(*runner.Vie
 	if len(listImportPorts(t.View).Ports) == 0 {
 		return removeImport(ctx, t)
 	}
-	plan, isKnown := importstate.Glance(ctx, t.Observer)
+	plan, isKnown := importstate.TryRead(ctx, t.Observer)
 	if !isKnown {
 		return nil
 	}

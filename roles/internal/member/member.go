@@ -238,9 +238,9 @@ func (t Timing) Failover() time.Duration {
 	return time.Duration(t.failover+t.TTL-preset.TTL+t.LoopWait-preset.LoopWait) * time.Second
 }
 
-// MostMargin returns the maximum watchdog safety margin. Patroni sends one keepalive per HA loop, and a loop takes at
+// MaxMargin returns the maximum watchdog safety margin. Patroni sends one keepalive per HA loop, and a loop takes at
 // most loop_wait plus retry_timeout.
-func (t Timing) MostMargin() int { return t.TTL - t.LoopWait - t.RetryTimeout }
+func (t Timing) MaxMargin() int { return t.TTL - t.LoopWait - t.RetryTimeout }
 
 // Problem returns the name of a timing option that violates one of Patroni's rules, with a message, or "" if there is
 // none.

@@ -74,9 +74,9 @@ func ExcuseLag(snapshot rest.Snapshot, names ...string) {
 // MinLag in a fifth of a second.
 func ExcuseBriefLags(ctx context.Context, r modules.Reader, v *runner.View, snapshot rest.Snapshot) {
 	leader, names := ListLagging(v, snapshot)
-	outlooks, _ := Forecast(ctx, r, ListReceipts(v, leader, names)...) // after an error, the lags count
-	for i, outlook := range outlooks {
-		if outlook.IsSmall {
+	predictions, _ := Forecast(ctx, r, ListReceipts(v, leader, names)...) // after an error, the lags count
+	for i, prediction := range predictions {
+		if prediction.IsSmall {
 			ExcuseLag(snapshot, names[i])
 		}
 	}

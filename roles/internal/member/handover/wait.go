@@ -66,8 +66,8 @@ func untilSmall(name string, backlogs []Backlog) modules.Until {
 	return modules.Until{Name: name, Deadline: gauge.Standstill, Every: pollInterval, Met: met}
 }
 
-// Outlook is what a plan says about a backlog.
-type Outlook struct {
+// Prediction is what a plan says about a backlog.
+type Prediction struct {
 	gauge.Progress
 
 	IsSmall bool
@@ -78,7 +78,7 @@ type Outlook struct {
 // Forecast measures the backlogs for a moment. It returns at once if they are small.
 //
 // Bounded: it watches for forecastTime.
-func Forecast(ctx context.Context, r modules.Reader, backlogs ...Backlog) (outlooks []Outlook, _ error) {
+func Forecast(ctx context.Context, r modules.Reader, backlogs ...Backlog) (predictions []Prediction, _ error) {
 	trends := newTrends(backlogs)
 	for began := time.Now(); ; {
 		for _, t := range trends {
@@ -94,13 +94,13 @@ func Forecast(ctx context.Context, r modules.Reader, backlogs ...Backlog) (outlo
 		}
 	}
 	for _, t := range trends {
-		outlook := Outlook{Progress: t.now, IsSmall: t.isSmall()}
+		prediction := Prediction{Progress: t.now, IsSmall: t.isSmall()}
 		if t.now.Left() > t.Floor {
-			outlook.Rest = time.Duration(min(float64(t.now.Left())/t.now.Rate*float64(time.Second), float64(t.Slack)))
+			prediction.Rest = time.Duration(min(float64(t.now.Left())/t.now.Rate*float64(time.Second), float64(t.Slack)))
 		}
-		outlooks = append(outlooks, outlook)
+		predictions = append(predictions, prediction)
 	}
-	return outlooks, nil
+	return predictions, nil
 }
 
 // trend is the recent past of a backlog.

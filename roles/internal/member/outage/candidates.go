@@ -37,12 +37,12 @@ func ListPromotable(v *runner.View, c rest.Cluster, snapshot rest.Snapshot) []st
 func withReplayLags(ctx context.Context, o *runner.Observer, c rest.Cluster, snapshot rest.Snapshot) rest.Cluster {
 	names := ListPromotable(o.View, c, snapshot)
 	// After an error, the wait for the chosen one decides.
-	outlooks, _ := handover.Forecast(ctx, o, handover.ListReplays(o.View, c.Leader(), names)...)
+	predictions, _ := handover.Forecast(ctx, o, handover.ListReplays(o.View, c.Leader(), names)...)
 	c.Members = slices.Clone(c.Members)
-	for i, outlook := range outlooks {
+	for i, prediction := range predictions {
 		m := &c.Members[slices.Index(c.Names(), names[i])]
-		if m.Lag = 0; !outlook.IsSmall {
-			m.Lag = rest.Lag(handover.MinLag + outlook.Left())
+		if m.Lag = 0; !prediction.IsSmall {
+			m.Lag = rest.Lag(handover.MinLag + prediction.Left())
 		}
 	}
 	return c

@@ -44,17 +44,17 @@ func (out *Outage) forecast(ctx context.Context, t *runner.Target, blocking, oth
 	if !t.Check {
 		others = nil
 	}
-	outlooks, err := handover.Forecast(ctx, t, slices.Concat(blocking, others)...)
+	predictions, err := handover.Forecast(ctx, t, slices.Concat(blocking, others)...)
 	if err != nil {
 		return err
 	}
 	out.draining, out.waits = 0, nil
-	for i, outlook := range outlooks {
+	for i, prediction := range predictions {
 		if i < len(blocking) {
-			out.draining = max(out.draining, outlook.Rest)
+			out.draining = max(out.draining, prediction.Rest)
 		}
-		if !outlook.IsSmall {
-			out.waits = append(out.waits, outlook.String())
+		if !prediction.IsSmall {
+			out.waits = append(out.waits, prediction.String())
 		}
 	}
 	if !t.Check {

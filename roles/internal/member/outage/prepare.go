@@ -112,13 +112,13 @@ func (out *Outage) AcceptRisks(ctx context.Context, t *runner.Target) error {
 		risks.Add(t.Observer, override.Force(), runner.Refusing("%s", backup.Summary))
 	}
 	archive := listArchive(ctx, t.Observer, "")
-	outlooks, err := handover.Forecast(ctx, t, archive...)
+	predictions, err := handover.Forecast(ctx, t, archive...)
 	if err != nil {
 		risks.Add(t.Observer, override.Force(), runner.Refusing("%w", err))
 	}
-	for i, outlook := range outlooks {
-		if !outlook.IsSmall {
-			risks.Add(t.Observer, override.Force(), runner.Refusing("%s", outlook).Because("%s", archive[i].Harm))
+	for i, prediction := range predictions {
+		if !prediction.IsSmall {
+			risks.Add(t.Observer, override.Force(), runner.Refusing("%s", prediction).Because("%s", archive[i].Harm))
 		}
 	}
 	return risks.Settle(t)

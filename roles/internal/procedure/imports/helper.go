@@ -84,7 +84,7 @@ func (p *participant) runReadOnly(ctx context.Context, request importer.Request)
 	if err != nil {
 		return reply, err
 	}
-	result, err := p.Query(ctx, modules.Command{Argv: program.ArgvNow(ctx, p, importer.Inspect()), Stdin: input,
+	result, err := p.Query(ctx, modules.Command{Argv: program.ArgvNow(ctx, p, importer.InspectCommand()), Stdin: input,
 		User: postgres.Superuser, Deadline: time.Hour})
 	if err != nil {
 		return reply, err
@@ -193,7 +193,7 @@ func (p *participant) execute(ctx context.Context, h modules.Host, request impor
 		return reading, nil
 	}
 	err := gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
-		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, importer.Work(), stepDir),
+		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, importer.WorkCommand(), stepDir),
 			User: postgres.Superuser, Deadline: gauge.Deadline})
 		return err
 	})
@@ -257,7 +257,7 @@ func (p *participant) runCopy(ctx context.Context, request importer.Request) (re
 		Advice: "the same command joins it; to stop it before a switchover, run `pgrun import-undo.yml`",
 		Command: append([]string{"systemd-run", "--no-block", "--quiet", "--collect", "--unit=" + copyUnit,
 			"--description=pgrun imports databases", "--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser,
-			"--property=Type=oneshot"}, program.ArgvNow(ctx, p, importer.Work(), copyDir)...),
+			"--property=Type=oneshot"}, program.ArgvNow(ctx, p, importer.WorkCommand(), copyDir)...),
 		Gauge: func(ctx context.Context, r modules.Reader) (gauge.Reading, error) {
 			return readResult[gauge.Reading](ctx, r, copyDir+importer.ProgressFile)
 		},

@@ -42,7 +42,7 @@ func (p *participant) checkLostSwitch(ctx context.Context, choice string) (isLos
 		return false, nil
 	}
 	var blocked []string
-	const read = "SELECT pg_catalog.to_json(" + member.SelectBarred + ");\n"
+	const read = "SELECT pg_catalog.to_json(" + member.SelectBlocked + ");\n"
 	if err := member.Server(p.View).Query(ctx, p, "postgres", read, nil, &blocked); err != nil {
 		return false, err
 	}

@@ -64,10 +64,10 @@ func (f *fakeHelper) install(t *testing.T, h *fake.Host) {
 		h.Put(dir+importer.ReplyFile, reply)
 		return "", err
 	}
-	h.Answer(work, program.ArgvNow(t.Context(), h, importer.Work())...)
+	h.Answer(work, program.ArgvNow(t.Context(), h, importer.WorkCommand())...)
 	h.Answer(work, "systemd-run")
 	h.Answer(func(c modules.Command) (string, error) { return f.answer(c.Stdin, false) },
-		program.ArgvNow(t.Context(), h, importer.Inspect())...)
+		program.ArgvNow(t.Context(), h, importer.InspectCommand())...)
 	config := []byte("{}")
 	h.Handle("*", "http://10.0.0.1:8008/config", func(r modules.Request) (*modules.Response, error) {
 		if _, flag, isOfPorts := strings.Cut(string(r.Body), `"closed":`); isOfPorts {

@@ -26,7 +26,7 @@ import (
 
 func readStatus(ctx context.Context, o *runner.Observer) (seen importer.Status, err error) {
 	server := member.Server(o.View)
-	argv := program.ArgvNow(ctx, o, importer.Observe(), server.Socket, strconv.Itoa(server.Port))
+	argv := program.ArgvNow(ctx, o, importer.StatusCommand(), server.Socket, strconv.Itoa(server.Port))
 	result, err := o.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
 	if err != nil {
 		return seen, fmt.Errorf("cannot read the import's subscriptions and slots: %w", err)

@@ -102,14 +102,14 @@ func waitForStandIn(ctx context.Context, t *runner.Target, snapshot rest.Snapsho
 		return nil
 	}
 	replays := handover.ListReplays(t.View, c.Leader(), names)
-	outlooks, _ := handover.Forecast(ctx, t, replays...) // the gate has judged the members that do not respond
+	predictions, _ := handover.Forecast(ctx, t, replays...) // the gate has judged the members that do not respond
 	nearest := -1
-	for i, outlook := range outlooks {
+	for i, prediction := range predictions {
 		isOwn := names[i] == t.Host.Name
-		if outlook.IsSmall != isOwn {
+		if prediction.IsSmall != isOwn {
 			return nil
 		}
-		if !isOwn && (nearest < 0 || outlook.Left() < outlooks[nearest].Left()) {
+		if !isOwn && (nearest < 0 || prediction.Left() < predictions[nearest].Left()) {
 			nearest = i
 		}
 	}

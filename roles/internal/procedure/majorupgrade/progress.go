@@ -103,8 +103,8 @@ func (j *job) warnOfBacklogs(ctx context.Context) error {
 	if !j.Check && !isRehearsal(j.Target) {
 		return nil
 	}
-	outlooks, err := handover.Forecast(ctx, j, append(j.listReplays(), handover.Archive(j.old.Data))...)
-	for _, o := range outlooks {
+	predictions, err := handover.Forecast(ctx, j, append(j.listReplays(), handover.Archive(j.old.Data))...)
+	for _, o := range predictions {
 		if !o.IsSmall {
 			j.Warn("the upgrade waits for the %s (%s), and refuses if that does not shrink", o.What, o.Describe())
 		}

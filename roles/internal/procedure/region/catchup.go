@@ -95,26 +95,26 @@ func (j *job) acceptBackupRisks(ctx context.Context, archive handover.Backlog, b
 	if running, _ := backup.Check(ctx, j); running != nil {
 		risks.Add(j.Observer, ignoreBackups(), runner.Refusing("%s", running.Summary))
 	}
-	if outlooks, _ := handover.Forecast(ctx, j, archive); len(outlooks) > 0 && !outlooks[0].IsSmall {
-		risks.Add(j.Observer, ignoreBackups(), runner.Refusing("%s", outlooks[0]).Because("%s", archive.Harm))
+	if predictions, _ := handover.Forecast(ctx, j, archive); len(predictions) > 0 && !predictions[0].IsSmall {
+		risks.Add(j.Observer, ignoreBackups(), runner.Refusing("%s", predictions[0]).Because("%s", archive.Harm))
 	}
 	return risks.Settle(j.Target)
 }
 
 // planStop announces the outage. Clients wait for the checkpoint and for the first backlog, that of replay.
 func (j *job) planStop(ctx context.Context, writing time.Duration, backlogs []handover.Backlog) error {
-	outlooks, err := handover.Forecast(ctx, j, backlogs...)
+	predictions, err := handover.Forecast(ctx, j, backlogs...)
 	if err != nil {
 		return err
 	}
-	expected := usualOutage + max(writing+outlooks[0].Rest-usualWork, 0).Round(time.Second)
+	expected := usualOutage + max(writing+predictions[0].Rest-usualWork, 0).Round(time.Second)
 	if refusal := j.MaxOutage.RefuseExcess("the switchover", expected); refusal != nil && !j.Check {
 		return refusal.Because("a checkpoint takes %s", duration.Rounded(writing)).
 			Next("or run this again when clients write less")
 	}
-	for _, outlook := range outlooks {
-		if !outlook.IsSmall {
-			j.Plan(0, "waits, while clients still write, for the %s", outlook)
+	for _, prediction := range predictions {
+		if !prediction.IsSmall {
+			j.Plan(0, "waits, while clients still write, for the %s", prediction)
 		}
 	}
 	j.Plan(expected, "stops, and %s becomes the standby of %s; all sessions end", j.Cluster, partnerName(j.View))
@@ -141,22 +141,22 @@ func (j *job) awaitForeignCatchUp(ctx context.Context) error {
 	if !j.Check {
 		return j.Ensure(ctx, handover.Wait(catchUpStep, ownReplay(j.View)))
 	}
-	outlooks, err := handover.Forecast(ctx, j, ownReplay(j.View))
+	predictions, err := handover.Forecast(ctx, j, ownReplay(j.View))
 	if err != nil {
 		return err
 	}
-	if !outlooks[0].IsSmall {
-		j.Warn("do not stop the source yet, or clients wait for the %s", outlooks[0])
+	if !predictions[0].IsSmall {
+		j.Warn("do not stop the source yet, or clients wait for the %s", predictions[0])
 	}
 	return nil
 }
 
 // planLastReplay announces the replay that precedes a promotion, if the source is already down.
 func (j *job) planLastReplay(ctx context.Context) {
-	outlooks, _ := handover.Forecast(ctx, j, ownReplay(j.View)) // an estimate must not hold up the promotion
-	for _, outlook := range outlooks {
-		if left, _ := outlook.TimeLeft(); !outlook.IsSmall {
-			j.Plan(left, "accepts writes only after the %s", outlook)
+	predictions, _ := handover.Forecast(ctx, j, ownReplay(j.View)) // an estimate must not hold up the promotion
+	for _, prediction := range predictions {
+		if left, _ := prediction.TimeLeft(); !prediction.IsSmall {
+			j.Plan(left, "accepts writes only after the %s", prediction)
 		}
 	}
 }

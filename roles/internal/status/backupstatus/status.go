@@ -71,7 +71,7 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 		_, err := health(ctx, o)
 		return err
 	}
-	return joinParts(ctx, o, []part{
+	return mergeChecks(ctx, o, []check{
 		{answer: startQuery(ctx, all, h.findStopFiles)},
 		{answer: startQuery(ctx, all, h.findFilesOfRoot)},
 		{answer: startQuery(ctx, all, h.serviceQuery(s))},
@@ -88,25 +88,25 @@ func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (
 	})
 }
 
-// part is one query of the status.
-type part struct {
+// check is one query of the status.
+type check struct {
 	answer       query[runner.Status]
-	minor        bool // hide its faults and error if an earlier part failed, which may be the cause
+	minor        bool // hide its faults and error if an earlier check failed, which may be the cause
 	needsService bool // hide them if the service is down: their advice would fail
 }
 
-func joinParts(ctx context.Context, o *runner.Observer, parts []part) (status runner.Status, failed error) {
-	for _, part := range parts {
-		result, err := part.answer(ctx, o)
+func mergeChecks(ctx context.Context, o *runner.Observer, checks []check) (status runner.Status, failed error) {
+	for _, check := range checks {
+		result, err := check.answer(ctx, o)
 		status.Facts, status.Records = append(status.Facts, result.Facts...), append(status.Records, result.Records...)
 		status.Notes = append(status.Notes, result.Notes...)
 		// Report only the cause: advice for other faults could destroy the only copy of the data.
-		if len(result.Causes) > 0 && part.minor {
+		if len(result.Causes) > 0 && check.minor {
 			status.Faults, status.Causes, status.Findings = nil, nil, nil
 			status.AddFindings(result.Findings...)
 			return status, nil
 		}
-		if part.minor && failed != nil || part.needsService && slices.ContainsFunc(status.Findings, isServiceDown) {
+		if check.minor && failed != nil || check.needsService && slices.ContainsFunc(status.Findings, isServiceDown) {
 			continue
 		}
 		status.AddFindings(runner.AllFindings(result, nil)...)

@@ -85,7 +85,7 @@ SELECT pg_catalog.json_build_object(
   JOIN pg_catalog.pg_authid a ON rolname OPERATOR(pg_catalog.=) pg_catalog.json_extract_path_text(e, 'role')
   JOIN pg_catalog.pg_database d ON datname OPERATOR(pg_catalog.=) pg_catalog.json_extract_path_text(e, 'database')
   WHERE rolcanlogin AND NOT pg_catalog.has_database_privilege(a.oid, d.oid, 'CONNECT')
-  AND datname OPERATOR(pg_catalog.<>) ALL (` + member.SelectBarred + `)),
+  AND datname OPERATOR(pg_catalog.<>) ALL (` + member.SelectBlocked + `)),
 'holders', ARRAY(SELECT pg_catalog.json_build_object('kind', 'prepared', 'name', gid, 'database', database,
     'age', pg_catalog.age(transaction),
     'seconds', extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-) prepared)::pg_catalog.int8)

@@ -21,8 +21,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// maxAge spares most runs a connection to every database.
-const maxAge = time.Hour
+// maxRecordAge is how long a record is reused. Renewing it needs a connection to every database.
+const maxRecordAge = time.Hour
 
 // record lists the libraries that the databases depend on.
 type record struct {
@@ -75,7 +75,7 @@ func isRecordDue(ctx context.Context, o *runner.Observer) bool {
 	if err != nil {
 		return false
 	}
-	return time.Since(r.Taken) > maxAge || slices.ContainsFunc(member.Names(o.View), func(name string) bool {
+	return time.Since(r.Taken) > maxRecordAge || slices.ContainsFunc(member.Names(o.View), func(name string) bool {
 		_, joined := c.Member(name)
 		return !joined
 	})

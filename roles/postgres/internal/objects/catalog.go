@@ -52,7 +52,7 @@ base AS (SELECT pg_catalog.json_object_field_text(e, 'name') AS name, pg_catalog
   FROM pg_catalog.json_array_elements(:'databases'::pg_catalog.json) e),
 barred AS (SELECT d.oid, datname FROM pg_catalog.pg_database d
   JOIN pg_catalog.pg_db_role_setting ON setdatabase OPERATOR(pg_catalog.=) d.oid AND setrole OPERATOR(pg_catalog.=) 0
-  WHERE 'application_name=` + importer.BarMark + `' OPERATOR(pg_catalog.=) ANY (setconfig)),
+  WHERE 'application_name=` + importer.BlockMark + `' OPERATOR(pg_catalog.=) ANY (setconfig)),
 other AS (SELECT rolname, rolsuper FROM pg_catalog.pg_roles WHERE (rolcanlogin OR rolsuper)
   AND rolname OPERATOR(pg_catalog.<>) '` + importer.Forward + `'
   AND NOT EXISTS (SELECT FROM role WHERE name OPERATOR(pg_catalog.=) rolname)),

@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Glance is like Read, for runs that must work without etcd. isKnown is false if etcd does not respond.
-func Glance(ctx context.Context, o *runner.Observer) (p *Plan, isKnown bool) {
+// TryRead is like Read, for runs that must work without etcd. isKnown is false if etcd does not respond.
+func TryRead(ctx context.Context, o *runner.Observer) (p *Plan, isKnown bool) {
 	now, _ := modules.Now(o.Reader) // check mode's reader would remember a slow member as unreachable
 	j, err := journal.Glance(ctx, api.Of(o.View, now.Get), o.View)
 	if err != nil {
