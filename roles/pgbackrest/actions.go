@@ -1,6 +1,7 @@
 package pgbackrest
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/pgrun/pgrun/internal/consult"
@@ -11,11 +12,23 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
+
+// request holds the variables of a run that the role reads.
+type request struct {
+	restore.Request
+	backupType string // of backup.yml
+	failoverTo string // the cluster that a failover promotes
+}
+
+func parseRequest(given map[string]string) request {
+	return request{restore.ParseRequest(given), cmp.Or(given["type"], "incr"), given["to"]}
+}
 
 // Actions returns the actions of the pgbackrest role.
 func (r *Role) Actions() []runner.Action {

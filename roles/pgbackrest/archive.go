@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -87,7 +86,7 @@ func canQueryRepo(ctx context.Context, t *runner.Target) (bool, error) {
 		return true, nil
 	}
 	// A simulated restore has no restored data to compare with the repository.
-	if slices.ContainsFunc(restore.Variables(), func(v runner.Variable) bool { return t.Given[v.Name] != "" }) {
+	if parseRequest(t.Given).IsRestore {
 		t.Skip(ctx, "the repository", "not known before the data is restored")
 		return false, nil
 	}

@@ -34,7 +34,7 @@ func (r *Role) backupAction(toEnd bool) func(context.Context, *runner.Target) er
 		if takesBackups, err := r.takesBackupsNow(ctx, t); err != nil || !takesBackups {
 			return err
 		}
-		return r.takeBackup(ctx, t, cmp.Or(t.Given["type"], "incr"), toEnd)
+		return r.takeBackup(ctx, t, parseRequest(t.Given).backupType, toEnd)
 	}
 }
 

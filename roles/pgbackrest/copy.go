@@ -51,7 +51,7 @@ KillSignal=SIGQUIT
 // runCopy implements the copy action. It restores the cluster to a point in time in a separate directory and starts
 // PostgreSQL there. Local users connect through its Unix socket.
 func (r *Role) runCopy(ctx context.Context, t *runner.Target) error {
-	if t.Given["end"] != "" {
+	if parseRequest(t.Given).EndsCopy {
 		return r.endCopy(ctx, t)
 	}
 	if !isFirstReachable(t.Observer) {
@@ -113,7 +113,7 @@ func (r *Role) joinCopy(ctx context.Context, t *runner.Target, there *backupstat
 	if err != nil {
 		return err
 	}
-	if !there.IsOf(c.Moment, t.Given["set"], t.Given["timeline"]) {
+	if wanted := parseRequest(t.Given); !there.IsOf(c.Moment, wanted.Set, wanted.Timeline) {
 		return runner.Refusing("%s", there).Next("%s", backupstatus.AdviseEndCopy())
 	}
 	t.Warn("%s, so no new copy is made", there)

@@ -16,7 +16,6 @@ import (
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -66,7 +65,7 @@ func (r *Role) ensureRestorable(ctx context.Context, t *runner.Target, digest st
 // mayLackWAL reports whether one of this host's repositories has a gap, or ends before the leader's WAL. A host that
 // returns to the inventory has missed WAL, although its configuration has passed the archive check.
 func (r *Role) mayLackWAL(ctx context.Context, t *runner.Target) bool {
-	if slices.ContainsFunc(restore.Targets(), func(v runner.Variable) bool { return t.Given[v.Name] != "" }) {
+	if parseRequest(t.Given).HasTarget {
 		return false // a restore takes a backup anyway, and does not wait for it
 	}
 	members := backupstatus.Members(ctx, t, t.View)

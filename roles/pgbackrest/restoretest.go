@@ -167,7 +167,7 @@ func isBackupHost(v *runner.View) bool { return v.Host.In(group) }
 func withLocales(do actionFunc) actionFunc {
 	return func(ctx context.Context, t *runner.Target) error {
 		members := t.Group("postgres")
-		if !isBackupHost(t.View) || len(members) == 0 || t.Given["end"] != "" {
+		if !isBackupHost(t.View) || len(members) == 0 || parseRequest(t.Given).EndsCopy {
 			return do(ctx, t)
 		}
 		var wanted locales.Wanted

@@ -163,7 +163,7 @@ func standbyStanzaUpgrade(t *runner.Target, has repo.Stanza, p repository, membe
 
 // archiveAfterFailover runs the "archive" action on a standby cluster that a failover has promoted.
 func (r *Role) archiveAfterFailover(ctx context.Context, t *runner.Target) error {
-	if t.Check || regionstate.SiteTakesOver(t.View) || t.Given["to"] != t.Cluster {
+	if t.Check || regionstate.SiteTakesOver(t.View) || parseRequest(t.Given).failoverTo != t.Cluster {
 		return nil
 	}
 	return withLocales(r.ensureArchive)(ctx, t)

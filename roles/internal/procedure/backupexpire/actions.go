@@ -72,7 +72,7 @@ func (h Host) Check(ctx context.Context, t *runner.Target) error {
 				Next("finish the procedure first, or roll it back").Next("to see how, run `pgrun status`")
 		}
 	}
-	plans, err := h.makePlans(ctx, t)
+	plans, err := h.makePlans(ctx, t, parseRequest(t.Given))
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func collectRisks(o *runner.Observer, plans []plan) *override.Risks {
 // Expire deletes the backups.
 func (h Host) Expire(ctx context.Context, t *runner.Target) error {
 	r := parseRequest(t.Given)
-	plans, err := h.makePlans(ctx, t)
+	plans, err := h.makePlans(ctx, t, r)
 	if err != nil {
 		return err
 	}
@@ -117,13 +117,13 @@ func (h Host) Expire(ctx context.Context, t *runner.Target) error {
 
 func parseRequest(given map[string]string) request {
 	count, _ := strconv.Atoi(given["keep_full"]) // validated, or not given
-	return request{label: given["set"], keepFull: count}
+	return request{label: given["set"], keepFull: count, repository: given["repository"]}
 }
 
 // makePlans returns a plan for each repository in which this host deletes.
-func (h Host) makePlans(ctx context.Context, t *runner.Target) (plans []plan, _ error) {
+func (h Host) makePlans(ctx context.Context, t *runner.Target, r request) (plans []plan, _ error) {
 	chosen := slices.DeleteFunc(slices.Clone(h.Repositories), func(p Repository) bool {
-		return t.Given["repository"] != "" && t.Given["repository"] != p.Name
+		return r.repository != "" && r.repository != p.Name
 	})
 	if len(chosen) == 0 {
 		return nil, nil
@@ -135,7 +135,6 @@ func (h Host) makePlans(ctx context.Context, t *runner.Target) (plans []plan, _ 
 	if err != nil {
 		return nil, err
 	}
-	r := parseRequest(t.Given)
 	if (r.label == "") == (r.keepFull == 0) {
 		return nil, refuseRequest(has, chosen)
 	}

@@ -12,10 +12,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// request is what the operator wants deleted. Exactly one field is set.
+// request is what the operator wants deleted. Exactly one of label and keepFull must be set.
 type request struct {
-	label    string // this backup
-	keepFull int    // all but this many full backups
+	label      string // this backup
+	keepFull   int    // all but this many full backups
+	repository string // only in this repository, or "" for all
 }
 
 func validateLabel(_ *runner.View, label string) error {

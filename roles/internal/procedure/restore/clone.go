@@ -92,7 +92,7 @@ func loadClone(ctx context.Context, t *runner.Target) (c *cloneJob, err error) {
 			Next("run site.yml for %s, and then this again", t.Cluster)
 	}
 	c = &cloneJob{job: newJob(t, &restorestate.Plan{})}
-	c.source = t.Given["from"]
+	c.source = c.request.from
 	if c.target, err = cloneTargetOf(t.Given); err != nil {
 		return nil, err
 	}

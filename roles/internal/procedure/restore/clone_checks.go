@@ -88,7 +88,7 @@ func (c *cloneJob) refuseOverwrite(ctx context.Context) error {
 	switch {
 	case !strings.HasPrefix(mark, c.markPrefix()):
 		return c.refuseContent(ctx)
-	case c.Check || c.Given["consent"] == c.Cluster:
+	case c.Check || c.request.consent == c.Cluster:
 		c.Plan(0, "%s: a refresh deletes its current data, and needs your consent", mark)
 		return nil
 	}

@@ -46,7 +46,7 @@ func TestCloneOverwritesOnlyAnEmptyClusterOrAClone(t *testing.T) {
 	} {
 		d := twoClusters(t)
 		c := cloneOn(d, nil)
-		c.Given = map[string]string{"consent": x.consent}
+		c.request = ParseRequest(map[string]string{"consent": x.consent})
 		d.Answer(func(command modules.Command) (string, error) {
 			switch script := string(command.Stdin); {
 			case strings.Contains(script, readCloneMark):

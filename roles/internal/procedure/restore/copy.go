@@ -37,10 +37,10 @@ func CopyVariables() []runner.Variable {
 // Copyable refuses a target that cannot be restored, before anything is copied. It also makes the leader archive its
 // current WAL. The cluster is not changed.
 func Copyable(ctx context.Context, t *runner.Target) error {
-	if t.Given["end"] != "" {
+	j := newJob(t, nil)
+	if j.request.EndsCopy {
 		return nil
 	}
-	j := newJob(t, nil)
 	var err error
 	if j.target, err = targetOf(t.Given); err != nil {
 		return err

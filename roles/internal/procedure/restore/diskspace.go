@@ -90,7 +90,7 @@ func (j *job) whyNotReplaceable(ctx context.Context, dir string) (string, error)
 // refuseDeletion refuses to delete the replicas' data while there is no leader, since a replica may have the newest
 // data.
 func (j *job) refuseDeletion(ctx context.Context) error {
-	if j.Given["keep"] != "leader" || j.plan != nil || Leader(ctx, j, j.View) != "" {
+	if !j.request.deletesReplicaData || j.plan != nil || Leader(ctx, j, j.View) != "" {
 		return nil
 	}
 	return runner.Refusing("-e keep=leader cannot be used while there is no leader").
@@ -114,7 +114,7 @@ func (j *job) refuseFull(ctx context.Context) error {
 		return err
 	case host == j.Host.Name:
 		return full.Next(advice)
-	case j.Given["keep"] == "leader":
+	case j.request.deletesReplicaData:
 		return nil
 	}
 	return full.Next(advice).Next("or, to delete the replicas' old data, add -e keep=leader")

@@ -122,7 +122,7 @@ func (c *replicaCopy) cleanUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if kept != nil && c.Given["keep"] == "leader" {
+	if kept != nil && c.request.deletesReplicaData {
 		if err := c.Ensure(ctx, c.waitForLeader(), c.retireOldData()); err != nil { // which now only deletes
 			return err
 		}
@@ -163,7 +163,7 @@ func (j *job) retireOldData() modules.Module {
 			return nil, err
 		}
 		kept, err := modules.Lookup(ctx, r, former)
-		if err != nil || present == nil && (kept == nil || j.Given["keep"] != "leader") {
+		if err != nil || present == nil && (kept == nil || !j.request.deletesReplicaData) {
 			return nil, err
 		}
 		apply := func(ctx context.Context, h modules.Host) error {
@@ -172,7 +172,7 @@ func (j *job) retireOldData() modules.Module {
 					return err
 				}
 			}
-			if j.Given["keep"] != "leader" {
+			if !j.request.deletesReplicaData {
 				return nil
 			}
 			return j.deleteOldData(ctx, h)
@@ -181,7 +181,7 @@ func (j *job) retireOldData() modules.Module {
 			Label:   modules.Verb("move").Of("the old data to " + former),
 			Summary: "moved to " + former, Deadline: gauge.Deadline, Apply: apply,
 		}
-		if j.Given["keep"] == "leader" {
+		if j.request.deletesReplicaData {
 			change.Label = modules.Verb("delete").Of("the old data").Because(j.plan.Host + " keeps its old data")
 			change.Summary = "deleted: " + j.plan.Host + " keeps its own"
 		}
@@ -233,7 +233,7 @@ func (j *job) recordFinished(ctx context.Context) error {
 	t.Report("the cluster has the data of "+j.plan.Target, 0)
 	t.Report("its roles and passwords are those of that time; to apply the inventory's again, run `pgrun site.yml`", 0)
 	hosts := "the database hosts"
-	if j.Given["keep"] == "leader" {
+	if j.request.deletesReplicaData {
 		hosts = j.plan.Host
 	}
 	t.Warn("the old data is in %s on %s: delete it when it is no longer needed", former+j.oldExternalDirList(ctx), hosts)

@@ -207,11 +207,11 @@ func listTablespaces(ctx context.Context, r modules.Reader, data string) (oids [
 	return oids, err
 }
 
-func (j *job) replicasCopyAfter() bool { return j.source != "" || j.Given["replicas"] == "after" }
+func (j *job) replicasCopyAfter() bool { return j.source != "" || j.request.defersReplicas }
 
 // mayLackReplicaCopies reports whether the plan must expect that no replica has a copy when the members stop.
 func (j *job) mayLackReplicaCopies() bool {
-	return j.replicasCopyAfter() || j.Given["keep"] == "leader"
+	return j.replicasCopyAfter() || j.request.deletesReplicaData
 }
 
 // awaitReadyReplica keeps a cluster in strict mode serving until one replica has its copy.

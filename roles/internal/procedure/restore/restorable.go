@@ -21,9 +21,10 @@ import (
 // job is a restore on one host.
 type job struct {
 	*runner.Target
-	target target
-	stanza repo.Stanza
-	from   repo.Backup
+	request Request
+	target  target
+	stanza  repo.Stanza
+	from    repo.Backup
 	// archives are the numbers of the repositories that may have the WAL written since the backup.
 	archives []int
 	// isOtherCluster is set if the repository holds a different cluster than the one on these hosts. The restore brings
@@ -56,7 +57,7 @@ func (j *job) repoClient() repo.Client {
 
 func newJob(t *runner.Target, plan *restorestate.Plan) *job {
 	pg, locations := postgres.Wanted(t.View), runner.Section[*postgres.Role](t.View).Locations()
-	return &job{Target: t, plan: plan, server: pg.Server(), wal: pg.WAL, locations: locations}
+	return &job{Target: t, request: ParseRequest(t.Given), plan: plan, server: pg.Server(), wal: pg.WAL, locations: locations}
 }
 
 // restoredDir returns the directory that the data is restored to, next to the current data.
@@ -219,7 +220,7 @@ func (j *job) restoringHost(ctx context.Context) (string, error) {
 			return leader, nil
 		}
 	}
-	name := j.Given["host"]
+	name := j.request.host
 	for _, p := range members {
 		switch delayed := rest.Delay(p) > 0; {
 		case delayed && p.Name == name:

@@ -63,6 +63,29 @@ func Variables() []runner.Variable {
 	)
 }
 
+// Request holds the variables of restore.yml, restore-copy.yml and clone.yml. targetOf parses the recovery target.
+type Request struct {
+	Set, Timeline string
+	EndsCopy      bool // -e end=true
+	// HasTarget is set if any of Targets is given, and IsRestore if any of Variables is.
+	HasTarget, IsRestore bool
+
+	host, from, consent string
+	deletesReplicaData  bool // -e keep=leader
+	defersReplicas      bool // -e replicas=after
+}
+
+// ParseRequest parses the variables of a run, which the controller has validated.
+func ParseRequest(given map[string]string) Request {
+	isGiven := func(v runner.Variable) bool { return given[v.Name] != "" }
+	return Request{
+		Set: given["set"], Timeline: given["timeline"], EndsCopy: given["end"] != "",
+		HasTarget: slices.ContainsFunc(Targets(), isGiven), IsRestore: slices.ContainsFunc(Variables(), isGiven),
+		host: given["host"], from: given["from"], consent: given["consent"],
+		deletesReplicaData: given["keep"] == "leader", defersReplicas: given["replicas"] == "after",
+	}
+}
+
 // The checks that the operator can override with -e ignore.
 const dataFaults, formerHosts = "faults", "former-hosts"
 
