@@ -51,10 +51,8 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	case err != nil:
 		return err
 	}
-	for _, refuse := range []func(context.Context) error{j.refuseFutureLSN, j.refuseAmbiguousPath} {
-		if err := refuse(ctx); err != nil {
-			return err
-		}
+	if err := runInOrder(ctx, j.refuseFutureLSN, j.refuseAmbiguousPath); err != nil {
+		return err
 	}
 	if Leader(ctx, t, t.View) != t.Host.Name {
 		return nil

@@ -12,7 +12,6 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -28,15 +27,10 @@ import (
 // cleanupHost returns the host that deletes the restore plan from etcd at the end of a rollback. It always picks a host
 // that this run can reach.
 func cleanupHost(o *runner.Observer, plan *restorestate.Plan) string {
-	names := []string{plan.Keeper(o.View), plan.Last}
 	members := o.Group("postgres")
-	for _, p := range members {
-		names = append(names, p.Name)
-	}
-	unreachable := o.Unreached(members)
-	for _, name := range names {
-		if !slices.Contains(unreachable, name) &&
-			slices.ContainsFunc(members, func(p runner.Peer) bool { return p.Name == name }) {
+	names, unreachable := runner.Names(members), o.Unreached(members)
+	for _, name := range append([]string{plan.Keeper(o.View), plan.Last}, names...) {
+		if slices.Contains(names, name) && !slices.Contains(unreachable, name) {
 			return name
 		}
 	}
@@ -45,16 +39,12 @@ func cleanupHost(o *runner.Observer, plan *restorestate.Plan) string {
 
 // hasSyncState reports whether etcd records which members can become the leader without losing acknowledged commits.
 func (j *job) hasSyncState(ctx context.Context) (bool, error) {
-	own, err := conf.Read(ctx, j)
+	text, err := readPatroniKey(ctx, j, j.View, "sync")
 	if err != nil {
 		return false, err
 	}
-	kv, there, err := api.Of(j.View, j.Get).Get(ctx, []byte(own.Namespace+"/"+own.Scope+"/sync"))
-	if err != nil || !there {
-		return false, err
-	}
 	var sync struct{ Leader string }
-	return json.Unmarshal(kv.Value, &sync) == nil && sync.Leader != "", nil
+	return json.Unmarshal(text, &sync) == nil && sync.Leader != "", nil
 }
 
 // regainTimeout is how long Patroni may take to promote an eligible member. electionTimeout is how long Patroni may

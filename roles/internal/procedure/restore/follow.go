@@ -216,14 +216,8 @@ func (j *job) recordFinished(ctx context.Context) error {
 	if err := j.reportOutcome(ctx); err != nil {
 		return err
 	}
-	apply := func(ctx context.Context, h modules.Host) error {
-		j.plan.Followed = true
-		return j.plan.Write(ctx, h, t.View)
-	}
-	followed := modules.Always("plan in etcd", modules.Change{
-		Label:   modules.VerbUpdate.Of(stateInEtcd).Because("all members have the restored data").Internal(),
-		Summary: "all members have the restored data", Apply: apply,
-	})
+	j.plan.Followed = true
+	followed := writePlan(t, j.plan, "all members have the restored data")
 	if err := t.Ensure(ctx, append(j.removeMarkers(), followed)...); err != nil {
 		return err
 	}
@@ -287,15 +281,22 @@ func (j *job) removeMarkers() []modules.Module {
 	return append(marks, removeMarker(j.currentCensusPath()), removeMarker(j.restoredCensusPath()))
 }
 
-// stateInEtcd is what labels call the restoring.Plan.
+// stateInEtcd is what labels call the restorestate.Plan.
 const stateInEtcd = "the restore's state in etcd"
+
+func writePlan(t *runner.Target, plan *restorestate.Plan, reason string) modules.Module {
+	return modules.Always("plan in etcd", modules.Change{
+		Label: modules.VerbUpdate.Of(stateInEtcd).Because(reason).Internal(), Summary: reason,
+		Apply: func(ctx context.Context, h modules.Host) error { return plan.Write(ctx, h, t.View) },
+	})
+}
 
 func deletePlan(t *runner.Target) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		if err := api.Of(t.View, h.Send).Delete(ctx, inspectionKey(t.View)); err != nil {
 			return err
 		}
-		if err := deleteGuide(ctx, h, t.View); err != nil {
+		if err := restorestate.DeletePrefix(ctx, h, t.View, guidePrefix(t.View)); err != nil {
 			return err
 		}
 		if err := restorestate.Done(ctx, h, t.View); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -98,12 +99,7 @@ func (j *job) updateGuide(ctx context.Context, summary string, edit func(*guide)
 		if g.Tablespaces, err = listTablespaces(ctx, h, j.server.Data); err != nil {
 			return err
 		}
-		text, err := json.Marshal(g)
-		if err != nil {
-			return err
-		}
-		_, err = api.Of(j.View, h.Send).Put(ctx, guideKey(j.View), text, 0)
-		return err
+		return restorestate.PutJSON(ctx, h, j.View, guideKey(j.View), g)
 	}
 	return j.Ensure(ctx, modules.Always(guideStep, modules.Change{
 		Label: modules.VerbUpdate.Of(guideStep).Because(summary).Internal(), Summary: summary, Apply: apply,
@@ -122,19 +118,10 @@ func (j *job) resetGuide(ctx context.Context) error {
 	return j.Ensure(ctx, modules.Always(guideStep, modules.Change{
 		Label:   modules.VerbRemove.Of(guideStep).Because("it is from an earlier run").Internal(),
 		Summary: "that of an earlier run is removed",
-		Apply:   func(ctx context.Context, h modules.Host) error { return deleteGuide(ctx, h, j.View) },
+		Apply: func(ctx context.Context, h modules.Host) error {
+			return restorestate.DeletePrefix(ctx, h, j.View, guidePrefix(j.View))
+		},
 	}))
-}
-
-func deleteGuide(ctx context.Context, h modules.Host, v *runner.View) error {
-	etcd := api.Of(v, h.Send)
-	keys, err := etcd.List(ctx, []byte(guidePrefix(v)))
-	for _, kv := range keys {
-		if err := etcd.Delete(ctx, kv.Key); err != nil {
-			return err
-		}
-	}
-	return err
 }
 
 func (j *job) publishBackup(ctx context.Context) error {

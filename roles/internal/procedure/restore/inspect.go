@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -35,12 +36,8 @@ func inspectionKey(v *runner.View) []byte {
 }
 
 func (j *job) publishInspection(ctx context.Context, h modules.Host, c *census.Census, faults []string) error {
-	text, err := json.Marshal(inspection{Began: j.plan.Began, Needs: needsOf(c), Faults: faults})
-	if err != nil {
-		return err
-	}
-	_, err = api.Of(j.View, h.Send).Put(ctx, inspectionKey(j.View), text, 0)
-	return err
+	result := inspection{Began: j.plan.Began, Needs: needsOf(c), Faults: faults}
+	return restorestate.PutJSON(ctx, h, j.View, inspectionKey(j.View), result)
 }
 
 // readInspection reads the result of inspecting the restored data from etcd. It returns nil if there is none, for

@@ -84,7 +84,7 @@ func (j *job) estimateTransfer(bytes int64) time.Duration {
 
 // isStrict reports whether no commit succeeds without a synchronous replica.
 func (j *job) isStrict(ctx context.Context, r modules.Reader) bool {
-	text, _ := readSettings(ctx, r, j.View) // the steps report an etcd that fails
+	text, _ := readPatroniKey(ctx, r, j.View, "config") // the steps report an etcd that fails
 	return isOn(text, "synchronous_mode_strict") && len(j.Group("postgres")) > 1
 }
 

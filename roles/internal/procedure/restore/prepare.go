@@ -148,7 +148,11 @@ func (j *job) writeMarker(ctx context.Context, h modules.Host, stage, text strin
 // copyBackup restores the files. It joins a copy that runs, and resumes one that was interrupted.
 func (j *job) copyBackup(ctx context.Context) error {
 	s := j.newCopy()
-	return j.runStage(ctx, s, modules.Always("copy of the backup in "+j.restoredDir(), j.describeCopy(s)))
+	start := modules.Always("copy of the backup in "+j.restoredDir(), j.describeCopy(s))
+	if isRunning, err := j.beginStage(ctx, s, start); !isRunning {
+		return err
+	}
+	return s.Follow(ctx, j.Target)
 }
 
 func (j *job) newCopy() *stage {

@@ -146,11 +146,7 @@ func (j *job) moveAside(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	if present == nil {
-		kept, err := modules.Lookup(ctx, h, j.plan.Former(j.server.Data))
-		if err != nil || kept != nil {
-			return err
-		}
-		return h.MakeDir(ctx, j.plan.Former(j.server.Data), dataDirAttributes())
+		return makeMissing(ctx, h, j.plan.Former(j.server.Data))
 	}
 	if err := refuseServing(ctx, h, j.server.Data); err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -200,17 +199,14 @@ func (j *job) findStop(ctx context.Context, h modules.Host) (wal.LSN, error) {
 
 // stopOptions returns the options that make later starts of the replayed data stop at the same LSN as the first replay.
 func (j *job) stopOptions(ctx context.Context, r modules.Reader) ([]string, error) {
-	location, err := r.ReadFile(ctx, j.markerPath("replayed"), 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
+	location, err := readIfExists(ctx, r, j.markerPath("replayed"))
 	if err != nil {
 		return nil, err
 	}
-	if len(location) == 0 { // the target is in the configuration
+	if location == "" { // the target is in the configuration
 		return nil, nil
 	}
-	stop, err := wal.ParseLSN(string(location))
+	stop, err := wal.ParseLSN(location)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", j.markerPath("replayed"), err)
 	}

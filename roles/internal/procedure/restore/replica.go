@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -281,16 +282,18 @@ func (c *replicaCopy) startReplay(ctx context.Context, s *stage, summary string,
 // Gauge: the stage's.
 func (c *replicaCopy) awaitStage(ctx context.Context, s *stage, until phase) error {
 	apply := func(ctx context.Context, h modules.Host) error {
+		var watcher sync.WaitGroup
+		defer watcher.Wait()
 		waiting, leave := context.WithCancel(ctx)
 		defer leave()
 		if until != 0 {
-			defer runBeside(ctx, func(ctx context.Context) {
+			watcher.Go(func() {
 				defer leave()
-				_ = pollEtcd(ctx, func(ctx context.Context) (bool, error) {
+				_ = pollEtcd(waiting, func(ctx context.Context) (bool, error) {
 					g, err := c.readGuide(ctx, h)
 					return g.Phase >= until, err
 				})
-			})()
+			})
 		}
 		err := s.Await(waiting, h)
 		switch {

@@ -105,17 +105,8 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 	if err := refusePaused(ctx, t.Observer); err != nil {
 		return err
 	}
-	if err := runInOrder(ctx, j.selectBackup, j.refuseGapOnce); err != nil {
-		return err
-	}
-	for _, refuse := range []func(context.Context) error{
-		j.refuseDeletion, j.refuseFutureLSN, j.refuseMount, j.checkExternalDirs, j.refuseFull, j.resetGuide,
-	} {
-		if err := refuse(ctx); err != nil {
-			return err
-		}
-	}
-	return j.announcePlan(ctx)
+	return runInOrder(ctx, j.selectBackup, j.refuseGapOnce, j.refuseDeletion, j.refuseFutureLSN, j.refuseMount,
+		j.checkExternalDirs, j.refuseFull, j.resetGuide, j.announcePlan)
 }
 
 // refuseOrphaned refuses to continue a restore if the restored data was lost with the host that ran the restore.

@@ -3,7 +3,6 @@ package restore
 import (
 	"context"
 	"encoding/json"
-	"sync"
 	"time"
 
 	"gopkg.in/yaml.v3"
@@ -102,23 +101,18 @@ func Halt(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	j := newJob(t, plan)
 	var steps []modules.Module
 	// A failover candidate first records in etcd that it is the candidate with the newest data.
 	if plan != nil && recordHalt(ctx, t.Observer, plan) {
-		apply := func(ctx context.Context, h modules.Host) error {
-			return plan.Write(ctx, h, t.View)
-		}
-		steps = append(steps, modules.Always("plan in etcd", modules.Change{
-			Label:   modules.VerbUpdate.Of(stateInEtcd).Because("this host stops next").Internal(),
-			Summary: "this host stops next", Apply: apply,
-		}))
+		steps = append(steps, writePlan(t, plan, "this host stops next"))
 	}
 	// the restored data must contain all of the current data
 	if plan != nil && plan.Host == t.Host.Name && plan.To.IsZero() {
-		steps = append(steps, newJob(t, plan).saveCurrentCensus())
+		steps = append(steps, j.saveCurrentCensus())
 	}
 	steps = append(steps, conf.StopTimeout())
-	stop := newJob(t, plan).stopSteps()
+	stop := j.stopSteps()
 	if plan != nil && plan.Host != t.Host.Name {
 		stop[0] = patronikit.WakeLeaderDuring(t.View, wakeMember, stop[0])
 	}
@@ -138,17 +132,6 @@ func wakeMember(ctx context.Context, h modules.Host, v *runner.View, name string
 			client.Password = config.NewSecret(own.RestAPI.Authentication.Password)
 			_ = client.Wake(ctx, h)
 		}
-	}
-}
-
-// runBeside starts work in the background. end cancels it, and waits for it.
-func runBeside(ctx context.Context, work func(context.Context)) (end func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var worker sync.WaitGroup
-	worker.Go(func() { work(ctx) })
-	return func() {
-		cancel()
-		worker.Wait()
 	}
 }
 
@@ -173,7 +156,7 @@ func refusePaused(ctx context.Context, o *runner.Observer) error {
 	if err != nil || !unit.Running() {
 		return err
 	}
-	settings, err := readSettings(ctx, o, o.View)
+	settings, err := readPatroniKey(ctx, o, o.View, "config")
 	if err != nil {
 		return err
 	}
@@ -184,13 +167,13 @@ func refusePaused(ctx context.Context, o *runner.Observer) error {
 	return nil
 }
 
-// readSettings returns Patroni's dynamic configuration from etcd, so also while no member runs.
-func readSettings(ctx context.Context, r modules.Reader, v *runner.View) ([]byte, error) {
+// readPatroniKey reads one of Patroni's keys from etcd, so also while no member runs. A missing key is empty.
+func readPatroniKey(ctx context.Context, r modules.Reader, v *runner.View, name string) ([]byte, error) {
 	own, err := conf.Read(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	kv, _, err := api.Of(v, r.Get).Get(ctx, []byte(own.Namespace+"/"+own.Scope+"/config"))
+	kv, _, err := api.Of(v, r.Get).Get(ctx, []byte(own.Namespace+"/"+own.Scope+"/"+name))
 	return kv.Value, err
 }
 

@@ -38,10 +38,7 @@ func Undo(ctx context.Context, t *runner.Target) error {
 	if plan.Followed { // the data stays, and the next restore.yml starts a new restore
 		return t.Ensure(ctx, deletePlan(t))
 	}
-	if err := j.checkUndoable(ctx); err != nil {
-		return err
-	}
-	if err := j.warnOfLosses(ctx); err != nil {
+	if err := runInOrder(ctx, j.checkUndoable, j.warnOfLosses); err != nil {
 		return err
 	}
 	back, err := j.rollbackSteps(ctx)

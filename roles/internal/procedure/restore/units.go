@@ -128,15 +128,7 @@ func (j *job) startStage(ctx context.Context, h modules.Host, s *stage, result s
 	return s.Start(ctx, h)
 }
 
-// runStage joins a stage that runs, or starts it with the given steps unless it is done.
-func (j *job) runStage(ctx context.Context, s *stage, start ...modules.Module) error {
-	if isRunning, err := j.beginStage(ctx, s, start...); !isRunning {
-		return err
-	}
-	return s.Follow(ctx, j.Target)
-}
-
-// beginStage is runStage without the wait.
+// beginStage starts a stage with the given steps, unless it runs or is done.
 func (j *job) beginStage(ctx context.Context, s *stage, start ...modules.Module) (isRunning bool, _ error) {
 	isRunning, err := s.IsRunning(ctx, j) // before the marker, which appears while it runs
 	if err != nil {

@@ -27,12 +27,7 @@ func endsPrefix(v *runner.View) string { return "/pgrun/" + v.Cluster + "/restor
 
 // Write stores e in etcd as this host's end of WAL.
 func (e End) Write(ctx context.Context, h modules.Host, v *runner.View) error {
-	text, err := json.Marshal(e)
-	if err != nil {
-		return err
-	}
-	_, err = api.Of(v, h.Send).Put(ctx, []byte(endsPrefix(v)+v.Host.Name), text, 0)
-	return err
+	return PutJSON(ctx, h, v, []byte(endsPrefix(v)+v.Host.Name), e)
 }
 
 // ReadEnds returns the stored ends of WAL by host name.
@@ -52,9 +47,20 @@ func ReadEnds(ctx context.Context, send api.Sender, v *runner.View) (map[string]
 	return ends, nil
 }
 
-func deleteEnds(ctx context.Context, h modules.Host, v *runner.View) error {
+// PutJSON stores a value in etcd as JSON.
+func PutJSON[T any](ctx context.Context, h modules.Host, v *runner.View, key []byte, value T) error {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	_, err = api.Of(v, h.Send).Put(ctx, key, text, 0)
+	return err
+}
+
+// DeletePrefix deletes the keys in etcd that begin with prefix.
+func DeletePrefix(ctx context.Context, h modules.Host, v *runner.View, prefix string) error {
 	etcd := api.Of(v, h.Send)
-	keys, err := etcd.List(ctx, []byte(endsPrefix(v)))
+	keys, err := etcd.List(ctx, []byte(prefix))
 	if err != nil {
 		return err
 	}

@@ -48,12 +48,7 @@ func (p Plan) Remember(ctx context.Context, h modules.Host, v *runner.View, done
 	if len(past) == 0 && len(old) == 0 {
 		return nil
 	}
-	text, err := json.Marshal(past)
-	if err != nil {
-		return err
-	}
-	_, err = api.Of(v, h.Send).Put(ctx, pastKey(v), text, 0)
-	return err
+	return PutJSON(ctx, h, v, pastKey(v), past)
 }
 
 // ForgetPast removes the records of all restores, for data whose timelines have nothing to do with them.

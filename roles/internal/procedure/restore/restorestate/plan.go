@@ -123,7 +123,7 @@ func (p Plan) lastStep() string {
 
 // Done deletes the restore plan from etcd.
 func Done(ctx context.Context, h modules.Host, v *runner.View) error {
-	if err := deleteEnds(ctx, h, v); err != nil {
+	if err := DeletePrefix(ctx, h, v, endsPrefix(v)); err != nil {
 		return err
 	}
 	p, err := Read(ctx, h.Send, v)

@@ -62,23 +62,20 @@ func adviseOrphaned(v *runner.View, j runner.Journal) *runner.Refusal {
 // Refuse refuses a run while a restore is unfinished.
 func Refuse(ctx context.Context, send api.Sender, v *runner.View) error {
 	j, err := journal.Read(ctx, api.Of(v, send), v)
-	if err != nil {
-		return err
-	}
-	return refuseIfRestoring(v, j)
+	return refuseIfRestoring(v, j, err)
 }
 
 // Look is like Refuse, for read-only runs. It also works while etcd has no quorum, and times out quickly if etcd does
 // not respond.
 func Look(ctx context.Context, send api.Sender, v *runner.View) error {
 	j, err := journal.Glance(ctx, api.Of(v, send), v)
+	return refuseIfRestoring(v, j, err)
+}
+
+func refuseIfRestoring(v *runner.View, j *runner.Journal, err error) error {
 	if err != nil {
 		return err
 	}
-	return refuseIfRestoring(v, j)
-}
-
-func refuseIfRestoring(v *runner.View, j *runner.Journal) error {
 	if j == nil || j.Procedure != name {
 		return nil
 	}
