@@ -142,7 +142,7 @@ func newCopyJob(v *runner.View, c restore.Copy) *job.Job {
 		if end.Unit.ActiveState == "active" {
 			return nil
 		}
-		if restore.Unreached(&modules.ExitError{Stderr: strings.Join(end.Log, "\n")}) {
+		if restore.IsTargetUnreached(&modules.ExitError{Stderr: strings.Join(end.Log, "\n")}) {
 			return modules.Hint(fmt.Errorf("the archive ended before %s", c.Moment), "%s", c.Unreached)
 		}
 		return modules.Hint(fmt.Errorf("the copy did not finish: %s", quoteEnd(end)),
@@ -199,7 +199,8 @@ func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy)
 		last = state.Newest.UTC().Format(time.RFC3339Nano)
 	}
 	t.Report(fmt.Sprintf("a copy of the cluster is running: %s; last transaction: %s", c.Moment, last), 0)
-	for _, line := range r.tableRestoreCommands(t, major, restore.Leader(ctx, pki.FolderOf(t.View).Reader(t), t.View)) {
+	leader := restore.FindLeader(ctx, pki.FolderOf(t.View).Reader(t), t.View)
+	for _, line := range r.tableRestoreCommands(t, major, leader) {
 		t.Report(line, 0)
 	}
 	t.Report("finally, "+backupstatus.AdviseEndCopy().String(), 0)

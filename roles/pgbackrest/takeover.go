@@ -39,7 +39,7 @@ func refuseTakeover(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	// If the inventory still lists one of the current hosts, the cluster is just replacing hosts, which is allowed.
-	if len(served) == 0 || t.Host.In("postgres") || len(owner.Outside(t.View, served)) < len(served) {
+	if len(served) == 0 || t.Host.In("postgres") || len(owner.ExcludeMembers(t.View, served)) < len(served) {
 		return nil
 	}
 	former := owner.Cluster{

@@ -14,8 +14,8 @@ type (
 
 // The functions and values that earlier releases exported.
 var (
-	Done       = restorestate.Done
-	ForgetPast = restorestate.ForgetPast
+	Done       = restorestate.DeletePlan
+	ForgetPast = restorestate.DeletePast
 	Look       = restorestate.Look
 	Procedure  = restorestate.Procedure
 	Read       = restorestate.Read

@@ -49,8 +49,8 @@ type Cluster struct {
 	Override string
 }
 
-// Outside returns the hosts that are not database hosts in the inventory.
-func Outside(v *runner.View, hosts []netip.AddrPort) []netip.AddrPort {
+// ExcludeMembers returns the hosts that are not database hosts in the inventory.
+func ExcludeMembers(v *runner.View, hosts []netip.AddrPort) []netip.AddrPort {
 	members := append(v.Group("postgres"), v.Partner().Group("postgres")...)
 	return slices.DeleteFunc(slices.Clone(hosts), func(host netip.AddrPort) bool {
 		return slices.ContainsFunc(members, func(p runner.Peer) bool { return p.Address == host.Addr() })

@@ -21,18 +21,18 @@ const name = "clone"
 // The actions, in order. Stanza belongs to the role pgbackrest. The others belong to patroni, because a clone need not
 // have backups.
 const (
-	Check   = "clone-check"
-	Plan    = "clone-plan"
-	Prepare = "clone-prepare"
-	Inspect = "clone-inspect"
-	Begin   = "clone-begin"
-	Halt    = "clone-halt"
-	Replace = "clone-replace"
-	Stanza  = "clone-stanza"
-	Follow  = "clone-follow"
-	Finish  = "clone-finish"
-	Clean   = "clone-clean"
-	Close   = "clone-close"
+	Check        = "clone-check"
+	Plan         = "clone-plan"
+	Prepare      = "clone-prepare"
+	CheckCopy    = "clone-inspect"
+	Begin        = "clone-begin"
+	Stop         = "clone-halt"
+	Replace      = "clone-replace"
+	Stanza       = "clone-stanza"
+	Follow       = "clone-follow"
+	MarkFollowed = "clone-finish"
+	Clean        = "clone-clean"
+	Close        = "clone-close"
 )
 
 // Procedure describes clone.yml.
@@ -42,10 +42,10 @@ func Procedure() runner.Procedure {
 		Name: name, Playbook: "clone.yml", Scope: runner.OneCluster | runner.AllHosts, Occupies: "postgres",
 		Steps: []runner.Step{
 			{Role: role, Action: Check}, {Role: role, Action: Plan, Scope: runner.ReadsSource},
-			{Role: role, Action: Prepare, Scope: runner.ReadsSource}, {Role: role, Action: Inspect},
-			{Role: role, Action: Begin, NoReturn: true}, {Role: role, Action: Halt}, {Role: role, Action: Replace},
-			{Role: "pgbackrest", Action: Stanza}, {Role: role, Action: Follow}, {Role: role, Action: Finish, Whole: true},
-			{Role: role, Action: Clean}, {Role: role, Action: Close},
+			{Role: role, Action: Prepare, Scope: runner.ReadsSource}, {Role: role, Action: CheckCopy},
+			{Role: role, Action: Begin, NoReturn: true}, {Role: role, Action: Stop}, {Role: role, Action: Replace},
+			{Role: "pgbackrest", Action: Stanza}, {Role: role, Action: Follow},
+			{Role: role, Action: MarkFollowed, Whole: true}, {Role: role, Action: Clean}, {Role: role, Action: Close},
 		},
 		Allows: []runner.Step{
 			{Role: "pgbouncer", Action: runner.ActionRelease}, {Role: role, Action: "resume"}, {Role: role, Action: "reinit"},
@@ -112,7 +112,7 @@ func (s *State) Open(ctx context.Context, h modules.Host, o *runner.Observer) er
 
 // Write records that a step has taken effect.
 func (s *State) Write(ctx context.Context, h modules.Host, v *runner.View, step string) error {
-	s.journal.Step, s.Replaced, s.Followed = step, step != Begin, step == Finish
+	s.journal.Step, s.Replaced, s.Followed = step, step != Begin, step == MarkFollowed
 	return procedure.Write(ctx, h, v, s.journal, s)
 }
 

@@ -49,7 +49,7 @@ func ArchiveStopped(ctx context.Context, t *runner.Target) error {
 func (j *job) strandedSegments(ctx context.Context) ([]string, error) {
 	restored, err := modules.Lookup(ctx, j, j.markerPath("promoted"))
 	// The timeline of restored data becomes valid only when the restore has finished.
-	if err != nil || restored != nil || Leader(ctx, j, j.View) != "" {
+	if err != nil || restored != nil || FindLeader(ctx, j, j.View) != "" {
 		return nil, err
 	}
 	if running, err := isServerRunning(ctx, j, j.server.Data); err != nil || running {
@@ -235,7 +235,7 @@ func (j *job) canDetectTruncation() bool { return j.target.kind != "default" || 
 // they came from.
 func (j *job) shouldKeepUnlistedCopy(ctx context.Context) bool {
 	// The backup may be in an unreachable repository, and copying another backup would prolong the downtime.
-	return j.stanza.Failure() != nil && j.plan.Halted && j.canDetectTruncation() && Leader(ctx, j, j.View) == ""
+	return j.stanza.Failure() != nil && j.plan.Halted && j.canDetectTruncation() && FindLeader(ctx, j, j.View) == ""
 }
 
 // reachableRepoSettings returns settings that limit the recovery to the reachable repositories. It returns nil if all

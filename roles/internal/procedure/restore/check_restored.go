@@ -24,33 +24,33 @@ import (
 // One host inspects the restored data and publishes its findings through etcd. Each member then checks twice that it
 // can serve that data: while the cluster is still up, and again just before the data is replaced.
 
-// inspection lists what the restored data needs and what is wrong with it.
-type inspection struct {
+// checkResult lists what the restored data needs and what is wrong with it.
+type checkResult struct {
 	Began  time.Time     `json:"began"` // the plan's start time
 	Needs  census.Census `json:"needs"` // only entries that name files, deduplicated, because etcd values must be small
 	Faults []string      `json:"faults"`
 }
 
-func inspectionKey(v *runner.View) []byte {
+func checkResultKey(v *runner.View) []byte {
 	return []byte("/pgrun/" + v.Cluster + "/restore-inspection")
 }
 
-func (j *job) publishInspection(ctx context.Context, h modules.Host, c *census.Census, faults []string) error {
-	result := inspection{Began: j.plan.Began, Needs: needsOf(c), Faults: faults}
-	return restorestate.PutJSON(ctx, h, j.View, inspectionKey(j.View), result)
+func (j *job) publishCheckResult(ctx context.Context, h modules.Host, c *census.Census, faults []string) error {
+	result := checkResult{Began: j.plan.Began, Needs: needsOf(c), Faults: faults}
+	return restorestate.PutJSON(ctx, h, j.View, checkResultKey(j.View), result)
 }
 
-// readInspection reads the result of inspecting the restored data from etcd. It returns nil if there is none, for
+// readCheckResult reads the result of inspecting the restored data from etcd. It returns nil if there is none, for
 // example because an earlier pgrun release finished the recovery.
-func (j *job) readInspection(ctx context.Context) (*inspection, error) {
-	kv, there, err := api.Of(j.View, j.Get).Get(ctx, inspectionKey(j.View))
+func (j *job) readCheckResult(ctx context.Context) (*checkResult, error) {
+	kv, there, err := api.Of(j.View, j.Get).Get(ctx, checkResultKey(j.View))
 	if err != nil {
 		return nil, err
 	}
 	if !there {
 		return nil, nil
 	}
-	var found inspection
+	var found checkResult
 	if err := json.Unmarshal(kv.Value, &found); err != nil {
 		return nil, fmt.Errorf("cannot parse the key %s in etcd: %w", kv.Key, err)
 	}
@@ -84,9 +84,9 @@ func filterUnseen[T comparable](list []T, seen map[T]bool) (fresh []T) {
 	return fresh
 }
 
-// inspectRestored queries the isolated server that runs on the restored data. It returns a summary of the databases'
+// checkRestoredData queries the isolated server that runs on the restored data. It returns a summary of the databases'
 // contents and the faults that it found.
-func (j *job) inspectRestored(ctx context.Context, h modules.Host) (restored *census.Census, faults []string,
+func (j *job) checkRestoredData(ctx context.Context, h modules.Host) (restored *census.Census, faults []string,
 	err error) {
 	server := j.serverIn(j.restoredDir())
 	var mu sync.Mutex
@@ -158,7 +158,7 @@ func (j *job) findHalfDropped(ctx context.Context, h modules.Host, restored *cen
 func (j *job) previewStep() modules.Module {
 	// A failure to inspect the data is only a warning, because the data is inspected again at the end of the recovery.
 	apply := func(ctx context.Context, h modules.Host) error {
-		if err := j.inspectPaused(ctx, h); err != nil {
+		if err := j.checkPausedData(ctx, h); err != nil {
 			j.Warn("the restored data can be checked only after the members have stopped: %v", err)
 		}
 		if err := j.stopUnits(ctx, h); err != nil {
@@ -187,7 +187,7 @@ const readPauseState = `SELECT pg_catalog.to_json(CASE WHEN pg_catalog.pg_is_in_
 `
 
 // Gauge: the replay since the last restartpoint.
-func (j *job) inspectPaused(ctx context.Context, h modules.Host) error {
+func (j *job) checkPausedData(ctx context.Context, h modules.Host) error {
 	control, err := j.readControlData(ctx, h, j.restoredDir())
 	if err != nil {
 		return err
@@ -216,11 +216,11 @@ func (j *job) inspectPaused(ctx context.Context, h modules.Host) error {
 	if err := modules.Wait(ctx, h, until); err != nil {
 		return err
 	}
-	restored, faults, err := j.inspectRestored(ctx, h)
+	restored, faults, err := j.checkRestoredData(ctx, h)
 	if err != nil {
 		return err
 	}
-	return j.publishInspection(ctx, h, restored, faults)
+	return j.publishCheckResult(ctx, h, restored, faults)
 }
 
 // CheckRestored refuses restored data that has a fault, or that needs a file which this member lacks.
@@ -242,7 +242,7 @@ const olderVersionAdvice = "if only an older version of a package has the librar
 // refuseRisks runs all checks that stand between the restored data and service, before it offers an override.
 func (j *job) refuseRisks(ctx context.Context) error {
 	var risks override.Risks
-	if err := j.checkRevived(ctx, &risks); err != nil {
+	if err := j.recheckOtherCluster(ctx, &risks); err != nil {
 		return err
 	}
 	missing, faults, err := j.findFaults(ctx)
@@ -267,7 +267,7 @@ func (j *job) refuseRisks(ctx context.Context) error {
 
 // findFaults returns the files that this member lacks, and on the restoring host also the faults of the data itself.
 func (j *job) findFaults(ctx context.Context) (missing, faults []string, err error) {
-	found, err := j.readInspection(ctx)
+	found, err := j.readCheckResult(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

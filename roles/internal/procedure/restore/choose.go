@@ -153,7 +153,7 @@ func (j *job) warnOfDamage() {
 
 func (j *job) refuseGap(ctx context.Context) error {
 	// The members have stopped and may still archive the missing WAL. refuseTruncated checks the end later.
-	if (j.needsAllWAL() || j.Check) && Leader(ctx, j, j.View) == "" {
+	if (j.needsAllWAL() || j.Check) && FindLeader(ctx, j, j.View) == "" {
 		return nil
 	}
 	if err := j.refuseLostHistory(ctx); err != nil {
@@ -289,7 +289,7 @@ func (j *job) canReuseCopy(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	// The members were started meanwhile, and may use the same new timeline number.
-	if isPromoted && Leader(ctx, j, j.View) != "" {
+	if isPromoted && FindLeader(ctx, j, j.View) != "" {
 		return false, nil
 	}
 	err = j.refuseGap(ctx)

@@ -39,12 +39,12 @@ func CloneActions() []runner.Action {
 		check,
 		cloneAction(clone.Plan, (*cloneJob).checkSource),
 		cloneAction(clone.Prepare, beforeOpening((*cloneJob).prepareClone)),
-		cloneAction(clone.Inspect, beforeOpening((*cloneJob).checkCopy)),
+		cloneAction(clone.CheckCopy, beforeOpening((*cloneJob).checkCopy)),
 		cloneAction(clone.Begin, beforeOpening((*cloneJob).openProcedure)),
-		cloneAction(clone.Halt, whileOpen((*cloneJob).haltMember)),
+		cloneAction(clone.Stop, whileOpen((*cloneJob).stopMember)),
 		cloneAction(clone.Replace, whileOpen((*cloneJob).startLeader)),
 		cloneAction(clone.Follow, whileOpen((*cloneJob).followLeader)),
-		cloneAction(clone.Finish, whileOpen((*cloneJob).recordFollowed)),
+		cloneAction(clone.MarkFollowed, whileOpen((*cloneJob).recordFollowed)),
 		cloneAction(clone.Clean, whileOpen((*cloneJob).deleteReplaced)),
 		cloneAction(clone.Close, (*cloneJob).closeProcedure),
 	}
@@ -145,7 +145,7 @@ func newStateStep(verb modules.Verb, apply func(context.Context, modules.Host) e
 	return procedure.Step("procedure state", verb.Of("the clone's state in etcd").Internal(), apply)
 }
 
-func (c *cloneJob) haltMember(ctx context.Context) error {
+func (c *cloneJob) stopMember(ctx context.Context) error {
 	if c.state.Replaced {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (c *cloneJob) startLeader(ctx context.Context) error {
 		if err := c.resetPatroniKeys(ctx, h); err != nil {
 			return err
 		}
-		if err := restorestate.ForgetPast(ctx, h, c.View); err != nil {
+		if err := restorestate.DeletePast(ctx, h, c.View); err != nil {
 			return err
 		}
 		return c.state.Write(ctx, h, c.View, clone.Replace)
@@ -200,7 +200,7 @@ func (c *cloneJob) followLeader(ctx context.Context) error {
 	}
 	if !unit.Running() {
 		c.locations = slices.Concat(c.locations, c.state.Locations)
-		if err := c.Ensure(ctx, c.waitForClonedLeader(), c.retireOldData(), c.clearExternalDirs()); err != nil {
+		if err := c.Ensure(ctx, c.waitForClonedLeader(), c.moveOrDeleteOldData(), c.clearExternalDirs()); err != nil {
 			return err
 		}
 	}
@@ -211,7 +211,9 @@ func (c *cloneJob) recordFollowed(ctx context.Context) error {
 	if c.state.Followed || !procedure.IsJournalWriter(c.Target) {
 		return nil
 	}
-	write := func(ctx context.Context, h modules.Host) error { return c.state.Write(ctx, h, c.View, clone.Finish) }
+	write := func(ctx context.Context, h modules.Host) error {
+		return c.state.Write(ctx, h, c.View, clone.MarkFollowed)
+	}
 	return c.Ensure(ctx, c.waitForClonedLeader(), newStateStep(modules.VerbUpdate, write))
 }
 
@@ -224,7 +226,7 @@ func (c *cloneJob) deleteReplaced(ctx context.Context) error {
 	former := c.plan.Former(c.server.Data)
 	label := modules.Verb("delete").Of("the old data in " + former)
 	remove := procedure.Step("the old data is deleted", label, func(ctx context.Context, h modules.Host) error {
-		if err := refuseServing(ctx, h, former); err != nil {
+		if err := refuseRunningServer(ctx, h, former); err != nil {
 			return err
 		}
 		return c.removeWithExternal(ctx, h, former, c.plan.Former, former)
@@ -247,7 +249,7 @@ func (c *cloneJob) closeProcedure(ctx context.Context) error {
 		c.Warn("%s", warning)
 	}
 	return c.Ensure(ctx, newStateStep(modules.VerbRemove, func(ctx context.Context, h modules.Host) error {
-		if err := api.Of(c.View, h.Send).Delete(ctx, inspectionKey(c.View)); err != nil {
+		if err := api.Of(c.View, h.Send).Delete(ctx, checkResultKey(c.View)); err != nil {
 			return err
 		}
 		return c.state.Delete(ctx, h, c.View)

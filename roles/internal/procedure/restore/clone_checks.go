@@ -33,7 +33,7 @@ func (c *cloneJob) checkCluster(ctx context.Context) error {
 		return runner.Refusing("%s does not run the cluster that the inventory describes", c.Host.Name).
 			Because("%s runs the cluster %s in %s", c.Host.Name, own.Scope, own.PostgreSQL.DataDir).Next("correct the inventory")
 	}
-	switch Leader(ctx, c, c.View) {
+	switch FindLeader(ctx, c, c.View) {
 	case "":
 		return runner.Refusing("%s has no leader", c.Cluster).Because("pgrun cannot check that it is empty or a clone").
 			Next("start the cluster").Next("to see why it has no leader, run `pgrun status`")
@@ -53,7 +53,7 @@ func runInOrder(ctx context.Context, steps ...func(context.Context) error) error
 }
 
 func (c *cloneJob) checkResumable(ctx context.Context) error {
-	leader := Leader(ctx, c, c.View)
+	leader := FindLeader(ctx, c, c.View)
 	if c.plan.Orphaned(c.View) && (!c.state.Replaced || leader == "") {
 		return runner.Refusing("%s has the copy, but is no longer in the inventory", c.state.Host).
 			Next("add the host to the inventory again, and run this again").Next("or destroy %s and build it again", c.Cluster)
@@ -179,7 +179,7 @@ func (c *cloneJob) refuseForeignBackups(ctx context.Context) error {
 // checkSource refuses a backup that this member could not take, and ends a run in check mode.
 func (c *cloneJob) checkSource(ctx context.Context) error {
 	if c.state != nil {
-		if c.Check && !c.state.Replaced && Leader(ctx, c, c.View) != "" { // the old data is still in service
+		if c.Check && !c.state.Replaced && FindLeader(ctx, c, c.View) != "" { // the old data is still in service
 			c.planOutage(ctx)
 		}
 		return procedure.WouldChange(ctx, c.Target, "the rest of the clone")
@@ -242,7 +242,7 @@ func (c *cloneJob) chooseSourceBackup(ctx context.Context) error {
 	if err := c.refuseLostHistory(ctx); err != nil {
 		return err
 	}
-	if leader := Leader(ctx, c, c.View); leader != "" && leader != c.Host.Name {
+	if leader := FindLeader(ctx, c, c.View); leader != "" && leader != c.Host.Name {
 		return nil // the leader makes the copy, so it lists the WAL
 	}
 	return c.target.refuseGap(ctx, c, client, has, c.from)
@@ -288,13 +288,13 @@ func (c *cloneJob) checkCopy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const cure = "correct the fault, with site.yml if the inventory changes, and run this again (the cluster is untouched)"
+	const fix = "correct the fault, with site.yml if the inventory changes, and run this again (the cluster is untouched)"
 	var risks override.Risks
 	for _, need := range missing {
-		risks.Add(c.Observer, ignoreOption(dataFaults), c.missingFileRisk(need).Next(cure))
+		risks.Add(c.Observer, ignoreOption(dataFaults), c.missingFileRisk(need).Next(fix))
 	}
 	for _, fault := range faults {
-		risks.Add(c.Observer, ignoreOption(dataFaults), faultRisk(fault).Next(cure))
+		risks.Add(c.Observer, ignoreOption(dataFaults), faultRisk(fault).Next(fix))
 	}
 	return risks.Settle(c.Target)
 }

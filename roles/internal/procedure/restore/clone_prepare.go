@@ -35,7 +35,7 @@ type cloneCopy struct {
 
 // prepareClone makes the copy. Its units read through the run's tunnel, so they are stopped and never joined.
 func (c *cloneJob) prepareClone(ctx context.Context) error {
-	if Leader(ctx, c, c.View) != c.Host.Name {
+	if FindLeader(ctx, c, c.View) != c.Host.Name {
 		return c.Ensure(ctx, c.removeMarkers()...)
 	}
 	if err := c.Ensure(ctx, c.stopUnitsStep(), removeMarker(c.markerPath(clonedMarker))); err != nil {

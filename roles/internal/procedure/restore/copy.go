@@ -34,9 +34,9 @@ func CopyVariables() []runner.Variable {
 	return append(Targets(), end, consent)
 }
 
-// Copyable refuses a target that cannot be restored, before anything is copied. It also makes the leader archive its
-// current WAL. The cluster is not changed.
-func Copyable(ctx context.Context, t *runner.Target) error {
+// CheckCopyable refuses a target that cannot be restored, before anything is copied. It also makes the leader archive
+// its current WAL. The cluster is not changed.
+func CheckCopyable(ctx context.Context, t *runner.Target) error {
 	j := newJob(t, nil)
 	if j.request.EndsCopy {
 		return nil
@@ -54,7 +54,7 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	if err := runInOrder(ctx, j.refuseFutureLSN, j.refuseAmbiguousPath); err != nil {
 		return err
 	}
-	if Leader(ctx, t, t.View) != t.Host.Name {
+	if FindLeader(ctx, t, t.View) != t.Host.Name {
 		return nil
 	}
 	return j.archiveCurrentWAL(ctx)

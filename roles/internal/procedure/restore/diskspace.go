@@ -90,7 +90,7 @@ func (j *job) whyNotReplaceable(ctx context.Context, dir string) (string, error)
 // refuseDeletion refuses to delete the replicas' data while there is no leader, since a replica may have the newest
 // data.
 func (j *job) refuseDeletion(ctx context.Context) error {
-	if !j.request.deletesReplicaData || j.plan != nil || Leader(ctx, j, j.View) != "" {
+	if !j.request.deletesReplicaData || j.plan != nil || FindLeader(ctx, j, j.View) != "" {
 		return nil
 	}
 	return runner.Refusing("-e keep=leader cannot be used while there is no leader").

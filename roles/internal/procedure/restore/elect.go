@@ -47,18 +47,18 @@ func (j *job) hasSyncState(ctx context.Context) (bool, error) {
 	return json.Unmarshal(text, &sync) == nil && sync.Leader != "", nil
 }
 
-// regainTimeout is how long Patroni may take to promote an eligible member. electionTimeout is how long Patroni may
+// promotionTimeout is how long Patroni may take to promote an eligible member. electionTimeout is how long Patroni may
 // take to elect a leader when all members are running.
 const (
-	regainTimeout   = 2 * time.Minute
-	electionTimeout = time.Minute
+	promotionTimeout = 2 * time.Minute
+	electionTimeout  = time.Minute
 )
 
 // waitLeaderOrReplica waits until the other members can start safely: either there is a leader, or the local server has
 // stayed a replica for a while, which means that Patroni cannot promote it.
 func (j *job) waitLeaderOrReplica() modules.Until {
 	// If the others started before this server reports its WAL position, a member with less WAL could become the leader.
-	return j.waitLeaderOr(regainTimeout, func(ctx context.Context, r modules.Reader) bool {
+	return j.waitLeaderOr(promotionTimeout, func(ctx context.Context, r modules.Reader) bool {
 		n, err := rest.Of(j.Host).Node(ctx, r)
 		return err == nil && n.Up()
 	}, func() { j.Warn("there is no leader yet, so the other members start too") })
@@ -124,7 +124,7 @@ func (j *job) awaitElection(ctx context.Context) error {
 
 // isLeaderless reports whether the restoring host is permanently lost and no other member has taken over.
 func (j *job) isLeaderless(ctx context.Context) bool {
-	return j.plan.Orphaned(j.View) && Leader(ctx, j, j.View) == ""
+	return j.plan.Orphaned(j.View) && FindLeader(ctx, j, j.View) == ""
 }
 
 // firstToStart returns the member that starts before the others.

@@ -55,7 +55,7 @@ func (c *replicaCopy) replaceReplicaData(ctx context.Context) error {
 		return err
 	}
 	if c.Check {
-		return c.Ensure(ctx, c.retireOldData())
+		return c.Ensure(ctx, c.moveOrDeleteOldData())
 	}
 	whyNot, err := c.completeCopy(ctx)
 	if err != nil {
@@ -70,7 +70,7 @@ func (c *replicaCopy) replaceReplicaData(ctx context.Context) error {
 		if err := c.discard(ctx); err != nil {
 			return err
 		}
-		return c.Ensure(ctx, c.waitForLeader(), c.retireOldData(), c.clearExternalDirs())
+		return c.Ensure(ctx, c.waitForLeader(), c.moveOrDeleteOldData(), c.clearExternalDirs())
 	}
 	c.Report("starts on the copy of "+c.from.Label+" that it has made during the restore", 0)
 	if restored, err := modules.Lookup(ctx, c, c.restoredDir()); restored == nil { // an earlier run has moved it
@@ -82,7 +82,7 @@ func (c *replicaCopy) replaceReplicaData(ctx context.Context) error {
 // completeCopy returns why the replica has no copy to start on, or "" if it has one.
 func (c *replicaCopy) completeCopy(ctx context.Context) (whyNot string, _ error) {
 	hasCopy, err := c.hasCopy(ctx)
-	if !hasCopy || c.guide.Fork == nil {
+	if !hasCopy || c.replicaPlan.Fork == nil {
 		return cmp.Or(c.whyNoCopy(), "it has no copy from during the restore"), err
 	}
 	isVerified, err := c.hasMarker(ctx, c, verifiedMarker)
@@ -123,7 +123,7 @@ func (c *replicaCopy) cleanUp(ctx context.Context) error {
 		return err
 	}
 	if kept != nil && c.request.deletesReplicaData {
-		if err := c.Ensure(ctx, c.waitForLeader(), c.retireOldData()); err != nil { // which now only deletes
+		if err := c.Ensure(ctx, c.waitForLeader(), c.moveOrDeleteOldData()); err != nil { // which now only deletes
 			return err
 		}
 	}
@@ -149,13 +149,13 @@ func (j *job) waitForLeader() modules.Until {
 	return patronikit.For(j.Target).UntilLeader("the cluster has a leader", patronikit.AcceptsWrites)
 }
 
-// Leader returns the member whose server accepts writes, or "" if there is none.
-func Leader(ctx context.Context, r modules.Reader, v *runner.View) string {
+// FindLeader returns the member whose server accepts writes, or "" if there is none.
+func FindLeader(ctx context.Context, r modules.Reader, v *runner.View) string {
 	return patronikit.FindLeader(rest.TakeSnapshot(ctx, r, v.Group("postgres")), patronikit.AcceptsWrites)
 }
 
-// retireOldData moves the old data aside, or deletes it if the operator passed -e keep=leader.
-func (j *job) retireOldData() modules.Module {
+// moveOrDeleteOldData moves the old data aside, or deletes it if the operator passed -e keep=leader.
+func (j *job) moveOrDeleteOldData() modules.Module {
 	former := j.plan.Former(j.server.Data)
 	return modules.Func{Name: "old data", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		present, err := modules.Lookup(ctx, r, j.server.Data)
@@ -189,8 +189,8 @@ func (j *job) retireOldData() modules.Module {
 	}}
 }
 
-// Finish records in etcd that all members have the restored data, which allows other runs to start members again.
-func Finish(ctx context.Context, t *runner.Target) error {
+// MarkFollowed records in etcd that all members have the restored data, which allows other runs to start members again.
+func MarkFollowed(ctx context.Context, t *runner.Target) error {
 	// The restore plan stays in etcd until the final backup is taken. A rerun therefore takes only that backup, instead of
 	// restoring again and losing new writes.
 	j, err := loadJob(ctx, t)
@@ -205,10 +205,10 @@ func Finish(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, procedure.MakeInert(t, former)); err != nil {
 		return err
 	}
-	return runInOrder(ctx, j.recordFinished, j.awaitSyncReplica)
+	return runInOrder(ctx, j.writeFollowed, j.awaitSyncReplica)
 }
 
-func (j *job) recordFinished(ctx context.Context) error {
+func (j *job) writeFollowed(ctx context.Context) error {
 	t, former := j.Target, j.plan.Former(j.server.Data)
 	if j.plan.Followed || j.plan.Keeper(t.View) != t.Host.Name {
 		return nil
@@ -242,7 +242,7 @@ func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	}
 	earlier := fmt.Sprintf("the run that restored the cluster on %s (%s) did not finish",
 		j.plan.Began.UTC().Format(time.DateOnly), j.plan.Target)
-	if Leader(ctx, j, j.View) == "" {
+	if FindLeader(ctx, j, j.View) == "" {
 		return true, runner.Refusing("the cluster has no leader after an earlier restore").
 			Because("%s. At this stage restore-undo.yml changes no data", earlier).
 			Next("to restore the cluster again, first run `pgrun restore-undo.yml`").Next("then run this again")
@@ -254,8 +254,8 @@ func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	return true, j.repeatOutcome(ctx)
 }
 
-// Complete deletes the restore plan from etcd once the restored data has a backup.
-func Complete(ctx context.Context, t *runner.Target) error {
+// CloseProcedure deletes the restore plan from etcd once the restored data has a backup.
+func CloseProcedure(ctx context.Context, t *runner.Target) error {
 	plan, err := restorestate.Read(ctx, t.Get, t.View)
 	if runner.IsRefused(err) { // site.yml has this step too, and runs during an import
 		return nil
@@ -293,13 +293,13 @@ func writePlan(t *runner.Target, plan *restorestate.Plan, reason string) modules
 
 func deletePlan(t *runner.Target) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
-		if err := api.Of(t.View, h.Send).Delete(ctx, inspectionKey(t.View)); err != nil {
+		if err := api.Of(t.View, h.Send).Delete(ctx, checkResultKey(t.View)); err != nil {
 			return err
 		}
-		if err := restorestate.DeletePrefix(ctx, h, t.View, guidePrefix(t.View)); err != nil {
+		if err := restorestate.DeletePrefix(ctx, h, t.View, replicaPlanPrefix(t.View)); err != nil {
 			return err
 		}
-		if err := restorestate.Done(ctx, h, t.View); err != nil {
+		if err := restorestate.DeletePlan(ctx, h, t.View); err != nil {
 			return err
 		}
 		return h.Remove(ctx, census.ResultFile(t.View, restoreResult))

@@ -109,7 +109,7 @@ func (j *job) waitOrWarn(name, warning string, holds func(context.Context, modul
 		}
 		switch {
 		case holds(ctx, r):
-		case time.Since(since) < regainTimeout:
+		case time.Since(since) < promotionTimeout:
 			return "not yet", nil
 		default:
 			j.Warn("%s", warning)

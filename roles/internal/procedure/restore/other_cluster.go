@@ -45,7 +45,7 @@ func (j *job) otherCluster(ctx context.Context) (*owner.Cluster, error) {
 		return nil, err
 	}
 	other := &owner.Cluster{
-		Hosts: owner.Outside(j.View, hosts), Replaced: j.plan.Began,
+		Hosts: owner.ExcludeMembers(j.View, hosts), Replaced: j.plan.Began,
 		IsLost: ignoreOption(formerHosts).IsGiven(j.Observer), Override: "run this again with -e ignore=" + formerHosts,
 	}
 	if system, err := strconv.ParseUint(present, 10, 64); err == nil {
@@ -95,7 +95,7 @@ func (j *job) awaitOtherCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if restored == nil || isPromoted { // checkRevived then compares with what an earlier run recorded
+	if restored == nil || isPromoted { // recheckOtherCluster then compares with what an earlier run recorded
 		return nil
 	}
 	other, err := j.otherCluster(ctx)
@@ -120,9 +120,9 @@ func (j *job) awaitOtherCluster(ctx context.Context) error {
 	return j.Ensure(ctx, j.setMarker(ownerStoppedMarker, other.Archived.UTC().Format(time.RFC3339)))
 }
 
-// checkRevived checks again that the cluster which the backup came from is not running on other hosts. The first check
-// was before the WAL replay, which may have taken hours.
-func (j *job) checkRevived(ctx context.Context, risks *override.Risks) error {
+// recheckOtherCluster checks again that the cluster which the backup came from is not running on other hosts. The first
+// check was before the WAL replay, which may have taken hours.
+func (j *job) recheckOtherCluster(ctx context.Context, risks *override.Risks) error {
 	last, err := readIfExists(ctx, j, j.markerPath(ownerStoppedMarker))
 	if err != nil {
 		return err

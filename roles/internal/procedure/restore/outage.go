@@ -102,7 +102,7 @@ FROM pg_catalog.pg_stat_progress_basebackup;
 //
 // Gauge: the copy that is furthest, and then the replicas' recovery.
 func (j *job) awaitSyncReplica(ctx context.Context) error {
-	if !j.isStrict(ctx, j) || Leader(ctx, j, j.View) != j.Host.Name {
+	if !j.isStrict(ctx, j) || FindLeader(ctx, j, j.View) != j.Host.Name {
 		return nil
 	}
 	var names []string

@@ -43,7 +43,7 @@ func (j *job) saveCurrentCensus() modules.Module {
 			if !j.target.isFullRecovery() || j.isOtherCluster {
 				return nil
 			}
-			return j.publishInspection(ctx, h, present, nil)
+			return j.publishCheckResult(ctx, h, present, nil)
 		}
 		return &modules.Change{
 			Label:   modules.Verb("save").Of("a catalog snapshot of the current data").Internal(),
@@ -122,7 +122,7 @@ func ownPasswords() census.Change {
 // recordRestored inspects the restored data at the end of its recovery. If all of the cluster's WAL was replayed, the
 // restored data must match the current data.
 func (j *job) recordRestored(ctx context.Context, h modules.Host) error {
-	restored, faults, err := j.inspectRestored(ctx, h)
+	restored, faults, err := j.checkRestoredData(ctx, h)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (j *job) recordRestored(ctx context.Context, h modules.Host) error {
 	if err := restored.Save(ctx, h, j.restoredCensusPath()); err != nil {
 		return err
 	}
-	return j.publishInspection(ctx, h, restored, faults)
+	return j.publishCheckResult(ctx, h, restored, faults)
 }
 
 // restoreResult names the census.Result that stays until the procedure is closed.

@@ -39,7 +39,7 @@ func Prepare(ctx context.Context, t *runner.Target) error {
 	if err := runInOrder(ctx, j.selectBackup, j.resumeCopy, j.archiveBeforeCopy, j.refuseGap); err != nil {
 		return err
 	}
-	if j.plan != nil { // for a new restore, Restorable has already warned
+	if j.plan != nil { // for a new restore, CheckRestorable has already warned
 		j.warnOfDamage()
 	}
 	steps, err := j.removeStaleMarkers(ctx)
@@ -57,7 +57,7 @@ func Prepare(ctx context.Context, t *runner.Target) error {
 	}
 	err = runInOrder(ctx, j.prepareCopy, j.publishPrepared)
 	if runner.IsRefused(err) { // one that an override can accept ends the run only when all hosts are done
-		_ = j.updateGuide(ctx, "the restore is refused", func(g *guide) { g.Phase = prepared })
+		_ = j.updateReplicaPlan(ctx, "the restore is refused", func(g *replicaPlan) { g.Phase = prepared })
 	}
 	return err
 }
@@ -68,7 +68,7 @@ func (j *job) prepareCopy(ctx context.Context) error {
 		return err
 	}
 	steps := []modules.Module{j.saveCurrentCensus()}
-	if j.target.kind != "default" && !j.isOtherCluster && Leader(ctx, j, j.View) != "" {
+	if j.target.kind != "default" && !j.isOtherCluster && FindLeader(ctx, j, j.View) != "" {
 		steps = append(steps, j.previewStep())
 	}
 	if err := j.Ensure(ctx, steps...); err != nil {
@@ -102,7 +102,7 @@ func (j *job) createPlan() modules.Module {
 			return nil, nil
 		}
 		plan := restorestate.Plan{Host: j.Host.Name, Target: j.target.text, Began: time.Now(),
-			To: j.target.identicalUntil(j.from), Led: Leader(ctx, r, j.View) == j.Host.Name}
+			To: j.target.identicalUntil(j.from), Led: FindLeader(ctx, r, j.View) == j.Host.Name}
 		shown := plan.Target
 		if name, isNamed := strings.CutPrefix(shown, "name "); isNamed {
 			shown = `the restore point "` + name + `"`
@@ -192,7 +192,7 @@ func (j *job) launchCopy(ctx context.Context, h modules.Host, s *stage) error {
 	if err := j.resetCopy(ctx, h); err != nil {
 		return err
 	}
-	outside, err := j.mapExternalDirs(ctx, h)
+	mappings, err := j.mapExternalDirs(ctx, h)
 	if err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (j *job) launchCopy(ctx context.Context, h modules.Host, s *stage) error {
 	args := append([]string{
 		"--pg1-path=" + j.restoredDir(), "--delta", fmt.Sprint("--process-max=", j.chooseProcesses(ctx, h)),
 		"--log-level-console=error", "--recovery-option=restore_command=" + j.restoreCommand(),
-	}, slices.Concat(j.target.restoreOptions(j.from, "shutdown"), checksumOptions, outside)...)
+	}, slices.Concat(j.target.restoreOptions(j.from, "shutdown"), checksumOptions, mappings)...)
 	return j.startStage(ctx, h, s, j.from.Label, j.repoClient().Command(0, "restore", args...).Argv)
 }
 
@@ -226,7 +226,7 @@ func (j *job) resetCopy(ctx context.Context, h modules.Host) error {
 	if err := j.stopUnits(ctx, h); err != nil { // left by a restore that was abandoned halfway
 		return err
 	}
-	if err := refuseServing(ctx, h, j.restoredDir()); err != nil {
+	if err := refuseRunningServer(ctx, h, j.restoredDir()); err != nil {
 		return err
 	}
 	// Markers from an earlier copy would make this one look finished. A killed server leaves its PID file behind.

@@ -24,13 +24,13 @@ func EndRecovery(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	if j.plan.Host != t.Host.Name {
-		(&replicaCopy{job: j}).accompanyRecovery(ctx)
+		(&replicaCopy{job: j}).replayDuringRecovery(ctx)
 		return context.Cause(ctx)
 	}
 	if err := j.endRecovery(ctx); err != nil {
 		return err
 	}
-	return j.updateGuide(ctx, "the recovery has ended", func(g *guide) { g.Phase = recovered })
+	return j.updateReplicaPlan(ctx, "the recovery has ended", func(g *replicaPlan) { g.Phase = recovered })
 }
 
 func (j *job) endRecovery(ctx context.Context) error {
@@ -148,7 +148,7 @@ func (j *job) moveAside(ctx context.Context, h modules.Host) error {
 	if present == nil {
 		return makeMissing(ctx, h, j.plan.Former(j.server.Data))
 	}
-	if err := refuseServing(ctx, h, j.server.Data); err != nil {
+	if err := refuseRunningServer(ctx, h, j.server.Data); err != nil {
 		return err
 	}
 	return moveDir(ctx, h, j.server.Data, j.plan.Former(j.server.Data))

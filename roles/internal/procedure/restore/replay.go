@@ -184,7 +184,7 @@ func (j *job) findStop(ctx context.Context, h modules.Host) (wal.LSN, error) {
 	result, err := pggauge.Activity{What: "search in the archive"}.Exec(ctx, h, modules.Command{
 		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: postgres.Superuser, Env: j.repoClient().Env(),
 	})
-	if Unreached(err) && j.hasSkippedArchiving {
+	if IsTargetUnreached(err) && j.hasSkippedArchiving {
 		j.hasSkippedArchiving = false
 		if err := j.flushArchive(ctx, h); err != nil {
 			return 0, err
@@ -247,15 +247,15 @@ func (j *job) explainReplay(err error) error {
 	if j.source != "" {
 		unreached = j.target.unreachedAdvice("Run clone.yml")
 	}
-	if Unreached(err) {
+	if IsTargetUnreached(err) {
 		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text), "the cluster has not been touched, and %s", unreached)
 	}
 	return modules.Hint(err, "the cluster has not been touched; if WAL could not be restored because the repository "+
 		"failed, run this again; if the target was not reached, %s", unreached)
 }
 
-// Unreached reports whether PostgreSQL exited because the archive does not contain the target.
-func Unreached(err error) bool {
+// IsTargetUnreached reports whether PostgreSQL exited because the archive does not contain the target.
+func IsTargetUnreached(err error) bool {
 	var exit *modules.ExitError
 	return errors.As(err, &exit) && (strings.Contains(exit.Stderr, walscan.ErrUnreached.Error()) ||
 		strings.Contains(exit.Stderr, "recovery ended before configured recovery target was reached"))

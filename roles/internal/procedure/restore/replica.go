@@ -34,27 +34,27 @@ const (
 	forkedMarker  = "forked"
 	// verifiedMarker records that the copy may replace the replica's data.
 	verifiedMarker = "verified"
-	// guideTimeout is for a failover at the start of a run, after which no host may take itself for the restoring one.
-	guideTimeout = time.Hour
+	// replicaPlanTimeout is for a failover at the start of a run, after which there may be no restoring host.
+	replicaPlanTimeout = time.Hour
 )
 
 // replicaCopy is a restore on a host other than the restoring one.
 type replicaCopy struct {
 	*job
-	guide guide
+	replicaPlan replicaPlan
 }
 
-func (c *replicaCopy) loadGuide(ctx context.Context) (err error) {
+func (c *replicaCopy) loadReplicaPlan(ctx context.Context) (err error) {
 	if c.plan == nil {
 		if c.plan, err = readPlan(ctx, c.Observer); err != nil {
 			return err
 		}
 	}
-	g, err := c.readGuide(ctx, c)
+	g, err := c.readReplicaPlan(ctx, c)
 	if err != nil {
 		return err
 	}
-	c.guide, c.from, c.archives, c.isOtherCluster = g, g.Backup, g.Archives, g.IsOtherCluster
+	c.replicaPlan, c.from, c.archives, c.isOtherCluster = g, g.Backup, g.Archives, g.IsOtherCluster
 	c.target.timeline = g.Timeline
 	return nil
 }
@@ -81,14 +81,14 @@ func (c *replicaCopy) prepare(ctx context.Context) error {
 	const awaited = "the restoring host to choose a backup"
 	began := time.Now()
 	if err := c.awaitPeers(ctx, "the backup is chosen", awaited, func(ctx context.Context) (bool, error) {
-		err := c.loadGuide(ctx)
-		return c.guide.Phase >= preparing || time.Since(began) > guideTimeout, err
+		err := c.loadReplicaPlan(ctx)
+		return c.replicaPlan.Phase >= preparing || time.Since(began) > replicaPlanTimeout, err
 	}); err != nil {
 		return err
 	}
 	failure := c.claim(ctx)
 	if failure == nil {
-		failure = c.keepUp(ctx, prepared)
+		failure = c.followReplicaPlan(ctx, prepared)
 	}
 	if failure == nil {
 		return nil
@@ -103,10 +103,10 @@ func (c *replicaCopy) prepare(ctx context.Context) error {
 	return c.answerUnable(ctx)
 }
 
-// accompanyRecovery replays while the restoring host does so after the members have stopped.
-func (c *replicaCopy) accompanyRecovery(ctx context.Context) {
+// replayDuringRecovery replays while the restoring host does so after the members have stopped.
+func (c *replicaCopy) replayDuringRecovery(ctx context.Context) {
 	if hasCopy, _ := c.hasCopy(ctx); hasCopy && !c.Check {
-		_ = c.keepUp(ctx, recovered) // it must not prolong the outage, and crossFork tries again
+		_ = c.followReplicaPlan(ctx, recovered) // it must not prolong the outage, and crossFork tries again
 	}
 }
 
@@ -120,13 +120,13 @@ func (c *replicaCopy) hasCopy(ctx context.Context) (bool, error) {
 	if !strings.HasPrefix(claim, claimPrefix(c.plan)) {
 		return false, err
 	}
-	err = c.loadGuide(ctx)
-	return c.guide.Phase >= preparing, err
+	err = c.loadReplicaPlan(ctx)
+	return c.replicaPlan.Phase >= preparing, err
 }
 
 // claim starts over, unless the copy is of this restore and its backup.
 func (c *replicaCopy) claim(ctx context.Context) error {
-	if c.guide.Phase < preparing {
+	if c.replicaPlan.Phase < preparing {
 		return errors.New("no backup was chosen within an hour")
 	}
 	claim, err := readIfExists(ctx, c, c.markerPath(replicaMarker))
@@ -149,32 +149,32 @@ func (c *replicaCopy) claim(ctx context.Context) error {
 	return c.Ensure(ctx, append(c.removeMarkers(), program.Install(), c.setMarker(replicaMarker, wanted))...)
 }
 
-// keepUp does what the guide allows, until the restoring host has reached a phase.
-func (c *replicaCopy) keepUp(ctx context.Context, until phase) error {
+// followReplicaPlan does what the replica plan allows, until the restoring host has reached a phase.
+func (c *replicaCopy) followReplicaPlan(ctx context.Context, until phase) error {
 	for {
 		s, err := c.startNext(ctx, until == prepared)
 		switch {
 		case err != nil:
 			return err
-		case c.guide.Phase >= until:
+		case c.replicaPlan.Phase >= until:
 			return nil
 		case s != nil:
 			err = c.awaitStage(ctx, s, until)
 		case until == recovered:
 			return nil
 		default:
-			err = c.awaitGuide(ctx)
+			err = c.awaitReplicaPlan(ctx)
 		}
 		if err != nil {
 			return err
 		}
-		_ = c.loadGuide(ctx) // the next wait reads it again
+		_ = c.loadReplicaPlan(ctx) // the next wait reads it again
 	}
 }
 
-// awaitGuide waits for more to do.
-func (c *replicaCopy) awaitGuide(ctx context.Context) error {
-	stop := c.guide.Stop
+// awaitReplicaPlan waits for more to do.
+func (c *replicaCopy) awaitReplicaPlan(ctx context.Context) error {
+	stop := c.replicaPlan.Stop
 	if stop != 0 || !c.target.needsStop() {
 		answer := ready
 		if own, _ := conf.Read(ctx, c); rest.On(own.Tags["nosync"]) {
@@ -185,16 +185,16 @@ func (c *replicaCopy) awaitGuide(ctx context.Context) error {
 		}
 	}
 	return c.awaitPeers(ctx, "the restoring host goes on", "the restoring host", func(ctx context.Context) (bool, error) {
-		err := c.loadGuide(ctx)
-		return c.guide.Stop != stop || c.guide.Phase >= prepared, err
+		err := c.loadReplicaPlan(ctx)
+		return c.replicaPlan.Stop != stop || c.replicaPlan.Phase >= prepared, err
 	})
 }
 
 func (c *replicaCopy) answerUnable(ctx context.Context) error { return c.answer(ctx, unable) }
 
 func (c *replicaCopy) answer(ctx context.Context, answer readiness) error {
-	return c.Ensure(ctx, modules.Always(guideStep, modules.Change{
-		Label:   modules.VerbUpdate.Of(guideStep).Because("this host is " + string(answer)).Internal(),
+	return c.Ensure(ctx, modules.Always(replicaPlanStep, modules.Change{
+		Label:   modules.VerbUpdate.Of(replicaPlanStep).Because("this host is " + string(answer)).Internal(),
 		Summary: "this host is " + string(answer),
 		Apply: func(ctx context.Context, h modules.Host) error {
 			_, err := api.Of(c.View, h.Send).Put(ctx, []byte(readinessPrefix(c.View)+c.Host.Name), []byte(answer), 0)
@@ -247,7 +247,7 @@ func (c *replicaCopy) startNext(ctx context.Context, mayCopy bool) (*stage, erro
 	if isRunning, _ := s.IsRunning(ctx, c); isRunning {
 		return s, nil
 	}
-	options, stop := []string{"-c", "recovery_target_action=shutdown"}, c.guide.Stop
+	options, stop := []string{"-c", "recovery_target_action=shutdown"}, c.replicaPlan.Stop
 	text, err := readIfExists(ctx, c, c.markerPath(s.marker))
 	if err != nil {
 		return nil, err
@@ -262,7 +262,7 @@ func (c *replicaCopy) startNext(ctx context.Context, mayCopy bool) (*stage, erro
 	}
 	// Only the tablespaces that this host knows can be hidden from the replay.
 	own, _ := listTablespaces(ctx, c, c.server.Data)
-	if slices.ContainsFunc(c.guide.Tablespaces, func(oid string) bool { return !slices.Contains(own, oid) }) {
+	if slices.ContainsFunc(c.replicaPlan.Tablespaces, func(oid string) bool { return !slices.Contains(own, oid) }) {
 		return nil, errors.New("its server lacks a tablespace of the leader, and might create it during the replay")
 	}
 	return s, c.startReplay(ctx, s, "up to "+c.target.text, stop, options)
@@ -290,7 +290,7 @@ func (c *replicaCopy) awaitStage(ctx context.Context, s *stage, until phase) err
 			watcher.Go(func() {
 				defer leave()
 				_ = pollEtcd(waiting, func(ctx context.Context) (bool, error) {
-					g, err := c.readGuide(ctx, h)
+					g, err := c.readReplicaPlan(ctx, h)
 					return g.Phase >= until, err
 				})
 			})
@@ -299,8 +299,8 @@ func (c *replicaCopy) awaitStage(ctx context.Context, s *stage, until phase) err
 		switch {
 		case waiting.Err() != nil:
 			return ctx.Err()
-		case Unreached(err) && s.marker == caughtUpMarker: // at a gap, or at the end of an older timeline
-			return c.writeMarker(ctx, h, s.marker, c.guide.Stop.String())
+		case IsTargetUnreached(err) && s.marker == caughtUpMarker: // at a gap, or at the end of an older timeline
+			return c.writeMarker(ctx, h, s.marker, c.replicaPlan.Stop.String())
 		}
 		return err
 	}
@@ -312,7 +312,7 @@ func (c *replicaCopy) awaitStage(ctx context.Context, s *stage, until phase) err
 
 // crossFork completes the copy, and brings it onto the restored leader's timeline.
 func (c *replicaCopy) crossFork(ctx context.Context) error {
-	f := c.guide.Fork
+	f := c.replicaPlan.Fork
 	s, err := c.startCopy(ctx, true)
 	if err != nil {
 		return err
@@ -348,7 +348,7 @@ func (c *replicaCopy) crossFork(ctx context.Context) error {
 //
 // Bounded: only the WAL that the leader has inherited is archived before. A larger copy is worth a longer wait.
 func (c *replicaCopy) awaitForkArchived(ctx context.Context) error {
-	f := c.guide.Fork
+	f := c.replicaPlan.Fork
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		has, err := repo.Read(ctx, r, c.repoClient())
 		if err != nil {
@@ -367,7 +367,7 @@ func (c *replicaCopy) awaitForkArchived(ctx context.Context) error {
 
 // hasCrossed reports whether a data directory is that of a replica on the restored timeline, or on a later one.
 func (c *replicaCopy) hasCrossed(ctx context.Context, data string) bool {
-	f := c.guide.Fork
+	f := c.replicaPlan.Fork
 	control, _ := c.readControlData(ctx, c, data) // what cannot be read does not match
 	start, _ := c.readTimelineStart(ctx, c, data, f.Timeline)
 	return control.System == f.System && start == f.At && control.MinRecoveryTimeline >= f.Timeline
@@ -376,13 +376,13 @@ func (c *replicaCopy) hasCrossed(ctx context.Context, data string) bool {
 // verify makes the copy a standby, if it may become this replica's data.
 func (c *replicaCopy) verify(ctx context.Context, h modules.Host) error {
 	data := c.restoredDir()
-	if err := refuseServing(ctx, h, data); err != nil {
+	if err := refuseRunningServer(ctx, h, data); err != nil {
 		return err
 	}
 	if !c.hasCrossed(ctx, data) {
-		return fmt.Errorf("it has not reached timeline %d at %s", c.guide.Fork.Timeline, c.guide.Fork.At)
+		return fmt.Errorf("it has not reached timeline %d at %s", c.replicaPlan.Fork.Timeline, c.replicaPlan.Fork.At)
 	}
-	if err := dropTablespacesExcept(ctx, h, data, c.guide.Tablespaces); err != nil {
+	if err := dropTablespacesExcept(ctx, h, data, c.replicaPlan.Tablespaces); err != nil {
 		return err
 	}
 	if err := c.writeIntoCopy(ctx, h, "/standby.signal", ""); err != nil {

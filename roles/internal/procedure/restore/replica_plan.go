@@ -19,9 +19,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// guide tells the replicas, through etcd, what to copy and how far to replay. Only the restoring host writes it, in
-// each run until the data is replaced. A restore that an earlier release has brought that far has none.
-type guide struct {
+// replicaPlan tells the replicas, through etcd, what to copy and how far to replay. Only the restoring host writes it,
+// in each run until the data is replaced. A restore that an earlier release has brought that far has none.
+type replicaPlan struct {
 	Began          time.Time   `json:"began"` // the plan's start time
 	Backup         repo.Backup `json:"backup"`
 	Timeline       string      `json:"timeline"`
@@ -53,7 +53,7 @@ type fork struct {
 	Files    []string `json:"files"` // its history, and the segments with its first record
 }
 
-// readiness is a replica's answer to the guide. It gives none while it works.
+// readiness is a replica's answer to the replica plan. It gives none while it works.
 type readiness string
 
 const (
@@ -61,35 +61,35 @@ const (
 	unable readiness = "unable"
 )
 
-func guidePrefix(v *runner.View) string { return "/pgrun/" + v.Cluster + "/restore-replicas/" }
-func guideKey(v *runner.View) []byte    { return []byte(guidePrefix(v) + "guide") }
+func replicaPlanPrefix(v *runner.View) string { return "/pgrun/" + v.Cluster + "/restore-replicas/" }
+func replicaPlanKey(v *runner.View) []byte    { return []byte(replicaPlanPrefix(v) + "guide") }
 
-func readinessPrefix(v *runner.View) string { return guidePrefix(v) + "of/" }
+func readinessPrefix(v *runner.View) string { return replicaPlanPrefix(v) + "of/" }
 
-// readGuide returns the zero guide if this restore has none.
-func (j *job) readGuide(ctx context.Context, r modules.Reader) (g guide, _ error) {
-	kv, exists, err := api.Of(j.View, r.Get).Get(ctx, guideKey(j.View))
+// readReplicaPlan returns the zero replica plan if this restore has none.
+func (j *job) readReplicaPlan(ctx context.Context, r modules.Reader) (g replicaPlan, _ error) {
+	kv, exists, err := api.Of(j.View, r.Get).Get(ctx, replicaPlanKey(j.View))
 	if !exists || j.plan == nil {
 		return g, err
 	}
 	if err := json.Unmarshal(kv.Value, &g); err != nil {
-		return guide{}, fmt.Errorf("cannot parse the key %s in etcd: %w", kv.Key, err)
+		return replicaPlan{}, fmt.Errorf("cannot parse the key %s in etcd: %w", kv.Key, err)
 	}
 	if !g.Began.Equal(j.plan.Began) {
-		return guide{}, nil
+		return replicaPlan{}, nil
 	}
 	return g, nil
 }
 
-const guideStep = "plan for the replicas in etcd"
+const replicaPlanStep = "plan for the replicas in etcd"
 
-// updateGuide does nothing in a clone, whose copy gets a new identity.
-func (j *job) updateGuide(ctx context.Context, summary string, edit func(*guide)) error {
+// updateReplicaPlan does nothing in a clone, whose copy gets a new identity.
+func (j *job) updateReplicaPlan(ctx context.Context, summary string, edit func(*replicaPlan)) error {
 	if j.source != "" || j.Check || len(j.Group("postgres")) < 2 {
 		return nil
 	}
 	apply := func(ctx context.Context, h modules.Host) error {
-		g, err := j.readGuide(ctx, h)
+		g, err := j.readReplicaPlan(ctx, h)
 		if err != nil {
 			return err
 		}
@@ -99,34 +99,34 @@ func (j *job) updateGuide(ctx context.Context, summary string, edit func(*guide)
 		if g.Tablespaces, err = listTablespaces(ctx, h, j.server.Data); err != nil {
 			return err
 		}
-		return restorestate.PutJSON(ctx, h, j.View, guideKey(j.View), g)
+		return restorestate.PutJSON(ctx, h, j.View, replicaPlanKey(j.View), g)
 	}
-	return j.Ensure(ctx, modules.Always(guideStep, modules.Change{
-		Label: modules.VerbUpdate.Of(guideStep).Because(summary).Internal(), Summary: summary, Apply: apply,
+	return j.Ensure(ctx, modules.Always(replicaPlanStep, modules.Change{
+		Label: modules.VerbUpdate.Of(replicaPlanStep).Because(summary).Internal(), Summary: summary, Apply: apply,
 	}))
 }
 
-// resetGuide removes what an earlier run has published, before any host of this run reads it.
-func (j *job) resetGuide(ctx context.Context) error {
+// resetReplicaPlan removes what an earlier run has published, before any host of this run reads it.
+func (j *job) resetReplicaPlan(ctx context.Context) error {
 	if j.Check || j.Group("postgres")[0].Name != j.Host.Name {
 		return nil
 	}
-	keys, err := api.Of(j.View, j.Get).List(ctx, []byte(guidePrefix(j.View)))
+	keys, err := api.Of(j.View, j.Get).List(ctx, []byte(replicaPlanPrefix(j.View)))
 	if len(keys) == 0 {
 		return err
 	}
-	return j.Ensure(ctx, modules.Always(guideStep, modules.Change{
-		Label:   modules.VerbRemove.Of(guideStep).Because("it is from an earlier run").Internal(),
+	return j.Ensure(ctx, modules.Always(replicaPlanStep, modules.Change{
+		Label:   modules.VerbRemove.Of(replicaPlanStep).Because("it is from an earlier run").Internal(),
 		Summary: "that of an earlier run is removed",
 		Apply: func(ctx context.Context, h modules.Host) error {
-			return restorestate.DeletePrefix(ctx, h, j.View, guidePrefix(j.View))
+			return restorestate.DeletePrefix(ctx, h, j.View, replicaPlanPrefix(j.View))
 		},
 	}))
 }
 
 func (j *job) publishBackup(ctx context.Context) error {
-	return j.updateGuide(ctx, "the backup is "+j.from.Label, func(g *guide) {
-		*g = guide{
+	return j.updateReplicaPlan(ctx, "the backup is "+j.from.Label, func(g *replicaPlan) {
+		*g = replicaPlan{
 			Began: j.plan.Began, Backup: j.from, Timeline: j.target.timeline, Archives: j.archives,
 			IsOtherCluster: j.isOtherCluster, Phase: preparing,
 		}
@@ -134,7 +134,7 @@ func (j *job) publishBackup(ctx context.Context) error {
 }
 
 func (j *job) publishStop(ctx context.Context, stop wal.LSN) error {
-	return j.updateGuide(ctx, "replay up to "+stop.String(), func(g *guide) { g.Stop = stop })
+	return j.updateReplicaPlan(ctx, "replay up to "+stop.String(), func(g *replicaPlan) { g.Stop = stop })
 }
 
 // publishTimeStop publishes the location that this or an earlier run has found for a target time.
@@ -153,7 +153,7 @@ func (j *job) publishTimeStop(ctx context.Context) error {
 
 // publishPrepared lets the run go on. If this host replays only after the members have stopped, so do the replicas.
 func (j *job) publishPrepared(ctx context.Context) error {
-	return j.updateGuide(ctx, "the restored data is ready", func(g *guide) {
+	return j.updateReplicaPlan(ctx, "the restored data is ready", func(g *replicaPlan) {
 		if g.Phase = prepared; g.Stop == 0 && j.target.kind == "default" {
 			g.Stop = j.findArchiveEnd()
 		}
@@ -162,7 +162,7 @@ func (j *job) publishPrepared(ctx context.Context) error {
 
 // publishFork runs when the restored data is in place, before Patroni gives it yet another timeline.
 func (j *job) publishFork(ctx context.Context) error {
-	return j.updateGuide(ctx, "where the new timeline begins", func(g *guide) {
+	return j.updateReplicaPlan(ctx, "where the new timeline begins", func(g *replicaPlan) {
 		g.Fork, _ = j.readFork(ctx) // without it the replicas discard their copies, which must not keep clients out
 	})
 }
@@ -208,7 +208,8 @@ func (j *job) awaitReadyReplica(ctx context.Context) error {
 		return nil
 	}
 	before := repo.Position(j.currentLSN(ctx))
-	if g, err := j.readGuide(ctx, j); before == 0 || j.target.needsStop() && g.Stop == 0 { // this host does not serve
+	g, err := j.readReplicaPlan(ctx, j)
+	if before == 0 || j.target.needsStop() && g.Stop == 0 { // this host does not serve
 		return err
 	}
 	hasReady, err := j.awaitAnswers(ctx)

@@ -56,8 +56,8 @@ func (j *job) repoClient() repo.Client {
 }
 
 func newJob(t *runner.Target, plan *restorestate.Plan) *job {
-	pg, locations := postgres.Wanted(t.View), runner.Section[*postgres.Role](t.View).Locations()
-	return &job{Target: t, request: ParseRequest(t.Given), plan: plan, server: pg.Server(), wal: pg.WAL, locations: locations}
+	pg, dirs := postgres.Wanted(t.View), runner.Section[*postgres.Role](t.View).Locations()
+	return &job{Target: t, request: ParseRequest(t.Given), plan: plan, server: pg.Server(), wal: pg.WAL, locations: dirs}
 }
 
 // restoredDir returns the directory that the data is restored to, next to the current data.
@@ -85,8 +85,8 @@ func loadJob(ctx context.Context, t *runner.Target) (*job, error) {
 	return j, nil
 }
 
-// Restorable refuses a restore that cannot succeed, before anything is changed.
-func Restorable(ctx context.Context, t *runner.Target) error {
+// CheckRestorable refuses a restore that cannot succeed, before anything is changed.
+func CheckRestorable(ctx context.Context, t *runner.Target) error {
 	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err
@@ -106,14 +106,14 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return runInOrder(ctx, j.selectBackup, j.refuseGapOnce, j.refuseDeletion, j.refuseFutureLSN, j.refuseMount,
-		j.checkExternalDirs, j.refuseFull, j.resetGuide, j.announcePlan)
+		j.checkExternalDirs, j.refuseFull, j.resetReplicaPlan, j.announcePlan)
 }
 
 // refuseOrphaned refuses to continue a restore if the restored data was lost with the host that ran the restore.
 // Continuing would stop the other members, or remove their data, for nothing.
 func (j *job) refuseOrphaned(ctx context.Context) error {
 	// If another member is already the leader on the restored data, the restore can continue.
-	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && Leader(ctx, j, j.View) != "" {
+	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && FindLeader(ctx, j, j.View) != "" {
 		return nil
 	}
 	return j.addUndoLoss(ctx, runner.Refusing("%s, which restored the data, is no longer in the inventory", j.plan.Host).
@@ -188,7 +188,7 @@ func (j *job) refuseOtherMajor(has repo.Stanza) error {
 // refuseUnreadableRepo refuses to continue with an unreadable repository if missing WAL could end the recovery early
 // without anyone noticing.
 func (j *job) refuseUnreadableRepo(ctx context.Context, has repo.Stanza) error {
-	if j.target.isFullRecovery() && Leader(ctx, j, j.View) == "" && !j.needsAllWAL() {
+	if j.target.isFullRecovery() && FindLeader(ctx, j, j.View) == "" && !j.needsAllWAL() {
 		return has.Readable()
 	}
 	err := has.Failure()
@@ -253,7 +253,7 @@ func (j *job) announcePlan(ctx context.Context) error {
 		replicas = "copy it"
 	}
 	outage, parts := j.estimateOutage(ctx)
-	if j.plan != nil && j.plan.Halted && Leader(ctx, j, j.View) == "" {
+	if j.plan != nil && j.plan.Halted && FindLeader(ctx, j, j.View) == "" {
 		outage = 0 // an earlier run has stopped the members, and a refusal would keep them stopped
 	}
 	j.Plan(outage, "all members of %s stop, the restored data replaces %s, and the replicas %s; the old data "+

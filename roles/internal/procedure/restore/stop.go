@@ -20,8 +20,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// HaltDue returns the reason to stop a member that still runs on the old data, or "".
-func HaltDue(ctx context.Context, o *runner.Observer) (string, error) {
+// ExplainStop returns the reason to stop a member that still runs on the old data, or "".
+func ExplainStop(ctx context.Context, o *runner.Observer) (string, error) {
 	plan, err := readPlan(ctx, o)
 	if err != nil || plan == nil || plan.Replaced {
 		return "", err
@@ -47,7 +47,7 @@ func HaltDue(ctx context.Context, o *runner.Observer) (string, error) {
 func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restorestate.Plan) error {
 	leader := ""
 	for range 3 { // the leader may be slow to respond
-		if leader = Leader(ctx, o, o.View); leader != "" {
+		if leader = FindLeader(ctx, o, o.View); leader != "" {
 			break
 		}
 		if err := modules.Pause(ctx, 2*time.Second); err != nil {
@@ -70,8 +70,8 @@ func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoresta
 			"backup to %s", plan.Host, leader)
 }
 
-// HaltRank returns this member's position in the shutdown order of a restore. Higher ranks stop later.
-func HaltRank(ctx context.Context, o *runner.Observer) (int, error) {
+// RankStop returns this member's position in the shutdown order of a restore. Higher ranks stop later.
+func RankStop(ctx context.Context, o *runner.Observer) (int, error) {
 	plan, err := readPlan(ctx, o)
 	switch {
 	case err != nil:
@@ -92,8 +92,8 @@ func isFailoverCandidate(ctx context.Context, o *runner.Observer) bool {
 	return err == nil && n.Up() && !rest.On(n.Tags["nofailover"]) && !rest.On(n.Tags["nosync"])
 }
 
-// Halt stops Patroni and PostgreSQL on this member.
-func Halt(ctx context.Context, t *runner.Target) error {
+// StopMember stops Patroni and PostgreSQL on this member.
+func StopMember(ctx context.Context, t *runner.Target) error {
 	if err := refusePaused(ctx, t.Observer); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func Halt(ctx context.Context, t *runner.Target) error {
 	j := newJob(t, plan)
 	var steps []modules.Module
 	// A failover candidate first records in etcd that it is the candidate with the newest data.
-	if plan != nil && recordHalt(ctx, t.Observer, plan) {
+	if plan != nil && recordStop(ctx, t.Observer, plan) {
 		steps = append(steps, writePlan(t, plan, "this host stops next"))
 	}
 	// the restored data must contain all of the current data
@@ -135,8 +135,8 @@ func wakeMember(ctx context.Context, h modules.Host, v *runner.View, name string
 	}
 }
 
-// recordHalt updates the restore plan before this member stops, and reports whether the plan changed.
-func recordHalt(ctx context.Context, o *runner.Observer, plan *restorestate.Plan) bool {
+// recordStop updates the restore plan before this member stops, and reports whether the plan changed.
+func recordStop(ctx context.Context, o *runner.Observer, plan *restorestate.Plan) bool {
 	if plan.Host != o.Host.Name {
 		if !isFailoverCandidate(ctx, o) {
 			return false
@@ -145,7 +145,7 @@ func recordHalt(ctx context.Context, o *runner.Observer, plan *restorestate.Plan
 		return true
 	}
 	plan.Halted = true
-	plan.Led = plan.Led || Leader(ctx, o, o.View) == o.Host.Name // there may have been no leader when the restore began
+	plan.Led = plan.Led || FindLeader(ctx, o, o.View) == o.Host.Name // the restore may have begun without a leader
 	return true
 }
 
@@ -224,8 +224,8 @@ func newRunningRefusal(data string) *runner.Refusal {
 		Next("then run the same command again")
 }
 
-// refuseServing refuses to move the data of a running server, which would keep writing to it.
-func refuseServing(ctx context.Context, r modules.Reader, data string) error {
+// refuseRunningServer refuses to move the data of a running server, which would keep writing to it.
+func refuseRunningServer(ctx context.Context, r modules.Reader, data string) error {
 	running, err := isServerRunning(ctx, r, data)
 	if err != nil || !running {
 		return err

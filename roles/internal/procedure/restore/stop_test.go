@@ -24,7 +24,7 @@ func TestIsServerRunning(t *testing.T) {
 	h := fake.New()
 	refused := func(want bool) {
 		t.Helper()
-		if err := refuseServing(t.Context(), h, "/data"); runner.IsRefused(err) != want || !want && err != nil {
+		if err := refuseRunningServer(t.Context(), h, "/data"); runner.IsRefused(err) != want || !want && err != nil {
 			t.Errorf("%v, want refused %t", err, want)
 		}
 	}

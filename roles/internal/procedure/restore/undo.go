@@ -53,8 +53,8 @@ func Undo(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, append(back, j.removeMarkers()...)...)
 }
 
-// LeadAgain starts the member with the newest data first, since it has WAL that the others may lack.
-func LeadAgain(ctx context.Context, t *runner.Target) error {
+// StartFirstMember starts the member with the newest data first, since it has WAL that the others may lack.
+func StartFirstMember(ctx context.Context, t *runner.Target) error {
 	plan, err := readPlan(ctx, t.Observer)
 	if err != nil || plan == nil {
 		return err
@@ -63,7 +63,7 @@ func LeadAgain(ctx context.Context, t *runner.Target) error {
 	if first, err := j.firstToStart(ctx); err != nil || first != t.Host.Name {
 		return err
 	}
-	if plan.Replaced && Leader(ctx, t, t.View) == "" { // the data was replaced by a host that is now lost
+	if plan.Replaced && FindLeader(ctx, t, t.View) == "" { // the data was replaced by a host that is now lost
 		plan.Last = t.Host.Name // makes this host delete the plan, and then its own markers
 		steps, err := j.rollbackTimelineSteps(ctx)
 		if err != nil {
@@ -95,7 +95,7 @@ func (j *job) startFirst(ctx context.Context) error {
 
 // checkUndoable refuses a rollback that would lose data.
 func (j *job) checkUndoable(ctx context.Context) error {
-	if j.plan.Replaced && (!j.plan.Orphaned(j.View) || Leader(ctx, j, j.View) != "") {
+	if j.plan.Replaced && (!j.plan.Orphaned(j.View) || FindLeader(ctx, j, j.View) != "") {
 		return j.addUndoLoss(ctx, runner.Refusing("the restored data is already in place").
 			Next("to finish the restore, run restore.yml again").
 			Next("or, if there is no leader and %s is lost for good, remove it from the inventory, and run "+
@@ -183,7 +183,7 @@ func Rejoin(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	j := newJob(t, plan)
-	if Leader(ctx, t, t.View) == "" { // a member may have been lost since the undo started
+	if FindLeader(ctx, t, t.View) == "" { // a member may have been lost since the undo started
 		if err := j.checkUndoable(ctx); err != nil {
 			return err
 		}
@@ -193,8 +193,8 @@ func Rejoin(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, conf.Service(), j.discardStep())
 }
 
-// Forget deletes the restored data once all members are running again.
-func Forget(ctx context.Context, t *runner.Target) error {
+// CloseUndo deletes the restored data once all members are running again.
+func CloseUndo(ctx context.Context, t *runner.Target) error {
 	plan, err := readPlan(ctx, t.Observer)
 	if err != nil || plan == nil || cleanupHost(t.Observer, plan) != t.Host.Name {
 		return err
@@ -251,7 +251,7 @@ func (j *job) removeRestored(ctx context.Context, h modules.Host) error {
 	if err := j.stopUnits(ctx, h); err != nil {
 		return err
 	}
-	if err := refuseServing(ctx, h, j.restoredDir()); err != nil {
+	if err := refuseRunningServer(ctx, h, j.restoredDir()); err != nil {
 		return err
 	}
 	named := func(dir string) string { return dir + restoredSuffix }

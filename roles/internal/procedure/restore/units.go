@@ -67,7 +67,7 @@ func (j *job) newStage(work jobs.Job, marker string, explain func(error) error) 
 
 // addRepositoryFailure names a repository that has gone away, of which pgBackRest reports only a broken protocol.
 func (j *job) addRepositoryFailure(ctx context.Context, r modules.Reader, failure error) error {
-	if isDiskFull(failure) || Unreached(failure) {
+	if isDiskFull(failure) || IsTargetUnreached(failure) {
 		return failure
 	}
 	has, err := repo.Read(ctx, r, j.repoClient())

@@ -51,7 +51,7 @@ func (p Plan) Remember(ctx context.Context, h modules.Host, v *runner.View, done
 	return PutJSON(ctx, h, v, pastKey(v), past)
 }
 
-// ForgetPast removes the records of all restores, for data whose timelines have nothing to do with them.
-func ForgetPast(ctx context.Context, h modules.Host, v *runner.View) error {
+// DeletePast removes the records of all restores, for data whose timelines have nothing to do with them.
+func DeletePast(ctx context.Context, h modules.Host, v *runner.View) error {
 	return api.Of(v, h.Send).Delete(ctx, pastKey(v))
 }

@@ -121,8 +121,8 @@ func (p Plan) lastStep() string {
 	return prepared
 }
 
-// Done deletes the restore plan from etcd.
-func Done(ctx context.Context, h modules.Host, v *runner.View) error {
+// DeletePlan deletes the restore plan from etcd.
+func DeletePlan(ctx context.Context, h modules.Host, v *runner.View) error {
 	if err := DeletePrefix(ctx, h, v, endsPrefix(v)); err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func TestAFormerReleasesPlanBecomesProcedureState(t *testing.T) {
 				t.Errorf("%s: %v, %s", when, err, h.Value(key))
 			}
 		}
-		if err := restorestate.Done(t.Context(), h, o.View); err != nil || len(h.Keys()) > 0 {
+		if err := restorestate.DeletePlan(t.Context(), h, o.View); err != nil || len(h.Keys()) > 0 {
 			t.Errorf("%v, %q", err, h.Keys())
 		}
 	}
@@ -120,7 +120,7 @@ func TestAPlanThatIsOutOfDateIsNotWritten(t *testing.T) {
 			t.Errorf("%s: %v, %s", name, err, h.Value(key))
 		}
 	}
-	if err := restorestate.Done(t.Context(), h, o.View); err != nil {
+	if err := restorestate.DeletePlan(t.Context(), h, o.View); err != nil {
 		t.Fatal(err)
 	}
 	if err := first.Write(t.Context(), h, o.View); !runner.IsRefused(err) || h.Value(key) != "" {
@@ -135,7 +135,8 @@ func TestARestoreLeavesAnotherProceduresStateAlone(t *testing.T) {
 		t.Errorf("read %+v, %v", p, err)
 	}
 	begun := (&restorestate.Plan{Host: "db1"}).Begin(t.Context(), h, o)
-	if err := restorestate.Done(t.Context(), h, o.View); err != nil || !runner.IsRefused(begun) || h.Value(key) != other {
+	if err := restorestate.DeletePlan(t.Context(), h, o.View); err != nil || !runner.IsRefused(begun) ||
+		h.Value(key) != other {
 		t.Errorf("begun: %v; ended: %v; %s", begun, err, h.Value(key))
 	}
 }
