@@ -3,9 +3,7 @@ package pgbackrest
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -277,8 +275,8 @@ func archiveCheckStep(t *runner.Target, created bool, tested *string) modules.Mo
 		if err != nil {
 			return nil, err
 		}
-		tried, err := r.ReadFile(ctx, digestPath, modules.MaxFile)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) || !created && string(tried) == now {
+		tried, err := readIfExists(ctx, r, digestPath)
+		if err != nil || !created && tried == now {
 			return nil, err
 		}
 		*tested = now
@@ -313,8 +311,8 @@ func configDigest(ctx context.Context, r modules.Reader, v *runner.View) (string
 	l, tls := layoutOf(v), pki.FolderOf(v).TLS(Name)
 	sum := sha256.New()
 	for _, path := range []string{l.Config(), l.s3CAPath(), tls.Authority, tls.Certificate} {
-		text, err := r.ReadFile(ctx, path, modules.MaxFile)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		text, err := readIfExists(ctx, r, path)
+		if err != nil {
 			return "", err
 		}
 		fmt.Fprintf(sum, "%s %d\n%s", path, len(text), text)

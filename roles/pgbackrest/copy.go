@@ -236,7 +236,9 @@ func (r *Role) tableRestoreCommands(t *runner.Target, major int, leader string) 
 func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 	c := r.copyOn(t.View)
 	remove := func(ctx context.Context, h modules.Host) error {
-		if err := stopCopy(ctx, h, c.Unit); err != nil {
+		read := func(ctx context.Context) (gauge.Reading, error) { return backupstatus.GaugeOf(c.Unit)(ctx, h) }
+		stop := func(ctx context.Context) error { return job.Stop(ctx, h, c.Unit) } // it deletes an unfinished copy
+		if err := gauge.Watch(ctx, gauge.Standstill, read, stop); err != nil {
 			return err
 		}
 		activity := pggauge.Activity{What: "deletion of the copy"}
@@ -267,10 +269,4 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 		}, nil
 	}
 	return t.Ensure(ctx, modules.Func{Name: "copy in " + c.Folder, Find: find})
-}
-
-// stopCopy stops the copy's unit, which deletes an unfinished copy.
-func stopCopy(ctx context.Context, h modules.Host, unit string) error {
-	read := func(ctx context.Context) (gauge.Reading, error) { return backupstatus.GaugeOf(unit)(ctx, h) }
-	return gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error { return job.Stop(ctx, h, unit) })
 }

@@ -2,13 +2,10 @@ package pgbackrest
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -46,16 +43,13 @@ func (r *Role) refuseUnverifiedPassword(ctx context.Context, t *runner.Target) e
 // refusePasswordChange refuses an encryption password other than the one that a repository was created with. With the
 // new password, no host could archive to the repository or read it.
 func (r *Role) refusePasswordChange(ctx context.Context, t *runner.Target) error {
-	text, err := t.ReadFile(ctx, layoutOf(t.View).Config(), modules.MaxFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+	text, err := readIfExists(ctx, t, layoutOf(t.View).Config())
 	if err != nil {
 		return err
 	}
 	for _, p := range r.listOpenedRepos(t.View) {
-		p.number = r.repoNumberIn(string(text), p) // 0 if the repository is new to this host, or has moved
-		if p.number == 0 || p.findOption(string(text), "cipher-pass") == r.choosePassword(p).Reveal() {
+		p.number = r.repoNumberIn(text, p) // 0 if the repository is new to this host, or has moved
+		if p.number == 0 || p.findOption(text, "cipher-pass") == r.choosePassword(p).Reveal() {
 			continue
 		}
 		if err := r.refuseUnlessWrong(ctx, t, p); err != nil {

@@ -2,15 +2,12 @@ package pgbackrest
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/owner"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -24,15 +21,12 @@ var servedHost = regexp.MustCompile(`(?m)^pg\d+-host=(.+)\n(?:pg\d+-host-type=.*
 // running.
 func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	config := layoutOf(t.View).Config()
-	text, err := t.ReadFile(ctx, config, modules.MaxFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+	text, err := readIfExists(ctx, t, config)
 	if err != nil {
 		return err
 	}
 	var served []netip.AddrPort
-	for _, found := range servedHost.FindAllStringSubmatch(string(text), -1) {
+	for _, found := range servedHost.FindAllStringSubmatch(text, -1) {
 		// pgrun writes only IP addresses
 		if host, err := netip.ParseAddrPort(net.JoinHostPort(found[1], found[2])); err == nil {
 			served = append(served, host)
@@ -69,11 +63,8 @@ func hasArchivedData(ctx context.Context, t *runner.Target) bool {
 // listOtherMembers returns the addresses of the database hosts that this backup host serves, or nil if the inventory
 // has one of them.
 func listOtherMembers(ctx context.Context, t *runner.Target) (served []string, _ error) {
-	text, err := t.ReadFile(ctx, layoutOf(t.View).Config(), modules.MaxFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	for _, found := range servedHost.FindAllStringSubmatch(string(text), -1) {
+	text, err := readIfExists(ctx, t, layoutOf(t.View).Config())
+	for _, found := range servedHost.FindAllStringSubmatch(text, -1) {
 		served = append(served, found[1])
 	}
 	isServed := func(p runner.Peer) bool { return slices.Contains(served, p.Address.String()) }

@@ -40,26 +40,6 @@ func (j *job) publishCheckResult(ctx context.Context, h modules.Host, c *census.
 	return restorestate.PutJSON(ctx, h, j.View, checkResultKey(j.View), result)
 }
 
-// readCheckResult reads the result of inspecting the restored data from etcd. It returns nil if there is none, for
-// example because an earlier pgrun release finished the recovery.
-func (j *job) readCheckResult(ctx context.Context) (*checkResult, error) {
-	kv, there, err := api.Of(j.View, j.Get).Get(ctx, checkResultKey(j.View))
-	if err != nil {
-		return nil, err
-	}
-	if !there {
-		return nil, nil
-	}
-	var found checkResult
-	if err := json.Unmarshal(kv.Value, &found); err != nil {
-		return nil, fmt.Errorf("cannot parse the key %s in etcd: %w", kv.Key, err)
-	}
-	if !found.Began.Equal(j.plan.Began) {
-		return nil, nil
-	}
-	return &found, nil
-}
-
 func needsOf(c *census.Census) census.Census {
 	needs := census.Census{Settings: c.Settings}
 	extensions, libraries, dictionaries := map[census.Extension]bool{}, map[string]bool{}, map[census.Dictionary]bool{}
@@ -267,11 +247,18 @@ func (j *job) refuseRisks(ctx context.Context) error {
 
 // findFaults returns the files that this member lacks, and on the restoring host also the faults of the data itself.
 func (j *job) findFaults(ctx context.Context) (missing, faults []string, err error) {
-	found, err := j.readCheckResult(ctx)
+	kv, exists, err := api.Of(j.View, j.Get).Get(ctx, checkResultKey(j.View))
 	if err != nil {
 		return nil, nil, err
 	}
-	if found == nil {
+	if !exists { // an earlier pgrun release may have finished the recovery
+		return nil, nil, nil
+	}
+	var found checkResult
+	if err := json.Unmarshal(kv.Value, &found); err != nil {
+		return nil, nil, fmt.Errorf("cannot parse the key %s in etcd: %w", kv.Key, err)
+	}
+	if !found.Began.Equal(j.plan.Began) {
 		return nil, nil, nil
 	}
 	if j.plan.Host == j.Host.Name {

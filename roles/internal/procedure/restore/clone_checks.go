@@ -52,6 +52,15 @@ func runInOrder(ctx context.Context, steps ...func(context.Context) error) error
 	return nil
 }
 
+func applyInOrder(ctx context.Context, h modules.Host, steps ...func(context.Context, modules.Host) error) error {
+	for _, step := range steps {
+		if err := step(ctx, h); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (c *cloneJob) checkResumable(ctx context.Context) error {
 	leader := FindLeader(ctx, c, c.View)
 	if c.plan.Orphaned(c.View) && (!c.state.Replaced || leader == "") {

@@ -219,10 +219,7 @@ func (p *cloneCopy) launchServer(ctx context.Context, h modules.Host) error {
 
 // startCopy starts or restarts the copy's server, and waits until it accepts writes.
 func (p *cloneCopy) startCopy(ctx context.Context, h modules.Host) error {
-	if err := p.launchServer(ctx, h); err != nil {
-		return err
-	}
-	return p.awaitCopy(ctx, h)
+	return applyInOrder(ctx, h, p.launchServer, p.awaitCopy)
 }
 
 // Gauge: the replay.
@@ -310,13 +307,9 @@ func (p *cloneCopy) stopCopy(ctx context.Context, h modules.Host) error {
 // pg_control, from where Patroni would otherwise take the source's.
 func (p *cloneCopy) completeCopy(ctx context.Context, h modules.Host) error {
 	p.overrides = smallSettings()
-	for _, step := range []func(context.Context, modules.Host) error{
-		p.startCopy, p.verifyDetached, p.noteForeignServers,
-		func(ctx context.Context, h modules.Host) error { return p.finalizeData(ctx, h, p.restoredDir()) }, p.stopCopy,
-	} {
-		if err := step(ctx, h); err != nil {
-			return err
-		}
+	finalize := func(ctx context.Context, h modules.Host) error { return p.finalizeData(ctx, h, p.restoredDir()) }
+	if err := applyInOrder(ctx, h, p.startCopy, p.verifyDetached, p.noteForeignServers, finalize, p.stopCopy); err != nil {
+		return err
 	}
 	links, err := postgres.TablespaceLinks(ctx, h, p.restoredDir())
 	if err != nil {

@@ -105,16 +105,12 @@ func (j *job) awaitSyncReplica(ctx context.Context) error {
 	if !j.isStrict(ctx, j) || FindLeader(ctx, j, j.View) != j.Host.Name {
 		return nil
 	}
-	var names []string
-	for _, p := range j.Group("postgres") {
-		names = append(names, p.Name)
-	}
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		var state struct {
 			Waits       bool
 			Done, Total int64
 		}
-		values := map[string]string{"members": strings.Join(names, " ")}
+		values := map[string]string{"members": strings.Join(runner.Names(j.Group("postgres")), " ")}
 		if err := j.server.Query(ctx, r, "postgres", readSyncState, values, &state); err != nil {
 			return "", err
 		}

@@ -100,33 +100,24 @@ func (j *job) swapStep() modules.Module {
 			return nil, err
 		}
 		if restored == nil {
-			return nil, j.refuseMissing(ctx, r)
+			// If the old data has been moved aside, the restored data is already in its place.
+			if former, err := modules.Lookup(ctx, r, j.plan.Former(j.server.Data)); err != nil || former != nil {
+				return nil, err
+			}
+			return nil, refuseLostCopy(j.restoredDir())
 		}
 		return &modules.Change{
 			Label: modules.Verb("move").Of("the restored data to " + j.server.Data + ", and the old data to " +
 				j.plan.Former(j.server.Data)),
 			Summary: "the old data moves to " + j.plan.Former(j.server.Data),
 			Apply: func(ctx context.Context, h modules.Host) error {
-				for _, step := range []func(context.Context, modules.Host) error{j.moveAside, j.moveExternalAside,
-					j.activateExternalDirs} {
-					if err := step(ctx, h); err != nil {
-						return err
-					}
+				if err := applyInOrder(ctx, h, j.moveAside, j.moveExternalAside, j.activateExternalDirs); err != nil {
+					return err
 				}
 				return moveDir(ctx, h, j.restoredDir(), j.server.Data)
 			},
 		}, nil
 	}}
-}
-
-// refuseMissing returns the refusal for a missing directory of restored data. It returns nil if the old data has been
-// moved aside, because the restored data is then already in its place.
-func (j *job) refuseMissing(ctx context.Context, r modules.Reader) error {
-	former, err := modules.Lookup(ctx, r, j.plan.Former(j.server.Data))
-	if err != nil || former != nil {
-		return err
-	}
-	return refuseLostCopy(j.restoredDir())
 }
 
 func refuseLostCopy(dir string) error {
