@@ -169,3 +169,56 @@ func TestExpireBesideDamagedPages(t *testing.T) {
 		}
 	}
 }
+
+// Without a backup host, only the leader has the lock that keeps a backup out.
+func TestOneMemberExpires(t *testing.T) {
+	for name, x := range map[string]struct {
+		leader, repository, want string
+		failed                   []string
+	}{
+		"the leader":                 {leader: "db2", want: "db2"},
+		"the first member":           {want: "db1"},
+		"the first reachable member": {failed: []string{"db1"}, want: "db2"},
+		"an unreachable leader":      {leader: "db2", failed: []string{"db2"}},
+		"another repository":         {leader: "db2", repository: "folder"},
+	} {
+		for _, host := range []string{"db1", "db2"} {
+			if slices.Contains(x.failed, host) {
+				continue
+			}
+			c, _, _ := restoreFixture(t, "")
+			c.Hosts, c.Failed = newInventory(t, password+storage).Hosts, x.failed
+			c.Given = map[string]string{"keep_full": "1", "repository": x.repository}
+			h := newExpiringHost()
+			h.Handle("GET", "*", refuseConnection)
+			if x.leader != "" {
+				h.Serve("GET", "https://10.0.0.12:8008/*", 200,
+					`{"members":[{"name":"db2","role":"leader","state":"running"}],"role":"primary","state":"running","timeline":1}`)
+			}
+			target, _ := c.Target(t, host, "pgbackrest", h, false)
+			err := c.Action(t, host, "pgbackrest", "expire").Do(t.Context(), target)
+			if (err != nil) != slices.Contains(x.failed, x.leader) {
+				t.Errorf("%s: %s: %v", name, host, err)
+			}
+			if expires := strings.Contains(h.Log(), " expire "); expires != (host == x.want) {
+				t.Errorf("%s: %s deletes: %t", name, host, expires)
+			}
+		}
+	}
+}
+
+// The check runs on all hosts before the first one deletes.
+func TestExpireCheckRefusesTheLastFullBackup(t *testing.T) {
+	for info, isRefused := range map[string]bool{full: true, twoFullBackups(): false} {
+		c, h := newInventory(t, password), newExpiringHost()
+		h.Say(info, "pgbackrest", "info")
+		c.Given = map[string]string{"set": olderLabel}
+		target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
+		if err := c.Action(t, "backup1", "pgbackrest", "expirable").Do(t.Context(), target); (err != nil) != isRefused {
+			t.Errorf("got %v, want a refusal: %t", err, isRefused)
+		}
+		if strings.Contains(h.Log(), " expire ") {
+			t.Errorf("the check deletes:\n%s", h.Log())
+		}
+	}
+}
