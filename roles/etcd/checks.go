@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -41,7 +42,7 @@ func (r *Role) checkMembers(ctx context.Context, t *runner.Target) error {
 
 // refuseMemberList fails if the member list contradicts the inventory, or if too many members are lost for a quorum.
 func (m *member) refuseMemberList(ctx context.Context, t *runner.Target, listed []api.Member) error {
-	conflict := m.refuseExtraMembers(listed, t.Given[naming.Departing])
+	conflict := m.refuseExtraMembers(listed, removevars.Departing(t.Observer))
 	if conflict == nil && len(t.Failed) == 0 && !slices.ContainsFunc(listed, m.inventoryLacks) {
 		return nil
 	}
@@ -95,7 +96,7 @@ func (m *member) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Targ
 	if err != nil || !known {
 		return err
 	}
-	return m.refuseExtraMembers(listed, t.Given[naming.Departing])
+	return m.refuseExtraMembers(listed, removevars.Departing(t.Observer))
 }
 
 // refuseExtraMembers fails if the member list contradicts the inventory. It ignores the departing member, which is

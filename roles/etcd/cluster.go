@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -183,7 +184,7 @@ func (m *member) runGate(ctx context.Context, o *runner.Observer, pass func(*clu
 	if err != nil {
 		return runner.Refuse("etcd: %w", err)
 	}
-	if err := m.refuseExtraMembers(c.listed, o.Given[naming.Departing]); err != nil {
+	if err := m.refuseExtraMembers(c.listed, removevars.Departing(o)); err != nil {
 		return err
 	}
 	if err := pass(c); err != nil {

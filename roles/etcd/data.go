@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
-	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -59,7 +59,7 @@ func (m *member) refuseWrongData(ctx context.Context, o *runner.Observer) error 
 		h.adviseMove)); err != nil {
 		return err
 	}
-	return m.refuseExtraMembers(mergeMemberLists(h.evidence), o.Given[naming.Departing])
+	return m.refuseExtraMembers(mergeMemberLists(h.evidence), removevars.Departing(o))
 }
 
 // checkClusterID compares the cluster ID in etcd's data with the ID recorded on this host and the IDs of the other

@@ -26,7 +26,8 @@ const (
 // recoverQuorum restores etcd's quorum during a failover to another site. It restarts the first member at that site
 // with force-new-cluster, unless the cluster still has a quorum.
 func (r *Role) recoverQuorum(ctx context.Context, t *runner.Target) error {
-	left := slices.DeleteFunc(t.Group(Name), func(p runner.Peer) bool { return p.Site != t.Given["to"] })
+	to := regionstate.ParseVariables(t.Given).To
+	left := slices.DeleteFunc(t.Group(Name), func(p runner.Peer) bool { return p.Site != to })
 	if t.Check || !regionstate.SiteTakesOver(t.View) || len(left) == 0 || left[0].Name != t.Host.Name {
 		return nil
 	}

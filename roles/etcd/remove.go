@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
-	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -26,7 +26,7 @@ type removal struct {
 // planRemoval looks up the member to remove in the cluster. It returns nil on hosts that are not involved in the
 // removal.
 func (r *Role) planRemoval(ctx context.Context, o *runner.Observer) (*removal, error) {
-	host := o.Given[naming.Departing]
+	host := removevars.Departing(o)
 	if !o.Host.In(Name) || o.Host.Name == host {
 		return nil, nil
 	}
@@ -191,7 +191,7 @@ func (d *removal) removeStep() modules.Module {
 // leaveCluster stops and disables etcd on the departing host once the others have removed its member. It keeps the
 // data.
 func (r *Role) leaveCluster(ctx context.Context, t *runner.Target) error {
-	if t.Host.Name != t.Given[naming.Departing] {
+	if t.Host.Name != removevars.Departing(t.Observer) {
 		return nil
 	}
 	c, err := readHostConfig(ctx, t)

@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
-	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -171,7 +171,7 @@ func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target
 const maxExtraMembers = 5
 
 func refuseExtraMembers(o *runner.Observer, keys map[string]member.Key) error {
-	known := append(member.Names(o.View), member.Named(o.Given[naming.Departing], member.SortedNames(keys)))
+	known := append(member.Names(o.View), member.Named(removevars.Departing(o), member.SortedNames(keys)))
 	var extra []runner.Finding
 	for _, name := range member.SortedNames(keys) {
 		if !slices.Contains(known, name) {

@@ -141,8 +141,11 @@ func whyNotLeader(ctx context.Context, r modules.Reader, v *runner.View, name st
 	return "", nil
 }
 
+// reinitHost returns the replica that reinit.yml's -e host names.
+func reinitHost(o *runner.Observer) string { return o.Given["host"] }
+
 func reinitDue(_ context.Context, o *runner.Observer) (string, error) {
-	name := o.Given["host"]
+	name := reinitHost(o)
 	switch {
 	case slices.Contains(o.Failed, name): // that is reported already, with its own exit code
 		return "", nil
@@ -299,7 +302,7 @@ func (r *Role) requestDelta(ctx context.Context, t *runner.Target) error {
 // announceReinit lets the leader predict the copy.
 func (r *Role) announceReinit(ctx context.Context, t *runner.Target) error {
 	c, _ := rest.Of(t.Host).Cluster(ctx, t) // a member that does not respond predicts nothing
-	copyplan.Announce(ctx, t, c, t.Given["host"], r.CopyMaxRateMB)
+	copyplan.Announce(ctx, t, c, reinitHost(t.Observer), r.CopyMaxRateMB)
 	return nil
 }
 

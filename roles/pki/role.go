@@ -27,7 +27,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/guard/groups"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -298,7 +298,7 @@ func validateMembers(v *runner.View) {
 
 // deleteClientKeys deletes the keys that give the departing host access to etcd.
 func deleteClientKeys(ctx context.Context, t *runner.Target) error {
-	if t.Host.Name != t.Given[naming.Departing] {
+	if t.Host.Name != removevars.Departing(t.Observer) {
 		return nil
 	}
 	for _, c := range t.Host.Certificates() {

@@ -79,9 +79,12 @@ func (out *Outage) awaitWork(ctx context.Context, t *runner.Target, leader strin
 
 const archiveStep = "the archiver has caught up"
 
+// NamedSuccessor returns the replica that switchover.yml's -e to names, or "".
+func NamedSuccessor(o *runner.Observer) string { return o.Given["to"] }
+
 func adviseForce(o *runner.Observer) string {
 	command := "pgrun switchover.yml -e force=true"
-	if to := o.Given["to"]; to != "" {
+	if to := NamedSuccessor(o); to != "" {
 		command += " -e to=" + to
 	}
 	return "repair the archive if it has a fault in `pgrun status`; or wait until clients write less; " +

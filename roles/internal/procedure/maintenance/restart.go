@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
@@ -39,7 +40,7 @@ func (w Work) restartDue(ctx context.Context, o *runner.Observer) (string, error
 	if err != nil {
 		return "", err
 	}
-	if why, err := restartRequested(o.Given, n); err != nil || why != "" {
+	if why, err := restartRequested(o, n); err != nil || why != "" {
 		return why, err
 	}
 	return w.settingsDue(ctx, o, n)
@@ -64,14 +65,15 @@ func (w Work) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) 
 
 // restartRequested returns a reason if the operator requested a restart that is not otherwise due. If the "since"
 // variable is set, a server that started after the given time is skipped, so that an interrupted run can be resumed.
-func restartRequested(given map[string]string, n rest.Node) (string, error) {
-	if given["force"] == "true" {
+func restartRequested(o *runner.Observer, n rest.Node) (string, error) {
+	if override.Force().IsGiven(o) {
 		return "requested (force)", nil
 	}
-	if given["since"] == "" {
+	text := o.Given["since"]
+	if text == "" {
 		return "", nil
 	}
-	since, err := timestamp.Parse(given["since"])
+	since, err := timestamp.Parse(text)
 	if err != nil {
 		return "", err
 	}

@@ -16,7 +16,8 @@ import (
 )
 
 func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
-	if to := o.Given["to"]; slices.Contains(rest.Delayed(o.View), to) {
+	to := outage.NamedSuccessor(o)
+	if slices.Contains(rest.Delayed(o.View), to) {
 		return "", runner.Refusing("%s cannot take over", to).
 			Because("it is a delayed replica").
 			Next("choose another host").
@@ -34,7 +35,7 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 		return "", refuseSilentMember(ctx, o, err)
 	}
 	switch {
-	case leader != "" && leader == o.Given["to"]:
+	case leader != "" && leader == to:
 		return "", nil
 	case leader == o.Host.Name:
 		return "it is the leader", nil
@@ -76,7 +77,8 @@ func (w Work) runSwitchover(ctx context.Context, t *runner.Target, out *outage.O
 
 // handOver switches over from this host, and reports it.
 func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage) error {
-	if err := w.switchLeader(ctx, t, out, health.Successor{Named: t.Given["to"], Level: true}); err != nil {
+	choice := health.Successor{Named: outage.NamedSuccessor(t.Observer), Level: true}
+	if err := w.switchLeader(ctx, t, out, choice); err != nil {
 		return err
 	}
 	if successor := out.Successor; successor != "" {

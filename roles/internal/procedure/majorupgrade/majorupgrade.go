@@ -76,6 +76,13 @@ func (u Upgrade) Actions() []runner.Action {
 	}
 }
 
+// variables are the variables of major-upgrade.yml.
+type variables struct{ rehearse, finish bool }
+
+func parseVariables(t *runner.Target) variables {
+	return variables{rehearse: t.Given["rehearse"] != "", finish: t.Given["finish"] != ""}
+}
+
 func validTrue(_ *runner.View, value string) error {
 	if value != "true" {
 		return fmt.Errorf("%q is not valid: the only accepted value is \"true\"; omit the variable to turn the option off",
@@ -103,7 +110,7 @@ func (u Upgrade) inPhases(do step, phases ...upgradestate.Phase) func(context.Co
 	return func(ctx context.Context, t *runner.Target) error {
 		// In check mode, the rehearsal step prints the plan instead. With -e rehearse=true, the operator has not consented to
 		// a real upgrade.
-		if t.Check || isRehearsal(t) {
+		if t.Check || parseVariables(t).rehearse {
 			return nil
 		}
 		plan, err := upgradestate.Read(ctx, t.Get, t.View)

@@ -100,7 +100,7 @@ func (j *job) awaitBacklogs(ctx context.Context) error {
 
 // warnOfBacklogs tells a plan or a rehearsal what awaitBacklogs would wait for.
 func (j *job) warnOfBacklogs(ctx context.Context) error {
-	if !j.Check && !isRehearsal(j.Target) {
+	if !j.Check && !parseVariables(j.Target).rehearse {
 		return nil
 	}
 	predictions, err := handover.Forecast(ctx, j, append(j.listReplays(), handover.Archive(j.old.Data))...)

@@ -23,12 +23,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func isRehearsal(t *runner.Target) bool { return t.Given["rehearse"] != "" }
-
 // runRehearsal finds what would make an upgrade fail, without downtime. With -e rehearse=true, the run ends after this
 // step.
 func (u Upgrade) runRehearsal(ctx context.Context, t *runner.Target) error {
-	if t.Check || isRehearsal(t) {
+	if t.Check || parseVariables(t).rehearse {
 		t.EndRun()
 	}
 	open, err := journal.Read(ctx, api.Of(t.View, t.Get), t.View)
@@ -76,7 +74,7 @@ func (u Upgrade) checkOpenProcedure(ctx context.Context, t *runner.Target, open 
 	case plan == nil:
 		return runner.Refusing("%s is unfinished", open.Procedure).Because("%s", open.What).
 			Next("complete that procedure first by running its playbook again")
-	case isRehearsal(t):
+	case parseVariables(t).rehearse:
 		return refuseRehearsal(t, plan, open)
 	case isUndoLost(t, plan):
 		return u.newJob(t, plan).abortUndo(ctx)
@@ -120,7 +118,7 @@ func announceResume(ctx context.Context, t *runner.Target, plan *upgradestate.Pl
 		return runner.Refusing("cluster.postgres_version is %d, but the upgrade to %d is not finished", member.Major(t.View),
 			plan.To).Next("set postgres_version: %d, and complete the upgrade with -e finish=true", plan.To).
 			Next("or roll back with major-upgrade-undo.yml")
-	case t.Given["finish"] != "":
+	case parseVariables(t).finish:
 		t.Plan(0, "deletes the data of PostgreSQL %d, after which no rollback is possible", plan.From)
 	default:
 		t.Plan(0, "resumes the upgrade to PostgreSQL %d", plan.To)
@@ -130,7 +128,7 @@ func announceResume(ctx context.Context, t *runner.Target, plan *upgradestate.Pl
 
 // chooseRollbackReplica returns the replica that stays on the old version: the last one that is eligible for failover.
 func (j *job) chooseRollbackReplica() string {
-	if rest.Undelayed(j.View) < 3 || j.Given["finish"] != "" {
+	if rest.Undelayed(j.View) < 3 || parseVariables(j.Target).finish {
 		return ""
 	}
 	for _, p := range slices.Backward(j.Group("postgres")) {
@@ -191,7 +189,7 @@ func (j *job) refuseLongOutage() error {
 	if refusal == nil {
 		return nil
 	}
-	if isRehearsal(j.Target) {
+	if parseVariables(j.Target).rehearse {
 		j.Warn("%v", refusal.What)
 		return nil
 	}
@@ -226,7 +224,7 @@ func (j *job) refuseProblems(found problems) error {
 
 func (j *job) announcePlan() {
 	switch {
-	case isRehearsal(j.Target):
+	case parseVariables(j.Target).rehearse:
 		j.Plan(0, "installs PostgreSQL %d, and rehearses the upgrade while clients still write", j.plan.To)
 	case j.isLeader():
 		j.Plan(assumeOutage(j.Target), "installs PostgreSQL %d, rehearses, stops all members, and runs pg_upgrade --link",

@@ -181,7 +181,7 @@ func (j *job) beginFinishing(ctx context.Context) error {
 	switch {
 	case !procedure.IsJournalWriter(j.Target):
 		return nil
-	case j.plan.Kept != "" && j.Given["finish"] == "":
+	case j.plan.Kept != "" && !parseVariables(j.Target).finish:
 		j.Report(fmt.Sprintf("%s stays stopped on PostgreSQL %d as the rollback replica: when you are sure, run "+
 			"major-upgrade.yml with -e finish=true", j.plan.Kept, j.plan.From), 0)
 		return nil

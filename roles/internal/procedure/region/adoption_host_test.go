@@ -176,7 +176,7 @@ func (a *adopter) runStep(t *testing.T, do step) (*roletest.Steps, error) {
 			pki.Name:      "{" + a.pki + "}",
 		}}}
 	target, steps := c.Target(t, "db1", "patroni", a.Host, a.check)
-	return steps, do(&job{Target: target, region: a.region}, t.Context())
+	return steps, do(a.region.newJob(target), t.Context())
 }
 
 func (a *adopter) runSite(t *testing.T) (*roletest.Steps, error) {

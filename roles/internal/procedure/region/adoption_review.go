@@ -43,7 +43,7 @@ func (r *adoptionReview) announceLoss(format string, args ...any) {
 // isPromoting reports whether the operator has stopped the source and accepted the losses. Advice for the source would
 // then come too late.
 func (r *adoptionReview) isPromoting() bool {
-	return r.Given["checkpoint"] != "" && r.Given["consent"] == r.Cluster
+	return r.given.Checkpoint != "" && r.given.Consent == r.Cluster
 }
 
 func (r *adoptionReview) addBlocker(format string, args ...any) {
@@ -67,7 +67,7 @@ func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 	if err := g.recordSource(ctx, t, false); err != nil {
 		return err
 	}
-	r, err := (&job{Target: t, region: g}).reviewAdoption(ctx, true)
+	r, err := g.newJob(t).reviewAdoption(ctx, true)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
 		problems = append(problems, r.unconfirmedLosses()...)
 	}
 	last, refused := errors.AsType[*runner.Refusal](unproven)
-	if refused && j.Given["checkpoint"] == "" { // a refused run shows no plan, and now is the time to act
+	if refused && j.given.Checkpoint == "" { // a refused run shows no plan, and now is the time to act
 		last.Steps = slices.Concat(r.lockouts, last.Steps)
 	}
 	switch {
@@ -193,7 +193,7 @@ func (r *adoptionReview) unconfirmedLosses() (losses []string) {
 			losses = append(losses, change.Text)
 		}
 	}
-	if len(losses) == 0 || r.Given["consent"] == r.Cluster {
+	if len(losses) == 0 || r.given.Consent == r.Cluster {
 		return nil
 	}
 	return append(losses, "or accept these losses "+advice.Consent(r.Cluster).String())

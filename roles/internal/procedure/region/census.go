@@ -24,7 +24,7 @@ func (j *job) takeCensus(ctx context.Context, r modules.Reader) (*census.Census,
 // requireConsent announces a plan, and refuses if it loses data and the operator has not given consent.
 func (j *job) requireConsent(plan census.Plan) error {
 	plan.Announce(j.Target)
-	return plan.RequireConsent(j.Check || j.Given["consent"] != "", j.Given["to"])
+	return plan.RequireConsent(j.Check || j.given.Consent != "", j.given.To)
 }
 
 // announceSwitchover runs on the source's primary, and lists what the switchover changes or loses.

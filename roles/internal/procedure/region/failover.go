@@ -23,10 +23,11 @@ import (
 // checkFailover refuses a failover while any host in the run sees the source accept writes, and reports what may be
 // lost.
 func (g Region) checkFailover(ctx context.Context, t *runner.Target) error {
-	to, consent := t.Given["to"], t.Given["consent"]
+	given := regionstate.ParseVariables(t.Given)
+	to, consent := given.To, given.Consent
 	switch {
 	case regionstate.SiteTakesOver(t.View):
-		return checkSiteFailover(ctx, t)
+		return checkSiteFailover(ctx, t, to)
 	case consent != "" && consent != to:
 		return runner.Refusing("-e consent names %s, but the failover is to %s", consent, to).
 			Next("run this again %s", advice.Consent(to))
@@ -135,7 +136,7 @@ func (g Region) fenceSource(ctx context.Context, t *runner.Target) error {
 	switch {
 	case t.Check || regionstate.SiteTakesOver(t.View):
 		return nil
-	case t.Given["to"] == t.Cluster:
+	case isTakingOver(t):
 		return g.writeAction((*job).prepareFailover)(ctx, t)
 	}
 	fenced, err := isFenced(ctx, t)
@@ -180,8 +181,8 @@ func (j *job) resumePatroni(ctx context.Context) error {
 func (g Region) forceFailover(ctx context.Context, t *runner.Target) error {
 	switch {
 	case regionstate.SiteTakesOver(t.View):
-		return g.promoteAtSite(ctx, t)
-	case t.Given["to"] != t.Cluster:
+		return g.promoteAtSite(ctx, t, regionstate.ParseVariables(t.Given).To)
+	case !isTakingOver(t):
 		return nil
 	}
 	return g.writeAction((*job).forcePromotion)(ctx, t)
@@ -240,7 +241,7 @@ func (g Region) awaitWriter(ctx context.Context, t *runner.Target, source string
 	if err != nil {
 		return err
 	}
-	replay.reportTakeover(t, t.Given["to"], source)
+	replay.reportTakeover(t, regionstate.ParseVariables(t.Given).To, source)
 	return nil
 }
 
@@ -254,7 +255,7 @@ func (s replayStatus) reportTakeover(t *runner.Target, successor, source string)
 //
 // Bounded: one write through each balancer, after the promotion.
 func (g Region) finishFailover(ctx context.Context, t *runner.Target) error {
-	if t.Check || regionstate.SiteTakesOver(t.View) || t.Given["to"] != t.Cluster {
+	if t.Check || regionstate.SiteTakesOver(t.View) || !isTakingOver(t) {
 		return nil
 	}
 	if !rest.Of(t.Host).TakesWrites(ctx, t) {

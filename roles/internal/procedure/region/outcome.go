@@ -102,7 +102,7 @@ func (g Region) reportOutcome(ctx context.Context, t *runner.Target) error {
 	if result != nil && !outcome.isCompared {
 		outcome.failure = result.Err()
 	}
-	if t.Given["to"] == t.Cluster {
+	if isTakingOver(t) {
 		result.Show(t)
 	} else if outcome.failure != nil {
 		t.Warn("after an earlier promotion of %s, %v", t.Cluster, outcome.failure)

@@ -115,9 +115,14 @@ type plan struct {
 type job struct {
 	*runner.Target
 	region Region
+	given  regionstate.Variables
 	side   rest.Side
 	open   *runner.Journal // nil if no procedure is open
 	plan   plan
+}
+
+func (g Region) newJob(t *runner.Target) *job {
+	return &job{Target: t, region: g, given: regionstate.ParseVariables(t.Given)}
 }
 
 type (
@@ -128,7 +133,7 @@ type (
 // readAction returns an action that also runs in check mode.
 func (g Region) readAction(do step) action {
 	return func(ctx context.Context, t *runner.Target) (err error) {
-		j := &job{Target: t, region: g}
+		j := g.newJob(t)
 		if j.side, _, err = g.readSide(ctx, t.Get, t.View); err != nil {
 			return err
 		}
@@ -179,7 +184,7 @@ func (g Region) reachedKit(t *runner.Target) patronikit.Kit {
 func (j *job) isOpen(name string) bool { return j.open != nil && j.open.Procedure == name }
 
 // isTakingOver reports whether this is the cluster that will accept writes.
-func (j *job) isTakingOver() bool { return j.Given["to"] == j.Cluster }
+func isTakingOver(t *runner.Target) bool { return regionstate.ParseVariables(t.Given).To == t.Cluster }
 
 func (j *job) isJournalWriter() bool { return procedure.IsJournalWriter(j.Target) }
 
@@ -245,7 +250,8 @@ func (g Region) finishProcedure(ctx context.Context, t *runner.Target) error {
 	if err := unblockClients(ctx, t); err != nil { // for a member that was not promoted after all
 		return err
 	}
-	if !g.Run.isSwitchover && t.Given["consent"] != t.Cluster && !rest.Standby(ctx, t, t.View) {
+	isNamed := regionstate.ParseVariables(t.Given).Consent == t.Cluster
+	if !g.Run.isSwitchover && !isNamed && !rest.Standby(ctx, t, t.View) {
 		return nil
 	}
 	return g.writeAction((*job).closeProcedure)(ctx, t)

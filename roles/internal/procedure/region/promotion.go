@@ -22,7 +22,7 @@ const replayTimeout = 30 * time.Second
 
 // promoteStandby promotes the standby cluster, if it has all WAL.
 func (j *job) promoteStandby(ctx context.Context) error {
-	if !j.isTakingOver() {
+	if !isTakingOver(j.Target) {
 		return j.disconnectClients(ctx)
 	}
 	isLeader, err := j.holdsLock(ctx)

@@ -26,7 +26,7 @@ import (
 func (j *job) isRejoining(ctx context.Context) bool {
 	// Normally -e consent names that cluster. Without that variable, as in check mode, this cluster rejoins if the other
 	// cluster accepts writes, and this one has not taken over from it.
-	if consent := j.Given["consent"]; consent != "" {
+	if consent := j.given.Consent; consent != "" {
 		return consent == j.Cluster
 	}
 	other := queryPartner(ctx, j, j.Observer)

@@ -72,7 +72,7 @@ func (j *job) refuseUnproven(ctx context.Context) error {
 	if err := j.refuseRunningSource(ctx, j); err != nil {
 		return err
 	}
-	given := j.Given["checkpoint"]
+	given := j.given.Checkpoint
 	if given == "" {
 		return runner.Refusing("the end of the WAL of %s is unknown", partnerName(j.View)).Next("%s", j.checkpointAdvice())
 	}

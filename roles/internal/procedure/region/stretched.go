@@ -19,14 +19,14 @@ type siteSurvey struct {
 	candidate string      // the member with the most WAL at the site that takes over
 }
 
-func surveySite(ctx context.Context, r modules.Reader, o *runner.Observer) (s siteSurvey) {
+func surveySite(ctx context.Context, r modules.Reader, o *runner.Observer, to string) (s siteSurvey) {
 	members := o.Group("postgres")
 	var atSite rest.Answers
 	for _, reply := range rest.Ask(ctx, r, members) {
 		switch p := members[o.Place("postgres", reply.Name)]; {
 		case reply.Node.Up() && reply.Node.TakesWrites():
 			s.writer = p
-		case p.Site == o.Given["to"]:
+		case p.Site == to:
 			atSite = append(atSite, reply)
 		}
 	}
@@ -56,8 +56,8 @@ func isAhead(a, b rest.Node) bool {
 func walPosition(replica rest.Node) int64 { return max(replica.WAL.Received, replica.WAL.Replayed) }
 
 // checkSiteFailover is checkFailover for a single cluster that spans several sites.
-func checkSiteFailover(ctx context.Context, t *runner.Target) error {
-	s, to := surveySite(ctx, t, t.Observer), t.Given["to"]
+func checkSiteFailover(ctx context.Context, t *runner.Target, to string) error {
+	s := surveySite(ctx, t, t.Observer, to)
 	switch {
 	case s.writer.Name != "" && s.writer.Site == to:
 		return nil
@@ -84,11 +84,11 @@ func checkSiteFailover(ctx context.Context, t *runner.Target) error {
 
 // promoteAtSite promotes the best member. Patroni would not do so itself, because it cannot know whether that member
 // has all commits.
-func (g Region) promoteAtSite(ctx context.Context, t *runner.Target) error {
-	if t.Check || t.Host.Site != t.Given["to"] {
+func (g Region) promoteAtSite(ctx context.Context, t *runner.Target, to string) error {
+	if t.Check || t.Host.Site != to {
 		return nil
 	}
-	if s := surveySite(ctx, t, t.Observer); s.writer.Name != "" || s.candidate != t.Host.Name {
+	if s := surveySite(ctx, t, t.Observer, to); s.writer.Name != "" || s.candidate != t.Host.Name {
 		return nil
 	}
 	try := func(ctx context.Context, h modules.Host) (string, error) { return g.tryFailover(ctx, h, t) }

@@ -23,7 +23,7 @@ import (
 )
 
 // needsSwitch reports whether this cluster still has to change its role (primary or standby) for the switchover.
-func (j *job) needsSwitch() bool { return j.isTakingOver() == j.side.Standby() }
+func (j *job) needsSwitch() bool { return isTakingOver(j.Target) == j.side.Standby() }
 
 // checkSwitchover refuses a switchover unless both clusters are healthy.
 func (j *job) checkSwitchover(ctx context.Context) error {
@@ -32,7 +32,7 @@ func (j *job) checkSwitchover(ctx context.Context) error {
 		return err
 	}
 	switch {
-	case j.open != nil && j.open.Given["to"] != j.Given["to"]:
+	case j.open != nil && regionstate.ParseVariables(j.open.Given).To != j.given.To:
 		return j.refuseOpen()
 	case j.open != nil:
 		return j.checkResumable(ctx)
@@ -52,7 +52,7 @@ func (j *job) checkResumable(ctx context.Context) error {
 	if _, there := rest.OtherSide(ctx, j, j.View).Writer(); j.needsSwitch() && (here || there) {
 		return j.checkReady(ctx)
 	}
-	j.Plan(0, "resumes the switchover to %s", j.Given["to"])
+	j.Plan(0, "resumes the switchover to %s", j.given.To)
 	return wouldChange(ctx, j.Target)
 }
 
@@ -67,7 +67,7 @@ func (j *job) checkReady(ctx context.Context) error {
 	if _, is := Foreign(j.View); is {
 		return j.checkAdoptionReady(ctx)
 	}
-	if j.isTakingOver() {
+	if isTakingOver(j.Target) {
 		if err := j.checkPrerequisites(ctx); err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (j *job) checkReady(ctx context.Context) error {
 	if !isLeader {
 		return nil
 	}
-	if j.isTakingOver() {
+	if isTakingOver(j.Target) {
 		err = j.checkStandbyReady(ctx)
 	} else {
 		err = j.checkSourceReady(ctx)
@@ -92,7 +92,7 @@ func (j *job) checkReady(ctx context.Context) error {
 
 // checkSuccessor looks, on the standby leader, at what clients and backups will meet after its promotion.
 func (j *job) checkSuccessor(ctx context.Context) error {
-	if !j.isTakingOver() {
+	if !isTakingOver(j.Target) {
 		return nil
 	}
 	isLeader, err := j.holdsLock(ctx)
@@ -183,11 +183,11 @@ func (j *job) prepareSwitchover(ctx context.Context) error {
 		return nil
 	}
 	j.plan.Leader = j.Host.Name
-	what := "the writes are being switched over to " + j.Given["to"]
+	what := "the writes are being switched over to " + j.given.To
 	if err := j.Ensure(ctx, j.beginProcedure(regionstate.Switchover, regionstate.Prepare, what)); err != nil {
 		return err
 	}
-	if j.isTakingOver() {
+	if isTakingOver(j.Target) {
 		return nil
 	}
 	port, err := patronikit.ListensOn(ctx, j, member.Paths(j.View).Data)
@@ -206,7 +206,7 @@ func (j *job) demoteSource(ctx context.Context) error {
 	if !j.needsSwitch() || j.plan.Leader != j.Host.Name {
 		return nil
 	}
-	if j.isTakingOver() {
+	if isTakingOver(j.Target) {
 		return j.blockClients(ctx)
 	}
 	return j.Ensure(ctx, procedure.Step("stop PostgreSQL, and make the cluster a standby",
@@ -289,7 +289,7 @@ func resumePatch(v *runner.View) settings.Map {
 //
 // Bounded: the other cluster has decided in the play before.
 func (j *job) resumeSource(ctx context.Context) error {
-	if j.isTakingOver() {
+	if isTakingOver(j.Target) {
 		return j.reportSwitchover(ctx)
 	}
 	if !j.isJournalWriter() {

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -24,7 +25,7 @@ func (r Removal) runForget(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	departing := member.Named(t.Given[naming.Departing], member.SortedNames(keys))
+	departing := member.Named(removevars.Departing(t.Observer), member.SortedNames(keys))
 	noHost, err := r.waitForExpiry(ctx, t, departing)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -46,7 +47,7 @@ func (r Removal) Actions() []runner.Action {
 }
 
 func (r Removal) observeCluster(ctx context.Context, o *runner.Observer) health.Removal {
-	d := health.Removal{Departing: o.Given[naming.Departing], Strict: r.Strict}
+	d := health.Removal{Departing: removevars.Departing(o), Strict: r.Strict}
 	departs := func(p runner.Peer) bool { return p.Name == d.Departing }
 	d.Stay = slices.DeleteFunc(slices.Clone(o.Group("postgres")), departs)
 	d.Snapshot = rest.TakeSnapshot(ctx, o, d.Stay)
@@ -78,7 +79,7 @@ func (r Removal) queryDeparting(ctx context.Context, o *runner.Observer, d healt
 }
 
 func isRemaining(o *runner.Observer) bool {
-	return o.Host.In("postgres") && o.Host.Name != o.Given[naming.Departing]
+	return o.Host.In("postgres") && o.Host.Name != removevars.Departing(o)
 }
 
 // checkRemovable implements the "removable" action, which refuses an unsafe removal before anything is changed.
@@ -86,7 +87,7 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 	if !isRemaining(t.Observer) {
 		return r.checkDeparting(ctx, t)
 	}
-	if name := t.Given[naming.Departing]; slices.Contains(runner.Names(t.Group(runner.Backups)), name) {
+	if name := removevars.Departing(t.Observer); slices.Contains(runner.Names(t.Group(runner.Backups)), name) {
 		t.Warn("%s keeps backups, which no restore finds once it has left the inventory. To copy them to a new host "+
 			"first, see docs/backups.md#replace-the-backup-host", name)
 	}
@@ -94,7 +95,7 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return runner.Refuse("%w", err)
 	}
-	departing := member.Named(t.Given[naming.Departing], member.SortedNames(keys))
+	departing := member.Named(removevars.Departing(t.Observer), member.SortedNames(keys))
 	if _, known := keys[departing]; !known {
 		return refuseNonMember(ctx, t, departing, strings.Join(shownNames(keys), ", "))
 	}
@@ -221,7 +222,7 @@ func (r Removal) chooseSuccessor(ctx context.Context, t *runner.Target) ([]strin
 // readDeparting returns this host's Patroni configuration, and whether the host is the departing one and a member of
 // this cluster.
 func readDeparting(ctx context.Context, o *runner.Observer) (is conf.Own, leaves bool, err error) {
-	if o.Host.Name != o.Given[naming.Departing] {
+	if o.Host.Name != removevars.Departing(o) {
 		return is, false, nil
 	}
 	is, err = member.Configured(ctx, o)
@@ -332,7 +333,7 @@ func whyStillNeeded(c rest.Cluster, name string, yields bool) (string, error) {
 // wouldYield reports in check mode whether another member in the run would have taken over by now.
 func wouldYield(t *runner.Target) bool {
 	return t.Check && slices.ContainsFunc(t.Group("postgres"), func(p runner.Peer) bool {
-		return p.Name != t.Given[naming.Departing] && !slices.Contains(t.LeftOut, p.Name)
+		return p.Name != removevars.Departing(t.Observer) && !slices.Contains(t.LeftOut, p.Name)
 	})
 }
 

@@ -63,6 +63,18 @@ func Procedures() []runner.Procedure {
 	}
 }
 
+// Variables are the variables of the three playbooks. One that is not given is empty.
+type Variables struct {
+	To         string // the cluster, or the site, that takes over
+	Checkpoint string // the last checkpoint of a stopped source that pgrun does not manage
+	Consent    string // names one of two clusters, so it also tells which of them rejoins
+}
+
+// ParseVariables reads the variables of a run, or those that a procedure's state has recorded.
+func ParseVariables(given map[string]string) Variables {
+	return Variables{To: given["to"], Checkpoint: given["checkpoint"], Consent: given[runner.Consent().Name]}
+}
+
 // SiteTakesOver reports whether a failover promotes another site of the same stretched cluster, rather than a standby
 // cluster.
 func SiteTakesOver(v *runner.View) bool { return !cluster.Replicates(v) }
