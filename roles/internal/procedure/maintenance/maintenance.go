@@ -58,7 +58,7 @@ func (w Work) Actions() []runner.Action {
 			Do: w.whenDispensable(w.checkRestartable, w.runRestart),
 			Takes: []runner.Variable{
 				{Name: "force", Form: "true", What: "true, to restart PostgreSQL even if no restart is pending",
-					GoesOn: "since", Valid: validTrue},
+					GoesOn: "since", Valid: ValidTrue},
 				{Name: "since", Form: "TIME", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL on hosts where " +
 					"it started before that time",
 					Valid: validTime},
@@ -70,7 +70,7 @@ func (w Work) Actions() []runner.Action {
 			Takes: []runner.Variable{
 				{Name: "to", Form: "HOST", What: "the replica that takes over; by default the best one", Valid: ValidMember},
 				{Name: "force", Form: "true", What: "true, to wait for neither a running backup nor the archiver",
-					Valid: validTrue},
+					Valid: ValidTrue},
 			},
 		},
 		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: memberRank, Early: requireSuccessor,
@@ -82,7 +82,7 @@ func (w Work) Actions() []runner.Action {
 		{
 			Name: "resume", OneByOne: true, Once: true, Due: pauseDue(true), Before: w.checkResumable, Do: w.runResume,
 			Takes: []runner.Variable{{Name: "force", Form: "true",
-				What: "true, to resume although the leader is down: a replica then takes over at once", Valid: validTrue}},
+				What: "true, to resume although the leader is down: a replica then takes over at once", Valid: ValidTrue}},
 		},
 	}
 }
@@ -101,7 +101,8 @@ func validTime(_ *runner.View, value string) error {
 	return err
 }
 
-func validTrue(_ *runner.View, value string) error {
+// ValidTrue validates a playbook variable that turns an option on.
+func ValidTrue(_ *runner.View, value string) error {
 	if value != "true" {
 		return fmt.Errorf("%q is not valid: the only accepted value is \"true\"; omit the variable to turn the option off",
 			value)
@@ -127,19 +128,17 @@ func (w Work) checkBeforeRestarts(ctx context.Context, o *runner.Observer) error
 // checkRestartable is the health check before a restart. It lets an unhealthy replica restart, because the restart may
 // repair the replica.
 func (w Work) checkRestartable(ctx context.Context, o *runner.Observer) error {
-	if err := w.checkStreaming(ctx, o, o.Host.Name); err != nil {
-		return err
-	}
-	if err := w.RequireReconnection(ctx, o); err != nil {
-		return err
-	}
-	return w.Unused(ctx, o)
+	return w.checkInterruptible(ctx, o, o.Host.Name)
 }
 
 // checkHealthyAndIdle is the health check before a switchover or an upgrade. It looks for long transactions again,
 // because some may have begun since the start of the run.
 func (w Work) checkHealthyAndIdle(ctx context.Context, o *runner.Observer) error {
-	if err := w.checkStreaming(ctx, o, ""); err != nil {
+	return w.checkInterruptible(ctx, o, "")
+}
+
+func (w Work) checkInterruptible(ctx context.Context, o *runner.Observer, spared string) error {
+	if err := w.checkStreaming(ctx, o, spared); err != nil {
 		return err
 	}
 	if err := w.RequireReconnection(ctx, o); err != nil {

@@ -8,13 +8,13 @@ package majorupgrade
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -46,9 +46,10 @@ func (u Upgrade) Actions() []runner.Action {
 	consent.Unless = "rehearse"
 	return []runner.Action{
 		{Name: upgradestate.Rehearse, Do: u.runRehearsal, Takes: []runner.Variable{
-			{Name: "rehearse", Form: "true", What: "true, to test the upgrade without downtime", Valid: validTrue},
+			{Name: "rehearse", Form: "true", What: "true, to test the upgrade without downtime",
+				Valid: maintenance.ValidTrue},
 			{Name: "finish", Form: "true", What: "true, to remove the old data, after which no rollback is possible",
-				Valid: validTrue},
+				Valid: maintenance.ValidTrue},
 			consent,
 		}},
 		{Name: upgradestate.Begin, Do: u.beginUpgrade},
@@ -81,14 +82,6 @@ type variables struct{ rehearse, finish bool }
 
 func parseVariables(t *runner.Target) variables {
 	return variables{rehearse: t.Given["rehearse"] != "", finish: t.Given["finish"] != ""}
-}
-
-func validTrue(_ *runner.View, value string) error {
-	if value != "true" {
-		return fmt.Errorf("%q is not valid: the only accepted value is \"true\"; omit the variable to turn the option off",
-			value)
-	}
-	return nil
 }
 
 // job is a host's part in an upgrade.

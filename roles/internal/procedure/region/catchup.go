@@ -82,13 +82,6 @@ func (j *job) awaitCatchUp(ctx context.Context) error {
 // ignoreBackups is not -e force=true, with which the site.yml that follows would restart all members.
 func ignoreBackups() override.Option { return override.Option{Variable: "ignore", Value: "backups"} }
 
-func validSwitchoverOverride(_ *runner.View, value string) error {
-	if value != ignoreBackups().Value {
-		return fmt.Errorf("%q is not a check of region-switchover.yml: the only one is %s", value, ignoreBackups().Value)
-	}
-	return nil
-}
-
 // acceptBackupRisks warns of what the switchover would have waited for, as far as that can be read.
 func (j *job) acceptBackupRisks(ctx context.Context, archive handover.Backlog, backup modules.Module) error {
 	var risks override.Risks

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -34,14 +35,15 @@ func (g Region) Actions() []runner.Action {
 	}
 	ifLost := consent("takes over") // without a terminal, a switchover requires consent only if it would lose something
 	ifLost.Optional = true
+	backups := declareOverride(regionstate.Switchover, ignoreBackups(),
+		"wait neither for the source's archiver nor for its backup")
+	failover := declareOverride(regionstate.Rejoin, ignoreFailover(),
+		"give up the commits of a stopped cluster that has taken over")
 	return append([]runner.Action{
 		{Name: regionstate.Switchable, Unanimous: true, Do: g.readAction((*job).checkSwitchover), Takes: []runner.Variable{to, {
 			Name: "checkpoint", Form: "LSN", Valid: validCheckpoint,
 			What: "the latest checkpoint location of a stopped source that pgrun does not manage",
-		}, ifLost, {
-			Name: ignoreBackups().Variable, Form: "backups", Valid: validSwitchoverOverride,
-			What: "backups, to wait neither for the source's archiver nor for its backup",
-		}}},
+		}, ifLost, backups}},
 		{Name: regionstate.Prepare, Do: g.writeAction((*job).prepareSwitchover)},
 		{Name: regionstate.Demote, Do: g.duringProcedure(regionstate.Switchover, (*job).demoteSource)},
 		{Name: regionstate.Promote, Do: g.duringProcedure(regionstate.Switchover, (*job).promoteStandby)},
@@ -54,10 +56,7 @@ func (g Region) Actions() []runner.Action {
 		{Name: regionstate.Settle, Do: g.finishFailover},
 
 		{Name: regionstate.Rejoinable, Unanimous: true, Do: g.readAction((*job).checkRejoin), Needs: needsPartner,
-			Takes: []runner.Variable{consent("becomes the standby"), {
-				Name: ignoreFailover().Variable, Form: "failover", Valid: validRejoinOverride,
-				What: "failover, to give up the commits of a stopped cluster that has taken over",
-			}}},
+			Takes: []runner.Variable{consent("becomes the standby"), failover}},
 		{Name: regionstate.Begin, Do: g.writeAction((*job).beginRejoin)},
 		{Name: regionstate.Halt, Do: g.duringProcedure(regionstate.Rejoin, (*job).stopMember)},
 		{Name: regionstate.SetAside, Do: g.duringProcedure(regionstate.Rejoin, (*job).setAside)},
@@ -66,6 +65,17 @@ func (g Region) Actions() []runner.Action {
 		{Name: regionstate.Close, Do: g.finishProcedure},
 		{Name: regionstate.Verify, Do: g.reportOutcome},
 	}, g.recoveryActions()...)
+}
+
+// declareOverride returns the variable for a playbook's only override.
+func declareOverride(playbook string, opt override.Option, effect string) runner.Variable {
+	valid := func(_ *runner.View, value string) error {
+		if value != opt.Value {
+			return fmt.Errorf("%q is not a check of %s.yml: the only one is %s", value, playbook, opt.Value)
+		}
+		return nil
+	}
+	return runner.Variable{Name: opt.Variable, Form: opt.Value, What: opt.Value + ", to " + effect, Valid: valid}
 }
 
 func validName(v *runner.View, name string) error {

@@ -3,7 +3,6 @@ package region
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -35,13 +34,6 @@ func (j *job) isRejoining(ctx context.Context) bool {
 
 // ignoreFailover is the override with which a cluster that has taken over gives way to its former source.
 func ignoreFailover() override.Option { return override.Option{Variable: "ignore", Value: "failover"} }
-
-func validRejoinOverride(_ *runner.View, value string) error {
-	if value != ignoreFailover().Value {
-		return fmt.Errorf("%q is not a check of region-rejoin.yml: the only one is %s", value, ignoreFailover().Value)
-	}
-	return nil
-}
 
 // checkRejoin refuses unless the other cluster has the authoritative data.
 func (j *job) checkRejoin(ctx context.Context) error {
