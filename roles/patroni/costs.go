@@ -20,7 +20,7 @@ func (r *Role) CostRules() []cost.Rule {
 		cost.Durability("patroni.synchronous_mode_strict", cost.IsNoLongerEnabled,
 			"confirms commits even while no replica receives them"),
 		cost.Clients("patroni.synchronous_mode_strict", cost.IsEnabled, "blocks commits while no replica is synchronous"),
-		cost.Durability("patroni.synchronous_node_count", isNodeCountLowered, "fewer replicas may confirm each commit"),
+		cost.Durability("patroni.synchronous_node_count", isLoweredTo("1"), "fewer replicas may confirm each commit"),
 		cost.Durability("patroni.synchronous_site", cost.IsDisabled, "losing the leader's site can lose confirmed commits"),
 		cost.Durability("patroni.maximum_lag_on_failover", cost.IsRaised,
 			"a failover to an asynchronous replica can lose that many bytes of WAL"),
@@ -36,7 +36,7 @@ func (r *Role) CostRules() []cost.Rule {
 		cost.Clients("patroni.tags.noloadbalance", cost.IsEnabled, "sends no more readers to "+cost.Hosts),
 		cost.Durability("patroni.recovery_min_apply_delay", cost.Leaves("", "0", "0s"),
 			cost.Hosts+" can no longer become the leader, confirm commits or serve readers"),
-		cost.Durability("patroni.recovery_min_apply_delay", isDelayLowered,
+		cost.Durability("patroni.recovery_min_apply_delay", isLoweredTo("0s"),
 			"leaves less time to get deleted rows back from "+cost.Hosts),
 		cost.Rule{
 			Keys: "patroni.slots.*.state", Kind: runner.CostData, When: cost.Becomes("absent"),
@@ -45,12 +45,10 @@ func (r *Role) CostRules() []cost.Rule {
 	)
 }
 
-func isNodeCountLowered(before, after string) bool {
-	return cost.IsLowered(before, after) || cost.Becomes("", "0", "1")(before, after)
-}
-
-func isDelayLowered(before, after string) bool {
-	return cost.IsLowered(before, after) || cost.Becomes("", "0", "0s")(before, after)
+// isLoweredTo is cost.IsLowered for a key that also has its least value when it is empty or 0.
+func isLoweredTo(least string) cost.Condition {
+	isLeast := cost.Becomes("", "0", least)
+	return func(before, after string) bool { return cost.IsLowered(before, after) || isLeast(before, after) }
 }
 
 // measureAsynchrony asks Patroni, because what "auto" means depends on the number of members.

@@ -251,10 +251,7 @@ func (r *Role) runReload(ctx context.Context, t *runner.Target) error {
 	if err := r.newGuard(t.View).Ensure(ctx, t); err != nil || t.Check {
 		return err
 	}
-	if _, err := t.Lstat(ctx, pki.NextPath); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
+	if next, err := modules.Lookup(ctx, t, pki.NextPath); next == nil {
 		return err
 	}
 	wait := modules.Until{Name: "the new certificates are in use", Deadline: 2 * time.Minute,

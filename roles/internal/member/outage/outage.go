@@ -283,3 +283,15 @@ func (m pausingModule) awaitNewLeader(ctx context.Context, r modules.Reader) {
 func (m pausingModule) warnOfPause(what string, err error) {
 	m.target.Warn("while the leader of %s was unavailable, clients of PgBouncer %s: %v", m.target.Cluster, what, err)
 }
+
+// AwaitWrite waits until a write has succeeded through every load balancer.
+func AwaitWrite(ctx context.Context, h modules.Host, p *probe.Probe) error {
+	through := p.Everywhere(runner.HoldLimit, func(failed []string) error {
+		return errors.New(strings.Join(failed, "; "))
+	})
+	change, err := through.Check(ctx, h)
+	if err != nil {
+		return err
+	}
+	return change.Apply(ctx, h)
+}

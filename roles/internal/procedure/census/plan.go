@@ -142,3 +142,15 @@ func (c *Census) InvalidDatabases() (names []string) {
 	}
 	return names
 }
+
+// ListSubscriptions returns the labels of all subscriptions, or only of the enabled ones.
+func (c *Census) ListSubscriptions(onlyEnabled bool) (labels []string) {
+	for _, d := range c.Databases {
+		for _, s := range d.Subscriptions {
+			if s.Enabled || !onlyEnabled {
+				labels = append(labels, Object{Database: d.Name, Name: s.Name}.Label())
+			}
+		}
+	}
+	return labels
+}

@@ -29,7 +29,7 @@ func (j *job) planUpgrade(c *census.Census) census.Plan {
 // announceUpgrade adds the upgrade's side effects to the printed plan.
 func (j *job) announceUpgrade(s *source) {
 	j.planUpgrade(s.census).Announce(j.Target)
-	if labels := listSubscriptions(s.census); len(labels) > 0 {
+	if labels := s.census.ListSubscriptions(false); len(labels) > 0 {
 		j.Plan(0, "these subscriptions keep their tables, position and state: %s", census.List(labels))
 	}
 	j.Plan(0, "updates the extensions where that is safe, warns about the others, gathers statistics and checks the "+
@@ -44,15 +44,6 @@ func (j *job) announceUpgrade(s *source) {
 		census.Plan{{Text: "from PostgreSQL 16 on, CREATEROLE manages only roles that were granted WITH ADMIN OPTION: " +
 			"grant the managed roles with that option to " + census.List(creators)}}.Announce(j.Target)
 	}
-}
-
-func listSubscriptions(c *census.Census) (labels []string) {
-	for _, database := range c.Databases {
-		for _, s := range database.Subscriptions {
-			labels = append(labels, census.Object{Database: database.Name, Name: s.Name}.Label())
-		}
-	}
-	return labels
 }
 
 // oldState is the state of the old data that the new data must preserve.
@@ -208,7 +199,7 @@ func (j *job) announceLosses(ctx context.Context, saved *census.Census) {
 // planResubscription announces that subscribed tables will miss changes after the rollback, because a publisher does
 // not resend changes that the new version has already confirmed.
 func planResubscription(c *census.Census) census.Plan {
-	labels := listSubscriptions(c)
+	labels := c.ListSubscriptions(false)
 	if len(labels) == 0 {
 		return nil
 	}

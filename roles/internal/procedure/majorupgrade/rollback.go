@@ -27,9 +27,6 @@ func (j *job) rollBackLeader(ctx context.Context) error {
 	if err := j.rollBackHost(ctx); err != nil {
 		return err
 	}
-	if err := j.Ensure(ctx, j.ensureSystemID(j.plan.OldSystem)); err != nil {
-		return err
-	}
 	if err := j.startPrimary(ctx, j.old); err != nil {
 		return err
 	}
@@ -42,9 +39,6 @@ func (j *job) rollBackReplica(ctx context.Context) error {
 		return j.handOverStrict(ctx, j.old)
 	}
 	if err := j.rollBackHost(ctx); err != nil {
-		return err
-	}
-	if err := j.Ensure(ctx, j.ensureSystemID(j.plan.OldSystem)); err != nil {
 		return err
 	}
 	if err := j.Ensure(ctx, j.kitFor(j.old).Start()...); err != nil {
@@ -69,7 +63,8 @@ func (j *job) rollBackHost(ctx context.Context) error {
 	if err := j.plan.GiveUp(ctx, j.Target, why); err != nil {
 		return err
 	}
-	return j.applyChange(ctx, "restore the old data and its configuration", j.restoreOld)
+	return j.Ensure(ctx, procedure.Do("restore the old data and its configuration", j.restoreOld),
+		j.ensureSystemID(j.plan.OldSystem))
 }
 
 func (j *job) restoreOld(ctx context.Context, h modules.Host) error {

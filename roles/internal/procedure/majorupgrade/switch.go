@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -94,13 +94,7 @@ func (j *job) measureOutage(ctx context.Context, h modules.Host) error {
 	if j.upgrade.Run.rehearsed == nil {
 		return &modules.LeftError{Why: "an earlier run began the outage"}
 	}
-	through := j.upgrade.Probe(j.Target).Everywhere(runner.HoldLimit, func(failed []string) error {
-		return errors.New(strings.Join(failed, "; "))
-	})
-	change, err := through.Check(ctx, h)
-	if err == nil {
-		err = change.Apply(ctx, h)
-	}
+	err := outage.AwaitWrite(ctx, h, j.upgrade.Probe(j.Target))
 	if err != nil && j.upgrade.Strict > 0 {
 		err = fmt.Errorf("commits wait for a synchronous replica (synchronous_mode_strict): %w. Bring a replica back, "+
 			"and run major-upgrade.yml again. With -e finish=true, the rollback replica is upgraded too, and can be "+

@@ -35,7 +35,7 @@ func (j *job) announceSwitchover(ctx context.Context) error {
 	}
 	j.region.Run.announced = now
 	plan := census.Plan{now.EmptyUnlogged(), now.LoseSlots(j.region.LoseSlots), now.KeepPrepared()}
-	if moved := enabledSubscriptions(now); len(moved) > 0 {
+	if moved := now.ListSubscriptions(true); len(moved) > 0 {
 		plan = append(plan, census.Change{Text: fmt.Sprintf("these subscriptions resume in %s from where they stop here: %s",
 			partnerName(j.View), census.List(moved))})
 	}
@@ -57,17 +57,6 @@ func (j *job) refuseSlotLoss(now *census.Census) error {
 		strings.Join(names, ", ")).Because("their clients would miss unread changes").
 		Next("stop the writes, let the slots' clients catch up, and add -e '{patroni: {lose_slots: [%s]}}'",
 			strings.Join(names, ", "))
-}
-
-func enabledSubscriptions(c *census.Census) (labels []string) {
-	for _, d := range c.Databases {
-		for _, s := range d.Subscriptions {
-			if s.Enabled {
-				labels = append(labels, census.Object{Database: d.Name, Name: s.Name}.Label())
-			}
-		}
-	}
-	return labels
 }
 
 // refuseUnannounced refuses to stop the source if clients have made changes that the switchover's earlier checks did
@@ -96,7 +85,7 @@ func (j *job) refuseUnannounced(ctx context.Context, h modules.Host) error {
 	for _, file := range addedEntries(neededFiles(before), neededFiles(now)) {
 		found = append(found, "no member of "+partnerName(j.View)+" was checked for "+file)
 	}
-	for _, label := range addedEntries(enabledSubscriptions(before), enabledSubscriptions(now)) {
+	for _, label := range addedEntries(before.ListSubscriptions(true), now.ListSubscriptions(true)) {
 		found = append(found, "no member of "+partnerName(j.View)+" was checked against the publisher of "+label)
 	}
 	if len(found) == 0 {
@@ -217,7 +206,7 @@ func (j *job) planFailover(own *census.Census) (plan census.Plan) {
 	add(unlogged, "these unlogged tables are empty afterwards, because the WAL does not contain their rows")
 	add(slots, "these logical slots are recreated, so their clients miss unread changes")
 	add(published, "subscribers of these publications lose their slots, and may have rows that "+j.Cluster+" lacks")
-	add(enabledSubscriptions(own), "these subscriptions will miss the rows that only "+partnerName(j.View)+
+	add(own.ListSubscriptions(true), "these subscriptions will miss the rows that only "+partnerName(j.View)+
 		" had applied, so compare their tables with the publisher's")
 	return plan
 }

@@ -11,6 +11,7 @@ import (
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
@@ -267,7 +268,7 @@ func (g Region) finishFailover(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Always("a client can write", modules.Change{Waits: true, Deadline: member.Settle,
 		Label: modules.VerbWait.Of("until a client can write"),
 		Apply: func(ctx context.Context, h modules.Host) error {
-			if err := g.probeWrite(ctx, h, t); err != nil {
+			if err := outage.AwaitWrite(ctx, h, g.Probe(t)); err != nil {
 				t.Warn("%s has taken over, but %v", t.Cluster, err)
 			}
 			return nil

@@ -4,17 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // replayTimeout is how long the replay of the last WAL may stand still. No cluster accepts writes meanwhile.
@@ -145,23 +144,11 @@ func (j *job) measureOutage(source rest.Region) modules.Module {
 			j.Report(done, 0)
 			return nil
 		}
-		if err := j.region.probeWrite(ctx, h, j.Target); err != nil {
+		if err := outage.AwaitWrite(ctx, h, j.region.Probe(j.Target)); err != nil {
 			j.Warn("%s, but %v", done, err)
 			return nil
 		}
 		j.Report(done, time.Since(time.UnixMilli(source.StoppedMS)))
 		return nil
 	})
-}
-
-// probeWrite waits until a write has succeeded through every load balancer.
-func (g Region) probeWrite(ctx context.Context, h modules.Host, t *runner.Target) error {
-	through := g.Probe(t).Everywhere(runner.HoldLimit, func(failed []string) error {
-		return errors.New(strings.Join(failed, "; "))
-	})
-	change, err := through.Check(ctx, h)
-	if err != nil {
-		return err
-	}
-	return change.Apply(ctx, h)
 }

@@ -2,8 +2,6 @@ package region
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -169,15 +168,11 @@ func (j *job) setAside(ctx context.Context) error {
 	}
 	suffix := ".diverged-" + j.plan.Began.UTC().Format("20060102T150405Z")
 	move := func(ctx context.Context, h modules.Host) error {
-		spaces, err := h.ReadDir(ctx, i.Data+"/pg_tblspc")
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		spaces, err := stopstart.ListPrefixed(ctx, h, i.Data+"/pg_tblspc", "")
+		if err != nil {
 			return err
 		}
-		links := []string{i.Data + "/pg_wal"}
-		for _, name := range spaces {
-			links = append(links, i.Data+"/pg_tblspc/"+name)
-		}
-		for _, link := range links {
+		for _, link := range append([]string{i.Data + "/pg_wal"}, spaces...) {
 			if err := j.moveLinked(ctx, h, link, suffix); err != nil {
 				return err
 			}
