@@ -27,7 +27,10 @@ const settleTimeout = 2 * time.Minute
 // "replace" adds or re-adds one member at a time. "removable", "remove" and "leave" take a host out of the cluster.
 // "strike" kills the leader in a drill.
 func (r *Role) Actions() []runner.Action {
-	common := observe.WithStatus(r.serviceActions(), r.observeQuorum)
+	common := service.Actions(r.serviceFor)
+	status := slices.IndexFunc(common, func(a runner.Action) bool { return a.Name == runner.ActionStatus })
+	common[status].Show = r.showStatus
+	common = observe.WithStatus(common, r.observeQuorum)
 	return append(append(common, r.recoveryActions()...), r.rereadAction(), r.trustAction(),
 		runner.Action{Name: "restart-expired", Do: r.restartExpired},
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},

@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/journald"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -92,12 +91,4 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 		status.AddFindings(append(damage, down.With(down.What))...)
 	}
 	return status, err
-}
-
-// serviceActions returns the actions that every service has, with showStatus as the status.
-func (r *Role) serviceActions() []runner.Action {
-	actions := service.Actions(r.serviceFor)
-	status := slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == runner.ActionStatus })
-	actions[status].Show = r.showStatus
-	return actions
 }

@@ -2,7 +2,6 @@ package patroni
 
 import (
 	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -10,6 +9,3 @@ var _ runner.SourceReader = (*Role)(nil)
 
 // Tunnels implements runner.SourceReader, for clone.yml.
 func (*Role) Tunnels(v *runner.View) []runner.Tunnel { return clone.Tunnels(v) }
-
-// cloneActions returns the actions of clone.yml. They are not pgbackrest's, since a clone may have no backups.
-func cloneActions() []runner.Action { return restore.CloneActions() }

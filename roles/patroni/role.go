@@ -31,6 +31,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/removenode"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart/shutdown"
 	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
@@ -321,7 +322,8 @@ func (r *Role) Actions() []runner.Action {
 		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sortorder.Record)},
 		{Name: "slots", Do: inOrder(memberslot.Renew, r.announceReinit)},
 		{Name: "reload", Do: r.runReload}, endpoints.ImportAction("postgres", nil),
-	}, work.Actions(), cloneActions(), shutdown.Actions(work.Member), []runner.Action{
+		// The actions of clone.yml are not pgbackrest's, since a clone may have no backups.
+	}, work.Actions(), restore.CloneActions(), shutdown.Actions(work.Member), []runner.Action{
 		{
 			Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.checkReinit, Do: r.runReinit,
 			Takes: []runner.Variable{{

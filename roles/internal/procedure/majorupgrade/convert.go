@@ -244,7 +244,7 @@ func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgre
 		"--jobs=" + strconv.Itoa(min(max(j.Facts.CPUs, 1), 8)),
 	}, more...)...)
 	c.Dir = j.workDir()
-	activity := s.newUpgradeActivity(h, from, to)
+	activity := withRelations(s.newActivity("pg_upgrade"), h, from, to) // creating them takes most of its time
 	if slices.Contains(more, "--check") {
 		activity = s.newActivity("pg_upgrade --check")
 	}

@@ -26,11 +26,6 @@ func (s *source) newActivity(what string) pggauge.Activity {
 	return pggauge.Activity{What: what, Roles: []string{postgres.Superuser, s.Bootstrap.Name}, Port: sparePort}
 }
 
-// newUpgradeActivity counts the relations that pg_upgrade has created, which takes most of its time.
-func (s *source) newUpgradeActivity(r modules.Reader, from, to postgres.Installation) pggauge.Activity {
-	return withRelations(s.newActivity("pg_upgrade"), r, from, to)
-}
-
 // withRelations returns an activity that counts how many relations of the old data the new data has.
 func withRelations(a pggauge.Activity, r modules.Reader, from, to postgres.Installation) pggauge.Activity {
 	var total int64

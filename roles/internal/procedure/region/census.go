@@ -21,12 +21,6 @@ func (j *job) takeCensus(ctx context.Context, r modules.Reader) (*census.Census,
 	return census.Take(ctx, r, member.Server(j.View))
 }
 
-// requireConsent announces a plan, and refuses if it loses data and the operator has not given consent.
-func (j *job) requireConsent(plan census.Plan) error {
-	plan.Announce(j.Target)
-	return plan.RequireConsent(j.Check || j.given.Consent != "", j.given.To)
-}
-
 // announceSwitchover runs on the source's primary, and lists what the switchover changes or loses.
 func (j *job) announceSwitchover(ctx context.Context) error {
 	now, err := j.takeCensus(ctx, j)
@@ -39,7 +33,8 @@ func (j *job) announceSwitchover(ctx context.Context) error {
 		plan = append(plan, census.Change{Text: fmt.Sprintf("these subscriptions resume in %s from where they stop here: %s",
 			partnerName(j.View), census.List(moved))})
 	}
-	unagreed := j.requireConsent(plan)
+	plan.Announce(j.Target)
+	unagreed := plan.RequireConsent(j.Check || j.given.Consent != "", j.given.To)
 	return errors.Join(j.refuseSlotLoss(now), unagreed) // report both at once
 }
 

@@ -27,11 +27,9 @@ const suspendedPrefix = "#pgrun: suspended for a promotion# "
 
 func hbaPath(v *runner.View) string { return member.Paths(v).Data + "/pg_hba.conf" }
 
-func (j *job) mustBlockClients() bool { return len(j.region.LogicalSlots) > 0 || mayReindex(j.View) }
-
 // blockClients keeps clients out of the server during a promotion.
 func (j *job) blockClients(ctx context.Context) error {
-	if !j.mustBlockClients() {
+	if len(j.region.LogicalSlots) == 0 && !mayReindex(j.View) {
 		return nil
 	}
 	return j.Ensure(ctx, procedure.Do("block clients", func(ctx context.Context, h modules.Host) error {

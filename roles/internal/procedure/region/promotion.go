@@ -58,7 +58,9 @@ func (j *job) promoteStandby(ctx context.Context) error {
 			return nil
 		}
 	}
-	if err := j.Ensure(ctx, j.region.WakeSelfWhileWaiting(j.View, j.untilWritable())); err != nil {
+	writable := j.kit().Among(j.Host).UntilLeader(j.Cluster+" accepts writes", patronikit.IsPrimary)
+	writable.Every = fastPoll
+	if err := j.Ensure(ctx, j.region.WakeSelfWhileWaiting(j.View, writable)); err != nil {
 		return member.Logs(j.View).WithQuote(ctx, j, err)
 	}
 	j.region.Run.promoted, j.region.Run.source = true, source
@@ -129,12 +131,6 @@ func parsePosition(text string) int64 {
 }
 
 func formatLSN(position int64) string { return wal.LSN(position).String() }
-
-func (j *job) untilWritable() modules.Until {
-	wait := j.kit().Among(j.Host).UntilLeader(j.Cluster+" accepts writes", patronikit.IsPrimary)
-	wait.Every = fastPoll
-	return wait
-}
 
 // measureOutage reports the time from the source's shutdown until a write has succeeded through every load balancer.
 func (j *job) measureOutage(source rest.Region) modules.Module {

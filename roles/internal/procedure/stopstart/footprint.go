@@ -138,15 +138,13 @@ func stopUnit(name string) modules.Module {
 }
 
 func resetFailed(ctx context.Context, h modules.Host, names ...string) error {
-	failed, err := selectUnits(ctx, h, names, hasFailed)
+	failed, err := selectUnits(ctx, h, names, func(u *modules.Unit) bool { return u.ActiveState == "failed" })
 	if len(failed) == 0 {
 		return err
 	}
 	_, err = h.Exec(ctx, modules.Command{Argv: append([]string{"systemctl", "reset-failed"}, failed...)})
 	return err
 }
-
-func hasFailed(u *modules.Unit) bool { return u.ActiveState == "failed" }
 
 // startStage enables and starts the units of a stage.
 func (r Record) startStage(ctx context.Context, t *runner.Target, stage runner.Stage) error {

@@ -30,10 +30,6 @@ func (s steps) awaitEtcd(ctx context.Context, t *runner.Target) (state pauseStat
 	return state, err
 }
 
-func (s steps) resumeCluster(t *runner.Target) modules.Module {
-	return s.reachedKit(t).PatchStep("resume Patroni", patronikit.Patch{"pause": nil, leaderKey: nil})
-}
-
 // startLeader makes the former leader the leader again, before any other member runs. With -e force=true, all members
 // check that no other primary runs, because any of them may take over.
 func (s steps) startLeader(ctx context.Context, t *runner.Target, _ stopstart.Record) error {
@@ -61,7 +57,7 @@ func (s steps) startLeader(ctx context.Context, t *runner.Target, _ stopstart.Re
 	if failure != nil {
 		return stopstart.SettleLostLeader(t, state.Leader, fmt.Errorf("it does not start: %w", failure))
 	}
-	return t.Ensure(ctx, s.resumeCluster(t))
+	return t.Ensure(ctx, s.reachedKit(t).PatchStep("resume Patroni", patronikit.Patch{"pause": nil, leaderKey: nil}))
 }
 
 // restartLeader starts Patroni and PostgreSQL on the former leader. With -e force=true, it stores in failure why they
