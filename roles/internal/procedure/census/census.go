@@ -5,7 +5,7 @@
 //	before, err := census.Take(ctx, t, server)
 //	plan := census.Plan{before.EmptyUnlogged(), before.LoseSlots(names)}
 //	plan.Announce(t)
-//	err = plan.RequireConsent(t.Given["consent"] != "", t.Cluster)
+//	err = plan.RequireConsent(hasConsent, t.Cluster)
 //	...
 //	err = plan.Verify(before, after)
 //
