@@ -24,7 +24,7 @@ func (*occupant) Validate(*runner.View) {}
 func (*occupant) Apply(context.Context, *runner.Target) error { return nil }
 
 func (*occupant) Claims(*runner.View) runner.Claims {
-	return runner.Claims{Doors: []runner.Door{{Port: 5000, Rank: 1}}}
+	return runner.Claims{Doors: []runner.Door{{Port: 5000, Rank: 1}}, Folders: []string{"/srv/store"}}
 }
 
 func (o *occupant) Footprints(context.Context, *runner.Observer, runner.Claims) ([]runner.Footprint, error) {
@@ -274,5 +274,17 @@ func TestStopAheadStopsOnlyWhatTheRunWouldStop(t *testing.T) {
 		h.mustRun("stop-services")
 		h.mustRun("start")
 		wantStopped("store", false)
+	})
+}
+
+// The data on such a disk would survive unseen, and come back in a new cluster.
+func TestNoOverrideDestroysAHostWhoseDiskIsNotMounted(t *testing.T) {
+	onHost(t, func(t *testing.T, h *host) {
+		h.SetUnit(modules.Unit{Name: "srv.mount", LoadState: "loaded", ActiveState: "inactive"})
+		h.wantRefused("destroy-", "/srv/store is on /srv, which is not mounted")
+		if err := h.run("destroy-", "force=true"); !runner.IsRefused(err) {
+			t.Errorf("with force: %v", err)
+		}
+		h.wantRunning(allUnits)
 	})
 }

@@ -285,3 +285,11 @@ func TestTheOutageIsEndlessWhileThePrimaryRuns(t *testing.T) {
 		})
 	}
 }
+
+func TestDestroyTakesUnreadableSessionsForClients(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sessions = "FATAL: sorry, too many clients already"
+		w.wantRefusal(w.run(destroy), "db1", "-e force=true")
+		w.wantLeader("db1")
+	})
+}
