@@ -188,9 +188,7 @@ func warnUnsupported(c *cli.Context, cfg ansiblecfg.Config) {
 // rolesPath returns the directories to search for roles, in addition to the playbook's.
 func rolesPath(c *cli.Context) []string {
 	s := settingsOf(c).Get("defaults", "roles_path", "ANSIBLE_ROLES_PATH")
-	if s.Value == "" {
-		s.Value = "~/.ansible/roles:/usr/share/ansible/roles:/etc/ansible/roles"
-	}
+	s.Value = cmp.Or(s.Value, "~/.ansible/roles:/usr/share/ansible/roles:/etc/ansible/roles")
 	return s.Paths(":")
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/command/internal/shell"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -344,10 +345,7 @@ func groupNames(word string, hosts []*inventory.Host) []shell.Choice {
 }
 
 func (t completer) clusterNames() []string {
-	var sections []*yaml.Node
-	for _, host := range t.loadHosts() {
-		sections = append(sections, host.Section("cluster"))
-	}
+	sections := lists.Map(t.loadHosts(), func(host *inventory.Host) *yaml.Node { return host.Section("cluster") })
 	return namesIn(sections)
 }
 

@@ -98,9 +98,7 @@ func (p *program) runInit(c *cli.Context) error {
 		return usagef("init takes one file")
 	}
 	path := c.Args().First()
-	if path == "" {
-		path = defaultInventory
-	}
+	path = cmp.Or(path, defaultInventory)
 	if c.Bool("next") && c.NumFlags() > 1 {
 		return usagef("--next only creates a CA: leave the other flags out")
 	}

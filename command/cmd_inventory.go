@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -107,12 +108,7 @@ func (p *program) showView(c *cli.Context, inv *inventory.Inventory) error {
 // hasOneView reports whether exactly one of --graph, --host, --explain, --list and --ports is given. A positional
 // argument is allowed only with --graph.
 func hasOneView(c *cli.Context) bool {
-	chosen := 0
-	for _, name := range []string{"graph", "list", "host", "explain", "ports"} {
-		if c.IsSet(name) {
-			chosen++
-		}
-	}
+	chosen := lists.Count([]string{"graph", "list", "host", "explain", "ports"}, c.IsSet)
 	return chosen == 1 && (c.NArg() == 0 || c.NArg() == 1 && c.Bool("graph"))
 }
 
@@ -132,10 +128,7 @@ func (p *program) showHost(inv *inventory.Inventory, name string, show func(io.W
 	if host := inv.Host(name); host != nil {
 		return show(p.stdout, host)
 	}
-	var names []string
-	for _, host := range inv.Hosts {
-		names = append(names, host.Name)
-	}
+	names := lists.Map(inv.Hosts, func(host *inventory.Host) string { return host.Name })
 	return usagef("the inventory has no host %q%s", name, config.DidYouMean(name, names))
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/logmerge"
 	"github.com/pgrun/pgrun/command/internal/window"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -145,11 +146,8 @@ func parseServices(names []string) ([]hostlog.Service, error) {
 	return services, nil
 }
 
-func serviceNames() (names []string) {
-	for _, service := range hostlog.Services() {
-		names = append(names, string(service))
-	}
-	return names
+func serviceNames() []string {
+	return lists.Map(hostlog.Services(), func(service hostlog.Service) string { return string(service) })
 }
 
 func (run statusRun) listLogHosts(ctx context.Context) ([]logmerge.Host, error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 const vaultHelp = `The format is the same as ansible-vault's. ACTION is one of:
@@ -80,11 +81,7 @@ func vaultActions() []vaultAction {
 }
 
 func vaultActionNames() []string {
-	var names []string
-	for _, action := range vaultActions() {
-		names = append(names, action.name)
-	}
-	return names
+	return lists.Map(vaultActions(), func(action vaultAction) string { return action.name })
 }
 
 // vaultArgument completes the action, and the files after it.

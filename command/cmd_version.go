@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
-	"slices"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/semver"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/host/release"
 )
 
@@ -58,8 +58,6 @@ func buildInfo() *debug.BuildInfo {
 }
 
 func buildSetting(info *debug.BuildInfo, key string) string {
-	if at := slices.IndexFunc(info.Settings, func(s debug.BuildSetting) bool { return s.Key == key }); at >= 0 {
-		return info.Settings[at].Value
-	}
-	return ""
+	setting, _ := lists.Find(info.Settings, func(s debug.BuildSetting) bool { return s.Key == key })
+	return setting.Value
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/consent"
 	"github.com/pgrun/pgrun/command/internal/playbookhelp"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner/control"
@@ -67,11 +68,7 @@ func unlistedOptions(paths []string) inventory.Options {
 }
 
 func splitTags(c *cli.Context, flag string) []string {
-	var tags []string
-	for _, text := range c.StringSlice(flag) {
-		tags = append(tags, playbooks.SplitTags(text)...)
-	}
-	return tags
+	return lists.FlatMap(c.StringSlice(flag), playbooks.SplitTags)
 }
 
 // playbookName returns the playbook argument, of which there must be exactly one.

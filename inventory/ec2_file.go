@@ -153,17 +153,6 @@ func isEC2List(name string) bool {
 	return slices.Contains([]string{"regions", "filters", "hostnames", "compose", "groups"}, name)
 }
 
-// listItems returns the items of a list. As in Ansible, a single value counts as a list of one.
-func listItems(n *yaml.Node) []*yaml.Node {
-	switch {
-	case n == nil:
-		return nil
-	case n.Kind == yaml.SequenceNode:
-		return n.Content
-	}
-	return []*yaml.Node{n}
-}
-
 // requiredString decodes a string that must not be null.
 func (f *ec2File) requiredString(n *yaml.Node, path string) (text string, ok bool) {
 	var reported config.Problems
@@ -176,7 +165,7 @@ func (f *ec2File) requiredString(n *yaml.Node, path string) (text string, ok boo
 
 func (f *ec2File) decodeRegions() {
 	f.regionAt = map[string]*yaml.Node{}
-	for _, n := range listItems(f.Regions) {
+	for _, n := range value.AsList(f.Regions) {
 		text, ok := f.requiredString(n, "regions")
 		if !ok {
 			continue
@@ -210,10 +199,10 @@ func (f *ec2File) decodeFilters(n *yaml.Node, above string) []aws.Filter {
 	var set []aws.Filter
 	for _, pair := range f.mappingPairs(n, above) {
 		filter, path := aws.Filter{Name: pair[0].Value}, above+"."+pair[0].Value
-		if len(listItems(pair[1])) == 0 {
+		if len(value.AsList(pair[1])) == 0 {
 			f.addProblem(pair[1], path, "the list is empty: add a value, or delete the filter")
 		}
-		for _, item := range listItems(pair[1]) {
+		for _, item := range value.AsList(pair[1]) {
 			text, ok := f.requiredString(item, path)
 			if truth, isBool := value.YAML11(item).(bool); isBool {
 				text = fmt.Sprint(truth)

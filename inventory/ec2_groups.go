@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
 func newMapping(content ...*yaml.Node) *yaml.Node {
@@ -171,18 +172,18 @@ func pythonString(n *yaml.Node) string {
 }
 
 // groupNames returns the group names, without their prefix, that a keyed_groups entry derives from a value.
-func (k keyedGroup) groupNames(value *yaml.Node) (names []string, err error) {
+func (k keyedGroup) groupNames(node *yaml.Node) (names []string, err error) {
 	standIn := *cmp.Or(k.Default, new(string))
 	switch {
-	case value.Kind == yaml.MappingNode:
-		return k.pairNames(value, standIn), nil
-	case value.Kind == yaml.SequenceNode:
-	case pythonString(value) == "" && k.Default == nil:
+	case node.Kind == yaml.MappingNode:
+		return k.pairNames(node, standIn), nil
+	case node.Kind == yaml.SequenceNode:
+	case pythonString(node) == "" && k.Default == nil:
 		return nil, errors.New("the value is empty: set default_value")
-	case !config.IsNull(value) && value.Tag != "!!str" && value.Tag != "!unsafe":
-		return nil, fmt.Errorf("the value %s is not a string, list or mapping: add the filter `| string`", value.Value)
+	case !config.IsNull(node) && node.Tag != "!!str" && node.Tag != "!unsafe":
+		return nil, fmt.Errorf("the value %s is not a string, list or mapping: add the filter `| string`", node.Value)
 	}
-	for _, item := range listItems(value) {
+	for _, item := range value.AsList(node) {
 		names = append(names, cmp.Or(pythonString(item), standIn))
 	}
 	return names, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/aws/roster"
 	"github.com/pgrun/pgrun/internal/base/regexp"
@@ -42,7 +43,7 @@ func nameFields() map[string]string {
 }
 
 func (f *ec2File) decodeHostnames() {
-	for _, n := range listItems(f.Hostnames) {
+	for _, n := range value.AsList(f.Hostnames) {
 		entry := struct {
 			Name      *yaml.Node `yaml:"name"`
 			Prefix    *yaml.Node `yaml:"prefix"`
@@ -113,14 +114,14 @@ func isValidHostName(name string) bool {
 }
 
 func (f *ec2File) partOf(part namePart, id string, vars *yaml.Node) string {
-	value := part.lookupValue(vars)
-	if value != nil && part.filters.Expression != nil {
+	node := part.lookupValue(vars)
+	if node != nil && part.filters.Expression != nil {
 		var err error
-		if value, err = part.filters.Eval(newMapping(jinja.Text("value"), value)); err != nil {
+		if node, err = part.filters.Eval(newMapping(jinja.Text("value"), node)); err != nil {
 			f.addProblem(part.filters.at, "hostnames", "fails for the instance %s: %v", id, err)
 		}
 	}
-	if values := listItems(value); len(values) > 0 && !config.IsNull(values[0]) {
+	if values := value.AsList(node); len(values) > 0 && !config.IsNull(values[0]) {
 		return values[0].Value
 	}
 	return ""

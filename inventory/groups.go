@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -184,12 +185,7 @@ func (l *loader) expandHostEntry(key *yaml.Node, path string) (names []string, p
 		return nil, "", false
 	}
 	names, port, err := expandEntry(key.Value, maxHosts)
-	hosts := len(l.inv.Hosts)
-	for _, name := range names {
-		if l.inv.hosts[name] == nil {
-			hosts++
-		}
-	}
+	hosts := len(l.inv.Hosts) + lists.Count(names, func(name string) bool { return l.inv.hosts[name] == nil })
 	switch l.listings += len(names); {
 	case errors.Is(err, errHosts) || hosts > maxHosts:
 		l.reportLimit(l.inv.Files.Pos(key), path, "%q: %v: correct the range, or split the inventory", key.Value, errHosts)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Instance is the cloud machine that a source found for a host.
@@ -78,13 +79,7 @@ func (i *Inventory) warnRoleless(p *config.Problems) {
 	if len(hosts) == 0 || i.broken {
 		return
 	}
-	var names []string
-	for _, h := range hosts[:min(len(hosts), limit)] {
-		names = append(names, h.displayName())
-	}
-	if more := len(hosts) - limit; more > 0 {
-		names = append(names, fmt.Sprintf("and %d more", more))
-	}
+	names := lists.Abridge(lists.Map(hosts, (*Host).displayName), limit)
 	p.Warn(hosts[0].pos, "", "the tags name no group that the roles use (%s); this affects %s: correct the instance "+
 		"tags, or the \"groups\" and "+
 		"\"keyed_groups\" options", strings.Join(i.KnownGroups(), ", "), strings.Join(names, ", "))

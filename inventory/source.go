@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/aws/roster"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Listing controls how a cloud source finds its hosts.
@@ -89,9 +90,7 @@ func (l *loader) readSources(ctx context.Context, listing Listing) {
 		l.inv.dynamic, l.inv.stale = l.inv.dynamic || y.Dynamic, l.inv.stale || y.Stale
 		l.inv.login = cmp.Or(l.inv.login, y.Login)
 		for _, region := range y.Regions {
-			if !slices.Contains(l.inv.regions, region) {
-				l.inv.regions = append(l.inv.regions, region)
-			}
+			l.inv.regions = lists.AppendNew(l.inv.regions, region)
 		}
 		if y.Groups == nil {
 			l.markBroken()

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // checkGroups reports group names that look like mistakes for a group that the roles use, such as "postgre" for
@@ -85,9 +86,7 @@ func (i *Inventory) roleGroupForAlias(name string) string {
 // assumeGroup treats the hosts of a mistyped group as members of the correct one, to avoid follow-up errors.
 func (i *Inventory) assumeGroup(g *group, right string) {
 	for _, h := range i.hostsOf(g) {
-		if !slices.Contains(h.Groups, right) {
-			h.Groups = append(h.Groups, right)
-		}
+		h.Groups = lists.AppendNew(h.Groups, right)
 	}
 }
 
@@ -97,12 +96,8 @@ func (i *Inventory) firstMissingHost(g *group, right string) *Host {
 	if other := i.byName[right]; other != nil {
 		there = setOf(i.hostsOf(other))
 	}
-	for _, h := range i.hostsOf(g) {
-		if !there[h] {
-			return h
-		}
-	}
-	return nil
+	found, _ := lists.Find(i.hostsOf(g), func(h *Host) bool { return !there[h] })
+	return found
 }
 
 // stray is a variable file whose name matches no group or host.

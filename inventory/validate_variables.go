@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -137,11 +138,7 @@ func countPhrase(names map[string]bool) string {
 // joinNames returns a sorted list of the names, truncated to a readable length.
 func joinNames(names map[string]bool) string {
 	const limit = 20
-	list := slices.Sorted(maps.Keys(names))
-	if more := len(list) - limit; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(list[:limit], ", "), more)
-	}
-	return strings.Join(list, ", ")
+	return lists.JoinFirst(slices.Sorted(maps.Keys(names)), limit)
 }
 
 // CheckMisplaced reports hosts that are mistakenly listed as groups. It also suppresses "missing value" errors caused
@@ -209,11 +206,7 @@ func (i *Inventory) Unused() []*yaml.Node {
 	if len(i.Hosts) == 0 {
 		layers = append(layers, i.extra...)
 	}
-	var nodes []*yaml.Node
-	for _, layer := range layers {
-		nodes = append(nodes, i.withoutTemplates(layer.node))
-	}
-	return nodes
+	return lists.Map(layers, func(layer layer) *yaml.Node { return i.withoutTemplates(layer.node) })
 }
 
 // emptyGroupLayers returns the variables of the groups that have no host.

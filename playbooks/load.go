@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Limits on plays and imports, because nested imports can grow exponentially.
@@ -144,10 +145,7 @@ func nearestPlaybook(name string, paths []string) string {
 	split := func(stem string) []string {
 		return strings.FieldsFunc(strings.ToLower(stem), func(r rune) bool { return r == '-' || r == '_' })
 	}
-	var stems []string
-	for _, path := range paths {
-		stems = append(stems, stem(path))
-	}
+	stems := lists.Map(paths, stem)
 	// Names are short, and a wrong guess such as site.yml for pitr.yml would do harm if it were followed.
 	near := config.Nearest(stem(name), stems)
 	if near != "" && 3*config.Distance(strings.ToLower(stem(name)), strings.ToLower(near)) <= len(stem(name)) {
@@ -175,10 +173,7 @@ func (s source) isSame(other source) bool {
 }
 
 func (l *loader) importChain(last source) string {
-	var names []string
-	for _, s := range append(slices.Clone(l.open), last) {
-		names = append(names, filepath.Base(s.path))
-	}
+	names := lists.Map(append(slices.Clone(l.open), last), func(s source) string { return filepath.Base(s.path) })
 	return strings.Join(names, " imports ")
 }
 

@@ -63,9 +63,7 @@ func (l *loader) parsePlay(n *yaml.Node, s source, inherited []string) {
 	if !hasKey(known, "hosts") && valid {
 		l.addProblem(n, "", "the play has no hosts; write \"hosts: all\" or another pattern")
 	}
-	if play.Name == "" {
-		play.Name = play.Hosts
-	}
+	play.Name = cmp.Or(play.Name, play.Hosts)
 	if tasks.Name = play.Name; roles != nil {
 		play.Roles = l.parseRoles(roles, play.Tags, tasks)
 	}

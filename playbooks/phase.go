@@ -1,9 +1,11 @@
 package playbooks
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // applyPhase is the phase in which every role brings its hosts to the desired state.
@@ -80,11 +82,7 @@ func (r CatalogRole) findAction(phase string) (CatalogAction, bool) {
 	if phase == applyPhase {
 		return CatalogAction{}, true
 	}
-	i := slices.IndexFunc(r.Actions, func(a CatalogAction) bool { return a.Name == phase })
-	if i < 0 {
-		return CatalogAction{}, false
-	}
-	return r.Actions[i], true
+	return lists.Find(r.Actions, func(a CatalogAction) bool { return a.Name == phase })
 }
 
 func (r CatalogRole) implicitTags() []string {
@@ -96,10 +94,7 @@ func (r CatalogRole) implicitTags() []string {
 
 // hostsLabel returns a description of the role's hosts, for use in a play name.
 func (r CatalogRole) hostsLabel() string {
-	if r.Group == "" {
-		return "every host"
-	}
-	return r.Group
+	return cmp.Or(r.Group, "every host")
 }
 
 // narrowPattern narrows a play's pattern to the hosts on which the role may run.

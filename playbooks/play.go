@@ -7,6 +7,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Playbook is a parsed playbook with its imports expanded.
@@ -140,12 +141,7 @@ func (e RoleEntry) Selected(only, skip []string) bool {
 
 // Select returns the play with only the entries that the tags select.
 func (p Play) Select(only, skip []string) Play {
-	var selected []RoleEntry
-	for _, e := range p.Roles {
-		if e.Selected(only, skip) {
-			selected = append(selected, e)
-		}
-	}
+	selected := lists.Filter(p.Roles, func(e RoleEntry) bool { return e.Selected(only, skip) })
 	p.Roles = selected
 	if p.Tasks != nil && !p.Tasks.Selected(only, skip) {
 		p.Tasks = nil

@@ -1,10 +1,12 @@
 package fake
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -26,11 +28,7 @@ func (h *Host) readGroups() []modules.AccountGroup {
 
 func (h *Host) findGroup(name string) (modules.AccountGroup, bool) {
 	groups := h.readGroups()
-	i := slices.IndexFunc(groups, func(g modules.AccountGroup) bool { return g.Name == name })
-	if i < 0 {
-		return modules.AccountGroup{}, false
-	}
-	return groups[i], true
+	return lists.Find(groups, func(g modules.AccountGroup) bool { return g.Name == name })
 }
 
 func (h *Host) fakeGroupadd(c modules.Command) (string, error) {
@@ -60,12 +58,8 @@ func (h *Host) fakeUseradd(c modules.Command) (string, error) {
 		return "", err
 	}
 	home, shell := given["--home-dir"], given["--shell"]
-	if home == "" {
-		home = "/home/" + name
-	}
-	if shell == "" {
-		shell = "/bin/sh"
-	}
+	home = cmp.Or(home, "/home/"+name)
+	shell = cmp.Or(shell, "/bin/sh")
 	h.appendLine("/etc/passwd", fmt.Sprintf("%s:x:%d:%d::%s:%s", name, 900-len(h.readAccounts()), gid, home, shell))
 	return "", h.joinGroups(name, given["--groups"])
 }

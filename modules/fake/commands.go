@@ -108,8 +108,7 @@ func runStub(argv []string, stub Answer, c modules.Command) (*modules.Result, er
 	c.Stdin = bytes.Clone(c.Stdin)
 	stdout, err := stub(c)
 	result := &modules.Result{Stdout: []byte(stdout)}
-	var exit *modules.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*modules.ExitError](err); ok {
 		failed := *exit
 		failed.Argv = argv
 		result.Code, result.Stderr = exit.Code, []byte(exit.Stderr)

@@ -1,6 +1,7 @@
 package fake
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -182,9 +183,7 @@ func (h *Host) ReadFile(_ context.Context, name string, limit int64) ([]byte, er
 	if f.mode.IsDir() {
 		return nil, pathError("read", name, syscall.EISDIR)
 	}
-	if limit == 0 {
-		limit = 1 << 20
-	}
+	limit = cmp.Or(limit, 1<<20)
 	data := h.fileData(name, f)
 	if int64(len(data)) > limit {
 		return nil, fmt.Errorf("%s: larger than %d bytes", name, limit)

@@ -1,6 +1,7 @@
 package fake
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,10 +52,7 @@ func (h *Host) Send(_ context.Context, r modules.Request) (*modules.Response, er
 }
 
 func requestMethod(r modules.Request) string {
-	if r.Method == "" {
-		return "GET"
-	}
-	return r.Method
+	return cmp.Or(r.Method, "GET")
 }
 
 func (h *Host) serveRequest(r modules.Request) (*modules.Response, error) {

@@ -17,12 +17,8 @@ func (h *Host) SetUnit(u modules.Unit) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	u.Name = modules.UnitName(u.Name)
-	if u.LoadState == "" {
-		u.LoadState = "loaded"
-	}
-	if u.ActiveState == "" {
-		u.ActiveState = "inactive"
-	}
+	u.LoadState = cmp.Or(u.LoadState, "loaded")
+	u.ActiveState = cmp.Or(u.ActiveState, "inactive")
 	if u.ActiveState == "active" && u.InvocationID == "" {
 		h.startInvocation(&u)
 	}

@@ -3,6 +3,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,9 +46,7 @@ func (h *Host) As(ctx context.Context, user string) (modules.Host, modules.Accou
 
 func (h *Host) lookupIdentity(user string) (*identity, error) {
 	self := strconv.Itoa(os.Geteuid())
-	if user == "" {
-		user = self
-	}
+	user = cmp.Or(user, self)
 	if id, err := strconv.ParseUint(user, 10, 31); err == nil {
 		user = h.accounts.userName(uint32(id))
 	}

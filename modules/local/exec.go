@@ -3,6 +3,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,9 +83,7 @@ func (h *Host) runCommand(ctx context.Context, c modules.Command) (*modules.Resu
 		return nil, errors.New("no command")
 	}
 	deadline := c.Deadline
-	if deadline == 0 {
-		deadline = modules.DefaultDeadline
-	}
+	deadline = cmp.Or(deadline, modules.DefaultDeadline)
 	bounded, cancel := gauge.WithTimeout(ctx, deadline, nil)
 	defer cancel()
 	cmd, err := h.buildCmd(c)
@@ -114,9 +113,7 @@ func (h *Host) buildCmd(c modules.Command) (*exec.Cmd, error) {
 		Path: program, Args: c.Argv, Dir: c.Dir,
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
 	}
-	if cmd.Dir == "" {
-		cmd.Dir = "/"
-	}
+	cmd.Dir = cmp.Or(cmd.Dir, "/")
 	user, home := "root", "/root"
 	if c.User != "" {
 		account, groups, err := h.accounts.lookupUser(c.User)

@@ -3,6 +3,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/pgrun/pgrun/modules"
@@ -33,9 +34,7 @@ var _ modules.Host = (*Host)(nil)
 
 // New returns a Host for the local machine.
 func New(o Options) *Host {
-	if o.Root == "" {
-		o.Root = "/"
-	}
+	o.Root = cmp.Or(o.Root, "/")
 	return &Host{root: o.Root, shared: &shared{}}
 }
 

@@ -45,13 +45,9 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
-	if r.Method == "" {
-		r.Method = http.MethodGet
-	}
+	r.Method = cmp.Or(r.Method, http.MethodGet)
 	deadline := r.Deadline
-	if deadline == 0 {
-		deadline = requestDeadline
-	}
+	deadline = cmp.Or(deadline, requestDeadline)
 	bounded, cancel := gauge.WithTimeout(ctx, deadline, nil)
 	defer cancel()
 	response, err := h.roundTrip(bounded, r)
@@ -230,8 +226,7 @@ func probeTCP(ctx context.Context, address string) (*modules.Response, error) {
 
 // unwrapURLError removes the method and URL from an error, because Send adds them.
 func unwrapURLError(err error) error {
-	var urlError *url.Error
-	if errors.As(err, &urlError) {
+	if urlError, ok := errors.AsType[*url.Error](err); ok {
 		return urlError.Err
 	}
 	return err

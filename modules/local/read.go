@@ -4,6 +4,7 @@ package local
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,9 +86,7 @@ func (h *Host) ReadFile(ctx context.Context, name string, limit int64) ([]byte, 
 	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
-	if limit == 0 {
-		limit = defaultMax
-	}
+	limit = cmp.Or(limit, defaultMax)
 	file, err := h.openFile(name, 0)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ package local
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -87,9 +89,7 @@ func (h *Host) resolveOwnership(d dirHandle, base string, c modules.Content) (ow
 	if o.gid < 0 {
 		o.gid = fallback.gid
 	}
-	if o.mode == 0 {
-		o.mode = fallback.mode
-	}
+	o.mode = cmp.Or(o.mode, fallback.mode)
 	return o, nil
 }
 
@@ -154,8 +154,7 @@ func (d dirHandle) writeTemp(name string, o ownership, data io.Reader) error {
 
 // unwrapPathError removes the temporary file's name from an error.
 func unwrapPathError(err error) error {
-	var pathError *fs.PathError
-	if errors.As(err, &pathError) {
+	if pathError, ok := errors.AsType[*fs.PathError](err); ok {
 		return pathError.Err
 	}
 	return err
@@ -168,17 +167,13 @@ func (h *Host) validateFile(ctx context.Context, c modules.Content, temporary st
 		return nil
 	}
 	temporary = path.Join(h.root, temporary)
-	argv := make([]string, len(c.Validate))
-	for i, word := range c.Validate {
-		argv[i] = strings.ReplaceAll(word, "{}", temporary)
-	}
+	argv := lists.Map(c.Validate, func(word string) string { return strings.ReplaceAll(word, "{}", temporary) })
 	command, err := h.task.adaptCommand(modules.Command{Argv: argv, User: c.ValidateUser})
 	if err != nil {
 		return err
 	}
 	_, err = h.Exec(ctx, command)
-	var exit *modules.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*modules.ExitError](err); ok {
 		for i, word := range exit.Argv {
 			exit.Argv[i] = strings.ReplaceAll(word, temporary, c.Path)
 		}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -218,11 +219,7 @@ func (l rules) mergeEarlier(before string, keep func(rule string) string) rules 
 
 // baseRules returns the rules that every host has.
 func baseRules() []string {
-	var list []string
-	for _, found := range acceptLine.FindAllStringSubmatch(rulesetText, -1) {
-		list = append(list, found[1])
-	}
-	return list
+	return lists.Map(acceptLine.FindAllStringSubmatch(rulesetText, -1), func(found []string) string { return found[1] })
 }
 
 func keepWholeRule(rule string) string { return rule }

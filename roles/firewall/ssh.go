@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -173,11 +174,7 @@ func awaitResponders(ctx context.Context, h modules.Host, unreachable []neighbou
 }
 
 func joinNames(list []neighbour) string {
-	var all []string
-	for _, n := range list {
-		all = append(all, n.name)
-	}
-	return strings.Join(all, ", ")
+	return lists.Join(list, ", ", func(n neighbour) string { return n.name })
 }
 
 // probeAll probes all neighbours concurrently. Each probe opens a new connection, since a firewall lets established

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/modules"
@@ -33,10 +34,7 @@ func patroniOf(p runner.Peer) rest.API {
 // checkLeaderRoutable fails if HAProxy cannot route to the leader, because the leader is disabled on this balancer or
 // is missing from the inventory.
 func checkLeaderRoutable(ctx context.Context, r modules.Reader, v *runner.View, states []serverState) error {
-	var known []string
-	for _, p := range v.Group("postgres") {
-		known = append(known, p.Name)
-	}
+	known := lists.Map(v.Group("postgres"), func(p runner.Peer) string { return p.Name })
 	for _, p := range v.Group("postgres") {
 		c, err := patroniOf(p).Cluster(ctx, r)
 		leader := c.Leader()
@@ -112,10 +110,7 @@ func refuseDisabledLeader(ctx context.Context, r modules.Reader, states []server
 
 // enableCommand returns the command that ends MAINT and DRAIN. It uses pgrun's helper, since not every host has socat.
 func enableCommand(ctx context.Context, r modules.Reader, names ...string) string {
-	var commands []string
-	for _, name := range names {
-		commands = append(commands, "set server "+name+" state ready")
-	}
+	commands := lists.Map(names, func(name string) string { return "set server " + name + " state ready" })
 	return formatSocketCommand(ctx, r, strings.Join(commands, "; "))
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/virtual"
@@ -110,10 +111,7 @@ func (r *Role) buildTemplateData(v *runner.View) (templateData, error) {
 
 // allowedClients returns the addresses that may connect: the same as for PostgreSQL itself.
 func (r *Role) allowedClients(v *runner.View) []string {
-	var list []string
-	for _, network := range r.Networks(v) {
-		list = append(list, network.String())
-	}
+	list := lists.Map(r.Networks(v), netip.Prefix.String)
 	for _, p := range v.Peers() {
 		list = append(list, p.Address.String())
 	}
@@ -124,10 +122,7 @@ func (r *Role) allowedClients(v *runner.View) []string {
 // cluster's monitor hosts.
 func (r *Role) allowedCollectors(v *runner.View) []string {
 	// A password is not required of them, since it would travel over plain HTTP in a cluster without certificates.
-	var list []string
-	for _, network := range r.MetricsNetworks {
-		list = append(list, network.String())
-	}
+	list := lists.Map(r.MetricsNetworks, netip.Prefix.String)
 	for _, address := range v.Collectors() {
 		list = append(list, address.String())
 	}

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -214,10 +215,7 @@ type frontend struct {
 }
 
 func (p templateData) listFrontends() []frontend {
-	var list []frontend
-	for _, l := range p.Listens {
-		list = append(list, frontend{l.Name, p.MaxConnections})
-	}
+	list := lists.Map(p.Listens, func(l listener) frontend { return frontend{l.Name, p.MaxConnections} })
 	return append(list, frontend{statistics, p.StatisticsMost})
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -68,11 +69,7 @@ func usesTLS(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
 
 // logFiles returns the glob patterns of the log files of a host's services.
 func logFiles(host runner.Peer) []string {
-	var all []string
-	for _, c := range host.Claims {
-		all = append(all, c.Logs...)
-	}
-	return all
+	return lists.FlatMap(host.Claims, func(c runner.Claims) []string { return c.Logs })
 }
 
 // logGroups returns the groups that may read the systemd journal and the log files.

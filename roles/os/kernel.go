@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
@@ -114,11 +115,12 @@ func refuseExcessHugePages(ctx context.Context, t *runner.Target, value string) 
 	if pages == 0 {
 		return nil
 	}
-	kib, err := readMeminfo(ctx, t)
+	meminfo, err := t.ReadFile(ctx, "/proc/meminfo", 0)
 	if err != nil {
 		return err
 	}
-	reserved, total := pages*kib["Hugepagesize:"], kib["MemTotal:"]
+	kib := procfs.ParseMeminfo(meminfo)
+	reserved, total := int64(pages)*kib["Hugepagesize:"], kib["MemTotal:"]
 	if reserved <= total/10*9 {
 		return nil
 	}
@@ -245,26 +247,15 @@ func patroniMayHang(ctx context.Context, o *runner.Observer) (bool, error) {
 // commitmentFits reports whether the memory committed now would leave at least a tenth of the commit limit free under
 // strict overcommit.
 func commitmentFits(ctx context.Context, o modules.Reader, percent string) (bool, error) {
-	kib, err := readMeminfo(ctx, o)
+	meminfo, err := o.ReadFile(ctx, "/proc/meminfo", 0)
 	if err != nil {
 		return false, err
 	}
+	kib := procfs.ParseMeminfo(meminfo)
 	ratio, err := strconv.Atoi(percent)
 	if err != nil {
 		ratio = 50 // the kernel's default
 	}
-	limit := (kib["MemTotal:"]-kib["Hugetlb:"])*ratio/100 + kib["SwapTotal:"]
+	limit := (kib["MemTotal:"]-kib["Hugetlb:"])*int64(ratio)/100 + kib["SwapTotal:"]
 	return kib["Committed_AS:"] <= limit*9/10, nil
-}
-
-// readMeminfo returns the numbers of /proc/meminfo, by their names with the colon.
-func readMeminfo(ctx context.Context, r modules.Reader) (map[string]int, error) {
-	text, err := r.ReadFile(ctx, "/proc/meminfo", 0)
-	kib := map[string]int{}
-	for line := range strings.Lines(string(text)) {
-		if fields := strings.Fields(line); len(fields) > 1 {
-			kib[fields[0]], _ = strconv.Atoi(fields[1])
-		}
-	}
-	return kib, err
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
@@ -119,9 +120,7 @@ func (r *Role) aptPackages(facts runner.Facts) apt.Packages {
 func (r *Role) claimedPackages() []string {
 	names := r.aptPackages(runner.Facts{OS: "debian"}).Names
 	for _, name := range r.aptPackages(runner.Facts{OS: "ubuntu"}).Names {
-		if !slices.Contains(names, name) {
-			names = append(names, name)
-		}
+		names = lists.AppendNew(names, name)
 	}
 	return names
 }

@@ -43,13 +43,17 @@ func (r *Role) loadResources(ctx context.Context, t *runner.Target) error {
 
 // queryCIB returns the cluster's current configuration.
 func queryCIB(ctx context.Context, r modules.Reader) (element, error) {
-	var now element
-	result, err := r.Query(ctx, modules.Command{Argv: []string{"cibadmin", "--query", "--scope", "configuration"}})
+	return queryXML[element](ctx, r, "configuration", "cibadmin", "--query", "--scope", "configuration")
+}
+
+func queryXML[T element | clusterState](ctx context.Context, r modules.Reader, what string, argv ...string) (T, error) {
+	var now T
+	result, err := r.Query(ctx, modules.Command{Argv: argv})
 	if err == nil {
 		err = xml.Unmarshal(result.Stdout, &now)
 	}
 	if err != nil {
-		return now, fmt.Errorf("cannot read the Pacemaker configuration: %w", err)
+		return now, fmt.Errorf("cannot read the Pacemaker %s: %w", what, err)
 	}
 	return now, nil
 }

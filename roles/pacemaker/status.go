@@ -2,7 +2,6 @@ package pacemaker
 
 import (
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"strings"
@@ -26,15 +25,7 @@ type clusterState struct {
 }
 
 func queryState(ctx context.Context, r modules.Reader) (clusterState, error) {
-	var now clusterState
-	result, err := r.Query(ctx, modules.Command{Argv: []string{"crm_mon", "--output-as", "xml"}})
-	if err == nil {
-		err = xml.Unmarshal(result.Stdout, &now)
-	}
-	if err != nil {
-		return now, fmt.Errorf("cannot read the Pacemaker status: %w", err)
-	}
-	return now, nil
+	return queryXML[clusterState](ctx, r, "status", "crm_mon", "--output-as", "xml")
 }
 
 // onlineNodes returns the members that are online and have finished joining.

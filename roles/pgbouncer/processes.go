@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/service"
@@ -57,11 +58,7 @@ func (r *Role) wantedProcesses() []process {
 }
 
 func unitNames(all []process) []string {
-	names := make([]string, len(all))
-	for i, p := range all {
-		names[i] = p.Unit()
-	}
-	return names
+	return lists.Map(all, func(p process) string { return p.Unit() })
 }
 
 // runningProcesses returns the first PgBouncer process, running or not, plus all others that are running.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -77,10 +78,7 @@ func (r *Role) runExporters(ctx context.Context, t *runner.Target) error {
 		}
 		running = append(running, e)
 	}
-	var units []string
-	for _, e := range running {
-		units = append(units, e.unitName(t.View))
-	}
+	units := lists.Map(running, func(e exporter) string { return e.unitName(t.View) })
 	met := func(ctx context.Context, o modules.Reader) (string, error) {
 		for _, e := range running {
 			if err := r.probeExporter(ctx, o, e, t.View); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/ldapwatch"
@@ -259,9 +260,5 @@ func (r *Role) runPreflight(ctx context.Context, t *runner.Target) error {
 }
 
 func mapSlice[A, B any](list []A, convert func(A) B) []B {
-	var converted []B
-	for _, a := range list {
-		converted = append(converted, convert(a))
-	}
-	return converted
+	return lists.Map(list, convert)
 }

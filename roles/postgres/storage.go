@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
@@ -53,11 +54,7 @@ func (r *Role) walPath(data string) string {
 
 // Locations returns the directories of postgres.tablespaces.
 func (r *Role) Locations() []string {
-	var list []string
-	for _, s := range r.Tablespaces {
-		list = append(list, s.Location)
-	}
-	return list
+	return lists.Map(r.Tablespaces, func(s Tablespace) string { return s.Location })
 }
 
 func (r *Role) validateStorage(v *runner.View) {

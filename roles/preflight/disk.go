@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -67,11 +68,7 @@ func listFilesystems(ctx context.Context, o *runner.Observer, more ...string) ([
 
 // dataDirs returns the data directories of this host's services.
 func dataDirs(v *runner.View) []string {
-	var list []string
-	for _, c := range v.Host.Claims {
-		list = append(list, c.Folders...)
-	}
-	return list
+	return lists.FlatMap(v.Host.Claims, func(c runner.Claims) []string { return c.Folders })
 }
 
 // nearestExisting returns the directory, or its nearest existing ancestor.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -48,11 +49,7 @@ func (t Told) Mover() Mover { return moverOf(t.By) }
 
 // String lists the addresses.
 func (t Told) String() string {
-	list := make([]string, len(t.Addresses))
-	for i, a := range t.Addresses {
-		list[i] = a.String()
-	}
-	return strings.Join(list, ", ")
+	return lists.Join(t.Addresses, ", ", netip.Addr.String)
 }
 
 // Holds reports whether this host has any of the addresses at the moment.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -156,11 +157,7 @@ func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []runne
 
 // Login returns the login of a database role, or the first login if role is empty.
 func (a Access) Login(role string) (runner.Login, bool) {
-	i := slices.IndexFunc(a.Logins, func(l runner.Login) bool { return l.Role == cmp.Or(role, l.Role) })
-	if i < 0 {
-		return runner.Login{}, false
-	}
-	return a.Logins[i], true
+	return lists.Find(a.Logins, func(l runner.Login) bool { return l.Role == cmp.Or(role, l.Role) })
 }
 
 // OpenPort is a port that one or more hosts of a cluster listen on.

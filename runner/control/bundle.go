@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	bundlestore "github.com/pgrun/pgrun/internal/packages/bundle/store"
 	"github.com/pgrun/pgrun/inventory"
@@ -133,12 +134,9 @@ func (r *run) addBundleResponders(host string, may responders) {
 
 // findBundlePlay returns the play that makes a bundle, if the playbook has one.
 func findBundlePlay(book *playbooks.Playbook) (playbooks.Play, bool) {
-	for _, play := range book.Plays {
-		if slices.ContainsFunc(play.Roles, func(e playbooks.RoleEntry) bool { return e.Action == bundle.DownloadAction }) {
-			return play, true
-		}
-	}
-	return playbooks.Play{}, false
+	return lists.Find(book.Plays, func(play playbooks.Play) bool {
+		return slices.ContainsFunc(play.Roles, func(e playbooks.RoleEntry) bool { return e.Action == bundle.DownloadAction })
+	})
 }
 
 // prepareBundle plans a run that makes a bundle. Its only host may be a stranger to the cluster, and the cluster may

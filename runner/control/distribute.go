@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -137,9 +138,7 @@ func (p *Plan) hostsOf(play playbooks.Play, may map[string]bool) []string {
 func (p *Plan) allowedHosts() []string {
 	o := p.options
 	pattern := o.Limit
-	if pattern == "" {
-		pattern = "all"
-	}
+	pattern = cmp.Or(pattern, "all")
 	hosts, err := o.Inventory.Limit(pattern)
 	if err != nil {
 		o.Problems.Add(config.Pos{}, "--limit", "%v", err)

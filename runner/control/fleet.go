@@ -11,6 +11,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -169,10 +170,7 @@ func (f *fleet) groupPeers() {
 	f.clusters, f.memos = map[string]runner.Peers{}, map[string]*runner.Memo{}
 	for name, members := range all {
 		// preallocated: peers are large, and appending would use several times the memory
-		peers := make([]runner.Peer, len(members))
-		for i, m := range members {
-			peers[i] = m.peer
-		}
+		peers := lists.Map(members, func(m *member) runner.Peer { return m.peer })
 		f.clusters[name], f.memos[name] = runner.NewPeers(peers), &runner.Memo{}
 	}
 }
@@ -279,25 +277,16 @@ func involvedHosts(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.H
 			clusters[shares.root(other)] = true
 		}
 	}
-	var hosts []*inventory.Host
-	for _, host := range inv.Hosts {
-		if chosen[host.Name] || clusters[shares.root(clusterName(host))] && inv.InKnownGroup(host) {
-			hosts = append(hosts, host)
-		}
-	}
-	return hosts
+	return lists.Filter(inv.Hosts, func(host *inventory.Host) bool {
+		return chosen[host.Name] || clusters[shares.root(clusterName(host))] && inv.InKnownGroup(host)
+	})
 }
 
 // resolveAll resolves all clusters of an inventory, independently of any run. It returns an empty fleet if there are
 // too many problems.
 func resolveAll(inv *inventory.Inventory, registry runner.Registry, problems *config.Problems) *fleet {
 	inv.Groups, inv.Sections = registry.Groups(), registry.Names()
-	var hosts []*inventory.Host
-	for _, host := range inv.Hosts {
-		if inv.InKnownGroup(host) {
-			hosts = append(hosts, host)
-		}
-	}
+	hosts := lists.Filter(inv.Hosts, inv.InKnownGroup)
 	return cmp.Or(resolveFleet(inv, registry, hosts, problems), &fleet{})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/aws/roster"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/inventory"
@@ -59,10 +60,7 @@ func (r *run) readInstanceLists(ctx context.Context, to inventory.Connection, se
 	}
 	defer l.shutdown()
 	lookup := r.options.Inventory.Lookup()
-	var wanted []roster.Key
-	for _, gap := range lookup.Gaps() {
-		wanted = append(wanted, gap.Key)
-	}
+	wanted := lists.Map(lookup.Gaps(), func(gap roster.Gap) roster.Key { return gap.Key })
 	body, _ := json.Marshal(wanted) // it has only strings
 	reply, err := l.call(ctx, wire.Request{ReadInstances: true, Body: body})
 	if err != nil {
@@ -82,10 +80,7 @@ func (r *run) writeInstanceLists(ctx context.Context, reviews []*review) {
 		if !v.isBegun || !r.options.Inventory.Dynamic() {
 			continue
 		}
-		var ids []string
-		for _, peer := range r.plan.listWithPartner(v.cluster) {
-			ids = append(ids, peer.Instance)
-		}
+		ids := lists.Map(r.plan.listWithPartner(v.cluster), func(peer runner.Peer) string { return peer.Instance })
 		r.forEach(r.activeLinks(r.byCluster(r.plan.Hosts)[v.cluster]), func(l *link) {
 			own := r.options.Inventory.Host(l.host).Instance
 			if own == nil || !r.plan.keepsRevisions(l.host) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -282,10 +283,7 @@ func (r *run) splitBatches(planned PlannedPlay, parts []playPart) [][]string {
 	if slices.ContainsFunc(parts, func(p playPart) bool { return p.oneByOne }) {
 		return [][]string{planned.Hosts}
 	}
-	var rest []string
-	for _, l := range r.activeLinks(planned.Hosts) {
-		rest = append(rest, l.host)
-	}
+	rest := lists.Map(r.activeLinks(planned.Hosts), func(l *link) string { return l.host })
 	var batches [][]string
 	for _, size := range planned.Play.Serial.Split(len(rest)) {
 		batches = append(batches, rest[:size])

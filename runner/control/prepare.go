@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/inventory"
@@ -303,9 +304,7 @@ func (p *Plan) sectionsFor(m *member) []string {
 	}
 	var list []string
 	add := func(role string) {
-		if !slices.Contains(list, role) {
-			list = append(list, role)
-		}
+		list = lists.AppendNew(list, role)
 	}
 	for _, role := range p.rolesOf[m.host.Name] {
 		add(role)

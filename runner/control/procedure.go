@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
@@ -240,10 +241,9 @@ func (p *Plan) clustersOf(hosts []string) []string {
 
 // limitChoices returns one suggested -l flag for each cluster that the hosts belong to.
 func (p *Plan) limitChoices(hosts []string) string {
-	var list []string
-	for _, cluster := range p.clustersOf(hosts) {
-		list = append(list, p.limitFlag(cluster)+" ("+cluster+")")
-	}
+	list := lists.Map(p.clustersOf(hosts), func(cluster string) string {
+		return p.limitFlag(cluster) + " (" + cluster + ")"
+	})
 	return joinFirstFew(list)
 }
 

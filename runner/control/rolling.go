@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -127,10 +128,7 @@ func (r *run) refuseIfUnsafe(due []candidate, play playbooks.Play, p playPart, h
 // reportStoppedAt prints where a rolling action stopped, which hosts are done, and how to continue.
 func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p playPart, done map[string]bool,
 	rest []candidate) {
-	waiting := make([]string, len(rest))
-	for i, c := range rest {
-		waiting[i] = c.link.host
-	}
+	waiting := lists.Map(rest, func(c candidate) string { return c.link.host })
 	why := fmt.Sprintf("stopped at %s; done: %s; not touched: %s", host, joinHosts(slices.Sorted(maps.Keys(done))),
 		joinHosts(waiting))
 	var reported *workerFailure

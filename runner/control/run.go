@@ -266,8 +266,7 @@ func (r *run) dropHost(host, play string, err error) {
 }
 
 func failureOf(err error) *runner.Failure {
-	var reported *workerFailure
-	if errors.As(err, &reported) {
+	if reported, ok := errors.AsType[*workerFailure](err); ok {
 		return sanitizeFailure(reported.failure)
 	}
 	failure := &runner.Failure{Kind: runner.KindFailed, Error: err.Error()}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/playbooks"
@@ -214,10 +215,7 @@ func (r *run) versionsResponse(from string) response {
 // no packages yet follows its partner.
 func (r *run) collectVersions(m *member) []*consult.Answer {
 	ask := func(peers []runner.Peer) []*consult.Answer {
-		var machines []string
-		for _, p := range peers {
-			machines = append(machines, cmp.Or(p.GuestOf, p.Name))
-		}
+		machines := lists.Map(peers, func(p runner.Peer) string { return cmp.Or(p.GuestOf, p.Name) })
 		return r.consultHosts(machines, consult.Versions)
 	}
 	answers, model := ask(r.plan.Peers(m.cluster)), m.watch.Source

@@ -28,8 +28,7 @@ func (e *Engine) Failure(err error) *runner.Failure {
 		return nil
 	}
 	f := &runner.Failure{Kind: kindOf(err), Error: keepHead(e.Masked(err.Error()), wire.MaxError)}
-	var exit *modules.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*modules.ExitError](err); ok {
 		f.Code = exit.Code
 		f.Output = keepTail(e.Masked(exit.Stderr), wire.MaxOutput)
 		f.Argv = e.maskList(exit.Argv, wire.MaxArgv)
@@ -131,8 +130,7 @@ func Cause(ctx context.Context, err error) error {
 
 // Fail reports an error as a failed step, unless a step has already reported it.
 func (e *Engine) Fail(ctx context.Context, role, action, step string, err error) *runner.Failure {
-	var reported *stepError
-	if errors.As(err, &reported) {
+	if reported, ok := errors.AsType[*stepError](err); ok {
 		return reported.failure
 	}
 	failure := e.Failure(Cause(ctx, err))

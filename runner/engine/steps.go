@@ -183,9 +183,7 @@ func (s *steps) wouldWait(change *modules.Change, label modules.Label) runner.Ev
 func (s *steps) applyChange(ctx context.Context, change *modules.Change) error {
 	modules.EndRound(ctx)
 	limit := change.Deadline
-	if limit == 0 {
-		limit = defaultChangeTimeout
-	}
+	limit = cmp.Or(limit, defaultChangeTimeout)
 	whole := ctx
 	if !change.Waits {
 		ctx = context.WithoutCancel(ctx)

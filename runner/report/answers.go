@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -129,11 +130,7 @@ func allNames(hosts []string) string {
 	if len(hosts) <= few {
 		return strings.Join(hosts, ", ")
 	}
-	var spans []string
-	for _, s := range toRanges(hosts) {
-		spans = append(spans, s.String())
-	}
-	return strings.Join(spans, ", ")
+	return lists.Join(toRanges(hosts), ", ", hostRange.String)
 }
 
 func (a *answers) Close() error {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
@@ -37,11 +38,8 @@ func Clean(e runner.Event) runner.Event {
 	return e
 }
 
-func cleanAll(list []string) (cleaned []string) {
-	for _, s := range list {
-		cleaned = append(cleaned, cleanText(s))
-	}
-	return cleaned
+func cleanAll(list []string) []string {
+	return lists.Map(list, cleanText)
 }
 
 // cleanLine cleans a string and joins it into one line.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/runner"
@@ -126,9 +127,7 @@ func mergeEqual(events []runner.Event) []remark {
 		if i < 0 {
 			i, list = len(list), append(list, remark{text: text, event: e})
 		}
-		if !slices.Contains(list[i].hosts, e.Host) {
-			list[i].hosts = append(list[i].hosts, e.Host)
-		}
+		list[i].hosts = lists.AppendNew(list[i].hosts, e.Host)
 	}
 	return list
 }

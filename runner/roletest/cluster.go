@@ -3,6 +3,7 @@
 package roletest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -123,9 +124,7 @@ func (c Cluster) rolesOn(host runner.Peer) []string {
 func (c Cluster) Target(t testing.TB, host, role string, h modules.Host, check bool) (*runner.Target, *Steps) {
 	t.Helper()
 	timeout := c.Patience
-	if timeout == 0 {
-		timeout = 2 * time.Second
-	}
+	timeout = cmp.Or(timeout, 2*time.Second)
 	steps := newSteps(h, role, check)
 	if !check {
 		steps.engine.Signer, steps.engine.Reacher, steps.engine.Holder = c.newSigner(t, host), c.Reach, c.Hold
@@ -171,10 +170,7 @@ func (c Cluster) Action(t testing.TB, host, role, action string) runner.Action {
 }
 
 func (c Cluster) clusterName() string {
-	if c.Name == "" {
-		return "main"
-	}
-	return c.Name
+	return cmp.Or(c.Name, "main")
 }
 
 func (c Cluster) findHost(t testing.TB, name string) Host {

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
@@ -37,11 +37,7 @@ func (d *Dialer) lastJumpHost(ctx context.Context, t *openssh.Target) (client *s
 	}
 	last := *t.Via[len(t.Via)-1]
 	last.Via = t.Via[:len(t.Via)-1]
-	var chain []string
-	for _, hop := range t.Via {
-		chain = append(chain, hop.String())
-	}
-	client, err = d.jumpHost(ctx, strings.Join(chain, " "), &last)
+	client, err = d.jumpHost(ctx, lists.Join(t.Via, " ", func(hop *openssh.Target) string { return hop.String() }), &last)
 	if err != nil {
 		return nil, "", blameJumpHost(last.Alias, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"
@@ -104,10 +105,7 @@ func (s *session) refuseIfParked(p runner.Procedure, j *runner.Journal, steps []
 
 // checkRunAllowed refuses a run that the procedure in progress does not allow.
 func (s *session) checkRunAllowed(ctx context.Context, j *runner.Journal, run wire.Intent) error {
-	var steps []runner.Step
-	for _, a := range run.Actions {
-		steps = append(steps, runner.Step{Role: a.Role, Action: a.Name})
-	}
+	steps := lists.Map(run.Actions, func(a wire.Action) runner.Step { return runner.Step{Role: a.Role, Action: a.Name} })
 	hosts := slices.DeleteFunc(slices.Clone(s.peers), func(p runner.Peer) bool {
 		return !slices.Contains(run.Hosts, p.Name)
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/run"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -280,12 +281,8 @@ func (s *session) roleView(name string) *runner.View {
 }
 
 func (s *session) findPeer(name string) runner.Peer {
-	for _, p := range s.peers {
-		if p.Name == name {
-			return p
-		}
-	}
-	return runner.Peer{}
+	found, _ := lists.Find(s.peers, func(p runner.Peer) bool { return p.Name == name })
+	return found
 }
 
 var errNoOtherHost = errors.New("with --local no other host can be contacted")

@@ -9,6 +9,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,9 +52,7 @@ type Worker struct {
 
 // Serve answers a controller until the controller closes the stream.
 func (w Worker) Serve(ctx context.Context, in io.Reader, out io.Writer) error {
-	if w.Silence == 0 {
-		w.Silence = Silence
-	}
+	w.Silence = cmp.Or(w.Silence, Silence)
 	if w.Facts == nil {
 		w.Facts = findFacts
 	}

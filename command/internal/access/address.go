@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/connstring"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -39,12 +40,7 @@ func New(inv *inventory.Inventory, ports []control.OpenPort, all []control.Acces
 }
 
 func (c Cluster) findPort(matches func(control.OpenPort) bool) (control.OpenPort, bool) {
-	for _, p := range c.ports {
-		if p.Cluster == c.Cluster && matches(p) {
-			return p, true
-		}
-	}
-	return control.OpenPort{}, false
+	return lists.Find(c.ports, func(p control.OpenPort) bool { return p.Cluster == c.Cluster && matches(p) })
 }
 
 // findMember returns a database host, or nil if another role than pgrun's runs the servers.

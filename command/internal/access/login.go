@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/connstring"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -29,10 +30,8 @@ func (c Cluster) readObjects() (o objects) {
 }
 
 func (o objects) findRole(name string) postgres.DatabaseRole {
-	if i := slices.IndexFunc(o.Roles, func(r postgres.DatabaseRole) bool { return r.Name == name }); i >= 0 {
-		return o.Roles[i]
-	}
-	return postgres.DatabaseRole{}
+	found, _ := lists.Find(o.Roles, func(r postgres.DatabaseRole) bool { return r.Name == name })
+	return found
 }
 
 func (o objects) listLogins() (names []string) {
@@ -49,9 +48,7 @@ func (o objects) listGroups(role string) []string {
 	groups := []string{role}
 	for i := 0; i < len(groups); i++ {
 		for _, group := range o.findRole(groups[i]).MemberOf {
-			if !slices.Contains(groups, group) {
-				groups = append(groups, group)
-			}
+			groups = lists.AppendNew(groups, group)
 		}
 	}
 	return groups

@@ -12,6 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/inventory"
 )
@@ -167,10 +168,7 @@ the database hosts, over the socket. docs/adoption.md describes each step.
 
 // warnOfData warns about what a physical standby does not replicate.
 func (s *Source) warnOfData() {
-	var slots []string
-	for _, one := range s.Slots {
-		slots = append(slots, one.Name)
-	}
+	slots := lists.Map(s.Slots, func(one slot) string { return one.Name })
 	s.addWarning(slots, "the logical slots %s are in patroni.slots, and are recreated at the switchover. "+
 		"To lose no rows, keep their clients connected until the source stops, and then point them at the new cluster")
 	s.addWarning(s.unlogged, "THE ROWS OF THESE UNLOGGED TABLES WILL BE LOST, since a standby does not get them: %s. "+

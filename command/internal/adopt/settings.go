@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
@@ -161,9 +162,7 @@ func librariesOf(list string) (names []string) {
 
 // withLibrary appends a library if it is missing. It keeps the order, because some libraries depend on it.
 func withLibrary(names []string, name string) string {
-	if !slices.Contains(names, name) {
-		names = append(names, name)
-	}
+	names = lists.AppendNew(names, name)
 	return strings.Join(names, ",")
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -133,11 +134,7 @@ func (s Setting) Path() string { return expandPath(filepath.Dir(s.File), s.Value
 
 // Paths returns the items of a list as paths.
 func (s Setting) Paths(separator string) []string {
-	var paths []string
-	for _, item := range s.Split(separator) {
-		paths = append(paths, item.Path())
-	}
-	return paths
+	return lists.Map(s.Split(separator), func(item Setting) string { return item.Path() })
 }
 
 // expandPath expands ~ and the environment variables that are set.

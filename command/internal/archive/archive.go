@@ -4,6 +4,7 @@ package archive
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"encoding/json"
 	"errors"
@@ -68,9 +69,7 @@ func commonDir(paths []string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if top == "" {
-			top = full
-		}
+		top = cmp.Or(top, full)
 		for top != filepath.Dir(top) && (top == full || relativePath(top, full) == "") {
 			top = filepath.Dir(top)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/status/audit"
 )
 
@@ -17,10 +18,7 @@ const howToClose = `Merge the lines into the inventory and run site.yml. To acce
 
 // WriteText prints the findings that are open, waived or not checked; with verbose, all.
 func WriteText(w io.Writer, reports []Report, verbose bool) error {
-	var parts []string
-	for _, r := range reports {
-		parts = append(parts, r.formatText(verbose))
-	}
+	parts := lists.Map(reports, func(r Report) string { return r.formatText(verbose) })
 	if slices.ContainsFunc(reports, func(r Report) bool { return len(r.List(audit.Open)) > 0 }) {
 		parts = append(parts, howToClose)
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Driver is a driver or a framework.
@@ -46,21 +48,15 @@ func listDrivers() []Driver {
 }
 
 // DriverNames returns the names that --driver takes, without their aliases.
-func DriverNames() (names []string) {
-	for _, d := range listDrivers() {
-		names = append(names, d.Name)
-	}
-	return names
+func DriverNames() []string {
+	return lists.Map(listDrivers(), func(d Driver) string { return d.Name })
 }
 
 // LookupDriver ignores case.
 func LookupDriver(name string) (Driver, bool) {
-	for _, d := range listDrivers() {
-		if slices.Contains(strings.Fields(d.Name+" "+d.aliases), strings.ToLower(name)) {
-			return d, true
-		}
-	}
-	return Driver{}, false
+	return lists.Find(listDrivers(), func(d Driver) bool {
+		return slices.Contains(strings.Fields(d.Name+" "+d.aliases), strings.ToLower(name))
+	})
 }
 
 func formatPsycopg(t Target) string {

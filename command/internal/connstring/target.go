@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Host is a name or an IP address, with a port.
@@ -79,11 +81,7 @@ func (t Target) libpqOptions() []option {
 
 // HostList returns the hosts with their ports, as a URI has them.
 func (t Target) HostList() string {
-	hosts := make([]string, len(t.Hosts))
-	for i, h := range t.Hosts {
-		hosts[i] = net.JoinHostPort(h.Name, strconv.Itoa(h.Port))
-	}
-	return strings.Join(hosts, ",")
+	return lists.Join(t.Hosts, ",", func(h Host) string { return net.JoinHostPort(h.Name, strconv.Itoa(h.Port)) })
 }
 
 // splitHosts returns the values of libpq's keywords host and port.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/logs/history"
 )
 
@@ -163,12 +164,7 @@ func (e evidence) findEndOfService(first history.Sign) time.Time {
 
 // findBoot returns the old leader's first boot after its last healthy line.
 func (e evidence) findBoot() (history.Boot, bool) {
-	for _, b := range e.boots {
-		if b.Time.After(e.term.Last.Time) {
-			return b, true
-		}
-	}
-	return history.Boot{}, false
+	return lists.Find(e.boots, func(b history.Boot) bool { return b.Time.After(e.term.Last.Time) })
 }
 
 // explainExit explains why Patroni or PostgreSQL ended.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/duration"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/logs/history"
 )
@@ -213,9 +214,7 @@ func (e *Entry) addRun(h *host, r history.Run) {
 	if began := r.Began.Add(-h.ahead); began.Before(e.Time) {
 		e.Time = began
 	}
-	if !slices.Contains(e.Run.Hosts, h.name) {
-		e.Run.Hosts = append(e.Run.Hosts, h.name)
-	}
+	e.Run.Hosts = lists.AppendNew(e.Run.Hosts, h.name)
 	e.Run.Changed, e.Run.Failed = e.Run.Changed+r.Changed, e.Run.Failed || r.Failed
 	e.Run.isFinished = e.Run.isFinished || r.IsFinished
 	e.Run.last = later(e.Run.last, later(r.Began, r.Ended).Add(-h.ahead))

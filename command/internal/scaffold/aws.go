@@ -15,6 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -109,13 +110,8 @@ func (r awsRegion) Zones() (zones []string) {
 }
 
 // Count returns how many instances are in a group.
-func (r awsRegion) Count(group string) (n int) {
-	for _, instance := range r.Instances {
-		if slices.Contains(instance.Groups, group) {
-			n++
-		}
-	}
-	return n
+func (r awsRegion) Count(group string) int {
+	return lists.Count(r.Instances, func(instance awsInstance) bool { return slices.Contains(instance.Groups, group) })
 }
 
 // Count returns how many instances are in a group across all regions, excluding a standby cluster.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -97,19 +98,11 @@ func (t *topology) summary() string {
 }
 
 func (t *topology) hostNames() string {
-	var names []string
-	for _, h := range t.hosts {
-		names = append(names, h.name)
-	}
-	return strings.Join(names, " ")
+	return lists.Join(t.hosts, " ", func(h newHost) string { return h.name })
 }
 
 func (t *topology) hostAddresses() string {
-	var addresses []string
-	for _, h := range t.hosts {
-		addresses = append(addresses, h.address.String())
-	}
-	return strings.Join(addresses, ",")
+	return lists.Join(t.hosts, ",", func(h newHost) string { return h.address.String() })
 }
 
 // describeHosts returns the host names with their groups: "db1 db2 (etcd, postgres), lb1 (balancers)".

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -144,11 +145,7 @@ func (o outcome) listChanges(down runner.Event) []string {
 			others = append(others, cutLine(change))
 		}
 	}
-	all := slices.Concat(own, others)
-	if len(all) > maxChanges {
-		return append(all[:maxChanges], fmt.Sprintf("and %d more", len(all)-maxChanges))
-	}
-	return all
+	return lists.Abridge(slices.Concat(own, others), maxChanges)
 }
 
 // cutLine returns the beginning of a message. Backticks would mark a command as advice.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -143,8 +144,8 @@ type Row struct {
 func (c *Cluster) ListTables() (tables []Table) {
 	roles, columns, hosts := []string{"patroni", "etcd"}, map[string][]string{}, map[string][]string{}
 	for _, e := range c.Facts {
-		roles = appendNew(roles, e.Role)
-		columns[e.Role], hosts[e.Role] = appendNew(columns[e.Role], e.Step), appendNew(hosts[e.Role], e.Host)
+		roles = lists.AppendNew(roles, e.Role)
+		columns[e.Role], hosts[e.Role] = lists.AppendNew(columns[e.Role], e.Step), lists.AppendNew(hosts[e.Role], e.Host)
 	}
 	for _, role := range roles {
 		t := Table{Title: spellOut(role)}
@@ -176,13 +177,6 @@ func (t *Table) addRow(row Row) {
 		return
 	}
 	t.Rows = append(t.Rows, row)
-}
-
-func appendNew(list []string, item string) []string {
-	if slices.Contains(list, item) {
-		return list
-	}
-	return append(list, item)
 }
 
 // spellOut replaces a word of the JSON output, which cannot change, for a reader who does not know pgrun.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -72,7 +73,7 @@ func addReport(list []Fault, e runner.Event, host string) []Fault {
 	if at < 0 {
 		at, list = len(list), append(list, Fault{Text: e.Why})
 	}
-	list[at].Hosts, list[at].reports = appendNew(list[at].Hosts, host), append(list[at].reports, e)
+	list[at].Hosts, list[at].reports = lists.AppendNew(list[at].Hosts, host), append(list[at].reports, e)
 	return list
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Sizes in the drawing's units, which are pixels at full size.
@@ -99,7 +101,7 @@ func placeSites(nodes []node) (sites []Box) {
 	var names []string
 	for _, n := range nodes {
 		if n.site != "" {
-			names = appendNew(names, n.site)
+			names = lists.AppendNew(names, n.site)
 		}
 	}
 	x := 0

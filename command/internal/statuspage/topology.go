@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -79,7 +80,7 @@ func (c *Cluster) newNode(p runner.Peer, at tier, kind string, roles ...string) 
 		if !slices.Contains(roles, e.Role) || slices.Contains(marked, e.Role) {
 			continue
 		}
-		n.faults, marked = appendNew(n.faults, labelFault(e)), append(marked, e.Role)
+		n.faults, marked = lists.AppendNew(n.faults, labelFault(e)), append(marked, e.Role)
 		if e.Finding.Layer == runner.LayerHost || e.Finding.Stopped {
 			break
 		}

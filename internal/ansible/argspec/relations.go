@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // checkRelations checks which keys of a mapping must or must not be set together. given also has the defaults.
@@ -50,10 +51,6 @@ func breaksRequiredIf(given *yaml.Node, rule []*yaml.Node) bool {
 }
 
 func countKeys(mapping, names *yaml.Node) (set, missing int) {
-	for _, name := range textsOf(names) {
-		if value.Get(mapping, name) != nil {
-			set++
-		}
-	}
+	set = lists.Count(textsOf(names), func(name string) bool { return value.Get(mapping, name) != nil })
 	return set, len(textsOf(names)) - set
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // allVariables is the variable through which a template accesses variables by computed name.
@@ -90,11 +91,7 @@ func (f *usesCollector) assignedNames(target *node) []string {
 		f.visitNodes(target.args[0])
 		return nil
 	}
-	var names []string
-	for _, part := range target.args {
-		names = append(names, f.assignedNames(part)...)
-	}
-	return names
+	return lists.FlatMap(target.args, f.assignedNames)
 }
 
 func (f *usesCollector) visitExpression(n *node) {

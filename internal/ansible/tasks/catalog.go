@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/postgresql"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/system"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // The control actions. They affect the play itself and change nothing on a host.
@@ -219,20 +220,12 @@ func NewCatalog() Catalog {
 // Find looks up a module by its short or fully qualified name.
 func (c Catalog) Find(name string) (module.Spec, bool) {
 	name = strings.TrimPrefix(strings.TrimPrefix(name, "ansible.builtin."), "ansible.legacy.")
-	at := slices.IndexFunc(c, func(s module.Spec) bool { return slices.Contains(s.Names, name) })
-	if at < 0 {
-		return module.Spec{}, false
-	}
-	return c[at], true
+	return lists.Find(c, func(s module.Spec) bool { return slices.Contains(s.Names, name) })
 }
 
 // Names returns the short names of all modules, such as "copy".
 func (c Catalog) Names() []string {
-	var names []string
-	for _, s := range c {
-		names = append(names, s.Names[0])
-	}
-	return names
+	return lists.Map(c, func(s module.Spec) string { return s.Names[0] })
 }
 
 // Steers reports whether a task is a control action, such as assert or debug. A control action does nothing on a host,

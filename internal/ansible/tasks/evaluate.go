@@ -137,13 +137,10 @@ func looksLikeCondition(n *yaml.Node) bool {
 
 // Listed returns the items of a list. Any other non-null value is returned as a single item.
 func Listed(n *yaml.Node) []*yaml.Node {
-	switch {
-	case value.IsNull(n):
+	if value.IsNull(n) {
 		return nil
-	case n.Kind == yaml.SequenceNode:
-		return n.Content
 	}
-	return []*yaml.Node{n}
+	return value.AsList(n)
 }
 
 // Folder returns the subdirectory that is searched first for a task's files.

@@ -9,6 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Play holds the tasks of a play.
@@ -102,10 +103,8 @@ func (r *Role) FullName() string { return strings.TrimPrefix(r.Collection+"."+r.
 
 // FindHandlers returns the block of a role's handlers, or nil.
 func (p *Play) FindHandlers(role *Role) *Task {
-	if at := slices.IndexFunc(p.Handlers, func(t *Task) bool { return t.ID == role.Handlers }); at >= 0 {
-		return p.Handlers[at]
-	}
-	return nil
+	found, _ := lists.Find(p.Handlers, func(t *Task) bool { return t.ID == role.Handlers })
+	return found
 }
 
 // WithDefaults returns the task with the parameters of module_defaults. f includes the task's own keywords.

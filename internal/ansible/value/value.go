@@ -161,3 +161,14 @@ func Walk(n *yaml.Node, visit func(*yaml.Node)) {
 		Walk(child, visit)
 	}
 }
+
+// AsList returns the items of a list. As in Ansible, any other value counts as a list of one.
+func AsList(n *yaml.Node) []*yaml.Node {
+	switch {
+	case n == nil:
+		return nil
+	case n.Kind == yaml.SequenceNode:
+		return n.Content
+	}
+	return []*yaml.Node{n}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/pyregexp"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // The subdirectories of a role or playbook that Ansible searches first.
@@ -60,9 +61,7 @@ func (f Files) Places(dir, name string) []string {
 	var places []string
 	for _, base := range f.Search {
 		for _, place := range []string{filepath.Join(base, dir, name), filepath.Join(base, name)} {
-			if !slices.Contains(places, place) {
-				places = append(places, place)
-			}
+			places = lists.AppendNew(places, place)
 		}
 	}
 	return places

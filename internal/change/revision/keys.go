@@ -10,6 +10,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -191,11 +192,8 @@ func quoteScalar(text string, isItem bool) string {
 	return quoted
 }
 
-func (inv Inventory) listOpenedFiles() (files []string) {
-	for _, path := range inv.Files.Opened() {
-		files = append(files, inv.relative(path))
-	}
-	return files
+func (inv Inventory) listOpenedFiles() []string {
+	return lists.Map(inv.Files.Opened(), inv.relative)
 }
 
 // relative returns a path as every checkout of the inventory would name it.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -110,9 +111,7 @@ func FindSole(err error) *Error {
 }
 
 func (e *Error) addOption(opt Option) {
-	if !slices.Contains(e.Options, opt) {
-		e.Options = append(e.Options, opt)
-	}
+	e.Options = lists.AppendNew(e.Options, opt)
 }
 
 // WithoutOffer returns the risks and their cures as one refusal.
@@ -124,9 +123,7 @@ func (e *Error) WithoutOffer() *runner.Refusal {
 	for _, risk := range e.risks {
 		lines = append(lines, describeRisk(risk))
 		for _, step := range risk.Steps {
-			if !slices.Contains(cures, step) {
-				cures = append(cures, step)
-			}
+			cures = lists.AppendNew(cures, step)
 		}
 	}
 	return &runner.Refusal{What: errors.New(strings.Join(lines, "\n")), Steps: cures}
@@ -141,9 +138,7 @@ func (e *Error) Unwrap() error { return e.WithoutOffer().Next("%s", Offer(e.Opti
 func Offer(options []Option) string {
 	values := map[string][]string{}
 	for _, opt := range options {
-		if !slices.Contains(values[opt.Variable], opt.Value) {
-			values[opt.Variable] = append(values[opt.Variable], opt.Value)
-		}
+		values[opt.Variable] = lists.AppendNew(values[opt.Variable], opt.Value)
 	}
 	offer := "or, to accept all that is refused above, run this again with"
 	for _, variable := range slices.Sorted(maps.Keys(values)) {

@@ -75,3 +75,14 @@ func ReadFile(ctx context.Context, r modules.Reader, pid int, name string) (stri
 	}
 	return string(text), err
 }
+
+// ParseMeminfo returns the numbers of /proc/meminfo, by their names with the colon. Sizes are in KiB.
+func ParseMeminfo(text []byte) map[string]int64 {
+	numbers := map[string]int64{}
+	for line := range strings.Lines(string(text)) {
+		if fields := strings.Fields(line); len(fields) > 1 {
+			numbers[fields[0]], _ = strconv.ParseInt(fields[1], 10, 64) // the kernel writes numbers
+		}
+	}
+	return numbers
+}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
@@ -18,7 +19,7 @@ func (a *archiver) archiveInherited([]string) error {
 	}
 	histories, _ := filepath.Glob("????????.history")
 	files, _ := filepath.Glob("*")
-	segments := filter(files, wal.IsSegment)
+	segments := lists.Filter(files, wal.IsSegment)
 	if len(histories) == 0 || len(segments) == 0 {
 		return nil
 	}
@@ -37,10 +38,7 @@ func (a *archiver) archiveInherited([]string) error {
 	// If the queue exceeds its limit, pgBackRest drops all of it. Leave room for new WAL, in case a repository is down.
 	inherited = inherited[:min(len(inherited), int(a.QueueMB<<20/8/bytes))]
 	// If the history file of an intermediate timeline is missing, a restore stops before that timeline.
-	var begun []string
-	for _, name := range segments {
-		begun = append(begun, wal.HistoryName(wal.TimelineOf(name)))
-	}
+	begun := lists.Map(segments, func(name string) string { return wal.HistoryName(wal.TimelineOf(name)) })
 	for _, name := range append(slices.Compact(begun), inherited...) {
 		state := "archive_status/" + name
 		if os.Rename(state+".done", state+".ready") == nil || !fileExists(name) { // it may have been removed meanwhile
@@ -55,7 +53,7 @@ func (a *archiver) archiveInherited([]string) error {
 
 // inheritedSegments returns the complete segments of earlier timelines that are not yet queued for archiving.
 func inheritedSegments(history wal.History, segments []string, bytes int64) []string {
-	return filter(segments, func(name string) bool {
+	return lists.Filter(segments, func(name string) bool {
 		return history.IsInherited(wal.SegmentOf(name), bytes) && !fileExists("archive_status/"+name+".ready")
 	})
 }

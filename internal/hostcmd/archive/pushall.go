@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
@@ -41,12 +42,12 @@ func (a *archiver) pushAll(file string, diskFull bool) error {
 	all := slices.SortedFunc(slices.Values(a.Repositories), func(a, b Repository) int {
 		return strings.Compare(a.Name, b.Name)
 	})
-	due := filter(all, f.isDue)
-	has := f.pushTo(file, filter(due, f.shouldTry)...)
+	due := lists.Filter(all, f.isDue)
+	has := f.pushTo(file, lists.Filter(due, f.shouldTry)...)
 	for _, r := range due {
 		f.recordResult(r, slices.Contains(has, r))
 	}
-	lack := filter(all, func(r Repository) bool { return !slices.Contains(has, r) })
+	lack := lists.Filter(all, func(r Repository) bool { return !slices.Contains(has, r) })
 	switch {
 	case len(lack) == 0:
 		return nil
@@ -57,10 +58,6 @@ func (a *archiver) pushAll(file string, diskFull bool) error {
 		f.pushNext(r)
 	}
 	return f.dropIfNeeded(file, lack, len(has) > 0)
-}
-
-func filter[T any](all []T, keep func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !keep(x) })
 }
 
 func (a *archiver) newFanOut(file string) (*fanOut, error) {
@@ -77,7 +74,7 @@ func (a *archiver) newFanOut(file string) (*fanOut, error) {
 	if f.queued, err = listUnarchived(); err != nil {
 		return nil, err
 	}
-	segments := filter(f.queued, wal.IsSegment)
+	segments := lists.Filter(f.queued, wal.IsSegment)
 	if n := len(segments); n > 0 {
 		f.queueRatio = float64(n) * float64(fileSize("pg_wal/"+segments[n-1])) / float64(a.QueueMB<<20)
 	}
@@ -162,7 +159,7 @@ func (f *fanOut) pushTo(file string, asked ...Repository) []Repository {
 		all.Go(func() { took[i] = f.senderTo(r).sendFile(file) == 0 })
 	}
 	all.Wait()
-	return filter(asked, func(r Repository) bool { return took[slices.Index(asked, r)] })
+	return lists.Filter(asked, func(r Repository) bool { return took[slices.Index(asked, r)] })
 }
 
 // pushNext archives the queued files that repository r lacks. This keeps r up to date while PostgreSQL is stuck on an
@@ -185,15 +182,12 @@ func (f *fanOut) dropIfNeeded(file string, lack []Repository, archived bool) err
 	case f.stoppingSince != 0 && archived:
 		// The next leader treats this server's WAL as archived. If this server becomes the leader again, nothing is lost.
 		why = "this server stops"
-	case f.queueRatio > 2, f.queueRatio > 1 && len(filter(lack, f.isDown)) == len(lack):
+	case f.queueRatio > 2, f.queueRatio > 1 && lists.Count(lack, f.isDown) == len(lack):
 		why = "too much waits"
 	default:
 		return exitStatus(1)
 	}
-	var names []string
-	for _, r := range lack {
-		names = append(names, r.Name)
-	}
+	names := lists.Map(lack, func(r Repository) string { return r.Name })
 	message := fmt.Sprintf("dropped WAL file '%s' for %s: %s\n", file, strings.Join(names, ", "), why)
 	fmt.Fprint(os.Stderr, message)
 	_ = appendTo(f.Logs+"/"+f.Stanza+"-push-all.log", time.Now().Format(time.DateTime)+".000 P00   WARN: "+message)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
@@ -279,10 +280,7 @@ func (t *restoreTest) restoreBackup(ctx context.Context) error {
 
 // getWAL returns the command that fetches WAL from the archive, preceded by its PGBACKREST_CONFIG assignment.
 func (t *restoreTest) getWAL() []string {
-	var archives []string
-	for _, repository := range t.stanza.Having(t.backup) {
-		archives = append(archives, strconv.Itoa(repository))
-	}
+	archives := lists.Map(t.stanza.Having(t.backup), strconv.Itoa)
 	return []string{"PGBACKREST_CONFIG=" + t.Trial.Config, t.Trial.GetWAL, t.Stanza, strings.Join(archives, ",")}
 }
 

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
@@ -238,10 +239,7 @@ func (t *restoreTest) compareRows(now rowCounts) {
 			fmt.Fprintln(t.Out, "Fewer than half of the rows are left:", shrunk[len(shrunk)-1])
 		}
 	}
-	if len(shrunk) > named {
-		shrunk = append(shrunk[:named], fmt.Sprintf("and %d more", len(shrunk)-named))
-	}
-	t.report.Before, t.report.Shrunk = new(before.sum()), shrunk
+	t.report.Before, t.report.Shrunk = new(before.sum()), lists.Abridge(shrunk, named)
 }
 
 func saveJSON[T Report | rowCounts | []reindex.Index | gauge.Progress](path string, value T) error {

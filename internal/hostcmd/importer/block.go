@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -203,11 +204,8 @@ WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database() AND coalesce(
 	return filter(all, func(c client) bool { return !IsVendorRole(c.Role) }), err
 }
 
-func listClientRoles(clients []client) (names []string) {
-	for _, c := range clients {
-		names = append(names, c.Role)
-	}
-	return names
+func listClientRoles(clients []client) []string {
+	return lists.Map(clients, func(c client) string { return c.Role })
 }
 
 // selectLogins finds the sessions that may have passed the check of CONNECT, and are not in pg_stat_activity yet.

@@ -8,10 +8,10 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -247,9 +247,7 @@ func (t *task) refuseNamed(ignore, what string, names []string, fix string) {
 }
 
 func (t *task) warn(what string) {
-	if !slices.Contains(t.reply.Warnings, what) {
-		t.reply.Warnings = append(t.reply.Warnings, what)
-	}
+	t.reply.Warnings = lists.AppendNew(t.reply.Warnings, what)
 }
 
 // warnNamed warns if there are names.
@@ -264,11 +262,7 @@ func (t *task) note(what string) { t.reply.Notes = append(t.reply.Notes, what) }
 const maxNames = 40
 
 func joinNames(names []string) string {
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	if len(names) > maxNames {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
-	}
-	return strings.Join(names, ", ")
+	return lists.JoinFirst(slices.Compact(slices.Sorted(slices.Values(names))), maxNames)
 }
 
 // filter returns the elements that satisfy a condition.

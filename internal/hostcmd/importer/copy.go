@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -136,9 +137,6 @@ func (l *link) refreshViews(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var statements []string
-	for _, v := range views {
-		statements = append(statements, v.formatRefresh())
-	}
+	statements := lists.Map(views, func(v materializedView) string { return v.formatRefresh() })
 	return l.runEach(ctx, "materialized views", statements)
 }

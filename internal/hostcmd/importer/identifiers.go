@@ -3,6 +3,7 @@ package importer
 import (
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -30,11 +31,8 @@ func quoteRelation(name string) string {
 	return `"` + strings.Replace(name, ".", `".`, 1)
 }
 
-func convertAll(names []string, convert func(string) string) (converted []string) {
-	for _, name := range names {
-		converted = append(converted, convert(name))
-	}
-	return converted
+func convertAll(names []string, convert func(string) string) []string {
+	return lists.Map(names, convert)
 }
 
 // intersect returns the names that the second list has too.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // largeObject is a large object without its content.
@@ -137,9 +139,6 @@ func (l *link) copyLargeObject(ctx context.Context, object largeObject, names ro
 		}
 		l.progress.beat()
 	}
-	var statements []string
-	for _, statement := range object.formatAccess(names) {
-		statements = append(statements, unlessGone(statement))
-	}
+	statements := lists.Map(object.formatAccess(names), unlessGone)
 	return l.to.exec(ctx, append(statements, "COMMIT")...)
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
 
@@ -87,11 +88,8 @@ const (
 type facts map[string]string
 
 // listValues returns the values in the order of their names.
-func (f facts) listValues() (values []string) {
-	for _, name := range slices.Sorted(maps.Keys(f)) {
-		values = append(values, f[name])
-	}
-	return values
+func (f facts) listValues() []string {
+	return lists.Map(slices.Sorted(maps.Keys(f)), func(name string) string { return f[name] })
 }
 
 func (s *session) queryFacts(ctx context.Context, query string) (facts, error) {

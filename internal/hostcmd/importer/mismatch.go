@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Mismatch is a table that has failed its verification. It is stored as a fact until the table passes.
@@ -79,10 +81,7 @@ func (l *link) explainMismatch(ctx context.Context, reader *link, c *comparison)
 	if err != nil {
 		return Mismatch{}, err
 	}
-	var hashes []string
-	for _, column := range t.Columns {
-		hashes = append(hashes, formatHash([]string{column}))
-	}
+	hashes := lists.Map(t.Columns, func(column string) string { return formatHash([]string{column}) })
 	from, to, keys, err := l.readRows(ctx, reader, t, "ARRAY["+strings.Join(hashes, ", ")+"]",
 		formatRow(t.Key)+" OPERATOR(pg_catalog.=) ANY ("+literals(suspects[:min(len(suspects), 100)])+")")
 	if err != nil {

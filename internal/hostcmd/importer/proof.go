@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -61,11 +62,8 @@ func (l *link) announceVerification(ctx context.Context) error {
 	return err
 }
 
-func listMismatched(all []Mismatch) (names []string) {
-	for _, m := range all {
-		names = append(names, m.Table)
-	}
-	return names
+func listMismatched(all []Mismatch) []string {
+	return lists.Map(all, func(m Mismatch) string { return m.Table })
 }
 
 // verifyTables proves that both sides have the same rows, or refuses.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
@@ -204,10 +205,9 @@ func (l *link) loadSample(ctx context.Context, t table) error {
 }
 
 func (t table) formatColumnSums() string {
-	var sums []string
-	for _, column := range t.Columns {
-		sums = append(sums, "pg_catalog.sum("+formatHash([]string{column})+")")
-	}
+	sums := lists.Map(t.Columns, func(column string) string {
+		return "pg_catalog.sum(" + formatHash([]string{column}) + ")"
+	})
 	return "SELECT pg_catalog.unnest(ARRAY[" + strings.Join(sums, ", ") + "]) FROM ONLY " + quoteRelation(t.Name) + " "
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -196,10 +197,7 @@ func (l *link) emptyUnsubscribed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var statements []string
-	for _, name := range filled {
-		statements = append(statements, l.received[name].formatEmpty())
-	}
+	statements := lists.Map(filled, func(name string) string { return l.received[name].formatEmpty() })
 	unverified := facts{}
 	for _, name := range due {
 		unverified[name] = ""

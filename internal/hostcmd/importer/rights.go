@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -184,11 +185,8 @@ func diffRights(wanted, present rights) (changes []rightChange) {
 	return changes
 }
 
-func describeRightChanges(changes []rightChange) (list []string) {
-	for _, c := range changes {
-		list = append(list, c.String())
-	}
-	return list
+func describeRightChanges(changes []rightChange) []string {
+	return lists.Map(changes, rightChange.String)
 }
 
 // findRenames returns the roles that the sending side has renamed since earlier, where the other side can follow.
@@ -209,11 +207,8 @@ func findRenames(earlier, sent, present rights) roleMap {
 	return names
 }
 
-func (m roleMap) describe() (list []string) {
-	for _, old := range slices.Sorted(maps.Keys(m)) {
-		list = append(list, old+" to "+m[old])
-	}
-	return list
+func (m roleMap) describe() []string {
+	return lists.Map(slices.Sorted(maps.Keys(m)), func(old string) string { return old + " to " + m[old] })
 }
 
 var (

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -23,11 +24,8 @@ func (s *session) listRoles(ctx context.Context) ([]role, error) {
 WHERE rolname OPERATOR(pg_catalog.!~) '^pg_' ORDER BY 1`)
 }
 
-func listRoleNames(roles []role) (names []string) {
-	for _, r := range roles {
-		names = append(names, r.Name)
-	}
-	return names
+func listRoleNames(roles []role) []string {
+	return lists.Map(roles, func(r role) string { return r.Name })
 }
 
 // isReserved reports whether a role of the new cluster belongs to Patroni, to pgrun or to one of its services.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
@@ -99,10 +100,7 @@ func (l *link) restoreBeforeRows(ctx context.Context, entries dump.Entries) (*re
 	if err != nil {
 		return nil, nil, err
 	}
-	var identities []string
-	for _, t := range tables {
-		identities = append(identities, t.Index.OIDs...)
-	}
+	identities := lists.FlatMap(tables, func(t table) []string { return t.Index.OIDs })
 	entries, err = l.renameRoles(ctx, entries)
 	if err != nil {
 		return nil, nil, err

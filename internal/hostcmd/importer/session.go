@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -272,11 +273,7 @@ func (s *session) execYielding(ctx context.Context, statements ...string) error 
 func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
 
 func literals(texts []string) string {
-	list := make([]string, len(texts))
-	for i, text := range texts {
-		list[i] = literal(text)
-	}
-	return "ARRAY[" + strings.Join(list, ", ") + "]::pg_catalog.text[]"
+	return "ARRAY[" + lists.Join(texts, ", ", literal) + "]::pg_catalog.text[]"
 }
 
 // unlessGone wraps a statement whose table or role may not exist.

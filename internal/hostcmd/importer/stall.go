@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -96,9 +97,7 @@ type motion struct {
 
 // add takes a look at the link, and reports whether it has moved since the last one.
 func (m *motion) add(slot slotState, sender, worker process) (hasMoved bool) {
-	if m.marker == 0 {
-		m.marker = slot.Current
-	}
+	m.marker = cmp.Or(m.marker, slot.Current)
 	last := *m
 	m.confirmed = max(m.confirmed, slot.Confirmed)
 	if worker.PID != 0 {

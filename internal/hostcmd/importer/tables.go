@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -106,11 +107,8 @@ func (s *session) listTables(ctx context.Context) ([]table, error) {
 	return filter(all, func(t table) bool { return !s.excluded.HasExtension(t.Extension) }), err
 }
 
-func listNames(tables []table) (names []string) {
-	for _, t := range tables {
-		names = append(names, t.Name)
-	}
-	return names
+func listNames(tables []table) []string {
+	return lists.Map(tables, func(t table) string { return t.Name })
 }
 
 func sumBytes(tables []table) (sum int64) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -146,10 +147,7 @@ func (l *link) readChecksums(ctx context.Context, reader *link, batch []*compari
 //
 // Gauge: that of compareTables.
 func (l *link) compareBatch(ctx context.Context, reader *link, tables []table) (different []Mismatch, err error) {
-	var batch []*comparison
-	for _, t := range tables {
-		batch = append(batch, &comparison{table: t})
-	}
+	batch := lists.Map(tables, func(t table) *comparison { return &comparison{table: t} })
 	for round := range maxRounds {
 		from, to, err := l.readChecksums(ctx, reader, batch)
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/hostcmd/memory"
 )
 
@@ -19,20 +20,14 @@ const (
 // no more than a quarter of what is available. total is in bytes, or 0 for what the kernel reports.
 func SizeBuffers(total int64, readFile func(path string) ([]byte, error)) string {
 	text, _ := readFile("/proc/meminfo") // without it, the server gets the minimum
-	info := map[string]int64{}
-	for line := range strings.Lines(string(text)) {
-		var name string
-		var kB int64
-		_, _ = fmt.Sscan(line, &name, &kB)
-		info[name] = kB << 10
-	}
-	size := min(memory.ReadTotal(readFile)/MemoryPerBuffer, info["MemAvailable:"]/4, maxBuffers)
+	kib := procfs.ParseMeminfo(text)
+	size := min(memory.ReadTotal(readFile)/MemoryPerBuffer, (kib["MemAvailable:"]<<10)/4, maxBuffers)
 	if total > 0 {
 		size = min(size, total/MemoryPerBuffer)
 	}
 	// With strict overcommit, even untouched buffers are taken from the queries of the server that serves.
 	if mode, _ := readFile("/proc/sys/vm/overcommit_memory"); strings.TrimSpace(string(mode)) == "2" {
-		size = min(size, (info["CommitLimit:"]-info["Committed_AS:"])/4)
+		size = min(size, ((kib["CommitLimit:"]-kib["Committed_AS:"])<<10)/4)
 	}
 	return fmt.Sprint(max(size, minBuffers)>>20, "MB")
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/modules"
@@ -290,12 +291,9 @@ func (r *termReader) noteSilence(now, end time.Time) {
 
 // add keeps the first signs of each kind, before the last healthy line and after it.
 func (t *Term) add(sign Sign) {
-	count := 0
-	for _, s := range t.After {
-		if s.Kind == sign.Kind && s.Time.Before(t.Last.Time) == sign.Time.Before(t.Last.Time) {
-			count++
-		}
-	}
+	count := lists.Count(t.After, func(s Sign) bool {
+		return s.Kind == sign.Kind && s.Time.Before(t.Last.Time) == sign.Time.Before(t.Last.Time)
+	})
 	if count < maxPerKind {
 		t.After = append(t.After, sign)
 	}

@@ -2,8 +2,10 @@ package hostlog
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -123,22 +125,16 @@ func HasQuoted(text, name string) bool {
 }
 
 // ListQuoted returns the names that a message of PostgreSQL or libpq has in quotes, in any language.
-func ListQuoted(text string) (names []string) {
-	for _, found := range quoted.FindAllStringSubmatch(text, -1) {
-		names = append(names, found[1])
-	}
-	return names
+func ListQuoted(text string) []string {
+	return lists.Map(quoted.FindAllStringSubmatch(text, -1), func(found []string) string { return found[1] })
 }
 
 // IsLoginRejected reports whether an error of libpq has the server's refusal of a role. libpq does not pass on the
 // SQLSTATE, but in every language such a refusal is fatal and quotes the role.
 func IsLoginRejected(text, role string) bool {
-	for _, at := range relayedSeverity.FindAllStringSubmatchIndex(text, -1) {
-		if UntranslateSeverity(text[at[2]:at[3]]) == "FATAL" && HasQuoted(text[at[1]:], role) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(relayedSeverity.FindAllStringSubmatchIndex(text, -1), func(at []int) bool {
+		return UntranslateSeverity(text[at[2]:at[3]]) == "FATAL" && HasQuoted(text[at[1]:], role)
+	})
 }
 
 var relayedSeverity = regexp.MustCompile(`(\pL+):  `)

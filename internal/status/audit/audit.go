@@ -10,6 +10,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -57,11 +58,8 @@ func Checks() (checks []Check) {
 }
 
 // IDs returns the numbers and names of all checks.
-func IDs() (ids []string) {
-	for _, c := range Checks() {
-		ids = append(ids, c.ID)
-	}
-	return ids
+func IDs() []string {
+	return lists.Map(Checks(), func(c Check) string { return c.ID })
 }
 
 // State is the outcome of a check. Of a cluster's hosts, the lowest counts.
@@ -104,11 +102,7 @@ func Judge(id string, hasPassed bool, format string, args ...any) Result {
 // JudgeList returns a result that has passed if the list of offenders is empty.
 func JudgeList(id, what string, offenders []string) Result {
 	const maxNames = 10
-	names := strings.Join(offenders[:min(len(offenders), maxNames)], ", ")
-	if len(offenders) > maxNames {
-		names += fmt.Sprintf(" and %d more", len(offenders)-maxNames)
-	}
-	return Judge(id, len(offenders) == 0, "%s: %s", what, cmp.Or(names, "none"))
+	return Judge(id, len(offenders) == 0, "%s: %s", what, cmp.Or(lists.JoinFirst(offenders, maxNames), "none"))
 }
 
 // Failed returns the result of a check that could not be made.

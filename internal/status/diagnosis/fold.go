@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -21,11 +22,8 @@ type Fault struct {
 }
 
 // Hosts returns the hosts that have the fault. All members report the fault of one, which is listed under that one.
-func (f Fault) Hosts() (hosts []string) {
-	for _, e := range f.listByHost() {
-		hosts = append(hosts, e.Host)
-	}
-	return hosts
+func (f Fault) Hosts() []string {
+	return lists.Map(f.listByHost(), func(e runner.Event) string { return e.Host })
 }
 
 // ListVariants returns what further hosts have of the fault, where that reads differently.

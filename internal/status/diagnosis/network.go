@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -167,15 +168,9 @@ func describeSplit(group []runner.Event) Fault {
 }
 
 func listPorts(links []runner.Event) string {
-	var numbers []int
-	for _, e := range links {
-		numbers = append(numbers, e.Finding.Link.Port)
-	}
+	numbers := lists.Map(links, func(e runner.Event) int { return e.Finding.Link.Port })
 	slices.Sort(numbers)
-	var texts []string
-	for _, n := range slices.Compact(numbers) {
-		texts = append(texts, strconv.Itoa(n))
-	}
+	texts := lists.Map(slices.Compact(numbers), strconv.Itoa)
 	if len(texts) == 1 {
 		return "port " + texts[0]
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -64,10 +65,7 @@ func (f Fault) chooseNextCommand(reached []string) advice.Advice {
 	case codes(fault.ReplicaCopying, fault.ReplicaCatchingUp, fault.MemberRecovering).has(e):
 		return advice.Say("follow the progress with ").Command("status", "--watch")
 	}
-	var hosts []string
-	for _, report := range append([]runner.Event{e}, f.Repeats...) {
-		hosts = append(hosts, suspectsOf(report)...)
-	}
+	hosts := lists.FlatMap(append([]runner.Event{e}, f.Repeats...), suspectsOf)
 	hosts = slices.DeleteFunc(slices.Clone(reached), func(host string) bool { return !slices.Contains(hosts, host) })
 	args := []string{"logs", "-l", cmp.Or(strings.Join(hosts, ","), e.Host)}
 	if services := chooseLogs(e); services != "" {

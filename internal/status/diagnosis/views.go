@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
@@ -80,11 +81,7 @@ func (v views) bestView() (best observed.Cluster) {
 }
 
 func memberIn(view observed.Cluster, name string) (observed.Member, bool) {
-	i := slices.IndexFunc(view.Members, func(m observed.Member) bool { return m.Name == name })
-	if i < 0 {
-		return observed.Member{}, false
-	}
-	return view.Members[i], true
+	return lists.Find(view.Members, func(m observed.Member) bool { return m.Name == name })
 }
 
 // findMember returns a member's state, from its own report if there is one.

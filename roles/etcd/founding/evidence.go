@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -169,10 +170,7 @@ type Member struct {
 
 // InitialCluster formats members for etcd's initial-cluster setting.
 func InitialCluster(members []Member) string {
-	parts := make([]string, len(members))
-	for i, m := range members {
-		parts[i] = m.Name + "=" + m.Peer.String()
-	}
+	parts := lists.Map(members, func(m Member) string { return m.Name + "=" + m.Peer.String() })
 	slices.Sort(parts)
 	return strings.Join(parts, ",")
 }

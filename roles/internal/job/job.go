@@ -3,6 +3,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,9 +148,7 @@ func (j *Job) Read(ctx context.Context, r modules.Reader) (gauge.Reading, error)
 	if err != nil {
 		reading = gauge.Reading{}
 	}
-	if reading.What == "" {
-		reading.What = j.What
-	}
+	reading.What = cmp.Or(reading.What, j.What)
 	if j.HasIdleIO {
 		return reading, ctx.Err()
 	}

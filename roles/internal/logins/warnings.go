@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -158,10 +159,7 @@ func clientPorts(host runner.Peer, role string) []runner.Port {
 }
 
 func formatPorts(ports []runner.Port) string {
-	var numbers []string
-	for _, p := range ports {
-		numbers = append(numbers, strconv.Itoa(p.Number))
-	}
+	numbers := lists.Map(ports, func(p runner.Port) string { return strconv.Itoa(p.Number) })
 	slices.Sort(numbers)
 	if numbers = slices.Compact(numbers); len(numbers) == 1 {
 		return "port " + numbers[0]

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
@@ -182,11 +183,9 @@ const CommitsWait = "commits wait for it (patroni.synchronous_mode_strict)"
 
 // IsNeededForCommits reports whether synchronous_mode_strict blocks all commits while the named member is down.
 func (m Member) IsNeededForCommits(name string, c rest.Cluster) bool {
-	others := 0 // the leader by then, and the replicas that can be synchronous
-	for _, other := range c.Members {
-		if other.Name != name && (other.HoldsLock() || !rest.On(other.Tags["nosync"])) {
-			others++
-		}
-	}
+	// The leader by then, and the replicas that can be synchronous.
+	others := lists.Count(c.Members, func(other rest.Member) bool {
+		return other.Name != name && (other.HoldsLock() || !rest.On(other.Tags["nosync"]))
+	})
 	return m.StrictReplicas > 0 && others-1 < m.StrictReplicas && !c.Standby()
 }

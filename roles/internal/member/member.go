@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -100,11 +101,7 @@ func Packages() apt.Packages {
 
 // Names returns the names of the hosts in the group postgres.
 func Names(v *runner.View) []string {
-	var names []string
-	for _, p := range v.Group("postgres") {
-		names = append(names, p.Name)
-	}
-	return names
+	return lists.Map(v.Group("postgres"), func(p runner.Peer) string { return p.Name })
 }
 
 // InService returns the names of the members, except those that an unfinished procedure keeps stopped.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
 	"github.com/pgrun/pgrun/runner"
@@ -70,12 +71,8 @@ type LiveSlots struct {
 
 // Find returns the zero value if there is no such slot.
 func (l LiveSlots) Find(name string) LiveSlot {
-	for _, slot := range l.Slots {
-		if slot.Name == name {
-			return slot
-		}
-	}
-	return LiveSlot{}
+	found, _ := lists.Find(l.Slots, func(slot LiveSlot) bool { return slot.Name == name })
+	return found
 }
 
 // ReadSlots queries this host's server for its slots.

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -56,10 +57,7 @@ func (g Guard) Ensure(ctx context.Context, t *runner.Target, files ...modules.Mo
 		}
 		return g.loadOrRollBack(ctx, t, h, verb, job)
 	}
-	var steps []modules.Module
-	for _, file := range files {
-		steps = append(steps, g.Track(file))
-	}
+	steps := lists.Map(files, g.Track)
 	if err := t.Ensure(ctx, append(steps, unit)...); err != nil || t.Check {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -112,10 +113,7 @@ func (a Asked) revertStep(x memberState) modules.Module {
 		if len(list) == 0 {
 			return nil, nil
 		}
-		var texts []string
-		for _, s := range list {
-			texts = append(texts, s.String())
-		}
+		texts := lists.Map(list, unmanagedSetting.String)
 		return &modules.Change{
 			Label:   modules.VerbRemove.Of("settings that bypass Patroni").Because(strings.Join(texts, ", ")),
 			Summary: "reverted: " + strings.Join(texts, ", "), Before: []byte(strings.Join(texts, "\n") + "\n"),

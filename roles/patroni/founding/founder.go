@@ -1,6 +1,7 @@
 package founding
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -120,9 +121,7 @@ func (f bootstrapper) announceNone(ctx context.Context, h modules.Host, own *own
 		return err
 	}
 	own.last = time.Now()
-	if own.since == 0 {
-		own.since = revision
-	}
+	own.since = cmp.Or(own.since, revision)
 	return nil
 }
 

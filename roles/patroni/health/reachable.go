@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -27,10 +28,7 @@ func (s Successor) listUnreachable(c rest.Cluster, snapshot rest.Snapshot) []res
 
 // refuseUnreachable returns the refusal for replicas that must not take over. what says what is refused.
 func (s Successor) refuseUnreachable(what string, replicas []rest.Member) error {
-	var reasons []string
-	for _, m := range replicas {
-		reasons = append(reasons, m.Name+" "+s.explainUnreachable(m.Name))
-	}
+	reasons := lists.Map(replicas, func(m rest.Member) string { return m.Name + " " + s.explainUnreachable(m.Name) })
 	return runner.Refusing("%s", what).
 		Because("%s. Afterwards, clients could not write through such a balancer, or no replica could follow",
 			strings.Join(reasons, "; ")).

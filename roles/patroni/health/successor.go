@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -90,11 +91,7 @@ func (s Successor) bestCandidates(fit []rest.Member, snapshot rest.Snapshot, ope
 	if !open || !fit[0].Synchronous() || s.compareReplicas(fit[0], fit[len(fit)-1], snapshot) != 0 {
 		fit = fit[:1]
 	}
-	var names []string
-	for _, m := range fit {
-		names = append(names, m.Name)
-	}
-	return names
+	return lists.Map(fit, func(m rest.Member) string { return m.Name })
 }
 
 // OutOfQuorum returns the replicas that are about to join the quorum: Patroni adds a replica one or two HA loops after

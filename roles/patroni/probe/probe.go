@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -238,11 +239,7 @@ func describeFailures(failed map[string]error) []string {
 }
 
 func (p *Probe) endpointNames() string {
-	var list []string
-	for _, e := range p.Endpoints {
-		list = append(list, e.Name)
-	}
-	return strings.Join(list, ", ")
+	return lists.Join(p.Endpoints, ", ", func(e Endpoint) string { return e.Name })
 }
 
 // Slots returns the names of a member's valid replication slots. Patroni's REST API does not report them.

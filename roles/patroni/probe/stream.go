@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -126,12 +127,7 @@ func (s *stream) watchLink(ctx context.Context, isCutOff func() bool) {
 func (s *stream) startAttempt(now time.Time) *attempt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	inFlight := 0
-	for _, a := range s.attempts {
-		if a.ended.IsZero() {
-			inFlight++
-		}
-	}
+	inFlight := lists.Count(s.attempts, func(a *attempt) bool { return a.ended.IsZero() })
 	if inFlight >= s.maxInFlight {
 		return nil
 	}

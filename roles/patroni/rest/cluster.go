@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
@@ -36,11 +37,7 @@ type Member struct {
 
 // Member returns a member by name.
 func (c Cluster) Member(name string) (Member, bool) {
-	i := slices.IndexFunc(c.Members, func(m Member) bool { return m.Name == name })
-	if i < 0 {
-		return Member{}, false
-	}
-	return c.Members[i], true
+	return lists.Find(c.Members, func(m Member) bool { return m.Name == name })
 }
 
 // Leaders returns the names of the members that hold the leader lock.
@@ -64,11 +61,7 @@ func (c Cluster) Leader() string {
 
 // Names returns the names of all members.
 func (c Cluster) Names() []string {
-	var names []string
-	for _, m := range c.Members {
-		names = append(names, m.Name)
-	}
-	return names
+	return lists.Map(c.Members, func(m Member) string { return m.Name })
 }
 
 // Leads reports whether the member holds the leader lock.

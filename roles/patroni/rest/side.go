@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -53,11 +54,8 @@ func (a API) Side(ctx context.Context, r modules.Reader) (side Side, err error) 
 }
 
 // SideURLs returns the URLs at which the members report whether their cluster is the primary or the standby.
-func SideURLs(members []runner.Peer) (urls []string) {
-	for _, p := range members {
-		urls = append(urls, Of(p).Address.URL(configPath))
-	}
-	return urls
+func SideURLs(members []runner.Peer) []string {
+	return lists.Map(members, func(p runner.Peer) string { return Of(p).Address.URL(configPath) })
 }
 
 // Told is one member's response: its own status and its cluster's record. Both are at most one HA loop old.
@@ -77,12 +75,7 @@ func (all Answers) Writer() (Told, bool) {
 
 // Find returns the first response that meets a condition, and whether there is one.
 func (all Answers) Find(meets func(Told) bool) (Told, bool) {
-	for _, told := range all {
-		if meets(told) {
-			return told, true
-		}
-	}
-	return Told{}, false
+	return lists.Find(all, meets)
 }
 
 // Standby reports whether the responses come from a standby cluster.

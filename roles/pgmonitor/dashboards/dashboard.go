@@ -3,6 +3,7 @@ package dashboards
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -75,9 +76,7 @@ func (p Panel) toObject(i int) object {
 	if p.Table {
 		kind = "stat"
 	}
-	if legend == "" {
-		legend = "{{instance}}"
-	}
+	legend = cmp.Or(legend, "{{instance}}")
 	return object{
 		"id": i + 1, "title": p.Title, "type": kind, "datasource": dataSource(),
 		"gridPos":     object{"x": i % 2 * width, "y": i / 2 * height, "w": width, "h": height},

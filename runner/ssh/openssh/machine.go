@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Machine describes the machine that pgrun runs on: its user and the paths of OpenSSH's files.
@@ -48,11 +50,7 @@ func (m Machine) expandPath(path string, t *Target) string {
 }
 
 func (m Machine) expandAll(paths []string, t *Target) []string {
-	var list []string
-	for _, p := range paths {
-		list = append(list, m.expandPath(p, t))
-	}
-	return list
+	return lists.Map(paths, func(p string) string { return m.expandPath(p, t) })
 }
 
 // ReadFile reads a regular file of at most size bytes.

@@ -1,6 +1,7 @@
 package openssh
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -101,9 +102,7 @@ func (s *settings) setPort(value string) error {
 	if err != nil || port < 1 || port > 65535 {
 		return fmt.Errorf("port: %q is not a port (1 to 65535)", value)
 	}
-	if s.port == 0 {
-		s.port = port
-	}
+	s.port = cmp.Or(s.port, port)
 	return nil
 }
 
@@ -174,9 +173,7 @@ func (s *settings) setHostKeyAlias(value string) error {
 }
 
 func setOnce(into *string, value string) {
-	if *into == "" {
-		*into = value
-	}
+	*into = cmp.Or(*into, value)
 }
 
 func isNo(value string) bool {

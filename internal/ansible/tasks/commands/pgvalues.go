@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/postgresql"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"gopkg.in/yaml.v3"
 )
@@ -126,11 +127,7 @@ func arrayText(n *yaml.Node) string {
 	case value.IsNull(n):
 		return "NULL"
 	case n.Kind == yaml.SequenceNode:
-		items := make([]string, len(n.Content))
-		for at, item := range n.Content {
-			items[at] = arrayText(item)
-		}
-		return "{" + strings.Join(items, ", ") + "}"
+		return "{" + lists.Join(n.Content, ", ", arrayText) + "}"
 	case value.IsMap(n):
 		return arrayText(value.Text(string(value.JSON(n))))
 	case value.IsText(n):

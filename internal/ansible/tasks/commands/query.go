@@ -44,24 +44,13 @@ type queryResult struct {
 	Rows   int          `json:"rowcount"`
 }
 
-// asList returns the items of a list. Any other value is returned as a single item.
-func asList(n *yaml.Node) []*yaml.Node {
-	switch {
-	case n == nil:
-		return nil
-	case n.Kind == yaml.SequenceNode:
-		return n.Content
-	}
-	return []*yaml.Node{n}
-}
-
 func (m *query) Validate() error {
 	switch {
 	case m.Positional != nil && m.Named != nil:
 		return errors.New("give positional_args or named_args, not both")
 	case m.Named != nil && !value.IsMap(m.Named):
 		return errors.New("named_args must be a mapping")
-	case slices.ContainsFunc(asList(m.Query), func(n *yaml.Node) bool { return !value.IsText(n) || n.Value == "" }):
+	case slices.ContainsFunc(value.AsList(m.Query), func(n *yaml.Node) bool { return !value.IsText(n) || n.Value == "" }):
 		return errors.New("query must be an SQL string, or a list of them")
 	}
 	return nil
@@ -98,7 +87,7 @@ var (
 )
 
 func (m *query) hasStatement(statement *regexp.Regexp) bool {
-	return slices.ContainsFunc(asList(m.Query), func(n *yaml.Node) bool { return statement.MatchString(n.Value) })
+	return slices.ContainsFunc(value.AsList(m.Query), func(n *yaml.Node) bool { return statement.MatchString(n.Value) })
 }
 
 // commitGuardSQL returns SQL that, in check mode, makes any COMMIT in the query fail. The SQL declares a cursor WITH
@@ -126,7 +115,7 @@ func (m *query) setupSQL() (sql string) {
 }
 
 func (m *query) executeAll(ctx context.Context, p *pgclient.Conn, check bool, r *queryResult) error {
-	for _, sql := range asList(m.Query) {
+	for _, sql := range value.AsList(m.Query) {
 		switch err := m.execute(ctx, p, sql.Value, r); {
 		case err == nil:
 		case check && strings.Contains(err.Error(), commitGuardMessage):
@@ -178,7 +167,7 @@ func rowsOf(got pgclient.Reply) *yaml.Node {
 
 // bindArgs substitutes the arguments for %s and %(name)s. Without arguments, % is an ordinary character.
 func (m *query) bindArgs(sql string) (bound string, err error) {
-	left := asList(m.Positional)
+	left := value.AsList(m.Positional)
 	if len(left) == 0 && (m.Named == nil || len(m.Named.Content) == 0) {
 		return sql, nil
 	}
@@ -195,7 +184,7 @@ func (m *query) bindArgs(sql string) (bound string, err error) {
 		}
 		return sqlLiteral(n)
 	})
-	if len(left) > 0 && len(left) < len(asList(m.Positional)) {
+	if len(left) > 0 && len(left) < len(value.AsList(m.Positional)) {
 		return "", errors.New("positional_args has more values than the query has %s placeholders")
 	}
 	return bound, err

@@ -133,7 +133,7 @@ func encodeForm(body *yaml.Node) (string, error) {
 	}
 	var fields []string
 	for pair := range slices.Chunk(flat, 2) {
-		for _, item := range asList(pair[1]) {
+		for _, item := range value.AsList(pair[1]) {
 			if !value.IsNull(item) {
 				fields = append(fields, url.QueryEscape(pair[0].Value)+"="+url.QueryEscape(jinja.Str(item)))
 			}

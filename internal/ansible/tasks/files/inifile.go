@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // iniOption names an option and its values.
@@ -94,9 +95,7 @@ func (o iniOption) listValues() (list []string) {
 		return []string{*o.Value}
 	}
 	for _, text := range o.Values {
-		if !slices.Contains(list, text) {
-			list = append(list, text)
-		}
+		list = lists.AppendNew(list, text)
 	}
 	return list
 }

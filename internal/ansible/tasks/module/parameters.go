@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"gopkg.in/yaml.v3"
 )
 
@@ -57,11 +58,7 @@ func listParameters(v reflect.Value) []parameter {
 
 // Parameters returns the names of a module's parameters, with their aliases.
 func (s Spec) Parameters() []string {
-	var names []string
-	for _, p := range parametersOf(s.New()) {
-		names = append(names, p.names...)
-	}
-	return names
+	return lists.FlatMap(parametersOf(s.New()), func(p parameter) []string { return p.names })
 }
 
 // Check validates parameters that have not been rendered yet. complete means that no parameters will be added later.

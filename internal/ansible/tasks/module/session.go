@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -27,11 +28,7 @@ func (v Environ) add(list []string) Environ {
 
 // List returns sorted NAME=value pairs.
 func (v Environ) List() []string {
-	var list []string
-	for _, name := range slices.Sorted(maps.Keys(v)) {
-		list = append(list, name+"="+v[name])
-	}
-	return list
+	return lists.Map(slices.Sorted(maps.Keys(v)), func(name string) string { return name + "=" + v[name] })
 }
 
 func (c *Call) loginSession() (env []string, dir string) {

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"gopkg.in/yaml.v3"
 )
 
@@ -205,10 +206,7 @@ func (r *taskScan) scanLookups(f tasks.Frame, wanted bool) {
 }
 
 func (r *taskScan) scanFirstFound(f tasks.Frame, s *staticScope, c lookupCall) {
-	var terms []*yaml.Node
-	for _, term := range c.Terms {
-		terms = append(terms, s.ifKnown(s.Value(term)))
-	}
+	terms := lists.Map(c.Terms, func(term *jinja.Template) *yaml.Node { return s.ifKnown(s.Value(term)) })
 	if len(terms) > 0 && !slices.Contains(terms, nil) {
 		found, _ := s.Lookup(c.Plugin, terms, nil) // if nothing is found, the host reports it
 		for _, path := range found {

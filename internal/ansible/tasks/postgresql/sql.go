@@ -3,6 +3,7 @@ package postgresql
 import (
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -18,11 +19,7 @@ func QuoteString(text string) string {
 }
 
 func quoteList(items []string, quote func(string) string) string {
-	quoted := make([]string, len(items))
-	for at, item := range items {
-		quoted[at] = quote(item)
-	}
-	return strings.Join(quoted, ",")
+	return lists.Join(items, ",", quote)
 }
 
 // formatEquals compares a column by an operator that the owner of a database cannot replace.

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -58,7 +59,7 @@ func (p *play) suspend(c *checkpoint) *tasks.Rebooting {
 	}
 	value.Walk(kept, func(n *yaml.Node) {
 		if p.Engine.Masked(n.Value) != n.Value {
-			c.Hidden = appendNew(c.Hidden, n.Value)
+			c.Hidden = lists.AppendNew(c.Hidden, n.Value)
 		}
 	})
 	var encoded bytes.Buffer

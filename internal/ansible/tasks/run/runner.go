@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"
@@ -167,20 +168,13 @@ func (p *play) runTask(ctx context.Context, t *tasks.Task, at location) error {
 			return err
 		}
 		if t.Role != nil && slices.Contains(p.RolesBegun, role.Identity) {
-			p.RolesDone = appendNew(p.RolesDone, role.Identity)
+			p.RolesDone = lists.AppendNew(p.RolesDone, role.Identity)
 		}
 	case !at.handler && !role.Repeats && slices.Contains(p.RolesDone, role.Identity):
 	case at.handler || p.Settings.Selects(f.Tags):
 		return (&step{play: p, task: t.WithDefaults(f), at: at, frame: f}).runWithBarriers(ctx)
 	}
 	return nil
-}
-
-func appendNew[T comparable](list []T, item T) []T {
-	if slices.Contains(list, item) {
-		return list
-	}
-	return append(list, item)
 }
 
 func (p *play) runBlock(ctx context.Context, t *tasks.Task, at location) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // ansibleMinor is the x in ansible-core 2.x, the version whose behaviour pgrun follows.
@@ -107,7 +108,7 @@ func (s *step) magicVariable(name string) (*yaml.Node, error) {
 func listDistinct(texts []string) *yaml.Node {
 	var distinct []string
 	for _, text := range texts {
-		distinct = appendNew(distinct, text)
+		distinct = lists.AppendNew(distinct, text)
 	}
 	return value.Texts(distinct)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -92,7 +93,7 @@ func (s *step) takeEffect(result *yaml.Node, former tasks.State) error {
 	return nil
 }
 
-func (s *step) noteRoleBegun() { s.RolesBegun = appendNew(s.RolesBegun, s.frame.Role().Identity) }
+func (s *step) noteRoleBegun() { s.RolesBegun = lists.AppendNew(s.RolesBegun, s.frame.Role().Identity) }
 
 // taskName returns the rendered name of a task, or the raw name if rendering fails.
 func taskName(t *tasks.Task, scope *variables.Scope) string {

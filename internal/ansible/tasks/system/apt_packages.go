@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -134,11 +135,7 @@ func (m *aptTask) removePackages(ctx context.Context, c *module.Call, r *aptResu
 }
 
 func namesOf(specs []packageSpec) []string {
-	var names []string
-	for _, spec := range specs {
-		names = append(names, spec.name)
-	}
-	return names
+	return lists.Map(specs, func(spec packageSpec) string { return spec.name })
 }
 
 func (m *aptTask) installPackages(ctx context.Context, c *module.Call, r *aptResult, pending []packageSpec) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -156,10 +157,7 @@ func (m *authorizedKey) wantedKeys(ctx context.Context, c *module.Call) ([]keyLi
 
 // editKeys returns the new file content. New and changed keys are appended at the end.
 func (m *authorizedKey) editKeys(before string, wanted []keyLine) (after string, changed bool) {
-	var old []keyLine
-	for _, line := range splitLines(before) {
-		old = append(old, parseKey(line))
-	}
+	old := lists.Map(splitLines(before), parseKey)
 	keys := slices.Clone(old)
 	for _, key := range wanted {
 		if m.State == absent || !slices.ContainsFunc(keys, key.equal) {

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 type debconf struct {
@@ -44,11 +45,7 @@ func (m *debconf) formatAnswer() string {
 	case m.Type == "boolean":
 		return strings.ToLower(m.Value.Value)
 	case m.Type == "multiselect" && m.Value.Kind == yaml.SequenceNode:
-		var choices []string
-		for _, choice := range m.Value.Content {
-			choices = append(choices, choice.Value)
-		}
-		return strings.Join(choices, ", ")
+		return lists.Join(m.Value.Content, ", ", func(choice *yaml.Node) string { return choice.Value })
 	}
 	return jinja.Str(m.Value)
 }

@@ -1,6 +1,7 @@
 package taskload
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -105,9 +106,7 @@ func (p *Play) reportUnknownKey(key *yaml.Node, lacks string, known []string) {
 		return
 	}
 	hint := config.Suggest(short, known)
-	if hint == "" {
-		hint = ": docs/ansible.md lists what is supported"
-	}
+	hint = cmp.Or(hint, ": docs/ansible.md lists what is supported")
 	p.addUnsupported(key, fmt.Sprintf("%s %q%s", lacks, key.Value, hint))
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -101,10 +102,8 @@ func (c *Cluster) At(peerURL string) *Member {
 }
 
 func (c *Cluster) findMember(is func(*Member) bool) *Member {
-	if i := slices.IndexFunc(c.Members, is); i >= 0 {
-		return c.Members[i]
-	}
-	return nil
+	found, _ := lists.Find(c.Members, is)
+	return found
 }
 
 // Quorum reports whether a majority of the voters is running.

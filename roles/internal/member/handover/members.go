@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -20,19 +21,13 @@ func FindAPI(v *runner.View, name string) rest.API {
 }
 
 // ListReplays returns the Replay of each replica.
-func ListReplays(v *runner.View, leader string, replicas []string) (backlogs []Backlog) {
-	for _, name := range replicas {
-		backlogs = append(backlogs, Replay(FindAPI(v, leader), FindAPI(v, name)))
-	}
-	return backlogs
+func ListReplays(v *runner.View, leader string, replicas []string) []Backlog {
+	return lists.Map(replicas, func(name string) Backlog { return Replay(FindAPI(v, leader), FindAPI(v, name)) })
 }
 
 // ListReceipts returns the Receipt of each replica.
-func ListReceipts(v *runner.View, leader string, replicas []string) (backlogs []Backlog) {
-	for _, name := range replicas {
-		backlogs = append(backlogs, Receipt(FindAPI(v, leader), FindAPI(v, name)))
-	}
-	return backlogs
+func ListReceipts(v *runner.View, leader string, replicas []string) []Backlog {
+	return lists.Map(replicas, func(name string) Backlog { return Receipt(FindAPI(v, leader), FindAPI(v, name)) })
 }
 
 // ListStreaming returns the replicas that stream, report their position, and are not delayed.

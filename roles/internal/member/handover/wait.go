@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -120,11 +121,8 @@ type sample struct {
 	at time.Time
 }
 
-func newTrends(backlogs []Backlog) (trends []*trend) {
-	for _, b := range backlogs {
-		trends = append(trends, &trend{Backlog: b, judged: time.Now()})
-	}
-	return trends
+func newTrends(backlogs []Backlog) []*trend {
+	return lists.Map(backlogs, func(b Backlog) *trend { return &trend{Backlog: b, judged: time.Now()} })
 }
 
 func (t *trend) addSample(ctx context.Context, r modules.Reader) {

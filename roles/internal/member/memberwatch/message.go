@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 )
@@ -29,11 +30,8 @@ func keepDated(lines []string) []string {
 }
 
 // ListTexts returns the text of each message.
-func ListTexts(messages []hostlog.Message) (texts []string) {
-	for _, m := range messages {
-		texts = append(texts, m.Text)
-	}
-	return texts
+func ListTexts(messages []hostlog.Message) []string {
+	return lists.Map(messages, func(m hostlog.Message) string { return m.Text })
 }
 
 // fatalAmong returns the last two messages in a log that terminated the server or one of its own processes.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
@@ -125,9 +126,7 @@ func (p *participant) refuseObstacles(reply importer.Reply) error {
 func listObstacles(all []importer.Obstacle) error {
 	var lines, fixes []string
 	for _, o := range all {
-		if !slices.Contains(fixes, o.Fix) {
-			fixes = append(fixes, o.Fix)
-		}
+		fixes = lists.AppendNew(fixes, o.Fix)
 		if slices.ContainsFunc(all, func(other importer.Obstacle) bool { return other.Fix != o.Fix }) {
 			o.What = fmt.Sprintf("(%d) %s", slices.Index(fixes, o.Fix)+1, o.What)
 		}

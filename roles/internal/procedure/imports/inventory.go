@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -88,11 +89,7 @@ func describeSettings(settings map[string]any) importer.InventorySettings {
 		case bool:
 			described[name] = map[bool]string{true: "on", false: "off"}[value]
 		case []any:
-			var elements []string
-			for _, element := range value {
-				elements = append(elements, fmt.Sprint(element))
-			}
-			described[name] = strings.Join(elements, ",")
+			described[name] = lists.Join(value, ",", func(element any) string { return fmt.Sprint(element) })
 		default:
 			described[name] = fmt.Sprint(value)
 		}

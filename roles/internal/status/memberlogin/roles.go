@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/pg/scram"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/psql"
@@ -101,10 +102,7 @@ func (s state) checkSenders(v *runner.View) []runner.Finding {
 	if s.MaxSenders == 0 || len(s.Senders) < s.MaxSenders {
 		return nil
 	}
-	var names []string
-	for _, one := range s.Senders {
-		names = append(names, fmt.Sprintf("%q", one.Name))
-	}
+	names := lists.Map(s.Senders, func(one sender) string { return fmt.Sprintf("%q", one.Name) })
 	slices.Sort(names)
 	cure := advice.Say("raise max_wal_senders in postgres.parameters, and ").Run("site.yml")
 	if slices.ContainsFunc(s.Senders, func(one sender) bool { return one.State == "startup" }) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -30,11 +31,8 @@ func FromError(class runner.Finding, err error) runner.Finding {
 }
 
 // ListTexts returns the text of each finding.
-func ListTexts(findings []runner.Finding) (texts []string) {
-	for _, f := range findings {
-		texts = append(texts, f.Text)
-	}
-	return texts
+func ListTexts(findings []runner.Finding) []string {
+	return lists.Map(findings, func(f runner.Finding) string { return f.Text })
 }
 
 // DescribeUnread returns the finding for a service whose files have changed since it read them.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -153,11 +154,7 @@ func (r *report) addExpiring(name string, live role, isFault bool, cure advice.A
 }
 
 func (s state) findDatabase(name string) (database, bool) {
-	i := slices.IndexFunc(s.Databases, func(d database) bool { return d.Name == name })
-	if i < 0 {
-		return database{}, false
-	}
-	return s.Databases[i], true
+	return lists.Find(s.Databases, func(d database) bool { return d.Name == name })
 }
 
 func (r *report) adviseAlterDatabase(name, how string) advice.Advice {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -206,10 +207,7 @@ func (r *report) explainTempTables(c counter, tables []tempTable) (why string, c
 // adviseSingleUser drops temporary tables after the stop. Neither the end of their session nor autovacuum can, for lack
 // of a transaction ID. The paused Patroni starts the server again, whether or not that has worked.
 func (r *report) adviseSingleUser(database string, tables []tempTable) advice.Advice {
-	var schemas []string
-	for _, table := range tables {
-		schemas = append(schemas, table.Schema)
-	}
+	schemas := lists.Map(tables, func(table tempTable) string { return table.Schema })
 	server := member.Server(r.View)
 	program := func(name string) string {
 		return "sudo -u postgres " + server.Bin + "/" + name + " -D " + quote.ShellIfNeeded(server.Data)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/publicschema"
@@ -70,10 +71,7 @@ func auditSchemas(ctx context.Context, o *runner.Observer) audit.Result {
 	if err != nil {
 		return audit.Failed("4.10", err)
 	}
-	var names []string
-	for _, schema := range open {
-		names = append(names, schema.Database)
-	}
+	names := lists.Map(open, func(schema publicschema.Schema) string { return schema.Database })
 	return audit.JudgeList("4.10", "databases in which every role may use it", names)
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -19,10 +20,7 @@ import (
 
 // judge returns a result that shows the named settings. None may be able to hold a secret.
 func (s server) judge(id string, hasPassed bool, names ...string) audit.Result {
-	var shown []string
-	for _, name := range names {
-		shown = append(shown, name+" = "+cmp.Or(s.Settings[name], "''"))
-	}
+	shown := lists.Map(names, func(name string) string { return name + " = " + cmp.Or(s.Settings[name], "''") })
 	return audit.Judge(id, hasPassed, "%s", strings.Join(shown, ", "))
 }
 

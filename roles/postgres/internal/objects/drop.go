@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -144,9 +145,7 @@ func (w *Wanted) adviseRelease(held []roleDependency) (steps []string) {
 				quote.Identifier(h.Role), w.chooseHeir(h.Database), statements)
 		}
 		step := fmt.Sprintf("%s, connect to database %q and run %s", purpose, cmp.Or(h.Database, "postgres"), statements)
-		if !slices.Contains(steps, step) {
-			steps = append(steps, step)
-		}
+		steps = lists.AppendNew(steps, step)
 	}
 	return steps
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -208,11 +209,7 @@ func (g Grant) validatePrivileges(v *runner.View, at string) {
 
 // referencedRoles returns the roles that the database's grants mention.
 func (d Database) referencedRoles() []string {
-	var names []string
-	for _, g := range d.Grants {
-		names = append(names, g.referencedRoles(d)...)
-	}
-	return names
+	return lists.FlatMap(d.Grants, func(g Grant) []string { return g.referencedRoles(d) })
 }
 
 func (g Grant) referencedRoles(db Database) []string {

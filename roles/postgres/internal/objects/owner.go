@@ -3,8 +3,8 @@ package objects
 import (
 	"context"
 	"fmt"
-	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -34,11 +34,8 @@ func (w *Wanted) describeOwnerChanges(
 // describeObjectsLeft returns the warning for one database, given what its former owner has, or "".
 func (d Database) describeObjectsLeft(former string, held []roleDependency) string {
 	countOwned := func(database string) int {
-		i := slices.IndexFunc(held, func(h roleDependency) bool { return h.Kind == owns && h.Database == database })
-		if i < 0 {
-			return 0
-		}
-		return held[i].Count
+		owned, _ := lists.Find(held, func(h roleDependency) bool { return h.Kind == owns && h.Database == database })
+		return owned.Count
 	}
 	if countOwned(d.Name) == 0 {
 		return ""

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
 	"github.com/pgrun/pgrun/runner"
@@ -170,10 +171,7 @@ func (c scope) summarizeDiff(live map[string]string) string {
 		names = append(names, shownName(name))
 	}
 	slices.Sort(names)
-	if n := len(names) - 10; n > 0 {
-		names = append(names[:10], fmt.Sprintf("and %d more", n))
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(lists.Abridge(names, 10), ", ")
 }
 
 // shownName quotes an unusual setting name for a message, since a database owner can choose any name.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
@@ -47,9 +48,7 @@ func (w *Wanted) unmanagedMembershipsWarning(live *liveCluster) string {
 	if len(list) == 0 {
 		return ""
 	}
-	if slices.Sort(list); len(list) > maxShown {
-		list = append(list[:maxShown], fmt.Sprintf("and %d more", len(list)-maxShown))
-	}
+	list = lists.Abridge(slices.Sorted(slices.Values(list)), maxShown)
 	return "memberships that the inventory does not describe: " + strings.Join(list, ", ") + ". Add them to the role's " +
 		"`member_of`, or set `member_of_exact: true`, which revokes them (the patroni.unmanaged option controls this warning)"
 }

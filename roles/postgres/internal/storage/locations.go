@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -16,10 +17,7 @@ import (
 // TablespacesOf returns the tablespace directories of a data directory.
 func TablespacesOf(ctx context.Context, r modules.Reader, data string) ([]string, error) {
 	links, err := TablespaceLinks(ctx, r, data)
-	var list []string
-	for _, link := range links {
-		list = append(list, link.Target)
-	}
+	list := lists.Map(links, func(link Link) string { return link.Target })
 	return list, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/resize"
 	"github.com/pgrun/pgrun/runner"
@@ -225,19 +226,6 @@ func kernelPages(ctx context.Context, r modules.Reader) (count, size int64, err 
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, 0, err
 	}
-	size = 2 * megabyte
-	for line := range strings.Lines(string(text)) {
-		fields := strings.Fields(line)
-		if len(fields) < 2 {
-			continue
-		}
-		number, _ := strconv.ParseInt(fields[1], 10, 64) // the kernel writes numbers
-		switch fields[0] {
-		case "HugePages_Total:":
-			count = number
-		case "Hugepagesize:":
-			size = number << 10
-		}
-	}
-	return count, size, nil
+	info := procfs.ParseMeminfo(text)
+	return info["HugePages_Total:"], cmp.Or(info["Hugepagesize:"]<<10, 2*megabyte), nil
 }

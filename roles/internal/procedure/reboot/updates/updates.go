@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
@@ -77,20 +78,13 @@ func parseSimulation(output string) (pending Pending) {
 }
 
 func joinPackages(packages []Package) string {
-	var list []string
-	for _, p := range packages {
-		list = append(list, p.String())
-	}
-	return strings.Join(list, ", ")
+	return lists.Join(packages, ", ", Package.String)
 }
 
 // Summarize names the first few packages.
 func (p Pending) Summarize() string {
 	const maxNamed = 3
-	if more := len(p.Packages) - maxNamed; more > 0 {
-		return fmt.Sprintf("%s and %d more", joinPackages(p.Packages[:maxNamed]), more)
-	}
-	return joinPackages(p.Packages)
+	return lists.JoinFirst(lists.Map(p.Packages, Package.String), maxNamed)
 }
 
 // Announce adds all packages to the plan of a check.
