@@ -141,7 +141,7 @@
   groups: [etcd]
   title: etcd requires TLS
   inventory: "pki: {members: true}"
-  advice: "only a new cluster can get this: move there as docs/regions.md says, and until then set firewall.enabled"
+  advice: "only a new cluster can get this: see docs/certificates.md#change-pkimembers, and until then set firewall.enabled"
 - {id: backups, source: pgrun, groups: [backup], title: each repository has a recent backup, inventory: *backups, advice: *repository}
 - id: restore-test
   source: pgrun

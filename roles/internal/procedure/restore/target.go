@@ -48,7 +48,7 @@ var (
 // Variables returns the variables for the target, the restoring host and the operator's consent.
 func Variables() []runner.Variable {
 	return append(Targets(),
-		runner.Variable{Name: "host", Form: "HOST", What: "the database host that runs the restore; by default the leader"},
+		runner.Variable{Name: "host", Form: "HOST", What: "the database host that restores if there is no leader"},
 		runner.Variable{Name: "keep", Form: "leader", What: "leader, to delete the replicas' old data, for disks too " +
 			"small to hold both the old and the restored data",
 			Valid: acceptOnly("leader", "leave the variable out to keep the old data on all hosts")},
