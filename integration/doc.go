@@ -15,4 +15,5 @@
 //   - cmd holds the programs that the Makefile and the labs run.
 //
 // PGRUN selects a binary other than bin/pgrun. PGRUN_KEEP=1 keeps the hosts of a failed test for inspection.
+// PGRUN_UPDATE=1, or the flag -update, writes the output of commands into the manual.
 package integration

@@ -1,4 +1,4 @@
-// Package manual finds the sections of the manual whose commands TestDayTwo runs.
+// Package manual finds the commands of the manual that tests run, and writes their output into its pages.
 package manual
 
 import (

@@ -47,6 +47,7 @@ type Tally struct {
 
 // Result is one finished run of pgrun.
 type Result struct {
+	Args           []string
 	Code           int
 	Stdout, Stderr string
 	Took           time.Duration
@@ -110,7 +111,7 @@ func (p *Process) Wait(t *testing.T) Result {
 		t.Fatalf("%v: %v", p.Cmd.Args, err)
 	}
 	r := Result{Code: p.Cmd.ProcessState.ExitCode(), Stdout: p.stdout.String(), Stderr: p.stderr.String(),
-		Took: time.Since(p.begun), State: p.Cmd.ProcessState}
+		Took: time.Since(p.begun), State: p.Cmd.ProcessState, Args: p.Cmd.Args[1:]}
 	for line := range strings.Lines(r.Stdout) {
 		var e Event
 		if json.Unmarshal([]byte(line), &e) == nil {

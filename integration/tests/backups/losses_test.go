@@ -75,8 +75,10 @@ func replaceHosts(t *testing.T, c *harness.Cluster, restore []string) {
 	if got := harness.SQL(t, next, "SELECT count(*) FROM pg_roles WHERE rolname = 'app'"); got != "0" {
 		t.Fatal("applications can log in to the empty cluster")
 	}
-	harness.Run(t, append(restore, "--check")...).Want(t, harness.ExitWouldChange)
-	t.Logf("measured: restored on new hosts in %s", harness.Run(t, restore...).Want(t, 0).Took.Round(time.Second))
+	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", "latest=true", "--check").Want(t, harness.ExitWouldChange).
+		Show(t, "disaster-recovery-plan")
+	done := harness.Run(t, restore...).Want(t, 0).Show(t, "disaster-recovery-end")
+	t.Logf("measured: restored on new hosts in %s", done.Took.Round(time.Second))
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, 3)
 	if got := harness.AppSQL(t, next, "SELECT count(*) FROM kept"); got != "1000" {

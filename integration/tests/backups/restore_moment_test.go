@@ -66,7 +66,13 @@ func restoreCopies(t *testing.T, c *harness.Cluster) {
 		psqlIn(t, leader, x.database, x.command)
 		t.Run(x.command, func(t *testing.T) {
 			defer func() { harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", "end=true").Want(t, 0) }()
-			harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment)).Want(t, 0)
+			restore := []string{"restore-copy.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment)}
+			if x.command == "DROP DATABASE shop" {
+				harness.Run(t, append(restore, "--check")...).Want(t, harness.ExitWouldChange).Show(t, "restore-copy-plan")
+				harness.Run(t, restore...).Want(t, 0).Show(t, "restore-copy-end")
+			} else {
+				harness.Run(t, restore...).Want(t, 0)
+			}
 			if got := psqlIn(t, c.Host("backup1"), "host=/var/lib/pgbackrest/copy dbname=shop", x.query); got != x.want {
 				t.Errorf("%s: %q, want %q", x.query, got, x.want)
 			}
@@ -114,15 +120,17 @@ func restoreBeforeDrop(t *testing.T, c *harness.Cluster) {
 		"CREATE SUBSCRIPTION prices CONNECTION '' PUBLICATION p WITH (connect = false)")
 	psqlIn(t, leader, "store", "CREATE TABLE items AS SELECT generate_series(1, 1000) AS id",
 		"CREATE TEXT SEARCH DICTIONARY ours (template = simple, stopwords = ours)")
-	restore := restoreOrders(c, harness.TimeTarget(time.Now()))
+	target := harness.TimeTarget(time.Now())
+	restore := restoreOrders(c, target)
 	psqlIn(t, leader, "app", "DROP DATABASE store",
 		"SELECT pg_replication_origin_advance('pg_' || oid, '0/9000') FROM pg_subscription")
 
-	harness.Run(t, append(restore, "--check")...).Want(t, harness.ExitWouldChange).
-		WantOutput(t, "public.sessions in app").WantOutput(t, "prices in app").WantOutput(t, "orders in app")
+	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", target, "--check").Want(t, harness.ExitWouldChange).
+		Show(t, "restore-plan").WantOutput(t, "public.sessions in app").WantOutput(t, "prices in app").
+		WantOutput(t, "orders in app")
 	checkRefusedWhileServing(t, c, restore).WantOutput(t, "would not work on "+replica.Name).WantOutput(t, stopwords)
 	harness.Exec(t, replica, "touch", stopwords)
-	done := harness.Run(t, restore...).Want(t, 0).WantOutput(t, "the database store is new").
+	done := harness.Run(t, restore...).Want(t, 0).Show(t, "restore-end").WantOutput(t, "the database store is new").
 		WantOutput(t, "are disabled in the restored data: prices in app").WantOutput(t, "do not resend: prices in app")
 	t.Logf("measured: restored in %s", done.Took.Round(time.Second))
 	c.CheckHealthy(t)

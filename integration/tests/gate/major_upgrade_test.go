@@ -34,12 +34,14 @@ CREATE EXTENSION pg_trgm; CREATE TABLE kept AS SELECT 1 AS n; GRANT SELECT ON ke
 ALTER DATABASE archive SET default_transaction_read_only = on; ALTER DATABASE archive SET role = app;`)
 	s.SetVersion(t, s.To)
 	checkAllProblemsReported(t, s)
+	harness.Run(t, "major-upgrade.yml", "-i", s.Inventory(), "--check").Want(t, harness.ExitWouldChange).
+		Show(t, "major-upgrade-plan")
 
 	e := s.PrintedEndpoint(t)
 	e.Patience = 0
 	w := harness.WriteTo(t, e, "by_pgx")
-	r := s.Run(t).Want(t, 0)
-	s.LogGap(t, r)
+	r := harness.Run(t, s.Args("major-upgrade.yml")...).Want(t, 0).Show(t, "major-upgrade-end")
+	t.Logf("the upgrade ended with:\n%s", harness.Tail(r.Stdout, 4000))
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "major upgrade of a subscriber", upgradelab.MaxGap)
 	if strings.Contains(r.Stdout, "reinitialized") {

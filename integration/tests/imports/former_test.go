@@ -53,7 +53,8 @@ func (f formerImport) begin(t *testing.T) {
 
 func (f formerImport) switchAndRollBack(t *testing.T) {
 	f.repairSettings(t)
-	f.moveClients(t, "import-switchover.yml", f.source, f.leader(t), f.source).want(t, goodRecall)
+	moved, _ := f.moveClients(t, "import-switchover.yml", f.source, f.leader(t), f.source)
+	moved.want(t, goodRecall)
 	f.moveClients(t, "import-undo.yml", f.leader(t), f.source)
 }
 

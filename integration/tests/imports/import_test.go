@@ -210,7 +210,8 @@ func (m migration) switchOver(t *testing.T) {
 	m.source.run(t, "REVOKE pg_read_all_data FROM rds_superuser")
 	m.source.load(t, "access_changes")
 	m.routes().write(t, changePitfalls+refreshViews)
-	m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source).want(t, goodRecall,
+	moved, _ := m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source)
+	moved.want(t, goodRecall,
 		`app: CREATE TABLE public.forbidden \(\): error P0001`, `app: UPDATE odd.offers .*: error 23514`,
 		`report: SELECT .* system_user.keywords .*: \(1,`, `operator: CREATE TABLE odd.created \(\): 0`,
 		`auditor: login to app: error 42501`, `analyst: login to app: .*work_mem=16384`)

@@ -22,17 +22,22 @@ func TestImportSmall(t *testing.T) {
 	m.describeSingle(t, harness.Binary(t))
 	m.setHiddenSettings(t)
 	m.Site(t).Want(t, 0)
-	m.run(t, "import.yml", m.from(), keyless, harness.NoOutage).Want(t, 0)
+	m.run(t, "import.yml", m.from(), keyless, "--check").Want(t, harness.ExitWouldChange).Show(t, "import-plan")
+	m.run(t, "import.yml", m.from(), keyless, harness.NoOutage).Want(t, 0).Show(t, "import-end")
 	m.source.load(t, "access_changes")
 	m.run(t, "import-switchover.yml", consent, harness.NoOutage).WantOutageRefused(t)
-	m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source)
+	m.run(t, "import-switchover.yml", "--check").Want(t, harness.ExitWouldChange).Show(t, "import-switchover-plan")
+	_, done := m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source)
+	done.Show(t, "import-switchover-end")
 	m.run(t, "import-undo.yml", consent, harness.NoOutage).WantOutageRefused(t)
 	m.moveClients(t, "import-undo.yml", m.leader(t), m.source)
 	m.source.wantNoLeftovers(t)
 }
 
-// moveClients runs a switchover or a rollback under writes. It returns the answers, which must not change.
-func (m migration) moveClients(t *testing.T, playbook string, from, to server, followers ...server) answers {
+// moveClients runs a switchover or a rollback under writes. It returns the answers, which must not change, and the run.
+func (m migration) moveClients(
+	t *testing.T, playbook string, from, to server, followers ...server,
+) (answers, harness.Result) {
 	t.Helper()
 	sides := map[server]string{m.source: atSource, m.leader(t): atCluster}
 	m.routes().write(t, changeUnreplicated+"UPDATE public.tokens SET uses = uses + 1")
@@ -43,7 +48,7 @@ func (m migration) moveClients(t *testing.T, playbook string, from, to server, f
 	w.finish(t, playbook, maxOutage, sides[from], sides[to])
 	w.wantRows(t, to, followers...)
 	wantAnswers(t, before, to.readAnswers(t))
-	return before
+	return before, done
 }
 
 const sourceTimeZone = "timezone = 'America/New_York'"

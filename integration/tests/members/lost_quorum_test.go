@@ -145,7 +145,7 @@ func (q *quorumLab) loseLeaderAndSyncReplica(t *testing.T) {
 		WantOutput(t, "etcd has no quorum")
 	recovery := findAdvice(t, refused, "pgrun recover-quorum.yml")
 	q.run(t, harness.ExitBadInput, append(recovery, "--limit", q.survivor)...)
-	q.run(t, harness.ExitWouldChange, "recover-quorum.yml", "--check", harness.NoOutage).
+	plan := q.run(t, harness.ExitWouldChange, "recover-quorum.yml", "--check", harness.NoOutage).
 		WantMentions(t, "is promoted", "may be lost", "force-new-cluster")
 
 	for _, step := range []string{"force-new-cluster", "promotion"} {
@@ -158,6 +158,10 @@ func (q *quorumLab) loseLeaderAndSyncReplica(t *testing.T) {
 		}
 	}
 	done := q.run(t, 0, recovery...).WantMentions(t, "may be lost", "synchronous_mode_strict is turned off")
+	if t.Name() == "TestLostQuorum" { // the manual shows Debian 13
+		plan.Show(t, "lost-quorum-plan")
+		done.Show(t, "lost-quorum-end")
+	}
 	w.AwaitWrites(t, 30*time.Second)
 	if list := harness.Etcdctl(t, q.Host("vote1"), "member", "list"); strings.Count(list, ", started, ") != 2 {
 		t.Errorf("the members of etcd are:\n%s", list)

@@ -56,6 +56,7 @@ func runAdoption(t *testing.T, config lab.Config) {
 	harness.Exec(t, a.old, "pg_ctlcluster", c.Postgres(), "main", "stop")
 	done := a.switchOver(t, a.checkpointFlag(t), "-e", consent).Want(t, 0).WantMentions(t, "with all WAL", "full backup",
 		"have no password: kiosk.")
+	showAdoption(t, done, "adoption-end")
 	t.Logf("the switchover ended with:\n%s", harness.Tail(done.Stdout+done.Stderr, 2500))
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "adoption", regionlab.SwitchoverGap)
@@ -72,6 +73,14 @@ func runAdoption(t *testing.T, config lab.Config) {
 	harness.WriteFile(t, filepath.Join(a.Dir, "secrets", "replication"), "a-longer-one-for-the-new-cluster\n")
 	c.Site(t).Want(t, 0)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
+}
+
+// showAdoption keeps the output of an unreleased PostgreSQL out of the manual.
+func showAdoption(t *testing.T, r harness.Result, block string) {
+	t.Helper()
+	if t.Name() == "TestAdoption" {
+		r.Show(t, block)
+	}
 }
 
 // connectAs returns a psql connection to whichever server accepts writes.
@@ -208,7 +217,8 @@ func (a adoption) removeObstacles(t *testing.T) (consent string) {
 	}
 
 	a.stopAsAdvised(t, refused)
-	a.switchOver(t, a.checkpointFlag(t), "--check").Want(t, 7).WantMentions(t, "shop.carts in app", "rebuilds 1 indexes")
+	plan := a.switchOver(t, a.checkpointFlag(t), "--check").Want(t, harness.ExitWouldChange)
+	showAdoption(t, plan.WantMentions(t, "shop.carts in app", "rebuilds 1 indexes"), "adoption-plan")
 	consent = findAdvice(t, a.switchOver(t, a.checkpointFlag(t)).Want(t, harness.ExitRefused), `consent=\w+`)
 	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "start")
 	harness.AwaitAnswer(t, a.old, "app", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "2")

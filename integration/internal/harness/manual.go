@@ -1,0 +1,29 @@
+//go:build integration || bench
+
+package harness
+
+import (
+	"flag"
+	"os"
+	"testing"
+
+	"github.com/pgrun/pgrun/integration/manual"
+)
+
+var update = flag.Bool("update", os.Getenv("PGRUN_UPDATE") == "1", "write the commands' output into the manual")
+
+// Show fails the test unless a page of the manual has a block "```console NAME". With -update, it writes the command
+// and its output into that block.
+func (r Result) Show(t *testing.T, block string) Result {
+	t.Helper()
+	pages := manual.Pages(RepoPath(t, "docs"))
+	if _, err := pages.Find(block); err != nil {
+		t.Error(err)
+		return r
+	}
+	if *update {
+		t.Logf("all output for %s:\n%s%s", block, r.Stderr, r.Stdout)
+		Must(t, pages.Fill(block, manual.Transcript(r.Args, r.Stderr+r.Stdout)))
+	}
+	return r
+}
