@@ -291,6 +291,9 @@ func (m *tofuModule) functions() map[string]function.Function {
 			return cty.BoolVal(strings.Contains(args[0], args[1])), nil
 		}),
 		"alltrue": tofuFunction(func(list cty.Value) cty.Value {
+			if !list.IsWhollyKnown() {
+				return cty.UnknownVal(cty.Bool)
+			}
 			return cty.BoolVal(!slices.ContainsFunc(list.AsValueSlice(), cty.Value.False))
 		}),
 	}
