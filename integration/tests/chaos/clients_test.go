@@ -63,7 +63,7 @@ func startClients(t *testing.T, c *cluster) *clients {
 		}
 		e := c.Endpoint(t, port)
 		e.Host = address.String()
-		all.endpoints = append(all.endpoints, chaos.Endpoint{name, route})
+		all.endpoints = append(all.endpoints, chaos.Endpoint{Name: name, Route: route})
 		running.Go(func() { all.run(ctx, name, e) })
 	}
 	start("vip", chaos.ToLeader, c.Entry(), 5000)
