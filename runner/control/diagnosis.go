@@ -84,9 +84,7 @@ func (r *run) describeEnd(summary Summary) diagnosis.Run {
 		Changed: summary.Changed(), Failed: !summary.OK(), Builds: len(p.applies) > 0,
 		Partial: !builtIn || len(r.options.Tags)+len(r.options.SkipTags) > 0 || r.endRequested,
 	}
-	worked := slices.DeleteFunc(slices.Clone(p.Hosts), func(host string) bool {
-		return len(p.rolesOf[host]) == 0 || p.isInvited(host)
-	})
+	worked := slices.DeleteFunc(slices.Clone(p.Hosts), p.isOnlyPresent)
 	clusters, candidates := p.clustersOf(worked), worked
 	if builtIn {
 		candidates = p.allowed
@@ -106,6 +104,9 @@ func (r *run) describeEnd(summary Summary) diagnosis.Run {
 	}
 	return ended
 }
+
+// isOnlyPresent reports whether a host takes part in the run without work of its own.
+func (p *Plan) isOnlyPresent(host string) bool { return len(p.rolesOf[host]) == 0 || p.isInvited(host) }
 
 // isMemberOf reports whether a host has one of pgrun's groups in one of the clusters.
 func (p *Plan) isMemberOf(host string, clusters []string) bool {

@@ -5,14 +5,18 @@ package restoring
 
 import "github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 
-// The types that earlier releases exported.
 type (
-	End  = restorestate.End
+	// End is where a member's WAL has ended.
+	End = restorestate.End
+	// Past is an earlier restore.
 	Past = restorestate.Past
+	// Plan is the state of a restore.
 	Plan = restorestate.Plan
 )
 
 // The functions and values that earlier releases exported.
+//
+//nolint:gochecknoglobals // Go has no alias for a function
 var (
 	Done       = restorestate.DeletePlan
 	ForgetPast = restorestate.DeletePast

@@ -5,12 +5,12 @@ package restore
 
 import "github.com/pgrun/pgrun/roles/internal/procedure/restore"
 
-// The types that earlier releases exported.
-type (
-	Copy = restore.Copy
-)
+// Copy describes a restore beside the cluster.
+type Copy = restore.Copy
 
 // The functions and values that earlier releases exported.
+//
+//nolint:gochecknoglobals // Go has no alias for a function
 var (
 	AddProgress    = restore.AddProgress
 	ArchiveStopped = restore.ArchiveStopped
